@@ -16,6 +16,10 @@ const inner = [
   'webhooks',
   'tenants',
   'health',
+  'steps',
+  'jobs',
+  'inbound',
+  'table-changes',
 ]
 
 /** The folders that can be combined into an app on any platform. */
@@ -38,6 +42,12 @@ const mayImport = {
   keys: ['errors', 'schema', 'db', 'api'],
   schedules: [...ground, 'streams', 'queues'],
   webhooks: [...ground, 'streams'],
+  // the runs of jobs: their steps, signals and results
+  steps: [...ground, 'streams', 'queues'],
+  // what an app declares, and how its handlers get their messages
+  jobs: [...ground, 'event-types', 'streams', 'queues', 'schedules', 'webhooks', 'steps'],
+  inbound: [...ground, 'streams', 'webhooks'],
+  'table-changes': [...ground, 'streams'],
   tenants: [...ground, 'webhooks'],
   // what doctor, the metrics and the console report about a whole database
   health: ground,
@@ -59,10 +69,12 @@ const mayImport = {
   edge: outer,
   // builds apps for Node, used by workers/ and the command line
   node: [...outer, 'mcp', 'embedded', 'gateway', 'client', 'edge'],
+  // an app that is declared in one file, and its adapters
+  app: [...outer, 'edge', 'node', 'embedded'],
   cli: [...outer, 'embedded', 'gateway', 'client', 'node'],
 }
 /** The folders that connect to a database, and so may import a driver. */
-const wiring = new Set(['db', 'edge', 'node', 'cli'])
+const wiring = new Set(['db', 'edge', 'node', 'app', 'cli'])
 const rooms = Object.keys(mayImport)
 /** The folders inside src/webhooks. Each may import those before it. */
 const webhookRooms = ['signing', 'sealing', 'sending', 'engine', 'registry']
