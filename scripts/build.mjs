@@ -12,7 +12,7 @@ import { buildCommonJs } from './build-commonjs.mjs'
 import { forWorkerd } from './bundle-edge.mjs'
 import { inlinePackages } from './bundle-package.mjs'
 import { bundleProcesses } from './bundle-processes.mjs'
-import { writePortalFiles } from './portal-files.mjs'
+import { writePageFiles } from './page-files.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const { values, positionals } = parseArgs({
@@ -50,7 +50,7 @@ async function build() {
   await inlinePackages('src/db/drivers/workerd-pg.ts', outDir, forWorkerd)
   await bundleProcesses(outDir)
   await buildConsole(join(outDir, 'console'))
-  writePortalFiles(outDir)
+  writePageFiles(outDir)
   writeFileSync(stamp, builtFrom)
 }
 

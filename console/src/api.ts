@@ -1,6 +1,7 @@
 import { keepPreviousData, MutationCache, QueryCache, QueryClient } from '@tanstack/react-query'
 import { createClient } from 'millrace/client'
 import { isMillraceError } from 'millrace/errors'
+import { baseUrl } from './base.ts'
 
 const databaseItem = 'database'
 
@@ -11,11 +12,11 @@ export const shownDatabase = sessionStorage.getItem(databaseItem) ?? undefined
 export function showDatabase(name: string | undefined): void {
   if (name === undefined) sessionStorage.removeItem(databaseItem)
   else sessionStorage.setItem(databaseItem, name)
-  location.assign('/')
+  location.assign(baseUrl)
 }
 
 /** The server that this page came from; the session's cookie goes along by itself. */
-export const client = createClient({ url: location.origin, database: shownDatabase })
+export const client = createClient({ url: baseUrl, database: shownDatabase })
 
 type Answer<Call extends (...given: never[]) => Promise<unknown>> = Awaited<ReturnType<Call>>
 type Stream = ReturnType<typeof client.stream<Record<string, unknown>>>

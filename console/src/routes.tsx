@@ -5,6 +5,7 @@ import {
   lazyRouteComponent,
   type ErrorComponentProps,
 } from '@tanstack/react-router'
+import { basePath } from './base.ts'
 import { fromServer } from './parts/from-server.ts'
 import { Page } from './parts/page.tsx'
 import { Empty, Problem } from './parts/states.tsx'
@@ -152,6 +153,7 @@ function Broken({ error, reset }: ErrorComponentProps) {
 /** Plain `?type=order.created`: a colleague can read it, and write it. */
 export const router = createRouter({
   routeTree,
+  basepath: basePath || '/',
   defaultPreload: 'intent',
   defaultNotFoundComponent: NotFound,
   defaultErrorComponent: Broken,

@@ -1,4 +1,4 @@
-/** The customer portal as `scripts/portal-files.mjs` writes it into the package. */
+/** The customer portal as `scripts/page-files.mjs` writes it into the package. */
 export interface PortalFiles {
   /** Sent with each file. */
   headers: Record<string, string>

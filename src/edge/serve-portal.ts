@@ -4,24 +4,26 @@ import { asPortal } from './portal-page.ts'
 
 /** Serves the portal's page at `/portal`, and its other files beside it. Undefined: the request is for something else. */
 export function servePortal(
-  { headers, files }: PortalFiles,
+  built: PortalFiles,
   { method, url }: Request,
   { env, basePath }: { env: Environment; basePath: string },
 ): Response | undefined {
   const { pathname } = new URL(url)
   if (method !== 'GET' || !pathname.startsWith(`${basePath}/`)) return undefined
   const path = pathname.slice(basePath.length + 1)
-  const isPage = path === 'portal'
-  const name = isPage ? 'portal.html' : path
+  if (path !== 'portal') return serveFile(built, path)
+  const page = serveFile(built, 'portal.html')
+  return page && asPortal(page, ["'self'", ...readSettings(env).allowedOrigins])
+}
+
+/** Serves one built file; undefined: none has this name. */
+export function serveFile({ headers, files }: PortalFiles, name: string): Response | undefined {
   if (!Object.hasOwn(files, name)) return undefined
   const [type, content] = files[name]!
   const body = type.startsWith('font/')
     ? Uint8Array.from(atob(content), (byte) => byte.charCodeAt(0))
     : content
-  // the names of the other files contain a hash of their content
-  const kept = isPage ? 'no-store' : 'public, max-age=31536000, immutable'
-  const response = new Response(body, {
-    headers: { ...headers, 'content-type': type, 'cache-control': kept },
-  })
-  return isPage ? asPortal(response, ["'self'", ...readSettings(env).allowedOrigins]) : response
+  // these names contain a hash of their content
+  const kept = name.startsWith('assets/') ? 'public, max-age=31536000, immutable' : 'no-store'
+  return new Response(body, { headers: { ...headers, 'content-type': type, 'cache-control': kept } })
 }

@@ -32,13 +32,15 @@ export async function readSession(c: Context, { rootKey, now }: SessionRules): P
   return subject
 }
 
-/** Creates a session in the browser. */
+/** Creates a session in the browser. Other routes of an app that mounts the API don't get its cookie. */
 export async function beginSession(
   c: Context,
   subject: Subject,
   { rootKey, now }: SessionRules,
+  basePath = '',
 ): Promise<void> {
   setCookie(c, cookieName(c), await sign(`${now + sessionMs}.${subject}`, 'session', rootKey), {
+    path: basePath || '/',
     httpOnly: true,
     sameSite: 'Strict',
     secure: isHttps(c),
@@ -47,8 +49,10 @@ export async function beginSession(
 }
 
 /** Ends the session in the browser. */
-export function endSession(c: Context): void {
-  deleteCookie(c, cookieName(c), { secure: isHttps(c) })
+export function endSession(c: Context, basePath = ''): void {
+  // earlier releases set the cookie for all paths
+  for (const path of new Set([basePath || '/', '/']))
+    deleteCookie(c, cookieName(c), { path, secure: isHttps(c) })
 }
 
 /**

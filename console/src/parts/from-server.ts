@@ -1,3 +1,5 @@
+import { logoUrl } from '../base.ts'
+
 const pauseMs = 1_000
 /** A server that ends can leave a request without an answer for good. */
 const patienceMs = 5_000
@@ -24,7 +26,7 @@ export async function fromServer<Module>(
 }
 
 function answers(): Promise<boolean> {
-  return fetch('/favicon.svg', { cache: 'no-store', signal: AbortSignal.timeout(patienceMs) }).then(
+  return fetch(logoUrl, { cache: 'no-store', signal: AbortSignal.timeout(patienceMs) }).then(
     ({ ok }) => ok,
     () => false,
   )

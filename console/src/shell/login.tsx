@@ -3,6 +3,7 @@ import { Button, PasswordInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { useEffect } from 'react'
 import { client, hasCode, queries } from '../api.ts'
+import { basePath, logoUrl } from '../base.ts'
 import { sentence } from '../parts/states.tsx'
 import css from './login.module.css'
 
@@ -29,7 +30,7 @@ export function Login({ staleLink }: { staleLink: boolean }) {
   return (
     <main className={css.login}>
       <h1 className={css.brand}>
-        <img src="/favicon.svg" alt="" />
+        <img src={logoUrl} alt="" />
         Millrace
       </h1>
       <form
@@ -52,8 +53,13 @@ export function Login({ staleLink }: { staleLink: boolean }) {
           Log in
         </Button>
         <p className={css.hint}>
-          Use the root key, or a key that someone created for you. <code>npm start</code> prints both the key
-          and a link that logs you in.
+          Use the root key (<code>MILLRACE_ROOT_KEY</code>), or a key that someone created for you.
+          {basePath === '' && (
+            <>
+              {' '}
+              <code>npm start</code> prints both the key and a link that logs you in.
+            </>
+          )}
         </p>
       </form>
     </main>

@@ -15,6 +15,7 @@ import IconSun from '@tabler/icons-react/icons/IconSun'
 import IconTimeline from '@tabler/icons-react/icons/IconTimeline'
 import { lazy, Suspense, useState } from 'react'
 import { client, queries, type Scope } from '../api.ts'
+import { logoUrl } from '../base.ts'
 import { fromServer } from '../parts/from-server.ts'
 import { Status, type Tone } from '../parts/status.tsx'
 import { useMay, useOwnTenant } from './grant.ts'
@@ -51,7 +52,7 @@ export function Shell() {
       <nav className={css.side} data-open={open || undefined} aria-label="Main">
         <div className={css.top}>
           <Link to="/" className={css.brand}>
-            <img src="/favicon.svg" alt="" />
+            <img src={logoUrl} alt="" />
             Millrace
           </Link>
           <ActionIcon

@@ -16,7 +16,7 @@ export function sessionHandlers(options: AppOptions, gate: Gate): Handlers<typeo
       assertOwnPage(c)
       const rules = { rootKey: options.rootKey, now: options.ports.clock.date().getTime() }
       const { subject, grant } = await identify(await readJsonObject(c.req.raw), gate, rules)
-      await beginSession(c, subject, rules)
+      await beginSession(c, subject, rules, options.basePath)
       return c.json(shown(grant))
     },
     'GET /v1/session': (c) => {
@@ -25,7 +25,7 @@ export function sessionHandlers(options: AppOptions, gate: Gate): Handlers<typeo
     },
     'DELETE /v1/session': (c) => {
       assertOwnPage(c)
-      endSession(c)
+      endSession(c, options.basePath)
       return c.body(null, 204)
     },
   }

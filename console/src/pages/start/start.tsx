@@ -4,6 +4,7 @@ import { Link } from '@tanstack/react-router'
 import IconCheck from '@tabler/icons-react/icons/IconCheck'
 import { useState, type ReactNode } from 'react'
 import { client, hasCode } from '../../api.ts'
+import { basePath, baseUrl } from '../../base.ts'
 import { Snippet } from '../../parts/copy.tsx'
 import { Page } from '../../parts/page.tsx'
 import { sayProblem } from '../../parts/toast.ts'
@@ -45,9 +46,12 @@ export function StartPage() {
               >
                 Look at the stream
               </Button>
-              <Button component="a" href="/docs" variant="subtle">
-                The HTTP API
-              </Button>
+              {/* an app that mounts the API has no such page */}
+              {basePath === '' && (
+                <Button component="a" href="/docs" variant="subtle">
+                  The HTTP API
+                </Button>
+              )}
             </div>
           </Step>
         </ol>
@@ -80,7 +84,7 @@ function Step({ title, done, children }: { title: string; done: boolean; childre
 function AddWebhook(props: { done: boolean; hasReceiver: boolean; onSecret: (secret: string) => void }) {
   const { done, hasReceiver, onSecret } = props
   const may = useMay()
-  const url = `${location.origin}/receiver`
+  const url = `${baseUrl}/receiver`
   const { mutate, isPending } = useMutation({
     mutationFn: () => client.webhooks.create({ stream, url }),
     onSuccess: ({ secret }) => onSecret(secret),
@@ -157,7 +161,7 @@ function Terminal({ text }: { text: string }) {
 
 function curl(path: string, body: object): string {
   const text = JSON.stringify(body).replaceAll("'", String.raw`'\''`)
-  return `curl ${location.origin}${path} \\
+  return `curl ${baseUrl}${path} \\
   -H "authorization: Bearer $MILLRACE_KEY" \\
   -H 'content-type: application/json' \\
   -d '${text}'`

@@ -1,0 +1,4 @@
+import type { PortalFiles } from '../src/edge/portal-files.ts'
+
+/** Reads a built console. Files that both pages load are only in `portal`. */
+export function readPageFiles(folder: string): Record<'portal' | 'console', PortalFiles>

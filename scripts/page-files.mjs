@@ -1,0 +1,65 @@
+// Writes the built portal and console into the modules `edge/portal-files` and `edge/console-files`, so that apps can
+// serve them without any files beside their code.
+import { readFileSync, writeFileSync } from 'node:fs'
+import { extname, join } from 'node:path'
+
+const types = {
+  '.css': 'text/css; charset=utf-8',
+  '.html': 'text/html; charset=utf-8',
+  '.js': 'text/javascript; charset=utf-8',
+  '.svg': 'image/svg+xml',
+  '.woff2': 'font/woff2',
+}
+
+/** @param {string} outDir the folder of the build, with the console */
+export function writePageFiles(outDir) {
+  for (const [page, files] of Object.entries(readPageFiles(join(outDir, 'console')))) {
+    const assignment = `${page}Files = ${JSON.stringify(files)}\n`
+    writeFileSync(join(outDir, `src/edge/${page}-files.js`), `export const ${assignment}`)
+    writeFileSync(join(outDir, `commonjs/src/edge/${page}-files.js`), `exports.${assignment}`)
+  }
+}
+
+/** @type {typeof import('./page-files.d.mts').readPageFiles} */
+export function readPageFiles(folder) {
+  const ofPortal = filesOfPage(folder, 'portal.html')
+  const ofConsole = ['favicon.svg', ...filesOfPage(folder, 'index.html')].filter(
+    (name) => !ofPortal.has(name),
+  )
+  return { portal: readFiles(folder, [...ofPortal]), console: readFiles(folder, ofConsole) }
+}
+
+/**
+ * @param {string} folder
+ * @param {string[]} names
+ */
+function readFiles(folder, names) {
+  const files = names.map((name) => {
+    const type = types[extname(name)]
+    if (type === undefined) throw new Error(`${name} has no media type here`)
+    return [name, [type, readFileSync(join(folder, name), type.startsWith('font/') ? 'base64' : 'utf8')]]
+  })
+  return { headers: headersIn(folder), files: Object.fromEntries(files) }
+}
+
+/** The page, and all that it can load. */
+function filesOfPage(folder, page) {
+  const manifest = JSON.parse(readFileSync(join(folder, '.vite/manifest.json'), 'utf8'))
+  const files = new Set([page])
+  const seen = new Set()
+  const visit = (key) => {
+    if (seen.has(key)) return
+    seen.add(key)
+    const { file, css = [], assets = [], imports = [], dynamicImports = [] } = manifest[key]
+    for (const name of [file, ...css, ...assets]) files.add(name)
+    for (const next of [...imports, ...dynamicImports]) visit(next)
+  }
+  visit(page)
+  return files
+}
+
+/** The headers that Cloudflare reads from the same file. */
+function headersIn(folder) {
+  const lines = readFileSync(join(folder, '_headers'), 'utf8').matchAll(/^ {2}([\w-]+): (.*)$/gm)
+  return Object.fromEntries(Array.from(lines, ([, name, value]) => [name, value]))
+}

@@ -1,0 +1,52 @@
+import { expect, it, vi } from 'vitest'
+import { servePages } from '../../src/edge/serve-pages.ts'
+
+const headers = { 'content-security-policy': "frame-ancestors 'none'" }
+vi.mock('../../src/edge/portal-files.ts', () => ({
+  portalFiles: {
+    headers,
+    files: { 'portal.html': ['text/html', 'portal'], 'assets/both.js': ['text/javascript', 'both'] },
+  },
+}))
+vi.mock('../../src/edge/console-files.ts', () => ({
+  consoleFiles: {
+    headers,
+    files: {
+      'index.html': ['text/html', '<html><script src="/assets/main.js">'],
+      'assets/main.js': ['text/javascript', 'main'],
+    },
+  },
+}))
+
+const open = (path: string, init: RequestInit = { headers: { accept: 'text/html' } }) =>
+  servePages(new Request(`https://app.example${path}`, init), { env: {}, basePath: '/admin/jobs' })
+
+it.each(['/admin/jobs', '/admin/jobs/', '/admin/jobs/streams/a%2Fb?type=x', '/streams'])(
+  'the console at %s loads its files from below the base path, and no page can embed it',
+  async (path) => {
+    const page = (await open(path))!
+    expect(await page.text()).toBe(
+      '<html data-base-path="/admin/jobs"><script src="/admin/jobs/assets/main.js">',
+    )
+    expect(Object.fromEntries(page.headers)).toMatchObject({ ...headers, 'cache-control': 'no-store' })
+  },
+)
+
+it.each(['/admin/jobs', ''])(
+  'the portal and the files are served if the host passes "%s" before them',
+  async (below) => {
+    for (const [path, text] of [
+      ['/portal', 'portal'],
+      ['/assets/both.js', 'both'],
+      ['/assets/main.js', 'main'],
+    ])
+      expect(await (await open(below + path, {}))?.text()).toBe(text)
+  },
+)
+
+it('the API keeps its addresses, and answers for missing files and for programs', async () => {
+  for (const path of ['/v1/nothing', '/healthz', '/errors/NOT_FOUND', '/assets/old.js'])
+    expect(await open(`/admin/jobs${path}`), path).toBeUndefined()
+  expect(await open('/admin/jobs/streams', {})).toBeUndefined()
+  expect(await open('/admin/jobs', { method: 'POST' })).toBeUndefined()
+})
