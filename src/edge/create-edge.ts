@@ -16,7 +16,8 @@ import type { Sender } from '../webhooks/sending/sender.ts'
 import { createSigner } from '../webhooks/signing/sign.ts'
 import { deliverWritten } from './after-write.ts'
 import { limitsOf } from './limits.ts'
-import type { SharedOptions } from './over-databases.ts'
+// not loaded lazily: bundlers would wrap every module that it shares with this one, which adds 8 KB to a Worker
+import { overDatabases, type SharedOptions } from './over-databases.ts'
 import { createOwnDoorbell, isOwnRing, ownRinger, type OwnDoorbell } from './own-doorbell.ts'
 import { makeParts, onceFor, openEnvironment, type EdgeOptions, type Parts } from './parts.ts'
 import { runDrain, type WakeParts } from './run-drain.ts'
@@ -126,10 +127,8 @@ export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
     drainWakes: async (env, bodies, budgetMs) => runWakes(await partsOf(env), readWakes(bodies), budgetMs),
   }
   let several: Edge | undefined
-  /** With several databases, more code has to be loaded. */
-  async function edgeFor({ MILLRACE_DATABASES: databases }: Environment): Promise<Edge> {
+  function edgeFor({ MILLRACE_DATABASES: databases }: Environment): Edge {
     if (typeof databases !== 'string' || databases === '') return edge
-    const { overDatabases } = await import('./over-databases.ts')
     const dbOf = async (env: Environment) => (await openedOf(env)).db
     return (several ??= overDatabases({
       one: edge,
@@ -142,10 +141,10 @@ export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
   }
   return {
     fetch: async (request, env, invocation) =>
-      portal?.(request, env, basePath) ?? (await edgeFor(env)).fetch(request, env, invocation),
+      portal?.(request, env, basePath) ?? edgeFor(env).fetch(request, env, invocation),
     deliver: edge.deliver,
-    drainAll: async (env, budgetMs) => (await edgeFor(env)).drainAll(env, budgetMs),
-    drainWakes: async (env, bodies, budgetMs) => (await edgeFor(env)).drainWakes(env, bodies, budgetMs),
+    drainAll: async (env, budgetMs) => edgeFor(env).drainAll(env, budgetMs),
+    drainWakes: async (env, bodies, budgetMs) => edgeFor(env).drainWakes(env, bodies, budgetMs),
   }
 }
 
