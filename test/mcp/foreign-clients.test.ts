@@ -131,7 +131,7 @@ describe.each(Object.keys(hosts) as (keyof typeof hosts)[])('on %s', (where) => 
       await host.tick()
       expect(numbers(agent)).toEqual([5])
       // the client sends the cursor of the last event that it took
-      expect(await agent.events.refresh({ id })).toMatchObject({ id, truncated: false })
+      expect(await agent.holdDuring(agent.events.refresh({ id }))).toMatchObject({ id, truncated: false })
       await host.tick()
       await agent.waitFor(3)
       expect(numbers(agent)).toEqual([5, 6, 7])

@@ -20,6 +20,8 @@ export interface Agent {
   callback: string
   /** Answers the next requests like this instead, one each. */
   answerNext(...answers: Response[]): void
+  /** Makes events wait for a call. Until the client has the answer to a subscription, it refuses them with 503. */
+  holdDuring<T>(call: Promise<T>): Promise<T>
   waitFor(events: number): Promise<void>
   close(): Promise<void>
 }
@@ -45,6 +47,7 @@ export async function startAgent(
   const store = createStore()
   const waiters = createWaiters()
   const answers: Response[] = []
+  let held: Promise<unknown> | undefined
   const agent = { got: [], gaps: [], requests: [] } as unknown as Agent
   const take = experimental_createMCPEventWebhook({
     store,
@@ -59,6 +62,7 @@ export async function startAgent(
       const body = await request.clone().text()
       agent.requests.push({ headers: new Headers(request.headers), body })
       const isEvent = body.startsWith('{"eventId"')
+      if (isEvent) await held
       return (isEvent ? answers.shift() : undefined) ?? take(request)
     }),
   )
@@ -71,6 +75,7 @@ export async function startAgent(
     events: client.experimental_events,
     callback: `http://127.0.0.1:${(server.address() as AddressInfo).port}/hook`,
     answerNext: (...next: Response[]) => void answers.push(...next),
+    holdDuring: <T>(call: Promise<T>) => (held = call),
     waitFor: (events: number) =>
       waiters.until(
         () => agent.got.length >= events,
