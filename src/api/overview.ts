@@ -1,3 +1,4 @@
+import { failureFields, type Failure, type FailureCause } from './failure.ts'
 import { boolean, integer, list, object, oneOf, orNull, text, time, type Fields } from './json-schema.ts'
 
 /** What needs attention. Counts go up to 10,000. Times are ISO 8601, UTC. */
@@ -10,7 +11,11 @@ export interface Overview {
     url: string
     state: 'active' | 'paused' | 'disabled'
     failingSince: string | null
+    tenant: string | null
+    cause: FailureCause
   }[]
+  /** Queues with a message that waits for a retry, or with a dead letter of the last day: at most 10. */
+  failingQueues: FailingQueue[]
   /** Deliveries that failed, and those that wait for them. */
   deliveries: { retrying: number; blocked: number; dead: number }
   /** When the oldest event was published that an active webhook hasn't tried yet. */
@@ -23,6 +28,12 @@ export interface Overview {
   schedules: { name: string; nextAt: string; target: { kind: 'stream' | 'queue'; name: string } }[]
   stalled: Stalls
   disk: DiskUse
+}
+
+/** A queue whose messages fail. */
+export interface FailingQueue {
+  name: string
+  failure: Failure
 }
 
 /** How many webhooks, queues and schedules have had work due for two minutes without any progress. */
@@ -50,6 +61,8 @@ export interface Stall {
   kind: 'webhook' | 'queue' | 'schedule'
   /** For a webhook, its id. */
   name: string
+  /** The customer whose webhook it is; otherwise null. */
+  tenant: string | null
   since: string
   /** The most likely cause. Later versions may know more. */
   cause: (typeof causes)[number]
@@ -72,7 +85,18 @@ const state = oneOf('active', 'paused', 'disabled')
 /** The schema for each field of {@link Overview}. */
 export const overviewFields = {
   webhooks: object({ active: integer, paused: integer, disabled: integer }),
-  failing: list(object({ id: text, stream: text, url: text, state, failingSince: orNull(time) })),
+  failing: list(
+    object({
+      id: text,
+      stream: text,
+      url: text,
+      state,
+      failingSince: orNull(time),
+      tenant: orNull(text),
+      cause: failureFields.cause,
+    }),
+  ),
+  failingQueues: list(object({ name: text, failure: object(failureFields) })),
   deliveries: object({ retrying: integer, blocked: integer, dead: integer }),
   oldestWaitingAt: orNull(time),
   messages: object({ ready: integer, delayed: integer, leased: integer, blocked: integer }),
@@ -88,6 +112,7 @@ export const overviewFields = {
       object({
         kind: oneOf('webhook', 'queue', 'schedule'),
         name: text,
+        tenant: orNull(text),
         since: time,
         cause: oneOf(...causes),
         advice: text,

@@ -1,5 +1,6 @@
 import type { Activity, ActivitySpan } from '../api/activity.ts'
 import type { DatabaseState } from '../api/databases.ts'
+import type { Matches } from '../api/matches.ts'
 import type { Overview } from '../api/overview.ts'
 import { assertNoTenant } from '../errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
@@ -79,6 +80,8 @@ export interface Client {
   createPortalLink(input: NewPortalLink, options?: CallOptions): Promise<PortalLink>
   /** What needs attention. Takes the same time, no matter how much data there is. */
   overview(options?: CallOptions): Promise<Overview>
+  /** Finds tenants by a part of their name or description, an event by its `webhook-id`, or a webhook by its id. */
+  search(text: string, options?: CallOptions): Promise<Matches>
   /** The activity in each minute of the last hour, or each half hour of the last day. */
   activity(span: ActivitySpan, options?: CallOptions): Promise<Activity>
   /** The databases of the installation, the home database first. Empty if there is only one. */
@@ -123,6 +126,7 @@ export function createClient(options: ClientOptions): Client {
     activity: (span, options) => getActivity(send, span, options),
     databases: (options) => getDatabases(send, options),
     overview: (options) => getOverview(send, options),
+    search: async (q, { signal } = {}) => jsonOf(await send({ path: '/v1/search', query: { q }, signal })),
     async notify(channel, payload, { signal } = {}) {
       const path = `/v1/channels/${segment('channel', channel)}`
       await send({ method: 'POST', path, body: bodyOf({ payload }), signal })

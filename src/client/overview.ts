@@ -1,5 +1,6 @@
 import type { Activity, ActivitySpan } from '../api/activity.ts'
 import type { DatabaseState } from '../api/databases.ts'
+import type { Failure } from '../api/failure.ts'
 import type { Overview } from '../api/overview.ts'
 import { jsonOf, type Send } from './request.ts'
 import type { CallOptions } from './types.ts'
@@ -19,4 +20,13 @@ export async function getActivity(
   { signal }: CallOptions = {},
 ): Promise<Activity> {
   return jsonOf(await send({ path: '/v1/activity', query: { span }, signal }))
+}
+
+/** @param path of a webhook or a queue */
+export async function getFailure(
+  send: Send,
+  path: string,
+  { signal }: CallOptions = {},
+): Promise<Failure | null> {
+  return jsonOf<{ failure: Failure | null }>(await send({ path: `${path}/failure`, signal })).failure
 }

@@ -1,6 +1,8 @@
+import type { Failure } from '../api/failure.ts'
 import type { ClaimedFields, Held } from '../api/message.ts'
 import type { ConfiguredQueue, QueueChange, QueueCounts, QueueSettings } from '../api/queue.ts'
 import { bodyOf, bodyWithData, listWithData, objectWithData, type DataInput } from './data.ts'
+import { getFailure } from './overview.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, PageOptions } from './types.ts'
 
@@ -140,6 +142,8 @@ export interface QueueClient {
   fail(items: readonly (Held & { reason: string })[], options?: CallOptions): Promise<Settled[]>
   /** @throws NOT_FOUND */
   stats(options?: CallOptions): Promise<QueueStats>
+  /** Why the next retry is needed, or else why the last dead letter of the past day failed; null: there is neither. */
+  failure(options?: CallOptions): Promise<Failure | null>
   /** Returns a message that isn't done. @throws NOT_FOUND */
   get(id: number, options?: CallOptions): Promise<WaitingMessage>
   /** Changes a waiting message, or when it is due. @throws NOT_FOUND, CONFLICT while it is being processed */
@@ -192,6 +196,7 @@ export function createQueue(send: Send, name: string): QueueClient {
     fail: (items, options) => settle('fail', items, ['reason'], options),
     extend: (items, { leaseMs, signal } = {}) =>
       settle(leaseMs === undefined ? 'extend' : `extend?leaseMs=${leaseMs}`, items, [], { signal }),
+    failure: (options) => getFailure(send, path, options),
     stats: async ({ signal } = {}) => jsonOf(await send({ path, signal })),
     get: async (id, { signal } = {}) =>
       objectWithData(await send({ path: `${path}/messages/${id}`, signal })),

@@ -7,8 +7,10 @@ import type {
   WebhookAttempt,
   WebhookDelivery,
 } from '../api/delivery.ts'
+import type { Failure } from '../api/failure.ts'
 import { bodyOf, withDataText } from './data.ts'
 import { typeList } from './events.ts'
+import { getFailure } from './overview.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, Webhook } from './types.ts'
 
@@ -78,6 +80,10 @@ export interface WebhookActions {
    * @throws NOT_FOUND; CONFLICT if it waits for another event with the same key, or was never sent
    */
   retry(id: string, offset: number, options?: CallOptions): Promise<void>
+  /** Makes up to 5,000 waiting retries due now, for example after a fix. Each counts as an attempt. Returns how many. */
+  retryAll(id: string, options?: CallOptions): Promise<number>
+  /** Why the webhook is failing; null: it isn't, or the log no longer says why. */
+  failure(id: string, options?: CallOptions): Promise<Failure | null>
   /** @deprecated Use `state: 'waiting'`. This lists only those that wait for an earlier event, oldest first. */
   deliveries(
     id: string,
@@ -145,6 +151,8 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       const path = `${item(id)}/deliveries/${segment('offset', String(offset))}/retry`
       await send({ method: 'POST', path, signal })
     },
+    retryAll: async (id, options) => jsonOf<{ retried: number }>(await post(id, 'retry', options)).retried,
+    failure: async (id, options) => getFailure(send, item(id), options),
     async deliveries<Page>(
       id: string,
       { signal, types, since, until, ...query }: DeliveryListOptions = {},

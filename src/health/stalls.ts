@@ -13,7 +13,7 @@ const maxNamed = 3
 
 interface Found extends Deliverers {
   counts: Omit<Stalls, 'oldest'>
-  oldest: FoundStall[]
+  oldest: (FoundStall & { tenant: string | null })[]
 }
 
 /**
@@ -37,15 +37,16 @@ export async function readStalls(db: Db, scan = 1_000): Promise<Stalls> {
           select s.name, s.next_at as since, s.last_error from ${schedules} s
           where not s.paused and s.next_at is not null order by greatest(s.next_at, s.retry_at) limit ${scan}::integer
         ) s where s.since < ${before}
-      ), oldest (kind, name, since, cause, error) as (
+      ), oldest (kind, name, since, cause, error, tenant) as (
         select 'webhook', w.name, ${isoText(sql`w.since`)},
-            case when w.waiting > h.o_horizon then 'open-transaction' end, null
+            case when w.waiting > h.o_horizon then 'open-transaction' end, null,
+            (select t.tenant from ${db.tables.webhooks} t where t.id = w.name)
           from ${named(sql`webhooks`)} w cross join lateral ${qualified(db, 'horizon')}(w.stream_id) h
         union all
-        select 'queue', q.name, ${isoText(sql`q.since`)}, case when not q.has_target then 'no-worker' end, null
+        select 'queue', q.name, ${isoText(sql`q.since`)}, case when not q.has_target then 'no-worker' end, null, null
           from ${named(sql`queues`, sql`k.has_target desc, k.since`)} q
         union all
-        select 'schedule', s.name, ${isoText(sql`s.since`)}, null, s.last_error from ${named(sql`schedules`)} s
+        select 'schedule', s.name, ${isoText(sql`s.since`)}, null, s.last_error, null from ${named(sql`schedules`)} s
       )
       select json_build_object(
         'counts', json_build_object('webhooks', (select count(*) from webhooks),
@@ -63,8 +64,8 @@ export async function readStalls(db: Db, scan = 1_000): Promise<Stalls> {
   return {
     ...counts,
     oldest: oldest.map((stall) => {
-      const { kind, name, since } = stall
-      return { kind, name, since, ...explainStall(stall, deliverers) }
+      const { kind, name, tenant, since } = stall
+      return { kind, name, tenant, since, ...explainStall(stall, deliverers) }
     }),
   }
 }

@@ -92,6 +92,13 @@ it('doctor, the metrics and the overview report all kinds of work after two minu
 })
 
 describe('a webhook', () => {
+  it('is reported with its customer', async () => {
+    const { id } = await world.webhook({ tenant: 'acme' })
+    await world.publishFor(['acme'])
+    await pass(3)
+    expect((await stalls(world.db))[0]?.text).toContain(`webhook ${id} of acme since`)
+  })
+
   it('is not stalled while it is off or was just changed, but a lease is no excuse', async () => {
     await leaveEvent()
     for (const change of [

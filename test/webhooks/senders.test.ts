@@ -96,7 +96,11 @@ describe.each(senders)('the %s sender', (_name, create) => {
       response.writeHead(307, { location: '/landed' })
       response.end()
     })
-    expect(await post(`${server.origin}/from`)).toMatchObject({ kind: 'answer', status: 307 })
+    expect(await post(`${server.origin}/from`)).toMatchObject({
+      kind: 'answer',
+      status: 307,
+      location: '/landed',
+    })
     expect(server.requests.map(({ url }) => url)).toEqual(['/from'])
   })
 

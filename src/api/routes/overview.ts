@@ -1,4 +1,5 @@
-import { named } from '../json-schema.ts'
+import { named, text } from '../json-schema.ts'
+import { matches } from '../matches.ts'
 import { ok, type Routes } from './route.ts'
 
 export const overviewRoutes = {
@@ -10,5 +11,14 @@ export const overviewRoutes = {
     database: 'home',
     wakes: 'nothing',
     answers: ok(named('Overview')),
+  },
+  'GET /v1/search': {
+    summary: 'Find a tenant by its name, an event by its webhook-id, or a webhook by its id',
+    scopes: ['manage', 'read'],
+    callers: ['keys'],
+    database: 'home',
+    wakes: 'nothing',
+    query: { q: text },
+    answers: ok(matches),
   },
 } satisfies Routes

@@ -1,4 +1,5 @@
 import { redriveBody } from '../bodies.ts'
+import { failureAnswer } from '../failure.ts'
 import { integer, list, named, object, text } from '../json-schema.ts'
 import { queueChange, queueSettings } from '../queue.ts'
 import { ok, page, pageOf, type Routes } from './route.ts'
@@ -58,5 +59,13 @@ export const queueRoutes = {
     body: redriveBody,
     optional: true,
     answers: ok(object({ redriven: list(integer) })),
+  },
+  'GET /v1/queues/:queue/failure': {
+    summary: 'Show why the messages of a queue are failing',
+    scopes: ['read'],
+    callers: ['keys'],
+    database: 'home',
+    wakes: 'nothing',
+    answers: ok(failureAnswer),
   },
 } satisfies Routes

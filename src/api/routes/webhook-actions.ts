@@ -62,6 +62,16 @@ export const webhookActionRoutes = {
     optional: true,
     answers: ok(object({ redriven: integer })),
   },
+  'POST /v1/webhooks/:id/retry': {
+    summary: 'Make waiting retries due now',
+    scopes: ['manage', 'read'],
+    callers: ['keys', 'tenant keys', 'portal tokens'],
+    database: 'tenant',
+    wakes: 'all work',
+    body: nothing,
+    optional: true,
+    answers: ok(object({ retried: integer })),
+  },
   'POST /v1/webhooks/:id/deliveries/:offset/retry': {
     summary: 'Send one event again now',
     scopes: ['manage', 'read'],

@@ -1,3 +1,4 @@
+import { failureAnswer } from '../failure.ts'
 import { integer, named, text, time } from '../json-schema.ts'
 import { ok, page, pageOf, type Routes } from './route.ts'
 
@@ -36,5 +37,13 @@ export const webhookLogRoutes = {
     wakes: 'nothing',
     query: { ...page, outcome: text, offset: integer, since: time, until: time },
     answers: ok(pageOf('attempts', named('Attempt'))),
+  },
+  'GET /v1/webhooks/:id/failure': {
+    summary: 'Show why a webhook is failing',
+    scopes: ['manage', 'read'],
+    callers: ['keys', 'tenant keys', 'portal tokens'],
+    database: 'tenant',
+    wakes: 'nothing',
+    answers: ok(failureAnswer),
   },
 } satisfies Routes

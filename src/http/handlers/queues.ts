@@ -6,6 +6,7 @@ import type { QueueChange } from '../../api/queue.ts'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import { configureQueue } from '../../queues/configure-queue.ts'
 import { purgeDeadLetters, readDeadLetters, redriveDeadLetters } from '../../queues/dead-letters.ts'
+import { listFailingQueues } from '../../queues/failing-queues.ts'
 import { getQueueStats, listQueues, type QueueStats } from '../../queues/queue-stats.ts'
 import { grantOf } from '../access.ts'
 import { readJsonObject, readOptionalObject } from '../body.ts'
@@ -22,6 +23,10 @@ export function queueHandlers(options: AppOptions): Handlers<typeof queueRoutes>
     'GET /v1/queues/:queue/dead': dead(options),
     'DELETE /v1/queues/:queue/dead': purge(options),
     'POST /v1/queues/:queue/redrive': redrive(options),
+    async 'GET /v1/queues/:queue/failure'(c) {
+      const [failing] = await listFailingQueues(options.db, c.req.param('queue'))
+      return c.json({ failure: failing?.failure ?? null })
+    },
   }
 }
 

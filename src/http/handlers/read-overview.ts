@@ -5,20 +5,36 @@ import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
 import { readDiskUse } from '../../health/disk.ts'
 import { readStalls } from '../../health/stalls.ts'
+import { listFailingQueues } from '../../queues/failing-queues.ts'
 import { nextEventAt } from '../../webhooks/registry/delivery-backlog.ts'
+import { latestFailure } from '../../webhooks/registry/get-failure.ts'
 import { failingSince, isFailing } from '../../webhooks/registry/is-failing.ts'
+import { causeOf } from '../../webhooks/sending/failure-text.ts'
 
 /** How many rows of a table are counted, so that an overview always takes about the same time. */
 const maxRows = 10_000
 /** How many items that need attention are listed. */
 const maxNamed = 10
 
-type Counts = Omit<Overview, 'stalled' | 'disk'>
+interface Counts extends Omit<Overview, 'failing' | 'failingQueues' | 'stalled' | 'disk'> {
+  failing: (Omit<Overview['failing'][number], 'cause'> & { error: string | null })[]
+}
 
-/** What needs attention: three statements at once, which take a limited time. */
+/** What needs attention: four statements at once, which take a limited time. */
 export async function readOverview(db: Db): Promise<Overview> {
-  const [counts, stalled, disk] = await Promise.all([readCounts(db), readStalls(db), readDiskUse(db)])
-  return { ...counts, stalled, disk }
+  const [counts, failingQueues, stalled, disk] = await Promise.all([
+    readCounts(db),
+    listFailingQueues(db),
+    readStalls(db),
+    readDiskUse(db),
+  ])
+  return {
+    ...counts,
+    failing: counts.failing.map(({ error, ...webhook }) => ({ ...webhook, cause: causeOf(error ?? '') })),
+    failingQueues,
+    stalled,
+    disk,
+  }
 }
 
 async function readCounts(db: Db): Promise<Counts> {
@@ -59,7 +75,8 @@ function byState(from: SQL, states: readonly string[]): SQL {
 /** Those that have failed for the longest time come first. */
 function failing(db: Db): SQL {
   return sql`(select coalesce(json_agg(f), '[]') from (
-      select w.id, s.name as stream, w.url, w.state, ${isoText(failingSince())} as "failingSince"
+      select w.id, s.name as stream, w.url, w.state, ${isoText(failingSince())} as "failingSince", w.tenant,
+        (select l.error from (${latestFailure(db)}) l) as error
       from webhooks w join ${db.tables.streams} s on s.id = w.stream_id
       where ${isFailing}
       order by w.failing_since nulls last, w.id limit ${maxNamed}::integer) f)`

@@ -5,7 +5,7 @@ import { parseBody } from '../../api/parse-body.ts'
 import type { webhookActionRoutes } from '../../api/routes/webhook-actions.ts'
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
 import { getWebhook } from '../../webhooks/registry/get-webhook.ts'
-import { redriveWebhook, retryDelivery } from '../../webhooks/registry/redrive.ts'
+import { redriveWebhook, retryDelivery, retryWebhook } from '../../webhooks/registry/redrive.ts'
 import { rotateSecret } from '../../webhooks/registry/rotate-secret.ts'
 import { seekWebhook, type SeekTarget } from '../../webhooks/registry/seek-webhook.ts'
 import { pauseWebhook, resumeWebhook } from '../../webhooks/registry/set-state.ts'
@@ -41,6 +41,9 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
       const from = since === undefined ? undefined : timeOf('since', since)
       return { redriven: await redriveWebhook(db, id, { since: from }) }
     }),
+    'POST /v1/webhooks/:id/retry': act(options, nothing, async (id) => ({
+      retried: await retryWebhook(db, id),
+    })),
     'POST /v1/webhooks/:id/deliveries/:offset/retry': retry(options),
   }
 }

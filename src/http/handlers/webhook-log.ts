@@ -1,4 +1,5 @@
 import type { webhookLogRoutes } from '../../api/routes/webhook-log.ts'
+import { getWebhookFailure } from '../../webhooks/registry/get-failure.ts'
 import { convertCursor, listAttempts } from '../../webhooks/registry/list-attempts.ts'
 import { listBlocked } from '../../webhooks/registry/list-blocked.ts'
 import { listDeliveries, getDelivery } from '../../webhooks/registry/list-deliveries.ts'
@@ -16,6 +17,8 @@ export function webhookLogHandlers(options: AppOptions): Handlers<typeof webhook
     'GET /v1/webhooks/:id/deliveries': deliveries(options),
     'GET /v1/webhooks/:id/deliveries/:offset': delivery(options),
     'GET /v1/webhooks/:id/attempts': attempts(options),
+    'GET /v1/webhooks/:id/failure': async (c) =>
+      c.json({ failure: await getWebhookFailure(options.db, c.req.param('id')) }),
   }
 }
 

@@ -1,4 +1,5 @@
 import { describeWithCauses } from '../../errors/describe-error.ts'
+import { describeAnswer } from '../../webhooks/sending/failure-text.ts'
 import { parseRetryAfter } from '../../webhooks/sending/retry-after.ts'
 import type { SendAnswer, SendResult } from '../../webhooks/sending/sender.ts'
 import { maxDelayMs } from '../settle-messages.ts'
@@ -15,7 +16,13 @@ export function judgeAnswer(result: SendResult, now: Date): HandlerOutcome {
   const stated = outcomeIn(result)
   if (stated !== null) return stated
   const atLeastMs = (parseRetryAfter(result.retryAfter, now) ?? 0) * 1000
-  return { outcome: 'retry', atLeastMs, error: `answered ${result.status}${excerpt(result.body)}` }
+  // a redirect may repeat the target's path, which not everybody who reads errors may see
+  const location = result.location?.match(/^https?:\/\/[^/]+/i)?.[0]
+  return {
+    outcome: 'retry',
+    atLeastMs,
+    error: `${describeAnswer({ ...result, location })}${excerpt(result.body)}`,
+  }
 }
 
 /** An error page can be long, but its first words usually tell the reason. */

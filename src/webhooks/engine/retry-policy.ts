@@ -1,5 +1,6 @@
+import { describeAnswer } from '../sending/failure-text.ts'
 import { parseRetryAfter } from '../sending/retry-after.ts'
-import type { SendAnswer, SendResult } from '../sending/sender.ts'
+import type { SendResult } from '../sending/sender.ts'
 
 /** What follows from an attempt. `why` is shown in logs and to users. */
 export type Outcome =
@@ -73,7 +74,7 @@ export function decideOutcome(facts: AttemptFacts): Outcome {
   if (facts.agent === true && (result.status === 410 || result.status === 413))
     return { kind: 'dead', why: `answered ${result.status}: the agent refuses this event` }
   if (result.status === 410) return { kind: 'disable', why: 'answered 410 Gone' }
-  return failed(facts, whyOf(result), (parseRetryAfter(result.retryAfter, facts.now()) ?? 0) * 1000)
+  return failed(facts, describeAnswer(result), (parseRetryAfter(result.retryAfter, facts.now()) ?? 0) * 1000)
 }
 
 function failed(facts: AttemptFacts, why: string, atLeastMs: number): Outcome {
@@ -84,9 +85,4 @@ function failed(facts: AttemptFacts, why: string, atLeastMs: number): Outcome {
 function backoffMs({ attempt, scheduleMs = defaultScheduleMs, jitterPercent, random }: AttemptFacts): number {
   const delayMs = scheduleMs[Math.min(attempt, scheduleMs.length - 1)] ?? 0
   return Math.round(delayMs * (1 + (random() * (jitterPercent ?? defaultJitterPercent)) / 100))
-}
-
-function whyOf({ status }: SendAnswer): string {
-  const redirect = status >= 300 && status < 400
-  return redirect ? `answered ${status}; redirects are not followed` : `answered ${status}`
 }

@@ -38,6 +38,18 @@ export async function redriveWebhook(
 }
 
 /**
+ * Makes the waiting retries of a webhook due now, the oldest 5,000 at most. They keep their order, and each counts as an
+ * attempt. Returns how many. One statement.
+ *
+ * @throws NOT_FOUND
+ */
+export async function retryWebhook(db: Db, id: string): Promise<number> {
+  const moved = await revive(db, id, sql`d.state = 'retrying' and d.due_at > now()`)
+  if (moved === null) throw noWebhook()
+  return moved
+}
+
+/**
  * Sends one event again now. A dead or delivered one gets a new set of attempts, and the order doesn't apply to it.
  *
  * @throws NOT_FOUND; CONFLICT if it waits for another event with the same key, or was never sent

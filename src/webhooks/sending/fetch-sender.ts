@@ -51,13 +51,14 @@ async function exchange(
   // destructured: some runtimes refuse to run fetch as a method of another object
   { fetch }: FetchSenderOptions,
   signal: AbortSignal,
-): Promise<Pick<SendAnswer, 'status' | 'retryAfter' | 'body'>> {
+): Promise<Pick<SendAnswer, 'status' | 'retryAfter' | 'location' | 'body'>> {
   const headers = prepareHeaders(request.headers)
   // the type also allows shared memory, which we never pass
   const sent = request.body as string | Uint8Array<ArrayBuffer>
   const response = await fetch(url.href, { method: 'POST', headers, body: sent, redirect: 'manual', signal })
   const body = await readBody(response)
-  return { status: statusOf(response), retryAfter: response.headers.get('retry-after'), body }
+  const location = response.headers.get('location') ?? undefined
+  return { status: statusOf(response), retryAfter: response.headers.get('retry-after'), location, body }
 }
 
 /** Runtimes that follow the Fetch standard report a redirect as status 0. */

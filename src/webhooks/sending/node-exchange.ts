@@ -45,6 +45,7 @@ export class Exchange implements Dispatcher.DispatchHandler {
   #client: Client | null = null
   #status = 0
   #retryAfter: string | null = null
+  #location: string | undefined
   #encoding: string | null = null
 
   constructor(request: SendRequest, shared: Exchanges) {
@@ -84,6 +85,7 @@ export class Exchange implements Dispatcher.DispatchHandler {
   ): void {
     this.#status = status
     this.#retryAfter = firstOf(headers['retry-after'])
+    this.#location = firstOf(headers.location) ?? undefined
     this.#encoding = firstOf(headers['content-encoding'])
   }
 
@@ -107,7 +109,14 @@ export class Exchange implements Dispatcher.DispatchHandler {
   #succeed(): void {
     const body = loggedBody(this.#encoding, () => this.#answer?.text() ?? '')
     const durationMs = this.#shared.nowMs() - this.#startMs
-    this.#finish({ kind: 'answer', status: this.#status, retryAfter: this.#retryAfter, body, durationMs })
+    this.#finish({
+      kind: 'answer',
+      status: this.#status,
+      retryAfter: this.#retryAfter,
+      location: this.#location,
+      body,
+      durationMs,
+    })
   }
 
   /** Called when undici is done with the request. One that was cancelled may not even have begun. */

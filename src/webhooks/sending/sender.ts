@@ -31,6 +31,8 @@ export interface SendAnswer {
   status: number
   /** The `Retry-After` header, unparsed. */
   retryAfter: string | null
+  /** The `Location` header, unparsed. */
+  location?: string | undefined
   /** The first 16 KiB of the answer's body as clean text: see answer-text.ts. */
   body: string
   durationMs: number

@@ -33,6 +33,14 @@ export function messageIds(
       : `evt_${label}_${publishedUs}_${tenant === null ? offset : hide(offset)}`
 }
 
+/** The offsets that a `webhook-id` may stand for. It doesn't say whether its offset is encrypted. */
+export function offsetsIn(messageId: string, installationId: string): number[] {
+  const digits = /^evt_(?:[0-9a-f]{32}|[0-9a-f]{36}_\d+)_(\d{1,15})(?:_|$)/.exec(messageId)?.[1]
+  if (digits === undefined) return []
+  const decrypted = opaqueNumbers(installationId.replaceAll('-', '')).find(Number(digits))
+  return decrypted === null ? [Number(digits)] : [Number(digits), decrypted]
+}
+
 /**
  * The id of an event for one agent, derived from the event's id and the webhook's. Each agent has to get different
  * ids.

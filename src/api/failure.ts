@@ -1,0 +1,39 @@
+import { object, oneOf, orNull, text, time, type Fields } from './json-schema.ts'
+
+const causes = [
+  'dns',
+  'tls',
+  'timeout',
+  'connection',
+  'forbidden-address',
+  'redirect',
+  'unauthorized',
+  'not-found',
+  'rate-limit',
+  'rejected',
+  'server-error',
+  'other',
+] as const
+
+/** Why a request failed. Errors of your own handlers are `other`. Later versions may know more causes. */
+export type FailureCause = (typeof causes)[number]
+
+/** Why a webhook or a queue is failing now. */
+export interface Failure {
+  cause: FailureCause
+  /** The error as it was logged. For a redirect, it has the `Location`. */
+  error: string
+  /** The start of the response's body. Null without a response, and for queues, whose `error` has it. */
+  answer: string | null
+  /** When the next retry is due, ISO 8601; null: none is planned. */
+  nextAttemptAt: string | null
+}
+
+export const failureFields = {
+  cause: oneOf(...causes),
+  error: text,
+  answer: orNull(text),
+  nextAttemptAt: orNull(time),
+} satisfies Fields<Failure>
+
+export const failureAnswer = object({ failure: orNull(object(failureFields)) })

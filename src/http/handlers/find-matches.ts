@@ -1,0 +1,64 @@
+import { sql, type SQL } from 'drizzle-orm'
+import type { Matches } from '../../api/matches.ts'
+import { bigintArray } from '../../db/array-literal.ts'
+import type { Db } from '../../db/port.ts'
+import { runQuery } from '../../db/run.ts'
+import { assertLabel } from '../../schema/labels.ts'
+import { messageIds, offsetsIn } from '../../webhooks/signing/message-id.ts'
+
+/** How many tenants and streams are searched. A tenant's exact name is always found. */
+const maxRows = 100_000
+const maxTenants = 20
+
+/**
+ * Finds what a question to support starts from. One statement, and a second one for a `webhook-id`.
+ *
+ * @throws INVALID_INPUT
+ */
+export async function findMatches(db: Db, text: string): Promise<Matches> {
+  if (text === '') return { tenants: [], events: [], webhooks: [] }
+  assertLabel(text, 'q', 256)
+  const [row] = await runQuery<{ installation: string; found: string }>(
+    db,
+    sql`select i.id::text as installation, json_build_object(
+        'tenants', (select coalesce(json_agg(t), '[]') from (${tenantsLike(db, text)}) t),
+        'webhooks', (select coalesce(json_agg(w), '[]') from (
+          select w.id, w.url, w.tenant from ${db.tables.webhooks} w where w.id = ${text}::text) w))::text as found
+      from ${db.tables.installation} i`,
+  )
+  const found = JSON.parse(row!.found) as Omit<Matches, 'events'>
+  return { ...found, events: await eventsWithId(db, text, row!.installation) }
+}
+
+/** A tenant that only has events, or lives in another database, may have no row here. */
+function tenantsLike({ tables: { tenants, events, placements } }: Db, text: string): SQL {
+  return sql`select t.name, max(t.description) as description from (
+      select t.name, t.description from ${tenants} t where t.name = ${text}::text
+      union all select p.tenant, null from ${placements} p where p.tenant = ${text}::text
+      union all (select e.tenant, null from ${events} e where e.tenant between ${text}::text and ${text}::text
+        order by e.tenant limit 1)
+      union all (select t.name, t.description from (select * from ${tenants} limit ${maxRows}::integer) t
+        where strpos(lower(concat(t.name, chr(10), t.description)), lower(${text}::text)) > 0 limit ${maxTenants}::integer)
+    ) t group by t.name order by t.name <> ${text}::text, t.name limit ${maxTenants}::integer`
+}
+
+async function eventsWithId(db: Db, id: string, installation: string): Promise<Matches['events']> {
+  const offsets = offsetsIn(id, installation)
+  if (offsets.length === 0) return []
+  const rows = await runQuery<{ event: string }>(
+    db,
+    sql`select to_json(e)::text as event from (select * from ${db.tables.streams} limit ${maxRows}::integer) s
+      cross join lateral (
+        select s.name as stream, e."offset", e.type, e.tenant,
+          (extract(epoch from e.published_at) * 1000000::numeric)::bigint as "publishedUs"
+        from ${db.tables.events} e where e.stream_id = s.id and e."offset" = any (${bigintArray(offsets)}) offset 0) e`,
+  )
+  const idOf = messageIds(installation)
+  return (
+    rows
+      .map(({ event }) => JSON.parse(event) as Matches['events'][number] & { publishedUs: number })
+      // in today's form or that of format 1; an agent's id has one more part
+      .filter((event) => [idOf(event), idOf(event, Infinity)].some((own) => `${id}_`.startsWith(`${own}_`)))
+      .map(({ stream, offset, type, tenant }) => ({ stream, offset, type, tenant }))
+  )
+}

@@ -1,0 +1,41 @@
+import { sql, type SQL } from 'drizzle-orm'
+import type { Failure } from '../../api/failure.ts'
+import { isoText } from '../../db/iso-text.ts'
+import type { Db } from '../../db/port.ts'
+import { runQuery } from '../../db/run.ts'
+import { causeOf } from '../sending/failure-text.ts'
+import { noWebhook } from './get-webhook.ts'
+import { isWebhookId } from './webhook-id.ts'
+
+/** How many attempts are searched. */
+const maxAttempts = 1_000
+
+/**
+ * A query for the `error` and `answer` of the latest failure of webhook `w` that still matters: its event waits for a
+ * retry, or nothing has succeeded since.
+ */
+export function latestFailure({ tables: { attempts, deliveries } }: Db): SQL {
+  return sql`select coalesce(a.error, concat('answered ', a.status)) as error, a.answer from (
+      select * from ${attempts} a where a.webhook_id between w.id and w.id
+      order by a.webhook_id desc, a.id desc limit ${maxAttempts}::integer) a
+    where a.outcome <> 'delivered' and (w.failing_since is not null or
+      (select d.state from ${deliveries} d where d.webhook_id = w.id and d."offset" = a."offset") = 'retrying')
+    order by a.webhook_id desc, a.id desc limit 1`
+}
+
+/**
+ * Why a webhook is failing; null: it isn't, or the log no longer says why. One statement.
+ *
+ * @throws NOT_FOUND
+ */
+export async function getWebhookFailure(db: Db, id: string): Promise<Failure | null> {
+  if (!isWebhookId(id)) throw noWebhook()
+  const [row] = await runQuery<{ error: string | null; answer: string | null; next: string | null }>(
+    db,
+    sql`select f.error, f.answer, case when w.state = 'active' and not w.suspended then ${isoText(sql`w.due_at`)} end as next
+      from ${db.tables.webhooks} w left join lateral (${latestFailure(db)}) f on true where w.id = ${id}::text`,
+  )
+  if (row === undefined) throw noWebhook()
+  const { error, answer, next } = row
+  return error === null ? null : { cause: causeOf(error), error, answer, nextAttemptAt: next }
+}

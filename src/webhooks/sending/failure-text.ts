@@ -1,0 +1,36 @@
+import type { FailureCause } from '../../api/failure.ts'
+import { cleanLine } from './answer-text.ts'
+import type { SendAnswer, SendErrorReason } from './sender.ts'
+
+/** Says what an answer that is no success was, for logs. */
+export function describeAnswer({ status, location }: SendAnswer): string {
+  if (status < 300 || status >= 400) return `answered ${status}`
+  // a password or a query may be a secret
+  const place = cleanLine(location?.replace(/[?#].*/s, '').replace(/\/\/[^/]*@/, '//') ?? '')
+  return `answered ${status}; redirects are not followed${place && ` (Location: ${place})`}`
+}
+
+const causesByReason: Partial<Record<string, FailureCause>> = {
+  dns: 'dns',
+  tls: 'tls',
+  alpn: 'tls',
+  timeout: 'timeout',
+  connect: 'connection',
+  reset: 'connection',
+  forbidden: 'forbidden-address',
+} satisfies Partial<Record<SendErrorReason, FailureCause>>
+
+/** The cause of a request's stored error, which begins with the status, or with the reason why there is none. */
+export function causeOf(error: string): FailureCause {
+  const [, status, reason = ''] = /^(?:answered (\d{3})|([a-z]{1,9}): )/.exec(error) ?? []
+  return status === undefined ? (causesByReason[reason] ?? 'other') : causeOfStatus(Number(status))
+}
+
+function causeOfStatus(status: number): FailureCause {
+  if (status === 401 || status === 403) return 'unauthorized'
+  if (status === 404 || status === 405 || status === 410) return 'not-found'
+  if (status === 429) return 'rate-limit'
+  if (status >= 500) return 'server-error'
+  if (status >= 400) return 'rejected'
+  return status >= 300 ? 'redirect' : 'other'
+}

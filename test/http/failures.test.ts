@@ -1,0 +1,97 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { createClient, type Client } from '../../src/client/client.ts'
+import { causeOf } from '../../src/webhooks/sending/failure-text.ts'
+import { createWorld, type World } from '../delivery/support/world.ts'
+import { conforming } from './suite/conformance.ts'
+import { rootKey, wholeApp } from './support/whole-app.ts'
+
+let world: World
+let client: Client
+const hourMs = 3_600_000
+const moved = { status: 308, headers: { location: 'https://ada:secret@example.com/new?token=secret' } }
+
+beforeAll(async () => {
+  world = await createWorld()
+  world.start()
+  const app = wholeApp({ db: world.db, targetPolicy: { allowInsecure: true } })
+  const { fetch } = conforming({ ...world, rootKey, fetch: async (request) => app.fetch(request) })
+  client = createClient({
+    url: 'http://millrace.test',
+    key: rootKey,
+    fetch: (url, init) => fetch(new Request(url, init)),
+  })
+})
+afterAll(() => world.close())
+
+it('W3: a failing webhook says why and whose it is, and one call delivers its events in order after a fix', async () => {
+  const { id } = await world.webhook({ tenant: 'acme', scheduleMs: [0, hourMs], format: 'raw' })
+  expect(await client.webhooks.failure(id)).toBeNull()
+  world.receiver.answerNext({ ...moved, body: 'Moved' })
+  await world.publishFor(['acme', 'acme', 'acme'], 'k')
+  await expect
+    .poll(() => client.webhooks.failure(id))
+    .toEqual({
+      cause: 'redirect',
+      error: 'answered 308; redirects are not followed (Location: https://example.com/new)',
+      answer: 'Moved',
+      nextAttemptAt: expect.any(String),
+    })
+  expect((await client.overview()).failing).toMatchObject([{ id, tenant: 'acme', cause: 'redirect' }])
+  expect(await client.webhooks.retryAll(id)).toBe(1)
+  expect((await world.receiver.waitFor(4)).map(({ body }) => String(body))).toEqual(['0', '0', '1', '2'])
+  await expect.poll(() => client.webhooks.failure(id)).toBeNull()
+})
+
+it('a queue needs attention while a message waits for a retry, and for a day after a dead letter', async () => {
+  const [pushed, pulled] = [client.queue('pushed'), client.queue('pulled')]
+  await pushed.configure({ target: { url: world.receiver.url } })
+  await pushed.send({ data: 1, delayMs: hourMs / 2 })
+  expect(await pushed.failure()).toBeNull()
+  world.receiver.answerNext({ ...moved, headers: { ...moved.headers, 'retry-after': '3600' } })
+  await pushed.send({ data: 2 })
+  await expect
+    .poll(() => pushed.failure())
+    .toMatchObject({ error: expect.stringContaining('(Location: https://example.com)') })
+  await pulled.send({ data: 1 })
+  await pulled.fail((await pulled.claim()).messages.map((held) => ({ ...held, reason: 'timeout: my own' })))
+  expect((await client.overview()).failingQueues).toMatchObject([
+    { name: 'pulled', failure: { cause: 'other', error: 'timeout: my own', nextAttemptAt: null } },
+    { name: 'pushed', failure: { cause: 'redirect', nextAttemptAt: expect.any(String) } },
+  ])
+  await world.sql(`update millrace.dead_letters set died_at = now() - interval '25 hours'`)
+  expect(await pulled.failure()).toBeNull()
+})
+
+it.each([
+  ['reset: other side closed', 'connection'],
+  ['forbidden: not public', 'forbidden-address'],
+  ['answered 403: no', 'unauthorized'],
+  ['answered 410 Gone', 'not-found'],
+  ['answered 422', 'rejected'],
+  ['answered 429', 'rate-limit'],
+  ['answered 503', 'server-error'],
+  ['constructor: is no reason', 'other'],
+])('"%s" has the cause %s', (error, cause) => expect(causeOf(error)).toBe(cause))
+
+describe('the search', () => {
+  it.each(['globex', null])('finds an event of the tenant %s by its webhook-id', async (tenant) => {
+    const stream = `of-${tenant}`
+    const { id, url } = await world.webhook({ stream, tenant })
+    const arrived = world.receiver.waitFor(world.receiver.requests.length + 1)
+    const { offset } = await client.stream(stream).publish({ type: 'made', tenant, data: 1 })
+    const header = String((await arrived).at(-1)!.headers['webhook-id'])
+    expect((await client.search(` ${header} `)).events).toEqual([{ stream, offset, type: 'made', tenant }])
+    // the same offset at another time, as after a restore
+    expect((await client.search(header.replace(/_\d{16}_/, '_1_'))).events).toEqual([])
+    expect((await client.search(id)).webhooks).toEqual([{ id, url, tenant }])
+  })
+
+  it('finds tenants by a part of their name or description, and those that only have events', async () => {
+    await client.tenants.put('cus_1', { description: 'Initech Ltd.' })
+    await world.publishFor(['tech'])
+    expect((await client.search('tech')).tenants.map(({ name }) => name)).toEqual(['tech', 'cus_1'])
+    expect((await client.search('CUS_')).tenants).toEqual([{ name: 'cus_1', description: 'Initech Ltd.' }])
+    expect((await client.search('%')).tenants).toEqual([])
+    await expect(client.search('a\0')).rejects.toMatchObject({ code: 'INVALID_INPUT' })
+  })
+})
