@@ -53,7 +53,7 @@ const mayImport = {
   health: ground,
   wakes: ['errors', 'db', 'ports'],
   doorbell: ['errors', 'ports'],
-  settings: ['errors', 'schema', 'webhooks'],
+  settings: ['errors', 'schema', 'db', 'webhooks'],
   http: inner,
   // short runs that do a forwarder's work
   drains: inner,

@@ -1,13 +1,16 @@
-import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { createClient, type Client } from '../client/client.ts'
+import { unquoted } from '../db/address/read-address.ts'
 import { isMillraceError, MillraceError } from '../errors/millrace-error.ts'
 import { readLocalUrl } from '../node/local-url.ts'
+import { readTextFile } from '../node/text-file.ts'
 import type { Io } from './io.ts'
 
 /** The server that the commands talk to, and the key they use. */
 export interface Server {
   url: string
+  /** The file that the address came from, if any. */
+  file?: string | undefined
   /** The key, and where it came from, for messages. Null: none was found. */
   key: { value: string; source: string } | null
 }
@@ -16,16 +19,21 @@ const defaultUrl = 'http://localhost:8787'
 
 /**
  * MILLRACE_URL, or the server that runs on the data folder, or `http://localhost:8787`, with MILLRACE_KEY, MILLRACE_ROOT_KEY, or the key that
- * a local server has left in its data folder.
+ * a local server has left in its data folder. A running local server comes before an address from a file, which may be production's.
  */
-export function findServer(env: Io['env']): Server {
-  const url = env.MILLRACE_URL?.trim() || readLocalUrl(folderOf(env)) || defaultUrl
-  for (const source of ['MILLRACE_KEY', 'MILLRACE_ROOT_KEY']) {
-    const value = env[source]?.trim()
-    if (value) return { url, key: { value, source } }
-  }
-  // never send the local server's key to another machine
-  return { url, key: isLoopback(url) ? keyFromFolder(env) : null }
+export function findServer(env: Io['env'], sources: Io['sources'] = {}): Server {
+  const local = readLocalUrl(folderOf(env))
+  const named = local !== null && sources.MILLRACE_URL ? '' : unquoted(env.MILLRACE_URL?.trim() ?? '')
+  const url = named || local || defaultUrl
+  const file = named ? sources.MILLRACE_URL : undefined
+  // never send a key to another machine than the one that it was written down for
+  const fits = (name: string): boolean =>
+    file !== undefined || (isLoopback(url) && !(name === 'MILLRACE_KEY' && local !== null))
+  const given = ['MILLRACE_KEY', 'MILLRACE_ROOT_KEY'].filter((name) => env[name]?.trim())
+  const name = given.find((one) => !sources[one]) ?? given.find(fits)
+  if (name === undefined) return { url, file, key: isLoopback(url) ? keyFromFolder(env) : null }
+  const source = sources[name] ? `${name} in ${sources[name]}` : name
+  return { url, file, key: { value: env[name]!.trim(), source } }
 }
 
 /**
@@ -34,7 +42,9 @@ export function findServer(env: Io['env']): Server {
  * @throws INVALID_SETTING
  */
 export function connect(io: Io, database?: string): Client {
-  const { url, key } = findServer(io.env)
+  const { url, file, key } = findServer(io.env, io.sources)
+  if (file !== undefined && URL.canParse(url) && !isLoopback(url))
+    io.stderr.write(`Using ${new URL(url).origin} (MILLRACE_URL in ${file}).\n`)
   try {
     return createClient({ url, key: key?.value ?? null, fetch: io.fetch, database })
   } catch (error) {
@@ -53,13 +63,13 @@ export function isLoopback(url: string): boolean {
 }
 
 function folderOf(env: Io['env']): string {
-  return env.MILLRACE_DATA_DIR?.trim() || '.millrace'
+  return unquoted(env.MILLRACE_DATA_DIR?.trim() ?? '') || '.millrace'
 }
 
 function keyFromFolder(env: Io['env']): Server['key'] {
   const source = join(folderOf(env), 'root-key')
   try {
-    const value = readFileSync(source, 'utf8').trim()
+    const value = readTextFile(source).trim()
     return value === '' ? null : { value, source }
   } catch {
     // missing, or owned by another user: the server will say that it needs a key

@@ -6,7 +6,8 @@ const notes = `
 For a first look and for development. It creates its tables, listens on loopback only,
 and allows http and private webhook targets. Without DATABASE_URL it starts the
 embedded Postgres in MILLRACE_DATA_DIR (default: .millrace), which keeps the data and
-the keys. Ctrl-C stops everything.`
+the keys. From a .env file, it only takes a database on this computer.
+Ctrl-C stops everything.`
 
 /** `millrace dev` */
 export function addDev(program: Command, cli: Cli): void {

@@ -24,9 +24,10 @@ export function explainError(error: unknown, io: Io): string {
 const plainReasons = new Set(['ECONNREFUSED', 'ECONNRESET', 'UND_ERR_SOCKET'])
 
 function unreachable(error: MillraceError, io: Io): string {
-  const { url } = findServer(io.env)
+  const { url, file } = findServer(io.env, io.sources)
   const reason = reasonOf(error.cause)
   const detail = reason === '' || plainReasons.has(reason) ? '' : ` (${reason})`
+  if (file !== undefined) return `${error.message}${detail}: start your app, or check MILLRACE_URL in ${file}`
   const advice = isLoopback(url)
     ? 'start it with `npx millrace dev`, or set MILLRACE_URL'
     : 'check MILLRACE_URL'
@@ -41,7 +42,7 @@ function reasonOf(cause: unknown): string {
 }
 
 function unauthorized(io: Io): string {
-  const { url, key } = findServer(io.env)
+  const { url, key } = findServer(io.env, io.sources)
   if (key !== null)
     return `the server at ${url} does not accept the key from ${key.source}: set MILLRACE_KEY to one of its API keys, or to its MILLRACE_ROOT_KEY`
   return `the server at ${url} requires a key: set MILLRACE_KEY${

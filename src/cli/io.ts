@@ -1,3 +1,4 @@
+import type { FoundSettings } from '../node/env-files.ts'
 import type { Clock } from '../ports/ports.ts'
 
 /** An output for text. */
@@ -12,11 +13,12 @@ export interface TextOutput {
 }
 
 /** Everything a command needs of the process that runs it. */
-export interface Io {
+export interface Io extends FoundSettings {
   stdin: AsyncIterable<Uint8Array> & { readonly isTTY: boolean }
   stdout: TextOutput
   stderr: TextOutput
-  env: Record<string, string | undefined>
+  /** The project's folder, with its `.env` files. */
+  cwd: string
   /** Aborted by Ctrl-C or SIGTERM: stop, clean up, return. */
   signal: AbortSignal
   fetch: typeof globalThis.fetch

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import type { Cli } from './io.ts'
+import type { MigrateFlags } from './run-migrate.ts'
 
 const notes = `
 It uses DATABASE_URL_UNPOOLED, or DATABASE_URL, and the schema MILLRACE_SCHEMA. Any number
@@ -14,11 +15,12 @@ export function addMigrate(program: Command, cli: Cli): void {
     .summary('create the tables, or bring them up to this version')
     .description('Creates the tables, or brings them up to this version.')
     .option('--dry-run', 'print the plan, including grants, and change nothing')
+    .option('--deploy', 'fail unless the environment, not a .env file, names the database')
     .option('--role <role>', 'grant this role what Millrace needs')
     .addHelpText('after', notes)
-    .action(async ({ dryRun = false, role }: { dryRun?: boolean; role?: string }) => {
+    .action(async ({ dryRun = false, deploy = false, role }: Partial<MigrateFlags>) => {
       // the drivers take a while to load, and commands without a database don't need them
       const { runMigrate } = await import('./run-migrate.ts')
-      await runMigrate(cli.io, { dryRun, role })
+      await runMigrate(cli.io, { dryRun, deploy, role })
     })
 }

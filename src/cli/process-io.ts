@@ -17,6 +17,8 @@ export function createProcessIo(): Io {
     stdout: output(process.stdout, stop.signal),
     stderr: output(process.stderr, stop.signal),
     env: process.env,
+    sources: {},
+    cwd: '.',
     signal: stop.signal,
     fetch: (input, init) => globalThis.fetch(input, init),
     clock: systemClock,

@@ -28,7 +28,7 @@ import { addTenants } from './work/tenants.ts'
 import { addTopics } from './work/topics.ts'
 
 const settingsHelp = `
-Settings:
+Settings, from the environment or from .dev.vars, .env.local and .env:
   MILLRACE_URL       the address of the server (default: the one started in this folder,
                      or http://localhost:8787)
   MILLRACE_KEY       its API key (default: .millrace/root-key, written by the server

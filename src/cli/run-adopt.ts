@@ -1,10 +1,11 @@
 import { adoptEnvironment, type Adopted, type Identity } from '../db/adopt-environment.ts'
 import { joinDatabases } from '../databases/join-databases.ts'
 import { isMillraceError, MillraceError } from '../errors/millrace-error.ts'
+import { settingsIn } from './chosen-database.ts'
 import type { Io } from './io.ts'
 import { printable } from './printable.ts'
 import { createStyle } from './style.ts'
-import { settingsIn, withDatabase, withDatabases } from './with-database.ts'
+import { withDatabase, withDatabases } from './with-database.ts'
 
 /** The options of `millrace adopt`. */
 export interface AdoptFlags {

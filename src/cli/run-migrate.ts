@@ -4,19 +4,23 @@ import { migrate, type Migrated } from '../db/migrate/migrate.ts'
 import type { MigrationFile } from '../db/migrate/migration-file.ts'
 import { readMigrationFiles } from '../db/migrate/node-files.ts'
 import { objectsOf } from '../db/migrate/objects.ts'
+import { forDeploy, settingsIn } from './chosen-database.ts'
 import type { Io } from './io.ts'
 import { createStyle } from './style.ts'
-import { settingsIn, withDatabase, withDatabases } from './with-database.ts'
+import { withDatabase, withDatabases } from './with-database.ts'
 
 /** What {@link runMigrate} takes. */
 export interface MigrateFlags {
   dryRun: boolean
+  /** Only the real environment may name the database. */
+  deploy: boolean
   /** The role to grant what running Millrace needs. */
   role: string | undefined
 }
 
 /** Migrates the tables to this version, or says what it would do; several databases become one installation. */
-export async function runMigrate(io: Io, { dryRun, role }: MigrateFlags): Promise<void> {
+export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFlags): Promise<void> {
+  const io = deploy ? forDeploy(given) : given
   await withDatabase(io, 'millrace migrate', async ({ db, description }, settings) => {
     const files = await readMigrationFiles()
     const { newDatabaseEnvironment: environment } = settings

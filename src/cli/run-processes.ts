@@ -12,15 +12,17 @@ import { aborted } from '../ports/sleep.ts'
 import { createSystemPorts } from '../ports/system-ports.ts'
 import { required, type Settings } from '../settings/settings.ts'
 import { warnOfUnknownSettings } from '../settings/unknown-settings.ts'
+import { forDevelopment, isNamedByFile, originOf, settingsIn, startingEmbedded } from './chosen-database.ts'
 import type { Io } from './io.ts'
-import { settingsIn } from './with-database.ts'
 
 /** Runs everything in one process, on loopback only. Webhook targets may use http and private addresses. */
-export async function runDev(io: Io, flags: { port?: number }): Promise<void> {
+export async function runDev(anywhere: Io, flags: { port?: number }): Promise<void> {
+  const io = forDevelopment(anywhere)
   const say = (line: string): void => io.stdout.write(`${line}\n`)
   const ports = createSystemPorts(createTerminalLog((line) => io.stderr.write(`${line}\n`)))
   const given = settingsOf({ ...io, env: { MILLRACE_ALLOW_INSECURE_TARGETS: '1', ...io.env } }, ports, flags)
-  const settings = await withLocalKeys(given)
+  const settings = await withLocalKeys(startingEmbedded(given, io))
+  if (settings.databaseUrl !== null) say(`Using ${originOf(io)}.`)
   void aborted(io.signal).then(() => say('Stopping …'))
   const consoleFolder = builtConsole(say)
   let forgetUrl = (): void => {}
@@ -77,9 +79,10 @@ export async function runForward(io: Io): Promise<void> {
   await runProcess({ name: 'millrace forwarder', settings, ports, deliver: true }, io.signal)
 }
 
-function settingsOf({ env }: Pick<Io, 'env'>, { log }: Ports, { port }: { port?: number } = {}): Settings {
-  warnOfUnknownSettings(env, log)
-  return settingsIn({ env: port === undefined ? env : { ...env, PORT: String(port) } })
+function settingsOf(io: Io, { log }: Ports, { port }: { port?: number } = {}): Settings {
+  warnOfUnknownSettings(io.env, log)
+  if (isNamedByFile(io)) log.info({}, `Using ${originOf(io)}`)
+  return settingsIn(port === undefined ? io : { ...io, env: { ...io.env, PORT: String(port) } })
 }
 
 function jsonPorts({ env, stdout }: Io): Ports {

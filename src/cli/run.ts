@@ -1,5 +1,6 @@
 import { CommanderError, type Command } from 'commander'
 import { isMillraceError } from '../errors/millrace-error.ts'
+import { withEnvFiles } from '../node/env-files.ts'
 import { explainError } from './explain-error.ts'
 import type { Cli, Io } from './io.ts'
 import { createProgram } from './program.ts'
@@ -18,7 +19,8 @@ const wrongEnvironment = 78
  * @returns the exit code: 0, 1 for a failure, 2 for wrong usage, 78 when the database belongs to another
  *   environment (W7), 130 when it was stopped half-way
  */
-export async function runCli(args: readonly string[], io: Io): Promise<number> {
+export async function runCli(args: readonly string[], given: Io): Promise<number> {
+  const io: Io = { ...given, ...withEnvFiles(given.env, given.cwd, (line) => complain(given, line)) }
   const cli: Cli = { io, exitCode: 0 }
   const program = createProgram(cli)
   try {

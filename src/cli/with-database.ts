@@ -1,8 +1,8 @@
 import { openDatabase, type OpenedDatabase } from '../node/open-database.ts'
-import { withDatabasesFile } from '../node/databases-file.ts'
 import { openDatabases, settingsOf, type OpenedDatabases } from '../node/open-databases.ts'
-import { readSettings, type Settings } from '../settings/settings.ts'
+import type { Settings } from '../settings/settings.ts'
 import { silentLog } from '../ports/system-ports.ts'
+import { isNamedByFile, originOf, settingsIn, startingEmbedded } from './chosen-database.ts'
 import type { Io } from './io.ts'
 import { createStyle } from './style.ts'
 
@@ -31,20 +31,19 @@ export async function withDatabase(
   }
   const several = settings.databases.length > 1
   for (const name of several ? settings.databases.map((one) => one.name) : [null]) {
-    const own = name === null ? settings : settingsOf(settings, name)
+    const own = name === null ? startingEmbedded(settings, io) : settingsOf(settings, name)
     const opened = await openDatabase(own, { log: silentLog, applicationName, progress })
-    const description = name === null ? opened.description : `${name}, ${opened.description}`
+    const description =
+      name === null ? `${opened.description} (${originOf(io)})` : `${name}, ${opened.description}`
     try {
       await work({ ...opened, name, description }, own)
+    } catch (error) {
+      if (isNamedByFile(io)) io.stderr.write(`The database is ${description}.\n`)
+      throw error
     } finally {
       await opened.close()
     }
   }
-}
-
-/** The settings from the environment; MILLRACE_DATABASES may name a file. */
-export function settingsIn({ env }: Pick<Io, 'env'>): Settings {
-  return readSettings(withDatabasesFile(env))
 }
 
 /** Like {@link withDatabase}, for work on the whole installation: opens all of its databases at once. */
@@ -54,5 +53,5 @@ export async function withDatabases(
   work: (opened: OpenedDatabases) => Promise<void>,
 ): Promise<void> {
   const opened = await openDatabases(settingsIn(io), { log: silentLog, applicationName })
-  await work(opened).finally(opened.close)
+  await work({ ...opened, description: `${opened.description} (${originOf(io)})` }).finally(opened.close)
 }

@@ -3,6 +3,7 @@ import { mkdir, readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
 import type { Settings } from '../settings/settings.ts'
 import { explainFolder } from './open-database.ts'
+import { decodeText } from './text-file.ts'
 
 /** The file with the root key of a development server, in the data folder. */
 export const rootKeyFile = 'root-key'
@@ -18,7 +19,11 @@ export async function withLocalKeys(settings: Settings): Promise<LocalSettings> 
   await makeFolder(dataDir)
   const rootKey = settings.rootKey ?? (await localKey(dataDir, rootKeyFile, 'mr_root_'))
   const encryptionKey = settings.encryptionKey ?? (await localKey(dataDir, encryptionKeyFile, 'mr_enc_'))
-  return { ...settings, rootKey, encryptionKey }
+  // secrets from before a key was set stay readable
+  const stored = await readLocalKey(dataDir, encryptionKeyFile)
+  const isKnown = stored === null || [encryptionKey, ...settings.previousEncryptionKeys].includes(stored)
+  const previousEncryptionKeys = [...settings.previousEncryptionKeys, ...(isKnown ? [] : [stored])]
+  return { ...settings, rootKey, encryptionKey, previousEncryptionKeys }
 }
 
 /** A new folder tells git to ignore it: it holds the data, and the keys to it. */
@@ -46,7 +51,7 @@ async function localKey(dataDir: string, file: string, prefix: string): Promise<
 /** Reads a key from the data folder; null if there is none. */
 export async function readLocalKey(dataDir: string, file: string): Promise<string | null> {
   try {
-    return (await readFile(join(dataDir, file), 'utf8')).trim() || null
+    return decodeText(await readFile(join(dataDir, file))).trim() || null
   } catch {
     return null
   }

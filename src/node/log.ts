@@ -1,4 +1,5 @@
 import pino from 'pino'
+import { unquoted } from '../db/address/read-address.ts'
 import { describeError, loggable } from '../errors/describe-error.ts'
 import { isMillraceError, MillraceError } from '../errors/millrace-error.ts'
 import type { Log } from '../ports/ports.ts'
@@ -19,7 +20,8 @@ const levels = ['debug', 'info', 'warn', 'error']
  * @throws INVALID_SETTING for an unknown level
  */
 export function createJsonLog(options: JsonLogOptions = {}): Log {
-  const level = (options.level ?? process.env.MILLRACE_LOG_LEVEL)?.trim() || 'info'
+  const level =
+    unquoted((options.level ?? process.env.MILLRACE_LOG_LEVEL ?? '').trim()).toLowerCase() || 'info'
   if (!levels.includes(level)) {
     const details = { setting: 'MILLRACE_LOG_LEVEL' }
     throw new MillraceError('INVALID_SETTING', `MILLRACE_LOG_LEVEL must be one of: ${levels.join(', ')}`, {

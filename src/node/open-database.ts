@@ -1,4 +1,6 @@
 import { join, resolve } from 'node:path'
+import { placeOf } from '../db/address/read-address.ts'
+import { readDatabaseUrl } from '../db/drivers/database-url.ts'
 import { createNodePostgresDb } from '../db/drivers/node-postgres.ts'
 import { openDb } from '../db/drivers/open.ts'
 import { migrate, type Migrated } from '../db/migrate/migrate.ts'
@@ -58,8 +60,8 @@ async function openByUrl(
     applicationName,
     idleMs,
   })
-  const { hostname, port, pathname } = new URL(url)
-  const description = `Postgres at ${hostname}${port === '' ? '' : `:${port}`}${pathname}`
+  const { host, port, path } = placeOf(readDatabaseUrl(url))
+  const description = `Postgres at ${host}${port === '' ? '' : `:${port}`}${path}`
   return { db, description, close: () => db.close() }
 }
 

@@ -1,3 +1,4 @@
+import { connectionStringOf } from '../db/drivers/database-url.ts'
 import { isMillraceError } from '../errors/millrace-error.ts'
 import type { Ports } from '../ports/ports.ts'
 import { aborted } from '../ports/sleep.ts'
@@ -102,7 +103,7 @@ async function addGateway(http: RunningHttp | null, url: string | null, { log }:
   if (http === null || url === null) return
   const { createGatewayRoutes } = await import('../gateway/neon-gateway.ts')
   try {
-    http.addGateway(createGatewayRoutes({ connectionString: url, log }))
+    http.addGateway(createGatewayRoutes({ connectionString: connectionStringOf(url), log }))
   } catch (error) {
     // a database that requires TLS gets no gateway: it is Neon's own, or Neon's driver can't use it
     if (!isMillraceError(error)) throw error

@@ -1,3 +1,5 @@
+import { readAddress, type Refuse } from '../db/address/read-address.ts'
+
 /** One of several databases of an installation. */
 export interface NamedDatabase {
   /** 1 to 32 lower-case letters, digits and `-`, beginning with a letter. */
@@ -6,24 +8,24 @@ export interface NamedDatabase {
 }
 
 /**
- * Parses MILLRACE_DATABASES: `home=postgres://…, eu=postgres://…`, separated by commas or line breaks. Lines that
- * begin with `#` are comments.
+ * Parses MILLRACE_DATABASES: `home=postgres://…, eu=postgres://…`, separated by commas or line breaks. As in a
+ * `.env` file, an address can be in quotes, and `#` starts a comment.
  *
  * @param refuse called with a message that never contains a URL, because that contains a password
  */
-export function parseDatabases(text: string, refuse: (problem: string) => never): NamedDatabase[] {
-  const entries: string[] = []
-  const lines = text.split('\n').filter((line) => !line.trimStart().startsWith('#'))
-  for (const part of lines.flatMap((line) => line.split(',')).map((one) => one.trim())) {
-    // a URL can contain commas between its hosts
-    if (entries.length > 0 && part !== '' && !part.includes('=postgres'))
-      entries.push(`${entries.pop()},${part}`)
-    else if (part !== '') entries.push(part)
-  }
+export function parseDatabases(text: string, refuse: Refuse): NamedDatabase[] {
+  const entries = text
+    .replace(/(^|\s)#.*/g, '')
+    // a comma can also be part of an address
+    .split(/[\r\n]|,(?=[\s,]|$|[^,/@]*:\/\/)/)
+    .map((entry) => entry.trim())
+    .filter(Boolean)
+  if (entries.length === 0) refuse('names no database')
   const databases = entries.map((entry, index) => {
-    const [, name = '', url = ''] = /^([a-z][a-z0-9-]{0,31})=(postgres(?:ql)?:\/\/\S+)$/.exec(entry) ?? []
-    if (!URL.canParse(url)) refuse(`must be a list of name=postgres://…: entry ${index + 1} is not`)
-    return { name, url }
+    const [, name, url] = /^(?:export\s+)?([a-z][a-z0-9-]{0,31})\s*=\s*(\S+)$/.exec(entry) ?? []
+    if (name === undefined || url?.split('://').length !== 2)
+      refuse(`must be a list of name=postgres://…, with names in lower case: entry ${index + 1} is not`)
+    return { name, url: readAddress(url, (problem) => refuse(`has an entry "${name}" that ${problem}`)) }
   })
   const twice = databases.find(({ name }, index) => databases.findIndex((one) => one.name === name) < index)
   if (twice !== undefined) refuse(`names "${twice.name}" twice`)

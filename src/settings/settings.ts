@@ -1,4 +1,4 @@
-import { MillraceError } from '../errors/millrace-error.ts'
+import { readAddress, refuseSetting as refuse, unquoted } from '../db/address/read-address.ts'
 import { environmentNameRule, isEnvironmentName } from '../schema/labels.ts'
 import { assertSchemaName } from '../schema/names.ts'
 import { parseDatabases, type NamedDatabase } from './named-databases.ts'
@@ -96,7 +96,7 @@ export interface DoorbellSettings {
   host: string
 }
 
-/** Environment variables or bindings. Only strings are read. */
+/** Environment variables or bindings. Strings, numbers and booleans are read. */
 export type Environment = Record<string, unknown>
 
 /**
@@ -119,7 +119,7 @@ export function readSettings(env: Environment): Settings {
     schema,
     rootKey: secretKey(env, 'MILLRACE_ROOT_KEY'),
     encryptionKey: secretKey(env, 'MILLRACE_ENCRYPTION_KEY'),
-    previousEncryptionKeys: list(env, 'MILLRACE_PREVIOUS_ENCRYPTION_KEYS'),
+    previousEncryptionKeys: previousKeys(env),
     environment,
     newDatabaseEnvironment: environment === 'production' ? named : environment,
     allowedOrigins: list(env, 'MILLRACE_ALLOWED_ORIGINS').map(origin),
@@ -166,7 +166,7 @@ function sleepSettings(env: Environment): SleepSettings {
 }
 
 function mcpSettings(env: Environment): McpSettings {
-  const tools = list(env, 'MILLRACE_MCP_TOOLS')
+  const tools = list(env, 'MILLRACE_MCP_TOOLS').map((tool) => tool.toLowerCase())
   const known = ['publish', 'send', 'redrive'] as const
   if (tools.some((tool) => !(known as readonly string[]).includes(tool)))
     refuse('MILLRACE_MCP_TOOLS', `may name: ${known.join(', ')}`)
@@ -203,7 +203,7 @@ function doorbellSettings(env: Environment): DoorbellSettings {
 /** It has to be too long to guess. */
 function doorbellSecret(env: Environment): string | null {
   const name = 'MILLRACE_DOORBELL_SECRET'
-  const value = text(env, name)
+  const value = exactText(env, name)
   if (value !== null && !/^[\x21-\x7e]{24,256}$/.test(value))
     refuse(name, 'must have 24 to 256 printable ASCII characters without spaces (openssl rand -hex 24)')
   if (value !== null && isGuessable(value))
@@ -221,13 +221,21 @@ function httpUrl(env: Environment, name: string): string | null {
 }
 
 function origin(value: string): string {
-  if (URL.canParse(value) && new URL(value).origin === value) return value
+  const url = URL.canParse(value) ? new URL(value) : null
+  if (url !== null && url.href === `${url.origin}/`) return url.origin
   return refuse('MILLRACE_ALLOWED_ORIGINS', 'must hold origins such as https://app.example.com')
 }
 
 function text(env: Environment, name: string): string | null {
+  return unquoted(exactText(env, name) ?? '') || null
+}
+
+/** Keys keep their quotes: secrets may have been encrypted with them. */
+function exactText(env: Environment, name: string): string | null {
   const value = env[name]
-  return typeof value === 'string' && value.trim() !== '' ? value.trim() : null
+  // Wrangler's `vars` keep the types of TOML and JSON
+  const isPlain = ['string', 'number', 'boolean'].includes(typeof value)
+  return (isPlain && String(value).trim()) || null
 }
 
 function environmentName(env: Environment, name: string): string | null {
@@ -241,24 +249,15 @@ function targets(env: Environment): string[] {
   return value === null ? [] : parseAllowedTargets(value)
 }
 
-function refuse(name: string, problem: string): never {
-  throw new MillraceError('INVALID_SETTING', `${name} ${problem}`, { details: { setting: name } })
-}
-
 function namedDatabases(env: Environment): NamedDatabase[] {
   const name = 'MILLRACE_DATABASES'
   const value = text(env, name)
   return value === null ? [] : parseDatabases(value, (problem) => refuse(name, problem))
 }
 
-/** The message never contains the URL, because that contains a password. */
 function databaseUrl(env: Environment, name: string): string | null {
   const value = text(env, name)
-  if (value === null) return null
-  if (!/^postgres(ql)?:\/\//.test(value)) refuse(name, 'must begin with postgres:// or postgresql://')
-  if (!URL.canParse(value))
-    refuse(name, 'is not a valid URL (is a special character in the password not encoded?)')
-  return value
+  return value && readAddress(value, (problem) => refuse(name, problem))
 }
 
 function oneOf<Choice extends string>(
@@ -268,12 +267,15 @@ function oneOf<Choice extends string>(
 ): Choice {
   const value = text(env, name)
   if (value === null) return choices[0]
-  return choices.find((choice) => choice === value) ?? refuse(name, `must be one of: ${choices.join(', ')}`)
+  return (
+    choices.find((choice) => choice === value.toLowerCase()) ??
+    refuse(name, `must be one of: ${choices.join(', ')}`)
+  )
 }
 
 /** Anyone who guesses this key has full access. */
 function secretKey(env: Environment, name: string): string | null {
-  const value = text(env, name)
+  const value = exactText(env, name)
   if (value !== null && value.length < 16) refuse(name, `must have at least 16 characters: ${keyAdvice}`)
   if (value !== null && isGuessable(value)) refuse(name, `is too easy to guess: ${keyAdvice}`)
   return value
@@ -294,17 +296,23 @@ function isGuessable(value: string): boolean {
   return new Set(own.filter(Boolean)).size < 8
 }
 
-/** Parses a list separated by commas, without the spaces around its entries. */
+/** Parses a list separated by commas, spaces or line breaks. In Wrangler's `vars`, it can be an array. */
 function list(env: Environment, name: string): string[] {
-  return (text(env, name) ?? '')
+  const value = env[name]
+  return (Array.isArray(value) ? value.join() : (text(env, name) ?? '')).split(/[\s,]+/).filter(Boolean)
+}
+
+/** Only commas separate them, because a key can contain spaces. */
+function previousKeys(env: Environment): string[] {
+  return (exactText(env, 'MILLRACE_PREVIOUS_ENCRYPTION_KEYS') ?? '')
     .split(',')
     .map((entry) => entry.trim())
     .filter(Boolean)
 }
 
 function flag(env: Environment, name: string, otherwise: boolean): boolean {
-  const value = text(env, name)
-  if (value === null) return otherwise
+  const value = text(env, name)?.toLowerCase()
+  if (value === undefined) return otherwise
   if (['1', 'true', 'on', 'yes'].includes(value)) return true
   if (['0', 'false', 'off', 'no'].includes(value)) return false
   return refuse(name, 'must be 1 or 0')

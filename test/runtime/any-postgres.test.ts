@@ -1,13 +1,10 @@
-import { once } from 'node:events'
 import { readFileSync } from 'node:fs'
-import { connect, createServer, type AddressInfo } from 'node:net'
-import { pipeline } from 'node:stream'
-import { TLSSocket } from 'node:tls'
 import type { WorkerOptions } from 'miniflare'
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { createClient } from '../../src/client/client.ts'
 import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
 import { createMillrace } from '../../src/millrace.ts'
+import { behindTls } from '../support/behind-tls.ts'
 import { databaseRoutes } from '../support/database-routes.ts'
 import type { TestDatabase } from '../support/database.ts'
 import { appSettings, doMainJob, mainJobDone } from '../support/main-job.ts'
@@ -121,19 +118,7 @@ it.runIf(hasOpenssl)('a Worker connects with TLS, but only to a certificate that
   const authority = createAuthority()
   onTestFinished(() => authority.remove())
   let certificate = authority.issue('127.0.0.1')
-  const url = new URL(database.url)
-  const postgres = { host: url.hostname, port: Number(url.port) }
-  // the client asks for TLS, and the server agrees with one byte
-  const server = createServer((plain) =>
-    plain.once('data', () => {
-      plain.write('S')
-      const secure = new TLSSocket(plain, { isServer: true, ...certificate })
-      pipeline(secure, connect(postgres), secure, () => {})
-    }),
-  )
-  await once(server.listen(0, '127.0.0.1'), 'listening')
-  onTestFinished(() => void server.close())
-  url.host = `127.0.0.1:${(server.address() as AddressInfo).port}`
+  const url = await behindTls(database.url, () => certificate)
   url.searchParams.set('sslmode', 'verify-full')
   const tlsOptions = { trustedCertificates: [readFileSync(authority.path, 'utf8')] }
   const { origin } = await startExample(

@@ -1,11 +1,12 @@
 import { existsSync } from 'node:fs'
 import { createClient } from '../../client/client.ts'
+import { settingsIn } from '../chosen-database.ts'
 import { findServer } from '../connection.ts'
 import type { Cli, Io } from '../io.ts'
 import { packageVersion } from '../../node/package-version.ts'
 import { createStyle } from '../style.ts'
 import type { Settings } from '../../settings/settings.ts'
-import { settingsIn, withDatabase, type NamedDatabase } from '../with-database.ts'
+import { withDatabase, type NamedDatabase } from '../with-database.ts'
 import { addressFindings } from './address-findings.ts'
 import {
   clockSkew,
@@ -47,7 +48,7 @@ export async function runDoctor(cli: Cli, json: boolean): Promise<void> {
 /** The database works without a server, so a missing one is only a warning. */
 async function httpServer(io: Io): Promise<Finding[]> {
   const topic = 'server'
-  const { url, key } = findServer(io.env)
+  const { url, key } = findServer(io.env, io.sources)
   try {
     const client = createClient({ url, key: key?.value ?? null, fetch: io.fetch, timeoutMs: serverMs })
     const health = await client.health({ signal: io.signal })

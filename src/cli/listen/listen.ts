@@ -111,7 +111,7 @@ function checkFlags(io: Io, flags: ListenFlags): void {
     }
     return
   }
-  const { url } = findServer(io.env)
+  const { url } = findServer(io.env, io.sources)
   if (flags.publicUrl === undefined && !isLoopback(url)) {
     throw usageError(
       `the server at ${url} cannot reach 127.0.0.1: set --public-url to the URL where it can reach this receiver`,

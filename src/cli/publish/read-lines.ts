@@ -1,6 +1,8 @@
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
+import { buffer } from 'node:stream/consumers'
 import { MillraceError } from '../../errors/millrace-error.ts'
+import { asUtf8, encodingOf } from '../../node/text-file.ts'
 import type { Io } from '../io.ts'
 
 /** A line of a file. */
@@ -28,11 +30,13 @@ const maxLineBytes = 4 * 1024 * 1024
  * @throws BAD_REQUEST if it can't be read
  */
 export async function openSource(io: Io, file: string): Promise<Source> {
-  if (file === '-') return { chunks: io.stdin, totalBytes: null }
+  if (file === '-') return { chunks: asUtf8(io.stdin), totalBytes: null }
   try {
     const found = await stat(file)
     if (found.isDirectory()) throw new MillraceError('BAD_REQUEST', `${file} is a folder`)
-    return { chunks: createReadStream(file), totalBytes: found.isFile() ? found.size : null }
+    // positions count bytes of UTF-8
+    const hasSize = found.isFile() && encodingOf(await buffer(createReadStream(file, { end: 1 }))) === 'utf-8'
+    return { chunks: asUtf8(createReadStream(file)), totalBytes: hasSize ? found.size : null }
   } catch (error) {
     if (error instanceof MillraceError) throw error
     const { code } = error as NodeJS.ErrnoException

@@ -1,17 +1,18 @@
-import { MillraceError } from '../../errors/millrace-error.ts'
+import { placeOf, readAddress, refuseSetting, severalHosts } from '../address/read-address.ts'
 
 /**
- * Checks a connection string before a driver sees it, because the error messages of drivers contain the whole
+ * Reads a connection string before a driver sees it, because the error messages of drivers contain the whole
  * string, with the password. This message never contains any of it.
  *
  * @param setting the name of the setting it came from
  * @throws INVALID_SETTING
  */
-export function assertDatabaseUrl(url: string | undefined, setting: string): asserts url is string {
-  const problem = problemOf(url)
-  if (problem !== undefined) {
-    throw new MillraceError('INVALID_SETTING', `${setting} ${problem}`, { details: { setting } })
-  }
+export function readDatabaseUrl(url: string | undefined, setting = 'DATABASE_URL'): string {
+  if (url === undefined) refuseSetting(setting, 'is not set (`npx millrace dev` prints one for development)')
+  if (typeof url !== 'string' || url.trim() === '') refuseSetting(setting, 'is empty')
+  const address = readAddress(url, (problem) => refuseSetting(setting, problem))
+  if (/^[^/].*,/.test(placeOf(address).host)) refuseSetting(setting, severalHosts)
+  return address
 }
 
 /**
@@ -21,19 +22,35 @@ export function assertDatabaseUrl(url: string | undefined, setting: string): ass
  * @throws INVALID_SETTING
  */
 export function assertDatabaseUrls({ url, directUrl }: { url?: string; directUrl?: string }): void {
-  assertDatabaseUrl(url, 'DATABASE_URL')
-  if (directUrl !== undefined) assertDatabaseUrl(directUrl, 'DATABASE_URL_UNPOOLED')
+  readDatabaseUrl(url)
+  if (directUrl !== undefined) readDatabaseUrl(directUrl, 'DATABASE_URL_UNPOOLED')
 }
 
-function problemOf(url: string | undefined): string | undefined {
-  if (url === undefined) return 'is not set (`npx millrace dev` prints one for development)'
-  if (typeof url !== 'string' || url.trim() === '') return 'is empty'
-  if (!/^postgres(ql)?:\/\//.test(url)) return 'must begin with postgres:// or postgresql://'
-  try {
-    // the URL of a Unix socket has no host, and the URL parser only accepts that without a user
-    decodeURIComponent(new URL(url.replace(/@(?=[/:?])/, '@localhost')).password)
-    return undefined
-  } catch {
-    return 'is not a valid URL: percent-encode special characters in user and password'
-  }
+/**
+ * Like {@link readDatabaseUrl}, with TLS spelled out for `pg`. Every mode that encrypts also verifies, unless the
+ * address opts out. `pg` 8 does the same, but prints a warning, and `pg` 9 is going to stop verifying.
+ *
+ * @throws INVALID_SETTING
+ */
+export function connectionStringOf(given: string | undefined): string {
+  const address = readDatabaseUrl(given)
+  const url = new URL(address)
+  const query = url.searchParams
+  // `pg` would ignore `sslMode`, and connect unencrypted
+  const tls = Array.from(query).filter(([name]) => /^ssl([-_]?mode|rootcert)?$/i.test(name))
+  if (tls.length === 0) return address
+  for (const [name] of tls) query.delete(name)
+  const { ssl, sslmode, sslrootcert } = Object.fromEntries(
+    tls.map(([name, value]) => [name.toLowerCase().replace(/[-_]/, ''), value]),
+  )
+  const hasFiles = Boolean(sslrootcert) || query.has('sslcert')
+  const mode = sslrootcert === 'system' ? 'verify-full' : sslmode || (hasFiles ? 'verify-full' : ssl)
+  if (sslrootcert && sslrootcert !== 'system') query.set('sslrootcert', sslrootcert)
+  if (mode) query.set('sslmode', modeOf(mode.toLowerCase(), query.get('uselibpqcompat') === 'true'))
+  return url.href
+}
+
+function modeOf(given: string, likeLibpq: boolean): string {
+  if (['disable', 'false', '0'].includes(given)) return 'disable'
+  return given === 'no-verify' || likeLibpq ? given : 'verify-full'
 }

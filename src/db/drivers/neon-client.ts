@@ -1,5 +1,5 @@
 import { neon, type NeonQueryFunction } from '@neondatabase/serverless'
-import { assertDatabaseUrl } from './database-url.ts'
+import { readDatabaseUrl } from './database-url.ts'
 import { throughGateway, type GatewayAddress } from './gateway-address.ts'
 import { routeHttp } from './neon-gateway.ts'
 
@@ -17,8 +17,7 @@ export function lazyNeonClient(
   let made: { address: URL; client: NeonClient } | undefined
   return () => {
     if (made === undefined) {
-      assertDatabaseUrl(url, 'DATABASE_URL')
-      const address = new URL(throughGateway(url, gateway))
+      const address = new URL(throughGateway(readDatabaseUrl(url), gateway))
       if (!address.searchParams.has('application_name'))
         address.searchParams.append('application_name', 'millrace')
       // the password is in a header that `fetch` would take along to the target of a redirect

@@ -1,6 +1,6 @@
 import { invalidInput } from '../../errors/millrace-error.ts'
 import type { DrizzlePg } from '../port.ts'
-import { assertDatabaseUrls } from './database-url.ts'
+import { assertDatabaseUrls, connectionStringOf } from './database-url.ts'
 import { directNeonHost, directNeonUrl } from './neon-url.ts'
 import type { Pool, PooledClient } from './pool.ts'
 
@@ -36,7 +36,7 @@ export function openPool<OwnPool extends object, Client extends PooledClient>(
 ): OwnPool {
   const given = givenPool(options)
   if (given !== undefined) return viewOf(given, prepare)
-  const made = create(options.url ?? '')
+  const made = create(usableUrl(options.url))
   const pool = made as unknown as Pool<Client>
   pool.on('connect', prepare)
   const connect = pool.connect.bind(pool)
@@ -49,6 +49,15 @@ export function openPool<OwnPool extends object, Client extends PooledClient>(
   return made
 }
 
+/** Empty if it is invalid, which the first connection reports. */
+function usableUrl(url: string | undefined): string {
+  try {
+    return connectionStringOf(url)
+  } catch {
+    return ''
+  }
+}
+
 /**
  * How to connect without the pool.
  *
@@ -59,7 +68,10 @@ export function directSettings<OwnPool extends object>(options: PoolOptions<OwnP
   const given = givenPool(options)
   if (given === undefined || directUrl !== undefined) {
     assertDatabaseUrls({ url: url ?? directUrl, directUrl })
-    return { connectionString: directUrl ?? directNeonUrl(url!) }
+    return {
+      connectionString:
+        directUrl === undefined ? directNeonUrl(connectionStringOf(url)) : connectionStringOf(directUrl),
+    }
   }
   const { options: settings } = given as { options: ConnectionSettings }
   const { connectionString, host, password, ssl } = settings

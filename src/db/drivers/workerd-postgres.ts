@@ -7,7 +7,7 @@ import { batchInTransaction } from '../batch.ts'
 import type { Db, DrizzlePg, Executor } from '../port.ts'
 import { createSettingsGuard } from '../settings-guard.ts'
 import { translated } from '../run.ts'
-import { assertDatabaseUrl } from './database-url.ts'
+import { connectionStringOf } from './database-url.ts'
 import { assertUncached, bypassCache, isHyperdriveUrl } from './hyperdrive.ts'
 import { hasNodeModules, withConnections } from './invocation-scope.ts'
 import type { NodePostgresOptions } from './node-postgres.ts'
@@ -81,8 +81,8 @@ function connectionsFor({ url, applicationName = 'millrace' }: Options, base: Ba
   let PgPool: typeof Pool | undefined
 
   function open(): Connections {
-    assertDatabaseUrl(url, 'DATABASE_URL')
-    const pool = new PgPool!({ ...poolSettings, connectionString: url, application_name: applicationName })
+    const connectionString = connectionStringOf(url)
+    const pool = new PgPool!({ ...poolSettings, connectionString, application_name: applicationName })
     if (isHyperdrive) pool.on('connect', bypassCache)
     const guarded = guardPool<PoolClient>(pool as never, cutSocket)
     guardPoolSettings(pool, settingsGuard)

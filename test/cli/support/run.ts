@@ -26,6 +26,8 @@ export interface CommandResult {
 /** The surroundings of a command in a test. */
 export interface CommandOptions {
   env?: Record<string, string | undefined>
+  /** Default: a folder without `.env` files. */
+  cwd?: string
   /** Absent: a terminal at which nobody types. */
   stdin?: string | Uint8Array | AsyncIterable<Uint8Array>
   /** What somebody types at the terminal. */
@@ -53,6 +55,8 @@ export function start(args: string[], options: CommandOptions = {}): RunningComm
     stdout: output('out'),
     stderr: output('err'),
     env: options.env ?? {},
+    sources: {},
+    cwd: options.cwd ?? import.meta.dirname,
     signal: stop.signal,
     fetch: options.fetch ?? ((input, init) => globalThis.fetch(input, init)),
     clock: systemClock,

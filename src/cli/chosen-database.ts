@@ -1,0 +1,86 @@
+import { resolve } from 'node:path'
+import { placeOf } from '../db/address/read-address.ts'
+import { savedUrl } from '../embedded/embedded-url.ts'
+import { isMillraceError, MillraceError } from '../errors/millrace-error.ts'
+import { withDatabasesFile } from '../node/databases-file.ts'
+import { addressSettings, settingsOfDatabase, withoutFromFiles } from '../node/env-files.ts'
+import { readSettings, type Settings } from '../settings/settings.ts'
+import { isLoopback } from './connection.ts'
+import type { Io } from './io.ts'
+
+/**
+ * The settings of a command; MILLRACE_DATABASES may name a file.
+ *
+ * @throws INVALID_SETTING with the name of the variable, and of the file that it came from
+ */
+export function settingsIn({ env, sources }: Io): Settings {
+  try {
+    const settings = readSettings(withDatabasesFile(env))
+    return { ...settings, databaseUrl: settings.databaseUrl ?? settings.directUrl }
+  } catch (error) {
+    if (!isMillraceError(error)) throw error
+    const { code, message, details } = error
+    const file = sources[String(details.setting)]
+    throw file === undefined ? error : new MillraceError(code, `${file}: ${message}`, { details })
+  }
+}
+
+/** Where the address of the database came from, such as `DATABASE_URL in .env.local`. */
+export function originOf({ env, sources }: Io): string {
+  const name = addressSettings.find((one) => env[one]?.trim())
+  return name === undefined ? 'DATABASE_URL is not set' : `${name} in ${sources[name] ?? 'the environment'}`
+}
+
+/** Whether a file, not the real environment, names the database. */
+export function isNamedByFile({ env, sources }: Io): boolean {
+  const given = addressSettings.filter((name) => env[name]?.trim())
+  return given.length > 0 && sources[given[0]!] !== undefined
+}
+
+/** The app's file can have the address that `dev` has printed. That server only runs if a command starts it. */
+export function startingEmbedded(settings: Settings, io: Io): Settings {
+  const isEmbedded = isNamedByFile(io) && settings.databaseUrl === savedUrl(resolve(io.cwd, settings.dataDir))
+  return isEmbedded ? { ...settings, databaseUrl: null, directUrl: null } : settings
+}
+
+/** `dev` migrates and delivers, so a file can only give it a database on this computer: it may name production. */
+export function forDevelopment(io: Io): Io {
+  if (!isNamedByFile(io) || isOnThisComputer(io)) return io
+  io.stderr.write(
+    `Ignoring ${originOf(io)}, which isn't a Postgres on this computer. To deliver from it, set the variable in your shell.\n`,
+  )
+  return withoutFromFiles(io, settingsOfDatabase)
+}
+
+/**
+ * A deploy must not pass because it has migrated the database for development.
+ *
+ * @throws INVALID_SETTING unless the real environment names a database
+ */
+export function forDeploy(io: Io): Io {
+  const real = withoutFromFiles(io, settingsOfDatabase)
+  if (settingsIn(real).databaseUrl !== null) return real
+  throw new MillraceError(
+    'INVALID_SETTING',
+    'DATABASE_URL is not set: --deploy needs the address of the deployed database in the environment, and takes none from a file',
+    { details: { setting: 'DATABASE_URL' } },
+  )
+}
+
+function isOnThisComputer(io: Io): boolean {
+  const env = Object.fromEntries(addressSettings.map((name) => [name, io.env[name]]))
+  try {
+    const { databaseUrl, directUrl, databases } = settingsIn({ ...io, env })
+    return (
+      [databaseUrl, directUrl, ...databases.map(({ url }) => url)]
+        .filter((url) => url !== null)
+        .map((url) => placeOf(url).host || io.env.PGHOST || 'localhost')
+        // Cloud SQL's proxy has its sockets in a folder named `project:region:instance`
+        .every((host) => (host.startsWith('/') ? !host.includes(':') : isLoopback(`http://${host}`)))
+    )
+  } catch (error) {
+    if (!isMillraceError(error)) throw error
+    io.stderr.write(`${error.message}\n`)
+    return false
+  }
+}

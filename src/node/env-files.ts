@@ -1,0 +1,110 @@
+import { join } from 'node:path'
+import { parse } from 'dotenv'
+import { readTextFile } from './text-file.ts'
+
+/** The variables of a process. */
+export type Variables = Record<string, string | undefined>
+
+/** An environment, completed from files. */
+export interface FoundSettings {
+  env: Variables
+  /** The file that each variable came from. Those of the real environment aren't listed. */
+  sources: Variables
+}
+
+/** Earlier ones win, as in Wrangler and Next.js. */
+const envFiles = ['.dev.vars', '.env.local', '.env']
+
+/** Other variables in these files, such as PORT, are meant for the app. */
+const ownName = /^(DATABASE_URL(_UNPOOLED)?|MILLRACE_\w+)$/
+
+/** The settings that say where the data is. */
+export const addressSettings: readonly string[] = [
+  'MILLRACE_DATABASES',
+  'DATABASE_URL',
+  'DATABASE_URL_UNPOOLED',
+]
+
+/** These would do harm with another database than the one that they were written for. */
+export const settingsOfDatabase: readonly string[] = [
+  ...addressSettings,
+  ...['MILLRACE_ENCRYPTION_KEY', 'MILLRACE_PREVIOUS_ENCRYPTION_KEYS', 'MILLRACE_ENVIRONMENT'],
+  ...['MILLRACE_ALLOW_INSECURE_TARGETS', 'MILLRACE_DOORBELL_URL', 'MILLRACE_NEON_GATEWAY'],
+]
+
+interface EnvFile {
+  name: string
+  values: Record<string, string>
+}
+
+/**
+ * Adds Millrace's settings from the `.dev.vars`, `.env.local` and `.env` of a folder to the real environment, which
+ * wins, even with an empty value.
+ *
+ * @param warn gets a line for each file or line that can't be read
+ */
+export function withEnvFiles(real: Variables, folder: string, warn: (line: string) => void): FoundSettings {
+  const files = envFiles.map((name) => readEnvFile(folder, name, warn))
+  const all: Variables = Object.assign({}, ...files.map(({ values }) => values).toReversed(), real)
+  const inFiles = files.map(({ values }) => databaseIn(values, all)).find(Boolean)
+  const isOverridden = inFiles !== undefined && (databaseIn(real, all) ?? inFiles) !== inFiles
+  const found: FoundSettings = { env: { ...real }, sources: {} }
+  for (const { name: file, values } of files) {
+    // otherwise, `migrate` could use the direct address of another database
+    const chosen = databaseIn(found.env, all)
+    const isForOther = chosen !== undefined && chosen !== databaseIn(values, all)
+    const leftOut = isOverridden ? settingsOfDatabase : isForOther ? addressSettings : []
+    for (const [name, value] of Object.entries(values)) {
+      if (!ownName.test(name) || found.env[name] !== undefined || leftOut.includes(name)) continue
+      found.env[name] = file === '.dev.vars' ? value : expand(value, all, [name])
+      found.sources[name] = file
+    }
+  }
+  return found
+}
+
+/** Takes back what files have added. */
+export function withoutFromFiles<Found extends FoundSettings>(found: Found, names: readonly string[]): Found {
+  const kept = (all: Variables): Variables =>
+    Object.fromEntries(Object.entries(all).filter(([name]) => !(names.includes(name) && found.sources[name])))
+  return { ...found, env: kept(found.env), sources: kept(found.sources) }
+}
+
+function databaseIn(values: Variables, all: Variables): string | undefined {
+  const address = values.MILLRACE_DATABASES || values.DATABASE_URL
+  return address && expand(address, all, [])
+}
+
+function readEnvFile(folder: string, name: string, warn: (line: string) => void): EnvFile {
+  let text = ''
+  try {
+    text = readTextFile(join(folder, name))
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException
+    // Python's virtual environments are often a folder named .env
+    if (code !== 'ENOENT' && code !== 'EISDIR')
+      warn(`${name} can't be read (${code}), so its settings are missing`)
+  }
+  const values = parse(text)
+  if (text.includes('\0'))
+    warn(`${name} mixes UTF-8 and UTF-16, so settings may be missing: save it as UTF-8`)
+  for (const [, setting = ''] of text.matchAll(/^[ \t]*(?:set +|\$env:)?(\w+)/gim))
+    if (ownName.test(setting) && !(setting in values)) warn(`${name}: write ${setting} as ${setting}=value`)
+  // Without quotes, # starts a comment. Half a password must not pass for a host, so let the address be refused.
+  for (const setting of addressSettings) {
+    const value = values[setting]
+    if (value && /^\S*@/.test(text.split(`${value}#`)[1] ?? '')) values[setting] = `${value}#@`
+  }
+  return { name, values }
+}
+
+/** Replaces `$NAME`, `${NAME}` and `${NAME:-default}`. An unknown name stays, since it may be part of a password. */
+function expand(value: string, all: Variables, within: readonly string[]): string {
+  const reference = /\\\$|\$\{(\w+)(?::-([^}]*))?\}|\$([A-Za-z]\w*)/g
+  return value.replace(reference, (whole, braced?: string, otherwise?: string, bare?: string) => {
+    const name = braced ?? bare
+    if (name === undefined) return '$'
+    const other = Object.hasOwn(all, name) && !within.includes(name) ? all[name] : undefined
+    return other ? expand(other, all, [...within, name]) : (otherwise ?? other ?? whole)
+  })
+}
