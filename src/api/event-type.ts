@@ -36,6 +36,12 @@ export interface EventTypeFields {
   onMismatch: 'refuse' | 'report'
 }
 
+/** What `eventTypes.set` takes. */
+export interface GivenEventType extends Partial<Omit<EventTypeFields, 'schema'>> {
+  /** A JSON Schema, or a schema whose library can give one, as Zod 4 and ArkType do. */
+  schema?: JsonSchema | { readonly '~standard': object } | null
+}
+
 /** An event type of a stream. */
 export interface EventType extends EventTypeFields {
   /** Such as `order.created`. */

@@ -1,4 +1,5 @@
-import type { EventType, EventTypeFields } from '../api/event-type.ts'
+import type { EventType, GivenEventType } from '../api/event-type.ts'
+import { withJsonSchema } from '../json/standard-schema.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions } from './types.ts'
@@ -14,12 +15,7 @@ export interface EventTypesClient {
    *
    * @throws INVALID_NAME; INVALID_INPUT if the schema is invalid, or if the example doesn't match it
    */
-  set(
-    stream: string,
-    type: string,
-    fields?: Partial<EventTypeFields>,
-    options?: CallOptions,
-  ): Promise<EventType>
+  set(stream: string, type: string, fields?: GivenEventType, options?: CallOptions): Promise<EventType>
   /** Removes a type: its events are no longer checked. @throws NOT_FOUND */
   remove(stream: string, type: string, options?: CallOptions): Promise<void>
 }
@@ -32,7 +28,7 @@ export function createEventTypes(send: Send): EventTypesClient {
     },
     async set(stream, type, fields = {}, { signal } = {}) {
       const path = `${collection(stream)}/${segment('type', type)}`
-      return jsonOf(await send({ method: 'PUT', path, body: bodyOf(fields), signal }))
+      return jsonOf(await send({ method: 'PUT', path, body: bodyOf(withJsonSchema(fields)), signal }))
     },
     async remove(stream, type, { signal } = {}) {
       await send({ method: 'DELETE', path: `${collection(stream)}/${segment('type', type)}`, signal })

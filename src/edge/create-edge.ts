@@ -7,7 +7,7 @@ import { workRoutes } from '../http/work-routes.ts'
 import { completePorts, type GivenPorts } from '../ports/given-ports.ts'
 import type { Ports } from '../ports/ports.ts'
 import type { Written } from '../ports/written.ts'
-import { required, type Environment } from '../settings/settings.ts'
+import { readSettings, required, type Environment } from '../settings/settings.ts'
 import { warnOfUnknownSettings } from '../settings/unknown-settings.ts'
 import { targetPolicyOf } from '../webhooks/sending/allowed-targets.ts'
 import { createDelivery } from '../webhooks/engine/attempt.ts'
@@ -78,9 +78,12 @@ export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
     openSender = ({ policy }) => createFetchSender({ fetch: ports.fetch, policy }),
     mcpRoutes,
     portal,
+    ownDb,
   } = options
 
-  const openedOf = onceFor(async (env) => openEnvironment(env, openDb))
+  const openedOf = onceFor(async (env) =>
+    ownDb === undefined ? openEnvironment(env, openDb) : { settings: readSettings(env), db: ownDb() },
+  )
   /** For environments that represent one of several databases. */
   const sharedOf = new WeakMap<Environment, { name: string; options: SharedOptions }>()
   const partsOf = onceFor(async (env): Promise<WakeParts> => {
@@ -109,6 +112,7 @@ export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
       basePath,
       mcpRoutes: mcpRoutes?.(parts.settings.mcp),
       ...sharedOf.get(env)?.options,
+      ...options.api,
     }
     const doorbell = createOwnDoorbell(required(parts.settings.rootKey, 'MILLRACE_ROOT_KEY'), ports.clock)
     return { ...wakeParts, doorbell, app: makeApp(parts, ports, more) }
@@ -168,7 +172,7 @@ function makeApp(
 }
 
 /** For test events: an open connection wouldn't survive until the next request. */
-function openForEach(openSender: () => Sender): Sender {
+export function openForEach(openSender: () => Sender): Sender {
   return {
     async send(request) {
       const sender = openSender()

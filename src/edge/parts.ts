@@ -43,6 +43,10 @@ export interface EdgeOptions {
    * contain it.
    */
   mcpRoutes?: (settings: McpSettings) => NonNullable<AppOptions['mcpRoutes']>
+  /** @internal The database of `millrace/app`, which needs no address. */
+  ownDb?: () => Db
+  /** @internal What `millrace/app` changes about the HTTP API. */
+  api?: Partial<AppOptions>
 }
 
 /**

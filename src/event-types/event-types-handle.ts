@@ -1,11 +1,17 @@
 import { sql } from 'drizzle-orm'
-import { eventTypeBody, type EventType, type EventTypeFields } from '../api/event-type.ts'
+import {
+  eventTypeBody,
+  type EventType,
+  type EventTypeFields,
+  type GivenEventType,
+} from '../api/event-type.ts'
 import { parseBody } from '../api/parse-body.ts'
 import { isoText } from '../db/iso-text.ts'
 import { executorFor, type Db, type TxOption } from '../db/port.ts'
 import { runQuery } from '../db/run.ts'
 import { invalidInput, MillraceError } from '../errors/millrace-error.ts'
 import { jsonTextOf } from '../json/json-text-of.ts'
+import { withJsonSchema } from '../json/standard-schema.ts'
 import { storableJson } from '../json/storable-json.ts'
 import { isLongerThan } from '../errors/is-longer-than.ts'
 import { assertLabel } from '../schema/labels.ts'
@@ -29,7 +35,7 @@ export interface EventTypes {
    *
    * @throws INVALID_NAME; INVALID_INPUT if the schema is invalid, or the example doesn't match it
    */
-  set(stream: string, type: string, fields?: Partial<EventTypeFields>, options?: TxOption): Promise<EventType>
+  set(stream: string, type: string, fields?: GivenEventType, options?: TxOption): Promise<EventType>
   /** Removes the description of a type; its events may then have any data. @throws NOT_FOUND */
   remove(stream: string, type: string, options?: TxOption): Promise<void>
 }
@@ -94,14 +100,12 @@ interface TypeId {
 async function setType(
   db: Db,
   { stream, type }: TypeId,
-  fields: Partial<EventTypeFields> = {},
+  given: GivenEventType = {},
   options: TxOption = {},
 ): Promise<EventType> {
   assertSharedName('stream', stream)
-  assertLabel(type, 'type', 256)
-  // its schema would check no event
-  if (type.endsWith('*')) throw invalidInput('type', 'must be a single type, not a pattern')
-  parseBody(eventTypeBody, fields)
+  const fields = withJsonSchema(given)
+  assertEventType(type, fields)
   const { description = '', version = null, deprecated = false, onMismatch = 'refuse' } = fields
   // before the first await: that is how a batch recognizes its calls
   const on = executorFor(db, options)
@@ -135,6 +139,14 @@ async function setType(
       `the stream would have more than ${maxTypes} event types, 4 MiB of them, or too many long patterns`,
     )
   return JSON.parse(row.type) as EventType
+}
+
+/** @throws INVALID_INPUT */
+export function assertEventType(type: string, fields: Partial<EventTypeFields>): void {
+  assertLabel(type, 'type', 256)
+  // its schema would check no event
+  if (type.endsWith('*')) throw invalidInput('type', 'must be a single type, not a pattern')
+  parseBody(eventTypeBody, fields)
 }
 
 /** Checks the schema and the example, and returns them as they are stored. */

@@ -36,14 +36,14 @@ export interface Published {
 /**
  * Like publishEvents, but for events that were already checked, and always in its own statement.
  *
- * @param catalogue the version of the event types that the events were checked against
+ * @param catalogue the version of the event types that the events were checked against; null: any
  * @returns null if that version is outdated: nothing was stored
  */
 export async function appendEvents(
   db: Db,
   stream: string,
   events: readonly NewEvent[],
-  catalogue: string,
+  catalogue: string | null,
   options: PublishOptions = {},
 ): Promise<Published | null> {
   const on = executorFor(db, options)

@@ -26,8 +26,6 @@ export async function configureStream(
 ): Promise<Retention> {
   assertSharedName('stream', stream)
   assertRetention(change)
-  assertRange('retention.ageMs', change.ageMs, minAgeMs, maxAgeMs)
-  assertRange('retention.count', change.count, 0, Number.MAX_SAFE_INTEGER)
   const on = executorFor(db, options)
   const { ageMs = null, count = null, keepUnread = false } = change
   const keep = (name: keyof Retention) => sql`${change[name] === undefined}::boolean`
@@ -52,7 +50,8 @@ export async function configureStream(
 
 const known: ReadonlySet<string> = new Set<keyof Retention>(['ageMs', 'count', 'keepUnread'])
 
-function assertRetention(change: Partial<Retention>): void {
+/** @throws INVALID_INPUT */
+export function assertRetention(change: Partial<Retention>): void {
   if (typeof change !== 'object' || change === null || Array.isArray(change)) {
     throw invalidInput('retention', 'must be an object')
   }
@@ -62,6 +61,8 @@ function assertRetention(change: Partial<Retention>): void {
   if (change.keepUnread !== undefined && typeof change.keepUnread !== 'boolean') {
     throw invalidInput('retention.keepUnread', 'must be true or false')
   }
+  assertRange('retention.ageMs', change.ageMs, minAgeMs, maxAgeMs)
+  assertRange('retention.count', change.count, 0, Number.MAX_SAFE_INTEGER)
 }
 
 function assertRange(field: string, value: number | null | undefined, least: number, most: number): void {

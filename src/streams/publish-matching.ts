@@ -9,6 +9,13 @@ import type { NewEvent } from './event.ts'
 /** No stream has this version, so nothing new is stored with it. */
 const noVersion = 'none'
 
+const checked = Symbol('checked')
+
+/** Marks a publish whose events have passed the app's own schemas, which are more exact than the catalogue's. */
+export function alreadyChecked(options?: PublishOptions): PublishOptions {
+  return Object.assign({ [checked]: true }, options)
+}
+
 /**
  * Publishes events after checking them against the schemas of their types. This process may have outdated types, so
  * it passes their version to the database. If that is outdated, nothing is stored, and the process loads the new
@@ -22,8 +29,9 @@ export async function publishMatching(
   db: Db,
   stream: string,
   { events, options, log }: { events: readonly NewEvent[]; options: PublishOptions; log: Log | null },
-  publish: (version: string) => Promise<Published | null>,
+  publish: (version: string | null) => Promise<Published | null>,
 ): Promise<Published> {
+  if (checked in options) return (await publish(null))!
   // a batch over HTTP gets no answer before it commits; everywhere else, types from the same transaction count
   const on = db.capabilities.interactiveTx ? executorFor(db, options) : db
   for (let catalogue = knownCatalogue(db, stream); ;) {
@@ -49,7 +57,7 @@ export async function publishMatching(
   }
 }
 
-function eventInvalid({ type, index, path, problem }: Mismatch): MillraceError {
+export function eventInvalid({ type, index, path, problem }: Omit<Mismatch, 'onMismatch'>): MillraceError {
   const place = path === '' ? 'data' : `data at ${path}`
   return new MillraceError('EVENT_INVALID', `event ${index}, "${type}": the ${place} ${problem}`, {
     details: { index, eventType: type, path },

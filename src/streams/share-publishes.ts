@@ -39,7 +39,7 @@ export async function appendShared(
   db: Db,
   stream: string,
   events: readonly NewEvent[],
-  catalogue: string,
+  catalogue: string | null,
 ): Promise<Published | null> {
   const places = (await shareOf(db, stream, catalogue)(events)).filter((place) => place !== null)
   const [first] = places
@@ -48,7 +48,7 @@ export async function appendShared(
     : { offsets: places.map(({ offset }) => offset), replayed: false, streamId: first.streamId }
 }
 
-function shareOf(db: Db, stream: string, catalogue: string): Share {
+function shareOf(db: Db, stream: string, catalogue: string | null): Share {
   const id = `${stream} ${catalogue}`
   const shares = sharesOf.get(db) ?? new Map<string, Share>()
   sharesOf.set(db, shares)
@@ -68,7 +68,7 @@ async function appendPlaces(
   db: Db,
   stream: string,
   events: readonly NewEvent[],
-  catalogue: string,
+  catalogue: string | null,
 ): Promise<(Place | null)[]> {
   const published = await appendEvents(db, stream, events, catalogue)
   if (published === null) return events.map(() => null)

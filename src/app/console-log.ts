@@ -1,0 +1,19 @@
+/* oxlint-disable eslint/no-console -- every platform collects the console */
+import { loggable } from '../errors/describe-error.ts'
+import type { Log } from '../ports/ports.ts'
+
+/** The log of an app that passes none: warnings and errors. */
+export const consoleLog: Log = {
+  debug() {},
+  info() {},
+  warn: (facts, message) => console.warn(...lineOf(facts, message)),
+  error: (facts, message) => console.error(...lineOf(facts, message)),
+}
+
+/** An error is an argument of its own, because some platforms show it as empty inside an object. */
+function lineOf({ err, ...facts }: { err?: unknown }, message: string): unknown[] {
+  const line: unknown[] = [`[millrace] ${message}`]
+  if (Object.keys(facts).length > 0) line.push(facts)
+  if (err !== undefined) line.push(loggable(err))
+  return line
+}

@@ -1,0 +1,46 @@
+import { invalidInput } from '../errors/millrace-error.ts'
+import type { Retention } from '../streams/stream-info.ts'
+import type { DescribedEvent } from './stream-types.ts'
+
+export interface DeclaredStream {
+  name: string
+  retention: Partial<Retention> | undefined
+  /** Undefined: any type, with any data. */
+  events: ReadonlyMap<string, DescribedEvent> | undefined
+}
+
+/** The declarations of one kind, by name. */
+export interface Register<Item> {
+  /** @throws INVALID_INPUT if the name is taken */
+  add(name: string, item: Item): void
+  get(name: string): Item | undefined
+  all(): Item[]
+}
+
+/** What an app has declared so far. */
+export interface Declared {
+  streams: Register<DeclaredStream>
+}
+
+export function createDeclared(onChange: () => void): Declared {
+  return {
+    streams: createRegister('stream', onChange),
+  }
+}
+
+/** A name that comes twice while the app loads is a mistake. Later, it comes from a hot reload, and replaces the first. */
+function createRegister<Item>(kind: string, onChange: () => void): Register<Item> {
+  const items = new Map<string, Item>()
+  const loading = new Set<string>()
+  return {
+    add(name, item) {
+      if (loading.has(name)) throw invalidInput('name', `is taken: the app already has a ${kind} "${name}"`)
+      if (loading.size === 0) void Promise.resolve().then(() => loading.clear())
+      loading.add(name)
+      items.set(name, item)
+      onChange()
+    },
+    get: (name) => items.get(name),
+    all: () => [...items.values()],
+  }
+}

@@ -1,0 +1,103 @@
+import type { PortalLink } from '../api/token.ts'
+import { assertFields } from '../errors/assert-fields.ts'
+import { invalidInput } from '../errors/millrace-error.ts'
+import { pathBelow } from '../http/base-path.ts'
+import type { AsJson } from '../json/as-json.ts'
+import { isObject } from '../json/is-object.ts'
+import type { Millrace } from '../millrace.ts'
+import type { EventMap } from '../streams/stream-handle.ts'
+import { portalLink, type PortalLinkOptions } from './links.ts'
+import type { AppOptions, Platform } from './platform.ts'
+import { Runtime, runtimeKey } from './runtime.ts'
+import type { AppStream, EventSchemas, StoredEvents, StreamOptions, WrittenEvents } from './stream-types.ts'
+import { declareStream } from './stream.ts'
+
+/** Your streams and jobs, and what runs them. */
+export interface App {
+  /**
+   * Declares a stream. `publish` checks each event with the schema of its type, and stores the schema's output.
+   *
+   * @example
+   * export const orders = app.stream('orders', { events: { 'order.placed': z.object({ total: z.number() }) } })
+   * @throws INVALID_NAME; INVALID_INPUT
+   */
+  stream<Events extends EventSchemas>(
+    name: string,
+    options: StreamOptions<Events> & { events: Events },
+  ): AppStream<WrittenEvents<Events>, StoredEvents<Events>>
+  /** Declares a stream without schemas. Only the compiler checks its events. */
+  stream<Events extends EventMap = EventMap>(
+    name: string,
+    options?: StreamOptions<never>,
+  ): AppStream<Events, { [Type in keyof Events]: AsJson<Events[Type]> }>
+  /**
+   * Creates a link to the page where a customer manages their webhooks. It is relative if the app doesn't know its
+   * address (`MILLRACE_PUBLIC_URL`).
+   *
+   * @throws INVALID_INPUT; INVALID_SETTING without `MILLRACE_ROOT_KEY`
+   */
+  portalLink(tenant: string, options?: PortalLinkOptions): Promise<PortalLink>
+  /** The library beneath the app: webhooks, tenants, locks, transactions and the rest. */
+  readonly store: Millrace
+  /** Handles a request below the base path. */
+  fetch(request: Request): Promise<Response>
+  /**
+   * Runs jobs and crons, delivers webhooks and cleans up in this process, until `close`. It replaces an app that this
+   * process has started on the same database, so a hot reload leaves no old workers.
+   *
+   * @throws INVALID_SETTING; NOT_MIGRATED; DATABASE_UNAVAILABLE
+   */
+  start(): Promise<void>
+  /** Gives running work 8 seconds to finish, and closes the connections. A later call connects again. */
+  close(): Promise<void>
+}
+
+const optionFields = { databaseUrl: true, db: true, basePath: true, log: true } as const satisfies Record<
+  keyof AppOptions,
+  true
+>
+
+/** `defineApp` for one JavaScript runtime. */
+export function defineAppOn(platform: Platform, options: AppOptions = {}): App {
+  assertOptions(options)
+  const runtime = new Runtime(platform, options)
+  const app: App = {
+    stream: (name: string, given?: StreamOptions) => declareStream(runtime, name, given) as never,
+    portalLink: (tenant, given) => portalLink(runtime, tenant, given),
+    store: storeOf(runtime),
+    fetch: (request) => runtime.fetch(request),
+    start: () => runtime.start(),
+    close: () => runtime.close(),
+  }
+  return Object.defineProperty(app, runtimeKey, { value: runtime })
+}
+
+/** A module can export it before there are settings, and it follows the app into a test. */
+function storeOf(runtime: Runtime): Millrace {
+  return new Proxy({} as Millrace, {
+    get: (_, name) => (name === 'close' ? () => runtime.close() : Reflect.get(runtime.store, name)),
+    has: (_, name) => name in runtime.store,
+  })
+}
+
+function assertOptions(options: AppOptions): void {
+  if (!isObject(options as unknown))
+    throw invalidInput('options', 'must be an object, such as `{ databaseUrl }`')
+  assertFields(options, optionFields)
+  const { databaseUrl, db, basePath, log } = options
+  if (databaseUrl !== undefined && typeof databaseUrl !== 'string')
+    throw invalidInput('databaseUrl', 'must be a string')
+  if (db !== undefined && db?.capabilities === undefined)
+    throw invalidInput(
+      'db',
+      'must come from a driver of Millrace, such as `createNodePostgresDb({ drizzle })`',
+    )
+  if (db !== undefined && databaseUrl !== undefined)
+    throw invalidInput('db', 'cannot be combined with databaseUrl')
+  if (
+    log !== undefined &&
+    [log?.debug, log?.info, log?.warn, log?.error].some((level) => typeof level !== 'function')
+  )
+    throw invalidInput('log', 'must have the methods debug, info, warn and error')
+  if (basePath !== undefined) pathBelow(basePath)
+}

@@ -1,0 +1,16 @@
+// The entry point of `millrace/app` for its types, and for runtimes that only have `fetch`.
+import { createEdge } from '../edge/fetch-edge.ts'
+import { defineAppOn, type App } from './define-app.ts'
+import type { AppOptions } from './platform.ts'
+import { processHost } from './process-host.ts'
+
+export * from './public.ts'
+
+/**
+ * Creates an app. It reads its settings and connects when it is first used, so a build can import it without any.
+ *
+ * @throws INVALID_INPUT for an invalid option
+ */
+export function defineApp(options?: AppOptions): App {
+  return defineAppOn({ createEdge, host: processHost }, options)
+}

@@ -1,0 +1,40 @@
+import { sql } from 'drizzle-orm'
+import type { Db } from '../db/port.ts'
+import { runQuery } from '../db/run.ts'
+
+type Stop = () => Promise<void>
+
+/** Global, because a hot reload may load this module again too. */
+const startedKey = Symbol.for('millrace.started')
+
+/**
+ * Stops the app that this process has started on a database, and starts another one. After a hot reload, nobody else
+ * can reach the first, and it would keep running old code.
+ *
+ * @param address null: it isn't known, so the database is asked who it is
+ */
+export async function replaceStarted(
+  db: Db,
+  address: string | null,
+  start: () => Promise<Stop>,
+): Promise<void> {
+  const started = ((globalThis as { [startedKey]?: Map<string, Promise<Stop | void>> })[startedKey] ??=
+    new Map())
+  const key = `${db.schema} ${address ?? (await identityOf(db))}`
+  const next = Promise.resolve(started.get(key))
+    .then((stop) => stop?.())
+    .then(start)
+  started.set(
+    key,
+    next.catch(() => {}),
+  )
+  await next
+}
+
+async function identityOf(db: Db): Promise<string> {
+  const rows = await runQuery(
+    db,
+    sql`select current_database()::text as name, i.id::text from ${db.tables.installation} i`,
+  )
+  return JSON.stringify(rows)
+}

@@ -1,0 +1,212 @@
+import { assertJoined } from '../db/open-transaction.ts'
+import type { TxOption } from '../db/port.ts'
+import { tryRing } from '../doorbell/try-ring.ts'
+import type { CronReport, DrainReport } from '../drains/report.ts'
+import type { EdgeApp } from '../edge/choose-driver.ts'
+import { invalidInput, MillraceError } from '../errors/millrace-error.ts'
+import type { Millrace } from '../millrace.ts'
+import { createTurns } from '../ports/in-turn.ts'
+import type { Ports } from '../ports/ports.ts'
+import { createSystemPorts } from '../ports/system-ports.ts'
+import type { Written } from '../ports/written.ts'
+import type { Environment } from '../settings/settings.ts'
+import { openConnections, type Connections, type ConnectionsSetup } from './connections.ts'
+import { consoleLog } from './console-log.ts'
+import { createDeclared, type Declared } from './declared.ts'
+import type { AppOptions, Host, Opened, Platform, Running } from './platform.ts'
+import { replaceStarted } from './replace-started.ts'
+
+/** Registered, because a bundler may give an adapter another copy of this module than the app. */
+export const runtimeKey = Symbol.for('millrace.runtime')
+
+/** @throws INVALID_INPUT if it isn't an app */
+export function runtimeOf(app: object): Runtime {
+  const runtime = (app as { [runtimeKey]?: Runtime } | undefined)?.[runtimeKey]
+  if (runtime === undefined) throw invalidInput('app', 'must be what defineApp from millrace/app returns')
+  return runtime
+}
+
+/** What a test puts in the place of the app's settings, database and host. */
+export interface StandIn extends Pick<ConnectionsSetup, 'options' | 'ports'> {
+  env: Environment
+  running: Running
+}
+
+/** The inside of an app, for its streams and jobs and for adapters. A `host` argument adds to what is known already. */
+export class Runtime {
+  readonly options: AppOptions
+  readonly basePath: string
+  readonly ports: Ports
+  readonly declared: Declared = createDeclared(() => this.#onDeclared())
+  readonly #platform: Platform
+  #ofAdapter: (() => Partial<Host>) | undefined
+  #connections = new WeakMap<Environment, Connections>()
+  #standIn: { connections: Connections; running: Running } | undefined
+  #running: Running | undefined
+  /** The declarations have changed since the process was started. */
+  #isOutdated = false
+  /** Starts and stops take turns. */
+  readonly #inTurn = createTurns()
+
+  constructor(platform: Platform, options: AppOptions) {
+    this.#platform = platform
+    this.options = options
+    this.basePath = options.basePath ?? '/millrace'
+    this.ports = createSystemPorts(options.log ?? consoleLog)
+  }
+
+  /** Adds what an adapter knows about the host. It is asked at each call. */
+  setHost(host: () => Partial<Host>): void {
+    this.#ofAdapter = host
+  }
+
+  /**
+   * Reads the settings, once. Sends no statement.
+   *
+   * @throws INVALID_SETTING with the name of the variable
+   */
+  open(host?: Partial<Host>): Opened {
+    return this.#open(this.#host(host))
+  }
+
+  /** Without a database, only its calls fail, so that a module can make handles while it is built. */
+  get store(): Millrace {
+    return this.#connect(this.#host()).store
+  }
+
+  /** Call this before a write, and before the first `await`: that is how a batch recognizes its calls. */
+  async ready(options?: TxOption): Promise<void> {
+    assertJoined(this.open().db.drizzle, options)
+  }
+
+  async fetch(request: Request, given?: Partial<Host>): Promise<Response> {
+    const { edge, env, waitUntil = () => {} } = this.#edge(given)
+    return edge.fetch(request, env, { waitUntil })
+  }
+
+  async drainAll(budgetMs: number, given?: Partial<Host>): Promise<CronReport> {
+    const { edge, env } = this.#edge(given)
+    return edge.drainAll(env, budgetMs)
+  }
+
+  async drainWakes(
+    bodies: readonly unknown[],
+    budgetMs: number,
+    given?: Partial<Host>,
+  ): Promise<DrainReport> {
+    const { edge, env } = this.#edge(given)
+    return edge.drainWakes(env, bodies, budgetMs)
+  }
+
+  start(): Promise<void> {
+    return this.#inTurn(() => this.#start())
+  }
+
+  close(): Promise<void> {
+    return this.#inTurn(async () => {
+      await this.#stop()
+      const connections = this.#connections.get(this.#host().env)
+      this.#connections = new WeakMap()
+      await connections?.close()
+    })
+  }
+
+  /**
+   * Hands the app over to a test, until the returned function is called.
+   *
+   * @throws CONFLICT if it is started, or in another test
+   */
+  standIn({ env, running, ...setup }: StandIn): () => Promise<void> {
+    if (this.#worker !== undefined)
+      throw new MillraceError('CONFLICT', 'the app is started, or in another test: close that first')
+    const platform = { ...this.#platform, openSender: running.edge.openSender }
+    const connections = openConnections({ ...this.#setup(), ...setup, platform }, { env })
+    this.#standIn = { connections, running }
+    return () => connections.close().finally(() => (this.#standIn = undefined))
+  }
+
+  get #worker(): Running | undefined {
+    return this.#standIn?.running ?? this.#running
+  }
+
+  #host(given?: Partial<Host>): Host {
+    return { ...this.#platform.host(), ...this.#ofAdapter?.(), ...given }
+  }
+
+  #setup(): ConnectionsSetup {
+    const { options, ports, basePath } = this
+    return {
+      platform: this.#platform,
+      options,
+      ports,
+      edge: { basePath },
+      deliver: (written) => this.#deliver(written),
+    }
+  }
+
+  #connect(host: Host): Connections {
+    const known = this.#standIn?.connections ?? this.#connections.get(host.env)
+    if (known !== undefined) return known
+    const connections = openConnections(this.#setup(), host)
+    // the settings may still be loaded
+    if (connections.hasDatabase) this.#connections.set(host.env, connections)
+    return connections
+  }
+
+  #open(host: Host): Connections {
+    const connections = this.#connect(host)
+    if (connections.hasDatabase) return connections
+    throw new MillraceError(
+      'INVALID_SETTING',
+      'DATABASE_URL is not set: set it to the address of your Postgres, or pass `databaseUrl` to defineApp',
+      { details: { setting: 'DATABASE_URL' } },
+    )
+  }
+
+  #edge(given?: Partial<Host>): Pick<Host, 'env' | 'waitUntil'> & { edge: EdgeApp } {
+    const host = this.#host(given)
+    const { env, edgeFor } = this.#open(host)
+    return { env, waitUntil: host.waitUntil, edge: edgeFor(host, this.#worker) }
+  }
+
+  #deliver(written: Written): void {
+    if (this.#worker !== undefined) return this.#worker.deliver(written)
+    const host = this.#host()
+    const { env, settings, edgeFor } = this.#connect(host)
+    if (host.waitUntil === undefined) void tryRing(settings.doorbell, this.ports, written.streamIds)
+    else edgeFor(host).deliver(env, host.waitUntil)(written)
+  }
+
+  async #start(): Promise<void> {
+    if (this.#standIn !== undefined || (this.#running !== undefined && !this.#isOutdated)) return
+    const { process } = this.#platform
+    if (process === undefined)
+      throw new MillraceError(
+        'CONFLICT',
+        'app.start() needs a long-lived process: in a serverless function, use an adapter or app.fetch',
+      )
+    this.#isOutdated = false
+    await this.ready()
+    const { settings, ports, workDb } = this.#open(this.#host())
+    const setup = { settings, ports, db: workDb(), declared: this.declared }
+    const address = this.options.db === undefined ? settings.databaseUrl : null
+    await replaceStarted(setup.db, address, async () => {
+      const running = (this.#running = await process.start(setup))
+      return async () => (this.#running === running ? this.#stop() : undefined)
+    })
+  }
+
+  async #stop(): Promise<void> {
+    const running = this.#running
+    await running?.stop()
+    if (this.#running === running) this.#running = undefined
+  }
+
+  #onDeclared(): void {
+    if (this.#isOutdated) return
+    this.#isOutdated = true
+    this.#inTurn(async () => this.#running && this.#start()).catch((err: unknown) =>
+      this.ports.log.error({ err }, 'Could not start what was declared after app.start()'),
+    )
+  }
+}

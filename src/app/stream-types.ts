@@ -1,0 +1,106 @@
+import type { EventTypeFields } from '../api/event-type.ts'
+import type { CreatedToken, NewToken } from '../api/token.ts'
+import type { TxOption } from '../db/port.ts'
+import type { AsJson } from '../json/as-json.ts'
+import type { InputOf, OutputOf, StandardSchema } from '../json/standard-schema.ts'
+import type { ReadRange } from '../streams/read-events.ts'
+import type { ConsumerHandle, EventMap, PageOf, ReadEventOf, StreamHandle } from '../streams/stream-handle.ts'
+import type { Retention } from '../streams/stream-info.ts'
+import type { Following, FollowOptions, Subscription } from '../streams/subscribe.ts'
+
+/** An event type's schema, with what the catalogue and the portal say about it. */
+export interface DescribedEvent extends Partial<Omit<EventTypeFields, 'schema'>> {
+  schema: StandardSchema
+}
+
+/** The schema of each event type: `{ 'order.placed': Order }`. */
+export type EventSchemas = Record<string, StandardSchema | DescribedEvent>
+
+/** The options of `app.stream`. */
+export interface StreamOptions<Events extends EventSchemas = EventSchemas> {
+  /** The only types that the app may publish. Default: any type, with any data. */
+  events?: Events
+  /** How long events are kept. Default: what is set in the database, at first forever. */
+  retention?: Partial<Retention>
+}
+
+type SchemaOf<Event> = Event extends StandardSchema
+  ? Event
+  : Event extends DescribedEvent
+    ? Event['schema']
+    : never
+
+/** The data that `publish` takes for each type. */
+export type WrittenEvents<Events> = { [Type in keyof Events]: InputOf<SchemaOf<Events[Type]>> }
+
+/** The data that readers get for each type. */
+export type StoredEvents<Events> = { [Type in keyof Events]: AsJson<OutputOf<SchemaOf<Events[Type]>>> }
+
+type Patterns<Type> = Type extends `${infer First}.${infer Rest}` ? `${First}.${'*' | Patterns<Rest>}` : never
+
+/** An event type, or a pattern such as `order.*` that matches at least one. */
+export type TypeFilter<Events> = (keyof Events & string) | Patterns<keyof Events> | '*'
+
+type Matched<Filter> = Filter extends `${infer Start}*` ? `${Start}${string}` : Filter
+
+/** The event types that pass a filter. */
+export type Filtered<Events, Filter> = string extends keyof Events
+  ? Events
+  : { [Type in keyof Events as Type extends Matched<Filter> ? Type : never]: Events[Type] }
+
+type WithTypes<Options, Filter> = Omit<Options, 'types'> & { types?: readonly Filter[] }
+
+/** Events that start a job: pass this as its `on`. */
+export interface EventSelection<Event = unknown> {
+  readonly stream: string
+  /** Empty: all. */
+  readonly types: readonly string[]
+  /** Only exists for the compiler. */
+  readonly '~event'?: Event
+}
+
+/** A consumer whose filters are checked, and narrow its events. */
+export interface AppConsumer<Events extends EventMap> extends Omit<
+  ConsumerHandle<Events>,
+  'read' | 'subscribe'
+> {
+  /** Reads the events after the saved offset, without saving. */
+  read<Filter extends TypeFilter<Events> = '*'>(
+    range?: WithTypes<Omit<ReadRange, 'after'>, Filter>,
+    options?: TxOption,
+  ): Promise<PageOf<Filtered<Events, Filter>>>
+  /** Follows the stream from the saved offset. */
+  subscribe<Filter extends TypeFilter<Events> = '*'>(
+    options?: WithTypes<FollowOptions, Filter>,
+  ): Subscription<ReadEventOf<Filtered<Events, Filter>>>
+}
+
+/** A stream of an app. `Written` is the data that you publish, and `Read` what is stored. */
+export interface AppStream<Written extends EventMap = EventMap, Read extends EventMap = Written>
+  extends
+    Pick<StreamHandle<Written>, 'publish' | 'publishMany'>,
+    Omit<StreamHandle<Read>, 'publish' | 'publishMany' | 'read' | 'subscribe' | 'consumer'> {
+  /**
+   * Selects the events that start a job; without a type, all of them.
+   *
+   * @example
+   * app.job('receipt', { on: orders.on('order.placed') }, ({ data }) => sendReceipt(data))
+   * @throws INVALID_INPUT for a filter that matches no declared type
+   */
+  on<Filter extends TypeFilter<Read> = '*'>(
+    ...types: Filter[]
+  ): EventSelection<ReadEventOf<Filtered<Read, Filter>>>
+  /** Creates a token with which a browser follows this stream. Without a `tenant`, it sees the events of all tenants. */
+  token(options?: Omit<NewToken, 'stream'>): Promise<CreatedToken>
+  /** Reads a page of events. */
+  read<Filter extends TypeFilter<Read> = '*'>(
+    range?: WithTypes<ReadRange, Filter>,
+    options?: TxOption,
+  ): Promise<PageOf<Filtered<Read, Filter>>>
+  /** The events after an offset, or from now on, and then each as it comes. */
+  subscribe<Filter extends TypeFilter<Read> = '*'>(
+    options?: WithTypes<FollowOptions, Filter>,
+  ): Following<ReadEventOf<Filtered<Read, Filter>>>
+  /** A named reader that saves its position. */
+  consumer(name: string): AppConsumer<Read>
+}

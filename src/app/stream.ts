@@ -1,0 +1,138 @@
+import { assertFields } from '../errors/assert-fields.ts'
+import { invalidInput } from '../errors/millrace-error.ts'
+import { assertEventType } from '../event-types/event-types-handle.ts'
+import { isObject } from '../json/is-object.ts'
+import { isStandardSchema } from '../json/standard-schema.ts'
+import { assertSharedName } from '../schema/names.ts'
+import type { PublishOptions } from '../streams/append-events.ts'
+import { assertRetention } from '../streams/configure-stream.ts'
+import { assertEvents } from '../streams/publish-events.ts'
+import { alreadyChecked, eventInvalid } from '../streams/publish-matching.ts'
+import type { ConsumerHandle, EventMap, EventOf, StreamHandle } from '../streams/stream-handle.ts'
+import { assertTypes, typeMatcher } from '../streams/type-filter.ts'
+import { assertEvent } from '../streams/validate-event.ts'
+import { checkWritten } from './check-data.ts'
+import type { DeclaredStream } from './declared.ts'
+import { streamToken } from './links.ts'
+import type { Runtime } from './runtime.ts'
+import type { AppStream, DescribedEvent, EventSchemas, StreamOptions } from './stream-types.ts'
+
+/**
+ * Declares a stream, and returns its handle. Reads no setting.
+ *
+ * @throws INVALID_NAME; INVALID_INPUT
+ */
+export function declareStream<Written extends EventMap, Read extends EventMap = Written>(
+  runtime: Runtime,
+  name: string,
+  options: StreamOptions = {},
+): AppStream<Written, Read> {
+  assertSharedName('stream', name)
+  if (!isObject(options as unknown)) throw invalidInput('options', 'must be an object')
+  assertFields(options, { events: true, retention: true })
+  const { events, retention } = options
+  if (retention !== undefined) assertRetention(retention)
+  const declared = { name, retention, events: events === undefined ? undefined : readEventSchemas(events) }
+  runtime.declared.streams.add(name, declared)
+  return createStream(runtime, declared) as unknown as AppStream<Written, Read>
+}
+
+function readEventSchemas(events: EventSchemas): Map<string, DescribedEvent> {
+  if (!isObject(events) || isStandardSchema(events))
+    throw invalidInput('events', "must have a schema for each type: `{ 'order.placed': Order }`")
+  return new Map(
+    Object.entries(events).map(([type, given]) => {
+      const described = isStandardSchema(given) ? { schema: given } : given
+      if (!isStandardSchema(described?.schema))
+        throw invalidInput(
+          `events.${type}`,
+          'must be a Standard Schema, such as one of Zod, Valibot or ArkType',
+        )
+      assertEventType(type, { ...described, schema: null })
+      return [type, described]
+    }),
+  )
+}
+
+function createStream(runtime: Runtime, declared: DeclaredStream): AppStream {
+  const { name } = declared
+  const handle = (): StreamHandle<EventMap> => runtime.open().store.stream(name)
+  const publishing = (options?: PublishOptions): PublishOptions | undefined =>
+    declared.events === undefined ? options : alreadyChecked(options)
+  return {
+    name,
+    async publish(event, options) {
+      const [checked] = await Promise.all([checkEvent(declared, event), runtime.ready(options)])
+      return handle().publish(checked, publishing(options))
+    },
+    async publishMany(events, options) {
+      assertEvents(events)
+      const checks = Promise.all(events.map((event, index) => checkEvent(declared, event, index)))
+      const [checked] = await Promise.all([checks, runtime.ready(options)])
+      return handle().publishMany(checked, publishing(options))
+    },
+    on: (...types) => withKnownTypes(declared, { stream: name, types }),
+    token: (options) => streamToken(runtime, name, options),
+    read: async (range, options) => handle().read(withKnownTypes(declared, range), options),
+    subscribe: (options) => handle().subscribe(withKnownTypes(declared, options)),
+    consumer: (consumer) => createConsumer(consumer, declared, () => handle().consumer(consumer)),
+    search: async (search) => handle().search(search),
+    trim: async (through, options) => handle().trim(through, options),
+    info: (options) => runtime.ready(options).then(() => handle().info(options)),
+    configure: (retention, options) =>
+      runtime.ready(options).then(() => handle().configure(retention, options)),
+    openToAgents: async (open, options) => handle().openToAgents(open, options),
+  }
+}
+
+function createConsumer(
+  name: string,
+  declared: DeclaredStream,
+  handle: () => ConsumerHandle<EventMap>,
+): ConsumerHandle<EventMap> {
+  return {
+    name,
+    offset: async (options) => handle().offset(options),
+    save: async (offset, options) => handle().save(offset, options),
+    seek: async (offset, options) => handle().seek(offset, options),
+    read: async (range, options) => handle().read(withKnownTypes(declared, range), options),
+    subscribe: (options) => handle().subscribe(withKnownTypes(declared, options)),
+  }
+}
+
+/** @param index the position in a list of events */
+async function checkEvent(
+  declared: DeclaredStream,
+  event: EventOf<EventMap>,
+  index?: number,
+): Promise<EventOf<EventMap>> {
+  if (declared.events === undefined) return event
+  const at = index === undefined ? '' : `[${index}].`
+  assertEvent(event, at)
+  const { type } = event
+  const described = declared.events.get(type)
+  if (described === undefined) throw unknownType(declared, `${at}type`, type)
+  return checkWritten(described.schema, event, (mistake) =>
+    eventInvalid({ ...mistake, type, index: index ?? 0 }),
+  )
+}
+
+/** A filter with a typo would match nothing, and nobody would notice. */
+function withKnownTypes<Filter extends { types?: readonly string[] } | undefined>(
+  declared: DeclaredStream,
+  filter: Filter,
+): Filter {
+  const types = filter?.types ?? []
+  assertTypes(types)
+  const known = declared.events && [...declared.events.keys()]
+  const unknown = known && types.find((type) => !known.some(typeMatcher([type])))
+  if (unknown !== undefined) throw unknownType(declared, 'types', unknown)
+  return filter
+}
+
+/** The error for an event type that the app doesn't declare. */
+export function unknownType({ name, events }: DeclaredStream, field: string, type: string): Error {
+  const known = [...(events?.keys() ?? [])]
+  const shown = known.length > 20 ? [...known.slice(0, 20), '…'] : known
+  return invalidInput(field, `names "${type}", but the stream "${name}" only declares: ${shown.join(', ')}`)
+}

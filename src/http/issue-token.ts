@@ -1,0 +1,52 @@
+import type { CreatedToken, NewPortalLink, PortalLink, PortalSettings } from '../api/token.ts'
+import type { Db } from '../db/port.ts'
+import { invalidInput } from '../errors/millrace-error.ts'
+import type { TokenClaims } from '../keys/api-key.ts'
+import { tenantKeyOf } from '../keys/tenant-key.ts'
+import type { Clock } from '../ports/ports.ts'
+import { assertTenant } from '../schema/labels.ts'
+import { assertSharedName } from '../schema/names.ts'
+import { createToken } from './token.ts'
+
+/** Who issues a token, and what that takes. */
+export interface Issuer extends Pick<TokenClaims, 'issuer'> {
+  db: Db
+  rootKey: string
+  clock: Clock
+}
+
+/** What a token gives access to. */
+type Limits = Omit<TokenClaims, 'tenantKey' | 'issuer' | 'until'> & { tenant: string | null }
+
+/** Creates a token, which isn't stored. One statement with a tenant, otherwise none. */
+export async function issueToken(
+  { db, rootKey, clock, issuer }: Issuer,
+  { tenant, ...limits }: Limits,
+  seconds = 3600,
+): Promise<CreatedToken> {
+  if (limits.stream !== null) assertSharedName('stream', limits.stream)
+  if (tenant !== null) assertTenant(tenant)
+  const tenantKey = tenant === null ? null : await tenantKeyOf(db, tenant)
+  const until = clock.date().getTime() + seconds * 1000
+  const token = await createToken({ ...limits, tenantKey, issuer, until }, rootKey)
+  return { token, expiresAt: new Date(until).toISOString() }
+}
+
+/** @param publicUrl the address of the HTTP API for the customer's browser */
+export async function issuePortalLink(
+  issuer: Issuer,
+  { tenant, stream, expiresInSeconds, ...portal }: NewPortalLink,
+  publicUrl: string,
+): Promise<PortalLink> {
+  assertTheme(portal)
+  const { token, expiresAt } = await issueToken(issuer, { stream, tenant, portal }, expiresInSeconds)
+  // after the `#`, so that it isn't sent to a server or logged
+  return { url: `${publicUrl}/portal#token=${token}`, expiresAt }
+}
+
+function assertTheme({ theme }: PortalSettings): void {
+  if (theme?.accent && !/^#[0-9a-f]{6}$/i.test(theme.accent))
+    throw invalidInput('theme.accent', 'must be a colour such as #0f726b')
+  if (theme?.logo && !(theme.logo.startsWith('https://') && URL.canParse(theme.logo)))
+    throw invalidInput('theme.logo', 'must be an https address')
+}
