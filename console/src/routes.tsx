@@ -125,6 +125,15 @@ const routeTree = root.addChildren([
     component: lazyPage(() => import('./pages/tenants/tenants.tsx'), 'TenantsPage'),
   }),
   createRoute({
+    ...under('/tenants/$tenant'),
+    component: lazyPage(() => import('./pages/tenants/tenant.tsx'), 'TenantPage'),
+  }),
+  createRoute({
+    ...under('/search'),
+    validateSearch: texts('q'),
+    component: lazyPage(() => import('./pages/search/search.tsx'), 'SearchPage'),
+  }),
+  createRoute({
     ...under('/locks'),
     component: lazyPage(() => import('./pages/locks/locks.tsx'), 'LocksPage'),
   }),

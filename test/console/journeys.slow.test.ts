@@ -129,7 +129,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     await queue.fail(messages.map((message) => ({ ...message, reason: 'mailbox unavailable' })))
     const page = await site.open('/queues/emails/dead')
     await button(page, 'Show more').click()
-    await page.getByText('mailbox unavailable').nth(109).waitFor()
+    await page.getByRole('table').getByText('mailbox unavailable').nth(109).waitFor()
     await page.getByRole('checkbox', { name: 'Select all' }).check()
     await button(page, 'Send again').click()
     await page.getByText('No dead letters').waitFor()

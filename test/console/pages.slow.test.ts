@@ -26,6 +26,7 @@ describe.skipIf(!hasBrowser)('each page of the console', { timeout }, () => {
     ['its attempts', () => `/webhooks/${webhook}/attempts`],
     ['its settings', () => `/webhooks/${webhook}/settings`],
     ['the tenants', () => '/tenants'],
+    ['a tenant', () => '/tenants/acme'],
     ['the queues', () => '/queues'],
     ['a queue', () => '/queues/emails'],
     ['its dead letters', () => '/queues/emails/dead'],

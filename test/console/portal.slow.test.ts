@@ -82,7 +82,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
       id,
     ])
     await page.locator('summary').click()
-    await page.getByText('Next attempt: now').waitFor()
+    await page.locator('details').getByText('Next attempt: now').waitFor()
     expectClean(page)
   })
 

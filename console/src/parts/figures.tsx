@@ -20,7 +20,12 @@ export function Figure(props: {
       <dt>{label}</dt>
       <dd>
         {children}
-        {hint !== undefined && <small> {hint}</small>}
+        {hint !== undefined && (
+          <>
+            {' '}
+            <small>{hint}</small>
+          </>
+        )}
       </dd>
     </div>
   )

@@ -19,6 +19,7 @@ import { logoUrl } from '../base.ts'
 import { fromServer } from '../parts/from-server.ts'
 import { Status, type Tone } from '../parts/status.tsx'
 import { useMay, useOwnTenant } from './grant.ts'
+import { SearchBox } from './search-box.tsx'
 import css from './shell.module.css'
 
 // most have one database
@@ -64,6 +65,7 @@ export function Shell() {
             <IconMenu2 size={18} />
           </ActionIcon>
         </div>
+        {!isBound && may('manage', 'read') && <SearchBox onSearch={() => setOpen(false)} />}
         <div className={css.nav}>
           {shown.map(({ to, label, Icon }) => (
             <Link key={to} to={to} activeOptions={{ exact: to === '/' }} onClick={() => setOpen(false)}>

@@ -1,15 +1,15 @@
 import { useQuery } from '@tanstack/react-query'
 import { Link, Navigate } from '@tanstack/react-router'
-import IconCircleCheck from '@tabler/icons-react/icons/IconCircleCheck'
 import { client, type Overview } from '../../api.ts'
 import { Figure, Figures } from '../../parts/figures.tsx'
-import { capped, span, splitUrl } from '../../parts/format.ts'
+import { capped, span } from '../../parts/format.ts'
 import { Page, Panel } from '../../parts/page.tsx'
-import { Answer, Empty } from '../../parts/states.tsx'
+import { Answer } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
-import { Since, useNow, When } from '../../parts/when.tsx'
+import { useNow, When } from '../../parts/when.tsx'
 import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { ActivityPanel } from './activity.tsx'
+import { Attention } from './attention.tsx'
 import { Disk } from './disk.tsx'
 import css from './overview.module.css'
 import { Stalls } from './stalls.tsx'
@@ -80,29 +80,35 @@ function Numbers({ overview }: { overview: Overview }) {
         <Waiting since={overview.oldestWaitingAt} />
         <Figure
           label="Retrying"
-          hint={deliveries.blocked > 0 ? `${capped(deliveries.blocked)} behind` : undefined}
+          hint={deliveries.blocked > 0 ? `and ${capped(deliveries.blocked)} waiting` : undefined}
           tone={deliveries.retrying > 0 ? 'warn' : undefined}
         >
           {capped(deliveries.retrying)}
         </Figure>
         <Figure
           label={<Link to={deliveries.dead > 0 ? '/webhooks' : '/queues'}>Dead letters</Link>}
-          hint={deadLetters > 0 ? `${capped(deadLetters)} in queues` : undefined}
+          hint={
+            deadLetters === 0
+              ? undefined
+              : deliveries.dead === 0
+                ? 'in queues'
+                : `with ${capped(deadLetters)} in queues`
+          }
           tone={dead > 0 ? 'bad' : undefined}
         >
           {capped(dead)}
         </Figure>
         <Figure
           label={<Link to="/queues">Messages ready</Link>}
-          hint={messages.leased > 0 ? `${capped(messages.leased)} in progress` : undefined}
+          hint={messages.leased > 0 ? `and ${capped(messages.leased)} in progress` : undefined}
         >
           {capped(messages.ready)}
         </Figure>
       </Figures>
+      <Attention overview={overview} />
       <ActivityPanel />
       <div className={css.columns}>
         <div className={css.side}>
-          <Attention failing={failing} />
           <Disk disk={overview.disk} />
         </div>
         <div className={css.side}>
@@ -121,44 +127,6 @@ function Waiting({ since }: { since: string | null }) {
     <Figure label="Delivery lag" tone={ms > 60_000 ? 'warn' : undefined}>
       {ms < 1_000 ? 'None' : span(ms)}
     </Figure>
-  )
-}
-
-/** Webhooks that a person has to look after. */
-function Attention({ failing }: Pick<Overview, 'failing'>) {
-  return (
-    <Panel title="Needs attention">
-      {failing.length === 0 ? (
-        <Empty icon={<IconCircleCheck size={20} />} title="All endpoints are responding">
-          Webhooks that keep failing, or were disabled, show up here.
-        </Empty>
-      ) : (
-        <ul className={css.rows}>
-          {failing.map(({ id, url, stream, state, failingSince }) => (
-            <li key={id}>
-              <div>
-                <Link to="/webhooks/$id" params={{ id }}>
-                  {splitUrl(url).host}
-                  {splitUrl(url).path}
-                </Link>
-                <small>{stream}</small>
-              </div>
-              <Status tone="bad">
-                {state === 'disabled' ? (
-                  'Disabled'
-                ) : failingSince === null ? (
-                  'Failing'
-                ) : (
-                  <>
-                    Failing for <Since at={failingSince} />
-                  </>
-                )}
-              </Status>
-            </li>
-          ))}
-        </ul>
-      )}
-    </Panel>
   )
 }
 

@@ -3,6 +3,7 @@ import type { ReactNode } from 'react'
 import type { Overview } from '../../api.ts'
 import { count } from '../../parts/format.ts'
 import { Notice } from '../../parts/notice.tsx'
+import { TenantLink } from '../../parts/tenant-link.tsx'
 import { Since } from '../../parts/when.tsx'
 import css from './overview.module.css'
 
@@ -23,7 +24,14 @@ export function Stalls({ stalled }: Pick<Overview, 'stalled'>): ReactNode {
               .filter((stall) => stall.advice === advice)
               .map((stall) => (
                 <li key={`${stall.kind} ${stall.name}`}>
-                  The {stall.kind} <StallLink {...stall} /> has waited for <Since at={stall.since} />.
+                  The {stall.kind} <StallLink {...stall} />
+                  {stall.tenant !== null && (
+                    <>
+                      {' '}
+                      of <TenantLink tenant={stall.tenant} />
+                    </>
+                  )}{' '}
+                  has waited for <Since at={stall.since} />.
                 </li>
               ))}
           </ul>

@@ -1,8 +1,8 @@
-import { Modal, SegmentedControl } from '@mantine/core'
+import { Group, Modal, SegmentedControl } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { getRouteApi } from '@tanstack/react-router'
 import { useState } from 'react'
-import { client, type WaitingMessage } from '../../api.ts'
+import { client, type QueueStats, type WaitingMessage } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { Json } from '../../parts/json.tsx'
 import { Panel } from '../../parts/page.tsx'
@@ -41,11 +41,16 @@ const states = {
 }
 
 /** The next messages of a state, in the order in which they come up. */
-export function Messages({ queue }: { queue: string }) {
+export function Messages({ stats }: { stats: QueueStats }) {
+  const queue = stats.name
+  // chosen once, so that the view doesn't jump while messages move
+  const [first] = useState(
+    () => (['ready', 'delayed', 'leased'] as const).find((one) => stats[one] > 0) ?? 'ready',
+  )
   const search = route.useSearch()
   const navigate = route.useNavigate()
   const state =
-    search.state !== undefined && search.state in states ? (search.state as keyof typeof states) : 'ready'
+    search.state !== undefined && search.state in states ? (search.state as keyof typeof states) : first
   const messages = useQuery({
     queryKey: ['queue', queue, 'messages', state],
     queryFn: ({ signal }) => client.queue(queue).peek(state, { limit: 100, signal }),
@@ -104,6 +109,7 @@ function List({ queue, messages, due }: { queue: string; messages: WaitingMessag
               <td className={table.wide}>{message.key}</td>
               <td className={`${table.cut} ${table.mono} ${table.quiet}`}>
                 {message.dataText.slice(0, 200)}
+                {message.lastError !== null && <div className={table.error}>{message.lastError}</div>}
               </td>
               <td className={`${table.number} ${table.wide}`}>
                 {message.attempts} of {message.maxAttempts}
@@ -126,7 +132,21 @@ function List({ queue, messages, due }: { queue: string; messages: WaitingMessag
             {shown.lastError !== null && <p className={css.problem}>{shown.lastError}</p>}
             <Json text={shown.dataText} />
             {shown.state !== 'leased' && (
-              <div>
+              <Group gap="xs">
+                {shown.state === 'delayed' && (
+                  <Action
+                    run={() =>
+                      client
+                        .queue(queue)
+                        .update(shown.id, { delayMs: 0 })
+                        .then(() => setShown(undefined))
+                    }
+                    scopes={['manage', 'publish']}
+                    done="The message is due now."
+                  >
+                    Run now
+                  </Action>
+                )}
                 <Action
                   run={async () => {
                     await client.queue(queue).cancel(shown.id)
@@ -136,7 +156,7 @@ function List({ queue, messages, due }: { queue: string; messages: WaitingMessag
                 >
                   Cancel message
                 </Action>
-              </div>
+              </Group>
             )}
           </div>
         )}

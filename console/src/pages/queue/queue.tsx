@@ -10,6 +10,7 @@ import { Answer } from '../../parts/states.tsx'
 import { When } from '../../parts/when.tsx'
 import { DeadLetters } from './dead-letters.tsx'
 import { Messages } from './messages.tsx'
+import { QueueFailure } from './queue-failure.tsx'
 import { useMay } from '../../shell/grant.ts'
 import { SendButton } from './send.tsx'
 import { Settings } from './settings.tsx'
@@ -47,6 +48,7 @@ function QueuePage({
         {(found) => (
           <>
             {found.paused && <p role="status">Paused: its messages wait.</p>}
+            <QueueFailure stats={found} />
             <Figures>
               <Figure
                 label={leading('ready', 'Ready')}
@@ -112,11 +114,7 @@ const settingsRoute = getRouteApi('/queues/$queue/settings')
 
 export function MessagesView() {
   const { queue } = messagesRoute.useParams()
-  return (
-    <QueuePage queue={queue}>
-      <Messages queue={queue} />
-    </QueuePage>
-  )
+  return <QueuePage queue={queue}>{(stats) => <Messages stats={stats} />}</QueuePage>
 }
 
 export function DeadLettersView() {

@@ -57,7 +57,7 @@ export function EventRows({ list: { events, next }, scroller, current, open, mor
 }
 
 function Row({ event, isOpen, open }: { event: StoredEvent; isOpen: boolean; open: Rows['open'] }) {
-  const { offset, publishedAt, type, key, dataText } = event
+  const { offset, publishedAt, type, tenant, key, dataText } = event
   return (
     <a
       className={css.row}
@@ -72,6 +72,7 @@ function Row({ event, isOpen, open }: { event: StoredEvent; isOpen: boolean; ope
       <span>{offset}</span>
       <span title={fullTime(publishedAt)}>{shortTime(publishedAt)}</span>
       <span className={css.type}>{type}</span>
+      <span>{tenant}</span>
       <span>{key}</span>
       <span className={css.data}>{dataText.slice(0, previewLength)}</span>
     </a>

@@ -41,6 +41,7 @@ export function Events({ stream }: { stream: string }) {
             <span>Offset</span>
             <span>Time</span>
             <span>Type</span>
+            <span>Tenant</span>
             <span>Key</span>
             <span>Data</span>
           </div>

@@ -11,17 +11,21 @@ function TenantAction(props: ComponentProps<typeof Action>) {
 }
 
 /** Stops all deliveries to a customer, or lets them go on. */
-export function Suspension({ name, isSuspended }: { name: string; isSuspended: boolean }) {
+export function Suspension({
+  name,
+  isSuspended,
+  size = 'compact-xs',
+}: { name: string; isSuspended: boolean } & Pick<ButtonProps, 'size'>) {
   if (isSuspended) {
     return (
-      <Resumption name={name} size="compact-xs">
+      <Resumption name={name} size={size}>
         Resume
       </Resumption>
     )
   }
   return (
     <TenantAction
-      size="compact-xs"
+      size={size}
       run={() => client.tenants.suspend(name)}
       done={`${name} is suspended.`}
       ask={{

@@ -14,7 +14,7 @@ import { useMay } from '../../shell/grant.ts'
 import { Suspension } from './tenant-actions.tsx'
 
 /** Counts of tenants end there. */
-const mostCounted = 1_000
+export const mostCounted = 1_000
 
 /** The customers, and how each is doing. */
 export function TenantsPage() {
@@ -65,7 +65,7 @@ function List({ tenants }: { tenants: Tenant[] }) {
           return (
             <tr key={name}>
               <td>
-                <Link className={table.main} to="/webhooks" search={{ tenant: name }}>
+                <Link className={table.main} to="/tenants/$tenant" params={{ tenant: name }}>
                   {name}
                 </Link>{' '}
                 <span className={table.quiet}>{description}</span>
@@ -91,7 +91,7 @@ function List({ tenants }: { tenants: Tenant[] }) {
   )
 }
 
-function TenantState({ tenant: { suspendedAt, erasingSince, failing } }: { tenant: Tenant }) {
+export function TenantState({ tenant: { suspendedAt, erasingSince, failing } }: { tenant: Tenant }) {
   if (erasingSince !== null) return <Status tone="off">Being erased</Status>
   if (suspendedAt !== null) return <Status tone="off">Suspended</Status>
   return failing > 0 ? <Status tone="warn">{failing} failing</Status> : <Status tone="good">Fine</Status>

@@ -7,6 +7,7 @@ import { capped, splitUrl } from '../../parts/format.ts'
 import { Notice } from '../../parts/notice.tsx'
 import { Page, Views } from '../../parts/page.tsx'
 import { Answer } from '../../parts/states.tsx'
+import { TenantLink } from '../../parts/tenant-link.tsx'
 import { useIsPast, When } from '../../parts/when.tsx'
 import { WebhookState } from '../../parts/webhook-state.tsx'
 import { useOwnTenant } from '../../shell/grant.ts'
@@ -15,6 +16,7 @@ import { WebhookActions } from './actions.tsx'
 import { Attempts } from './attempts.tsx'
 import { Deliveries } from './deliveries.tsx'
 import { Settings } from './settings.tsx'
+import { WebhookFailure } from './webhook-failure.tsx'
 import css from './webhook.module.css'
 
 /** A webhook: how it does, what can be done, its views, and one of them. */
@@ -49,10 +51,7 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
               </span>
               {data.tenant !== null && (
                 <span>
-                  Tenant{' '}
-                  <Link to="/webhooks" search={{ tenant: data.tenant }}>
-                    {data.tenant}
-                  </Link>
+                  Tenant <TenantLink tenant={data.tenant} />
                 </span>
               )}
               <span>
@@ -62,6 +61,7 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
               {data.description !== null && <span className={css.about}>{data.description}</span>}
               {data.agent !== null && <AgentLine agent={data.agent} />}
             </p>
+            <WebhookFailure webhook={data} />
             <Standstill webhook={data} />
             <Numbers webhook={data} />
             <Views label="Views of the webhook">

@@ -1,11 +1,12 @@
 import { Autocomplete, Button, Group, Modal, Stack } from '@mantine/core'
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useMutation } from '@tanstack/react-query'
 import IconExternalLink from '@tabler/icons-react/icons/IconExternalLink'
 import { useState } from 'react'
 import { client } from '../../api.ts'
 import { Snippet } from '../../parts/copy.tsx'
 import form from '../../parts/form.module.css'
 import { sentence } from '../../parts/states.tsx'
+import { useStreamNames } from '../../parts/use-stream-names.ts'
 
 /** Makes a link to what a customer sees of its webhooks, to open or to send. */
 export function OpenPortal({ tenant, stream }: { tenant: string; stream: string | undefined }) {
@@ -23,13 +24,7 @@ export function OpenPortal({ tenant, stream }: { tenant: string; stream: string 
 }
 
 function Link({ tenant, stream: given }: { tenant: string; stream: string | undefined }) {
-  const { data: streams = [] } = useQuery({
-    queryKey: ['streams', 'names'],
-    queryFn: async ({ signal }) =>
-      (await client.streams({ signal })).streams
-        .map(({ name }) => name)
-        .filter((name) => !name.startsWith('millrace.')),
-  })
+  const streams = useStreamNames()
   const [chosen, choose] = useState(given)
   const stream = chosen ?? streams[0] ?? ''
   const { mutate, isPending, data, error, reset } = useMutation({

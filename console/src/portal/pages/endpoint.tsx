@@ -9,6 +9,7 @@ import { Page } from '../parts/page.tsx'
 import { Answer, problemText } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import { Deliveries } from './deliveries.tsx'
+import { EndpointFailure } from './endpoint-failure.tsx'
 import css from './endpoint.module.css'
 import { ResendDialog } from './resend-dialog.tsx'
 
@@ -85,6 +86,7 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
       }
       actions={actions}
     >
+      <EndpointFailure endpoint={endpoint} tell={tell} />
       <Trouble endpoint={endpoint} tell={tell} />
       {notice !== undefined && <Notice {...notice} />}
       <EndpointFilter endpoint={endpoint} />

@@ -67,7 +67,64 @@ export const texts: Texts = {
   disabledHelp:
     'Kein Ereignis geht verloren, alle warten hier. Prüfen Sie Ihren Server und schalten Sie den Endpunkt wieder ein.',
   failingNow: 'Seit über einer Stunde schlägt jeder Versuch fehl.',
-  failingHelp: 'Prüfen Sie Ihren Server. Hält das fünf Tage an, wird der Endpunkt abgeschaltet.',
+  failingHelp: 'Hält das fünf Tage an, wird der Endpunkt abgeschaltet.',
+  causes: {
+    dns: {
+      title: 'Der Hostname wurde nicht gefunden',
+      advice: 'Prüfen Sie die URL auf Tippfehler und ob der Name einen öffentlichen DNS-Eintrag hat.',
+    },
+    tls: {
+      title: 'Das Zertifikat oder die TLS-Konfiguration ist ungültig',
+      advice:
+        'Verwenden Sie ein gültiges Zertifikat einer öffentlichen Stelle für diesen Hostnamen, mit vollständiger Kette.',
+    },
+    timeout: {
+      title: 'Der Endpunkt antwortet nicht rechtzeitig',
+      advice:
+        'Antworten Sie sofort und erledigen Sie lange Arbeit danach. Prüfen Sie, ob eine Firewall die Anfragen verwirft.',
+    },
+    connection: {
+      title: 'Die Verbindung schlägt fehl',
+      advice: 'Prüfen Sie Host und Port, ob der Server läuft und ob seine Firewall Anfragen durchlässt.',
+    },
+    'forbidden-address': {
+      title: 'Die Adresse ist nicht erlaubt',
+      advice: 'Verwenden Sie eine https-URL, deren Name auf eine öffentliche Adresse zeigt.',
+    },
+    redirect: {
+      title: 'Der Endpunkt leitet weiter',
+      advice:
+        'Wir folgen keinen Weiterleitungen. Tragen Sie die endgültige URL ein. Ist das eine Anmeldeseite, nehmen Sie den Endpunkt von der Anmeldung aus.',
+    },
+    unauthorized: {
+      title: 'Der Endpunkt verweigert den Zugriff',
+      advice:
+        'Prüfen Sie, ob er das aktuelle Secret und den unveränderten Body verwendet und ob eine Anmeldung oder Firewall im Weg ist.',
+    },
+    'not-found': {
+      title: 'Unter dieser URL werden keine Anfragen angenommen',
+      advice: 'Prüfen Sie den Pfad und ob die Route bereitgestellt ist und POST annimmt.',
+    },
+    'rate-limit': {
+      title: 'Der Endpunkt begrenzt die Zahl der Anfragen',
+      advice: 'Erhöhen Sie sein Limit oder nehmen Sie diese Anfragen davon aus.',
+    },
+    rejected: {
+      title: 'Der Endpunkt lehnt die Anfrage ab',
+      advice:
+        'Lesen Sie seine Antwort. Prüfen Sie die Signaturprüfung und welche Größen und Typen er annimmt.',
+    },
+    'server-error': {
+      title: 'Der Endpunkt antwortet mit einem Serverfehler',
+      advice:
+        'Die Anfragen kommen an, aber die Verarbeitung schlägt fehl. Sehen Sie im Log des Servers nach.',
+    },
+    other: {
+      title: 'Die Versuche schlagen fehl',
+      advice: 'Beheben Sie den folgenden Fehler und versuchen Sie es erneut.',
+    },
+  },
+  retryAll: 'Fehlgeschlagene jetzt senden',
   enable: 'Wieder einschalten',
   pausedHelp: 'Es wird nichts gesendet. Ihre Ereignisse warten und werden später der Reihe nach zugestellt.',
   pause: 'Pausieren',

@@ -1,3 +1,5 @@
+import { causes } from '../../parts/causes.ts'
+
 /** What the portal says, in English. The other languages have the same members. */
 export const en = {
   language: 'en',
@@ -62,7 +64,9 @@ export const en = {
   disabledFailing: 'Every attempt failed for 5 days.',
   disabledHelp: 'No events are lost: they wait here. Check your server, then turn the endpoint on again.',
   failingNow: 'Every attempt has failed for over an hour.',
-  failingHelp: 'Check your server. If this goes on for 5 days, the endpoint is turned off.',
+  failingHelp: 'If this goes on for 5 days, the endpoint is turned off.',
+  causes,
+  retryAll: 'Retry failed events now',
   enable: 'Turn on again',
   pausedHelp: 'Nothing is sent. Your events wait and go out in order when you resume.',
   pause: 'Pause',

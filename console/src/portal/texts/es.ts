@@ -65,7 +65,62 @@ export const texts: Texts = {
   disabledHelp:
     'No se pierde ningún evento: esperan aquí. Revisa tu servidor y vuelve a activar el endpoint.',
   failingNow: 'Todos los intentos fallan desde hace más de una hora.',
-  failingHelp: 'Revisa tu servidor. Si sigue así 5 días, el endpoint se desactivará.',
+  failingHelp: 'Si sigue así 5 días, el endpoint se desactivará.',
+  causes: {
+    dns: {
+      title: 'No se encuentra el nombre del host',
+      advice: 'Comprueba que la URL esté bien escrita y que el nombre tenga un registro DNS público.',
+    },
+    tls: {
+      title: 'El certificado o la configuración TLS no son válidos',
+      advice: 'Usa un certificado vigente para este host, de una autoridad pública y con la cadena completa.',
+    },
+    timeout: {
+      title: 'El endpoint no responde a tiempo',
+      advice:
+        'Responde de inmediato y haz el trabajo lento después. Comprueba que ningún firewall descarte las solicitudes.',
+    },
+    connection: {
+      title: 'La conexión falla',
+      advice:
+        'Comprueba el host y el puerto, que el servidor esté en marcha y que su firewall deje pasar las solicitudes.',
+    },
+    'forbidden-address': {
+      title: 'La dirección no está permitida',
+      advice: 'Usa una URL https cuyo nombre apunte a una dirección pública.',
+    },
+    redirect: {
+      title: 'El endpoint redirige',
+      advice:
+        'No seguimos redirecciones. Usa la URL final. Si es una página de inicio de sesión, no lo exijas para el endpoint.',
+    },
+    unauthorized: {
+      title: 'El endpoint deniega el acceso',
+      advice:
+        'Comprueba que use el secreto actual y el cuerpo sin modificar, y que no lo impida un inicio de sesión o un firewall.',
+    },
+    'not-found': {
+      title: 'Esta URL no acepta solicitudes',
+      advice: 'Comprueba que la ruta sea correcta, esté desplegada y acepte POST.',
+    },
+    'rate-limit': {
+      title: 'El endpoint limita el número de solicitudes',
+      advice: 'Aumenta su límite o excluye de él estas solicitudes.',
+    },
+    rejected: {
+      title: 'El endpoint rechaza la solicitud',
+      advice: 'Lee su respuesta. Revisa cómo verifica la firma y qué tamaños y tipos acepta.',
+    },
+    'server-error': {
+      title: 'El endpoint responde con un error del servidor',
+      advice: 'Las solicitudes llegan, pero fallan al procesarse. Consulta el registro del servidor.',
+    },
+    other: {
+      title: 'Los intentos están fallando',
+      advice: 'Corrige el siguiente error y vuelve a intentarlo.',
+    },
+  },
+  retryAll: 'Reintentar ahora los fallidos',
   enable: 'Volver a activar',
   pausedHelp: 'No se envía nada. Tus eventos esperan y saldrán en orden cuando lo reanudes.',
   pause: 'Pausar',

@@ -65,7 +65,61 @@ export const texts: Texts = {
   disabledHelp:
     'Aucun événement n’est perdu : ils attendent ici. Vérifiez votre serveur, puis réactivez le point de terminaison.',
   failingNow: 'Toutes les tentatives échouent depuis plus d’une heure.',
-  failingHelp: 'Vérifiez votre serveur. Si cela dure 5 jours, le point de terminaison sera désactivé.',
+  failingHelp: 'Si cela dure 5 jours, le point de terminaison sera désactivé.',
+  causes: {
+    dns: {
+      title: 'Le nom d’hôte est introuvable',
+      advice: 'Vérifiez que l’URL est correcte et que le nom a un enregistrement DNS public.',
+    },
+    tls: {
+      title: 'Le certificat ou la configuration TLS n’est pas valide',
+      advice:
+        'Utilisez un certificat valide pour cet hôte, émis par une autorité publique, avec sa chaîne complète.',
+    },
+    timeout: {
+      title: 'Le serveur ne répond pas à temps',
+      advice:
+        'Répondez tout de suite et faites les tâches longues ensuite. Vérifiez qu’aucun pare-feu ne bloque les requêtes.',
+    },
+    connection: {
+      title: 'La connexion échoue',
+      advice:
+        'Vérifiez l’hôte et le port, que le serveur fonctionne et que son pare-feu laisse passer les requêtes.',
+    },
+    'forbidden-address': {
+      title: 'L’adresse n’est pas autorisée',
+      advice: 'Utilisez une URL https dont le nom pointe vers une adresse publique.',
+    },
+    redirect: {
+      title: 'Le serveur redirige',
+      advice:
+        'Les redirections ne sont pas suivies. Utilisez l’URL finale. Si c’est une page de connexion, exemptez-en cette route.',
+    },
+    unauthorized: {
+      title: 'Le serveur refuse l’accès',
+      advice:
+        'Vérifiez qu’il utilise le secret actuel et le corps brut, et qu’aucune authentification ni aucun pare-feu ne s’interpose.',
+    },
+    'not-found': {
+      title: 'Cette URL n’accepte pas de requêtes',
+      advice: 'Vérifiez le chemin, et que la route est déployée et accepte POST.',
+    },
+    'rate-limit': {
+      title: 'Le serveur limite le nombre de requêtes',
+      advice: 'Augmentez sa limite ou exemptez-en ces requêtes.',
+    },
+    rejected: {
+      title: 'Le serveur rejette la requête',
+      advice:
+        'Lisez sa réponse. Vérifiez son contrôle de la signature, ainsi que les tailles et les types qu’il accepte.',
+    },
+    'server-error': {
+      title: 'Le serveur répond par une erreur interne',
+      advice: 'Les requêtes arrivent, mais leur traitement échoue. Consultez le journal du serveur.',
+    },
+    other: { title: 'Les tentatives échouent', advice: 'Corrigez l’erreur ci-dessous, puis réessayez.' },
+  },
+  retryAll: 'Relancer les échecs maintenant',
   enable: 'Réactiver',
   pausedHelp: 'Rien n’est envoyé. Vos événements attendent et partiront dans l’ordre à la reprise.',
   pause: 'Mettre en pause',

@@ -1,0 +1,56 @@
+import { Link } from '@tanstack/react-router'
+import type { ReactNode } from 'react'
+import type { Overview } from '../../api.ts'
+import { causes } from '../../parts/causes.ts'
+import { firstLine, splitUrl } from '../../parts/format.ts'
+import { Panel } from '../../parts/page.tsx'
+import { Status } from '../../parts/status.tsx'
+import { Since } from '../../parts/when.tsx'
+import css from './overview.module.css'
+
+/** Webhooks and queues that a person has to look after: whose they are, and why they fail. */
+export function Attention({ overview: { failing, failingQueues } }: { overview: Overview }): ReactNode {
+  if (failing.length + failingQueues.length === 0) return null
+  return (
+    <Panel title="Needs attention">
+      <ul className={css.rows}>
+        {failing.map(({ id, url, tenant, cause, state, failingSince }) => (
+          <li key={id}>
+            <div>
+              <Link to="/webhooks/$id" params={{ id }}>
+                {tenant !== null && `${tenant} · `}
+                {splitUrl(url).host}
+                {splitUrl(url).path}
+              </Link>
+              <small>{causes[cause].title}</small>
+            </div>
+            <Status tone="bad">
+              {state === 'disabled' || failingSince === null ? (
+                'Disabled'
+              ) : (
+                <>
+                  Failing for <Since at={failingSince} />
+                </>
+              )}
+            </Status>
+          </li>
+        ))}
+        {failingQueues.map(({ name, failure: { cause, error, nextAttemptAt } }) => (
+          <li key={name}>
+            <div>
+              <Link to="/queues/$queue" params={{ queue: name }}>
+                Queue {name}
+              </Link>
+              <small>{cause === 'other' ? firstLine(error) : causes[cause].title}</small>
+            </div>
+            {nextAttemptAt === null ? (
+              <Status tone="bad">Gave up</Status>
+            ) : (
+              <Status tone="warn">Retrying</Status>
+            )}
+          </li>
+        ))}
+      </ul>
+    </Panel>
+  )
+}

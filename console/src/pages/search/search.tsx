@@ -1,0 +1,84 @@
+import { useQuery } from '@tanstack/react-query'
+import { getRouteApi, Link, Navigate, type LinkProps } from '@tanstack/react-router'
+import type { ReactNode } from 'react'
+import { client, type Matches } from '../../api.ts'
+import { Page, Panel } from '../../parts/page.tsx'
+import { Answer, Empty } from '../../parts/states.tsx'
+import css from '../overview/overview.module.css'
+
+const route = getRouteApi('/search')
+
+interface Result {
+  name: string
+  about: string
+  link: Pick<LinkProps, 'to' | 'params' | 'search'>
+}
+
+/** What the search box has found. A single match opens at once. */
+export function SearchPage(): ReactNode {
+  const { q = '' } = route.useSearch()
+  const results = useQuery({
+    queryKey: ['search', q],
+    queryFn: async ({ signal }) => resultsOf(await client.search(q, { signal })),
+    // an earlier answer could lead to the wrong page
+    placeholderData: undefined,
+    gcTime: 0,
+    refetchInterval: false,
+  })
+  return (
+    <Page title={`Search for “${q}”`}>
+      <Panel>
+        <Answer query={results}>{(found) => <Results results={found} />}</Answer>
+      </Panel>
+    </Page>
+  )
+}
+
+function Results({ results }: { results: Result[] }): ReactNode {
+  const [first, second] = results
+  if (first === undefined)
+    return (
+      <Empty title="Nothing found in this database">
+        Search for a tenant’s name or description, the id of a webhook, or the whole <code>webhook-id</code>{' '}
+        header of a delivery. Test events and deleted events can’t be found.
+      </Empty>
+    )
+  if (second === undefined) return <Navigate {...first.link} replace />
+  return (
+    <ul className={css.rows}>
+      {results.map(({ name, about, link }) => (
+        <li key={`${link.to} ${name}`}>
+          <div>
+            <Link {...link}>{name}</Link>
+            <small>{about}</small>
+          </div>
+          <span aria-hidden>→</span>
+        </li>
+      ))}
+    </ul>
+  )
+}
+
+function resultsOf({ tenants, events, webhooks }: Matches): Result[] {
+  return [
+    ...events.map(({ stream, offset, type, tenant }): Result => ({
+      name: type,
+      about: `Event in ${stream}`,
+      link: {
+        to: '/streams/$stream',
+        params: { stream },
+        search: { tenant: tenant ?? undefined, event: String(offset) },
+      },
+    })),
+    ...webhooks.map(({ id, url }): Result => ({
+      name: url,
+      about: 'Webhook',
+      link: { to: '/webhooks/$id', params: { id } },
+    })),
+    ...tenants.map(({ name, description }): Result => ({
+      name,
+      about: description ?? 'Tenant',
+      link: { to: '/tenants/$tenant', params: { tenant: name } },
+    })),
+  ]
+}

@@ -1,0 +1,112 @@
+import { useQuery } from '@tanstack/react-query'
+import { getRouteApi, Link } from '@tanstack/react-router'
+import type { ReactNode } from 'react'
+import { client, hasCode, type Tenant, type Webhook } from '../../api.ts'
+import { causes } from '../../parts/causes.ts'
+import { Figure, Figures } from '../../parts/figures.tsx'
+import { capped } from '../../parts/format.ts'
+import { Page, Panel } from '../../parts/page.tsx'
+import { useFailure } from '../../parts/recovery.ts'
+import { Answer, Empty } from '../../parts/states.tsx'
+import { WebhookState } from '../../parts/webhook-state.tsx'
+import { When } from '../../parts/when.tsx'
+import { useMay } from '../../shell/grant.ts'
+import css from '../overview/overview.module.css'
+import { OpenPortal } from '../webhooks/open-portal.tsx'
+import { Erasure, Suspension } from './tenant-actions.tsx'
+import { TenantEvents } from './tenant-events.tsx'
+import { mostCounted, TenantState } from './tenants.tsx'
+
+const route = getRouteApi('/tenants/$tenant')
+
+/** One customer: whether its webhooks work, why not, and what was published for it. */
+export function TenantPage(): ReactNode {
+  const { tenant } = route.useParams()
+  const mayRead = useMay()('read')
+  const found = useQuery({
+    queryKey: ['tenant', tenant],
+    // a tenant that only has events or runs is not registered
+    queryFn: ({ signal }) =>
+      client.tenants
+        .get(tenant, { signal })
+        .catch((error: unknown) => (hasCode(error, 'NOT_FOUND') ? null : Promise.reject(error))),
+  })
+  const webhooks = useQuery({
+    queryKey: ['tenant', tenant, 'webhooks'],
+    queryFn: async ({ signal }) => (await client.webhooks.list({ tenant, limit: 20, signal })).webhooks,
+  })
+  const stream = webhooks.data?.[0]?.stream
+  const actions = (
+    <>
+      {mayRead && <OpenPortal tenant={tenant} stream={stream} />}
+      <Suspension name={tenant} isSuspended={Boolean(found.data?.suspendedAt)} size="xs" />
+      <Erasure name={tenant} />
+    </>
+  )
+  return (
+    <Page title={tenant} under={{ label: 'Tenants', to: '/tenants' }} actions={actions}>
+      <Answer query={found} rows={2}>
+        {(data) => data && <Numbers tenant={data} />}
+      </Answer>
+      <Panel
+        title="Webhooks"
+        actions={
+          <Link to="/webhooks" search={{ tenant }}>
+            Manage webhooks
+          </Link>
+        }
+      >
+        <Answer query={webhooks} rows={2}>
+          {(all) =>
+            all.length === 0 ? (
+              <Empty title={`No webhooks for ${tenant}`}>Your customer can add one in the portal.</Empty>
+            ) : (
+              <ul className={css.rows}>
+                {all.map((webhook) => (
+                  <WebhookRow key={webhook.id} webhook={webhook} />
+                ))}
+              </ul>
+            )
+          }
+        </Answer>
+      </Panel>
+      {mayRead && webhooks.isSuccess && <TenantEvents tenant={tenant} usual={stream} />}
+    </Page>
+  )
+}
+
+function Numbers({ tenant }: { tenant: Tenant }): ReactNode {
+  const { description, webhooks, dead, keys, lastEventAt } = tenant
+  return (
+    <>
+      <p>
+        <TenantState tenant={tenant} />
+        {description && ` · ${description}`}
+      </p>
+      <Figures>
+        <Figure label="Webhooks">{capped(webhooks, mostCounted)}</Figure>
+        <Figure label="Dead letters" tone={dead > 0 ? 'bad' : undefined}>
+          {capped(dead, mostCounted)}
+        </Figure>
+        <Figure label="API keys">{capped(keys, mostCounted)}</Figure>
+        <Figure label="Last event">{lastEventAt === null ? 'None' : <When at={lastEventAt} />}</Figure>
+      </Figures>
+    </>
+  )
+}
+
+function WebhookRow({ webhook }: { webhook: Webhook }): ReactNode {
+  const { id, url, stream } = webhook
+  const failure = useFailure(client, webhook)
+  return (
+    <li>
+      <div>
+        <Link to="/webhooks/$id" params={{ id }}>
+          {url}
+        </Link>
+        <small>{failure === null ? stream : causes[failure.cause].title}</small>
+      </div>
+      <WebhookState webhook={webhook} />
+    </li>
+  )
+}

@@ -1,0 +1,29 @@
+import type { ReactNode } from 'react'
+import { client, type Webhook } from '../../api.ts'
+import { Action } from '../../parts/action.tsx'
+import { FailureNotice } from '../../parts/failure-notice.tsx'
+import { capped } from '../../parts/format.ts'
+import { recover, useFailure } from '../../parts/recovery.ts'
+
+/** Why a webhook fails, and one button for after the fix. */
+export function WebhookFailure({ webhook }: { webhook: Webhook }): ReactNode {
+  const failure = useFailure(client, webhook)
+  if (failure === null) return null
+  const ask = {
+    title: 'Retry all failed events?',
+    body: `This includes the dead letters (${capped(webhook.dead)}), which get a new set of attempts.`,
+    confirm: 'Retry',
+  }
+  return (
+    <FailureNotice failure={failure}>
+      <Action
+        run={() => recover(client, webhook)}
+        scopes={['manage', 'read']}
+        done="The events are on their way."
+        ask={webhook.dead > 0 ? ask : undefined}
+      >
+        {webhook.state === 'disabled' ? 'Resume and retry failed events' : 'Retry failed events now'}
+      </Action>
+    </FailureNotice>
+  )
+}

@@ -1,0 +1,52 @@
+import type { Failure } from '../api.ts'
+
+/** Each cause of a failure in plain words, and what to do about it. */
+export const causes: Record<Failure['cause'], { title: string; advice: string }> = {
+  dns: {
+    title: 'The host name can’t be found',
+    advice: 'Check the URL for a typo, and that the name has a public DNS record.',
+  },
+  tls: {
+    title: 'The certificate or TLS setup isn’t valid',
+    advice: 'Use a current certificate for this host name from a public authority, with its full chain.',
+  },
+  timeout: {
+    title: 'The endpoint doesn’t answer in time',
+    advice: 'Answer at once, and do slow work afterwards. Check that no firewall drops the requests.',
+  },
+  connection: {
+    title: 'The connection fails',
+    advice: 'Check the host and port, that the server is running, and that its firewall lets requests in.',
+  },
+  'forbidden-address': {
+    title: 'The address isn’t allowed',
+    advice: 'Use an https URL whose name points to a public address.',
+  },
+  redirect: {
+    title: 'The endpoint redirects',
+    advice:
+      'Redirects aren’t followed. Use the final URL. If it is a login page, exempt the endpoint from the login.',
+  },
+  unauthorized: {
+    title: 'The endpoint denies access',
+    advice:
+      'Check that it uses the current signing secret and the raw body, and that no login or firewall is in the way.',
+  },
+  'not-found': {
+    title: 'Nothing accepts requests at this URL',
+    advice: 'Check the path, and that the route is deployed and accepts POST.',
+  },
+  'rate-limit': {
+    title: 'The endpoint limits the rate of requests',
+    advice: 'Raise its limit, or exempt these requests from it.',
+  },
+  rejected: {
+    title: 'The endpoint rejects the request',
+    advice: 'Read its response. Check how it verifies the signature, and which sizes and types it accepts.',
+  },
+  'server-error': {
+    title: 'The endpoint answers with a server error',
+    advice: 'The requests arrive, but handling them fails. Look in the server’s log.',
+  },
+  other: { title: 'Attempts are failing', advice: 'Fix the error below, then try again.' },
+}

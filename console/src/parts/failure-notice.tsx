@@ -1,0 +1,30 @@
+import { Group } from '@mantine/core'
+import type { ReactNode } from 'react'
+import type { Failure } from '../api.ts'
+import { causes } from './causes.ts'
+import { LastAnswer } from './last-answer.tsx'
+import { Notice } from './notice.tsx'
+import { When } from './when.tsx'
+
+/** The cause, what to do, the last answer and the next attempt. Its children are what can be done here. */
+export function FailureNotice({ failure, children }: { failure: Failure; children: ReactNode }): ReactNode {
+  const { cause, nextAttemptAt } = failure
+  return (
+    <Notice title={causes[cause].title} tone="bad">
+      <p>{causes[cause].advice}</p>
+      <LastAnswer failure={failure} />
+      <Group gap="sm" aria-live="off">
+        {children}
+        <p>
+          {nextAttemptAt === null ? (
+            'No retry is planned.'
+          ) : (
+            <>
+              Next attempt <When at={nextAttemptAt} expected />.
+            </>
+          )}
+        </p>
+      </Group>
+    </Notice>
+  )
+}

@@ -1,0 +1,14 @@
+import type { ReactNode } from 'react'
+import type { Failure } from '../api.ts'
+import { firstLine } from './format.ts'
+import css from './last-answer.module.css'
+
+/** An error and the start of its response, short enough to leave the buttons in sight. */
+export function LastAnswer({ failure: { error, answer } }: { failure: Failure }): ReactNode {
+  const text = firstLine(answer)
+  return (
+    <code className={css.answer} aria-live="off">
+      {text === '' ? error : `${error}: ${text}`}
+    </code>
+  )
+}
