@@ -13,7 +13,7 @@ const root = fileURLToPath(new URL('../../', import.meta.url))
 
 /** Builds dist/, from which forwarders are started: what compiles TypeScript as it loads must not count. */
 export function buildForwarder(): void {
-  execFileSync(process.execPath, ['scripts/build.mjs'], { cwd: root, stdio: 'inherit' })
+  execFileSync(process.execPath, ['scripts/build.mjs', '--if-changed'], { cwd: root, stdio: 'inherit' })
 }
 
 /** Starts a forwarder on a database, and waits until it delivers. */
@@ -47,7 +47,7 @@ function lineWith(child: ChildProcess, text: string): Promise<void> {
 }
 
 /** As Linux tells it. */
-async function readMemory(pid: number): Promise<{ now: number; most: number }> {
+export async function readMemory(pid: number): Promise<{ now: number; most: number }> {
   const status = await readFile(`/proc/${pid}/status`, 'utf8')
   const mb = (name: string): number => Number(new RegExp(`${name}:\\s+(\\d+) kB`).exec(status)?.[1]) / 1024
   return { now: mb('VmRSS'), most: mb('VmHWM') }

@@ -110,6 +110,19 @@ export const goals: readonly Goal[] = [
     5,
   ),
   figure('P28', 'time per job of one key, in round trips of 20 ms', 'chain', 'trips', 1.5),
+  one(
+    'P42',
+    'single-row transactions on a watched table, 16 clients',
+    'watched-rows',
+    ['outbox trigger'],
+    0.8,
+  ),
+  {
+    ...figure('P43', 'time to update 1,000,000 watched rows', 'watched-bulk', 'update', 12),
+    against: ['a tenth'],
+  },
+  { ...figure('P43', 'time to backfill them', 'watched-bulk', 'backfill', 12), against: ['a tenth'] },
+  figure('P44', 'memory of that backfill command', 'watched-bulk', 'rss', 150),
 ]
 
 function one(

@@ -19,11 +19,14 @@ import { queues } from './queues.ts'
 import { read } from './read.ts'
 import { scale } from './scale.ts'
 import { serverless } from './serverless.ts'
+import { bulkTables, tables } from './tables.ts'
 
 /** All parts, in the order in which they run. */
 export const parts: readonly Part[] = [
   publish,
   outbox,
+  tables,
+  bulkTables,
   read,
   delivery,
   latency,

@@ -1,5 +1,6 @@
 import { Command } from 'commander'
 import { addAdopt } from './adopt.ts'
+import { addBackfill } from './backfill.ts'
 import { addDev } from './dev.ts'
 import { addDoctor } from './doctor/doctor.ts'
 import { addForward } from './forward.ts'
@@ -76,6 +77,7 @@ export function createProgram(cli: Cli): Command {
   addMigrate(program, cli)
   addGrants(program, cli)
   addAdopt(program, cli)
+  addBackfill(program, cli)
   addReseal(program, cli)
   addDoctor(program, cli)
   program.addHelpCommand(

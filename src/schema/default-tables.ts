@@ -7,6 +7,8 @@ export const {
   migrations,
   apiKeys,
   timers,
+  backfills,
+  truncations,
   eventOffset,
   streams,
   eventTypes,

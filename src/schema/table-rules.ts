@@ -45,6 +45,8 @@ export const tableRules: Record<TableKey, TableRule> = {
   backlog: { adopt: 'keep', erase: 'keep', move: 'track' },
   routedStreams: { adopt: 'clear', erase: 'none', move: 'stay' },
   drainSlots: { adopt: 'clear', erase: 'none', move: 'stay' },
+  backfills: { adopt: 'keep', erase: 'none', move: 'stay' },
+  truncations: { adopt: 'keep', erase: 'none', move: 'stay' },
   streams: { adopt: 'keep', erase: 'none', move: 'copy' },
   eventTypes: { adopt: 'keep', erase: 'none', move: 'copy' },
   events: { adopt: 'keep', erase: 'delete', move: 'move' },

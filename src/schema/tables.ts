@@ -7,6 +7,7 @@ import { queueTables } from './queue-tables.ts'
 import { scheduleTables } from './schedule-tables.ts'
 import { streamTables } from './stream-tables.ts'
 import { tenantTables } from './tenant-tables.ts'
+import { watchTables } from './watch-tables.ts'
 import { webhookTables } from './webhook-tables.ts'
 
 /**
@@ -36,6 +37,7 @@ function makeTables(schemaName: string) {
     schema,
     ...installationTables(schema),
     ...streamTables(schema),
+    ...watchTables(schema),
     ...webhookTables(schema),
     ...tenantTables(schema),
     ...lockTables(schema),

@@ -308,6 +308,21 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       '[{"offset":1,"type":"a","data":"1","published_at":"2026-01-01"}]',
       '[]',
     )
+    await call('publish_event', 'sql', 'a', `[${'[],'.repeat(600)}1]`, 'k', null, '{"a":"b"}', 'once')
+    await call('send_message', 'sql', '1')
+    await owner.query(`create schema mine authorization ${role.role}`)
+    await client.query('create table mine.t (id integer primary key, a integer)')
+    await call('watch_table', 'mine.t', ['a'])
+    await client.query('truncate mine.t; insert into mine.t values (1)')
+    await call('backfill_rows', 'mine.t', 1)
+    await client.query('alter table mine.t drop a; delete from mine.t')
+    await call('unwatch_table', 'mine.t')
+    for (const inner of [
+      ...['assert_argument', 'assert_labels', 'assert_name', 'is_label', 'storable_headers', 'storable_json'],
+      ...['column_json', 'describe_change', 'primary_key_of', 'publish_change', 'read_columns'],
+      ...['defer_truncation', 'publish_truncation', 'watch_function', 'watched_tables'],
+    ])
+      called.add(inner)
     await call('shared_columns')
     const [shared] = await call<{ export_shared: string }>('export_shared')
     await owner.query('update millrace.installation set home = false')

@@ -24,6 +24,7 @@ import { attempt, findingLine, type Finding } from './finding.ts'
 import { postgresSettings } from './postgres-findings.ts'
 import { restores } from './restore-findings.ts'
 import { stalls } from './stall-findings.ts'
+import { watchedTables } from './table-findings.ts'
 import { wakes } from './wake-findings.ts'
 
 /** Long enough for a distant server. */
@@ -102,6 +103,7 @@ async function database(io: Io, report: (findings: Finding[]) => void): Promise<
     report(await attempt('offsets', () => offsets(db)))
     report(await attempt('restores', () => restores(db)))
     report(await attempt('horizon', () => horizonHolders(db)))
+    report(await attempt('tables', () => watchedTables(db)))
     report(await attempt('moves', () => moves(db)))
     report(await attempt('encryption', () => encryption(db, settings)))
     report(await attempt('progress', () => stalls(db)))

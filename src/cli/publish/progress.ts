@@ -3,7 +3,8 @@ import { createStyle } from '../style.ts'
 
 /** A line on stderr that shows the progress of a long task; nothing if stderr is not a terminal. */
 export interface Progress {
-  update(done: { bytes: number; events: number }): void
+  /** `done` has the unit of the task's `total`. */
+  update(state: { done: number; events: number }): void
   /** Removes the line. */
   clear(): void
 }
@@ -12,7 +13,7 @@ export interface Progress {
 const redrawMs = 100
 const barWidth = 24
 
-export function createProgress(io: Io, task: { name: string; totalBytes: number | null }): Progress {
+export function createProgress(io: Io, task: { name: string; total: number | null }): Progress {
   const { stderr } = io
   if (!stderr.isTTY) return { update() {}, clear() {} }
   const style = createStyle(stderr, io.env)
@@ -20,14 +21,14 @@ export function createProgress(io: Io, task: { name: string; totalBytes: number 
   let drawnAt = Number.NEGATIVE_INFINITY
   let shown = false
   return {
-    update({ bytes, events }) {
+    update({ done, events }) {
       const now = io.clock.now()
       if (now - drawnAt < redrawMs) return
       drawnAt = now
       shown = true
       const perSecond = Math.round(events / Math.max((now - startedAt) / 1000, 0.001))
       const count = `${grouped(events)} events, ${grouped(perSecond)}/s`
-      const bar = task.totalBytes === null ? '' : barOf(bytes / Math.max(task.totalBytes, 1), style.cyan)
+      const bar = task.total === null ? '' : barOf(done / Math.max(task.total, 1), style.cyan)
       stderr.write(`\r\u001b[K${task.name} ${bar}${style.dim(count)}`)
     },
     clear() {

@@ -40,7 +40,7 @@ export async function publishLines(io: Io, what: LinesToPublish): Promise<Publis
   const source = await openSource(io, what.file)
   const stream = connect(io).stream(what.stream)
   const keyBase = what.idempotencyKey ?? `cli-${crypto.randomUUID()}`
-  const progress = createProgress(io, { name: what.stream, totalBytes: source.totalBytes })
+  const progress = createProgress(io, { name: what.stream, total: source.totalBytes })
   const done: PublishedLines = { events: 0, batches: 0, first: null, last: null }
   let nextLine = what.fromLine
   try {
@@ -53,7 +53,7 @@ export async function publishLines(io: Io, what: LinesToPublish): Promise<Publis
       done.batches += 1
       done.first ??= offsets[0] ?? null
       done.last = offsets.at(-1) ?? done.last
-      progress.update({ bytes: end?.end ?? 0, events: done.events })
+      progress.update({ done: end?.end ?? 0, events: done.events })
     }
     if (io.signal.aborted) throw new MillraceError('ABORTED', 'stopped')
     return done

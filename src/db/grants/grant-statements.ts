@@ -58,7 +58,12 @@ export function grantStatements(role: string, schema: string = defaultSchema): s
 export function publishGrantStatements(role: string, schema: string = defaultSchema): string[] {
   const [to, within] = [quoted(role), quoted(schema)]
   const functions = ['append', 'announce_wake_now'].map((name) => `${within}."${name}"`).join(', ')
-  return [`GRANT USAGE ON SCHEMA ${within} TO ${to}`, `GRANT EXECUTE ON FUNCTION ${functions} TO ${to}`]
+  return [
+    `GRANT USAGE ON SCHEMA ${within} TO ${to}`,
+    `GRANT EXECUTE ON FUNCTION ${functions} TO ${to}`,
+    // by itself, because an upgrade grants the others before this one exists
+    `GRANT EXECUTE ON FUNCTION ${within}."publish_event" TO ${to}`,
+  ]
 }
 
 /** Postgres silently truncates longer names, and the grant would go to another role. */

@@ -15,6 +15,8 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   migrations: ['SELECT'],
   apiKeys: ['SELECT', 'INSERT', 'DELETE'],
   timers: ['SELECT', 'INSERT', 'DELETE'],
+  backfills: all,
+  truncations: ['SELECT', 'INSERT', 'DELETE'],
   streams: ['SELECT', 'INSERT', 'UPDATE'],
   eventTypes: all,
   // written by the function append and deleted by trim_events, which run with their owner's privileges

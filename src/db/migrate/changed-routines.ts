@@ -55,7 +55,7 @@ function canonical(definition: string): string {
     // first, because quote_all_identifiers also quotes settings and types
     .replaceAll('"', '')
     .replaceAll(/\b(SET \w+) (?:=|TO)/g, '$1')
-    .replaceAll('timestamptz', 'timestamp with time zone')
+    .replaceAll('timestamp with time zone', 'timestamptz')
     // what Postgres leaves out or adds
     .replaceAll(/\bVOLATILE\b|\bRETURNS record\b|\bIN\b|::\w+(\[\])?/g, '')
     .replaceAll(/[\s'();]/g, '')

@@ -26,6 +26,8 @@ export async function fillShared(store: Millrace): Promise<void> {
     sql`${timers} (at) values (now())`,
     sql`${db.tables.routedStreams} (stream_id, through, checked_at) values (1, 0, now())`,
     sql`${db.tables.drainSlots} (slot) values (1)`,
+    sql`${db.tables.backfills} (trigger_id, name) values (1, 'orders')`,
+    sql`${db.tables.truncations} (id, stream, name) values (gen_random_uuid(), 'orders', 'orders')`,
     sql`${horizonMarks} (stream_id, at, horizon) values (1, now(), 0)`,
     sql`${webhookLeases} (token, webhook_ids, held, ends_at) values (gen_random_uuid(), '{}', 1, now())`,
     sql`${deliveryCounts} (minute, session, delivered) values (now(), 1, 1)`,

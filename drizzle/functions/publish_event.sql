@@ -1,0 +1,34 @@
+-- Public: see docs/reference/sql.md. Publishes an event in the caller's transaction, and returns its offset.
+--
+-- `anycompatible` takes text, json and jsonb without overloads, and reads a literal or an untyped parameter as text.
+CREATE OR REPLACE FUNCTION "millrace"."publish_event"(
+  stream text,
+  type text,
+  data anycompatible,
+  key text DEFAULT NULL,
+  tenant text DEFAULT NULL,
+  headers jsonb DEFAULT NULL,
+  idempotency_key text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_data text := "millrace"."storable_json"(data);
+  v_headers text := "millrace"."storable_headers"(headers);
+  v_hash text;
+  v_appended record;
+BEGIN
+  PERFORM "millrace"."assert_name"('stream', stream), "millrace"."assert_labels"(coalesce(type, ''), key, tenant),
+    "millrace"."assert_argument"(length(idempotency_key) BETWEEN 1 AND 256, 'idempotency_key must be 1 to 256 characters');
+  IF idempotency_key IS NOT NULL THEN
+    -- the same as `contentHash` in src/streams/append-events.ts, so that a repeat can come from the library or over HTTP
+    v_hash := encode(sha256(convert_to(to_json(ARRAY[[to_json(type), to_json(key), to_json(v_data),
+      "millrace"."storable_headers"(headers - 'traceparent')::json, to_json(tenant)]])::text, 'UTF8')), 'hex');
+  END IF;
+  v_appended := "millrace"."append"(stream COLLATE "default", ARRAY[type], ARRAY[key], ARRAY[v_data], ARRAY[v_headers],
+    idempotency_key, v_hash, ARRAY[tenant]);
+  PERFORM "millrace"."wake_stream"(v_appended.o_stream_id);
+  RETURN v_appended.o_offsets[1];
+END
+$$;
+
+REVOKE ALL ON FUNCTION "millrace"."publish_event" FROM PUBLIC;

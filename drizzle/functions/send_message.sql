@@ -1,0 +1,51 @@
+-- Public: see docs/reference/sql.md. Sends a message in the caller's transaction, and returns its id. Limits and
+-- defaults are those of src/queues/validate-message.ts.
+CREATE OR REPLACE FUNCTION "millrace"."send_message"(
+  queue text,
+  data anycompatible,
+  type text DEFAULT NULL,
+  key text DEFAULT NULL,
+  tenant text DEFAULT NULL,
+  headers jsonb DEFAULT NULL,
+  priority bigint DEFAULT NULL,
+  delay_ms bigint DEFAULT NULL,
+  at timestamptz DEFAULT NULL,
+  max_attempts bigint DEFAULT NULL,
+  lease_ms bigint DEFAULT NULL,
+  dedupe_key text DEFAULT NULL,
+  dedupe_window_ms bigint DEFAULT NULL,
+  dedupe_mode text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_data text := "millrace"."storable_json"(data);
+  v_headers text := "millrace"."storable_headers"(
+    coalesce(headers, '{}') || jsonb_strip_nulls(jsonb_build_object('millrace-tenant', tenant)));
+  v_sent record;
+BEGIN
+  PERFORM "millrace"."assert_name"('queue', queue), "millrace"."assert_labels"(type, key, tenant);
+  PERFORM "millrace"."assert_argument"(r.holds, r.problem)
+    FROM (VALUES
+      (priority BETWEEN -32768 AND 32767, 'priority must be from -32768 to 32767'),
+      (delay_ms BETWEEN 0 AND 31622400000, 'delay_ms must be from 0 to 31622400000'),
+      (at >= '0001-01-01Z' AND at < '10000-01-01Z', 'at must be in the years 1 to 9999'),
+      (at IS NULL OR delay_ms IS NULL, 'at cannot be combined with delay_ms'),
+      (max_attempts BETWEEN 1 AND 1000, 'max_attempts must be from 1 to 1000'),
+      (lease_ms BETWEEN 1 AND 86400000, 'lease_ms must be from 1 to 86400000'),
+      ("millrace"."is_label"(dedupe_key, 256), 'dedupe_key must be 1 to 256 characters, without control characters'),
+      (dedupe_window_ms BETWEEN 1 AND 2592000000, 'dedupe_window_ms must be from 1 to 2592000000'),
+      (dedupe_mode IN ('window', 'untilDone', 'replace'), 'dedupe_mode must be one of window, untilDone, replace'),
+      (dedupe_key IS NOT NULL OR (dedupe_mode, dedupe_window_ms) IS NULL, 'dedupe_mode and dedupe_window_ms need a dedupe_key'),
+      (dedupe_window_ms IS NULL OR dedupe_mode = 'window', 'dedupe_window_ms can only be used with the dedupe_mode window')
+    ) r (holds, problem)
+    WHERE NOT r.holds;
+  v_sent := "millrace"."send_messages"(queue COLLATE "default", ARRAY[v_data], ARRAY[type],
+    CASE WHEN key IS NOT NULL THEN ARRAY[key] END, ARRAY[v_headers], ARRAY[priority], ARRAY[delay_ms],
+    ARRAY[to_json(at) #>> '{}'], ARRAY[coalesce(max_attempts, 25)], ARRAY[coalesce(lease_ms, 30000)], '{1000}', '{10800000}', '{2}',
+    CASE WHEN dedupe_key IS NOT NULL THEN ARRAY[dedupe_key] END, ARRAY[coalesce(dedupe_window_ms, 86400000)], ARRAY[dedupe_mode]);
+  PERFORM "millrace"."wake_queue"(v_sent.o_queue_id);
+  RETURN v_sent.o_ids[1];
+END
+$$;
+
+REVOKE ALL ON FUNCTION "millrace"."send_message" FROM PUBLIC;

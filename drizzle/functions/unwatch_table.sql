@@ -1,0 +1,20 @@
+-- Public: see docs/reference/sql.md. Removes what watch_table has made, and returns whether the table was watched.
+CREATE OR REPLACE FUNCTION "millrace"."unwatch_table"(table_name regclass) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET client_min_messages = warning AS $$
+DECLARE
+  v_watch record;
+BEGIN
+  SELECT * INTO v_watch FROM "millrace"."watched_tables"() w WHERE w.o_table = table_name;
+  IF NOT FOUND THEN
+    RETURN false;
+  END IF;
+  -- earlier writes of this transaction would lose their events with the trigger
+  EXECUTE (
+    SELECT 'SET CONSTRAINTS ' || string_agg(format('%s.%I', c.connamespace::regnamespace, c.conname), ', ')
+        || ', "millrace"."publish_truncation" IMMEDIATE'
+      FROM pg_trigger t JOIN pg_constraint c ON c.oid = t.tgconstraint WHERE t.tgfoid = v_watch.o_function);
+  EXECUTE format('DROP FUNCTION %s CASCADE', v_watch.o_function::regprocedure);
+  DELETE FROM "millrace"."backfills" b WHERE b.trigger_id = v_watch.o_trigger::bigint;
+  RETURN true;
+END
+$$;

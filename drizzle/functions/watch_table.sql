@@ -1,0 +1,53 @@
+-- Public: see docs/reference/sql.md. Publishes the changes of a table from now on, and returns the stream's name.
+--
+-- The trigger is deferred, so a transaction only holds the stream's readers back while it commits. It names no column,
+-- so it is never in the way of ALTER TABLE. It is a row trigger, because only those see writes to a partition.
+CREATE OR REPLACE FUNCTION "millrace"."watch_table"(
+  table_name regclass,
+  columns text[],
+  stream text DEFAULT NULL,
+  tenant_column text DEFAULT NULL
+) RETURNS text
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_trigger CONSTANT text := btrim('"millrace"', '"') || '_watch';
+  v_is_on CONSTANT text := $sql$current_setting('millrace.watch', true) IS DISTINCT FROM 'off'$sql$;
+  v_name text := (SELECT c.relname FROM pg_class c WHERE c.oid = table_name AND c.relkind IN ('r', 'p')
+    AND c.relnamespace <> '"millrace"'::regnamespace AND NOT c.relispartition);
+  v_stream text := coalesce(stream, v_name);
+  v_keys text[] := "millrace"."primary_key_of"(table_name);
+  v_columns text[] := ARRAY(SELECT unnest(columns)) || v_keys || array_remove(ARRAY[tenant_column], NULL);
+  v_function text;
+  v_part regclass;
+BEGIN
+  -- without it, every write would fail
+  IF NOT has_function_privilege('"millrace"."append"'::regproc, 'EXECUTE') THEN
+    RAISE EXCEPTION 'the role % may not publish: run `millrace grants` for it', current_user USING ERRCODE = '42501';
+  END IF;
+  PERFORM
+    "millrace"."assert_argument"(v_name IS NOT NULL,
+      format('%s must be a table of your own, not a view or a partition', coalesce(table_name::text, 'table_name'))),
+    "millrace"."assert_argument"(v_keys IS NOT NULL, format('%s needs a primary key that is not deferrable', table_name)),
+    "millrace"."assert_argument"((SELECT count(DISTINCT u) = greatest(count(*), 1) FROM unnest(columns) u),
+      'columns must list the columns to publish, each of them once'),
+    "millrace"."assert_name"('stream', v_stream), "millrace"."assert_labels"(v_name, NULL, NULL);
+  PERFORM "millrace"."assert_argument"("millrace"."column_json"(table_name, 'NEW', u.name) IS NOT NULL,
+      format('%s has no column "%s"', table_name, u.name))
+    FROM unnest(v_columns) AS u (name);
+
+  -- Here, because the first write that created it would make all others wait.
+  INSERT INTO "millrace"."streams" (name, retain_age_ms, keep_unread) VALUES (v_stream, 2592000000, true)
+    ON CONFLICT (name) DO NOTHING;
+  PERFORM "millrace"."unwatch_table"(table_name);
+  v_function := "millrace"."watch_function"(table_name, v_stream, v_name, v_columns, cardinality(columns), cardinality(v_keys));
+  EXECUTE format('CREATE CONSTRAINT TRIGGER %I AFTER INSERT OR UPDATE OR DELETE ON %s DEFERRABLE INITIALLY DEFERRED
+      FOR EACH ROW WHEN (%s) EXECUTE FUNCTION %s(%L)', v_trigger, table_name, v_is_on, v_function,
+    json_build_object('stream', v_stream, 'name', v_name, 'columns', v_columns,
+      'listed', cardinality(columns), 'keyed', cardinality(v_keys)));
+  FOR v_part IN SELECT table_name UNION SELECT p.relid FROM pg_partition_tree(table_name) p LOOP
+    EXECUTE format('CREATE OR REPLACE TRIGGER %I AFTER TRUNCATE ON %s WHEN (%s) EXECUTE FUNCTION %s(%s)',
+      v_trigger || '_truncate', v_part, v_is_on, v_function, CASE WHEN v_part <> table_name THEN '''partition''' END);
+  END LOOP;
+  RETURN v_stream;
+END
+$$;

@@ -1,0 +1,37 @@
+import type { Db } from '../../db/port.ts'
+import { listLostWatches, listWatchedTables, type WatchedTable } from '../../table-changes/watched-tables.ts'
+import { counted } from '../server-command.ts'
+import type { Finding } from './finding.ts'
+
+const topic = 'tables'
+
+/** Whether the events of watched tables are complete. Nothing if none is watched. */
+export async function watchedTables(db: Db): Promise<Finding[]> {
+  const lost = (await listLostWatches(db)).map((name): Finding => {
+    const text = `a watched table or its trigger was dropped. Call watch_table again, or run: drop function ${name} cascade`
+    return { level: 'warn', topic, text }
+  })
+  return [...(await listWatchedTables(db)).flatMap(findingsOf), ...lost]
+}
+
+function findingsOf(watched: WatchedTable): Finding[] {
+  const { table, stream, outdatedColumns, newPartitions } = watched
+  const findings: Finding[] = []
+  const add = (level: Finding['level'], text: string): void =>
+    void findings.push({ level, topic, text: `${table}: ${text}` })
+  const again = 'Call watch_table again'
+  const missing = watched.missingColumns.filter((name) => !outdatedColumns.includes(name))
+  if (!watched.enabled) add('fail', `its trigger is disabled, so changes are not published. ${again}`)
+  if (outdatedColumns.length > 0)
+    add(
+      'fail',
+      `columns were renamed, dropped or given another type: ${outdatedColumns.join(', ')}. ${again}`,
+    )
+  if (watched.keyChanged) add('fail', `its primary key has changed. ${again}`)
+  if (missing.length > 0)
+    add('warn', `recent events lack values that were too large or could not be used: ${missing.join(', ')}`)
+  if (newPartitions > 0)
+    add('note', `truncating its ${counted(newPartitions, 'new partition')} would not be published. ${again}`)
+  if (findings.length === 0) add('ok', `changes are published to ${stream}`)
+  return findings
+}

@@ -1,0 +1,45 @@
+import { backfill, type Batch } from '../table-changes/backfill.ts'
+import { listWatchedTables, type WatchedTable } from '../table-changes/watched-tables.ts'
+import type { Cli } from './io.ts'
+import { printable } from './printable.ts'
+import { createProgress } from './publish/progress.ts'
+import { counted } from './server-command.ts'
+import { createStyle } from './style.ts'
+import { usageError } from './usage-error.ts'
+import { withDatabase } from './with-database.ts'
+
+/** Backfills a table until it is done, or the user interrupts. */
+export async function runBackfill(cli: Cli, name: string): Promise<void> {
+  const { io } = cli
+  await withDatabase(io, 'millrace backfill', async ({ db, description }) => {
+    const { table, stream, rows } = choose(await listWatchedTables(db), name)
+    const progress = createProgress(io, { name: printable(table), total: rows })
+    let batch: Batch = { rows: 0, done: false }
+    let before: number | undefined
+    try {
+      for await (batch of backfill(db, table)) {
+        before ??= batch.rows
+        progress.update({ done: batch.rows, events: batch.rows - before })
+        if (io.signal.aborted) break
+      }
+    } finally {
+      progress.clear()
+    }
+    const style = createStyle(io.stdout, io.env)
+    const what = `published ${counted(batch.rows, 'row')} of ${printable(table)} to ${stream}`
+    if (batch.done) return void io.stdout.write(`${style.green('✓')} ${what}: ${description}\n`)
+    io.stdout.write(`${style.yellow('!')} ${what} so far. Run the command again to continue.\n`)
+    cli.exitCode = 1
+  })
+}
+
+function choose(watched: readonly WatchedTable[], given: string): WatchedTable {
+  const unquoted = (text: string): string => text.replaceAll('"', '')
+  const found = watched.filter(({ table, name }) => [table, name].map(unquoted).includes(unquoted(given)))
+  if (found.length === 1) return found[0]!
+  const names = (found.length > 1 ? found : watched).map(({ table }) => table).join(', ')
+  if (found.length > 1) throw usageError(`several watched tables have that name: choose one of ${names}`)
+  throw usageError(
+    `${given} is not watched: call millrace.watch_table first${names === '' ? '' : `, or choose one of ${names}`}`,
+  )
+}

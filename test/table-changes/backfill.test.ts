@@ -1,0 +1,150 @@
+import fc from 'fast-check'
+import { describe, expect, it } from 'vitest'
+import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
+import { backfill } from '../../src/table-changes/backfill.ts'
+import { run as runCommand } from '../cli/support/run.ts'
+import { useSql } from './support.ts'
+
+const world = useSql()
+const { run, read, connect } = world
+
+const create = (name: string, rows: number) =>
+  run(`create table ${name} (id int primary key, value int, org text, secret int);
+    insert into ${name} select n, 0, 'a', 0 from generate_series(1, ${rows}) n;
+    select millrace.watch_table('${name}', array['id', 'value'], tenant_column => 'org')`)
+
+async function finish(name: string, db = world.store.db) {
+  let rows = 0
+  for await ({ rows } of backfill(db, `public.${name}`));
+  return rows
+}
+
+async function waitingBackfill() {
+  const find = () =>
+    run(
+      `select pid from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock' and query like '%backfill_rows%'`,
+    )
+  let found = []
+  await expect.poll(async () => (found = await find())).toHaveLength(1)
+  return found[0].pid
+}
+
+async function expectReplayToRebuild(name: string) {
+  const rows = new Map()
+  for (const { type, key, tenant, data } of await read(name)) {
+    if (data.old && rows.has(key)) expect(rows.get(key)).toMatchObject({ ...data.old, org: tenant })
+    if (type.endsWith('.deleted')) rows.delete(key)
+    else rows.set(key, { ...data.new, org: tenant })
+  }
+  expect([...rows.values()].toSorted((a, b) => a.id - b.id)).toEqual(
+    await run(`select id, value, org from ${name} order by id`),
+  )
+}
+
+describe('a backfill', () => {
+  it('continues where it was stopped, in the order of a key with several columns', async () => {
+    await run(`create table pairs (a text, b date, primary key (b, a));
+      insert into pairs select 'it''s \\ ' || n, date '2026-01-01' + n % 7 from generate_series(1, 100) n;
+      select millrace.watch_table('pairs', array['a'])`)
+    for await (const { rows } of backfill(world.store.db, 'public.pairs')) if (rows > 10) break
+    expect(await finish('pairs')).toBe(100)
+    expect((await read('pairs')).map(({ type, data }) => ({ type, ...data.new }))).toEqual(
+      await run(`select 'pairs.backfilled' as type, a from pairs order by b, a`),
+    )
+    expect(await finish('pairs')).toBe(100)
+    expect(await read('pairs')).toHaveLength(200)
+  })
+
+  it('waits for a writer without holding other rows or readers (T5)', async () => {
+    await create('busy', 30)
+    const writer = await connect()
+    await writer.query('begin; update busy set id = 1000, value = 1 where id = 10')
+    const finishing = finish('busy')
+    await waitingBackfill()
+    expect(await read('busy')).toHaveLength(9)
+    await writer.query('select from busy for update nowait; update busy set value = 2; commit')
+    expect(await finishing).toBe(30)
+    await expectReplayToRebuild('busy')
+  })
+
+  it('is started by a command, which names the watched tables if it is given another', async () => {
+    await create('items', 3)
+    const env = { DATABASE_URL: world.url }
+    expect(await runCommand(['backfill', 'items'], { env })).toMatchObject({
+      code: 0,
+      out: expect.stringContaining('published 3 rows of public.items to items'),
+    })
+    expect((await runCommand(['backfill', 'item'], { env })).err).toMatch(
+      /item is not watched.*public\.items/,
+    )
+    await expectReplayToRebuild('items')
+  })
+
+  it('refuses a table whose columns have changed', async () => {
+    await create('altered', 1)
+    await run('alter table altered drop value')
+    await expect(finish('altered')).rejects.toThrow('call watch_table again')
+  })
+
+  it('rebuilds the table beside random writes and rollbacks, although it is killed (T1, T5)', async () => {
+    const id = fc.integer({ min: 1, max: 60 })
+    const write = fc
+      .tuple(fc.nat(6), id, id)
+      .map(
+        ([kind, a, b]) =>
+          [
+            `insert into @ values (${a}, ${b}, 'a') on conflict (id) do update set value = ${b}`,
+            `update @ set value = value + 1 where id between ${a} and ${a + 3}`,
+            `update @ set secret = ${b} where id = ${a}`,
+            `update @ set org = 'org${b}', value = ${b} where id = ${a}`,
+            `update @ set id = ${b} where id = ${a}`,
+            `delete from @ where id = ${a}`,
+            `savepoint s; delete from @ where id = ${a}; rollback to s`,
+          ][kind]!,
+      )
+    const transaction = fc.tuple(
+      fc.array(write, { minLength: 1, maxLength: 3 }),
+      fc.constantFrom('commit', 'commit', 'rollback'),
+    )
+    const script = fc.array(transaction, { minLength: 10, maxLength: 20 })
+    const [blocker, ...writers] = await Promise.all([connect(), connect(), connect(), connect()])
+    let round = 0
+
+    async function killAndResume(name: string) {
+      const db = createNodePostgresDb({ url: world.url })
+      const killed = finish(name, db).catch((error) => error.code)
+      await run('select pg_terminate_backend($1, 60000)', [await waitingBackfill()])
+      expect(await killed).toBe('DATABASE_UNAVAILABLE')
+      await Promise.all([blocker.query('rollback'), db.close()])
+      await finish(name)
+    }
+
+    const property = fc.asyncProperty(
+      fc.tuple(script, script, script),
+      fc.integer({ min: 2, max: 50 }),
+      async (scripts, killAt) => {
+        const name = `random${++round}`
+        await create(name, 50)
+        await blocker.query(`begin; select from ${name} where id = ${killAt} for update`)
+        const writing = writers.map(async (writer, index) => {
+          for (const [writes, end] of scripts[index]!)
+            try {
+              // writers that are in each other's way give up
+              for (const text of ['begin; set local lock_timeout = 20', ...writes, end])
+                await writer.query(text.replace('@', name))
+            } catch (error) {
+              expect(['55P03', '57014', '40P01', '23505']).toContain(error.code)
+              await writer.query('rollback')
+            }
+        })
+        await Promise.all([killAndResume(name), ...writing])
+        await expectReplayToRebuild(name)
+        const keys = (await read(name))
+          .filter(({ type }) => type.endsWith('.backfilled'))
+          .map(({ key }) => key)
+        expect(keys).toEqual([...new Set(keys)])
+      },
+    )
+    await fc.assert(property, { numRuns: 6, endOnFailure: true })
+  })
+})
