@@ -40,9 +40,11 @@ import {
   type Webhooks,
 } from './webhooks/registry/webhooks-handle.ts'
 
+export type { Transaction } from './db/adapters/clients.ts'
+
 /** The options of {@link createMillrace}. */
 export interface MillraceOptions extends PollOptions {
-  /** From `millrace/node-postgres`, `millrace/neon-ws`, `millrace/neon-http` or `millrace/pglite`. */
+  /** From `millrace/node-postgres`, `millrace/postgres-js`, `millrace/neon-ws`, `millrace/neon-http` or `millrace/pglite`. */
   db: Db
   /**
    * Set this to false to poll instead of using LISTEN, which doesn't work through a pooler in transaction mode.
@@ -54,7 +56,7 @@ export interface MillraceOptions extends PollOptions {
   /**
    * For serverless platforms: pass `edge.deliver(env, waitUntil)` from `millrace/edge` to deliver what this library
    * publishes and sends. Without it, and without a forwarder, events and messages wait for the next cron run or
-   * publish over HTTP. After a transaction that you started yourself, call {@link Millrace.deliver}.
+   * publish over HTTP.
    */
   deliver?: Deliver
   /**
@@ -128,10 +130,7 @@ export interface Millrace {
    *   INVALID_INPUT for a call without `{ tx }`, which would commit on its own
    */
   batch: Db['batch']
-  /**
-   * Delivers what you published and sent in a transaction of your own, if `deliver` was set. Call it after the
-   * commit.
-   */
+  /** Delivers whatever is due, if `deliver` was set: for example, what you wrote with SQL. The library's calls do this themselves. */
   deliver(): void
   /**
    * Stops workers, ends subscriptions, listeners and the connection, and closes the database. Later calls fail with
@@ -149,15 +148,15 @@ export interface Millrace {
 export function createMillrace(options: MillraceOptions): Millrace {
   assertDriver(options.db)
   const { db, deliver } = options
-  if (deliver === undefined) return createStore(options)
-  const telling = tellAfterCommit(db, deliver)
-  return tellOf(createStore({ ...options, db: telling.db }, telling.tell), libraryCalls, telling.tell)
+  const ports = completePorts(options.ports ?? createSystemPorts())
+  if (deliver === undefined) return createStore(options, ports)
+  const telling = tellAfterCommit(db, deliver, ports)
+  return tellOf(createStore({ ...options, db: telling.db }, ports, telling.tell), libraryCalls, telling.tell)
 }
 
-function createStore(options: MillraceOptions, tell?: TellingDb['tell']): Millrace {
+function createStore(options: MillraceOptions, ports: Ports, tell?: TellingDb['tell']): Millrace {
   const { db } = options
-  const ports = completePorts(options.ports ?? createSystemPorts())
-  const deliver = (): void => tell?.({ streamIds: 'all' })
+  const deliver = (): void => void tell?.({ streamIds: 'all' })
   const published: StreamParts['published'] =
     tell && ((streamId, given) => tell({ streamIds: [streamId] }, given))
   const settled: QueueParts['settled'] = tell && ((given) => tell({ streamIds: 'all' }, given))

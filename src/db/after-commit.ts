@@ -1,22 +1,36 @@
+import type { Ports } from '../ports/ports.ts'
 import type { Written } from '../ports/written.ts'
+import type { Transaction } from './adapters/clients.ts'
+import { isHttpBatch } from './batch.ts'
+import { awaitOutcome, transactionIdOf } from './foreign-commit.ts'
 import type { BatchResults, BatchWork, Db, DrizzlePg, Executor, TxOption } from './port.ts'
 
 /** Called with what was written, after the commit. */
-export type Deliver = (written: Written) => void
+export interface Deliver {
+  (written: Written): void
+  /** Keeps a serverless invocation alive while the store waits for the commit of a transaction that it didn't begin. */
+  waitUntil?(work: Promise<unknown>): void
+  /** Return false while there is nobody to wake, to save the statements that wait for such a commit. */
+  isNeeded?(): boolean
+}
 
 /** A database, and how to report writes. */
 export interface TellingDb {
   db: Db
-  /** Reports a write: at once, or when the transaction it belongs to commits. */
-  tell(written: Written, options?: TxOption): void
+  /**
+   * Reports a write: at once, or when the transaction it belongs to commits. With `{ tx }`, await it: it may send a
+   * statement in the transaction.
+   */
+  tell(written: Written, options?: TxOption): Promise<void> | void
 }
 
 /**
- * Reports writes after their commit. It only knows transactions that were started with `transaction` and `batch` of
- * the returned database. For all others, the caller has to report the commit.
+ * Reports writes after their commit. That costs no statement in transactions that were started with `transaction` and
+ * `batch` of the returned database. For all others, see foreign-commit.ts.
  */
-export function tellAfterCommit(db: Db, deliver: Deliver): TellingDb {
+export function tellAfterCommit(db: Db, deliver: Deliver, ports: Ports): TellingDb {
   const open = new WeakMap<object, Written[]>()
+  const foreign = tellAfterForeignCommit(db, deliver, ports)
 
   async function telling<T>(begin: (watch: (tx: DrizzlePg) => void) => Promise<T>): Promise<T> {
     const written: Written[] = []
@@ -33,11 +47,17 @@ export function tellAfterCommit(db: Db, deliver: Deliver): TellingDb {
 
   return {
     tell(written, { tx } = {}) {
-      if (tx === undefined || tx === db.drizzle) deliver(written)
-      else open.get(sessionOf(tx))?.push(written)
+      if (tx === undefined || tx === db.drizzle) return void deliver(written)
+      const own = open.get(sessionOf(tx))
+      if (own !== undefined) return void own.push(written)
+      return isHttpBatch(tx) ? void deliver(written) : foreign.tell(written, tx)
     },
     db: {
       ...db,
+      close() {
+        foreign.stop()
+        return db.close()
+      },
       transaction: <T>(work: (tx: Executor) => Promise<T>) =>
         telling((watch) =>
           db.transaction((tx) => {
@@ -56,9 +76,47 @@ export function tellAfterCommit(db: Db, deliver: Deliver): TellingDb {
   }
 }
 
-/** What a transaction shares with its savepoints. A caller's own `tx` may have nothing but `execute`. */
-function sessionOf(tx: Partial<DrizzlePg>): object {
-  return tx._?.session ?? tx
+/** Each transaction waits by itself, because in workerd one invocation can't wait for the statements of another. */
+function tellAfterForeignCommit(
+  db: Db,
+  deliver: Deliver,
+  ports: Ports,
+): { tell(written: Written, tx: Transaction): Promise<void>; stop(): void } {
+  const open = new Map<string, { written: Written[]; stopping: AbortController }>()
+
+  async function watch(id: string, written: Written[]): Promise<void> {
+    const stopping = new AbortController()
+    open.set(id, { written, stopping })
+    const outcome = await awaitOutcome(db, id, ports, stopping.signal)
+    open.delete(id)
+    // in doubt, deliver: a wake only finds what has committed
+    if (outcome === 'aborted') return
+    // part of this wait, for hosts that take no more work once they have responded
+    await deliver(together(written))
+  }
+
+  return {
+    async tell(written, tx) {
+      if (deliver.isNeeded?.() === false) return
+      const id = await transactionIdOf(db, tx)
+      const watched = open.get(id)
+      if (watched !== undefined) return void watched.written.push(written)
+      const failed = (err: unknown): void => ports.log.error({ err }, 'Delivery after a commit failed')
+      const watching = watch(id, [written]).catch(failed)
+      try {
+        deliver.waitUntil?.(watching)
+      } catch (error) {
+        // outside a request, for example: no reason to roll back the caller's transaction
+        failed(error)
+      }
+    },
+    stop: () => open.forEach(({ stopping }) => stopping.abort()),
+  }
+}
+
+/** What a transaction of Drizzle shares with its savepoints. */
+function sessionOf(tx: Transaction): object {
+  return (tx as Partial<DrizzlePg>)._?.session ?? tx
 }
 
 function together(all: readonly Written[]): Written {
@@ -112,7 +170,7 @@ function tellAfter(call: Call, tell: TellingDb['tell']): Call {
     const result = await call(...given)
     // a loop that sends or redrives nothing must not keep the others awake
     const isEmpty = Array.isArray(result) && result.length === 0
-    if (!isEmpty) tell({ streamIds: 'all' }, given.at(-1) ?? {})
+    if (!isEmpty) await tell({ streamIds: 'all' }, given.at(-1) ?? {})
     return result
   }
 }

@@ -2,7 +2,12 @@ import { invalidInput, MillraceError } from '../errors/millrace-error.ts'
 import { whileMaking } from './part-of-batch.ts'
 import type { BatchResults, BatchWork, Db, DrizzlePg, Executor } from './port.ts'
 
-const batches = new WeakSet<DrizzlePg>()
+const batches = new WeakSet<object>()
+
+/** Whether this is the `tx` of a batch over HTTP, which has committed by the time that its writes get their answers. */
+export function isHttpBatch(tx: object): boolean {
+  return batches.has(tx) && !('rollback' in tx)
+}
 
 /** Starts the writes of a batch on `tx`. A query of Drizzle runs when its result is awaited. */
 export function startBatch<Items extends readonly unknown[]>(

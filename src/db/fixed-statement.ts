@@ -1,4 +1,4 @@
-import { SQL, type QueryWithTypings } from 'drizzle-orm'
+import { SQL, type Query } from 'drizzle-orm'
 import type { Executor } from './port.ts'
 import { qualifyFunctions } from './qualify-functions.ts'
 import { quotedName } from './quoted-name.ts'
@@ -8,12 +8,12 @@ export type Value = string | number | boolean | null
 
 /** A statement whose text is complete, with `$1`, `$2` … for its values. */
 class TextStatement extends SQL {
-  readonly #query: QueryWithTypings
+  readonly #query: Query
   constructor(text: string, values: readonly Value[]) {
     super([])
     this.#query = { sql: text, params: [...values] }
   }
-  override toQuery(): QueryWithTypings {
+  override toQuery(): Query {
     return this.#query
   }
 }

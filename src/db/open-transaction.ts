@@ -1,4 +1,5 @@
-import { invalidInput, type MillraceError } from '../errors/millrace-error.ts'
+import { invalidInput } from '../errors/millrace-error.ts'
+import { isTransaction } from './adapters/clients.ts'
 import type { DrizzlePg, TxOption } from './port.ts'
 import { assertPartOfBatch } from './part-of-batch.ts'
 
@@ -77,12 +78,12 @@ export function isInsideTransaction(database: DrizzlePg): boolean {
 export function assertJoined(database: DrizzlePg, options: TxOption | undefined): void {
   assertPartOfBatch(options)
   if (options?.tx !== undefined) {
-    if (typeof options.tx.execute !== 'function')
+    if (!isTransaction(options.tx))
       throw invalidInput(
         'tx',
-        'must be a Drizzle transaction: the `tx` that `transaction` or `batch` gives you',
+        'must be a transaction of Drizzle, Prisma, Kysely, Knex, pg or postgres.js, or have `query(text, values)`',
       )
-  } else if (options !== undefined && 'execute' in options) {
+  } else if (isTransaction(options)) {
     throw invalidInput('tx', 'must be passed in an object: `{ tx }`')
   } else if (isInsideTransaction(database)) {
     throw invalidInput(
@@ -90,9 +91,4 @@ export function assertJoined(database: DrizzlePg, options: TxOption | undefined)
       'is missing: inside `transaction`, pass `{ tx }` to every call. To commit something on its own, call it before or after the transaction',
     )
   }
-}
-
-/** For a call with the `tx` of a transaction that is over, usually since nobody awaited it. */
-export function transactionEnded(): MillraceError {
-  return invalidInput('tx', 'belongs to a transaction that has ended: `await` every call inside it')
 }

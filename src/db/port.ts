@@ -1,10 +1,19 @@
-import type { PgDatabase, PgQueryResultHKT } from 'drizzle-orm/pg-core'
+import type * as PgCore from 'drizzle-orm/pg-core'
+import { asDrizzle } from './adapters/as-drizzle.ts'
+import type { Transaction } from './adapters/clients.ts'
 import { assertJoined } from './open-transaction.ts'
 import type { Tables } from '../schema/tables.ts'
 
+/** Any instance of a class of Drizzle. Version 1 has other names and type parameters for them than version 0. */
+export type DrizzleClass<Name extends string> =
+  typeof PgCore extends Record<`PgAsync${Name}`, { prototype: infer Instance }>
+    ? Instance
+    : typeof PgCore extends Record<`Pg${Name}`, { prototype: infer Instance }>
+      ? Instance
+      : never
+
 /** Any Drizzle Postgres database or transaction, with any driver. */
-// oxlint-disable-next-line typescript/no-explicit-any -- the caller's own schema is none of our business
-export type DrizzlePg = PgDatabase<PgQueryResultHKT, any, any>
+export type DrizzlePg = DrizzleClass<'Database'>
 
 /** The features of a connection. The contract tests use these to skip tests, never the driver's name. */
 export interface Capabilities {
@@ -42,7 +51,7 @@ export type BatchResults<Items extends readonly unknown[]> = { [Place in keyof I
 
 /** The database as the rest of the code uses it. One per process, created by one of the files in db/drivers. */
 export interface Db extends Executor {
-  /** For messages: `node-postgres`, `neon-http`, `neon-ws` or `pglite`. */
+  /** For messages: `node-postgres`, `postgres-js`, `neon-http`, `neon-ws` or `pglite`. */
   readonly driver: string
   readonly capabilities: Capabilities
   /**
@@ -88,10 +97,13 @@ export interface DirectConnection {
   close(): Promise<void>
 }
 
-/** Makes a call part of your own Drizzle transaction. */
+/** Makes a call part of your own transaction. */
 export interface TxOption {
-  /** A Drizzle transaction on the same database, with any driver. */
-  tx?: DrizzlePg
+  /**
+   * A transaction on the same database: of Drizzle, Prisma, Kysely, Knex or postgres.js, a client of `pg` after
+   * `begin`, or any object with `query(text, values)`.
+   */
+  tx?: Transaction
 }
 
 /**
@@ -103,5 +115,5 @@ export function executorFor(db: Executor, options: TxOption | undefined): Execut
   assertJoined(db.drizzle, options)
   if (options?.tx === undefined) return db
   const { tables, schema, environment } = db
-  return { drizzle: options.tx, tables, schema, environment }
+  return { drizzle: asDrizzle(options.tx), tables, schema, environment }
 }

@@ -1,4 +1,5 @@
-import { sql, SQL, type QueryWithTypings } from 'drizzle-orm'
+import { sql, SQL, type Query } from 'drizzle-orm'
+import { forRawRows } from './adapters/as-drizzle.ts'
 import type { Executor } from './port.ts'
 import { qualifyFunctions } from './qualify-functions.ts'
 import { translateError } from './translate-error.ts'
@@ -15,7 +16,7 @@ class QualifiedStatement extends SQL {
     super([])
     this.#statement = statement
   }
-  override toQuery(config: Parameters<SQL['toQuery']>[0]): QueryWithTypings {
+  override toQuery(config: Parameters<SQL['toQuery']>[0]): Query {
     const query = this.#statement.toQuery(config)
     return { ...query, sql: qualifyFunctions(query.sql) }
   }
@@ -28,7 +29,7 @@ class QualifiedStatement extends SQL {
  * @throws MillraceError, translated from the driver's error
  */
 export async function runQuery<Row extends object>(on: Executor, statement: SQL): Promise<Row[]> {
-  const result: unknown = await translated(on.drizzle.execute(new QualifiedStatement(statement)))
+  const result: unknown = await translated(forRawRows(on.drizzle).execute(new QualifiedStatement(statement)))
   const rows = Array.isArray(result) ? result : (result as { rows?: unknown }).rows
   return (rows ?? []) as Row[]
 }

@@ -50,7 +50,8 @@ export function createSettingsGuard(schema: string, uncheckedRun = 0): SettingsG
       if (isChecked) unchecked = uncheckedRun
       return result
     } catch (error) {
-      const { code, constraint } = Object(error) as { code?: unknown; constraint?: unknown }
+      // postgres.js has its own name for the constraint
+      const { code, constraint_name: named, constraint = named } = Object(error) as Record<string, unknown>
       if (isChecked && notMigratedStates.has(code)) return alone(text)
       // MR001: a function has noticed the isolation level before the next check
       if (constraint !== 'usual_settings' && code !== 'MR001') throw error

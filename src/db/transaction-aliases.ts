@@ -1,9 +1,8 @@
-import type { PgQueryResultHKT, PgTransaction } from 'drizzle-orm/pg-core'
-import type { DrizzlePg, Executor } from './port.ts'
+import type { DrizzleClass, DrizzlePg, Executor } from './port.ts'
 
 /** Any Drizzle transaction. With `query` and `$client` left open, programs can cast it to their own database's type. */
-// oxlint-disable-next-line typescript/no-explicit-any -- as in DrizzlePg
-type AnyTransaction = PgTransaction<PgQueryResultHKT, any, any> & { query: any; $client?: unknown }
+// oxlint-disable-next-line typescript/no-explicit-any -- the caller's own schema is none of our business
+type AnyTransaction = DrizzleClass<'Transaction'> & { query: any; $client?: unknown }
 
 /** A Drizzle transaction with the deprecated fields. */
 export type StoreTransaction = AnyTransaction & {

@@ -124,6 +124,9 @@ interface PostgresError {
   message: string
   table?: unknown
   constraint?: unknown
+  /** As postgres.js names them. */
+  table_name?: unknown
+  constraint_name?: unknown
 }
 
 function* causes(error: unknown): Generator<Record<string, unknown>> {
@@ -154,8 +157,9 @@ function findPostgresError(error: unknown): PostgresError | undefined {
 
 function namesIn(error: PostgresError): { [key: string]: JsonSafe } {
   const names: { [key: string]: JsonSafe } = {}
-  if (typeof error.table === 'string') names.table = error.table
-  if (typeof error.constraint === 'string') names.constraint = error.constraint
+  const { table = error.table_name, constraint = error.constraint_name } = error
+  if (typeof table === 'string') names.table = table
+  if (typeof constraint === 'string') names.constraint = constraint
   return names
 }
 

@@ -7,7 +7,7 @@ export interface Wakes {
 }
 
 /** The wakes of open transactions that come after the commit: see drivers/commit-waker.ts. */
-const open = new WeakMap<DrizzlePg, Wakes>()
+const open = new WeakMap<object, Wakes>()
 
 /** Lets the writes of a transaction note whom to wake. */
 export function collectWakes(tx: DrizzlePg): Wakes {
@@ -20,6 +20,6 @@ export function collectWakes(tx: DrizzlePg): Wakes {
  * Where a write notes whom to wake. It also has to announce the wake, because the process may end before it (N5).
  * Undefined: the transaction is not one of ours, and the write has to notify in it.
  */
-export function wakesAfterCommit(tx: DrizzlePg | undefined): Wakes | undefined {
+export function wakesAfterCommit(tx: object | undefined): Wakes | undefined {
   return tx && open.get(tx)
 }

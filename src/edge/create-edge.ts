@@ -6,6 +6,7 @@ import type { AppOptions, NewWork } from '../http/context.ts'
 import { workRoutes } from '../http/work-routes.ts'
 import { completePorts, type GivenPorts } from '../ports/given-ports.ts'
 import type { Ports } from '../ports/ports.ts'
+import type { Deliver } from '../db/after-commit.ts'
 import type { Written } from '../ports/written.ts'
 import { readSettings, required, type Environment } from '../settings/settings.ts'
 import { warnOfUnknownSettings } from '../settings/unknown-settings.ts'
@@ -15,6 +16,7 @@ import { createFetchSender } from '../webhooks/sending/fetch-sender.ts'
 import type { Sender } from '../webhooks/sending/sender.ts'
 import { createSigner } from '../webhooks/signing/sign.ts'
 import { deliverWritten } from './after-write.ts'
+import { deliverWithin } from './deliver-within.ts'
 import { limitsOf } from './limits.ts'
 // not loaded lazily: bundlers would wrap every module that it shares with this one, which adds 8 KB to a Worker
 import { overDatabases, type SharedOptions } from './over-databases.ts'
@@ -45,7 +47,7 @@ export interface Edge {
    * @param waitUntil keeps the function running until a promise has settled: `waitUntil` from `@vercel/functions`
    *   or `cloudflare:workers`, or your platform's equivalent
    */
-  deliver(env: Environment, waitUntil: Invocation['waitUntil']): (written: Written) => void
+  deliver(env: Environment, waitUntil: Invocation['waitUntil']): Deliver
   /**
    * One bounded run of everything that is due, for a cron trigger: expired leases, schedules, webhooks and their
    * retries, retention. If nothing is due, it sends one statement.
@@ -125,7 +127,7 @@ export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
         return doorbell(request, () => invocation.waitUntil(deliver(env, { streamIds: 'all' })))
       return app.fetch(request, env, invocation as ExecutionContext)
     },
-    deliver: (env, waitUntil) => (written) => waitUntil(deliver(env, written)),
+    deliver: (env, waitUntil) => deliverWithin(waitUntil, (written) => deliver(env, written)),
     drainAll: async (env, budgetMs) =>
       runDrain(await partsOf(env), { cause: 'cron', streams: 'all', budgetMs }),
     drainWakes: async (env, bodies, budgetMs) => runWakes(await partsOf(env), readWakes(bodies), budgetMs),

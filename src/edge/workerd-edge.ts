@@ -6,6 +6,7 @@ import { systemClock } from '../ports/system-ports.ts'
 import type { GivenPorts } from '../ports/given-ports.ts'
 import { createEdgeApp, type EdgeApp } from './choose-driver.ts'
 import type { EdgeOptions, Invocation } from './create-edge.ts'
+import { deliverWithin } from './deliver-within.ts'
 
 export type * from './create-edge.ts'
 export type { EdgeApp }
@@ -19,8 +20,10 @@ export function createEdge(ports: GivenPorts, options: EdgeOptions = {}): EdgeAp
   return {
     ...edge,
     fetch: (request, env, invocation) => inRequest(invocation, (scoped) => edge.fetch(request, env, scoped)),
-    deliver: (env, waitUntil) => (written) =>
-      waitUntil(inDrain(() => new Promise((resolve) => edge.deliver(env, resolve)(written)))),
+    deliver: (env, waitUntil) =>
+      deliverWithin(waitUntil, (written) =>
+        inDrain(() => new Promise((resolve) => edge.deliver(env, resolve)(written))),
+      ),
     drainAll: (...given) => inDrain(() => edge.drainAll(...given)),
     drainWakes: (...given) => inDrain(() => edge.drainWakes(...given)),
   }

@@ -1,23 +1,10 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
-import type { SQL } from 'drizzle-orm'
-import { PgDialect } from 'drizzle-orm/pg-core'
-import type { DrizzlePg } from '../db/port.ts'
+import type { Transaction } from '../db/adapters/clients.ts'
 import { createTurns } from '../ports/in-turn.ts'
-
-/**
- * A client of `pg` or of Neon's driver, or a transaction of PGlite: anything that runs SQL with `$1` parameters.
- */
-export interface QueryClient {
-  query(text: string, values: unknown[]): Promise<unknown>
-}
-
-/** The caller's transaction: Drizzle's, or the client on which it was begun. */
-export type TransactionClient = DrizzlePg | QueryClient
 
 /** The transaction that a function, and everything it starts, runs in. */
 export interface TransactionScope {
-  readonly client: TransactionClient
-  readonly tx: DrizzlePg
+  readonly tx: Transaction
   /** Runs statements one after the other, because handlers run in parallel and a connection can't. */
   inTurn<T>(statement: () => Promise<T>): Promise<T>
 }
@@ -26,7 +13,7 @@ export interface TransactionScope {
 export interface TransactionScopes {
   /** Undefined outside a scope, and once the scope's function has ended. */
   current(): TransactionScope | undefined
-  within<T>(client: TransactionClient, work: () => Promise<T>): Promise<T>
+  within<T>(client: Transaction, work: () => Promise<T>): Promise<T>
 }
 
 export function createTransactionScopes(): TransactionScopes {
@@ -37,7 +24,7 @@ export function createTransactionScopes(): TransactionScopes {
       return entered === undefined || entered.over ? undefined : entered.scope
     },
     async within(client, work) {
-      const entered = { scope: createScope(client), over: false }
+      const entered = { scope: { tx: client, inTurn: createTurns() }, over: false }
       try {
         return await storage.run(entered, work)
       } finally {
@@ -45,20 +32,4 @@ export function createTransactionScopes(): TransactionScopes {
       }
     },
   }
-}
-
-function createScope(client: TransactionClient): TransactionScope {
-  return { client, tx: 'execute' in client ? client : overClient(client), inTurn: createTurns() }
-}
-
-const dialect = new PgDialect()
-
-/** In a transaction, the queues only call `execute`. */
-function overClient(client: QueryClient): DrizzlePg {
-  return {
-    execute(statement: SQL) {
-      const { sql, params } = dialect.sqlToQuery(statement)
-      return client.query(sql, params)
-    },
-  } as unknown as DrizzlePg
 }

@@ -24,14 +24,16 @@ import { listBusDeadLetters, type BusDeadLetter } from './bus-dead-letters.ts'
 import { createBusLog, type BusLog } from './bus-log.ts'
 import { createBusEndpoint, type BusEndpoint, type Outgoing } from './endpoint.ts'
 import { describeFailure, serializable } from './failure.ts'
-import type { TransactionClient } from './node-transaction-scope.ts'
+import type { QueryClient, Transaction } from '../db/adapters/clients.ts'
 import type { BusEndpointOptions, BusMessageOptions } from './options.ts'
 import { retryDelayMs } from './retry-delay.ts'
 
 export type { BusAttributes } from './attributes.ts'
 export type { BusDeadLetter } from './bus-dead-letters.ts'
 export type { BusFailure } from './failure.ts'
-export type { QueryClient, TransactionClient } from './node-transaction-scope.ts'
+export type { QueryClient }
+/** A transaction of Drizzle, or the client on which one was begun. `Transaction` from `millrace` covers every ORM. */
+export type TransactionClient = DrizzlePg | QueryClient
 export { topicOf } from './topic-name.ts'
 
 /** Options of {@link MillraceTransport}. */
@@ -49,7 +51,7 @@ export interface BusReceipt extends ClaimedMessage {
 type Received = TransportMessage<unknown>
 
 /** Begins a transaction, runs `work` with it, and commits once `work` resolves. */
-export type Transactor = (work: (client: TransactionClient) => Promise<void>) => Promise<void>
+export type Transactor = (work: (client: Transaction) => Promise<void>) => Promise<void>
 
 /**
  * A transport for `@node-ts/bus-core` 1.3 that uses Millrace's queues. Each service is a queue, and each `$name` a
@@ -162,7 +164,7 @@ export class MillraceTransport implements Transport<BusReceipt> {
    * the transaction. Pass Drizzle's transaction, or the client of `pg`, Neon or PGlite that you began it on. You
    * commit it.
    */
-  withTransaction<T>(client: TransactionClient, work: () => Promise<T>): Promise<T> {
+  withTransaction<T>(client: Transaction, work: () => Promise<T>): Promise<T> {
     return this.#endpoint.scopes.within(client, work)
   }
 
@@ -170,8 +172,8 @@ export class MillraceTransport implements Transport<BusReceipt> {
    * The transaction of {@link withTransaction} or {@link transactional}, for a handler's own writes; undefined
    * outside. It is the object that you passed there: name its type if that is not Drizzle's.
    */
-  currentTransaction<Client extends TransactionClient = DrizzlePg>(): Client | undefined {
-    return this.#endpoint.scopes.current()?.client as Client | undefined
+  currentTransaction<Client extends Transaction = DrizzlePg>(): Client | undefined {
+    return this.#endpoint.scopes.current()?.tx as Client | undefined
   }
 
   /**

@@ -161,7 +161,7 @@ export interface QueueParts {
   /** The rules for targets. */
   targetRules: () => Promise<TargetRules>
   /** Called after messages were settled in a queue with a target. */
-  settled?: (options?: TxOption) => void
+  settled?: (options?: TxOption) => Promise<void> | void
   /** Aborts when the store closes, with the error for all later calls. */
   closing: AbortSignal
   /** Starts a worker that uses the wakes of the store. */

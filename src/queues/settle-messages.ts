@@ -44,7 +44,7 @@ export type RetryOutcome = 'waiting' | 'dead' | 'lost'
 /** Options of the functions that end a lease. */
 export interface SettleOptions extends TxOption {
   /** Called if the queue has a target, which may have a message to get now. Takes no extra statement. */
-  onTarget?: () => void
+  onTarget?: () => unknown
 }
 
 /**
@@ -187,7 +187,7 @@ async function runSettling<Row extends object>(
 ): Promise<Row | undefined> {
   const statement = onTarget === undefined ? plain : withTarget
   const [row] = await runQuery<Row & { has_target?: boolean | null }>(on, statement(on, values))
-  if (row?.has_target === true) onTarget?.()
+  if (row?.has_target === true) await onTarget?.()
   return row
 }
 

@@ -103,7 +103,7 @@ async function resumeAt(
         retryAt: null,
         updatedAt: sql`clock_timestamp()`,
       })
-      .where(and(eq(schedules.name, name), eq(schedules.revision, revision)))
+      .where(and(eq(schedules.name, name), eq(schedules.revision, sql`${revision}::uuid`)))
       .returning({ ...scheduleColumns(on), woken: wakeTimers(on) }),
   )
   if (row === undefined) return undefined

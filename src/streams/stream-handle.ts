@@ -123,7 +123,7 @@ export interface StreamParts {
   log?: Log
   codec?: Codec
   /** Called after each publish. */
-  published?: (streamId: number, options?: TxOption) => void
+  published?: (streamId: number, options?: TxOption) => Promise<void> | void
   /** Throws STORE_CLOSED if the store was closed, for calls that don't reach the database. */
   assertOpen?: () => void
 }
@@ -149,7 +149,7 @@ export function createStreamHandle<Events extends EventMap>(
     assertJoined(db.drizzle, options)
     assertFields(options, publishFields)
     const { offsets, replayed, streamId } = await publishEvents(db, name, events, options, log)
-    parts.published?.(streamId, options)
+    await parts.published?.(streamId, options)
     return { offsets, replayed }
   }
   return {

@@ -334,7 +334,7 @@ describePort(
       })
     })
   },
-  { needs: ['interactiveTx', 'sessions'] },
+  { needs: ['ownPool', 'sessions'] },
 )
 
 describePort('what a driver cannot do', (given, binding) => {

@@ -1,9 +1,11 @@
+import postgres from 'postgres'
 import { afterAll, beforeAll, describe, inject } from 'vitest'
 import { createNeonFetchDb } from '../../src/db/drivers/neon-fetch.ts'
 import { createNeonHttpDb } from '../../src/db/drivers/neon-http.ts'
 import { createNodeNeonWsDb } from '../../src/db/drivers/neon-ws-node.ts'
 import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
 import { createPgliteDb } from '../../src/db/drivers/pglite.ts'
+import { createPostgresJsDb } from '../../src/db/drivers/postgres-js.ts'
 import { migrate } from '../../src/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../src/db/migrate/node-files.ts'
 import type { Capabilities, Db } from '../../src/db/port.ts'
@@ -24,6 +26,8 @@ declare module 'vitest' {
 export interface BindingCapabilities extends Capabilities {
   /** Several sessions at once, so that one can wait for another. */
   sessions: boolean
+  /** A pool of its own, which ends with it. */
+  ownPool?: boolean
 }
 
 /** A migrated database, and the ways into it. */
@@ -36,17 +40,24 @@ export interface ContractDatabase {
   close(): Promise<void>
 }
 
-/** One of the five drivers, as the suites see it. */
+/** One of the drivers, as the suites see it. */
 export interface Binding {
   name: string
   capabilities: BindingCapabilities
   create(): Promise<ContractDatabase>
 }
 
-const full: BindingCapabilities = { interactiveTx: true, listen: true, sessionLocks: true, sessions: true }
+const full: BindingCapabilities = {
+  interactiveTx: true,
+  listen: true,
+  sessionLocks: true,
+  sessions: true,
+  ownPool: true,
+}
 
 const bindings: Binding[] = [
   { name: 'node-postgres', capabilities: full, create: () => onServer((url) => createNodePostgresDb(url)) },
+  { name: 'postgres-js', capabilities: { ...full, ownPool: false }, create: () => onServer(onPostgresJs) },
   { name: 'neon-ws', capabilities: full, create: () => throughGateway(createNodeNeonWsDb) },
   {
     name: 'neon-http',
@@ -65,6 +76,13 @@ interface Address {
   url: string
   schema?: string
   maxConnections?: number
+}
+
+/** On a pool that renames columns, as many apps have it. */
+function onPostgresJs({ url, schema, maxConnections: max = 10 }: Address): Db {
+  const sql = postgres(url, { max, transform: postgres.camel, onnotice() {} })
+  const db = createPostgresJsDb({ sql, schema })
+  return { ...db, close: () => db.close().then(() => sql.end({ timeout: 0 })) }
 }
 
 async function onServer(open: (address: Address) => Db): Promise<ContractDatabase> {

@@ -58,13 +58,12 @@ describe('a library with `deliver`, where no process runs', () => {
     expect(await delivered()).toEqual({ drains: 0, arrived: 3 })
   })
 
-  it('is told of the commit of a transaction that it did not begin', async () => {
+  it('delivers after the commit of a transaction that it did not begin', async () => {
     const own = drizzle(world.url)
     await own.transaction(async (tx) => void (await orders().publish(event, { tx })))
     await own.$client.end()
-    expect(await delivered()).toEqual({ drains: 0, arrived: 0 })
-    store.deliver()
-    expect(await delivered()).toEqual({ drains: 1, arrived: 1 })
+    await left[0]
+    expect(world.receiver.requests).toHaveLength(1)
   })
 
   it('delivers what waited for a webhook that it resumes', async () => {

@@ -1,4 +1,4 @@
-import { drizzle } from 'drizzle-orm/pg-proxy'
+import { drizzle } from 'drizzle-orm/neon-serverless'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
 import type { Db, DrizzlePg } from '../port.ts'
@@ -8,6 +8,7 @@ import { lazyNeonClient, type NeonClient } from './neon-client.ts'
 import type { NeonFetchOptions } from './neon-http.ts'
 import { sendBatch } from './neon-http-batch.ts'
 import { guardedQuery } from './neon-settings.ts'
+import type { PgQuery } from './pg-query.ts'
 import { storeClosed } from './store-closed.ts'
 
 /**
@@ -35,7 +36,7 @@ export function createNeonFetchDb(options: NeonFetchOptions): Db {
     tables: defineTables(schema),
     schema,
     environment,
-    transaction: () => refuse('TRANSACTION_UNSUPPORTED', 'has no interactive transactions'),
+    transaction: refuseTransaction,
     batch: (work) =>
       sendBatch(
         { query, transaction: (queries, config) => open().transaction(queries as never, config) },
@@ -53,6 +54,9 @@ async function refuse(code: 'TRANSACTION_UNSUPPORTED' | 'LISTEN_UNSUPPORTED', wh
   throw new MillraceError(code, `neon-fetch ${why}: use neon-ws or node-postgres`)
 }
 
+const refuseTransaction = (): Promise<never> =>
+  refuse('TRANSACTION_UNSUPPORTED', 'has no interactive transactions')
+
 /** Options of a query that leave the decoding to this file. */
 const undecoded = { arrayMode: true, fullResults: true, types: { getTypeParser: () => String } }
 
@@ -67,19 +71,27 @@ interface Answer {
   rows: (string | null)[][]
 }
 
-function drizzleOver(query: (text: string, values: unknown[]) => Promise<Answer>): DrizzlePg {
-  return drizzle(async (text, values, method) => {
-    const { fields, rows } = await query(text, values)
-    return { rows: decode(fields, rows, method === 'execute') }
-  })
+/** Drizzle's driver for WebSockets only needs a `query`. Unlike its proxy driver, it decodes columns in every version. */
+function drizzleOver(send: (text: string, values: unknown[]) => Promise<Answer>): DrizzlePg {
+  async function query({ text, rowMode, types }: PgQuery, values: unknown[]): Promise<object> {
+    const { fields, rows } = await send(text, values)
+    const isRaw = rowMode === undefined
+    const parsers = fields.map(
+      ({ dataTypeID: type }) =>
+        decoders[type] ?? (isRaw || !types ? String : types.getTypeParser(type, 'text')),
+    )
+    const lists = rows.map((row) => row.map((value, at) => (value === null ? null : parsers[at]!(value))))
+    if (!isRaw) return { rows: lists }
+    const objects = lists.map((row) => Object.fromEntries(row.map((value, at) => [fields[at]!.name, value])))
+    // `execute` returns this list, but Drizzle itself looks for `rows`
+    return Object.defineProperty(objects, 'rows', { value: objects })
+  }
+  return Object.assign(drizzle({ client: { query } as never }), { transaction: refuseTransaction })
 }
 
-/** Drizzle's columns and our own casts don't return anything else. */
-function asText(value: unknown): string | null {
-  if (value === null || value === undefined) return null
-  if (value instanceof Date) return value.toISOString()
-  if (typeof value === 'object') throw new TypeError('a parameter has no text form')
-  return String(value)
+/** Neon's driver converts all other values. It would write a date in the local time zone. */
+function asText(value: unknown): unknown {
+  return value instanceof Date ? value.toISOString() : value
 }
 
 /** Decodes raw rows like the other drivers, for the types that matter. All others stay text. */
@@ -92,11 +104,4 @@ const decoders: Record<number, (text: string) => unknown> = {
   701: Number,
   114: (text) => JSON.parse(text) as unknown,
   3802: (text) => JSON.parse(text) as unknown,
-}
-
-function decode(fields: Field[], rows: Answer['rows'], asObjects: boolean): unknown[] {
-  const decodeRow = (row: (string | null)[]): unknown[] =>
-    row.map((text, column) => (text === null ? null : (decoders[fields[column]!.dataTypeID]?.(text) ?? text)))
-  if (!asObjects) return rows.map(decodeRow)
-  return rows.map((row) => Object.fromEntries(decodeRow(row).map((value, at) => [fields[at]!.name, value])))
 }

@@ -55,7 +55,7 @@ export function createNeonHttpDb(options: NeonHttpOptions): Db {
   return {
     driver: 'neon-http',
     capabilities: { interactiveTx: false, listen: false, sessionLocks: false },
-    drizzle: keepingTypeParsers(() => drizzle(client)),
+    drizzle: keepingTypeParsers(() => drizzle({ client })),
     tables,
     schema,
     environment,
@@ -66,7 +66,11 @@ export function createNeonHttpDb(options: NeonHttpOptions): Db {
       )
     },
     batch: (work) =>
-      sendBatch(client as never, (recorder) => keepingTypeParsers(() => drizzle(recorder as never)), work),
+      sendBatch(
+        client as never,
+        (recorder) => keepingTypeParsers(() => drizzle({ client: recorder as never })),
+        work,
+      ),
     async connectDirect() {
       throw new MillraceError(
         'LISTEN_UNSUPPORTED',

@@ -68,12 +68,15 @@ export function createNeonWsDb(options: NeonWsOptions): Db {
   const guarded = guardPool<PoolClient>(pool as never, (client) => cut(client as unknown as Client))
   guardPoolSettings(pool, createSettingsGuard(schema))
   const base = { tables, schema, environment }
-  const transaction = transactionsOn({ pool: guarded, toDrizzle: drizzle, base }, options.drizzle)
+  const transaction = transactionsOn(
+    { pool: guarded, toDrizzle: (client) => drizzle({ client }), base },
+    options.drizzle,
+  )
   return {
     driver: 'neon-ws',
     capabilities: { interactiveTx: true, listen: true, sessionLocks: true },
     ...base,
-    drizzle: drizzle(pool),
+    drizzle: drizzle({ client: pool }),
     transaction,
     batch: (work) => batchInTransaction(transaction, work),
     async connectDirect({ signal } = {}): Promise<DirectConnection> {

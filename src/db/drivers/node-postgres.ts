@@ -22,6 +22,8 @@ export interface NodePostgresOptions extends PoolOptions<pg.Pool> {
   maxConnections?: number
   /** Idle connections in the pool are closed after this time. Default: 10000. */
   idleMs?: number | undefined
+  /** Idle connections don't keep the process alive. Default: false. */
+  allowExitOnIdle?: boolean | undefined
   /** The name in `pg_stat_activity`, unless the URL contains another one. Default: `millrace`. */
   applicationName?: string
 }
@@ -43,7 +45,7 @@ const uncheckedRun = 99
  *
  * @example
  * createNodePostgresDb({ url: process.env.DATABASE_URL })
- * createNodePostgresDb({ drizzle: drizzle(pool) })
+ * createNodePostgresDb({ drizzle: drizzle({ client: pool }) })
  * @throws INVALID_SETTING if the schema's name is invalid; INVALID_INPUT for a single connection instead of a pool
  */
 export function createNodePostgresDb(options: NodePostgresOptions): Db {
@@ -63,18 +65,22 @@ export function createNodePostgresDb(options: NodePostgresOptions): Db {
         connectionString: url,
         max: options.maxConnections ?? 10,
         idleTimeoutMillis: options.idleMs ?? 10_000,
+        allowExitOnIdle: options.allowExitOnIdle,
       }),
     prepareFixed,
   )
   const guarded = guardPool<pg.PoolClient>(pool as never, cutSocket)
   guardPoolSettings(pool, createSettingsGuard(schema, uncheckedRun))
   const base = { tables, schema, environment }
-  const transaction = transactionsOn({ pool: guarded, toDrizzle: drizzle, base }, options.drizzle)
+  const transaction = transactionsOn(
+    { pool: guarded, toDrizzle: (client) => drizzle({ client }), base },
+    options.drizzle,
+  )
   return {
     driver: 'node-postgres',
     capabilities: { interactiveTx: true, listen: true, sessionLocks: true },
     ...base,
-    drizzle: drizzle(pool),
+    drizzle: drizzle({ client: pool }),
     transaction,
     batch: (work) => batchInTransaction(transaction, work),
     async connectDirect({ signal } = {}): Promise<DirectConnection> {

@@ -3,9 +3,10 @@ import { drizzle } from 'drizzle-orm/pglite'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
 import { batchInTransaction } from '../batch.ts'
-import { isInsideTransaction, transactionEnded } from '../open-transaction.ts'
+import { isInsideTransaction } from '../open-transaction.ts'
 import type { Db, DrizzlePg } from '../port.ts'
 import { createSettingsGuard, setUsualSettings, type SettingsGuard } from '../settings-guard.ts'
+import { transactionEnded } from '../transaction-ended.ts'
 import { drizzleTransaction } from './drizzle-transaction.ts'
 import { openPgliteSession } from './pglite-session.ts'
 import { storeClosed } from './store-closed.ts'
@@ -44,7 +45,7 @@ export function createPgliteDb(options: PgliteOptions = {}): Db {
   const pglite = given ?? new PGlite(options.dataDir)
   const state: PgliteState = { closing: undefined, sessions: new Set(), transactions: new Set() }
   const client = guard(pglite, state, () => isInsideTransaction(db), createSettingsGuard(schema))
-  const db: DrizzlePg = drizzle(client)
+  const db: DrizzlePg = drizzle({ client })
   const transaction: Db['transaction'] = (work) =>
     drizzleTransaction(options.drizzle ?? db, (tx) => work({ drizzle: tx, tables, schema, environment }))
   return {

@@ -1,7 +1,7 @@
 import type { Db, DrizzlePg, Executor } from '../port.ts'
 import { isMillraceError } from '../../errors/millrace-error.ts'
 import { createTurns } from '../../ports/in-turn.ts'
-import { transactionEnded } from '../open-transaction.ts'
+import { transactionEnded } from '../transaction-ended.ts'
 import { translateError } from '../translate-error.ts'
 import { createCommitWaker, type CommitWaker, type OpenWakes } from './commit-waker.ts'
 import { drizzleTransaction } from './drizzle-transaction.ts'

@@ -29,12 +29,12 @@ export interface GuardedPool<Client> {
 }
 
 /** How long running statements have to finish before their sockets are cut. */
-const closeMs = 5000
+export const closeMs = 5000
 /**
  * The time limit for a statement outside a transaction. Ours take far less. On a dead connection, a statement would
  * otherwise wait for 15 minutes and occupy a place in the pool.
  */
-const statementMs = 60_000
+export const statementMs = 60_000
 
 /**
  * Makes a pool robust: lost connections never end the process, calls after `close` (or still waiting for a

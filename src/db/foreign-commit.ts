@@ -1,0 +1,64 @@
+// No ORM tells others of its commits. So we ask a transaction for its id, and then ask Postgres about that id from
+// outside. Waiting on a lock would take fewer statements, but it would hold a connection that the app may need.
+import { sql } from 'drizzle-orm'
+import type { Ports } from '../ports/ports.ts'
+import { sleep } from '../ports/sleep.ts'
+import { isSingleUse, type Transaction } from './adapters/clients.ts'
+import { executorFor, type Executor } from './port.ts'
+import { runQuery } from './run.ts'
+
+/** Most transactions end right after their last write. Each further pause is twice as long. */
+const firstPauseMs = 20
+const longestPauseMs = 5_000
+/** No serverless invocation lasts longer. */
+const giveUpMs = 900_000
+const maxFailures = 6
+
+const ids = new WeakMap<Transaction, Promise<string>>()
+
+/** The id of a transaction, which its savepoints share. One statement in it, unless the id is known. */
+export function transactionIdOf(db: Executor, tx: Transaction): Promise<string> {
+  const known = ids.get(tx)
+  if (known !== undefined) return known
+  const asked = runQuery<{ id: string }>(
+    executorFor(db, { tx }),
+    sql`select pg_current_xact_id()::text as id`,
+  )
+  const id = asked.then(([row]) => row!.id)
+  if (isSingleUse(tx)) ids.set(tx, id)
+  // the transaction can recover by going back to a savepoint
+  id.catch(() => ids.delete(tx))
+  return id
+}
+
+/**
+ * Waits for the end of a transaction. Never rejects.
+ *
+ * @returns `unknown` if the signal aborts, or if it gives up
+ */
+export async function awaitOutcome(
+  db: Executor,
+  id: string,
+  { clock, log }: Pick<Ports, 'clock' | 'log'>,
+  signal: AbortSignal,
+): Promise<'committed' | 'aborted' | 'unknown'> {
+  const endAt = clock.now() + giveUpMs
+  const statement = sql`select pg_xact_status(${id}::text::xid8) as status`
+  let failures: unknown[] = []
+  for (let ms = firstPauseMs; clock.now() < endAt && failures.length < maxFailures; ms *= 2) {
+    await sleep(clock, Math.min(ms, longestPauseMs), signal)
+    if (signal.aborted) return 'unknown'
+    try {
+      const [row] = await runQuery<{ status: string | null }>(db, statement)
+      if (row?.status === 'committed' || row?.status === 'aborted') return row.status
+      failures = []
+    } catch (error) {
+      failures.push(error)
+    }
+  }
+  log.warn(
+    { transaction: id, err: failures.at(-1) },
+    'Gave up waiting for a commit: what it wrote may wait for the next write or cron run',
+  )
+  return 'unknown'
+}

@@ -1,0 +1,161 @@
+import { createRequire } from 'node:module'
+import { drizzle as drizzleOnPg } from 'drizzle-orm/node-postgres'
+import { drizzle as drizzleOnPostgresJs } from 'drizzle-orm/postgres-js'
+import knex from 'knex'
+import { CamelCasePlugin, CompiledQuery, Kysely, ParseJSONResultsPlugin, PostgresDialect } from 'kysely'
+import pg from 'pg'
+import postgres from 'postgres'
+import type { Transaction } from '../../../src/db/adapters/clients.ts'
+import {
+  inTransactionOf,
+  type TransactionOf,
+  type TransactionSource,
+} from '../../../src/db/adapters/in-transaction-of.ts'
+
+type Work<T> = (tx: Transaction) => Promise<T>
+
+/** An app's own way into its database, with one connection, and with the settings that are hardest on Millrace. */
+export interface Orm {
+  transaction<T>(work: Work<T>): Promise<T>
+  savepoint(tx: Transaction, work: Work<unknown>): Promise<unknown>
+  close(): Promise<void>
+}
+
+function orm<Source extends TransactionSource>(
+  source: Source,
+  close: Orm['close'],
+  savepoint: (tx: TransactionOf<Source>, work: Work<unknown>) => Promise<unknown>,
+): Orm {
+  return {
+    transaction: (work) => inTransactionOf(source, (tx) => work(tx as Transaction)),
+    savepoint: savepoint as never,
+    close,
+  }
+}
+
+async function bySql(
+  run: (text: string) => Promise<unknown>,
+  work: () => Promise<unknown>,
+): Promise<unknown> {
+  await run('savepoint inner_work')
+  return work().catch((error: unknown) => run('rollback to inner_work').then(() => Promise.reject(error)))
+}
+
+const textType = 25
+
+/** It spoils every value that isn't a text. */
+function spoilingPool(url: string): pg.Pool {
+  const getTypeParser = (type: number) => (text: string) => (type === textType ? text : 'spoiled')
+  return new pg.Pool({ connectionString: url, max: 1, types: { getTypeParser } as never }).on(
+    'error',
+    () => {},
+  )
+}
+
+const camelPool = (url: string): postgres.Sql => postgres(url, { max: 1, transform: postgres.camel })
+
+export const orms: Record<string, (url: string) => Orm> = {
+  pg(url) {
+    const pool = spoilingPool(url)
+    return orm(
+      pool,
+      () => pool.end(),
+      (tx, work) =>
+        bySql(
+          (text) => tx.query(text),
+          () => work(tx),
+        ),
+    )
+  },
+  'postgres.js'(url) {
+    const sql = camelPool(url)
+    return orm(
+      sql,
+      () => sql.end(),
+      (tx, work) => tx.savepoint(work),
+    )
+  },
+  'Drizzle on pg'(url) {
+    const types = new pg.TypeOverrides()
+    types.setTypeParser(pg.types.builtins.INT8, BigInt)
+    const client = new pg.Pool({ connectionString: url, max: 1, types }).on('error', () => {})
+    return orm(
+      drizzleOnPg({ client }),
+      () => client.end(),
+      (tx, work) => tx.transaction(work),
+    )
+  },
+  'Drizzle on postgres.js'(url) {
+    const client = camelPool(url)
+    return orm(
+      drizzleOnPostgresJs({ client }),
+      () => client.end(),
+      (tx, work) => tx.transaction(work),
+    )
+  },
+  Kysely(url) {
+    const plugins = [new ParseJSONResultsPlugin(), new CamelCasePlugin()]
+    const db = new Kysely<object>({ dialect: new PostgresDialect({ pool: spoilingPool(url) }), plugins })
+    return orm(
+      db,
+      () => db.destroy(),
+      (tx, work) =>
+        bySql(
+          (text) => tx.executeQuery(CompiledQuery.raw(text)),
+          () => work(tx),
+        ),
+    )
+  },
+  Knex(url) {
+    const shout = (row: object) =>
+      Object.fromEntries(Object.entries(row).map(([name, value]) => [name.toUpperCase(), value]))
+    const postProcessResponse = ({ rows }: { rows: object[] }) => rows.map(shout)
+    const db = knex({ client: 'pg', connection: url, pool: { min: 0, max: 1 }, postProcessResponse })
+    return orm(
+      db,
+      () => db.destroy(),
+      (tx, work) => tx.transaction(work),
+    )
+  },
+  // as the native engine of Prisma 6 does
+  'a `query` function that declares strings as text'(url) {
+    const sql = postgres(url, { max: 1 })
+    const declared = (value: unknown) => (typeof value === 'string' ? sql.typed(value, textType) : value)
+    const wrap = (tx: postgres.TransactionSql) => ({
+      scope: tx,
+      query: (text: string, values: unknown[]) => tx.unsafe(text, values.map(declared) as never[]),
+    })
+    const transaction = (work: (tx: ReturnType<typeof wrap>) => Promise<unknown>) =>
+      sql.begin((tx) => work(wrap(tx)))
+    return orm(
+      { transaction },
+      () => sql.end(),
+      ({ scope }, work) => scope.savepoint((inner) => work(wrap(inner))),
+    )
+  },
+}
+
+interface Prisma {
+  $transaction(work: (tx: Prisma) => Promise<unknown>): Promise<unknown>
+  $queryRawUnsafe(text: string): Promise<unknown>
+  $disconnect(): Promise<void>
+}
+
+/** Set by versions.slow.test.ts. */
+const packages = process.env.TEST_ORM_PACKAGES
+if (packages !== undefined)
+  orms.Prisma = (url) => {
+    const load = createRequire(`${packages}/`)
+    const adapter: unknown = new (load('@prisma/adapter-pg').PrismaPg)({ connectionString: url, max: 1 })
+    const transactionOptions = { maxWait: 120_000, timeout: 120_000 }
+    const db: Prisma = new (load('./client').PrismaClient)({ adapter, transactionOptions })
+    return orm(
+      db,
+      () => db.$disconnect(),
+      (tx, work) =>
+        bySql(
+          (text) => tx.$queryRawUnsafe(text),
+          () => work(tx),
+        ),
+    )
+  }
