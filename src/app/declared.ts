@@ -2,7 +2,15 @@ import { invalidInput } from '../errors/millrace-error.ts'
 import type { Retention } from '../streams/stream-info.ts'
 import type { DescribedEvent } from './stream-types.ts'
 
-export interface DeclaredStream {
+/** For a stream whose events Millrace itself writes. */
+export interface StreamForm {
+  /** The types that filters may name. Default: any. */
+  types?: readonly string[] | undefined
+  /** Turns stored data into what readers and jobs get. */
+  decode?: (data: unknown) => unknown
+}
+
+export interface DeclaredStream extends StreamForm {
   name: string
   retention: Partial<Retention> | undefined
   /** Undefined: any type, with any data. */

@@ -5,6 +5,7 @@ import { isObject } from '../json/is-object.ts'
 import { isStandardSchema } from '../json/standard-schema.ts'
 import { assertSharedName } from '../schema/names.ts'
 import type { PublishOptions } from '../streams/append-events.ts'
+import { jsonCodec } from '../streams/codec.ts'
 import { assertRetention } from '../streams/configure-stream.ts'
 import { assertEvents } from '../streams/publish-events.ts'
 import { alreadyChecked, eventInvalid } from '../streams/publish-matching.ts'
@@ -12,7 +13,7 @@ import type { ConsumerHandle, EventMap, EventOf, StreamHandle } from '../streams
 import { assertTypes, typeMatcher } from '../streams/type-filter.ts'
 import { assertEvent } from '../streams/validate-event.ts'
 import { checkWritten } from './check-data.ts'
-import type { DeclaredStream } from './declared.ts'
+import type { DeclaredStream, StreamForm } from './declared.ts'
 import { streamToken } from './links.ts'
 import type { Runtime } from './runtime.ts'
 import type { AppStream, DescribedEvent, EventSchemas, StreamOptions } from './stream-types.ts'
@@ -26,13 +27,15 @@ export function declareStream<Written extends EventMap, Read extends EventMap = 
   runtime: Runtime,
   name: string,
   options: StreamOptions = {},
+  form: StreamForm = {},
 ): AppStream<Written, Read> {
   assertSharedName('stream', name)
   if (!isObject(options as unknown)) throw invalidInput('options', 'must be an object')
   assertFields(options, { events: true, retention: true })
   const { events, retention } = options
   if (retention !== undefined) assertRetention(retention)
-  const declared = { name, retention, events: events === undefined ? undefined : readEventSchemas(events) }
+  const schemas = events === undefined ? undefined : readEventSchemas(events)
+  const declared = { name, retention, events: schemas, types: schemas && [...schemas.keys()], ...form }
   runtime.declared.streams.add(name, declared)
   return createStream(runtime, declared) as unknown as AppStream<Written, Read>
 }
@@ -55,8 +58,9 @@ function readEventSchemas(events: EventSchemas): Map<string, DescribedEvent> {
 }
 
 function createStream(runtime: Runtime, declared: DeclaredStream): AppStream {
-  const { name } = declared
-  const handle = (): StreamHandle<EventMap> => runtime.open().store.stream(name)
+  const { name, decode } = declared
+  const codec = decode && { ...jsonCodec, decode: (text: string) => decode(JSON.parse(text)) }
+  const handle = (): StreamHandle<EventMap> => runtime.open().store.stream(name, { codec })
   const publishing = (options?: PublishOptions): PublishOptions | undefined =>
     declared.events === undefined ? options : alreadyChecked(options)
   return {
@@ -124,15 +128,14 @@ function withKnownTypes<Filter extends { types?: readonly string[] } | undefined
 ): Filter {
   const types = filter?.types ?? []
   assertTypes(types)
-  const known = declared.events && [...declared.events.keys()]
+  const known = declared.types
   const unknown = known && types.find((type) => !known.some(typeMatcher([type])))
   if (unknown !== undefined) throw unknownType(declared, 'types', unknown)
   return filter
 }
 
 /** The error for an event type that the app doesn't declare. */
-export function unknownType({ name, events }: DeclaredStream, field: string, type: string): Error {
-  const known = [...(events?.keys() ?? [])]
+export function unknownType({ name, types: known = [] }: DeclaredStream, field: string, type: string): Error {
   const shown = known.length > 20 ? [...known.slice(0, 20), '…'] : known
   return invalidInput(field, `names "${type}", but the stream "${name}" only declares: ${shown.join(', ')}`)
 }

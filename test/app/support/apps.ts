@@ -5,7 +5,7 @@ import { silentLog } from '../../../src/ports/system-ports.ts'
 import type { TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 
-const rootKey = 'f3a9c1e7b5d2084661ce'
+export const rootKey = 'f3a9c1e7b5d2084661ce'
 
 /** An app with these variables instead of the process's. It is closed after the test. */
 export function appWith(env: Record<string, unknown>, options: AppOptions = {}): App {
