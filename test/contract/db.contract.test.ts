@@ -253,7 +253,7 @@ describePort(
 
 describePort(
   'a lost connection',
-  (given) => {
+  (given, binding) => {
     it('tells a direct connection, whose close still ends in time (N2)', async () => {
       const { db } = given()
       const connection = await db.connectDirect()
@@ -277,6 +277,8 @@ describePort(
           await runQuery(tx, sql`select 1`)
         })
         await expect(lost).rejects.toMatchObject({ code: 'DATABASE_UNAVAILABLE' })
+        // a shared pool of postgres.js 3 reports the loss once more, to its next statement
+        if (!binding.capabilities.ownPool) await runQuery(small, sql`select 1`).catch(() => {})
       }
       expect(await runQuery(small, sql`select 1 as one`)).toEqual([{ one: 1 }])
       await small.close()

@@ -2,6 +2,7 @@ import { drizzle } from 'drizzle-orm/node-postgres'
 import pg from 'pg'
 import { invalidInput } from '../../errors/millrace-error.ts'
 import { endsWithin, within } from '../../ports/deadline.ts'
+import { sleep } from '../../ports/sleep.ts'
 import { systemClock } from '../../ports/system-ports.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
 import { hasMethod, type PostgresJsClient } from '../adapters/clients.ts'
@@ -120,29 +121,44 @@ function drizzleOnPool(pool: Pool, schema: string, use: Use): DrizzlePg {
       accessMode,
       deferrable && 'deferrable',
     ]
-    return inScope((run) => pool.begin(modes.filter(Boolean).join(' '), run), rename, work)
+    const outermost = { rename, hasEnded: false }
+    return pool
+      .begin(modes.filter(Boolean).join(' '), (scope) => inScope(scope, outermost, work))
+      .finally(() => (outermost.hasEnded = true))
   }
   return database
 }
 
 /** Gives `work` a Drizzle transaction for a transaction or savepoint that postgres.js begins and ends. */
-function inScope<T>(
-  begin: (run: (scope: Scope) => Promise<T>) => Promise<T>,
-  rename: Rename,
+async function inScope<T>(
+  scope: Scope,
+  outermost: { rename: Rename; hasEnded: boolean },
   work: (tx: never) => Promise<T>,
 ): Promise<T> {
   let isOver = false
-  const end = (): void => void (isOver = true)
-  return begin((scope) =>
-    drizzleOver(async (config, values) => {
-      if (/^(begin|commit|rollback)$/.test(config.text)) return { rows: [] }
-      if (isOver) throw transactionEnded()
-      return queryLikePg(scope, rename, config, values)
-    }).transaction((tx) => {
-      tx.transaction = (nested) => inScope((run) => scope.savepoint(run), rename, nested)
-      return work(tx as never).finally(end)
-    }),
-  ).finally(end)
+  const open = (): Scope => {
+    if (isOver || outermost.hasEnded) throw transactionEnded()
+    return scope
+  }
+  const database = drizzleOver(async (config, values) =>
+    /^(begin|commit|rollback)$/.test(config.text)
+      ? { rows: [] }
+      : queryLikePg(open(), outermost.rename, config, values),
+  )
+  try {
+    return await database.transaction((tx) => {
+      tx.transaction = async (nested) => open().savepoint((inner) => inScope(inner, outermost, nested))
+      return work(tx as never).finally(() => (isOver = true))
+    })
+  } catch (error) {
+    // if the socket has failed, let it close first
+    await sleep(systemClock, 1)
+    throw error
+  } finally {
+    // The connection is lost, and the caller has its error. If this returned, postgres.js 3 would write COMMIT or
+    // ROLLBACK to the closed socket, which ends the process.
+    if (outermost.hasEnded) await sleep(systemClock, Infinity)
+  }
 }
 
 /** With `pg`, because postgres.js replaces a lost session silently, and its locks and channels would be gone. */

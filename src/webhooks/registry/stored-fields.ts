@@ -20,7 +20,9 @@ export function columnOf(on: Executor, field: StoredField): SQL {
 
 /** The value for a field's column. Null and undefined mean the default. */
 export function storedValue(on: Executor, field: StoredField, given: unknown): SQL {
-  const type = sql.raw(on.tables.webhooks[field].getSQLType())
+  const column = on.tables.webhooks[field]
+  // Drizzle 1 leaves the brackets out of an array's type
+  const type = sql.raw(column.getSQLType() + '[]'.repeat(Reflect.get(column, 'dimensions') ?? 0))
   return sql`${textOf(given ?? fields[field].default ?? null)}::text::${type}`
 }
 

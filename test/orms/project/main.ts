@@ -1,0 +1,43 @@
+// Only compiled: against the package's declarations, with the versions that versions.slow.test.ts installs.
+import { drizzle } from 'drizzle-orm/node-postgres'
+import { pgTable, text } from 'drizzle-orm/pg-core'
+import { drizzle as drizzleOnPostgresJs } from 'drizzle-orm/postgres-js'
+import postgres from 'postgres'
+import type { PrismaClient } from './client/index.js'
+import { inTransactionOf } from './types/src/db/adapters/in-transaction-of.js'
+import { createNodePostgresDb } from './types/src/db/drivers/node-postgres.js'
+import { createPostgresJsDb } from './types/src/db/drivers/postgres-js.js'
+import { createMillrace, type Transaction } from './types/src/millrace.js'
+
+declare const url: string
+declare const prisma: PrismaClient
+const orders = pgTable('orders', { id: text('id').primaryKey() })
+const sql = postgres(url)
+const onPg = drizzle(url)
+const onPostgresJs = drizzleOnPostgresJs({ client: sql })
+
+createPostgresJsDb({ sql })
+createPostgresJsDb({ drizzle: onPostgresJs })
+const store = createMillrace({ db: createNodePostgresDb({ drizzle: onPg }) })
+const publish = (tx: Transaction) => store.stream('orders').publish({ type: 'placed', data: 1 }, { tx })
+
+await onPg.transaction(publish)
+await onPostgresJs.transaction(publish)
+await sql.begin(publish)
+await prisma.$transaction(publish)
+await prisma.$extends({}).$transaction(publish)
+await store.transaction((tx) => tx.transaction(publish))
+
+export const found: { id: string }[][] = [
+  await store.transaction((tx) => tx.insert(orders).values({ id: 'a' }).returning()),
+  ...(await store.batch((tx) => [tx.select().from(orders)])),
+  await inTransactionOf(onPg, (tx) => tx.select().from(orders)),
+  await inTransactionOf(prisma, (tx) => tx.order.findMany()),
+  await inTransactionOf(prisma.$extends({}), (tx) => tx.order.findMany()),
+  await inTransactionOf(sql, (tx) => tx<{ id: string }[]>`select id from orders`),
+]
+
+// @ts-expect-error -- a type that doesn't resolve would accept anything
+await publish({})
+// @ts-expect-error -- the same for Drizzle's
+await store.transaction((tx) => tx.insert(orders).values({ id: 1 }))
