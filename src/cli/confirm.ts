@@ -6,14 +6,20 @@ import { usageError } from './usage-error.ts'
  *
  * @throws a usage error if the answer is another word, or if nobody can answer
  */
-export async function confirm({ stdin, stderr }: Io, warning: string, word: string): Promise<void> {
-  if (!stdin.isTTY) throw usageError(`${warning} If you are sure, add --yes.`)
-  stderr.write(`${warning}\nTo confirm, type ${word}: `)
+export async function confirm(io: Io, warning: string, word: string): Promise<void> {
+  if (!io.stdin.isTTY) throw usageError(`${warning} If you are sure, add --yes.`)
+  const answer = await ask(io, `${warning}\nTo confirm, type ${word}: `)
+  if (answer !== word) throw usageError('That is something else, so nothing was deleted.')
+}
+
+/** Asks a question at the terminal, and returns the line that is typed. */
+export async function ask({ stdin, stderr }: Io, question: string): Promise<string> {
+  stderr.write(question)
   const decoder = new TextDecoder()
   let answer = ''
   for await (const chunk of stdin) {
     answer += decoder.decode(chunk, { stream: true })
     if (answer.includes('\n')) break
   }
-  if (answer.trim() !== word) throw usageError('That is something else, so nothing was deleted.')
+  return answer.trim()
 }

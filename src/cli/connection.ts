@@ -62,7 +62,8 @@ export function isLoopback(url: string): boolean {
   return hostname === 'localhost' || hostname === '[::1]' || /^127(\.\d+){3}$/.test(hostname)
 }
 
-function folderOf(env: Io['env']): string {
+/** The data folder of a development server. */
+export function folderOf(env: Io['env']): string {
   return unquoted(env.MILLRACE_DATA_DIR?.trim() ?? '') || '.millrace'
 }
 

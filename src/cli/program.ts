@@ -6,6 +6,7 @@ import { addDoctor } from './doctor/doctor.ts'
 import { addForward } from './forward.ts'
 import { addGrants } from './grants.ts'
 import { addImport } from './import/import.ts'
+import { addInit } from './init/init.ts'
 import type { Cli } from './io.ts'
 import { addListen } from './listen/listen.ts'
 import { addMigrate } from './migrate.ts'
@@ -53,6 +54,7 @@ export function createProgram(cli: Cli): Command {
     .exitOverride()
   dress(program, cli)
   program.commandsGroup('Run it:')
+  addInit(program, cli)
   addDev(program, cli)
   addServe(program, cli)
   addForward(program, cli)

@@ -36,7 +36,7 @@ async function makeFolder(dataDir: string): Promise<void> {
 async function localKey(dataDir: string, file: string, prefix: string): Promise<string> {
   const known = await readLocalKey(dataDir, file)
   if (known !== null) return known
-  const key = `${prefix}${randomBytes(24).toString('base64url')}`
+  const key = randomKey(prefix)
   try {
     await writeFile(join(dataDir, file), `${key}\n`, { mode: 0o600, flag: 'wx' })
     return key
@@ -46,6 +46,11 @@ async function localKey(dataDir: string, file: string, prefix: string): Promise<
     if (theirs === null) throw error
     return theirs
   }
+}
+
+/** A new key. Its prefix tells people what it is for. */
+export function randomKey(prefix: string): string {
+  return `${prefix}${randomBytes(24).toString('base64url')}`
 }
 
 /** Reads a key from the data folder; null if there is none. */

@@ -1,0 +1,75 @@
+import { posix } from 'node:path'
+import { hasCode } from './edits/source-code.ts'
+import type { Project } from './project.ts'
+
+/**
+ * Creates the file with the user's streams and jobs, unless the project has one.
+ *
+ * @param extension such as `.ts`
+ * @returns its path
+ */
+export function addAppFile(project: Project, folder: string, extension: string, isCommonJs = false): string {
+  const { draft, sources } = project
+  const known = sourceWith(project, 'millrace/app', /\bdefineApp \(/)
+  if (known !== undefined) {
+    if (!hasCode(draft, known, /^export (const|\{.*) app\b|exports\b.* app\b/))
+      draft.left.push(`In ${known}, export the result of defineApp() as \`app\`.`)
+    return known
+  }
+  let name = posix.join(folder, 'millrace')
+  const taken = new Set(sources.map((path) => path.replace(/(\/index)?\.\w+$/, '')))
+  while (taken.has(name) || draft.exists(name + extension)) name += '-app'
+  draft.append(name + extension, appCode(project, isCommonJs))
+  return name + extension
+}
+
+/** The first file that has a text, and a pattern in its code. The text only saves the time to look closer. */
+export function sourceWith({ draft, sources }: Project, text: string, pattern: RegExp): string | undefined {
+  return sources.find((path) => draft.read(path).includes(text) && hasCode(draft, path, pattern))
+}
+
+/** How one file imports another, in the way that Node or the project's compiler needs. */
+export function importPath({ draft, manifest, has }: Project, from: string, to: string): string {
+  const path = posix.relative(posix.dirname(from), to).replace(/^(?!\.)/, './')
+  const bare = path.replace(/\.[jt]sx?$/, '')
+  if (has('next')) return bare
+  const runsTypeScript = Object.values(manifest.scripts ?? {}).some((script) =>
+    /(^| )node (--(watch|env|exp)\S* )*\S+\.m?ts\b/.test(script!),
+  )
+  if (runsTypeScript || hasCode(draft, from, /from ['"]\..*\.m?ts['"]/)) return path
+  return manifest.type === 'module' || !/\.tsx?$/.test(to) ? path.replace(/tsx?$/, 'js') : bare
+}
+
+/** The extension for a new module beside an existing one. */
+export function extensionLike({ draft }: Project, path = ''): string {
+  return posix.extname(path).replace(/x$/, '') || (draft.exists('tsconfig.json') ? '.ts' : '.js')
+}
+
+/** An import of one name, such as `app as millrace`. */
+export function importLine(name: string, from: string, isCommonJs = false): string {
+  return isCommonJs
+    ? `const { ${name.replace(' as ', ': ')} } = require('${from}')`
+    : `import { ${name} } from '${from}'`
+}
+
+function appCode({ orm }: Project, isCommonJs: boolean): string {
+  const declare = isCommonJs ? 'const' : 'export const'
+  const publish = "await events.publish({ type: 'order.placed', tenant: 'acme', data: { id: 1 } }"
+  const example = orm?.transaction
+    ? [`await ${orm.transaction}(async (tx) => {`, `  ${publish}, { tx })`, '})']
+    : orm
+      ? ["await client.query('begin')", `${publish}, { tx: client })`, "await client.query('commit')"]
+      : [`${publish})`]
+  return `${importLine('defineApp', 'millrace/app', isCommonJs)}
+
+${declare} app = defineApp()
+
+// Events for your customers' webhooks and for your jobs, kept for 30 days. To publish one:
+${example.map((line) => `//   ${line}`).join('\n')}
+${declare} events = app.stream('events', { retention: { ageMs: 30 * 86_400_000 } })
+
+// To start this job: await hello.send('world')
+// Jobs can also start with { on: events.on('order.placed') } or { cron: '0 7 * * *' }.
+${declare} hello = app.job('hello', {}, ({ data }) => console.log('Hello,', data))
+${isCommonJs ? '\nmodule.exports = { app, events, hello }\n' : ''}`
+}

@@ -1,0 +1,35 @@
+import { addToConfig } from './edits/config-file.ts'
+import { jsonNodeAt } from './edits/json.ts'
+import type { Project } from './project.ts'
+
+const migrate = 'millrace migrate'
+
+/**
+ * Makes a script of package.json migrate the deployed database first.
+ *
+ * @param command what the script does if it is new
+ */
+export function migrateInDeploy(project: Project, script: string, command: string): void {
+  if (!migrates(project, script)) prepend(project, script, `${migrate} --deploy`, ` && ${command}`)
+}
+
+/** Makes `start` migrate first. Returns a sentence on what the deploy has to run. */
+export function migrateBeforeStart(project: Project): string {
+  const { name, exec } = project.manager
+  if (project.manifest.scripts?.start === undefined) return `Run \`${exec} ${migrate}\` with each deploy.`
+  // With `prestart`, no shell stands between the server and its signals. Yarn 2 and newer don't run it.
+  if (!migrates(project, 'start')) prepend(project, name === 'yarn' ? 'start' : 'prestart', migrate)
+  return `\`${name} run start\` migrates first. If your server starts in another way, run \`${exec} ${migrate}\` before.`
+}
+
+function migrates({ manifest }: Project, script: string): boolean {
+  return [script, `pre${script}`].some((name) => manifest.scripts?.[name]?.includes(migrate))
+}
+
+function prepend({ draft }: Project, script: string, command: string, restIfNew = ''): void {
+  const path = ['scripts', script]
+  const node = jsonNodeAt(draft.read('package.json'), path)
+  if (node?.type !== 'string') addToConfig(draft, 'package.json', { path, value: command + restIfNew })
+  else
+    draft.insert('package.json', [{ at: node.offset + 1, text: command + (node.value ? ' && ' : restIfNew) }])
+}

@@ -1,0 +1,101 @@
+import { addAppFile, extensionLike, importLine, importPath, sourceWith } from '../app-file.ts'
+import { hasCode, inStyleOf, statementsOf } from '../edits/source-code.ts'
+import { migrateBeforeStart } from '../migrate-script.ts'
+import type { Project } from '../project.ts'
+import { deployedSettings, keysStep, localUrl, type Platform } from './platform.ts'
+import { setUpVercel } from './vercel.ts'
+
+/** Drafts the routes, the start of the workers, and the configuration for Vercel. */
+export function setUpNext(project: Project): Platform {
+  const { exists } = project.draft
+  // Next.js ignores src/ if the root has one of these folders
+  const root = !['app', 'pages'].some(exists) && exists('src') ? 'src/' : ''
+  const app = addAppFile(project, `${root}lib`, extensionLike(project))
+  const methods = '{ GET, POST, PUT, PATCH, DELETE, OPTIONS }'
+  addRoute(project, app, { folder: `${root}app/millrace/[[...path]]`, adapter: 'nextHandlers', methods })
+  const wakes = { folder: `${root}app/millrace/wakes`, adapter: 'vercelQueueHandler', methods: 'POST' }
+  setUpVercel(project, addRoute(project, app, wakes))
+  addRegistration(project, app, root)
+  noteObstacles(project)
+  return {
+    name: 'Next.js',
+    url: localUrl(project, 3000),
+    envFiles: ['.env.local', '.env'],
+    packages: ['@vercel/queue'],
+    deploySteps: [
+      keysStep,
+      `Set ${deployedSettings.join(', ')}, and on Vercel a random CRON_SECRET.`,
+      `Vercel migrates with each build. Elsewhere: ${migrateBeforeStart(project)}`,
+    ],
+  }
+}
+
+/** Returns the path of the route's file. */
+function addRoute(
+  project: Project,
+  app: string,
+  { folder, adapter, methods }: { folder: string; adapter: string; methods: string },
+): string {
+  const { draft, sources } = project
+  const known = sourceWith(project, 'millrace/next', new RegExp(`\\b${adapter} \\(`))
+  if (known !== undefined) return known
+  const path = `${folder}/route${extensionLike(project)}`
+  const code = `${importLine(adapter, 'millrace/next')}
+${importLine('app', importPath(project, path, app))}
+
+export const maxDuration = 300
+export const ${methods} = ${adapter}(app)
+`
+  // a catch-all also collides with other dynamic segments, and with a page of the folder above
+  const rivals = folder.endsWith(']')
+    ? /app\/millrace\/(\[|(route|page)\.)/
+    : /app\/millrace\/wakes\/(route|page)\./
+  const rival = sources.find((one) => rivals.test(one))
+  if (rival === undefined) draft.append(path, code)
+  else draft.left.push(`${rival} is in the way. Replace it with this ${path}:\n${code}`)
+  return path
+}
+
+function addRegistration(project: Project, app: string, root: string): void {
+  const { draft, sources } = project
+  if (sourceWith(project, 'millrace/next', /\bregisterApp \(/) !== undefined) return
+  const own = sources.find((one) => one.replace(/\.\w+$/, '') === `${root}instrumentation`)
+  const path = own ?? `${root}instrumentation${extensionLike(project)}`
+  const code = inStyleOf(draft.read(path), [
+    "  if (process.env.NEXT_RUNTIME === 'nodejs') {",
+    "    const { registerApp } = await import('millrace/next')",
+    `    await registerApp(() => import('${importPath(project, path, app)}'))`,
+    '  }',
+  ])
+  if (!/\bregister\b|export \*/.test(draft.read(path)))
+    return draft.append(path, `export async function register() {\n${code}\n}\n`)
+  const register = statementsOf(draft, path).find((one) =>
+    /^export async function register \(.*\}$/s.test(one.code),
+  )
+  // at the end, after the user's tracing has started, unless the function can return before
+  if (register === undefined || /\breturn\b/.test(register.code))
+    return void draft.left.push(`In ${path}, add this to register(), which has to be async:\n${code}`)
+  const { start, startsLine } = register.tokens.at(-1)!
+  draft.insert(path, [{ at: start, text: `${startsLine ? '' : '\n'}${code}\n` }])
+}
+
+function noteObstacles({ draft, sources, majorOf, has }: Project): void {
+  const config = sources.find((path) => path.startsWith('next.config.')) ?? 'next.config.js'
+  const sets = (pattern: RegExp): boolean => hasCode(draft, config, pattern)
+  const guard = sources.find((path) => /^(src\/)?(middleware|proxy)\.\w+$/.test(path))
+  const obstacles = [
+    guard &&
+      !draft.read(guard).includes('millrace') &&
+      `If ${guard} asks for a login or redirects, let /millrace through: it checks its own keys.`,
+    majorOf('next') < 15 &&
+      !sets(/instrumentationHook/) &&
+      `In ${config}, set experimental.instrumentationHook to true.`,
+    sets(/output : .export/) && `Millrace needs a server: remove output: 'export' from ${config}.`,
+    sets(/\bbasePath\b/) &&
+      `${config} has a basePath: put it before /millrace in defineApp({ basePath }), in the cron of vercel.json and in MILLRACE_URL.`,
+    sets(/\bpageExtensions\b/) && `Check that the new files match pageExtensions in ${config}.`,
+    has('@opennextjs/cloudflare') &&
+      "These files are for Node and Vercel. On Cloudflare, wrap OpenNext's Worker with withMillrace from millrace/cloudflare instead.",
+  ]
+  draft.left.push(...obstacles.filter((one) => typeof one === 'string'))
+}

@@ -1,0 +1,35 @@
+import type { Project } from '../project.ts'
+
+/** What the rest of `init` needs to know after a platform's files are drafted. */
+export interface Platform {
+  name: string
+  /** Where Millrace is in the app, on this computer. */
+  url: string
+  /** The files from which the app gets its settings, the best for secrets first. */
+  envFiles: string[]
+  /** A step for the user, if the app doesn't load this file by itself. */
+  howToLoad?(file: string): string | undefined
+  /** Packages that the adapter needs. */
+  packages?: string[]
+  deploySteps: string[]
+}
+
+/** When the platform's cron cleans up, and catches up on lost wakes. */
+export const dailyCron: string = '17 3 * * *'
+
+/** What every deployment needs. */
+export const deployedSettings: readonly string[] = [
+  'DATABASE_URL',
+  'MILLRACE_ROOT_KEY',
+  'MILLRACE_ENCRYPTION_KEY',
+]
+
+/** The first step of every deploy. */
+export const keysStep: string =
+  'Make two keys with `openssl rand -hex 24`. Apps that share a database need the same encryption key.'
+
+/** The address of Millrace in the app, with the port of the `dev` script if that names one. */
+export function localUrl({ manifest }: Project, usualPort: number | string): string {
+  const port = /(?:--port[ =]|-p |\bPORT=)(\d+)/.exec(manifest.scripts?.dev ?? '')?.[1]
+  return `http://localhost:${port ?? usualPort}/millrace`
+}

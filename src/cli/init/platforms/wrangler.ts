@@ -1,0 +1,92 @@
+import { addToConfig } from '../edits/config-file.ts'
+import type { Draft } from '../edits/draft.ts'
+import { dailyCron } from './platform.ts'
+
+/** The parts of Wrangler's configuration that matter here. */
+export interface WranglerConfig {
+  name?: string
+  main?: string
+  compatibility_date?: string
+  compatibility_flags?: string[]
+  triggers?: { crons?: string[] }
+  queues?: { producers?: { binding: string; queue: string }[]; consumers?: { queue: string }[] }
+  version_metadata?: { binding: string }
+  assets?: { not_found_handling?: string; run_worker_first?: boolean | string[] }
+  secrets?: { required?: string[] }
+  dev?: { port?: number }
+  pages_build_output_dir?: string
+  env?: Record<string, WranglerConfig>
+}
+
+/** The top level of the file, or one of its environments. */
+interface Section {
+  draft: Draft
+  file: string
+  path: string[]
+  own: WranglerConfig
+}
+
+/** Adds what each environment lacks, and returns the names of their queues. */
+export function configureWrangler(draft: Draft, file: string, config: WranglerConfig): string[] {
+  const { name = 'worker', env = {} } = config
+  return [
+    configure({ draft, file, path: [], own: config }, name),
+    ...Object.entries(env).map(([key, own]) =>
+      configure({ draft, file, path: ['env', key], own }, own.name ?? `${name}-${key}`),
+    ),
+  ]
+}
+
+function configure(section: Section, worker: string): string {
+  const { draft, file, path, own } = section
+  const { compatibility_flags: flags, triggers, assets } = own
+  // environments inherit these, unless they have their own, but they inherit no bindings
+  const isTop = path.length === 0
+  if ((isTop || flags) && !flags?.includes('nodejs_compat'))
+    addItem(section, ['compatibility_flags'], 'nodejs_compat')
+  if ((isTop || triggers) && !triggers?.crons?.includes(dailyCron))
+    addItem(section, ['triggers', 'crons'], dailyCron)
+  if (own.version_metadata === undefined)
+    addToConfig(draft, file, { path: [...path, 'version_metadata'], value: { binding: versionBinding } })
+  const first = assets?.run_worker_first
+  if (Array.isArray(first) && !first.includes('/*'))
+    for (const route of ['/millrace', '/millrace/*'].filter((one) => !first.includes(one)))
+      addItem(section, ['assets', 'run_worker_first'], route)
+  noteObstacles(section)
+  return addQueue(section, worker)
+}
+
+const versionBinding = 'CF_VERSION_METADATA'
+
+function addQueue(section: Section, worker: string): string {
+  const { producers = [], consumers = [] } = section.own.queues ?? {}
+  const binding = 'MILLRACE_QUEUE'
+  const known = producers.find((one) => one.binding === binding)?.queue
+  // A name has up to 63 letters, digits and dashes. The end of the Worker's name tells environments apart.
+  const queue =
+    known ?? `${worker.toLowerCase().replace(/[^a-z\d]/g, '-')}-millrace-wakes`.slice(-63).replace(/^-+/, '')
+  if (known === undefined) addItem(section, ['queues', 'producers'], { binding, queue })
+  if (!consumers.some((one) => one.queue === queue))
+    addItem(section, ['queues', 'consumers'], { queue, max_batch_size: 100, max_batch_timeout: 0 })
+  return queue
+}
+
+function addItem({ draft, file, path }: Section, list: readonly string[], value: unknown): void {
+  addToConfig(draft, file, { path: [...path, ...list], value, isItem: true })
+}
+
+/** Changes that would also change what the user's own code does. */
+function noteObstacles({ draft, file, path, own }: Section): void {
+  const { compatibility_date: date, assets, version_metadata: version, secrets } = own
+  const leave = (what: string): void =>
+    void draft.left.push(`In ${path.length === 0 ? '' : `${path.join('.')} of `}${file}, ${what}.`)
+  if (date !== undefined && date < '2024-09-23') leave('raise compatibility_date to 2024-09-23 or later')
+  if ((assets?.not_found_handling ?? 'none') !== 'none' && !assets?.run_worker_first)
+    leave('set assets.run_worker_first to "/millrace", "/millrace/*" and the routes of your own Worker')
+  if (version !== undefined && version.binding !== versionBinding)
+    leave(
+      `name the binding of version_metadata ${versionBinding}, so that Millrace can tell deployments apart`,
+    )
+  if (secrets !== undefined && !secrets.required?.includes('MILLRACE_ROOT_KEY'))
+    leave('add DATABASE_URL and both keys to secrets.required')
+}

@@ -1,0 +1,89 @@
+import { existsSync, readdirSync } from 'node:fs'
+import { join, posix } from 'node:path'
+import type { Variables } from '../../node/env-files.ts'
+import { usageError } from '../usage-error.ts'
+import { readConfig } from './edits/config-file.ts'
+import type { Draft } from './edits/draft.ts'
+import { findManager, type Manager } from './package-manager.ts'
+
+/** What `init` knows about the user's project. */
+export interface Project {
+  draft: Draft
+  manifest: Manifest
+  manager: Manager
+  orm: Orm | undefined
+  /** Its JavaScript and TypeScript without tests and builds, the least nested first. */
+  sources: string[]
+  /** Whether package.json lists a package. */
+  has(name: string): boolean
+  /** The major version of a package. NaN: unknown. */
+  majorOf(name: string): number
+}
+
+interface Manifest {
+  type?: string
+  main?: string
+  workspaces?: unknown
+  scripts?: Variables
+  dependencies?: Variables
+  devDependencies?: Variables
+}
+
+interface Orm {
+  name: string
+  packages: string[]
+  /** The start of a call that runs a function in a transaction; null: it has none. */
+  transaction: string | null
+}
+
+/** Drizzle may only be there for Millrace, and the drivers for an ORM, so they come last. */
+const orms: readonly Orm[] = [
+  { name: 'Prisma', packages: ['@prisma/client', 'prisma'], transaction: 'prisma.$transaction' },
+  { name: 'Kysely', packages: ['kysely'], transaction: 'db.transaction().execute' },
+  { name: 'Knex', packages: ['knex'], transaction: 'knex.transaction' },
+  { name: 'Drizzle', packages: ['drizzle-orm'], transaction: 'db.transaction' },
+  { name: 'postgres.js', packages: ['postgres'], transaction: 'sql.begin' },
+  { name: 'pg', packages: ['pg', '@neondatabase/serverless'], transaction: null },
+]
+
+/** @throws a usage error if the folder isn't that of an app */
+export function readProject(draft: Draft, env: Variables): Project {
+  if (!draft.exists('package.json'))
+    throw usageError('There is no package.json: run this in the folder of your app.')
+  const manifest = readConfig<Manifest>(draft, 'package.json')
+  if (manifest === undefined) throw usageError('package.json is not a valid JSON object.')
+  const versions = { ...manifest.devDependencies, ...manifest.dependencies }
+  const has = (name: string): boolean => name in versions
+  const isRoot =
+    manifest.workspaces !== undefined || /^packages:[^]*\//m.test(draft.read('pnpm-workspace.yaml'))
+  if (isRoot && !['next', 'hono', 'express'].some(has) && !draft.exists('src'))
+    throw usageError('This is the root of a workspace: run this in the folder of your app.')
+  return {
+    ...{ draft, manifest, has },
+    manager: findManager(draft, env),
+    orm: orms.find(({ packages }) => packages.some(has)),
+    sources: sourcesIn(draft.folder, '').toSorted((a, b) => a.split('/').length - b.split('/').length),
+    majorOf(name) {
+      const installed = readConfig<{ version?: string }>(draft, `node_modules/${name}/package.json`)
+      return Number(/\d+/.exec(installed?.version ?? versions[name] ?? '')?.[0])
+    },
+  }
+}
+
+const notSource =
+  /^(\..*|node_modules|dist|build|out|coverage|public|generated|examples?|e2e|tests?|__\w+__)$|\.(test|spec|d)\./
+
+function sourcesIn(root: string, folder: string): string[] {
+  return readdirSync(join(root, folder), { withFileTypes: true }).flatMap((entry) => {
+    const path = posix.join(folder, entry.name)
+    if (notSource.test(entry.name)) return []
+    // Express's generator starts its server in bin/www
+    if (!entry.isDirectory()) return /\.[cm]?[jt]sx?$|^bin\/www$/.test(path) ? [path] : []
+    try {
+      return existsSync(join(root, path, 'package.json')) ? [] : sourcesIn(root, path)
+    } catch {
+      // such as a container's volume, which belongs to another user
+      return []
+    }
+  })
+}

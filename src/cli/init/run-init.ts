@@ -1,0 +1,86 @@
+import { ask } from '../confirm.ts'
+import type { Io } from '../io.ts'
+import { printable } from '../printable.ts'
+import { counted } from '../server-command.ts'
+import { createStyle, type Style } from '../style.ts'
+import { usageError } from '../usage-error.ts'
+import { addSchemaFilter } from './drizzle-kit.ts'
+import { createDraft, type Change } from './edits/draft.ts'
+import { addLocalSettings } from './local-settings.ts'
+import { setUpNext } from './platforms/next.ts'
+import { setUpNode } from './platforms/node.ts'
+import type { Platform } from './platforms/platform.ts'
+import { setUpWorker, wranglerFiles } from './platforms/worker.ts'
+import { readProject, type Project } from './project.ts'
+
+/** The options of `millrace init`. */
+export interface InitFlags {
+  yes?: boolean
+  dryRun?: boolean
+}
+
+/** Plans all changes, shows them, and writes them if the user agrees. */
+export async function runInit(io: Io, flags: InitFlags): Promise<void> {
+  const style = createStyle(io.stdout, io.env)
+  const say = (...lines: string[]): void => io.stdout.write(`${lines.join('\n')}\n`)
+  const draft = createDraft(io.cwd)
+  const project = readProject(draft, io.env)
+  const platform = setUp(project)
+  addSchemaFilter(project, io.env.MILLRACE_SCHEMA || 'millrace')
+  const databaseSteps = await addLocalSettings(project, platform, io)
+
+  const changes = draft.changes()
+  say(`Found ${[platform.name, project.orm?.name, project.manager.name].filter(Boolean).join(', ')}.`, '')
+  for (const change of changes) say(...linesOf(change, style), '')
+  if (changes.length === 0) say('There is nothing to write.')
+  else if (flags.dryRun) say('This is a dry run, so nothing was written.')
+  else if (flags.yes || (await agrees(io))) {
+    draft.write()
+    say(`${style.green('✓')} wrote ${counted(changes.length, 'file')}`)
+  } else return say('Nothing was written.')
+
+  const start = `Start your app, open ${platform.url}, and log in with MILLRACE_ROOT_KEY.`
+  const sections = {
+    'Left for you to change:': draft.left,
+    'To run it:': [...installSteps(project, platform), ...databaseSteps, start],
+    'To deploy it:': platform.deploySteps,
+  }
+  for (const [title, steps] of Object.entries(sections))
+    if (steps.length > 0) say('', style.bold(title), ...steps.map(numbered))
+}
+
+function setUp(project: Project): Platform {
+  if (project.has('next')) return setUpNext(project)
+  const config = wranglerFiles.find(project.draft.exists)
+  return config === undefined ? setUpNode(project) : setUpWorker(project, config)
+}
+
+function installSteps({ has, manager, manifest }: Project, { packages = [] }: Platform): string[] {
+  // Yarn installs no peer dependencies
+  const missing = [...packages, ...(manager.name === 'yarn' ? ['drizzle-orm'] : [])].filter(
+    (name) => !has(name),
+  )
+  return [
+    ...(manifest.dependencies?.millrace ? [] : ["Add Millrace's package to the dependencies of this app."]),
+    ...(missing.length === 0 ? [] : [`Install what it needs:\n${manager.add} ${missing.join(' ')}`]),
+  ]
+}
+
+async function agrees(io: Io): Promise<boolean> {
+  if (!io.stdin.isTTY) throw usageError('Nothing was written. To make these changes, add --yes.')
+  return /^y(es)?$/i.test(await ask(io, 'Make these changes? [y/N] '))
+}
+
+function linesOf({ path, isNew, lines }: Change, style: Style): string[] {
+  return [
+    style.bold(`${isNew ? 'create' : 'add to'} ${printable(path)}`),
+    ...lines.map(({ text, isWhole }) => {
+      const shown = printable(text.replace(/^(\w+_KEY|DATABASE_URL)=.*/, '$1=…').replaceAll('\t', '  '))
+      return isWhole ? style.green(`  + ${shown}`) : style.yellow(`  ~ ${shown}`)
+    }),
+  ]
+}
+
+function numbered(step: string, index: number): string {
+  return `  ${index + 1}. ${step.trimEnd().split('\n').map(printable).join('\n       ')}`
+}

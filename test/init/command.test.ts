@@ -1,0 +1,162 @@
+import { execFileSync } from 'node:child_process'
+import { readFileSync, statSync, writeFileSync } from 'node:fs'
+import { join } from 'node:path'
+import { parse } from 'dotenv'
+import { describe, expect, it } from 'vitest'
+import { createDraft } from '../../src/cli/init/edits/draft.ts'
+import { readTextFile } from '../../src/node/text-file.ts'
+import { readSettings } from '../../src/settings/settings.ts'
+import { run } from '../cli/support/run.ts'
+import { folderWith, savedAs, type Files } from '../support/folder-with.ts'
+import { filesIn, init, manifestWith } from './support/init.ts'
+
+const plain = manifestWith([], { scripts: { start: 'node index.js' } })
+
+describe('millrace init', () => {
+  it('shows its changes, and only writes them if the user agrees', async () => {
+    const cwd = folderWith(plain)
+    const { out } = await run(['init', '--dry-run', '--yes'], { cwd })
+    expect(out).toContain('add to package.json\n  +     "prestart": "millrace migrate"\n')
+    expect(out).toContain('retention: { ageMs: 30 * 86_400_000 }')
+    expect((await run(['init'], { cwd, typed: '\n' })).out).toContain('Nothing was written.')
+    expect(await run(['init'], { cwd, stdin: 'y\n' })).toMatchObject({
+      code: 2,
+      err: expect.stringContaining('--yes'),
+    })
+    expect(filesIn(cwd)).toEqual(plain)
+    expect((await run(['init'], { cwd, typed: 'Y\n' })).out).toContain('wrote 4 files')
+  })
+
+  it('writes nothing if a file was saved while it was asking', () => {
+    const draft = createDraft(folderWith({ b: 'old' }))
+    for (const file of ['a', 'b']) draft.append(file, 'ours')
+    writeFileSync(join(draft.folder, 'b'), 'new')
+    expect(() => draft.write()).toThrow('b has just changed')
+    expect(filesIn(draft.folder)).toEqual({ b: 'new' })
+  })
+
+  it.each<[string, Files]>([
+    ['no package.json', {}],
+    ['not a valid JSON', { 'package.json': '{' }],
+    ['root of a workspace', manifestWith([], { workspaces: ['apps/*'] })],
+    ['syntax error', { ...plain, 'wrangler.toml': 'name = ' }],
+    ['needs a Worker', { ...plain, 'wrangler.toml': 'pages_build_output_dir = "dist"' }],
+  ])('stops with "%s"', async (problem, files) => {
+    const cwd = folderWith(files)
+    expect(await run(['init', '--yes'], { cwd })).toMatchObject({
+      code: 2,
+      err: expect.stringContaining(problem),
+    })
+    expect(filesIn(cwd)).toEqual(files)
+  })
+
+  it.each([
+    [['@prisma/client', 'drizzle-orm', 'pg'], 'Prisma', 'prisma.$transaction('],
+    [['kysely', 'pg'], 'Kysely', 'db.transaction().execute('],
+    [['knex', 'pg'], 'Knex', 'knex.transaction('],
+    [['drizzle-orm', 'postgres'], 'Drizzle', 'db.transaction('],
+    [['postgres'], 'postgres.js', 'sql.begin('],
+    [['pg'], 'pg', '{ tx: client }'],
+  ])('shows the transaction of %j', async (packages, name, example) => {
+    const { out, files } = await init(manifestWith(packages))
+    expect(out).toContain(`Found Node, ${name}, `)
+    expect(files['millrace.js']).toContain(example)
+  })
+
+  it.each<[Files, string]>([
+    [{ 'package-lock.json': '' }, 'npx millrace migrate'],
+    [{ 'pnpm-lock.yaml': '' }, 'pnpm exec millrace migrate'],
+    [{ 'bun.lock': '' }, 'bunx millrace migrate'],
+    [{ 'yarn.lock': '' }, 'yarn add drizzle-orm'],
+    [{ 'package.json': '{"packageManager":"yarn@4.0.0"}' }, '"start": "millrace migrate && node index.js"'],
+  ])('uses the package manager of a workspace with %j', async (files, command) => {
+    const root = folderWith({ ...files, 'apps/api/package.json': plain['package.json']! })
+    expect((await init(join(root, 'apps/api'))).out).toContain(command)
+  })
+
+  it.each(savedAs)('keeps a file in %s', async (_name, save) => {
+    const { cwd } = await init({ ...plain, '.env': save('NAME=Zoë\n') })
+    const text = readTextFile(join(cwd, '.env'))
+    expect(text).toMatch(/^NAME=Zoë\n\nMILLRACE_ROOT_KEY=/)
+    expect(readFileSync(join(cwd, '.env'))).toEqual(save(text))
+  })
+})
+
+describe('the settings that init writes', () => {
+  it('have valid keys, which neither git, other users nor the output get', async () => {
+    const { cwd, files, out } = await init({ ...plain, '.gitignore': Buffer.from('# Zoë\ndist', 'latin1') })
+    const { rootKey, encryptionKey } = readSettings(parse(files['.env']!))
+    expect(`${rootKey} ${encryptionKey}`).toMatch(/^mr_root_\S{32} mr_enc_\S{32}$/)
+    expect(out).not.toContain('mr_')
+    expect(files['.gitignore']).toBe('# Zoë\ndist\n\n.env\n')
+    expect(statSync(join(cwd, '.env')).mode & 0o077).toBe(0)
+  })
+
+  it('never go into a file that git tracks, and never replace a key', async () => {
+    const given = { '.env': 'MILLRACE_ENCRYPTION_KEY=mine\n', '.gitignore': '*.local\n' }
+    const cwd = folderWith({ ...plain, ...given })
+    const git = (...args: string[]): unknown => execFileSync('git', args, { cwd, stdio: 'ignore' })
+    git('init')
+    git('add', '--force', '.env')
+    const { files, out } = await init(cwd)
+    expect(files).toMatchObject(given)
+    expect(Object.keys(parse(files['.env.local']!))).toEqual(['MILLRACE_ROOT_KEY', 'MILLRACE_URL'])
+    expect(out).toContain('--env-file=.env.local')
+    writeFileSync(join(cwd, '.env.local'), '')
+    git('add', '--force', '.env.local')
+    expect(await init(cwd)).toMatchObject({
+      files: { '.env.local': '' },
+      left: expect.stringContaining("Keys aren't safe"),
+    })
+  })
+
+  it('lead to the database and keys of `millrace dev`, if there is no other', async () => {
+    const dev = {
+      '.millrace/password': 'pw',
+      '.millrace/port': '6000',
+      '.millrace/encryption-key': 'its-key',
+    }
+    expect(parse((await init({ ...plain, ...dev })).files['.env']!)).toMatchObject({
+      DATABASE_URL: 'postgres://postgres:pw@127.0.0.1:6000/millrace',
+      MILLRACE_ENCRYPTION_KEY: 'its-key',
+    })
+  })
+
+  it.each([
+    ['', 'No Postgres yet?'],
+    ['POSTGRES_URL=postgres://db.test/shop', 'set DATABASE_URL to the address in POSTGRES_URL'],
+    ['DATABASE_URL=file:./dev.db', "isn't the address of a Postgres server"],
+    ['DATABASE_URL=postgres://db.test/shop', 'Create the tables'],
+  ])('come with the next step for %j', async (line, step) => {
+    expect((await init({ ...plain, '.env': line })).out).toContain(step)
+  })
+})
+
+describe("drizzle-kit's configuration", () => {
+  const withKit = (version: string, fields: string) =>
+    init({
+      ...manifestWith([], { devDependencies: { 'drizzle-kit': version } }),
+      'drizzle.config.ts': `// schemaFilter?\nexport default defineConfig({\n\t${fields}\n});\n`,
+    })
+
+  it.each([
+    ['^0.31.0', 'public'],
+    ['1.0.0-rc.6', '!millrace'],
+  ])('gets a filter in version %s', async (version, filter) => {
+    const { files } = await withKit(version, 'dialect: "postgresql"')
+    expect(files['drizzle.config.ts']).toContain(
+      `{\n\tschemaFilter: ["${filter}"],\n\tdialect: "postgresql"\n}`,
+    )
+  })
+
+  it.each([
+    ["dialect: 'sqlite'", false],
+    ["dialect: 'postgresql', schemaFilter: ['public', 'shop']", false],
+    ["dialect: 'postgresql', schemaFilter: ['*']", true],
+    ["...shared, dialect: 'postgresql'", true],
+  ])('stays as it is with %s', async (fields, isLeft) => {
+    const { out, left } = await withKit('1.0.0', fields)
+    expect(out).not.toContain('add to drizzle.config.ts')
+    expect(left.includes('schemaFilter')).toBe(isLeft)
+  })
+})
