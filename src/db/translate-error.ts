@@ -1,6 +1,7 @@
 import type { ErrorCode } from '../errors/codes.ts'
 import { describeError } from '../errors/describe-error.ts'
 import { isMillraceError, MillraceError, type JsonSafe } from '../errors/millrace-error.ts'
+import { connectionAdvice } from './address/connection-advice.ts'
 import { readNeonError } from './neon-error.ts'
 
 /** The message for a database that this process may not work on (W7). */
@@ -107,7 +108,8 @@ export function translateError(error: unknown): MillraceError {
   const known = byState[fromPostgres.code] ?? byState[fromPostgres.code.slice(0, 2)]
   const words = fromPostgres.message
   const own = known !== undefined && known.message === undefined
-  const message = own ? words : `${known?.message ?? 'the database refused a statement'} (${words})`
+  const advice = /^(28|08|XX)/.test(fromPostgres.code) ? connectionAdvice(fromPostgres) : ''
+  const message = own ? words : `${known?.message ?? 'the database refused a statement'} (${words})${advice}`
   return new MillraceError(known?.code ?? 'DATABASE_ERROR', message, {
     details: own ? {} : { sqlState: fromPostgres.code, ...namesIn(fromPostgres) },
     cause: fromPostgres,
@@ -171,7 +173,7 @@ function connectionError(error: unknown): MillraceError {
   const isPrivate = innermost === error && error instanceof Error && words.startsWith('Failed query')
   return new MillraceError(
     'DATABASE_UNAVAILABLE',
-    `the database gave no answer${isPrivate || words === '' ? '' : `: ${words}`}`,
+    `the database gave no answer${isPrivate || words === '' ? '' : `: ${words}${connectionAdvice(innermost)}`}`,
     { cause: innermost },
   )
 }

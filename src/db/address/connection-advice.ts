@@ -1,0 +1,30 @@
+const unknownAuthority =
+  "the certificate is from a private authority, as on Supabase and RDS: download that authority's certificate, and add sslrootcert=ITS_PATH to the address"
+
+/** Patterns of code and message. `pg` and workerd give most of these errors no code, so only advice depends on them. */
+const advice: readonly [RegExp, string][] = [
+  [/SELF_SIGNED_CERT|UNABLE_TO_(VERIFY_LEAF|GET_ISSUER)/, unknownAuthority],
+  [
+    /ERR_TLS_CERT_ALTNAME/,
+    'use the host that the certificate names; to check only its authority, add uselibpqcompat=true&sslmode=verify-ca beside sslrootcert',
+  ],
+  [/server does not support SSL/, 'to connect unencrypted, set sslmode=disable in the address'],
+  [
+    /no encryption|SSL off|(SSL|TLS)( connection is)? required|connection is insecure/,
+    'add sslmode=verify-full to the address',
+  ],
+  [/^(ENOENT|EACCES|EISDIR) .*, (open|read)/, 'check the path in sslrootcert, sslcert or sslkey'],
+  [/client password must be a/, 'add the password to the address'],
+  [
+    /ENOTFOUND db\.\w+\.supabase\.co|ENETUNREACH [\da-f]+:[\da-f]*:/,
+    "the host may only have IPv6, like Supabase's direct address: use the pooler's",
+  ],
+]
+
+/** What to change in the address after a connection has failed, as the end of a message. Empty: nothing is known. */
+export function connectionAdvice(error: unknown): string {
+  const { code, message } = (error ?? {}) as { code?: unknown; message?: unknown }
+  const words = [code, message].filter((part) => typeof part === 'string').join(' ')
+  const found = advice.find(([pattern]) => pattern.test(words))
+  return found === undefined ? '' : `; ${found[1]}`
+}
