@@ -48,7 +48,7 @@ const slowFiles = 'test/**/*.slow.test.ts'
 const globalSetup = 'test/support/global-setup.ts'
 /** One with transactions and LISTEN, and one without. */
 const mainDrivers = ['node-postgres', 'neon-http']
-const otherDrivers = ['neon-ws', 'neon-fetch', 'pglite']
+const otherDrivers = ['neon-ws', 'neon-fetch', 'pglite', 'postgres-js']
 
 const quickTests = {
   include: ['test/**/*.test.ts'],

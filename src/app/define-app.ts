@@ -11,6 +11,7 @@ import type { AppOptions, Platform } from './platform.ts'
 import { Runtime, runtimeKey } from './runtime.ts'
 import type { AppStream, EventSchemas, StoredEvents, StreamOptions, WrittenEvents } from './stream-types.ts'
 import { declareStream } from './stream.ts'
+import { declareTable, type TableEvents, type TableOptions, type TypedTable } from './table.ts'
 
 /** Your streams and jobs, and what runs them. */
 export interface App {
@@ -37,6 +38,18 @@ export interface App {
    * @throws INVALID_INPUT; INVALID_SETTING without `MILLRACE_ROOT_KEY`
    */
   portalLink(tenant: string, options?: PortalLinkOptions): Promise<PortalLink>
+  /**
+   * Declares the stream of a table that a migration of yours watches with `millrace.watch_table`. Its events have the
+   * names and types of the Drizzle table.
+   *
+   * @example
+   * export const changes = app.table(orders, { columns: ['id', 'status'] })
+   * @throws INVALID_NAME; INVALID_INPUT
+   */
+  table<Watched extends TypedTable, Name extends keyof Watched['$inferSelect'] & string>(
+    table: Watched,
+    options: TableOptions<Name>,
+  ): Omit<AppStream<TableEvents<Watched, Name>>, 'publish' | 'publishMany'>
   /** The library beneath the app: webhooks, tenants, locks, transactions and the rest. */
   readonly store: Millrace
   /** Handles a request below the base path. */
@@ -64,6 +77,7 @@ export function defineAppOn(platform: Platform, options: AppOptions = {}): App {
   const app: App = {
     stream: (name: string, given?: StreamOptions) => declareStream(runtime, name, given) as never,
     portalLink: (tenant, given) => portalLink(runtime, tenant, given),
+    table: (table, given) => declareTable(runtime, table, given) as never,
     store: storeOf(runtime),
     fetch: (request) => runtime.fetch(request),
     start: () => runtime.start(),
