@@ -1,5 +1,6 @@
 // What the workers for Cloudflare have in common. The files that are deployed add their own parts.
 import { createEdge, type EdgeOptions, type Invocation } from '../src/edge/workerd-edge.ts'
+import { cloudflareBudgetMs } from '../src/edge/limits.ts'
 import { portalPage } from '../src/edge/portal-page.ts'
 import type { Log } from '../src/ports/ports.ts'
 import type { Environment } from '../src/settings/settings.ts'
@@ -21,9 +22,6 @@ function line(facts: object, message: string): object {
   return { message, ...Object.fromEntries(readable) }
 }
 
-/** Cron and queue runs may take 15 minutes. MILLRACE_SUBREQUESTS keeps them within their CPU time. */
-const budgetMs = 870_000
-
 /** A batch of Cloudflare Queues. Returning acknowledges it; after an error, it is delivered again. */
 export interface Batch {
   messages: readonly { body: unknown }[]
@@ -36,11 +34,11 @@ export function createWorker(options?: EdgeOptions) {
     fetch: async (request: Request, env: Environment, invocation: Invocation): Promise<Response> =>
       (await portalPage(request, env)) ?? edge.fetch(request, env, invocation),
     scheduled: async (_event: unknown, env: Environment): Promise<void> => {
-      await edge.drainAll(env, budgetMs)
+      await edge.drainAll(env, cloudflareBudgetMs)
     },
     queue: async ({ messages }: Batch, env: Environment): Promise<void> => {
       const bodies = messages.map(({ body }) => body)
-      await edge.drainWakes(env, bodies, budgetMs)
+      await edge.drainWakes(env, bodies, cloudflareBudgetMs)
     },
   }
 }

@@ -33,7 +33,7 @@ export async function portalLink(
   const issuer = issuerOf(runtime)
   // the portal lists the event types
   await runtime.ready()
-  return issuePortalLink(issuer, link, runtime.open().settings.publicUrl ?? runtime.basePath)
+  return issuePortalLink(issuer, link, runtime.publicUrl)
 }
 
 export async function streamToken(

@@ -27,13 +27,22 @@ export interface Host {
   waitUntil?: ((promise: Promise<unknown>) => void) | undefined
   /** An edge is kept for each such object, so pass the same one every time. */
   edge?: EdgeOptions | undefined
+  /** Where the current request has arrived, such as `https://example.com`. */
+  origin?: string | undefined
+  /** The workers of another copy of the app in this process. */
+  running?: Running | undefined
+}
+
+/** An app, as far as its host has to know it. It is the same object every time. */
+export interface Site {
+  readonly basePath: string
 }
 
 /** What differs between JavaScript runtimes. Each entry of `millrace/app` has one. */
 export interface Platform {
   createEdge(ports: Ports, options: EdgeOptions): EdgeApp
   /** What can be known without an adapter. It is asked at each call. */
-  host(): Host
+  host(site: Site): Host
   /** For test events. Default: `fetch`. */
   openSender?: EdgeOptions['openSender']
   /** Absent if the runtime has no long-lived processes. */

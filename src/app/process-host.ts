@@ -1,8 +1,15 @@
-import type { Host } from './platform.ts'
+import { netlifyHost } from './adapters/netlify.ts'
+import { nextServer } from './adapters/next-server.ts'
+import { vercelHost } from './adapters/vercel.ts'
+import type { Host, Site } from './platform.ts'
 
 const none = {}
 
-/** A host of which only the environment variables are known. */
-export function processHost(): Host {
-  return { env: globalThis.process?.env ?? none }
+/** Finds out where the caller runs. A route that only imports the app's file has no adapter to tell. */
+export function processHost(site: Site): Host {
+  const env = globalThis.process?.env ?? none
+  return (
+    vercelHost(env, site) ??
+    netlifyHost(env, site) ?? { env, running: nextServer().copies.get(site.basePath)?.running() }
+  )
 }

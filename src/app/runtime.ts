@@ -3,6 +3,7 @@ import type { TxOption } from '../db/port.ts'
 import { tryRing } from '../doorbell/try-ring.ts'
 import type { CronReport, DrainReport } from '../drains/report.ts'
 import type { EdgeApp } from '../edge/choose-driver.ts'
+import { servePages } from '../edge/serve-pages.ts'
 import { invalidInput, MillraceError } from '../errors/millrace-error.ts'
 import type { Millrace } from '../millrace.ts'
 import { createTurns } from '../ports/in-turn.ts'
@@ -80,6 +81,8 @@ export class Runtime {
   }
 
   async fetch(request: Request, given?: Partial<Host>): Promise<Response> {
+    const page = await servePages(request, { env: this.#host(given).env, basePath: this.basePath })
+    if (page !== undefined) return page
     const { edge, env, waitUntil = () => {} } = this.#edge(given)
     return edge.fetch(request, env, { waitUntil })
   }
@@ -100,6 +103,21 @@ export class Runtime {
 
   start(): Promise<void> {
     return this.#inTurn(() => this.#start())
+  }
+
+  /** Stops the workers, but keeps the connections. */
+  stop(): Promise<void> {
+    return this.#inTurn(() => this.#stop())
+  }
+
+  /** The workers that `start` has started. */
+  get running(): Running | undefined {
+    return this.#running
+  }
+
+  /** The address of the HTTP API; only its path if the host doesn't know more. */
+  get publicUrl(): string {
+    return this.open().settings.publicUrl ?? `${this.#host().origin ?? ''}${this.basePath}`
   }
 
   close(): Promise<void> {
@@ -130,7 +148,7 @@ export class Runtime {
   }
 
   #host(given?: Partial<Host>): Host {
-    return { ...this.#platform.host(), ...this.#ofAdapter?.(), ...given }
+    return { ...this.#platform.host(this), ...this.#ofAdapter?.(), ...given }
   }
 
   #setup(): ConnectionsSetup {
@@ -170,8 +188,9 @@ export class Runtime {
   }
 
   #deliver(written: Written): void {
-    if (this.#worker !== undefined) return this.#worker.deliver(written)
     const host = this.#host()
+    const worker = this.#worker ?? host.running
+    if (worker !== undefined) return worker.deliver(written)
     const { env, settings, edgeFor } = this.#connect(host)
     if (host.waitUntil === undefined) void tryRing(settings.doorbell, this.ports, written.streamIds)
     else edgeFor(host).deliver(env, host.waitUntil)(written)

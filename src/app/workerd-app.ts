@@ -1,12 +1,14 @@
 // The entry point of `millrace/app` in workerd.
+import { env, waitUntil } from 'cloudflare:workers'
 import { createEdge } from '../edge/workerd-edge.ts'
+import { cloudflareEnv } from './adapters/cloudflare-env.ts'
 import { defineAppOn, type App } from './define-app.ts'
 import type { AppOptions } from './platform.ts'
-import { processHost } from './process-host.ts'
 
 export * from './public.ts'
 
 /** Creates an app: see fetch-app.ts. */
 export function defineApp(options?: AppOptions): App {
-  return defineAppOn({ createEdge, host: processHost }, options)
+  // for callers that `withMillrace` doesn't see, such as Durable Objects
+  return defineAppOn({ createEdge, host: () => ({ env: cloudflareEnv(env), waitUntil }) }, options)
 }

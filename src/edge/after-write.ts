@@ -17,7 +17,7 @@ const queueMs = 3_000
  */
 export async function deliverWritten(wakeParts: WakeParts, written: Written): Promise<void> {
   const { clock, log } = wakeParts.ports
-  const endAt = clock.now() + wakeParts.limits.waitUntilMs
+  const endAt = clock.now() + Math.min(wakeParts.limits.waitUntilMs, wakeParts.limits.timeLeftMs())
   if (await wakeAnother(wakeParts, written)) return
   const budgetMs = Math.max(0, Math.ceil(endAt - clock.now()))
   await runDrain(wakeParts, { cause: 'write', streams: written.streamIds, budgetMs, usedRequests }).catch(

@@ -5,12 +5,17 @@ import { maxSubrequests, wholeNumber, type Environment, type Settings } from '..
 export interface PlatformLimits {
   /** How long work in `waitUntil` may take, in milliseconds. Default: 25,000, which fits into Cloudflare's 30 s. */
   waitUntilMs?: number
+  /** How long the current invocation may still work, if the platform tells. It shortens `waitUntilMs`. */
+  timeLeftMs?: () => number
   /**
    * How many requests an invocation may have open at once. With a limit, `MILLRACE_SUBREQUESTS` applies even if it
    * isn't set. Default: 6 on Cloudflare, otherwise no limit.
    */
   connections?: number
 }
+
+/** Cloudflare's cron and queue runs may take 15 minutes. MILLRACE_SUBREQUESTS keeps them within their CPU time. */
+export const cloudflareBudgetMs = 870_000
 
 /** What an invocation may use; Infinity: no limit. */
 export interface Limits extends Required<PlatformLimits> {
@@ -29,6 +34,7 @@ export function limitsOf(env: Environment, { subrequests }: Settings, given: Pla
   const isSet = (env.MILLRACE_SUBREQUESTS ?? '') !== '' && subrequests < maxSubrequests
   return {
     waitUntilMs,
+    timeLeftMs: given.timeLeftMs ?? (() => Infinity),
     connections,
     requests: isSet || connections < Infinity ? subrequests : Infinity,
     // on Cloudflare, this many send as much at once as a forwarder

@@ -22,6 +22,11 @@ export function pathBelow(basePath: string): (request: Request) => string {
   }
 }
 
+/** Whether a path is the base path, or one below it. */
+export function isBelow(basePath: string, path: string): boolean {
+  return `${path}/`.startsWith(`${basePath}/`)
+}
+
 /** Adds the base path to the `type` of problems, so that the link works. */
 export function problemsBelow(basePath: string): MiddlewareHandler {
   return async (c, next) => {

@@ -1,22 +1,23 @@
-import { expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { consoleFiles } from '../../src/edge/console-files.ts'
+import { portalFiles } from '../../src/edge/portal-files.ts'
 import { servePages } from '../../src/edge/serve-pages.ts'
 
 const headers = { 'content-security-policy': "frame-ancestors 'none'" }
-vi.mock('../../src/edge/portal-files.ts', () => ({
-  portalFiles: {
-    headers,
-    files: { 'portal.html': ['text/html', 'portal'], 'assets/both.js': ['text/javascript', 'both'] },
-  },
-}))
-vi.mock('../../src/edge/console-files.ts', () => ({
-  consoleFiles: {
-    headers,
-    files: {
-      'index.html': ['text/html', '<html><script src="/assets/main.js">'],
-      'assets/main.js': ['text/javascript', 'main'],
-    },
-  },
-}))
+beforeAll(() => {
+  portalFiles.files = {
+    'portal.html': ['text/html', 'portal'],
+    'assets/both.js': ['text/javascript', 'both'],
+  }
+  consoleFiles.headers = headers
+  consoleFiles.files = {
+    'index.html': ['text/html', '<html><script src="/assets/main.js">'],
+    'assets/main.js': ['text/javascript', 'main'],
+  }
+})
+afterAll(() => {
+  for (const built of [portalFiles, consoleFiles]) Object.assign(built, { headers: {}, files: {} })
+})
 
 const open = (path: string, init: RequestInit = { headers: { accept: 'text/html' } }) =>
   servePages(new Request(`https://app.example${path}`, init), { env: {}, basePath: '/admin/jobs' })

@@ -5,13 +5,6 @@ declare module 'next/server' {
   export function after(work: Promise<unknown>): void
 }
 
-declare module '@vercel/queue' {
-  export class QueueClient {
-    constructor(options?: { deploymentId?: string | null })
-    send(topic: string, payload: unknown, options?: { delaySeconds?: number }): Promise<unknown>
-    handleCallback(
-      handler: (message: unknown) => Promise<void> | void,
-      options?: { visibilityTimeoutSeconds?: number },
-    ): (requestOrEvent: Request | { request: Request }) => Promise<Response>
-  }
+declare module '@neon/functions' {
+  export function waitUntil(work: Promise<unknown>): void
 }

@@ -1,0 +1,29 @@
+import { wakeQueueOf, type WakeQueue } from '../../edge/wake-queue.ts'
+import type { Environment } from '../../settings/settings.ts'
+
+/** A tenth of what Workers Paid allows, which keeps an invocation well within its 30 seconds of CPU time. */
+const subrequests = '1000'
+
+const known = new WeakMap<object, Environment>()
+
+/** A Worker's bindings with the platform's limits, and with a queue that marks our messages. */
+export function cloudflareEnv(bindings: object): Environment {
+  if (!known.has(bindings)) {
+    const queue = wakeQueueOf(bindings as Environment)
+    known.set(bindings, {
+      MILLRACE_SUBREQUESTS: subrequests,
+      ...bindings,
+      MILLRACE_QUEUE: queue && marking(queue),
+    })
+  }
+  return known.get(bindings)!
+}
+
+/** A binding doesn't know the name of its queue, and a batch doesn't know its binding. */
+function marking(queue: WakeQueue): WakeQueue {
+  return { send: (wake, options) => queue.send({ ...(wake as object), millrace: 'wake' }, options) }
+}
+
+export function isWake(body: unknown): boolean {
+  return (body as { millrace?: unknown } | null | undefined)?.millrace === 'wake'
+}

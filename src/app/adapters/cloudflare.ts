@@ -1,0 +1,123 @@
+// The entry point of `millrace/cloudflare`.
+import { openInvocationScope } from '../../db/drivers/invocation-scope.ts'
+import type { Invocation } from '../../edge/create-edge.ts'
+import { cloudflareBudgetMs } from '../../edge/limits.ts'
+import { assertFields } from '../../errors/assert-fields.ts'
+import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
+import { isBelow } from '../../http/base-path.ts'
+import { isObject } from '../../json/is-object.ts'
+import type { App } from '../define-app.ts'
+import type { Host } from '../platform.ts'
+import { runtimeOf, type Runtime } from '../runtime.ts'
+import { cloudflareEnv, isWake } from './cloudflare-env.ts'
+import { startIsolate } from './cloudflare-start.ts'
+
+/** The handlers of a Worker with Millrace. */
+export interface MillraceWorker {
+  fetch(request: Request, env: object, context: Invocation): Promise<Response>
+  queue(
+    batch: { queue: string; messages: readonly { body: unknown }[] },
+    env: object,
+    context: Invocation,
+  ): Promise<void>
+  scheduled(event: { cron: string }, env: object, context: Invocation): Promise<void>
+}
+
+/** The options of {@link withMillrace}. */
+export interface CloudflareOptions {
+  /** Which of the Worker's cron triggers is Millrace's. Your `scheduled` gets the others. Default: `17 3 * * *`. */
+  cron?: string
+}
+
+type Handler = (event: unknown, env: object, context: Invocation) => Promise<unknown>
+
+/** Handlers that Millrace has no use for. */
+const otherHandlers = ['email', 'tail', 'tailStream', 'trace', 'test']
+
+/**
+ * Adds the app to a Worker. Millrace takes the requests below its base path, its own queue and its own cron trigger.
+ * Your handlers get everything else, and can publish and send.
+ *
+ * @param own what the Worker exported before: its handlers, or a Hono app
+ * @example
+ * export default withMillrace(app, hono)
+ * @throws INVALID_INPUT
+ */
+export function withMillrace(app: App, own: object = {}, options: CloudflareOptions = {}): MillraceWorker {
+  const runtime = runtimeOf(app)
+  if (!isObject(own as unknown))
+    throw invalidInput('handlers', 'must be an object, such as `{ fetch }` or a Hono app')
+  assertFields(options, { cron: true })
+  const { cron = '17 3 * * *' } = options
+  if (typeof cron !== 'string') throw invalidInput('cron', "must be one of the Worker's cron triggers")
+  const given = own as Record<string, Handler | undefined>
+  const ours = {
+    fetch: onFetch(runtime, own),
+    queue: onQueue(runtime, own),
+    scheduled: onCron(runtime, own, cron),
+  }
+  const inInvocation = followInvocations(runtime)
+  return Object.fromEntries([
+    ...otherHandlers.filter((name) => Object.hasOwn(own, name)).map((name) => [name, given[name]?.bind(own)]),
+    ...Object.entries(ours).map(([name, handler]) => [name, inInvocation(handler as Handler)]),
+  ]) as MillraceWorker
+}
+
+/** Tells the app which invocation calls it, and lets the calls of an invocation share their connections. */
+function followInvocations(runtime: Runtime): (handler: Handler) => Handler {
+  // without `nodejs_compat`, the app only knows what `cloudflare:workers` says
+  const hooks = globalThis.process?.getBuiltinModule?.('node:async_hooks')
+  if (hooks === undefined) return (handler) => handler
+  const current = new hooks.AsyncLocalStorage<Host>()
+  runtime.setHost(() => current.getStore() ?? {})
+  return (handler) => (event, env, context) => {
+    const scope = openInvocationScope()
+    const host: Host = {
+      env: cloudflareEnv(env),
+      waitUntil: (promise) => context.waitUntil(scope.run(() => promise)),
+      origin: event instanceof Request ? new URL(event.url).origin : undefined,
+    }
+    context.waitUntil(scope.closed)
+    return current.run(host, () => scope.run(() => handler(event, env, context)))
+  }
+}
+
+function onFetch(runtime: Runtime, own: Partial<MillraceWorker>): MillraceWorker['fetch'] {
+  let isStarted = false
+  return async (request, env, context) => {
+    if (!isStarted) context.waitUntil(startIsolate(runtime, request))
+    isStarted = true
+    if (isBelow(runtime.basePath, new URL(request.url).pathname)) return runtime.fetch(request)
+    if (own.fetch) return own.fetch(request, env, context)
+    const { ASSETS: assets } = env as { ASSETS?: { fetch(request: Request): Promise<Response> } }
+    return assets?.fetch(request) ?? new Response('Not Found', { status: 404 })
+  }
+}
+
+function onQueue(runtime: Runtime, own: Partial<MillraceWorker>): MillraceWorker['queue'] {
+  return async (batch, env, context) => {
+    const bodies = batch.messages.map(({ body }) => body)
+    // the name is for timers that `millrace/edge` has sent before the Worker moved to this adapter
+    if (bodies.every(isWake) || batch.queue.includes('millrace-wakes'))
+      return void (await runtime.drainWakes(bodies, cloudflareBudgetMs))
+    // to return would acknowledge the messages
+    if (bodies.some(isWake))
+      throw new MillraceError(
+        'INVALID_SETTING',
+        `MILLRACE_QUEUE needs a queue of its own, but ${batch.queue} has other messages`,
+      )
+    if (!own.queue)
+      throw new MillraceError(
+        'INVALID_SETTING',
+        `nothing handles the queue ${batch.queue}: pass \`{ queue }\` to withMillrace`,
+      )
+    return own.queue(batch, env, context)
+  }
+}
+
+function onCron(runtime: Runtime, own: Partial<MillraceWorker>, cron: string): MillraceWorker['scheduled'] {
+  return async (event, env, context) => {
+    if (own.scheduled && event.cron !== cron) await own.scheduled(event, env, context)
+    else await runtime.drainAll(cloudflareBudgetMs)
+  }
+}

@@ -1,0 +1,27 @@
+import type { WakeQueue } from '../../edge/wake-queue.ts'
+import type { Running } from '../platform.ts'
+
+/** The copies of an app that `registerApp` looks after. */
+export interface Copies {
+  /** The workers of the copy that was started; undefined: they don't run at the moment. */
+  running(): Running | undefined
+  /** Lets that copy handle a request. */
+  fetch(request: Request): Promise<Response>
+  /** Another copy is being loaded. */
+  onDefined(app: object): void
+}
+
+/** What `millrace/next` has set up in this process. */
+export interface NextServer {
+  /** On Vercel. */
+  queue?: WakeQueue | undefined
+  /** In a long-lived server, by base path. */
+  copies: Map<string, Copies>
+}
+
+const key = Symbol.for('millrace.next')
+
+/** Global, because Next.js loads the app's file and this package once for each of its bundles, and after each edit. */
+export function nextServer(): NextServer {
+  return ((globalThis as { [key]?: NextServer })[key] ??= { copies: new Map() })
+}

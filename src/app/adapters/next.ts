@@ -1,0 +1,109 @@
+// The entry point of `millrace/next`.
+import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
+import { bearerToken } from '../../http/auth.ts'
+import { isBelow } from '../../http/base-path.ts'
+import { problemResponse } from '../../http/problem.ts'
+import { sameText } from '../../http/signature.ts'
+import type { App } from '../define-app.ts'
+import { runtimeOf, type Runtime } from '../runtime.ts'
+import { nextServer } from './next-server.ts'
+import { runWorkers } from './node-next-workers.ts'
+import { refuseRequest } from './refuse-request.ts'
+import { connectVercelQueue } from './vercel-queue.ts'
+import { isOnVercel, vercelBudgetMs } from './vercel.ts'
+
+/** A route handler of Next.js. */
+export type RouteHandler = (request: Request) => Promise<Response>
+
+/** For hosts other than Vercel, whose limits we don't know. */
+const otherBudgetMs = 25_000
+
+/**
+ * Serves the HTTP API, the console and the portal, and `/cron` for whoever has `CRON_SECRET`.
+ *
+ * @example
+ * // app/millrace/[[...path]]/route.ts
+ * export const { GET, POST, PUT, PATCH, DELETE, OPTIONS } = nextHandlers(app)
+ */
+export function nextHandlers(
+  app: App,
+): Record<'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE' | 'OPTIONS', RouteHandler> {
+  const runtime = runtimeOf(app)
+  const handler: RouteHandler = (request) => handle(runtime, request)
+  return { GET: handler, POST: handler, PUT: handler, PATCH: handler, DELETE: handler, OPTIONS: handler }
+}
+
+/**
+ * Runs what is due when Vercel Queues call. It needs a route of its own, because Vercel makes that route private.
+ * Anywhere else, it answers with status 404.
+ */
+export function vercelQueueHandler(app: App): RouteHandler {
+  const runtime = runtimeOf(app)
+  const drain = async (wake: unknown): Promise<void> =>
+    void (await runtime.drainWakes([wake], vercelBudgetMs()))
+  return async (request) => {
+    const client = isOnVercel(process.env) ? await connectVercelQueue() : undefined
+    if (client === undefined)
+      return problemResponse(new MillraceError('NOT_FOUND', 'this route is for Vercel Queues'))
+    // the client extends the timeout meanwhile; if the function is killed, the wake comes again after it
+    return client.handleCallback(drain, { visibilityTimeoutSeconds: 60 })(request)
+  }
+}
+
+/**
+ * Call this from `register` in instrumentation.ts. In `next dev` and `next start`, it runs jobs, crons and webhooks in
+ * the server's process. On Vercel, it connects all your routes to the queue, and doesn't load the app.
+ *
+ * @param load imports the file that exports `app`
+ * @throws INVALID_INPUT if that isn't an app
+ */
+export async function registerApp(load: () => Promise<{ app: App }>): Promise<void> {
+  if (typeof load !== 'function')
+    throw invalidInput('load', "must be a function, such as `() => import('./millrace')`")
+  if (isOnVercel(process.env)) await connectVercelQueue()
+  // Netlify and others run Next.js on Lambda, which would freeze workers in the middle of their jobs
+  else if (!process.env.AWS_LAMBDA_FUNCTION_NAME)
+    await runWorkers(runtimeOf((await load()).app), process.env.NODE_ENV === 'development')
+}
+
+async function handle(runtime: Runtime, request: Request): Promise<Response> {
+  const { basePath } = runtime
+  const url = publicUrlOf(request, basePath)
+  if (url === undefined)
+    return refuseRequest(
+      runtime,
+      request,
+      `this route isn't at ${basePath}: pass its path to defineApp as \`basePath\``,
+    )
+  if (isOnVercel(process.env)) await connectVercelQueue()
+  if (url.pathname === `${basePath}/cron`) return runCron(runtime, request)
+  const { method, headers, body, signal } = request
+  const copies = nextServer().copies.get(basePath)
+  // only the copy with the workers has a LISTEN connection, for live events and metrics
+  return (copies?.running() ? copies : runtime).fetch(
+    new Request(url, { method, headers, body, signal, duplex: 'half' } as RequestInit),
+  )
+}
+
+/**
+ * The address that the client has asked for. Next.js names the host that it listens on, and leaves out the `basePath` of
+ * its own configuration. Undefined: it isn't below ours.
+ */
+function publicUrlOf({ url, headers }: Request, basePath: string): URL | undefined {
+  const { protocol, host, pathname, search } = new URL(url)
+  const prefixes = ['', ...Array.from(basePath.matchAll(/\//g), ({ index }) => basePath.slice(0, index))]
+  const prefix = prefixes.find((start) => isBelow(basePath, start + pathname))
+  if (prefix === undefined) return undefined
+  const named = headers.get('host') ?? ''
+  const isValid = /^[\w.:[\]-]+$/.test(named) && URL.canParse(`${protocol}//${named}`)
+  return new URL(`${protocol}//${isValid ? named : host}${prefix}${pathname}${search}`)
+}
+
+async function runCron(runtime: Runtime, request: Request): Promise<Response> {
+  const secret = process.env.CRON_SECRET
+  if (!secret) return refuseRequest(runtime, request, 'CRON_SECRET is not set: set it to a random string')
+  if (!sameText(bearerToken(request.headers.get('authorization') ?? '') ?? '', secret))
+    return problemResponse(new MillraceError('UNAUTHORIZED', 'send CRON_SECRET as the bearer token'))
+  await runtime.drainAll(isOnVercel(process.env) ? vercelBudgetMs() : otherBudgetMs)
+  return new Response(null, { status: 204, headers: { 'cache-control': 'no-store' } })
+}

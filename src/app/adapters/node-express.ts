@@ -1,0 +1,73 @@
+// The entry point of `millrace/express`.
+import type { IncomingMessage, ServerResponse } from 'node:http'
+import { getRequestListener } from '@hono/node-server'
+import { isBelow, pathBelow } from '../../http/base-path.ts'
+import { asMillraceError, logFailure, problemResponse } from '../../http/problem.ts'
+import type { App } from '../define-app.ts'
+import { runtimeOf, type Runtime } from '../runtime.ts'
+import { refuseRequest } from './refuse-request.ts'
+
+/** What Express and its body parsers add. */
+interface Incoming extends IncomingMessage {
+  originalUrl?: string
+  body?: unknown
+  rawBody?: unknown
+}
+
+const bodyIsGone =
+  'a body parser has read this request, but Millrace needs its exact bytes: mount expressHandler(app) before express.json() and other parsers, or keep the bytes as req.rawBody'
+
+/**
+ * A middleware for Express or Connect that serves the HTTP API, the console and the portal below the app's base path.
+ * Mount it before body parsers: behind one, inbound webhooks only work if `req.rawBody` or `req.body` is a Buffer.
+ *
+ * @example
+ * server.use(expressHandler(app))
+ */
+export function expressHandler(
+  app: App,
+): (request: IncomingMessage, response: ServerResponse, next: () => void) => void {
+  const runtime = runtimeOf(app)
+  const listener = getRequestListener(
+    (request, { incoming }) =>
+      handle(runtime, request, incoming as Incoming).catch((thrown: unknown) => {
+        const error = asMillraceError(thrown)
+        logFailure(runtime.ports.log, request, error)
+        return problemResponse(error)
+      }),
+    { overrideGlobalObjects: false },
+  )
+  return (request: Incoming, response, next) => {
+    const url = request.originalUrl ?? request.url ?? ''
+    if (!isBelow(runtime.basePath, url.split('?')[0]!)) return next()
+    // Express removes the path at which a middleware is mounted
+    request.url = url
+    void listener(request, response)
+  }
+}
+
+async function handle(runtime: Runtime, request: Request, incoming: Incoming): Promise<Response> {
+  const { url, method, signal } = request
+  const headers = new Headers(request.headers)
+  const pass = (body: unknown): Promise<Response> =>
+    runtime.fetch(new Request(url, { method, headers, body, signal, duplex: 'half' } as RequestInit))
+  if (method === 'GET' || method === 'HEAD') return pass(null)
+  if (!incoming.readableDidRead) return pass(incoming.readableEnded ? null : request.body)
+  const isSigned = pathBelow(runtime.basePath)(request).startsWith('/in/')
+  const body =
+    [incoming.rawBody, incoming.body].find(Buffer.isBuffer) ?? (isSigned ? undefined : jsonOf(incoming))
+  if (body === undefined) return refuseRequest(runtime, request, bodyIsGone)
+  for (const name of ['content-length', 'content-encoding']) headers.delete(name)
+  return pass(body)
+}
+
+/** Writes a parsed body again. Undefined: it wasn't JSON, or parsing may have rounded an integer in it. */
+function jsonOf({ body, headers }: Incoming): string | undefined {
+  if (typeof body !== 'object' || !headers['content-type']?.includes('json')) return undefined
+  let isRounded = false
+  const text = JSON.stringify(body, (_name, value: unknown) => {
+    isRounded ||= typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER
+    return value
+  })
+  return isRounded ? undefined : text
+}

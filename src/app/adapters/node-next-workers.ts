@@ -1,0 +1,47 @@
+import { AsyncResource } from 'node:async_hooks'
+import { createBackoff } from '../../ports/backoff.ts'
+import { sleep } from '../../ports/sleep.ts'
+import { createTurns } from '../../ports/in-turn.ts'
+import { runtimeOf, type Runtime } from '../runtime.ts'
+import { nextServer } from './next-server.ts'
+
+/**
+ * Runs the workers of one copy of an app. It resolves after the first try: a database that is down or not migrated
+ * must not keep the rest of the site from starting.
+ *
+ * @param followsEdits each copy that is loaded later takes over
+ */
+export function runWorkers(first: Runtime, followsEdits: boolean): Promise<void> {
+  const inTurn = createTurns()
+  const backoff = createBackoff({ minMs: 1_000, maxMs: 30_000 })
+  let newest = first
+  let started = first
+
+  async function start(runtime: Runtime): Promise<void> {
+    if (runtime !== newest) return
+    try {
+      // not `close`, because requests may still use that copy. Its pools close when they are idle
+      await started.stop()
+      started = runtime
+      await runtime.start()
+      backoff.reset()
+    } catch (error) {
+      runtime.ports.log.error({ err: error }, 'Could not start jobs and webhooks; trying again')
+      startLater(runtime, backoff.next())
+    }
+  }
+  function startLater(runtime: Runtime, ms: number): void {
+    void sleep(runtime.ports.clock, ms).then(() => inTurn(() => start(runtime)))
+  }
+
+  nextServer().copies.set(first.basePath, {
+    running: () => started.running,
+    fetch: (request) => started.fetch(request),
+    // bound, so that handlers don't inherit the cookies and caches of the request that loads the copy
+    onDefined: AsyncResource.bind((app: object) => {
+      // its file hasn't declared the jobs yet
+      if (followsEdits) startLater((newest = runtimeOf(app)), 0)
+    }),
+  })
+  return inTurn(() => start(first))
+}

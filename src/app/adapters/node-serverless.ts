@@ -1,0 +1,85 @@
+// The entry point of `millrace/serverless`.
+import { AsyncLocalStorage } from 'node:async_hooks'
+import type { WakeQueue } from '../../edge/wake-queue.ts'
+import { assertFields } from '../../errors/assert-fields.ts'
+import { assertInteger } from '../../errors/assert-integer.ts'
+import { invalidInput } from '../../errors/millrace-error.ts'
+import type { App } from '../define-app.ts'
+import { processHost } from '../process-host.ts'
+import { runtimeOf } from '../runtime.ts'
+import { withDefaults } from './with-defaults.ts'
+
+/** What a platform offers. On Netlify and Vercel, the first two are known. */
+export interface ServerlessOptions {
+  /** Keeps the function running after its response. If there is no such function, `wrap` your handlers. */
+  waitUntil?: (promise: Promise<unknown>) => void
+  /** How long the work after a write may take. Default: 25,000. */
+  waitUntilMs?: number
+  /** A queue with delayed messages, whose consumer calls `consume`. Without one, what is due later waits for `cron`. */
+  queue?: WakeQueue
+}
+
+/** An app in short-lived functions. `budgetMs` is the time within which a call returns. */
+export interface Serverless {
+  /** Returns a handler that only ends when the work that its writes have started is done, even if it throws. */
+  wrap<Args extends unknown[], Result>(
+    handler: (...args: Args) => Result | Promise<Result>,
+  ): (...args: Args) => Promise<Result>
+  /** Runs everything that is due, and cleans up. Call it every minute; with a queue, once a day. */
+  cron(budgetMs: number): Promise<void>
+  /** Handles the bodies of messages from the queue. */
+  consume(bodies: readonly unknown[], budgetMs: number): Promise<void>
+}
+
+/**
+ * Connects an app to a serverless platform that has no adapter. From then on, a function that publishes or sends also
+ * starts the work.
+ *
+ * @throws INVALID_INPUT for an invalid option
+ */
+export function serverless(app: App, options: ServerlessOptions = {}): Serverless {
+  assertOptions(options)
+  const runtime = runtimeOf(app)
+  const { waitUntilMs, queue } = options
+  const edge = waitUntilMs === undefined ? undefined : { limits: { waitUntilMs } }
+  const started = new AsyncLocalStorage<Promise<unknown>[]>()
+  runtime.setHost(() => {
+    const known = processHost(runtime)
+    const work = started.getStore()
+    return {
+      env: queue === undefined ? known.env : withDefaults(options, known.env, { MILLRACE_QUEUE: queue }),
+      edge: edge ?? known.edge,
+      waitUntil: work
+        ? (promise) => void work.push(promise)
+        : (options.waitUntil ?? known.waitUntil ?? (() => {})),
+    }
+  })
+  const wrap: Serverless['wrap'] =
+    (handler) =>
+    async (...args) => {
+      const work: Promise<unknown>[] = []
+      try {
+        return await started.run(work, handler, ...args)
+      } finally {
+        while (work.length > 0) await Promise.allSettled(work.splice(0))
+      }
+    }
+  return {
+    wrap,
+    cron: wrap(async (budgetMs: number) => void (await runtime.drainAll(budgetMs))),
+    consume: wrap(
+      async (bodies: readonly unknown[], budgetMs: number) =>
+        void (await runtime.drainWakes(bodies, budgetMs)),
+    ),
+  }
+}
+
+function assertOptions(options: ServerlessOptions): void {
+  assertFields(options, { waitUntil: true, waitUntilMs: true, queue: true })
+  const { waitUntil, waitUntilMs, queue } = options
+  if (waitUntil !== undefined && typeof waitUntil !== 'function')
+    throw invalidInput('waitUntil', 'must be a function')
+  if (waitUntilMs !== undefined) assertInteger(waitUntilMs, 'waitUntilMs', 1)
+  if (queue !== undefined && typeof queue?.send !== 'function')
+    throw invalidInput('queue', 'must have a method `send`')
+}

@@ -1,0 +1,16 @@
+import { MillraceError } from '../../errors/millrace-error.ts'
+import { logFailure, problemResponse } from '../../http/problem.ts'
+import type { Runtime } from '../runtime.ts'
+
+/** Fails a request because of how the app is mounted. The advice holds no secret, so the response has it too. */
+export async function refuseRequest(
+  { ports, basePath }: Runtime,
+  request: Request,
+  advice: string,
+): Promise<Response> {
+  const error = new MillraceError('INVALID_SETTING', advice)
+  logFailure(ports.log, request, error)
+  const response = problemResponse(error)
+  const problem = (await response.json()) as { type: string }
+  return Response.json({ ...problem, type: basePath + problem.type, detail: advice }, response)
+}

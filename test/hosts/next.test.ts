@@ -1,0 +1,95 @@
+import { afterEach, describe, expect, it, vi } from 'vitest'
+import { nextServer } from '../../src/app/adapters/next-server.ts'
+import { nextHandlers, registerApp, vercelQueueHandler } from '../../src/app/adapters/next.ts'
+import { runtimeOf } from '../../src/app/runtime.ts'
+import { hostedApp, stubEnvs, subscribe, useSettings, withKey } from './support/host.ts'
+import { imitateVercel } from './support/vercel.ts'
+
+useSettings()
+afterEach(() => void Object.assign(nextServer(), { queue: undefined, copies: new Map() }))
+
+describe('the route', () => {
+  it('knows the address behind the `basePath` of Next.js and its own host name', async () => {
+    const { POST } = nextHandlers(hostedApp({ basePath: '/shop/hooks' }))
+    const init = {
+      method: 'POST',
+      headers: { ...withKey, host: 'shop.test' },
+      body: '{"tenant":"acme","stream":"orders"}',
+    }
+    const link = await POST(new Request('http://localhost:3000/hooks/v1/portal-links', init))
+    expect((await link.json()).url).toContain('http://shop.test/shop/hooks/portal#')
+  })
+
+  it('says so if its folder is not the base path', async () => {
+    const response = await nextHandlers(hostedApp()).GET(new Request('http://app.test/api/millrace/healthz'))
+    expect((await response.json()).detail).toContain('pass its path to defineApp')
+  })
+
+  it.each([
+    ['secret', 'Bearer secret', 204],
+    ['secret', 'Bearer other', 401],
+    ['secret', '', 401],
+    ['', 'Bearer ', 500],
+  ])('with CRON_SECRET "%s", the cron answers "%s" with %i', async (secret, authorization, status) => {
+    vi.stubEnv('CRON_SECRET', secret)
+    const app = hostedApp()
+    const drainAll = vi.spyOn(runtimeOf(app), 'drainAll')
+    const response = await nextHandlers(app).GET(
+      new Request('http://app.test/millrace/cron', { headers: { authorization } }),
+    )
+    expect(response.status).toBe(status)
+    expect(drainAll).toHaveBeenCalledTimes(status === 204 ? 1 : 0)
+  })
+
+  it('of the queue is closed wherever it would be public', async () => {
+    stubEnvs({ VERCEL: '1', VERCEL_ENV: 'production' })
+    expect((await vercelQueueHandler(hostedApp())(new Request('http://app.test/'))).status).toBe(404)
+  })
+})
+
+describe('on Vercel', () => {
+  it('a route that only imports the app wakes the queue, whose drain has the time that is left', async () => {
+    const vercel = imitateVercel({ leftMs: 800_000 })
+    await registerApp(() => Promise.reject(new Error('every function would load the app')))
+    const [ofRoute, ofQueue] = [hostedApp(), hostedApp()]
+    const drainWakes = vi.spyOn(runtimeOf(ofQueue), 'drainWakes')
+    const receiver = await subscribe(ofRoute.fetch, 'queued')
+    await vercel.consume(vercelQueueHandler(ofQueue))
+    await ofRoute.stream('queued').publish({ type: 'made', data: 1 })
+    await vercel.ended()
+    expect(receiver.requests).toHaveLength(0)
+    await vercel.consume(vercelQueueHandler(ofQueue))
+    expect(receiver.requests).toHaveLength(1)
+    expect(drainWakes.mock.lastCall?.[1]).toBeGreaterThan(300_000)
+  })
+
+  it.each([
+    [300_000, 1],
+    [0, 0],
+  ])(
+    'without the queue, a route with %i ms left makes %i attempts after its response',
+    async (leftMs, attempts) => {
+      const vercel = imitateVercel({ leftMs })
+      const app = hostedApp()
+      const receiver = await subscribe(app.fetch, `left-${leftMs}`)
+      await vercel.ended()
+      await app.stream(`left-${leftMs}`).publish({ type: 'made', data: 1 })
+      await vercel.ended()
+      expect(receiver.requests).toHaveLength(attempts)
+    },
+  )
+
+  it.each([
+    [{ VERCEL_ENV: 'production' }, 'https://shop.test/millrace', null],
+    [{ VERCEL_ENV: 'preview' }, 'https://shop-abc.test/millrace', 'dpl_abc'],
+    [{ MILLRACE_PUBLIC_URL: 'https://www.shop.test/millrace' }, 'https://www.shop.test/millrace', null],
+  ])('with %o, the address is %s and wakes go to the deployment %s', async (variables, url, deployment) => {
+    const vercel = imitateVercel({ leftMs: 300_000 })
+    stubEnvs(variables)
+    const app = hostedApp()
+    await registerApp(async () => ({ app }))
+    await nextServer().queue?.send({})
+    expect(runtimeOf(app).publicUrl).toBe(url)
+    expect(vercel.sent.map(({ headers }) => headers.get('vqs-deployment-id'))).toEqual([deployment])
+  })
+})
