@@ -15,9 +15,10 @@ import type { Surface } from './surface.ts'
 const shared = new Set([
   ...['ClaimedWebhook', 'Db', 'Delivery', 'Forwarder', 'Metrics'],
   ...['MillraceError', 'Notifier', 'Sealer', 'Sender', 'Webhook'],
+  ...['KnexClient', 'KyselyClient', 'PostgresJsClient', 'PrismaClient'],
 ])
 /** The ends of paths that programs only pass on. What is below them is not public. */
-const opaque = /(\.tables|\.shared|\.workRoutes|\.mcpRoutes| mcpRoutes\(\))$/
+const opaque = /(\.tx|\.tables|\.shared|\.workRoutes|\.mcpRoutes| mcpRoutes\(\))$/
 /** Types of the platform whose first argument is what a program works with. */
 const containers = /^(Readonly)?(Array|Set)$|^(Async)?(Iterable|Iterator|IterableIterator|Generator)$/
 

@@ -172,8 +172,11 @@ export class MillraceTransport implements Transport<BusReceipt> {
    * The transaction of {@link withTransaction} or {@link transactional}, for a handler's own writes; undefined
    * outside. It is the object that you passed there: name its type if that is not Drizzle's.
    */
-  currentTransaction<Client extends Transaction = DrizzlePg>(): Client | undefined {
-    return this.#endpoint.scopes.current()?.tx as Client | undefined
+  currentTransaction<Client extends Transaction = DrizzlePg>(): Client | undefined
+  /** The same. Types that are derived with `ReturnType` get this one. */
+  currentTransaction<Client extends TransactionClient = DrizzlePg>(): Client | undefined
+  currentTransaction(): Transaction | undefined {
+    return this.#endpoint.scopes.current()?.tx
   }
 
   /**
