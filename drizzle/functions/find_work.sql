@@ -1,6 +1,7 @@
 -- Everything that a drain needs to go on, in one statement: it claims webhooks with their first events, lists the queues
--- that have something for their targets, and says what is left and when more is due. src/drains/find-work.ts describes the
--- request and the results. They are JSON, so that deployments of different versions can call the same function.
+-- that have something for their targets or its jobs, and says what is left and when more is due.
+-- src/drains/find-work.ts describes the request and the results. They are JSON, so that deployments of different versions
+-- can call the same function.
 --
 -- A drain only gets work while it holds one of `maxDrains` slots. It gives its slot back with the call that finds nothing
 -- more to do.
@@ -18,11 +19,16 @@ DECLARE
   v_targets json;
   v_targets_due boolean;
   v_now timestamptz;
+  v_commit text := current_setting('synchronous_commit');
+  v_state text;
+  v_routed record;
+  v_job_queues jsonb := '[]';
+  v_job_facts jsonb;
 BEGIN
   SELECT * INTO v_ask FROM json_to_record(p_request) AS r (
     environment text, "keyIds" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
     "cronTimeoutMs" integer, token uuid, "leaseMs" integer, "limit" integer, "timeoutMs" integer, "pageEvents" integer,
-    "pageBytes" integer, "webhookIds" text[], "readyCount" integer);
+    "pageBytes" integer, "webhookIds" text[], "readyCount" integer, deployment jsonb);
   SELECT i.id AS "installationId", i.environment,
       "millrace"."belongs_to_environment"(i.environment, i.database_identity, v_ask.environment) AS ours
     INTO v_owner FROM "millrace"."installation" i;
@@ -30,6 +36,10 @@ BEGIN
     o_facts := CASE WHEN FOUND THEN to_json(v_owner) END;
     RETURN;
   END IF;
+  IF v_ask.deployment IS NOT NULL THEN
+    v_state := "millrace"."note_deployment"(v_ask.deployment ->> 'hash');
+  END IF;
+  SELECT * INTO v_routed FROM "millrace"."route_to_jobs"();
   -- if Postgres crashes and forgets this call, the next one finds the same work
   PERFORM set_config('synchronous_commit', 'off', true);
 
@@ -63,9 +73,19 @@ BEGIN
     FROM (
       -- queues take turns, however old their backlogs are
       SELECT t.*, greatest(t.o_due_at, (SELECT q.claimed_at FROM "millrace"."queues" q WHERE q.id = t.o_queue_id)) AS turn
-        FROM "millrace"."waiting_targets"(v_ask."readyCount") t ORDER BY turn LIMIT 256
+        FROM "millrace"."waiting_queues"(v_ask."readyCount", false) t ORDER BY turn LIMIT 256
     ) t
     CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.o_queue_id OFFSET 0) q;
+
+  IF v_ask.deployment IS NOT NULL THEN
+    SELECT j.o_queues, j.o_facts || jsonb_build_object('state', v_state) INTO v_job_queues, v_job_facts
+      FROM "millrace"."find_jobs"(v_ask.deployment, v_ask."readyCount") j;
+    v_targets_due := v_targets_due OR (v_ask."timeoutMs" > 0 AND v_job_queues @? '$[*] ? (@.dueInMs <= 0)');
+  END IF;
+  -- if this call were forgotten, an event would get a second run, with another id (J3)
+  IF v_routed.o_routed > 0 THEN
+    PERFORM set_config('synchronous_commit', v_commit, true);
+  END IF;
 
   v_keeps := v_slot IS NOT NULL AND (v_ask.busy OR v_claim.o_ids <> '{}' OR v_targets_due);
   UPDATE "millrace"."drain_slots" d
@@ -74,8 +94,10 @@ BEGIN
     WHERE d.slot = v_slot AND (v_keeps OR d.drain IS NOT NULL);
 
   o_facts := to_jsonb(v_owner) || jsonb_build_object(
-    'admitted', v_slot IS NOT NULL, 'holdsSlot', v_keeps, 'targets', v_targets, 'waiting', v_claim.o_waiting,
-    'unreadable', v_claim.o_unreadable, 'more', v_filled.o_more OR v_claim.o_more, 'held', v_filled.o_held OR v_claim.o_held,
+    'admitted', v_slot IS NOT NULL, 'holdsSlot', v_keeps, 'targets', v_targets::jsonb || v_job_queues, 'jobs', v_job_facts,
+    'waiting', v_claim.o_waiting, 'unreadable', v_claim.o_unreadable,
+    'more', v_filled.o_more OR v_claim.o_more OR v_routed.o_more OR v_state IS NOT DISTINCT FROM 'displaced',
+    'held', v_filled.o_held OR v_claim.o_held OR v_routed.o_held,
     'drains', (SELECT count(*) FROM "millrace"."drain_slots" d WHERE d.slot > 0 AND d.until > now()),
     'cronTimeoutMs', (SELECT d.timeout_ms FROM "millrace"."drain_slots" d WHERE d.slot = 0 AND d.until > now()),
     'heads', (

@@ -7,6 +7,7 @@ BEGIN
     SELECT (SELECT max(e."offset") FROM "millrace"."events" e WHERE e.stream_id = s.id) AS "offset"
       FROM "millrace"."streams" s
     UNION ALL SELECT max(o."offset") FROM "millrace"."offsets" o
+    UNION ALL SELECT max(t."offset") FROM "millrace"."job_triggers" t
     UNION ALL SELECT max(h.horizon) FROM "millrace"."horizon_marks" h
     UNION ALL
     SELECT greatest(w."offset", (w.settled ->> 'to')::bigint, (w.settled -> 'done' ->> -1)::bigint,

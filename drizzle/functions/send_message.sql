@@ -1,5 +1,5 @@
 -- Public: see docs/reference/sql.md. Sends a message in the caller's transaction, and returns its id. Limits and
--- defaults are those of src/queues/validate-message.ts.
+-- defaults are those of src/queues/validate-message.ts, or those that the queue's job declares.
 CREATE OR REPLACE FUNCTION "millrace"."send_message"(
   queue text,
   data anycompatible,
@@ -21,6 +21,8 @@ DECLARE
   v_data text := "millrace"."storable_json"(data);
   v_headers text := "millrace"."storable_headers"(
     coalesce(headers, '{}') || jsonb_strip_nulls(jsonb_build_object('millrace-tenant', tenant)));
+  v_job jsonb := (SELECT j.declaration FROM "millrace"."jobs" j
+    WHERE j.queue_id = (SELECT q.id FROM "millrace"."queues" q WHERE q.name = queue COLLATE "default"));
   v_sent record;
 BEGIN
   PERFORM "millrace"."assert_name"('queue', queue), "millrace"."assert_labels"(type, key, tenant);
@@ -40,8 +42,10 @@ BEGIN
     ) r (holds, problem)
     WHERE NOT r.holds;
   v_sent := "millrace"."send_messages"(queue COLLATE "default", ARRAY[v_data], ARRAY[type],
-    CASE WHEN key IS NOT NULL THEN ARRAY[key] END, ARRAY[v_headers], ARRAY[priority], ARRAY[delay_ms],
-    ARRAY[to_json(at) #>> '{}'], ARRAY[coalesce(max_attempts, 25)], ARRAY[coalesce(lease_ms, 30000)], '{1000}', '{10800000}', '{2}',
+    CASE WHEN key IS NOT NULL THEN ARRAY[key] END, ARRAY[v_headers], ARRAY[coalesce(priority, (v_job ->> 'priority')::bigint)],
+    ARRAY[delay_ms], ARRAY[to_json(at) #>> '{}'], ARRAY[coalesce(max_attempts, (v_job ->> 'maxAttempts')::bigint, 25)],
+    ARRAY[coalesce(lease_ms, (v_job ->> 'leaseMs')::bigint, 30000)], ARRAY[coalesce((v_job #>> '{backoff,baseMs}')::bigint, 1000)],
+    ARRAY[coalesce((v_job #>> '{backoff,maxMs}')::bigint, 10800000)], ARRAY[coalesce((v_job #>> '{backoff,factor}')::double precision, 2)],
     CASE WHEN dedupe_key IS NOT NULL THEN ARRAY[dedupe_key] END, ARRAY[coalesce(dedupe_window_ms, 86400000)], ARRAY[dedupe_mode]);
   PERFORM "millrace"."wake_queue"(v_sent.o_queue_id);
   RETURN v_sent.o_ids[1];

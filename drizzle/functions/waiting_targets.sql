@@ -1,60 +1,8 @@
--- Lists the queues with a target that have messages and aren't paused: when each has something to send, and how many
--- messages are ready then, counted up to p_count. It jumps back and forth between the indexes of queues and messages, so
--- empty queues and those without a target cost nothing.
+-- waiting_queues for the queues with a target.
 CREATE OR REPLACE FUNCTION "millrace"."waiting_targets"(p_count integer)
 RETURNS TABLE (o_queue_id integer, o_due_at timestamptz, o_ready integer)
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
-SET enable_sort = off SET plan_cache_mode = force_generic_plan SET jit = off AS $$
-DECLARE
-  v_queue record;
-  v_ids bigint[];
-  v_from integer := 0;
-  v_now timestamptz := clock_timestamp();
-  -- when the next delay or lease ends
-  v_freed_at timestamptz;
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  LOOP
-    SELECT q.id, q.paused, q.concurrency, q.rate_limit INTO v_queue FROM "millrace"."queues" q
-      WHERE q.target_url IS NOT NULL AND q.id >= v_from ORDER BY q.id LIMIT 1;
-    EXIT WHEN NOT FOUND;
-    -- a jump ends at the next queue with a front, because that has many dead entries
-    SELECT f.queue_id INTO v_from FROM "millrace"."queue_fronts" f WHERE f.queue_id >= v_queue.id ORDER BY f.queue_id LIMIT 1;
-    v_from := least(v_from,
-      (SELECT m.queue_id FROM "millrace"."messages" m
-        WHERE m.queue_id BETWEEN v_queue.id AND coalesce(v_from - 1, 2147483647) AND m.state = 'ready'
-        ORDER BY m.queue_id, m.priority LIMIT 1),
-      (SELECT m.queue_id FROM "millrace"."messages" m
-        WHERE m.queue_id BETWEEN v_queue.id AND coalesce(v_from - 1, 2147483647) AND m.state IN ('delayed', 'leased')
-        ORDER BY m.queue_id, m.due_at LIMIT 1));
-    EXIT WHEN v_from IS NULL;
-    CONTINUE WHEN v_from > v_queue.id;
-    v_from := v_from + 1;
-    CONTINUE WHEN v_queue.paused;
-
-    v_ids := "millrace"."ready_messages"(v_queue.id, NULL, p_count);
-    SELECT min(m.sent_at), count(*) INTO o_due_at, o_ready FROM "millrace"."messages" m WHERE m.id = ANY (v_ids);
-    v_freed_at := "millrace"."next_due_at"(v_queue.id);
-    IF v_freed_at <= v_now THEN
-      SELECT o_ready + count(*) INTO o_ready FROM (
-        SELECT FROM "millrace"."messages" m
-          WHERE m.queue_id = v_queue.id AND m.state IN ('delayed', 'leased') AND m.due_at BETWEEN v_freed_at AND v_now
-          ORDER BY m.due_at LIMIT p_count - o_ready) m;
-    END IF;
-    IF o_due_at IS NULL THEN
-      o_due_at := v_freed_at;
-    ELSIF coalesce(v_queue.concurrency, v_queue.rate_limit) IS NOT NULL THEN
-      o_due_at := greatest(o_due_at,
-        -- a time further ahead than the rate allows is from before the rate was raised, and the next claim corrects it
-        (SELECT p.next_at FROM (SELECT * FROM "millrace"."paces" p WHERE p.queue_id = v_queue.id AND p.key = '' OFFSET 0) p
-          WHERE p.next_at > v_now
-            AND p.next_at <= clock_timestamp() + interval '1 second' / v_queue.rate_limit + interval '1 second'),
-        -- whoever processes `concurrency` messages continues with the next ones, so others only check when a lease ends
-        CASE WHEN v_queue.concurrency IS NOT NULL AND "millrace"."free_places"(v_queue.id, v_queue.concurrency) = 0 THEN v_freed_at END);
-    END IF;
-    CONTINUE WHEN o_due_at IS NULL;
-    o_queue_id := v_queue.id;
-    RETURN NEXT;
-  END LOOP;
+  RETURN QUERY SELECT * FROM "millrace"."waiting_queues"(p_count, false);
 END
 $$;

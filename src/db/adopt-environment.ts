@@ -135,6 +135,8 @@ async function detach(tx: Executor, keepsSending: boolean): Promise<Changes> {
     await runQuery(tx, sql`delete from ${tx.tables[key]}`)
   // tokens depend on their tenant's key without scopes, and the next token creates a new one
   await runQuery(tx, sql`delete from ${tx.tables.apiKeys} k where cardinality(k.scopes) = 0`)
+  // a forwarder of the copy must not wake the original's app
+  await runQuery(tx, sql`update ${tx.tables.deployments} set url = null`)
   const { paused, leases } = await changeWebhooks(tx, keepsSending)
   return {
     webhooksPaused: paused,

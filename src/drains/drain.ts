@@ -1,3 +1,4 @@
+import type { Deployment } from '../jobs/deployment.ts'
 import { createPatience, within, type Patience } from '../ports/deadline.ts'
 import { longestTimerMs, sleep } from '../ports/sleep.ts'
 import { createWaker, type Waker } from '../ports/waker.ts'
@@ -8,7 +9,8 @@ import type { EngineOptions } from '../webhooks/engine/engine.ts'
 import type { EngineSettings } from '../webhooks/engine/settings.ts'
 import { createCapacity, renewals, type Capacity, type DrainLimits } from './capacity.ts'
 import { Chores, dueChores } from './chores.ts'
-import { findWork, type Work, type WorkRequest } from './find-work.ts'
+import { findWork, requestOf, type Work, type WorkRequest } from './find-work.ts'
+import { JobRunner } from './job-runner.ts'
 import { nothingDone, type Drained } from './report.ts'
 import { readyCount, TargetWork } from './target-work.ts'
 import { wholeRunOf } from './time-budget.ts'
@@ -30,12 +32,14 @@ export interface DrainOptions
   callAnother?: (() => void) | undefined
   /** The budget of the drains that it calls, if they run after a response. */
   othersBudgetMs?: number | undefined
+  /** Whose jobs it runs. Default: none. */
+  deployment?: Deployment | undefined
   settings?: Partial<EngineSettings>
 }
 
 /**
- * A worker with a deadline. It delivers to webhooks and to the targets of queues, and fires schedules, until nothing is
- * left that it can finish in time. For what it can't take, it calls other drains as soon as it knows.
+ * A worker with a deadline. It delivers to webhooks and to the targets of queues, runs jobs and fires schedules, until
+ * nothing is left that it can finish in time. For what it can't take, it calls other drains as soon as it knows.
  *
  * A few events need three statements: find work, save the outcomes, and find out that nothing is left. A few messages
  * need one more, to claim them.
@@ -79,6 +83,7 @@ class Drain {
   readonly #waker: Waker
   readonly #webhooks: WebhookWork
   readonly #targets: TargetWork
+  readonly #jobs: JobRunner
   readonly #chores: Chores
   readonly #patience: Patience
   #wasSilent = false
@@ -101,7 +106,7 @@ class Drain {
   #leftForCron: string[] = []
 
   constructor(options: DrainOptions) {
-    const { db, ports } = options
+    const { db, ports, deployment, callAnother, othersBudgetMs } = options
     const capacity = createCapacity(ports.clock, options, options.settings)
     const waker = createWaker({ ports })
     const onEnd = (): void => {
@@ -113,7 +118,9 @@ class Drain {
     this.#capacity = capacity
     this.#waker = waker
     this.#patience = createPatience(ports.clock, 'the search for work')
-    this.#targets = new TargetWork({ ...options, capacity, onEnd, onClaim: waker.wake })
+    const relief = callAnother === undefined ? 'none' : othersBudgetMs === undefined ? 'queue' : 'request'
+    this.#jobs = new JobRunner({ db, ports, capacity, relief, jobs: deployment?.jobs ?? new Map() })
+    this.#targets = new TargetWork({ ...options, capacity, jobs: this.#jobs, onEnd, onClaim: waker.wake })
     const takenPlaces = (): number => this.#targets.places
     this.#webhooks = new WebhookWork({ ...options, capacity, takenPlaces, onEnd, onRoom: waker.wake })
     this.#chores = new Chores(db, ports, capacity, () => {
@@ -265,13 +272,15 @@ class Drain {
   }
 
   #request(kind: 'next' | 'poll' | 'last'): WorkRequest {
-    const { environment, sealer, streams, maxDrains, cause } = this.#options
+    const { environment, sealer, streams, maxDrains, cause, deployment } = this.#options
     const { time, allowance, settings } = this.#capacity
     const isLast = kind === 'last'
-    this.#looksAtAllStreams ||= kind === 'poll'
+    // a handler may have published to any of them
+    this.#looksAtAllStreams ||= kind === 'poll' || this.#jobs.attempts > 0
     return {
       ...{ environment, keyIds: sealer?.keyIds ?? [], drain: this.#id, maxDrains, readyCount },
       streamIds: streams === 'all' || this.#looksAtAllStreams ? null : streams,
+      deployment: deployment && requestOf(deployment),
       busy: !isLast && this.#isBusy,
       cronTimeoutMs:
         cause === 'cron' && this.#seen === null ? Math.min(time.wholeRunMs, longestTimerMs) : null,
@@ -348,14 +357,17 @@ class Drain {
       this.#dueAt - this.#seenAt,
       scheduleInMs > 0 ? scheduleInMs : Infinity,
       isHeld ? soonMs : Infinity,
+      // this drain may have got the only wake for them (J2)
+      Math.max(soonMs, seen.jobs?.othersInMs ?? Infinity),
     )
-    const done = this.#targets.attempts + counts.fired + counts.swept + counts.removed
+    const done = this.#targets.attempts + this.#jobs.attempts + counts.fired + counts.swept + counts.removed
     return {
       ...{ ...counts, webhooks: this.#webhooks.claimed, cut, foreignEnvironment: null },
       nextDueInMs: cut ? 0 : dueInMs === Infinity ? null : Math.max(0, Math.round(dueInMs)),
       progressed: this.#webhooks.progressed || done > 0,
       cutShort: this.#capacity.time.cutShort,
       timers: seen.timers,
+      jobs: seen.jobs ?? null,
       left: {
         webhooks: seen.waiting,
         queues: this.#targets.waiting.map(({ name }) => name),

@@ -4,7 +4,8 @@ import { toNumber, toNumberOrNull } from '../db/decode.ts'
 import type { Db } from '../db/port.ts'
 import { qualified, runQuery } from '../db/run.ts'
 import { MillraceError } from '../errors/millrace-error.ts'
-import type { TargetQueue } from '../queues/push/find-targets.ts'
+import type { Deployment, DeploymentState } from '../jobs/deployment.ts'
+import type { JobQueue, TargetQueue } from '../queues/push/find-targets.ts'
 import { nextScheduleAt } from '../schedules/next-due.ts'
 import { pageOfRows, type EventRow } from '../streams/read-events.ts'
 import { readWebhooks, type ClaimedWebhook } from '../webhooks/engine/claim.ts'
@@ -38,6 +39,21 @@ export interface WorkRequest {
   webhookIds: readonly string[]
   /** Up to how many ready messages to count for each queue. */
   readyCount: number
+  /** Default: the drain runs no jobs. */
+  deployment?: DeploymentRequest | undefined
+}
+
+/** The deployment whose jobs a drain runs. */
+export interface DeploymentRequest extends Pick<Deployment, 'app' | 'hash'> {
+  /** Of its timers. */
+  owner: string
+  /** The timeout of each job; 0: it has none. */
+  timeouts: Record<string, number>
+}
+
+export function requestOf({ app, hash, version, jobs }: Deployment): DeploymentRequest {
+  const timeouts = Object.fromEntries(Array.from(jobs, ([name, { timeoutMs = 0 }]) => [name, timeoutMs]))
+  return { app, hash, owner: hash + version, timeouts }
 }
 
 /** A queue that has messages for its target. */
@@ -45,6 +61,23 @@ export interface WaitingTarget extends TargetQueue {
   dueInMs: number
   /** How many can be claimed, up to `readyCount`. */
   ready: number
+}
+
+/** A job of this deployment that has messages. */
+export type WaitingJob = JobQueue & Pick<WaitingTarget, 'dueInMs' | 'ready' | 'timeoutMs'>
+
+export type WaitingQueue = WaitingTarget | WaitingJob
+
+/** What a drain that runs jobs learns of other deployments. */
+export interface JobFacts {
+  /** Of this one; null: its declarations aren't stored. */
+  state: DeploymentState | null
+  /** When to wake the app for jobs that only its other deployments know; null: never. */
+  othersInMs: number | null
+  /** Some of those are due. */
+  othersWait: boolean
+  /** The timers that count for this deployment. */
+  timers: number[]
 }
 
 interface Facts {
@@ -56,7 +89,8 @@ interface Facts {
   /** How many drains hold a slot. */
   drains: number
   /** The queue that has waited longest comes first. */
-  targets: WaitingTarget[]
+  targets: WaitingQueue[]
+  jobs: JobFacts | null
   /** Webhooks with work that weren't claimed, counted up to 20. */
   waiting: number
   /** Some webhooks with work whose secrets can't be decrypted here. */
@@ -78,6 +112,8 @@ export interface KnownTimers {
   now: number
   /** The earliest ones. */
   rows: number[]
+  /** The deployment that they belong to. Default: none. */
+  owner?: string | undefined
 }
 
 /** The result of {@link findWork}. */
@@ -132,7 +168,11 @@ export async function findWork(db: Db, request: WorkRequest, chores: SQL | null)
     pages: readPages(row.pages ?? '[]'),
     versions: JSON.parse(row.versions ?? 'null') as Work['versions'],
     scheduleInMs: toNumberOrNull(row.schedule),
-    timers: { now: toNumber(row.now), rows: JSON.parse(row.timers) as number[] },
+    timers: {
+      now: toNumber(row.now),
+      rows: facts.jobs?.timers ?? (JSON.parse(row.timers) as number[]),
+      owner: request.deployment?.owner,
+    },
     chores: JSON.parse(row.chores ?? 'null') as DueChores | null,
   }
 }

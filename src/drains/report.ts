@@ -1,5 +1,5 @@
 import type { ChoreCounts } from './chores.ts'
-import type { KnownTimers } from './find-work.ts'
+import type { JobFacts, KnownTimers } from './find-work.ts'
 
 /** The result of a drain. */
 export interface DrainReport {
@@ -24,6 +24,7 @@ export interface Drained extends CronReport {
   cutShort: number
   /** Null: the database wasn't asked. */
   timers: KnownTimers | null
+  jobs: JobFacts | null
   /** What is due, and wasn't taken. */
   left: {
     /** Counted up to 20. */
@@ -41,6 +42,7 @@ export const nothingDone: Drained = {
   progressed: false,
   cutShort: 0,
   timers: null,
+  jobs: null,
   left: { webhooks: 0, queues: [], forCron: [], chores: false, lacks: 'time' },
 }
 
@@ -49,6 +51,7 @@ export function reportOf({
   progressed: _progressed,
   cutShort: _cutShort,
   timers: _timers,
+  jobs: _jobs,
   left: _left,
   ...report
 }: Drained): CronReport {

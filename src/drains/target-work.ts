@@ -7,11 +7,13 @@ import { spendOn } from '../webhooks/engine/allowance.ts'
 import type { Sender, SendFailure } from '../webhooks/sending/sender.ts'
 import { aroundStatements } from './around-statements.ts'
 import type { Capacity } from './capacity.ts'
-import type { WaitingTarget } from './find-work.ts'
+import type { WaitingQueue } from './find-work.ts'
+import type { JobRunner } from './job-runner.ts'
 
 /** The options of {@link TargetWork}. */
 export interface TargetWorkOptions extends Omit<PushParts, 'bounds' | 'settings'> {
   capacity: Capacity
+  jobs: JobRunner
   /** A claim has shown whether its queue has more than this drain can take. */
   onClaim: () => void
   /** Messages were settled that no worker here follows up on. The next ones of their keys may be ready. */
@@ -20,7 +22,7 @@ export interface TargetWorkOptions extends Omit<PushParts, 'bounds' | 'settings'
 
 /** Sends the messages that a queue has ready, and ends when they are settled. */
 interface Worker {
-  queue: WaitingTarget
+  queue: WaitingQueue
   since: number
   concurrency: number
   claims: boolean
@@ -49,9 +51,17 @@ const maxRestMs = 1_600
 /** Its message is given back. */
 const notStarted: SendFailure = { kind: 'error', reason: 'aborted', message: 'out of time', durationMs: 0 }
 
+function placesOf(workers: readonly Worker[]): number {
+  return workers.reduce(
+    (sum, { claims, concurrency, claimed, settled }) => sum + (claims ? concurrency : claimed - settled),
+    0,
+  )
+}
+
 /**
- * The queues of one drain. It claims only what it can start at once, and for as long as the attempt may take. So a long
- * job needs no statements while it runs, and if the drain is killed, the job doesn't run again beside itself (Q1).
+ * The queues of one drain: those with a target, and those of its jobs. It claims only what it can start at once. A message
+ * for a target is leased for as long as the attempt may take. So it needs no statements meanwhile, and if the drain is
+ * killed, the target doesn't get it again while it still works on it (Q1).
  */
 export class TargetWork {
   /** How many attempts were made. */
@@ -61,7 +71,7 @@ export class TargetWork {
   /** By queue number: its last pause, and when that ends. */
   readonly #rests = new Map<number, { ms: number; until: number }>()
   /** The due queues of the last look that were not started. */
-  #left: WaitingTarget[] = []
+  #left: WaitingQueue[] = []
 
   constructor(options: TargetWorkOptions) {
     const { ports, sender, capacity } = options
@@ -82,14 +92,11 @@ export class TargetWork {
 
   /** How many places the workers use, or are about to. */
   get places(): number {
-    return [...this.#workers].reduce(
-      (sum, { claims, concurrency, claimed, settled }) => sum + (claims ? concurrency : claimed - settled),
-      0,
-    )
+    return placesOf([...this.#workers])
   }
 
   /** The queues that have more messages ready than this drain takes. */
-  get waiting(): WaitingTarget[] {
+  get waiting(): WaitingQueue[] {
     return [
       ...this.#left,
       ...this.#claiming.filter(({ isBehind, isDue }) => isBehind && isDue).map(({ queue }) => queue),
@@ -101,7 +108,7 @@ export class TargetWork {
    *
    * @returns milliseconds until the next of the others is due; Infinity: never
    */
-  start(queues: readonly WaitingTarget[], places: number): number {
+  start(queues: readonly WaitingQueue[], places: number): number {
     const claiming = this.#claiming
     for (const worker of claiming)
       worker.isDue = queues.some(({ id, dueInMs }) => id === worker.queue.id && dueInMs <= 0)
@@ -109,7 +116,7 @@ export class TargetWork {
     const dueInMs = others.map((queue) => this.#dueInMs(queue))
     const due = others.filter((_, index) => dueInMs[index]! <= 0)
     const starting = due
-      .filter((queue) => this.#fits(queue))
+      .filter((queue) => this.#mayStart(queue))
       .toSorted((a, b) => (this.#rests.get(a.id)?.until ?? 0) - (this.#rests.get(b.id)?.until ?? 0))
       .slice(0, Math.max(0, Math.min(places, maxClaiming - claiming.length)))
     for (const queue of starting) void this.#work(queue, Math.floor(places / starting.length))
@@ -127,31 +134,45 @@ export class TargetWork {
 
   /** Whether some queue is due, and only waits for a place. */
   get lacksPlaces(): boolean {
-    return this.#left.some((queue) => this.#fits(queue))
+    return this.#left.some((queue) => this.#mayStart(queue))
   }
 
   get #claiming(): Worker[] {
     return [...this.#workers].filter(({ claims }) => claims)
   }
 
-  #fits({ timeoutMs }: WaitingTarget): boolean {
-    const { time, allowance } = this.#options.capacity
-    return !allowance.low && time.fits(timeoutMs)
+  #mayStart(queue: WaitingQueue): boolean {
+    return this.#fits(queue) && this.#freeHandlers(queue) > 0
   }
 
-  #dueInMs({ id, dueInMs }: WaitingTarget): number {
+  #freeHandlers(queue: WaitingQueue): number {
+    if (queue.url !== null) return Infinity
+    return (
+      this.#options.jobs.handlers(queue) -
+      placesOf([...this.#workers].filter((worker) => worker.queue.id === queue.id))
+    )
+  }
+
+  #fits(queue: WaitingQueue): boolean {
+    if (queue.url === null) return this.#options.jobs.fits(queue)
+    const { time, allowance } = this.#options.capacity
+    return !allowance.low && time.fits(queue.timeoutMs)
+  }
+
+  #dueInMs({ id, dueInMs }: WaitingQueue): number {
     return Math.max(dueInMs, (this.#rests.get(id)?.until ?? -Infinity) - this.#options.ports.clock.now())
   }
 
-  #rest({ id }: WaitingTarget, ms: number): void {
+  #rest({ id }: WaitingQueue, ms: number): void {
     this.#rests.set(id, { ms, until: this.#options.ports.clock.now() + ms })
   }
 
-  async #work(queue: WaitingTarget, places: number): Promise<void> {
-    const { ports, onEnd } = this.#options
+  async #work(queue: WaitingQueue, places: number): Promise<void> {
+    const { ports, jobs, onEnd } = this.#options
     const most = Math.min(
       places,
       queue.ready,
+      this.#freeHandlers(queue),
       queue.concurrency ?? Infinity,
       defaultPushSettings.maxConcurrency,
     )
@@ -162,7 +183,8 @@ export class TargetWork {
     worker.stopping.signal.addEventListener('abort', () => void (worker.claims = false))
     this.#workers.add(worker)
     try {
-      await runTarget(queue, this.#partsOf(worker), worker.stopping, createWaker({ ports }))
+      const how = [this.#partsOf(worker), worker.stopping, createWaker({ ports })] as const
+      await (queue.url === null ? jobs.run(queue, ...how) : runTarget(queue, ...how))
     } catch (error) {
       this.#rest(queue, restAfterError(ports.log, queue, error))
     }
@@ -171,8 +193,10 @@ export class TargetWork {
   }
 
   #partsOf(worker: Worker): PushParts {
-    const { capacity, onEnd } = this.#options
-    const leaseMs = Math.min(worker.queue.timeoutMs, capacity.time.forAttemptsMs) + leaseMarginMs
+    const { capacity, jobs, onEnd } = this.#options
+    const { queue } = worker
+    const attemptMs = queue.url === null ? jobs.spanMs(queue) : queue.timeoutMs
+    const leaseMs = Math.min(attemptMs, capacity.time.forAttemptsMs) + leaseMarginMs
     return {
       ...this.#options,
       bounds: capacity.bounds,

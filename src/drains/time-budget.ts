@@ -60,15 +60,25 @@ export class TimeBudget {
     return isBeginning && timeoutMs > this.wholeRunMs
   }
 
+  /** Call this when an attempt starts. */
+  begin(): void {
+    if (this.#beginningEndsAt === Infinity) this.#beginningEndsAt = this.#clock.now() + this.#marginMs
+  }
+
+  /** Counts an attempt that the deadline has ended, and returns the reason. */
+  cutOff(what: string): string {
+    this.cutShort++
+    return `${what} does not fit into the drain's budget of ${Math.round(this.#budgetMs)} ms`
+  }
+
   /** Makes an attempt that fits. If its timeout was capped and is reached, the error names the budget. */
   attempt(timeoutMs: number, send: (timeoutMs: number) => Promise<SendResult>): Promise<SendResult> {
-    if (this.#beginningEndsAt === Infinity) this.#beginningEndsAt = this.#clock.now() + this.#marginMs
+    this.begin()
     const leftMs = this.forAttemptsMs
     if (timeoutMs <= leftMs) return send(timeoutMs)
-    const why = `the timeout of ${timeoutMs} ms does not fit into the drain's budget of ${Math.round(this.#budgetMs)} ms`
     return send(Math.max(1, leftMs)).then((result) => {
       if (result.kind !== 'error' || result.reason !== 'timeout') return result
-      this.cutShort++
+      const why = this.cutOff(`the timeout of ${timeoutMs} ms`)
       return { ...result, message: `${result.message}: ${why}` }
     })
   }

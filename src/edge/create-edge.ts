@@ -78,6 +78,7 @@ export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
     basePath = '',
     openDb = createNeonFetchDb,
     openSender = ({ policy }) => createFetchSender({ fetch: ports.fetch, policy }),
+    deployment,
     mcpRoutes,
     portal,
     ownDb,
@@ -92,12 +93,13 @@ export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
     const parts = await makeParts(await openedOf(env), openSender)
     return {
       ...{ parts, ports, queue: wakeQueueOf(env), limits: limitsOf(env, parts.settings, options.limits) },
+      deployment: deployment && (() => deployment(env)),
       ringItself: ownRinger(parts.settings, ports, sharedOf.get(env)?.name),
     }
   })
-  async function deliver(env: Environment, written: Written): Promise<void> {
+  async function deliver(env: Environment, written: Written, isRing = false): Promise<void> {
     try {
-      await deliverWritten(await partsOf(env), written)
+      await deliverWritten(await partsOf(env), written, isRing)
     } catch (error) {
       ports.log.error({ err: error }, 'Delivery after a write failed')
     }
@@ -124,7 +126,7 @@ export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
     async fetch(request, env, invocation) {
       const { app, doorbell } = await siteOf(env)
       if (isOwnRing(request, basePath))
-        return doorbell(request, () => invocation.waitUntil(deliver(env, { streamIds: 'all' })))
+        return doorbell(request, () => invocation.waitUntil(deliver(env, { streamIds: 'all' }, true)))
       return app.fetch(request, env, invocation as ExecutionContext)
     },
     deliver: (env, waitUntil) => deliverWithin(waitUntil, (written) => deliver(env, written)),

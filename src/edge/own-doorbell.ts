@@ -1,4 +1,4 @@
-// Without a queue, an app starts more invocations by ringing its own doorbell.
+// Without a queue, an app starts more invocations by ringing its own doorbell. A forwarder rings it when jobs are due.
 import { createRingReader } from '../doorbell/answer-ring.ts'
 import { ringDoorbell } from '../doorbell/ring-doorbell.ts'
 import { MillraceError } from '../errors/millrace-error.ts'
@@ -20,11 +20,19 @@ export function ownRinger(
 ): (() => Promise<void>) | undefined {
   const { publicUrl, rootKey: secret } = settings
   if (publicUrl === null || secret === null) return undefined
+  return () => ringApp(publicUrl, secret, ports, database)
+}
+
+/** Makes an app start a drain. @throws SERVER_UNREACHABLE */
+export async function ringApp(
+  publicUrl: string,
+  secret: string,
+  ports: Ports,
+  database?: string,
+): Promise<void> {
   const url = `${publicUrl}${path}${database === undefined ? '' : `?${new URLSearchParams({ database })}`}`
-  return async () => {
-    const { status } = await ringDoorbell({ url, secret, ports, ring: { streamIds: 'all' } })
-    if (status !== 202) throw new MillraceError('SERVER_UNREACHABLE', `${url} answered with status ${status}`)
-  }
+  const { status } = await ringDoorbell({ url, secret, ports, ring: { streamIds: 'all' } })
+  if (status !== 202) throw new MillraceError('SERVER_UNREACHABLE', `${url} answered with status ${status}`)
 }
 
 export function isOwnRing(request: Request, basePath: string): boolean {

@@ -1,6 +1,7 @@
 import type { NeonFetchOptions, NeonHttpOptions } from '../db/drivers/neon-http.ts'
 import type { Db } from '../db/port.ts'
 import type { AppOptions } from '../http/context.ts'
+import type { Deployment } from '../jobs/deployment.ts'
 import {
   readSettings,
   required,
@@ -34,6 +35,8 @@ export interface EdgeOptions {
    * none, so that the bundle doesn't contain it.
    */
   portal?: (request: Request, env: Environment, basePath: string) => Response | undefined
+  /** Set by `millrace/app`: the jobs that drains run. Called for each drain. */
+  deployment?: (env: Environment) => Promise<Deployment>
   /** What the platform allows an invocation. */
   limits?: PlatformLimits
   /** How to send webhooks. Default: with `fetch`; on Node, with connections whose addresses are checked. */

@@ -2,7 +2,9 @@ import { foreignDatabase } from '../db/translate-error.ts'
 import { aroundStatements, type Around } from '../drains/around-statements.ts'
 import { drain, type DrainOptions } from '../drains/drain.ts'
 import { reportOf, type CronReport, type Drained } from '../drains/report.ts'
-import { endsWithin, within } from '../ports/deadline.ts'
+import { isMillraceError } from '../errors/millrace-error.ts'
+import type { Deployment } from '../jobs/deployment.ts'
+import { createPatience, endsWithin, within } from '../ports/deadline.ts'
 import type { Clock, Ports } from '../ports/ports.ts'
 import { createDelivery } from '../webhooks/engine/attempt.ts'
 import { createSigner } from '../webhooks/signing/sign.ts'
@@ -21,6 +23,8 @@ export interface WakeParts {
   queue: WakeQueue | undefined
   /** Starts another invocation without a queue; undefined: the app doesn't know its address. */
   ringItself: (() => Promise<void>) | undefined
+  /** Whose jobs its drains run. Default: none. */
+  deployment?: (() => Promise<Deployment>) | undefined
 }
 
 /** For a run that only has a part of its invocation. */
@@ -34,6 +38,8 @@ export interface Run extends Pick<DrainOptions, 'cause' | 'streams' | 'budgetMs'
   usedRequests?: number
   /** The timers that have started it. Default: none. */
   fired?: readonly Timer[]
+  /** A request to the app's doorbell has started it. Default: false. */
+  isRing?: boolean
 }
 
 /** If a drain got nothing done, the next one waits this long, so that they don't call each other in a busy loop. */
@@ -63,18 +69,21 @@ export async function runDrain(wakeParts: WakeParts, run: Run): Promise<CronRepo
   const call = queue === undefined ? ringItself : () => queue.send(runNow(clock))
   const calls: Promise<unknown>[] = []
   const tell = (error: unknown): void => log.warn({ err: error }, 'Could not start another drain')
+  const declared = wakeParts.deployment && (await declare(wakeParts, await wakeParts.deployment(), run))
   const sender = parts.openSender()
   try {
     const drained = await drain({
       ...{ ...run, db, ports, sender, createSigner, sealer, environment: settings.environment },
+      ...(declared && { deployment: declared.deployment, budgetMs: Math.max(0, endAt - clock.now()) }),
       delivery: createDelivery({ sender, createSigner, sealer, ports }),
-      maxRequests: limits.requests - (run.usedRequests ?? 0),
+      maxRequests: limits.requests - (run.usedRequests ?? 0) - (declared?.requests ?? 0),
       maxConnections: limits.connections,
       maxDrains: limits.drains,
       callAnother: call && (() => void calls.push(inLine(call).catch(tell))),
       othersBudgetMs: queue === undefined ? limits.waitUntilMs : undefined,
       settings: { leaseMs: settings.leaseMs },
     })
+    declared?.deployment.learn(drained.jobs?.state)
     if (drained.cutShort > 0)
       advise(ports, 'warn', { attempts: drained.cutShort, budgetMs: run.budgetMs }, cutShortAdvice(run))
     const bounds = { ms: Math.max(0, endAt - clock.now()), what: 'starting the next drain' }
@@ -85,18 +94,56 @@ export async function runDrain(wakeParts: WakeParts, run: Run): Promise<CronRepo
   }
 }
 
+/** Stores the declarations. If they are refused, everything else is still delivered. */
+async function declare(
+  { parts, ports }: WakeParts,
+  deployment: Deployment,
+  { cause, budgetMs }: Run,
+): Promise<{ deployment: Deployment; requests: number }> {
+  const what = 'storing the declarations'
+  const patience = createPatience(ports.clock, what)
+  let requests = 0
+  const db = aroundStatements(parts.db, (statement) => {
+    requests++
+    return patience(statement())
+  })
+  try {
+    // a platform's cron only calls the deployment that is live
+    const stored = cause === 'cron' ? deployment.contest(db) : deployment.sync(db)
+    await within(ports.clock, { ms: budgetMs, what }, stored)
+  } catch (error) {
+    if (!isMillraceError(error) || !['INVALID_INPUT', 'INVALID_SETTING', 'CONFLICT'].includes(error.code))
+      throw error
+    ports.log.error({ err: error }, 'The declarations of the app were refused')
+  }
+  return { deployment, requests }
+}
+
 function cutShortAdvice({ cause }: Run): string {
   const remedy =
     cause === 'write' ? 'Set MILLRACE_QUEUE, or raise limits.waitUntilMs' : 'Pass a larger budgetMs'
   return `Attempts timed out early, because their timeout is longer than the drain's budget. They may still be running when they are retried. ${remedy} if your platform allows it`
 }
 
-async function handOn(wakeParts: WakeParts, { cause, fired = [] }: Run, drained: Drained): Promise<void> {
+async function handOn(
+  wakeParts: WakeParts,
+  { cause, fired = [], isRing }: Run,
+  drained: Drained,
+): Promise<void> {
   const { parts, ports, queue } = wakeParts
   const { clock, log } = ports
   const { foreignEnvironment: foreign, cut, progressed, nextDueInMs, timers, left } = drained
   if (foreign !== null)
     return log.error({ database: foreign.environment, worker: parts.settings.environment }, foreignDatabase)
+  // its public address may lead to the deployment that knows them (J2)
+  if (
+    queue === undefined &&
+    cause === 'write' &&
+    isRing !== true &&
+    !cut &&
+    drained.jobs?.othersWait === true
+  )
+    await wakeParts.ringItself?.().catch((err: unknown) => log.warn({ err }, 'Could not start another drain'))
   if (queue === undefined) return handOnWithoutQueue(wakeParts, drained)
   if (cut && progressed) await queue.send(left.chores ? runEverything(clock) : runNow(clock))
   // only a timer without a row cleans up; if that is in vain too, the rest waits for the cron

@@ -39,11 +39,15 @@ export async function leaveTimer(parts: TimerParts, { inMs, timers: known, fired
   if (known?.rows.some((at) => at <= row + lateMs && !fired.some((timer) => timer.row === at))) return
   // first the message, then the row, because a row without a message would keep others from sending one
   await sendTimer(parts, [{ at: clock.date().getTime() + inMs, row }])
-  const { timers } = db.tables
+  const at = sql`to_timestamp(${row}::bigint / 1000.0)`
+  const [timers, values] =
+    known?.owner === undefined
+      ? [db.tables.timers, sql`(at) values (${at})`]
+      : [db.tables.deploymentTimers, sql`(owner, at) values (${known.owner}::text, ${at})`]
   await runQuery(
     db,
     sql`with gone as (delete from ${timers} where at <= clock_timestamp())
-      insert into ${timers} (at) values (to_timestamp(${row}::bigint / 1000.0)) on conflict do nothing`,
+      insert into ${timers} ${values} on conflict do nothing`,
   )
 }
 

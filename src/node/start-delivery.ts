@@ -23,6 +23,7 @@ import { notifierOf } from './start-notifier.ts'
 import { startHousekeeping } from './housekeeping.ts'
 import { memoryBytes } from './memory-bytes.ts'
 import { createMetrics, type MeasuredDatabase, type Metrics } from './metrics.ts'
+import { serveApps } from './serve-apps.ts'
 import { startPush, type PushSetup } from './start-push.ts'
 
 /** The options of {@link startDelivery}. */
@@ -111,11 +112,13 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
   const waker = createWaker({ ports, polls: settings.poll, modes: notifier, seat: seatOf(notifier, engine) })
   const claiming = claimInLoop({ engine, waker, onWake: notifier.onWake, ports, onClaim: setup.onClaim })
   const housekeeping = startHousekeeping({ db, ports, notifier })
+  const apps = serveApps({ db, ports, notifier, poll: settings.poll, rootKey: settings.rootKey })
   const push = startPush({
     ...{ db, ports, sender, createSigner: createNodeSigner, sealer, notifier, bounds },
     poll: settings.poll,
     leaseMs: settings.leaseMs,
     onPush: setup.onPush,
+    onJobs: apps.start,
   })
   notifier.start()
   return {
@@ -126,7 +129,7 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
     async stop(options) {
       waker.close()
       const pushed = push.stop()
-      await Promise.all([claiming, housekeeping.stop()])
+      await Promise.all([claiming, housekeeping.stop(), apps.stop()])
       await Promise.all([engine.stop(options), pushed])
       await leaveToOthers(setup, notifier)
       await Promise.all([setup.shared === undefined && sender.close(), notifier.close()])

@@ -43,7 +43,7 @@ export type RetryOutcome = 'waiting' | 'dead' | 'lost'
 
 /** Options of the functions that end a lease. */
 export interface SettleOptions extends TxOption {
-  /** Called if the queue has a target, which may have a message to get now. Takes no extra statement. */
+  /** Called if the queue has a target or a job, which may have a message to get now. Takes no extra statement. */
   onTarget?: () => unknown
 }
 
@@ -173,7 +173,8 @@ function settling(rest: Parameters<typeof fixedStatement>[0]): Settling {
     withTarget: fixedStatement(
       (
         named,
-      ) => `select (select q.target_url is not null from ${named('queues')} q where q.name = $1::text) as has_target,
+      ) => `select (select q.target_url is not null or exists (select 1 from ${named('jobs')} j where j.queue_id = q.id)
+          from ${named('queues')} q where q.name = $1::text) as has_target,
         ${rest(named)}`,
     ),
   }

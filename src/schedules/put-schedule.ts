@@ -95,7 +95,7 @@ function assertTarget(target: ScheduleTarget): ScheduleTarget {
   return target
 }
 
-function assertCatchUp<T extends string>(catchUp: T): T {
+export function assertCatchUp<T extends string>(catchUp: T): T {
   if (!['all', 'last', 'none'].includes(catchUp)) throw invalidInput('catchUp', 'must be all, last or none')
   return catchUp
 }

@@ -35,17 +35,21 @@ function appendTo(on: Executor, source: SQL, headers: SQL): SQL {
       ${each(sql`s.data`)}, ${headers}, null, null) a`
 }
 
-/** With the default options for messages. */
+/** With the default options for messages, or with those of the queue's job. */
 function sendTo(on: Executor, source: SQL, headers: SQL): SQL {
   const each = (value: SQL): SQL => repeated(value, headers)
   const { priority, maxAttempts, leaseMs, backoff } = validateMessage({ dataText: 'null' })
+  const option = (path: string, byDefault: number, type = sql`bigint`): SQL =>
+    each(sql`coalesce(j.declaration #>> ${`{${path}}`}::text::text[], ${String(byDefault)}::text)::${type}`)
   return sql`
     select m.o_ids as numbers, ${qualified(on, 'wake_queue')}(m.o_queue_id)
-    from ${source} s, lateral ${qualified(on, 'send_messages')}(s.target, ${each(sql`s.data`)}, ${each(sql`s.type`)},
-      ${each(sql`s.key`)}, ${headers}, ${each(sql`${priority}::bigint`)}, null, null,
-      ${each(sql`${maxAttempts}::bigint`)}, ${each(sql`${leaseMs}::bigint`)},
-      ${each(sql`${backoff.baseMs}::bigint`)}, ${each(sql`${backoff.maxMs}::bigint`)},
-      ${each(sql`${String(backoff.factor)}::text::double precision`)}, null, null, null) m`
+    from ${source} s
+    left join ${on.tables.jobs} j on j.queue_id = (select q.id from ${on.tables.queues} q where q.name = s.target),
+    lateral ${qualified(on, 'send_messages')}(s.target, ${each(sql`s.data`)}, ${each(sql`s.type`)},
+      ${each(sql`s.key`)}, ${headers}, ${option('priority', priority)}, null, null,
+      ${option('maxAttempts', maxAttempts)}, ${option('leaseMs', leaseMs)},
+      ${option('backoff,baseMs', backoff.baseMs)}, ${option('backoff,maxMs', backoff.maxMs)},
+      ${option('backoff,factor', backoff.factor, sql`double precision`)}, null, null, null) m`
 }
 
 /** An array that repeats one value for each message. */

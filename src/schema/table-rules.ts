@@ -41,6 +41,10 @@ export const tableRules: Record<TableKey, TableRule> = {
   apiKeys: { adopt: 'change', erase: 'delete', move: 'stay' },
   // they stand for messages in a platform's queue, which only the original receives
   timers: { adopt: 'clear', erase: 'none', move: 'stay' },
+  deploymentTimers: { adopt: 'clear', erase: 'none', move: 'stay' },
+  deployments: { adopt: 'change', erase: 'none', move: 'stay' },
+  jobs: { adopt: 'keep', erase: 'none', move: 'stay' },
+  jobTriggers: { adopt: 'keep', erase: 'none', move: 'stay' },
   // only hints: drains remove the rows of webhooks that are paused or gone
   backlog: { adopt: 'keep', erase: 'keep', move: 'track' },
   routedStreams: { adopt: 'clear', erase: 'none', move: 'stay' },

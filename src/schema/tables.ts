@@ -1,6 +1,7 @@
 import { pgSchema } from 'drizzle-orm/pg-core'
 import { drainTables } from './drain-tables.ts'
 import { installationTables } from './installation-tables.ts'
+import { jobTables } from './job-tables.ts'
 import { lockTables } from './lock-tables.ts'
 import { assertSchemaName } from './names.ts'
 import { queueTables } from './queue-tables.ts'
@@ -42,6 +43,7 @@ function makeTables(schemaName: string) {
     ...tenantTables(schema),
     ...lockTables(schema),
     ...scheduleTables(schema),
+    ...jobTables(schema),
     ...queueTables(schema),
     ...drainTables(schema),
   }

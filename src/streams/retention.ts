@@ -154,15 +154,17 @@ function boundsStatement(db: Db): SQL {
 
 /**
  * An SQL expression: up to where all readers of the stream `s` have read; null if that doesn't matter, or if nobody
- * reads. Consumers of tenants don't count, so that customers can't fill up the operator's disk.
+ * reads. Consumers of tenants don't count, so that customers can't fill up the operator's disk. Jobs count even
+ * without `keepUnread`, until their runs are created (J3).
  */
 function unreadBound(db: Db): SQL {
-  const { offsets, webhooks, deliveries } = db.tables
-  return sql`case when s.keep_unread then (select min(u."offset") from (
+  const { offsets, webhooks, deliveries, jobTriggers } = db.tables
+  return sql`least((select min(t."offset") from ${jobTriggers} t where t.stream_id = s.id and t.retired_at is null),
+    case when s.keep_unread then (select min(u."offset") from (
       select o."offset" from ${offsets} o where o.stream_id = s.id and o.tenant = ''
       union all select w."offset" from ${webhooks} w where w.stream_id = s.id
       union all select d."offset" - 1 from ${deliveries} d join ${webhooks} w on w.id = d.webhook_id
-        where w.stream_id = s.id and d.state <> 'dead') u) end`
+        where w.stream_id = s.id and d.state <> 'dead') u) end)`
 }
 
 /** Deletes expired keys in one step, and returns how many. */

@@ -2,6 +2,7 @@ import { sql } from 'drizzle-orm'
 import { readdirSync, readFileSync } from 'node:fs'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { checkJob } from '../../src/jobs/declarations.ts'
 import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
 import { changedRoutines, routinesOf } from '../../src/db/migrate/changed-routines.ts'
 import { migrate } from '../../src/db/migrate/migrate.ts'
@@ -252,6 +253,18 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('move_in_backlog', ['w'])
     await call('first_pages', ['w'], 10, 1000)
     await call('waiting_targets', 1)
+    const job = checkJob({ name: 'job', cron: '@daily', concurrency: 1, on: [{ stream: 's' }] })
+    const app = { app: '', hash: 'h', version: '', since: 'epoch', cronTimes: { job: '2100-01-01' } }
+    await call('declare_app', { ...app, declarations: { jobs: [job], streams: [{ name: 's' }] } })
+    await call('route_to_jobs')
+    await call('note_deployment', 'h')
+    await call('find_jobs', { ...app, timeouts: {} }, 1)
+    await call('retire_jobs', 1)
+    for (const inner of [
+      ...['apply_declarations', 'declare_job', 'declare_queue', 'declare_stream', 'declared_value'],
+      ...['route_to_job', 'trigger_start', 'waiting_queues'],
+    ])
+      called.add(inner)
     await call('find_work', JSON.stringify({ maxDrains: 1, limit: 0, readyCount: 1 }))
     await call('stalled_webhooks', 'infinity', 1)
     await call('stalled_queues', 'infinity', 10)

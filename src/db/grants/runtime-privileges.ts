@@ -17,6 +17,10 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   timers: ['SELECT', 'INSERT', 'DELETE'],
   backfills: all,
   truncations: ['SELECT', 'INSERT', 'DELETE'],
+  deploymentTimers: ['SELECT', 'INSERT', 'DELETE'],
+  deployments: ['SELECT', 'INSERT', 'UPDATE'],
+  jobs: ['SELECT', 'INSERT', 'UPDATE'],
+  jobTriggers: all,
   streams: ['SELECT', 'INSERT', 'UPDATE'],
   eventTypes: all,
   // written by the function append and deleted by trim_events, which run with their owner's privileges

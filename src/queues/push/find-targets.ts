@@ -21,19 +21,31 @@ export interface TargetQueue {
   dueInMs: number | null
 }
 
+/** The queue of a job. */
+export interface JobQueue extends Pick<TargetQueue, 'id' | 'name' | 'concurrency' | 'dueInMs'> {
+  url: null
+}
+
 /**
- * Lists the queues with a target that aren't paused, the next to send first. Empty if the database belongs to
+ * Lists the queues with a target or a job that aren't paused, the next to send first. Empty if the database belongs to
  * another environment (W7). One statement, which reads a few index entries for each queue with messages.
  */
-export async function findTargets(db: Db): Promise<TargetQueue[]> {
-  const { queues } = db.tables
+export async function findTargets(db: Db): Promise<(TargetQueue | JobQueue)[]> {
+  const { queues, jobs } = db.tables
   const rows = await runQuery<Omit<TargetQueue, 'dueInMs'> & { dueInMs: string | null }>(
     db,
     sql`select q.id, q.name, q.target_url as url, q.target_timeout_ms as "timeoutMs", q.target_secret as secret,
         q.target_version as version, q.concurrency,
         ceil(extract(epoch from d.o_due_at - clock_timestamp()) * 1000.0)::bigint::text as "dueInMs"
-      from ${queues} q left join ${qualified(db, 'waiting_targets')}(1) d on d.o_queue_id = q.id
-      where q.target_url is not null and not q.paused and ${belongsToEnvironment(db)}
+      from (
+        select * from ${queues} q where q.target_url is not null
+        union all
+        select q.* from ${jobs} j cross join lateral (
+          select * from ${queues} q where q.id = j.queue_id and q.target_url is null offset 0) q
+      ) q left join (
+        select * from ${qualified(db, 'waiting_queues')}(1, false) union all select * from ${qualified(db, 'waiting_queues')}(1, true)
+      ) d on d.o_queue_id = q.id
+      where not q.paused and ${belongsToEnvironment(db)}
       order by d.o_due_at nulls last, q.id`,
   )
   return rows.map((row) => ({ ...row, dueInMs: toNumberOrNull(row.dueInMs) }))

@@ -9,6 +9,8 @@ export interface PlaceGateOptions {
   clock: Clock
   places: Places
   url: string
+  /** The places are for handlers in this process. Default: false. */
+  runsHere?: boolean
   /** True if nothing may start any more. */
   isOver: () => boolean
   /** Called with the difference when the size of the messages with a place changes. */
@@ -39,6 +41,10 @@ export class PlaceGate implements Gate {
   /** How many messages have a place. */
   get sending(): number {
     return this.#taken.size
+  }
+
+  get isRemote(): boolean {
+    return this.#options.runsHere !== true
   }
 
   get isFree(): boolean {

@@ -11,6 +11,8 @@ export interface PusherOptions extends PushParts {
   attach: (queueId: number) => Waker
   /** Called when work on a queue ends. It may have new messages by then. */
   onEnd?: () => void
+  /** Called after each look that finds the queue of a job. */
+  onJobs?: () => void
 }
 
 /** The result of `look`. */
@@ -53,7 +55,7 @@ export const defaultPushSettings: PushSettings = {
 const restMs = 60_000
 
 /** Logs why a queue can't be worked on, and returns how many milliseconds to leave it alone. */
-export function restAfterError(log: Log, queue: TargetQueue, error: unknown): number {
+export function restAfterError(log: Log, queue: { name: string }, error: unknown): number {
   log.error(
     { queue: queue.name, error: describeError(error) },
     'Could not send messages to the target of a queue',
@@ -104,7 +106,9 @@ export function createPusher(options: PusherOptions): Pusher {
     },
     async look() {
       known = null
-      const found = await findTargets(options.db)
+      const queues = await findTargets(options.db)
+      const found = queues.filter((queue) => queue.url !== null)
+      if (found.length < queues.length) options.onJobs?.()
       known = new Set(found.map(({ id }) => id))
       const now = clock.now()
       let started = 0

@@ -138,8 +138,8 @@ export async function runTarget(
   gate.close()
 }
 
-function workerOptions(
-  queue: TargetQueue,
+export function workerOptions(
+  queue: Pick<TargetQueue, 'concurrency'> & { version?: number },
   { ports, settings, bounds, drain }: PushParts,
   stop: () => void,
 ): WorkerParts['options'] {

@@ -267,7 +267,7 @@ function confirm({ db, queue, options }: ReceiverState, message: ClaimedMessage)
   const startAt = startTimes.get(message)
   if (startAt === undefined) return confirmed
   // a request can't crash this process before that is saved, so it doesn't have to miss its start time
-  if (options.gate !== undefined) return true
+  if (options.gate?.isRemote === true) return true
   // a handler can, but the statement only has to be on its way, and a late start would exceed the rate (Q7)
   return Promise.race([confirmed, sleep(clock, startAt + graceMs / 2 - clock.now()).then(() => true)])
 }

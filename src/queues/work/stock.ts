@@ -7,6 +7,8 @@ export const freshMs = 500
 
 /** Something that a message needs before it starts, besides a free handler. */
 export interface Gate {
+  /** The messages are processed elsewhere. They can't crash this process, so suspects don't take turns. */
+  readonly isRemote: boolean
   /** Whether a message that is claimed now will certainly get through. */
   readonly isFree: boolean
   /** Lets a message through. If it can't, it calls `onOpen` when that has changed. */
@@ -18,7 +20,6 @@ export interface Gate {
 /** Options of {@link Stock}. */
 export interface StockOptions {
   clock: Clock
-  /** With a gate, messages are processed elsewhere. They can't crash this process, so suspects don't take turns. */
   gate: Gate | undefined
   /** How long a message may wait. */
   keepMs: number
@@ -171,19 +172,17 @@ export class Stock {
   }
 
   #lineUp(item: Item): void {
-    if (item.isSuspect && this.#options.gate === undefined) this.#suspects.push(item)
+    if (item.isSuspect && this.#options.gate?.isRemote !== true) this.#suspects.push(item)
     else this.#ready.push(item)
   }
 
   #pick(): Item | undefined {
-    if (this.#onTrial === undefined && this.#suspects.length > 0) {
-      this.#onTrial = this.#suspects[0]!.message
-      return this.#suspects.shift()
-    }
-    const first = this.#ready[0]
+    const items = this.#onTrial === undefined && this.#suspects.length > 0 ? this.#suspects : this.#ready
+    const first = items[0]
     if (first === undefined || this.#options.gate?.enter(first.message, this.#handOut) === false)
       return undefined
-    return this.#ready.shift()
+    if (items === this.#suspects) this.#onTrial = first.message
+    return items.shift()
   }
 
   #giveBackStale(now: number): void {

@@ -16,6 +16,7 @@ import {
 } from './options.ts'
 import { createReceiver, type Receiver, type ReceiverControls } from './receiver.ts'
 import { createSettler, type Settlement, type Settler } from './settler.ts'
+import { limitTo, type TimeLimit } from './time-limit.ts'
 import { endsWithin } from '../../ports/deadline.ts'
 import { inSpan, isTracing, validTraceparent } from '../../ports/tracing.ts'
 import { aborted, sleep } from '../../ports/sleep.ts'
@@ -126,9 +127,11 @@ async function run(
 export interface WorkerParts {
   db: Db
   queue: string
-  handler: MessageHandler
+  handler: (message: ClaimedMessage, context: HandlerContext, limit?: TimeLimit) => ReturnType<MessageHandler>
   options: ResolvedOptions &
     ReceiverControls & {
+      /** Called at the start of each attempt. Default: `timeoutMs`. */
+      limitTime?: () => TimeLimit
       /** Leases aren't extended. Default: false. */
       fixedLeases?: boolean
       /**
@@ -251,30 +254,35 @@ function attempt(
   // lost since the claim: another worker has it now
   if (held === undefined) return undefined
   if (!mayStart || parts.isInterrupted) return { kind: 'return' }
-  const { timeoutMs } = parts.options
-  return timeoutMs === undefined ? handle(parts, message, held) : handleWithin(parts, held, timeoutMs)
+  const { timeoutMs, limitTime, ports } = parts.options
+  const limit = timeoutMs === undefined ? limitTime?.() : limitTo(ports.clock, timeoutMs)
+  return limit === undefined ? handle(parts, message, held) : handleWithin(parts, held, limit)
 }
 
-async function handleWithin(parts: Parts, held: InHand, timeoutMs: number): Promise<Settlement | undefined> {
+async function handleWithin(parts: Parts, held: InHand, limit: TimeLimit): Promise<Settlement | undefined> {
   const { clock, log } = parts.options.ports
-  const handling = handle(parts, held.message, held)
+  const handling = handle(parts, held.message, held, limit)
   // the timer must not outlive a worker that has stopped
-  if (await endsWithin(clock, timeoutMs, Promise.race([handling, aborted(held.signal)]))) {
+  const ended = Promise.race([handling, aborted(held.signal)])
+  for (let endsAt = -Infinity; endsAt < limit.endsAt;) {
+    ;({ endsAt } = limit)
+    if (!(await endsWithin(clock, Math.max(1, endsAt - clock.now()), ended))) continue
     if (parts.isInterrupted || !held.signal.aborted) return handling
     return (await endsWithin(clock, lastGraceMs, handling)) ? handling : undefined
   }
-  const error = `the handler took longer than ${timeoutMs} ms`
-  log.warn({ queue: parts.queue, message: held.message.id }, 'The handler of a message timed out')
+  const error = limit.expire()
+  log.warn({ queue: parts.queue, message: held.message.id, error }, 'The handler of a message timed out')
   held.abort(new DOMException(error, 'TimeoutError'))
-  await endsWithin(clock, lastGraceMs, handling)
-  return { kind: 'retry', error }
+  const isSettled = (await endsWithin(clock, lastGraceMs, handling)) && (await handling) === undefined
+  return isSettled ? undefined : { kind: 'retry', error }
 }
 
 function finish(parts: Parts, message: ClaimedMessage, how: Settlement | undefined): void {
   const { receiver } = parts
   if (how === undefined) {
     release(parts, message)
-    return void receiver.settled(message, false)
+    receiver.settled(message, false)
+    return parts.options.onSettled?.(false)
   }
   settle(parts, message, how.kind === 'retry' && parts.isInterrupted ? { kind: 'return' } : how)
   const isAwaited = message.key !== null || !receiver.claims()
@@ -287,11 +295,12 @@ async function handle(
   parts: Parts,
   message: ClaimedMessage,
   context: HandlerContext,
+  limit?: TimeLimit,
 ): Promise<Settlement | undefined> {
   try {
     const returned: unknown = await (isTracing()
-      ? handleInSpan(parts, message, context)
-      : parts.handler(message, context))
+      ? handleInSpan(parts, message, context, limit)
+      : parts.handler(message, context, limit))
     return hasOutcome(returned) ? toSettlement(returned) : { kind: 'ack' }
   } catch (error) {
     const { queue, options } = parts
@@ -302,7 +311,12 @@ async function handle(
 }
 
 /** Everything the handler does belongs to the message's trace. */
-function handleInSpan({ queue, handler }: Parts, message: ClaimedMessage, context: HandlerContext) {
+function handleInSpan(
+  { queue, handler }: Parts,
+  message: ClaimedMessage,
+  context: HandlerContext,
+  limit?: TimeLimit,
+) {
   const attributes = {
     'messaging.system': 'millrace',
     'messaging.destination.name': queue,
@@ -310,7 +324,7 @@ function handleInSpan({ queue, handler }: Parts, message: ClaimedMessage, contex
   }
   const parent = validTraceparent(message.headers?.traceparent)
   return inSpan({ name: `process ${queue}`, kind: 'consumer', parent, attributes }, async () =>
-    handler(message, context),
+    handler(message, context, limit),
   )
 }
 

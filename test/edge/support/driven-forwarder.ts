@@ -1,5 +1,7 @@
 import type { Db } from '../../../src/db/port.ts'
+import type { Deployment } from '../../../src/jobs/deployment.ts'
 import { createSharedDelivery, startDelivery } from '../../../src/node/start-delivery.ts'
+import { startJobs } from '../../../src/node/start-jobs.ts'
 import { startSchedules } from '../../../src/node/start-schedules.ts'
 import { readSettings, type Environment } from '../../../src/settings/settings.ts'
 import { targetPolicyOf } from '../../../src/webhooks/sending/allowed-targets.ts'
@@ -13,6 +15,7 @@ export function forwardIn(
   database: DrivenDatabase,
   time: DrivenTime,
   env: Environment,
+  loaded?: Promise<Deployment>,
 ): void {
   const settings = readSettings(env)
   const db = { ...process.connect(database), environment: settings.environment }
@@ -42,4 +45,5 @@ export function forwardIn(
   }
   const { notifier } = startDelivery({ ...setup, shared, db: { ...db, connectDirect } })
   startSchedules({ db, notifier, ports: process.ports })
+  void loaded?.then((deployment) => startJobs({ db, notifier, ports: process.ports, deployment }))
 }

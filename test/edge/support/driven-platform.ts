@@ -3,6 +3,7 @@ import type { CreatedWebhook, WebhookInput } from '../../../src/api/webhook.ts'
 import type { CronReport } from '../../../src/drains/report.ts'
 import { createEdge, type Edge, type Invocation } from '../../../src/edge/create-edge.ts'
 import type { Wake, WakeQueue } from '../../../src/edge/wake-queue.ts'
+import { createDeployment, type Deployment, type DeploymentOptions } from '../../../src/jobs/deployment.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import { sleep } from '../../../src/ports/sleep.ts'
 import { createSystemPorts } from '../../../src/ports/system-ports.ts'
@@ -33,15 +34,20 @@ export interface PlatformOptions {
   limitMs?: number
   /** At its limit, an invocation is frozen for this long. Default: it is killed. */
   freezeMs?: number
+  /** The time after a response. Default: 25,000. */
+  waitUntilMs?: number
   env?: Environment
   /** The settings of deployments that run at once, and take invocations in turns. Default: one. */
   deployments?: Environment[]
 }
 
+/** The code of an app, as a process loads it. */
+export type Code = (process: DrivenProcess) => Partial<DeploymentOptions>
+
 export const rootKey = 'a-root-key-for-these-tests'
 export const publicUrl = 'https://app.example'
-/** Cloudflare's limit. */
-const waitUntilMs = 30_000
+/** Cloudflare allows this much more than the default of `waitUntilMs`. */
+const afterBudgetMs = 5_000
 
 type Handler<T> = (edge: Edge, env: Environment, invocation: Invocation) => Promise<T>
 
@@ -61,6 +67,8 @@ export class DrivenPlatform implements Surroundings {
   readonly store: Millrace
   /** The library without `deliver`: no invocation learns of its writes. */
   readonly quietStore: Millrace
+  /** What new invocations run. Default: no app. */
+  code: Code | undefined
   aheadMs = 0
   fault: Surroundings['fault'] = () => undefined
   onStart: (process: DrivenProcess) => void = () => {}
@@ -160,10 +168,22 @@ export class DrivenPlatform implements Surroundings {
     return this.time.finish(this.#startCron())
   }
 
+  /** Starts a long-lived process that delivers, and runs the jobs of some code. */
+  serve(code?: Code): DrivenProcess {
+    const { process, env } = this.#start('server')
+    forwardIn(process, this.#databases[0]!, this.time, env, code && this.#load(code, process, env))
+    return process
+  }
+
   async close(): Promise<void> {
     await this.advance(0)
     for (const process of this.processes) process.end()
     await Promise.all([this.store.close(), this.quietStore.close(), this.time.close()])
+  }
+
+  #load(code: Code, process: DrivenProcess, env: Environment): Promise<Deployment> {
+    const url = env.MILLRACE_PUBLIC_URL as string | undefined
+    return createDeployment({ jobs: [], streams: [], ports: process.ports, env, url, ...code(process) })
   }
 
   #startCron(): Promise<CronReport> {
@@ -179,7 +199,7 @@ export class DrivenPlatform implements Surroundings {
 
   #deliver(written: Written): void {
     if (this.#options.forwarders !== undefined) return
-    void this.#invoke('write', async (edge, env, { waitUntil }) => edge.deliver(env, waitUntil)(written))
+    void this.#invoke('write', async (edge, env, { waitUntil }) => void edge.deliver(env, waitUntil)(written))
   }
 
   #forward(): void {
@@ -209,16 +229,20 @@ export class DrivenPlatform implements Surroundings {
 
   /** Rejects if the invocation is stopped before its handler returns. */
   #invoke<T>(kind: 'request' | 'write' | 'queue' | 'cron', handler: Handler<T>): Promise<T> {
-    const { subrequests, freezeMs } = this.#options
-    const { limitMs = kind === 'queue' || kind === 'cron' ? this.#budgetMs + 1 : waitUntilMs } = this.#options
+    const { subrequests, freezeMs, waitUntilMs = 25_000 } = this.#options
+    const {
+      limitMs = kind === 'queue' || kind === 'cron' ? this.#budgetMs + 1 : waitUntilMs + afterBudgetMs,
+    } = this.#options
     const { process, env } = this.#start(kind)
+    const deployment = this.code && this.#load(this.code, process, env)
     const edge = createEdge(process.ports, {
+      deployment: deployment && (() => deployment),
       openDb: ({ url, environment = null }) => ({
         ...process.connect(this.#databases.find((database) => database.url === url)!),
         environment,
       }),
       openSender: ({ policy }) => process.openSender(policy),
-      limits: subrequests === undefined ? {} : { connections: 6 },
+      limits: { waitUntilMs, ...(subrequests !== undefined && { connections: 6 }) },
     })
     const left: Promise<unknown>[] = []
     return new Promise<T>((resolve, reject) => {

@@ -24,6 +24,10 @@ export async function fillShared(store: Millrace): Promise<void> {
   await tryAcquireLock(db, 'held', { ttlMs: 600_000 })
   for (const row of [
     sql`${timers} (at) values (now())`,
+    sql`${db.tables.deploymentTimers} (owner, at) values ('', now())`,
+    sql`${db.tables.deployments} (app, hash, versions, declarations, state, url) values ('', '', '{}', '{}', 'replaced', ${url})`,
+    sql`${db.tables.jobs} (queue_id, deployment_id, declaration, retired_at) values (0, 1, '{}', now())`,
+    sql`${db.tables.jobTriggers} (stream_id, queue_id, "offset", retired_at) values (1, 0, 0, now())`,
     sql`${db.tables.routedStreams} (stream_id, through, checked_at) values (1, 0, now())`,
     sql`${db.tables.drainSlots} (slot) values (1)`,
     sql`${db.tables.backfills} (trigger_id, name) values (1, 'orders')`,

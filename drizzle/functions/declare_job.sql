@@ -1,0 +1,55 @@
+-- Stores a job: the limits of its queue, its schedule and its triggers. It never changes whether they are paused. A job that
+-- was retired less than a day ago continues where it was, so that a rollback loses no runs.
+--
+-- @param p_cron_at when its cron is due next
+-- @param p_since a new trigger gets the events from this time on
+CREATE OR REPLACE FUNCTION "millrace"."declare_job"(
+  p_deployment_id integer,
+  p_job jsonb,
+  p_cron_at timestamptz,
+  p_since timestamptz
+) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_name text := p_job ->> 'name';
+  v_id integer := "millrace"."ensure_queue"(v_name);
+  v_recently timestamptz := clock_timestamp() - interval '24 hours';
+  v_was record;
+  v_on record;
+  v_stream_ids integer[] := '{}';
+BEGIN
+  SELECT j.declaration, CASE WHEN j.retired_at > v_recently THEN j.cron_at END AS cron_at INTO v_was
+    FROM "millrace"."jobs" j WHERE j.queue_id = v_id;
+  INSERT INTO "millrace"."jobs" (queue_id, deployment_id, declaration) VALUES (v_id, p_deployment_id, p_job)
+    ON CONFLICT (queue_id) DO UPDATE SET deployment_id = p_deployment_id, declaration = p_job, retired_at = NULL, cron_at = NULL;
+  PERFORM "millrace"."declare_queue"(v_id, p_job -> 'limits', v_was.declaration -> 'limits');
+
+  IF p_cron_at IS NOT NULL THEN
+    INSERT INTO "millrace"."schedules" AS s (name, target_kind, target, cron, time_zone, catch_up, data, next_at)
+      VALUES (v_name, 'queue', v_name, p_job #>> '{schedule,cron}', p_job #>> '{schedule,timeZone}',
+        p_job #>> '{schedule,catchUp}', 'null', p_cron_at)
+      ON CONFLICT (name) DO UPDATE
+        SET cron = excluded.cron, time_zone = excluded.time_zone, every_ms = NULL, catch_up = excluded.catch_up,
+            next_at = coalesce(CASE WHEN (s.cron, s.time_zone) = (excluded.cron, excluded.time_zone)
+              THEN coalesce(s.next_at, v_was.cron_at) END, p_cron_at),
+            revision = gen_random_uuid(), failures = 0, last_error = NULL, retry_at = NULL, updated_at = clock_timestamp();
+  ELSIF v_was.declaration -> 'schedule' <> 'null' THEN
+    UPDATE "millrace"."schedules" s SET next_at = NULL, revision = gen_random_uuid() WHERE s.name = v_name;
+  END IF;
+
+  FOR v_on IN
+    SELECT r.*, "millrace"."ensure_stream"(r.stream) AS id
+      FROM jsonb_to_recordset(p_job -> 'on') AS r (stream text, exact text[], patterns text[])
+  LOOP
+    v_stream_ids := v_stream_ids || v_on.id;
+    DELETE FROM "millrace"."job_triggers" t WHERE t.stream_id = v_on.id AND t.queue_id = v_id AND t.retired_at <= v_recently;
+    UPDATE "millrace"."job_triggers" t SET types = v_on.exact, type_patterns = v_on.patterns, retired_at = NULL
+      WHERE t.stream_id = v_on.id AND t.queue_id = v_id;
+    CONTINUE WHEN FOUND;
+    INSERT INTO "millrace"."job_triggers" (stream_id, queue_id, types, type_patterns, "offset")
+      VALUES (v_on.id, v_id, v_on.exact, v_on.patterns, "millrace"."trigger_start"(p_deployment_id, v_on.id, p_since));
+  END LOOP;
+  UPDATE "millrace"."job_triggers" t SET retired_at = clock_timestamp()
+    WHERE t.queue_id = v_id AND t.stream_id <> ALL (v_stream_ids) AND t.retired_at IS NULL;
+END
+$$;

@@ -1,0 +1,41 @@
+-- The part of find_work for a drain that runs jobs. o_queues: those of its jobs that have messages. o_facts: see `JobFacts`
+-- in src/drains/find-work.ts.
+CREATE OR REPLACE FUNCTION "millrace"."find_jobs"(p_deployment jsonb, p_count integer, OUT o_queues jsonb, OUT o_facts jsonb)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_timeouts jsonb := p_deployment -> 'timeouts';
+  v_now timestamptz := clock_timestamp();
+  v_other_at timestamptz;
+  v_overdue boolean;
+  v_latest text;
+BEGIN
+  SELECT coalesce(jsonb_agg(jsonb_build_object('id', w.id, 'name', w.name, 'url', NULL, 'timeoutMs', v_timeouts -> w.name,
+        'concurrency', w.concurrency, 'ready', w.o_ready,
+        'dueInMs', ceil(extract(epoch FROM w.o_due_at - clock_timestamp()) * 1000)) ORDER BY w.turn) FILTER (WHERE w.is_own), '[]'),
+      -- the longer nobody has taken them, the less often it is worth another wake
+      min(greatest(w.o_due_at, v_now + least((v_now - w.turn) / 2, interval '1 hour'))) FILTER (WHERE NOT w.is_own),
+      bool_or(w.o_due_at <= v_now) FILTER (WHERE NOT w.is_own)
+    INTO o_queues, v_other_at, v_overdue
+    FROM (
+      SELECT t.*, q.id, q.name, q.concurrency, v_timeouts ? q.name AS is_own, greatest(t.o_due_at, q.claimed_at) AS turn
+        FROM "millrace"."waiting_queues"(p_count, true) t
+        CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.o_queue_id OFFSET 0) q
+    ) w
+    WHERE w.is_own OR (
+      SELECT coalesce(j.retired_at, v_now) > v_now - interval '24 hours'
+          AND (SELECT d.app FROM "millrace"."deployments" d WHERE d.id = j.deployment_id) = p_deployment ->> 'app'
+        FROM "millrace"."jobs" j WHERE j.queue_id = w.id);
+  -- A platform may deliver each wake to the deployment that sent it. If an earlier one didn't leave the timers to the latest,
+  -- it would wake up for every cron, for ever.
+  SELECT coalesce(min(d.hash || d.versions[1]) FILTER (WHERE d.hash = p_deployment ->> 'hash'),
+      CASE WHEN count(*) = 1 THEN min(d.hash || d.versions[1]) END)
+    INTO v_latest FROM "millrace"."deployments" d WHERE d.app = p_deployment ->> 'app' AND d.state = 'current';
+  o_facts := jsonb_build_object(
+    'othersInMs', ceil(extract(epoch FROM v_other_at - v_now) * 1000), 'othersWait', coalesce(v_overdue, false),
+    'timers', ARRAY(
+      SELECT round(extract(epoch FROM t.at) * 1000) FROM "millrace"."deployment_timers" t
+        WHERE t.owner IN (p_deployment ->> 'owner', v_latest) AND t.at > v_now ORDER BY t.at LIMIT 10));
+END
+$$;

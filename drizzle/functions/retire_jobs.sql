@@ -1,0 +1,25 @@
+-- Stops the crons and triggers of the jobs that no current deployment declares. It deletes nothing.
+--
+-- @param p_deployment_id a deployment that ends without a successor
+CREATE OR REPLACE FUNCTION "millrace"."retire_jobs"(p_deployment_id integer DEFAULT NULL) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_job record;
+  v_cron_at timestamptz;
+  v_now timestamptz := clock_timestamp();
+BEGIN
+  LOCK TABLE "millrace"."deployments" IN SHARE ROW EXCLUSIVE MODE;
+  UPDATE "millrace"."deployments" d SET state = 'replaced' WHERE d.id = p_deployment_id;
+  FOR v_job IN
+    SELECT j.queue_id, j.declaration ->> 'name' AS name, j.declaration -> 'schedule' <> 'null' AS has_cron
+      FROM "millrace"."jobs" j
+      WHERE j.retired_at IS NULL AND j.declaration -> 'name' NOT IN (
+        SELECT jsonb_path_query(d.declarations, '$.jobs[*].name') FROM "millrace"."deployments" d WHERE d.state = 'current')
+  LOOP
+    SELECT s.next_at INTO v_cron_at FROM "millrace"."schedules" s WHERE s.name = v_job.name AND v_job.has_cron FOR UPDATE;
+    UPDATE "millrace"."schedules" s SET next_at = NULL, revision = gen_random_uuid() WHERE s.name = v_job.name AND v_job.has_cron;
+    UPDATE "millrace"."jobs" j SET retired_at = v_now, cron_at = v_cron_at WHERE j.queue_id = v_job.queue_id;
+    UPDATE "millrace"."job_triggers" t SET retired_at = v_now WHERE t.queue_id = v_job.queue_id AND t.retired_at IS NULL;
+  END LOOP;
+END
+$$;

@@ -1,0 +1,35 @@
+-- Creates the messages for new events, one page for each trigger. Calls don't wait for each other.
+--
+-- o_more: call again. o_held: an open transaction or another call holds back some events, and may wake nobody.
+CREATE OR REPLACE FUNCTION "millrace"."route_to_jobs"(OUT o_routed integer, OUT o_more boolean, OUT o_held boolean)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_sort = off SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_trigger record;
+  v_page record;
+  v_stream_id integer;
+  v_horizon bigint;
+BEGIN
+  o_routed := 0;
+  o_more := false;
+  o_held := false;
+  FOR v_trigger IN
+    SELECT t.stream_id, t.queue_id, h.head FROM "millrace"."job_triggers" t
+      CROSS JOIN LATERAL (
+        SELECT e."offset" AS head FROM "millrace"."events" e WHERE e.stream_id = t.stream_id ORDER BY e."offset" DESC LIMIT 1) h
+      WHERE t.retired_at IS NULL AND h.head > t."offset"
+      ORDER BY t.stream_id, t.queue_id
+  LOOP
+    -- First the horizon, then newer snapshots for the events: so none up to the horizon is missed.
+    IF v_stream_id IS DISTINCT FROM v_trigger.stream_id THEN
+      v_stream_id := v_trigger.stream_id;
+      SELECT h.o_horizon INTO v_horizon FROM "millrace"."horizon"(v_stream_id) h;
+    END IF;
+    SELECT * INTO v_page FROM "millrace"."route_to_job"(v_stream_id, v_trigger.queue_id, v_horizon);
+    o_routed := o_routed + v_page.o_routed;
+    o_more := o_more OR coalesce(v_page.o_more, false);
+    o_held := o_held OR v_page.o_more IS NULL OR v_trigger.head > v_horizon;
+  END LOOP;
+END
+$$;

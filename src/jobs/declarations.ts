@@ -1,0 +1,131 @@
+import type { EventTypeFields } from '../api/event-type.ts'
+import { parseBody } from '../api/parse-body.ts'
+import { queueChange, type QueueSettings } from '../api/queue.ts'
+import { assertInteger } from '../errors/assert-integer.ts'
+import { invalidInput } from '../errors/millrace-error.ts'
+import type { NewMessage } from '../queues/message.ts'
+import { validateMessage, type ReadyMessage } from '../queues/validate-message.ts'
+import { assertCatchUp } from '../schedules/put-schedule.ts'
+import type { CatchUp } from '../schedules/schedule.ts'
+import { assertReadableName, assertSharedName } from '../schema/names.ts'
+import type { Retention } from '../streams/stream-info.ts'
+import { splitTypes, type SplitTypes } from '../streams/type-filter.ts'
+
+type QueueLimits = Partial<Omit<QueueSettings, 'paused' | 'target'>>
+type MessageDefault = 'priority' | 'maxAttempts' | 'leaseMs' | 'backoff'
+
+/** The options of a job: those of its queue, the defaults of its messages, and how its handler runs. */
+export interface JobSettings extends QueueLimits, Pick<NewMessage, MessageDefault> {
+  /** Starts a run at these times: five fields, or six with the seconds first. */
+  cron?: string
+  /** The IANA time zone of `cron`. Default: UTC. */
+  timeZone?: string
+  /** What happens to the times that `cron` has missed. Default: `last`. */
+  catchUp?: CatchUp
+  /**
+   * How long the handler may take, or each of its steps: 1 to 86400000. Default: as long as the function lives, and no
+   * limit in a long-lived process.
+   */
+  timeoutMs?: number
+  /** How many runs one process or invocation works on at once: 1 to 1000. Default: `concurrency`, or 10. */
+  localConcurrency?: number
+  /** On Cloudflare: how many subrequests to set aside for the handler, or each of its steps. 0 to 10000, default 5. */
+  subrequests?: number
+}
+
+/** Events that start a job. */
+export interface JobTrigger {
+  stream: string
+  /** Such as `order.placed` or `order.*`. Default, or if empty: all. */
+  types?: readonly string[] | undefined
+}
+
+/** A job. Its queue has the same name, and so does the schedule of its cron. */
+export interface JobDeclaration extends JobSettings {
+  name: string
+  on?: readonly JobTrigger[] | undefined
+  hasFailureHook?: boolean
+}
+
+/** An event type that was checked. */
+export interface EventTypeDeclaration extends Omit<EventTypeFields, 'schema' | 'example'> {
+  type: string
+  /** JSON text. */
+  schema: string | null
+  /** JSON text. */
+  example: string | null
+  patternBytes: number
+}
+
+/** A stream whose name and retention were checked. */
+export interface StreamDeclaration {
+  name: string
+  retention?: Partial<Retention> | undefined
+  eventTypes?: readonly EventTypeDeclaration[]
+}
+
+/** What the database needs to know of a job: see drizzle/functions/declare_job.sql. */
+export interface StoredJob extends Pick<ReadyMessage, MessageDefault> {
+  name: string
+  limits: QueueLimits
+  hasFailureHook: boolean
+  schedule: { cron: string; timeZone: string; catchUp: CatchUp } | null
+  /** One for each stream. */
+  on: ({ stream: string } & SplitTypes)[]
+}
+
+/** What a deployment declares, as it is stored. */
+export interface Declarations {
+  jobs: StoredJob[]
+  streams: StreamDeclaration[]
+}
+
+/**
+ * Checks a job, except for the syntax of its cron, which needs the calendar.
+ *
+ * @throws INVALID_NAME, INVALID_INPUT
+ */
+export function checkJob(job: JobDeclaration): StoredJob {
+  const { name, retainFinishedMs, concurrency, keyConcurrency, rateLimit, keyRateLimit } = job
+  assertSharedName('job', name)
+  if (job.timeoutMs !== undefined) assertInteger(job.timeoutMs, 'timeoutMs', 1, 86_400_000)
+  if (job.localConcurrency !== undefined) assertInteger(job.localConcurrency, 'localConcurrency', 1, 1000)
+  if (job.subrequests !== undefined) assertInteger(job.subrequests, 'subrequests', 0, 10_000)
+  const limits = { retainFinishedMs, concurrency, keyConcurrency, rateLimit, keyRateLimit }
+  parseBody(queueChange, limits)
+  const { hasFailureHook = false, on = [] } = job
+  return {
+    name,
+    limits,
+    hasFailureHook,
+    ...messageDefaults(job),
+    schedule: scheduleOf(job),
+    on: byStream(on),
+  }
+}
+
+function messageDefaults(job: JobDeclaration): Pick<ReadyMessage, MessageDefault> {
+  const pick = <From extends Pick<NewMessage, MessageDefault>>(from: From): Pick<From, MessageDefault> => {
+    const { priority, maxAttempts, leaseMs, backoff } = from
+    return { priority, maxAttempts, leaseMs, backoff }
+  }
+  return pick(validateMessage({ ...pick(job), dataText: 'null' }))
+}
+
+function scheduleOf({ cron, timeZone, catchUp }: JobDeclaration): StoredJob['schedule'] {
+  if (cron !== undefined)
+    return { cron, timeZone: timeZone ?? 'UTC', catchUp: assertCatchUp(catchUp ?? 'last') }
+  for (const [field, value] of Object.entries({ timeZone, catchUp }))
+    if (value !== undefined) throw invalidInput(field, 'can only be used with cron')
+  return null
+}
+
+/** An event that matches several triggers still starts one run. */
+function byStream(triggers: readonly JobTrigger[]): StoredJob['on'] {
+  const types = new Map<string, string[]>()
+  for (const { stream, types: given = [] } of triggers) {
+    assertReadableName('stream', stream)
+    types.set(stream, [...(types.get(stream) ?? []), ...(given.length === 0 ? ['*'] : given)])
+  }
+  return Array.from(types, ([stream, all]) => ({ stream, ...splitTypes(all) }))
+}

@@ -1,0 +1,44 @@
+import type { Db } from '../db/port.ts'
+import type { ClaimedMessage } from '../queues/message.ts'
+import type { HandlerContext, MessageHandler } from '../queues/work/work-queue.ts'
+import type { JobDeclaration } from './declarations.ts'
+
+/** What an attempt knows of the process or the drain that it runs in. */
+export interface JobContext extends HandlerContext {
+  /** The same object for all attempts of a drain or a process. A drain counts its statements. */
+  db: Db
+  /**
+   * Ask before each step but the first. True: the step has the time and the requests that a new attempt would have, and
+   * `timeoutMs` starts again. False: give the message back, so that the run continues elsewhere.
+   *
+   * @param timeoutMs the step's own
+   */
+  mayContinue(timeoutMs?: number): boolean
+}
+
+/** A job whose handler is in this process. */
+export interface LocalJob extends JobDeclaration {
+  handler(message: ClaimedMessage, context: JobContext): ReturnType<MessageHandler>
+}
+
+/** How many runs of a job a process or a drain works on at once. */
+export function handlersOf({ localConcurrency, concurrency }: JobDeclaration): number {
+  return localConcurrency ?? Math.min(concurrency ?? 10, 1000)
+}
+
+/** A class, because a getter in an object literal is slow, and the signal is only created if somebody asks for it. */
+export class AttemptContext implements JobContext {
+  readonly db: Db
+  readonly mayContinue: JobContext['mayContinue']
+  readonly #worker: HandlerContext
+
+  constructor(worker: HandlerContext, db: Db, mayContinue: JobContext['mayContinue']) {
+    this.#worker = worker
+    this.db = db
+    this.mayContinue = mayContinue
+  }
+
+  get signal(): AbortSignal {
+    return this.#worker.signal
+  }
+}

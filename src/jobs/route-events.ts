@@ -1,0 +1,24 @@
+import { sql } from 'drizzle-orm'
+import { belongsToEnvironment } from '../db/environment.ts'
+import type { Db } from '../db/port.ts'
+import { qualified, runQuery } from '../db/run.ts'
+
+/** The result of {@link routeEvents}: see drizzle/functions/route_to_jobs.sql. */
+export interface Routed {
+  routed: number
+  more: boolean
+  held: boolean
+  triggers: [streamId: number, queueId: number][]
+}
+
+/** Creates the runs for new events; null: the database belongs to another environment (W7). One statement. */
+export async function routeEvents(db: Db): Promise<Routed | null> {
+  const [row] = await runQuery<{ routed: string | null }>(
+    db,
+    sql`select case when ${belongsToEnvironment(db)} then (
+        select json_build_object('routed', r.o_routed, 'more', r.o_more, 'held', r.o_held, 'triggers',
+          array(select json_build_array(t.stream_id, t.queue_id) from ${db.tables.jobTriggers} t where t.retired_at is null))::text
+        from ${qualified(db, 'route_to_jobs')}() r) end as routed`,
+  )
+  return JSON.parse(row?.routed ?? 'null') as Routed | null
+}

@@ -1,0 +1,140 @@
+import { sql } from 'drizzle-orm'
+import { belongsToEnvironment } from '../db/environment.ts'
+import type { Db } from '../db/port.ts'
+import { qualified, runQuery } from '../db/run.ts'
+import type { Deployment, DeploymentState } from '../jobs/deployment.ts'
+import { AttemptContext, handlersOf, type LocalJob } from '../jobs/local-job.ts'
+import type { Ports } from '../ports/ports.ts'
+import { createWaker, defaultPolls, type Polls, type Waker, type WakeSubject } from '../ports/waker.ts'
+import { resolveOptions } from '../queues/work/options.ts'
+import { runWorker, type WorkerParts } from '../queues/work/work-queue.ts'
+import type { Notifier } from '../wakes/notifier.ts'
+import { recur, type TaskReport } from './recurring.ts'
+
+/** The options of {@link startJobs}. */
+export interface JobsSetup {
+  db: Db
+  ports: Ports
+  /** That of `startDelivery`, which creates the runs for events. */
+  notifier: Notifier
+  deployment: Deployment
+  /** How often to poll if no wakes arrive. Default: from a second to a minute. */
+  poll?: Polls
+  /** How long `stop` waits for handlers before it aborts their signals. Default: 30,000. */
+  stopGraceMs?: number
+}
+
+/** The running jobs of this process. */
+export interface RunningJobs {
+  /** Runs with steps stop after their current step. Otherwise like a worker's `stop`. */
+  stop(): Promise<void>
+}
+
+/** A little more than declare_app.sql gives the newer deployment to show a sign of life. */
+const contestMs = 605_000
+
+/**
+ * Stores the declarations, and runs a worker for each job. If nothing is due and wakes arrive, it sends no statements.
+ *
+ * @throws what `Deployment.sync` throws
+ */
+export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
+  const { db, ports, notifier, deployment, poll = defaultPolls } = setup
+  const stopping = new AbortController()
+  const workers = new Map<string, { ending: AbortController; ended: Promise<void> }>()
+  let contestAt = -Infinity
+
+  async function look(): Promise<TaskReport> {
+    await deployment.sync(db)
+    const { state, queueIds } = await showLife(db, deployment)
+    deployment.learn(state)
+    if (state === null) return { nextDueInMs: 0, active: false }
+    for (const [name, id] of Object.entries(queueIds ?? {})) {
+      if (workers.has(name) || stopping.signal.aborted) continue
+      const ending = new AbortController()
+      workers.set(name, { ending, ended: work(setup, deployment.jobs.get(name)!, `q${id}`, ending) })
+    }
+    if (state !== 'replaced' || deployment.version !== '') return { nextDueInMs: null, active: false }
+    if (ports.clock.now() >= contestAt) {
+      await deployment.contest(db)
+      contestAt = ports.clock.now() + contestMs
+    }
+    return { nextDueInMs: contestAt - ports.clock.now(), active: false }
+  }
+
+  if (await deployment.sync(db)) notifier.ring('all')
+  const task = { name: 'jobs', notifier, ports, poll, signal: stopping.signal }
+  const looking = recur({ ...task, concerns: (subject) => subject === 't', run: look })
+  return {
+    async stop() {
+      stopping.abort()
+      for (const { ending } of workers.values()) ending.abort()
+      await Promise.all([looking, ...Array.from(workers.values(), ({ ended }) => ended)])
+    },
+  }
+}
+
+interface Standing {
+  state?: DeploymentState | null
+  /** By name; absent if the database belongs to another environment. */
+  queueIds?: Record<string, number> | null
+}
+
+async function showLife(db: Db, { hash, jobs }: Deployment): Promise<Standing> {
+  const [row] = await runQuery<{ standing: string }>(
+    db,
+    sql`select json_build_object('state', ${qualified(db, 'note_deployment')}(${hash}::text), 'queueIds', (
+        select json_object_agg(n.name, ${qualified(db, 'ensure_queue')}(n.name))
+        from json_array_elements_text(${JSON.stringify([...jobs.keys()])}::text::json) n (name)))::text as standing
+      where ${belongsToEnvironment(db)}`,
+  )
+  return JSON.parse(row?.standing ?? '{}') as Standing
+}
+
+async function work(
+  setup: JobsSetup,
+  job: LocalJob,
+  subject: WakeSubject,
+  stopping: AbortController,
+): Promise<void> {
+  const { db, ports, notifier, stopGraceMs } = setup
+  const { name: queue, leaseMs, timeoutMs } = job
+  // the database must not be left to sleep while a handler runs
+  const seat = notifier.agenda.join()
+  let running = 0
+  seat.rest(Infinity)
+  const handler: WorkerParts['handler'] = async (message, context, limit) => {
+    const mayContinue = (): boolean => {
+      if (limit !== undefined) limit.endsAt = ports.clock.now() + timeoutMs!
+      return !stopping.signal.aborted
+    }
+    if (running++ === 0) seat.busy()
+    try {
+      return await job.handler(message, new AttemptContext(context, db, mayContinue))
+    } finally {
+      if (--running === 0) {
+        seat.active()
+        seat.rest(Infinity)
+      }
+    }
+  }
+  const options = resolveOptions({
+    ports,
+    concurrency: handlersOf(job),
+    leaseMs,
+    timeoutMs,
+    stopGraceMs,
+    pollMs: null,
+  })
+  await runWorker({ db, queue, handler, options, stopping }, wakerOf(setup, subject))
+  seat.leave()
+}
+
+/** Unlike `notifier.attach`, it lets the database sleep. */
+function wakerOf({ ports, notifier, poll }: JobsSetup, subject: WakeSubject): Waker {
+  const onClose = notifier.onWake((woken) => {
+    if (woken === subject || woken === 'all') waker.wake()
+  })
+  const waker = createWaker({ ports, polls: poll, modes: notifier, seat: notifier.agenda.join(), onClose })
+  return waker
+}

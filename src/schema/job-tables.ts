@@ -1,0 +1,82 @@
+import { sql } from 'drizzle-orm'
+import { bigint, index, integer, jsonb, primaryKey, text, unique } from 'drizzle-orm/pg-core'
+import type { PgSchema } from 'drizzle-orm/pg-core'
+import { timestamptz } from './column-types.ts'
+
+/** What apps have declared: see `declare_app.sql`. */
+export function jobTables(schema: PgSchema) {
+  /** One row for each set of declarations. Deploys that don't change them share it. */
+  const deployments = schema.table(
+    'deployments',
+    {
+      id: integer('id').primaryKey().generatedAlwaysAsIdentity(),
+      /** '': the app has no name. */
+      app: text('app').notNull(),
+      hash: text('hash').notNull(),
+      /** The platform's ids of the latest deploys with these declarations, the newest first; '': it has none. */
+      versions: text('versions').array().notNull(),
+      declarations: jsonb('declarations').notNull(),
+      /** `displaced`: replaced by what may be another app, so it is `current` again as soon as it is seen. */
+      state: text('state', { enum: ['current', 'replaced', 'displaced'] }).notNull(),
+      /** Where a forwarder wakes the app; null: nowhere. */
+      url: text('url'),
+      /** It has run since then although it is replaced, and its successor wasn't seen. */
+      aloneSince: timestamptz('alone_since'),
+      appliedAt: timestamptz('applied_at')
+        .notNull()
+        .default(sql`clock_timestamp()`),
+    },
+    (t) => [
+      unique('deployments_hash').on(t.hash),
+      index('deployments_current')
+        .on(t.app)
+        .where(sql`${t.state} = 'current'`),
+      index('deployments_alone')
+        .on(t.app)
+        .where(sql`${t.aloneSince} is not null`),
+    ],
+  )
+
+  /** The queues that are jobs. */
+  const jobs = schema.table('jobs', {
+    queueId: integer('queue_id').primaryKey(),
+    /** The last one that declared it. */
+    deploymentId: integer('deployment_id').notNull(),
+    /** A `StoredJob`. */
+    declaration: jsonb('declaration').notNull(),
+    /** Since when nobody declares the job; null: a current deployment does. */
+    retiredAt: timestamptz('retired_at'),
+    /** When its cron would have fired next, had the job not been retired. */
+    cronAt: timestamptz('cron_at'),
+  })
+
+  /** The events that start jobs. */
+  const jobTriggers = schema.table(
+    'job_triggers',
+    {
+      streamId: integer('stream_id').notNull(),
+      queueId: integer('queue_id').notNull(),
+      /** Exact types and LIKE patterns; both null: all types. */
+      types: text('types').array(),
+      typePatterns: text('type_patterns').array(),
+      /** Every matching event up to this offset has its message. */
+      offset: bigint('offset', { mode: 'number' }).notNull(),
+      /** Since when nobody declares it; null: it is active. */
+      retiredAt: timestamptz('retired_at'),
+    },
+    (t) => [primaryKey({ columns: [t.streamId, t.queueId] })],
+  )
+
+  /** Like `timers`, but for each deployment, because the wakes of one may never reach another. */
+  const deploymentTimers = schema.table(
+    'deployment_timers',
+    {
+      /** The hash and the version of the deployment. */
+      owner: text('owner').notNull(),
+      at: timestamptz('at').notNull(),
+    },
+    (t) => [primaryKey({ columns: [t.owner, t.at] })],
+  )
+
+  return { deployments, jobs, jobTriggers, deploymentTimers }
+}
