@@ -11,7 +11,7 @@ import { createKeyWatch } from './key-watch.ts'
 import { createPlaces } from './places.ts'
 import { problemResponse } from './problem.ts'
 import { readSession, type Subject } from './session.ts'
-import { sameText } from './signature.ts'
+import { sameText } from '../webhooks/signing/same-text.ts'
 import { readToken } from './token.ts'
 
 /**

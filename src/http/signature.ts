@@ -1,4 +1,5 @@
 import { encodeBase64 } from '../webhooks/signing/base64.ts'
+import { sameText } from '../webhooks/signing/same-text.ts'
 
 /** A signature for one purpose isn't valid for another. */
 type Purpose = 'session' | 'login' | 'token'
@@ -20,13 +21,6 @@ export async function verifiedText(
 ): Promise<string | undefined> {
   const text = signed.slice(0, Math.max(0, signed.lastIndexOf('.')))
   return sameText(await sign(text, purpose, rootKey), signed) ? text : undefined
-}
-
-/** Compares two texts in constant time, so that the time reveals nothing about a secret one. */
-export function sameText(left: string, right: string): boolean {
-  let difference = left.length ^ right.length
-  for (let at = 0; at < left.length; at++) difference |= left.charCodeAt(at) ^ right.charCodeAt(at)
-  return difference === 0
 }
 
 /** Encodes bytes as base64 for URLs and headers. */

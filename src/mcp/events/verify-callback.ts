@@ -1,5 +1,5 @@
 import type { JsonSafe } from '../../errors/millrace-error.ts'
-import { sameText } from '../../http/signature.ts'
+import { sameText } from '../../webhooks/signing/same-text.ts'
 import type { Clock } from '../../ports/ports.ts'
 import type { Addressee, Delivery } from '../../webhooks/engine/attempt.ts'
 import { cancelOn } from '../../webhooks/sending/cancel.ts'

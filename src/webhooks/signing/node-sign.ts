@@ -1,4 +1,4 @@
-import { createHmac, createPrivateKey, createPublicKey, sign } from 'node:crypto'
+import { createHash, createHmac, createPrivateKey, createPublicKey, sign } from 'node:crypto'
 import { decodeBase64Url, pkcs8OfSeed } from './ed25519.ts'
 import type { SigningKey } from './secrets.ts'
 import { assertPair, parseSigningSecrets, type Signer } from './sign.ts'
@@ -12,8 +12,8 @@ type Sign = (head: string, body: string | Uint8Array) => string
  *
  * @throws INVALID_INPUT (field `secret`) if there is no secret, or an invalid one
  */
-export function createNodeSigner(secrets: readonly string[]): Signer {
-  const signs = parseSigningSecrets(secrets).map(toSign)
+export function createNodeSigner(secrets: readonly string[], endpointId?: string): Signer {
+  const signs = parseSigningSecrets(secrets).map((parsed) => toSign(parsed, endpointId))
   return {
     sign(id, timestampSeconds, body) {
       const head = signedHead(id, timestampSeconds)
@@ -22,8 +22,8 @@ export function createNodeSigner(secrets: readonly string[]): Signer {
   }
 }
 
-function toSign(parsed: SigningKey): Sign {
-  return parsed.version === 'v1' ? hmacSign(parsed.key) : ed25519Sign(parsed)
+function toSign(parsed: SigningKey, endpointId: string | undefined): Sign {
+  return parsed.version === 'v1' ? hmacSign(parsed.key) : ed25519Sign(parsed, endpointId)
 }
 
 function hmacSign(parsed: Uint8Array): Sign {
@@ -32,10 +32,15 @@ function hmacSign(parsed: Uint8Array): Sign {
   return (head, body) => `v1,${createHmac('sha256', key).update(head).update(body).digest('base64')}`
 }
 
-function ed25519Sign(parsed: SigningKey & { version: 'v1a' }): Sign {
+function ed25519Sign(parsed: SigningKey & { version: 'v1a' }, endpointId: string | undefined): Sign {
   const der = Buffer.from(pkcs8OfSeed(parsed.seed))
   const key = createPrivateKey({ key: der, format: 'der', type: 'pkcs8' })
   const { x } = createPublicKey(key).export({ format: 'jwk' })
   assertPair(decodeBase64Url(String(x)) ?? new Uint8Array(), parsed.publicKey)
-  return (head, body) => `v1a,${sign(null, signedBytes(head, body), key).toString('base64')}`
+  if (endpointId === undefined)
+    return (head, body) => `v1a,${sign(null, signedBytes(head, body), key).toString('base64')}`
+  return (head, body) => {
+    const digest = createHash('sha256').update(`${endpointId}.${head}`).update(body).digest()
+    return `v2a,${sign(null, digest, key).toString('base64')}`
+  }
 }

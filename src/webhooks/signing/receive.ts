@@ -1,3 +1,4 @@
 // The entry point of `millrace/webhooks`: everything that a receiver needs.
 export * from './queue-handler.ts'
-export * from './verify.ts'
+export { answerChallenge, parseWebhook, verifyWebhook } from './verify.ts'
+export type { VerifiedWebhook, VerifyWebhookInput, WebhookRefusal } from './verify.ts'

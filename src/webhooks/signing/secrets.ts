@@ -2,8 +2,8 @@ import { invalidInput, type MillraceError } from '../../errors/millrace-error.ts
 import { decodeBase64, encodeBase64 } from './base64.ts'
 import { publicKeyOfSeed } from './ed25519.ts'
 
-/** The signature schemes of Standard Webhooks: HMAC-SHA256, and ed25519. */
-export type SignatureVersion = 'v1' | 'v1a'
+/** The signature schemes of Standard Webhooks: HMAC-SHA256, and two with ed25519, which use the same keys. */
+export type SignatureVersion = 'v1' | 'v1a' | 'v2a'
 
 type Bytes = Uint8Array<ArrayBuffer>
 
@@ -18,9 +18,9 @@ export type VerifyingKey = { version: 'v1'; key: Bytes } | { version: 'v1a'; pub
 
 /** A new secret, as its owner gets it. */
 export interface GeneratedSecret {
-  /** `whsec_…` for v1, `whsk_…` for v1a. Millrace stores it encrypted. */
+  /** `whsec_…` for v1, otherwise `whsk_…`. Millrace stores it encrypted. */
   secret: string
-  /** The `whpk_…` key that receivers of v1a verify with; null for v1, which uses the secret itself. */
+  /** The `whpk_…` key that receivers verify with; null for v1, which uses the secret itself. */
   publicKey: string | null
 }
 
@@ -72,7 +72,7 @@ export function parseVerifyingSecret(secret: string): VerifyingKey {
   return parseShared(secret, 'whsec_ or whpk_')
 }
 
-/** Creates a random secret: 32 bytes for v1, an ed25519 pair for v1a. */
+/** Creates a random secret: 32 bytes for v1, otherwise an ed25519 pair. */
 export async function generateSecret(version: SignatureVersion): Promise<GeneratedSecret> {
   const random = crypto.getRandomValues(new Uint8Array(generatedBytes))
   if (version === 'v1') return { secret: prefixes.shared + encodeBase64(random), publicKey: null }
@@ -81,7 +81,8 @@ export async function generateSecret(version: SignatureVersion): Promise<Generat
   pair.set(random)
   pair.set(publicKey, ed25519Bytes)
   return {
-    secret: prefixes.signing + encodeBase64(pair),
+    // libraries for v2a only accept the seed
+    secret: prefixes.signing + encodeBase64(version === 'v2a' ? random : pair),
     publicKey: prefixes.verifying + encodeBase64(publicKey),
   }
 }

@@ -1,7 +1,7 @@
 import { encodeBase64 } from './base64.ts'
 import { importSeed, publicKeyOfSeed, sameBytes } from './ed25519.ts'
 import { badSecret, parseSigningSecret, type SigningKey } from './secrets.ts'
-import { signedBytes, signedHead } from './signed-content.ts'
+import { endpointDigest, signedBytes, signedHead } from './signed-content.ts'
 
 /** Signs messages. Keys are imported only once. */
 export interface Signer {
@@ -15,20 +15,21 @@ export interface Signer {
 }
 
 /** Creates a signer: {@link createSigner} here, or `createNodeSigner` in node-sign.ts. */
-export type CreateSigner = (secrets: readonly string[]) => Signer | Promise<Signer>
+export type CreateSigner = (secrets: readonly string[], endpointId?: string) => Signer | Promise<Signer>
 
 /**
  * A Standard Webhooks signer with WebCrypto, for every runtime. All secrets sign: during a rotation, pass the
  * current one first, then the expiring one. Source: Standard Webhooks 1.0.0, "Signature scheme".
  *
+ * @param endpointId with it, ed25519 keys sign with v2a instead of v1a
  * @throws INVALID_INPUT (field `secret`) if there is no secret, or an invalid one
  */
-export async function createSigner(secrets: readonly string[]): Promise<Signer> {
+export async function createSigner(secrets: readonly string[], endpointId?: string): Promise<Signer> {
   const keys = await Promise.all(parseSigningSecrets(secrets).map(importKey))
   return {
     async sign(id, timestampSeconds, body) {
       const content = signedBytes(signedHead(id, timestampSeconds), body)
-      const signatures = await Promise.all(keys.map((key) => signWith(key, content)))
+      const signatures = await Promise.all(keys.map((key) => signWith(key, content, endpointId)))
       return signatures.join(' ')
     },
   }
@@ -66,7 +67,10 @@ async function importKey(parsed: SigningKey): Promise<ImportedKey> {
 async function signWith(
   { version, algorithm, key }: ImportedKey,
   content: Uint8Array<ArrayBuffer>,
+  endpointId: string | undefined,
 ): Promise<string> {
-  const signature = await crypto.subtle.sign(algorithm, key, content)
-  return `${version},${encodeBase64(new Uint8Array(signature))}`
+  const isBound = version === 'v1a' && endpointId !== undefined
+  const signed = isBound ? await endpointDigest(endpointId, content) : content
+  const signature = await crypto.subtle.sign(algorithm, key, signed)
+  return `${isBound ? 'v2a' : version},${encodeBase64(new Uint8Array(signature))}`
 }

@@ -7,6 +7,7 @@ const encoder = new TextEncoder()
  * different messages could have the same signature.
  */
 const idPattern = /^[\x21-\x2d\x2f-\x7e]{1,256}$/
+const idRule = 'must be 1 to 256 printable characters without a full stop'
 
 /** Whether a message id can be signed, and sent as a header. */
 export function isMessageId(id: string): boolean {
@@ -19,7 +20,7 @@ export function isMessageId(id: string): boolean {
  * @throws INVALID_INPUT (fields `id`, `timestamp`)
  */
 export function signedHead(id: string, timestampSeconds: number): string {
-  if (!isMessageId(id)) throw invalidInput('id', 'must be 1 to 256 printable characters without a full stop')
+  if (!isMessageId(id)) throw invalidInput('id', idRule)
   if (!Number.isSafeInteger(timestampSeconds) || timestampSeconds < 0) {
     throw invalidInput('timestamp', 'must be whole seconds since 1970')
   }
@@ -34,4 +35,19 @@ export function signedBytes(head: string, body: string | Uint8Array): Uint8Array
   bytes.set(headBytes)
   bytes.set(body, headBytes.length)
   return bytes
+}
+
+/**
+ * The id of an endpoint is part of what v2a signs, so it follows the rule for message ids.
+ *
+ * @throws INVALID_INPUT (field `endpointId`)
+ */
+export function assertEndpointId(endpointId: unknown): void {
+  if (endpointId === undefined || (typeof endpointId === 'string' && isMessageId(endpointId))) return
+  throw invalidInput('endpointId', idRule)
+}
+
+/** What v2a signs: a hash that binds the signed content to one endpoint. */
+export function endpointDigest(endpointId: string, content: Uint8Array): Promise<ArrayBuffer> {
+  return crypto.subtle.digest('SHA-256', signedBytes(`${endpointId}.`, content))
 }

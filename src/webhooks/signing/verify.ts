@@ -1,7 +1,8 @@
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
 import { decodeBase64 } from './base64.ts'
+import { challengeAnswer } from './challenge.ts'
 import { badSecret, parseVerifyingSecret, type VerifyingKey } from './secrets.ts'
-import { isMessageId, signedBytes } from './signed-content.ts'
+import { assertEndpointId, endpointDigest, isMessageId, signedBytes } from './signed-content.ts'
 import { readHeader, type HeadersLike } from './webhook-headers.ts'
 
 /** Why a webhook was rejected: `details.reason` of WEBHOOK_INVALID. */
@@ -16,10 +17,15 @@ export type WebhookRefusal =
 
 /** A received webhook, and how to verify it. */
 export interface VerifyWebhookInput {
-  /** `whsec_…` (v1) or `whpk_…` (v1a). Use either this or `secrets`. */
+  /** `whsec_…` (v1) or `whpk_…` (v1a and v2a). Use either this or `secrets`. */
   secret?: string | undefined
   /** Several secrets, for a rotation. One of them has to match. */
   secrets?: readonly string[]
+  /**
+   * For v2a: the id that the sender gave you with the public key; Millrace uses the webhook's id. Never take it from the
+   * request. With it, v1a signatures don't count, because they may be for another endpoint.
+   */
+  endpointId?: string | undefined
   /** A `Headers` object, or a plain object with names in upper or lower case. */
   headers: HeadersLike
   /** The raw body, as bytes or text. Don't parse and serialize it first. */
@@ -47,8 +53,8 @@ const defaultToleranceSeconds = 300
 const maxSignatures = 16
 
 /**
- * Verifies a received webhook (Standard Webhooks 1.0.0, v1 and v1a) in constant time. Signatures of unknown
- * versions are ignored.
+ * Verifies a received webhook (Standard Webhooks: v1, v1a and v2a) in constant time. Signatures of unknown
+ * versions are ignored. The headers can also begin with `svix-`.
  *
  * @throws WEBHOOK_INVALID if the signature is wrong or too old; see `details.reason`
  * @throws INVALID_INPUT (fields `secret`, `secrets`, `headers`, `body`, `now`, `toleranceSeconds`) if the call
@@ -58,19 +64,45 @@ export async function verifyWebhook(input: VerifyWebhookInput): Promise<Verified
   const keys = parseSecrets(input)
   assertBody(input.body)
   assertHeaders(input.headers)
-  const id = need(input.headers, 'webhook-id')
-  const timestamp = need(input.headers, 'webhook-timestamp')
-  const signatures = need(input.headers, 'webhook-signature').split(' ').filter(Boolean)
-  if (!isMessageId(id)) throw refuse('bad_id', 'webhook-id is not a message id')
-  const seconds = freshSeconds(timestamp, input)
+  return verifyWithKeys(await importVerifyingKeys(keys), input)
+}
+
+/** Like {@link verifyWebhook}, with keys that were imported before. */
+export async function verifyWithKeys(
+  keys: ImportedKey[],
+  input: Omit<VerifyWebhookInput, 'secret' | 'secrets'>,
+): Promise<VerifiedWebhook> {
+  const { headers, endpointId } = input
+  const isSvix = !readHeader(headers, 'webhook-signature') && Boolean(readHeader(headers, 'svix-signature'))
+  const prefix = isSvix ? 'svix' : 'webhook'
+  const id = need(headers, `${prefix}-id`)
+  const timestamp = need(headers, `${prefix}-timestamp`)
+  const signatures = need(headers, `${prefix}-signature`).split(' ').filter(Boolean)
+  if (!isMessageId(id)) throw refuse('bad_id', `${prefix}-id is not a message id`)
+  const seconds = freshSeconds(`${prefix}-timestamp`, timestamp, input)
   if (signatures.length > maxSignatures) {
-    throw refuse('too_many_signatures', `webhook-signature contains more than ${maxSignatures} signatures`)
+    throw refuse('too_many_signatures', `${prefix}-signature contains more than ${maxSignatures} signatures`)
   }
   const content = signedBytes(`${id}.${timestamp}.`, input.body)
-  if (!(await anyMatches(keys, signatures, content))) {
-    throw refuse('no_match', 'no signature matches the secret and the body')
-  }
-  return { id, timestamp: new Date(seconds * 1000) }
+  if (await anyMatches(keys, signatures, content, endpointId))
+    return { id, timestamp: new Date(seconds * 1000) }
+  const lacksId = endpointId === undefined && signatures.every((one) => one.startsWith('v2a,'))
+  throw lacksId ? refuse('no_match', 'v2a signatures can only be verified with endpointId') : noMatch()
+}
+
+/**
+ * Answers the `webhook-challenge` with which a sender checks an endpoint. Call it first: a challenge isn't an event. It
+ * uses the first secret, so put the newest one first.
+ *
+ * @returns the response to send; null: the request is no challenge
+ * @throws INVALID_INPUT (fields `secret`, `secrets`, `endpointId`, `headers`)
+ */
+export async function answerChallenge(
+  input: Pick<VerifyWebhookInput, 'secret' | 'secrets' | 'endpointId' | 'headers'>,
+): Promise<Response | null> {
+  const [newest] = parseSecrets(input)
+  assertHeaders(input.headers)
+  return challengeAnswer(newest!, input.endpointId, input.headers)
 }
 
 /**
@@ -85,7 +117,8 @@ export async function parseWebhook<Payload = unknown>(
   return { ...verified, payload: parseBody(input.body) as Payload }
 }
 
-function parseSecrets({ secret, secrets = [] }: VerifyWebhookInput): VerifyingKey[] {
+function parseSecrets({ secret, secrets = [], endpointId }: Partial<VerifyWebhookInput>): VerifyingKey[] {
+  assertEndpointId(endpointId)
   // despite the types, this is often an environment variable that isn't set
   if (!Array.isArray(secrets)) throw invalidInput('secrets', 'must be a list of strings')
   const all: unknown[] = [...(secret === undefined ? [] : [secret]), ...(secrets as unknown[])]
@@ -104,8 +137,10 @@ function assertHeaders(headers: unknown): void {
   throw invalidInput('headers', 'must be a Headers, or an object of names and values')
 }
 
+type Freshness = Pick<VerifyWebhookInput, 'now' | 'toleranceSeconds'>
+
 /** The earliest and latest valid timestamp, in seconds. */
-function clockOf({ now = new Date(), toleranceSeconds = defaultToleranceSeconds }: VerifyWebhookInput): {
+function clockOf({ now = new Date(), toleranceSeconds = defaultToleranceSeconds }: Freshness): {
   nowSeconds: number
   tolerance: number
 } {
@@ -117,41 +152,47 @@ function clockOf({ now = new Date(), toleranceSeconds = defaultToleranceSeconds 
   return { nowSeconds: nowMs / 1000, tolerance: toleranceSeconds }
 }
 
-function need(headers: HeadersLike, name: string): string {
+/** The value of a header. @throws WEBHOOK_INVALID if it is missing */
+export function need(headers: HeadersLike, name: string): string {
   const value = readHeader(headers, name)
   if (value === null || value === '') throw refuse('missing_header', `${name} is missing`)
   return value
 }
 
 /** The timestamp in seconds, if it is within the tolerance. */
-function freshSeconds(timestamp: string, input: VerifyWebhookInput): number {
+export function freshSeconds(name: string, timestamp: string, input: Freshness): number {
   // digits only, because parseInt would accept "123xyz"
-  if (!/^\d+$/.test(timestamp)) throw refuse('bad_timestamp', 'webhook-timestamp is not a number of seconds')
+  if (!/^\d+$/.test(timestamp)) throw refuse('bad_timestamp', `${name} is not a number of seconds`)
   const seconds = Number(timestamp)
   const { nowSeconds, tolerance } = clockOf(input)
-  if (!(nowSeconds - seconds <= tolerance))
-    throw refuse('too_old', 'webhook-timestamp is too far in the past')
+  if (!(nowSeconds - seconds <= tolerance)) throw refuse('too_old', `${name} is too far in the past`)
   if (!(seconds - nowSeconds <= tolerance)) {
-    throw refuse('too_new', 'webhook-timestamp is too far in the future')
+    throw refuse('too_new', `${name} is too far in the future`)
   }
   return seconds
 }
 
 /** Checks every pair of signature and secret, and doesn't stop at the first match. */
 async function anyMatches(
-  keys: VerifyingKey[],
+  keys: ImportedKey[],
   signatures: string[],
   content: Uint8Array<ArrayBuffer>,
+  endpointId: string | undefined,
 ): Promise<boolean> {
-  const imported = await Promise.all(keys.map(importKey))
+  const digest = endpointId === undefined ? null : await endpointDigest(endpointId, content)
+  const candidates = keys.map((key) =>
+    key.version === 'v1a' && digest !== null
+      ? { ...key, version: 'v2a', signed: digest }
+      : { ...key, signed: content },
+  )
   const checks = signatures.flatMap((entry) => {
     const comma = entry.indexOf(',')
     const version = entry.slice(0, Math.max(comma, 0))
     const signature = decodeBase64(entry.slice(comma + 1))
     if (signature === null) return []
-    return imported
+    return candidates
       .filter((candidate) => candidate.version === version)
-      .map(({ algorithm, key }) => crypto.subtle.verify(algorithm, key, signature, content))
+      .map(({ algorithm, key, signed }) => crypto.subtle.verify(algorithm, key, signature, signed))
   })
   return (await Promise.all(checks)).includes(true)
 }
@@ -160,6 +201,11 @@ interface ImportedKey {
   version: 'v1' | 'v1a'
   algorithm: string
   key: CryptoKey
+}
+
+/** Prepares keys for {@link verifyWithKeys}. */
+export function importVerifyingKeys(keys: readonly VerifyingKey[]): Promise<ImportedKey[]> {
+  return Promise.all(keys.map(importKey))
 }
 
 async function importKey(parsed: VerifyingKey): Promise<ImportedKey> {
@@ -182,6 +228,12 @@ function parseBody(body: string | Uint8Array): unknown {
   }
 }
 
-function refuse(reason: WebhookRefusal, message: string): MillraceError {
+/** The error for a wrong signature. */
+export function noMatch(): MillraceError {
+  return refuse('no_match', 'no signature matches the secret and the body')
+}
+
+/** The error for a request that isn't authentic. */
+export function refuse(reason: WebhookRefusal, message: string): MillraceError {
   return new MillraceError('WEBHOOK_INVALID', message, { details: { reason } })
 }
