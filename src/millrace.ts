@@ -5,6 +5,7 @@ import { withAliases, type StoreTransaction } from './db/transaction-aliases.ts'
 import { invalidInput, MillraceError } from './errors/millrace-error.ts'
 import { assertNoTenant } from './errors/misspelled-tenant.ts'
 import { createEventTypes, type EventTypes } from './event-types/event-types-handle.ts'
+import { createSources, type Sources } from './inbound/sources-handle.ts'
 import { createKeys, type Keys } from './keys/keys-handle.ts'
 import { createLockHandle, type LockHandle } from './locks/lock-handle.ts'
 import { listLocks, type LockState } from './locks/read-lock.ts'
@@ -85,6 +86,8 @@ export interface Millrace {
   readonly webhooks: Webhooks
   readonly tenants: Tenants
   readonly keys: Keys
+  /** The addresses at which the HTTP API receives the webhooks of providers. */
+  readonly sources: Sources
   /** A queue by name, typed by the data of its messages. Sends no query. */
   queue<Data = unknown>(name: string): QueueHandle<Data>
   /** Lists queues by name, with their message counts: 100 by default. */
@@ -194,6 +197,7 @@ function createStore(options: MillraceOptions, ports: Ports, tell?: TellingDb['t
     webhooks: createWebhooks(db, ports, options.webhooks),
     tenants: createTenants(db, ports.clock),
     keys: createKeys(db),
+    sources: createSources(db, sealerOf),
     queue: (name) =>
       createQueueHandle(name, { db, startWorker, claimWait, targetRules, settled, closing: ending.signal }),
     queues: (range) => listQueues(db, range),

@@ -110,6 +110,9 @@ export const goals: readonly Goal[] = [
     5,
   ),
   figure('P28', 'time per job of one key, in round trips of 20 ms', 'chain', 'trips', 1.5),
+  one('P40', "receive a provider's webhook, 16 at once", 'inbound-16', ['HTTP publish'], 0.8),
+  one('P40', 'as above, one at a time', 'inbound-1', ['HTTP publish'], 0.8),
+  figure('P41', 'SQL statements per received webhook', 'inbound-1', 'statements', 1),
   one(
     'P42',
     'single-row transactions on a watched table, 16 clients',

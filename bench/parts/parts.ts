@@ -9,6 +9,7 @@ import { depthPart } from './depth.ts'
 import { drainCost } from './drain-cost.ts'
 import { fanOutPart } from './fan-out.ts'
 import { growth } from './growth.ts'
+import { inbound } from './inbound.ts'
 import { latency } from './latency.ts'
 import { longJobs } from './long-jobs.ts'
 import { memory } from './memory.ts'
@@ -25,6 +26,7 @@ import { bulkTables, tables } from './tables.ts'
 export const parts: readonly Part[] = [
   publish,
   outbox,
+  inbound,
   tables,
   bulkTables,
   read,

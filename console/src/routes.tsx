@@ -76,6 +76,10 @@ const routeTree = root.addChildren([
     component: lazyPage(streamPage, 'SettingsView'),
   }),
   createRoute({
+    ...under('/sources'),
+    component: lazyPage(() => import('./pages/sources/sources.tsx'), 'SourcesPage'),
+  }),
+  createRoute({
     ...under('/webhooks'),
     validateSearch: texts('stream', 'tenant', 'failing', 'add'),
     component: lazyPage(() => import('./pages/webhooks/webhooks.tsx'), 'WebhooksPage'),

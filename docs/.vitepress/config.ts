@@ -18,6 +18,7 @@ const sidebar = [
       { text: 'Receive and verify webhooks', link: '/guides/receive-webhooks' },
       { text: 'Background jobs', link: '/guides/background-jobs' },
       { text: 'The transactional outbox', link: '/guides/outbox' },
+      { text: 'Webhooks from providers', link: '/guides/inbound-webhooks' },
       { text: 'Events from your tables', link: '/guides/table-changes' },
       { text: 'Live updates', link: '/guides/live-updates' },
       { text: 'AI agents', link: '/guides/ai-agents' },

@@ -1,5 +1,5 @@
 -- Starts to erase a tenant, or finds that this has already started. From now on, nothing is sent to its webhooks,
--- its keys are deleted, and it can't get new ones until it is erased. Events that are published after this stay.
+-- its keys and sources are deleted, and it can't get new ones until it is erased. Events that are published after this stay.
 -- Returns the webhooks that are currently being delivered to, at most 100.
 CREATE OR REPLACE FUNCTION "millrace"."begin_erasure"(p_tenant text, p_left boolean DEFAULT false) RETURNS text[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
@@ -12,7 +12,8 @@ BEGIN
     SET erasing_since = clock_timestamp(), erase_through = "millrace"."last_offset"(), notices_through = 0
     WHERE t.name = p_tenant AND t.erasing_since IS NULL;
   UPDATE "millrace"."webhooks" w SET suspended = true WHERE w.tenant = p_tenant AND NOT w.suspended;
-  -- if it has moved to another database, only delete what is left here, because its keys are still in use
+  -- if it has moved to another database, only delete what is left here, because its keys and sources are still in use
+  DELETE FROM "millrace"."sources" s WHERE s.tenant = p_tenant AND NOT p_left;
   DELETE FROM "millrace"."api_keys" k WHERE k.tenant = p_tenant AND NOT p_left;
   IF FOUND THEN
     PERFORM pg_notify(btrim('"millrace"', '"') || '.wake', 'k');

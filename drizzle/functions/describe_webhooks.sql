@@ -13,7 +13,7 @@ BEGIN
         'id', array_agg(t.id), 'streamId', array_agg(t.stream_id), 'stream', array_agg(t.stream),
         'tenant', array_agg(t.tenant), 'url', array_agg(t.url), 'types', array_agg(to_json(t.types)),
         'filter', array_agg(t.filter), 'ordering', array_agg(t.ordering), 'format', array_agg(t.format),
-        'agent', array_agg(t.agent), 'maxAttempts', array_agg(t.max_attempts),
+        'agent', array_agg(t.agent), 'maxAttempts', array_agg(t.max_attempts), 'signature', array_agg(t.signature),
         'scheduleMs', array_agg(to_json(t.schedule_ms)), 'jitterPercent', array_agg(t.jitter_percent),
         'timeoutMs', array_agg(t.timeout_ms), 'rateLimit', array_agg(t.rate_limit), 'headers', array_agg(t.headers),
         'eventHeaders', array_agg(t.event_headers), 'headerPrefix', array_agg(t.header_prefix),

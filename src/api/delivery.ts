@@ -98,10 +98,18 @@ export interface TestOutcome {
   error?: string
 }
 
+/** The result of an endpoint challenge of Standard Webhooks. */
+export interface ChallengeOutcome {
+  /** The endpoint has proved that it has the secret. */
+  verified: boolean
+  /** Why it isn't verified. */
+  error: string | null
+}
+
 /** A new signing secret. It is returned only once. */
 export interface RotatedSecret {
   secret: string
-  /** For v1a: the key that receivers verify with. */
+  /** For v1a and v2a: the key that receivers verify with. */
   publicKey?: string
   /** Until when the old secret also signs; ISO 8601. */
   overlapUntil: string

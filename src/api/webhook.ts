@@ -65,8 +65,11 @@ export interface WebhookChoices {
   ordering: 'stream' | 'key' | 'none'
   /** The format of the request. Default: `standard`. AI agents subscribe with `mcp`. */
   format: 'standard' | 'raw' | 'cloudevents' | 'cloudevents-binary' | 'mcp'
-  /** `v1` (HMAC-SHA256) or `v1a` (ed25519). Default: the version of `secret`, or `v1`. */
-  signature: 'v1' | 'v1a'
+  /**
+   * `v1` (HMAC-SHA256), `v2a` (ed25519, with the webhook's id as the endpoint id) or the older `v1a` (ed25519). Default:
+   * `v1`, or `v1a` if `secret` is a private key.
+   */
+  signature: 'v1' | 'v1a' | 'v2a'
 }
 
 /** The subscription of an AI agent. */
@@ -155,9 +158,9 @@ export interface WebhookChange extends OrDefault<Omit<WebhookSettings, 'url'>> {
 
 /** A new webhook with its secret, which is returned only once. */
 export interface CreatedWebhook extends Webhook {
-  /** `whsec_…` for v1, `whsk_…` for v1a. */
+  /** `whsec_…` for v1, otherwise `whsk_…`. */
   secret: string
-  /** For v1a: the `whpk_…` key that receivers verify with. */
+  /** For v1a and v2a: the `whpk_…` key that receivers verify with. */
   publicKey?: string
 }
 
@@ -246,7 +249,11 @@ export const webhookChoices = {
     default: 'standard',
     description: 'the format of requests',
   },
-  signature: { ...oneOf('v1', 'v1a'), default: 'v1', description: 'HMAC-SHA256 (v1) or ed25519 (v1a)' },
+  signature: {
+    ...oneOf('v1', 'v1a', 'v2a'),
+    default: 'v1',
+    description: 'HMAC-SHA256 (v1) or ed25519 (v2a, or the older v1a)',
+  },
 } satisfies Fields<WebhookChoices>
 
 /** Fields that are only used when creating a webhook, as data. */

@@ -16,6 +16,7 @@ import { addReseal } from './reseal.ts'
 import { addRetention } from './retention.ts'
 import { addRing } from './ring.ts'
 import { addServe } from './serve.ts'
+import { addSources } from './sources/sources.ts'
 import { hasColors, createStyle } from './style.ts'
 import { addTail } from './tail.ts'
 import { addTypes } from './types/types.ts'
@@ -65,6 +66,7 @@ export function createProgram(cli: Cli): Command {
   addTypes(program, cli)
   addRetention(program, cli)
   addWebhooks(program, cli)
+  addSources(program, cli)
   addImport(program, cli)
   addTenants(program, cli)
   addAgents(program, cli)

@@ -19,7 +19,7 @@ const anyOffset = wholeNumber(0, Number.MAX_SAFE_INTEGER)
 type ListedState = WebhookDelivery['state'] | 'blocked'
 type Place = { offset: number } | { time: Date }
 
-/** `millrace webhooks pause | resume | test | rotate-secret | seek | redrive | retry | deliveries | attempts | trace` */
+/** `millrace webhooks pause | resume | test | challenge | rotate-secret | seek | redrive | retry | deliveries | attempts | trace` */
 export function addWebhookActions(webhooks: Command, cli: Cli): void {
   const action = (
     name: string,
@@ -46,6 +46,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     },
   )
   action('test', 'Send a signed test event now, and print the response. Fails unless it is a 2xx.', sendTest)
+  action('challenge', 'Ask the endpoint to prove that it has the secret. Fails unless it does.', challenge)
   action(
     'rotate-secret',
     'Create a new signing secret, which is printed only once. The old one keeps signing for a while.',
@@ -103,6 +104,13 @@ async function sendTest({ client, options, json, done, style, cli }: Call, id: s
   const line = `delivered: ${what}, in ${durationMs} ms${body}`
   if (delivered || json) done(outcome, line)
   else cli.io.stdout.write(`${style.red('✗')} not ${line}\n`)
+}
+
+async function challenge({ client, options, json, done, style, cli }: Call, id: string): Promise<void> {
+  const outcome = await client.webhooks.challenge(id, options)
+  if (!outcome.verified) cli.exitCode = 1
+  if (outcome.verified || json) done(outcome, 'verified: the endpoint has the secret')
+  else cli.io.stdout.write(`${style.red('✗')} not verified: ${cell(outcome.error)}\n`)
 }
 
 type RotateFlags = { secret?: string; overlapHours?: number }

@@ -13,6 +13,7 @@ import { createSend, jsonOf, segment } from './request.ts'
 import { createSchedules, type SchedulesClient } from './schedules.ts'
 import { readReceiver } from './receiver.ts'
 import { createSession, type SessionClient } from './session.ts'
+import { createSources, type SourcesClient } from './sources.ts'
 import { createStream, listStreams, type StreamClient } from './streams.ts'
 import { createTenants, type TenantsClient } from './tenants.ts'
 import {
@@ -50,6 +51,7 @@ export interface Client {
   /** The event types of streams, and their schemas. */
   readonly eventTypes: EventTypesClient
   readonly webhooks: WebhooksClient
+  readonly sources: SourcesClient
   readonly tenants: TenantsClient
   /** A queue by name. @throws INVALID_NAME */
   queue(name: string): QueueClient
@@ -111,6 +113,7 @@ export function createClient(options: ClientOptions): Client {
     streams: (options) => listStreams(send, options),
     eventTypes: createEventTypes(send),
     webhooks: createWebhooks(send),
+    sources: createSources(send),
     tenants: createTenants(send),
     queue: (name) => createQueue(send, name),
     queues: (options) => listQueues(send, options),

@@ -1,5 +1,6 @@
 import type {
   BlockedDelivery,
+  ChallengeOutcome,
   DeliveredEvent,
   EventDelivery,
   RotatedSecret,
@@ -57,6 +58,8 @@ export interface WebhookActions {
    * @throws CONFLICT if the server doesn't deliver webhooks
    */
   test(id: string, options?: CallOptions): Promise<TestOutcome>
+  /** Asks the endpoint to prove that it has the secret. Throws like `test`. */
+  challenge(id: string, options?: CallOptions): Promise<ChallengeOutcome>
   /**
    * Creates a new secret. The old one also signs for `overlapMs`: 0 to 7 days, default 24 hours.
    *
@@ -130,12 +133,13 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       path: `${item(id)}/${action}`,
       body: bodyOf(body),
       signal: options.signal,
-      ...(action === 'test' ? { waitMs: longestAttemptMs } : {}),
+      ...(action === 'test' || action === 'challenge' ? { waitMs: longestAttemptMs } : {}),
     })
   return {
     pause: async (id, options) => jsonOf(await post(id, 'pause', options)),
     resume: async (id, options) => jsonOf(await post(id, 'resume', options)),
     test: async (id, options) => jsonOf(await post(id, 'test', options)),
+    challenge: async (id, options) => jsonOf(await post(id, 'challenge', options)),
     async rotateSecret(id, { signal, ...rotation } = {}) {
       return jsonOf(await post(id, 'rotate-secret', { signal }, rotation))
     },

@@ -5,7 +5,7 @@ import { pathBelow, problemsBelow } from '../http/base-path.ts'
 import { dataLimits, readBody } from '../http/body.ts'
 import { plainHeaders, readablePath } from '../http/app.ts'
 import { executionOf } from '../http/execution-of.ts'
-import { findRoute, needsKey } from '../http/find-route.ts'
+import { findRoute, needsKey, type FoundRoute } from '../http/find-route.ts'
 import { crossOrigin } from '../http/cross-origin.ts'
 import { asMillraceError, logFailure, problemResponse } from '../http/problem.ts'
 import { fromUrlText } from '../http/signature.ts'
@@ -14,6 +14,7 @@ import { invalidInput, MillraceError } from '../errors/millrace-error.ts'
 import type { Ports } from '../ports/ports.ts'
 import { sleep } from '../ports/sleep.ts'
 import type { Tenant, TenantPage } from '../api/tenant.ts'
+import { findStoredSources } from '../inbound/read-sources.ts'
 import { countKeysOf } from '../keys/count-keys.ts'
 import {
   databaseNamed,
@@ -79,6 +80,10 @@ export function createFront(options: FrontOptions): DatabaseApp {
       if (needsKey(request.method, path)) return api.fetch(request, ...rest)
       const found = findRoute(request.method, path)
       try {
+        if (found?.name === 'POST /in/:name')
+          return await followSource(options, found, async (name) =>
+            (await appOf(name)).fetch(request.clone(), ...rest),
+          )
         const name =
           found?.route.database === 'tenant'
             ? await homeOfAgent(options, request, found.params.key)
@@ -136,7 +141,8 @@ async function route(options: FrontOptions, c: Context<Granted>): Promise<Respon
   const { sharedApp } = options
   if (sharedApp !== undefined && grant.tenant === null && (await changesShared(databases, request, tags)))
     return send({ ...options, appOf: () => sharedApp }, c, homeOf(databases)[0], request)
-  const answer = await (isChosen ? send(options, c, named, request) : followTenant(options, c, request, tags))
+  const sendTo: SendTo = (name) => send(options, c, name, request)
+  const answer = await (isChosen ? sendTo(named) : followTenant(options, sendTo, request, tags))
   return answer.ok && method !== 'HEAD' ? finish(options, c, request, answer) : answer
 }
 
@@ -216,18 +222,30 @@ async function endElsewhere({ databases, ports }: FrontOptions, key: string): Pr
 
 const known = (tags: readonly (string | null)[]): string[] => tags.filter((tag) => tag !== null)
 
+/** Sends a request to the app of a database. */
+type SendTo = (database: string) => Promise<Response>
+
+/** Sources are in the home database, which refuses the event if the source's tenant lives in another one. */
+async function followSource(options: FrontOptions, found: FoundRoute, sendTo: SendTo): Promise<Response> {
+  const [homeName, home] = homeOf(options.databases)
+  const answer = await sendTo(homeName)
+  if (answer.ok || !(await codeOf(answer)).startsWith('TENANT_')) return answer
+  const [source] = await findStoredSources(home, [decodeURIComponent(found.params.name!)])
+  return followTenant(options, sendTo, { found }, [source?.tenant ? await tenantTag(source.tenant) : null])
+}
+
 /** Sends a request to the tenant's database, and again to the new one if the tenant has just moved. */
 async function followTenant(
   options: FrontOptions,
-  c: Context<Granted>,
-  request: ReadRequest,
+  sendTo: SendTo,
+  request: Pick<ReadRequest, 'found'>,
   tags: readonly (string | null)[],
 ): Promise<Response> {
   const { clock } = options.ports
   const endAt = clock.now() + movingMs
   if (request.found?.route.database !== 'tenant events') options.directory.forget(known(tags))
   for (let name = await placeOf(options, tags); ;) {
-    const answer = await send(options, c, name, request)
+    const answer = await sendTo(name)
     const mayHaveMoved = known(tags).length > 0 && [404, 409, 503].includes(answer.status)
     const code = mayHaveMoved ? await codeOf(answer) : ''
     const refused = code.startsWith('TENANT_')

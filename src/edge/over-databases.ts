@@ -22,7 +22,7 @@ import { sendTimer } from './timers.ts'
 import { readWakes, runNow, wakeQueueOf, type Wake, type Wakes } from './wake-queue.ts'
 
 /** What the apps of several databases share. Absent if there is only one. */
-export type SharedOptions = Pick<AppOptions, 'gate' | 'databases' | 'onNewWork'>
+export type SharedOptions = Pick<AppOptions, 'gate' | 'home' | 'databases' | 'onNewWork'>
 
 /** With fewer requests, a run on one database gets nothing done. */
 const leastRequests = 20
@@ -91,7 +91,7 @@ async function openFleet(given: OverDatabases, env: Environment): Promise<Fleet>
       const site = withLimits(sites.get(name)!, { requests: requests - requestsForRouting })
       context.executionCtx.waitUntil(deliverWritten(site, { streamIds }))
     }
-    share(own, name, { gate, databases: states, onNewWork })
+    share(own, name, { gate, home, databases: states, onNewWork })
     sites.set(name, await partsOf(own))
   }
   const { requests, connections } = sites.get(homeName)!.limits

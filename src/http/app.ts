@@ -19,6 +19,7 @@ import { keyHandlers } from './handlers/keys.ts'
 import { metricsHandlers } from './handlers/metrics.ts'
 import { overviewHandlers } from './handlers/overview.ts'
 import { sessionHandlers } from './handlers/sessions.ts'
+import { sourceHandlers } from './handlers/sources.ts'
 import { streamHandlers } from './handlers/streams.ts'
 import { tenantHandlers } from './handlers/tenants.ts'
 import { tokenHandlers } from './handlers/tokens.ts'
@@ -91,6 +92,7 @@ function coreHandlers(options: AppOptions, gate: Gate): Handlers<typeof coreRout
     ...webhookHandlers(options),
     ...webhookActionHandlers(options),
     ...webhookLogHandlers(options),
+    ...sourceHandlers(options),
     ...tenantHandlers(options, gate),
     ...channelHandlers(options),
     ...tokenHandlers(options),

@@ -42,12 +42,22 @@ export async function readBody(
     if (request.body !== null) await discard(request.body.getReader())
     throw tooLarge('body', options.maxBytes)
   }
-  const bytes = await collect(request.body, options.maxBytes)
+  const bytes = await collect(request.body, options.maxBytes, discard)
   try {
     return { mediaType, text: new TextDecoder('utf-8', { fatal: true }).decode(bytes) }
   } catch {
     throw new MillraceError('BAD_REQUEST', 'the body is not valid UTF-8', { details: { field: 'body' } })
   }
+}
+
+/**
+ * Reads the body of a request that anybody can send. One that is over the limit is rejected at once.
+ *
+ * @throws BODY_TOO_LARGE, BAD_REQUEST
+ */
+export async function readBytes(request: Request, maxBytes: number): Promise<Uint8Array> {
+  if (Number(request.headers.get('content-length')) > maxBytes) throw tooLarge('body', maxBytes)
+  return collect(request.body, maxBytes)
 }
 
 /**
@@ -103,7 +113,11 @@ function unsupported(field: string, problem: string): MillraceError {
   return new MillraceError('UNSUPPORTED_MEDIA_TYPE', problem, { details: { field } })
 }
 
-async function collect(body: ReadableStream<Uint8Array> | null, maxBytes: number): Promise<Uint8Array> {
+async function collect(
+  body: ReadableStream<Uint8Array> | null,
+  maxBytes: number,
+  onExcess?: typeof discard,
+): Promise<Uint8Array> {
   if (body === null) return new Uint8Array()
   const reader = body.getReader()
   const chunks: Uint8Array[] = []
@@ -113,7 +127,7 @@ async function collect(body: ReadableStream<Uint8Array> | null, maxBytes: number
     if (done) return joinBytes(chunks, size)
     size += value.byteLength
     if (size > maxBytes) {
-      await discard(reader)
+      await onExcess?.(reader)
       throw tooLarge('body', maxBytes)
     }
     chunks.push(value)

@@ -3,6 +3,7 @@ import type { DatabaseState } from '../api/databases.ts'
 import type { Health } from '../api/health.ts'
 import type { Route } from '../api/routes/route.ts'
 import type { Db } from '../db/port.ts'
+import type { DeclaredSources } from '../inbound/known-sources.ts'
 import type { Ports } from '../ports/ports.ts'
 import type { AttachWaker } from '../ports/waker.ts'
 import type { Written } from '../ports/written.ts'
@@ -78,6 +79,10 @@ export interface AppOptions {
    * database.
    */
   gate?: Gate
+  /** @internal With several databases: the home database, which has the sources. */
+  home?: Db
+  /** @internal The sources of `millrace/app`. */
+  sources?: DeclaredSources
   /** The response of /v1/databases. Default: empty, because there is only one. */
   databases?: () => DatabaseState[]
   /** The report of /readyz. Default: whether the database answers and has its tables. */

@@ -18,7 +18,8 @@ export type Handler<Name, Result = Response> = (
 /** What a handler returns if its route wakes a stream. */
 export interface Appended {
   response: Response
-  streamId: number
+  /** Null: the request had no event. */
+  streamId: number | null
 }
 
 /** What a handler can return if its route wakes queue targets: without a target, nobody is woken. */
@@ -72,8 +73,9 @@ export function resource<Declared extends Routes>(
 function respond(context: Context, { wakes }: Route, result: AnyResult, host?: Host): Response {
   const response = 'response' in result ? result.response : result
   if ('hasTarget' in result && !result.hasTarget) return response
-  if (host !== undefined && wakes !== 'nothing' && response.ok) {
-    const streamIds = 'streamId' in result ? [result.streamId] : 'all'
+  const streamId = 'streamId' in result ? result.streamId : undefined
+  if (streamId !== null && host !== undefined && wakes !== 'nothing' && response.ok) {
+    const streamIds = streamId === undefined ? 'all' : [streamId]
     notifyHost(host.ports, host.onNewWork, { wakes, streamIds, context })
   }
   return response

@@ -37,7 +37,7 @@ export interface ApiSetup {
    */
   local?: boolean
   /** Additional options of the app, which it shares with those of other databases. */
-  more?: Pick<AppOptions, 'gate' | 'databases'>
+  more?: Pick<AppOptions, 'gate' | 'home' | 'databases'>
   /** Wraps the API behind the console. */
   front?: (api: Pick<Hono, 'fetch'>) => Pick<Hono, 'fetch'>
 }

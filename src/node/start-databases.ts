@@ -160,7 +160,7 @@ async function createApi(fleet: Fleet): Promise<Omit<StartedProcess, 'database'>
     }))
   const setupOf = (name: string): ApiSetup => ({
     ...{ ...partsOf(fleet, name), ports, running: runningOf(fleet, name) },
-    more: { gate, databases: states },
+    more: { gate, home, databases: states },
   })
   const apps = new Map<string, ReturnType<typeof createApiApp>>()
   const appOf = (name: string, ofHome: DatabaseApp): DatabaseApp => {

@@ -16,6 +16,8 @@ export const {
   offsets,
   publishKeys,
   horizonMarks,
+  sources,
+  sourceRejections,
   webhooks,
   webhookLeases,
   webhookSecrets,

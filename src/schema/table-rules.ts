@@ -57,6 +57,9 @@ export const tableRules: Record<TableKey, TableRule> = {
   offsets: { adopt: 'keep', erase: 'delete', move: 'move' },
   publishKeys: { adopt: 'keep', erase: 'delete', move: 'move' },
   horizonMarks: { adopt: 'keep', erase: 'none', move: 'stay' },
+  // they send nothing, and those of all tenants are in the home database
+  sources: { adopt: 'keep', erase: 'delete', move: 'stay' },
+  sourceRejections: { adopt: 'clear', erase: 'delete', move: 'stay' },
   webhooks: { adopt: 'change', erase: 'delete', move: 'move' },
   // claims delete a row once its leases have ended
   webhookLeases: { adopt: 'keep', erase: 'none', move: 'stay' },

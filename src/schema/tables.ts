@@ -6,6 +6,7 @@ import { lockTables } from './lock-tables.ts'
 import { assertSchemaName } from './names.ts'
 import { queueTables } from './queue-tables.ts'
 import { scheduleTables } from './schedule-tables.ts'
+import { sourceTables } from './source-tables.ts'
 import { streamTables } from './stream-tables.ts'
 import { tenantTables } from './tenant-tables.ts'
 import { watchTables } from './watch-tables.ts'
@@ -39,6 +40,7 @@ function makeTables(schemaName: string) {
     ...installationTables(schema),
     ...streamTables(schema),
     ...watchTables(schema),
+    ...sourceTables(schema),
     ...webhookTables(schema),
     ...tenantTables(schema),
     ...lockTables(schema),

@@ -21,7 +21,7 @@ export function webhookTables(schema: PgSchema) {
       format: text('format', {
         enum: ['standard', 'raw', 'cloudevents', 'cloudevents-binary', 'mcp'],
       }).notNull(),
-      signature: text('signature', { enum: ['v1', 'v1a'] }).notNull(),
+      signature: text('signature', { enum: ['v1', 'v1a', 'v2a'] }).notNull(),
       state: text('state', { enum: ['active', 'paused', 'disabled'] }).notNull(),
       /** Why the webhook is disabled, for people to read. */
       stateReason: text('state_reason'),

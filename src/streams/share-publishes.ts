@@ -79,7 +79,7 @@ async function appendPlaces(
  * Errors that Postgres reports for a single value before it stores anything: it is invalid, breaks a constraint or
  * is nested too deeply, or its tenant belongs to another database.
  */
-function isOnesFault(error: unknown): boolean {
+export function isOnesFault(error: unknown): boolean {
   if (!isMillraceError(error)) return false
   return error.code.startsWith('TENANT_') || /^(22|23|54001)/.test(String(error.details.sqlState))
 }

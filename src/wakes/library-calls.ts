@@ -31,6 +31,7 @@ export const libraryCalls = {
     delete: 'nothing',
     pause: 'nothing',
     test: 'nothing',
+    challenge: 'nothing',
     deliveries: 'nothing',
     delivery: 'nothing',
     eventDeliveries: 'nothing',
@@ -79,6 +80,7 @@ export const libraryCalls = {
     pause: 'nothing',
   },
   eventTypes: { list: 'nothing', set: 'nothing', remove: 'nothing' },
+  sources: { put: 'nothing', get: 'nothing', list: 'nothing', delete: 'nothing' },
   keys: { create: 'nothing', list: 'nothing', revoke: 'nothing' },
   lock: {
     tryAcquire: 'nothing',

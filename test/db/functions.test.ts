@@ -72,6 +72,7 @@ const withoutSearchPath: Record<string, string> = {
   announce_wake: 'runs for every publish and send, and nearly always finds that there is nothing to do',
   publish: 'commits, which Postgres forbids where there are settings',
   publish_to_topic: 'commits',
+  receive: 'commits',
   send: 'commits',
   key_lock: 'is inlined into queries that call it for each row',
   stream_lock_key: 'is inlined',
@@ -295,6 +296,9 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('forget_deliveries', 1, [2])
 
     await call('ensure_stream', 'other')
+    await call('put_source', '{"name":"in","provider":"stripe","stream":"in","tenant":"y"}', '{}')
+    await call('append_received', 'in', null, 'in', 'y', ['a'], ['t'], ['1'], null)
+    await run('call', 'receive', ['in', null, 'in', 'y', ['a', 'b'], ['t', 't'], ['1', '2'], null])
     await call('raise_offsets', 100)
     await call('join_installation', 'home', null, null)
     await call('append', 's', ...event, null, null, ['x'])

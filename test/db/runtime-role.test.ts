@@ -183,6 +183,7 @@ describe('a role with less', () => {
       expect(await missingGrants(store.db)).toEqual([
         'EXECUTE on routine announce_wake_now',
         'EXECUTE on routine append',
+        'EXECUTE on routine append_received',
         'EXECUTE on routine begin_departure',
         'EXECUTE on routine continue_offsets',
         'EXECUTE on routine database_identity',

@@ -11,6 +11,8 @@ const ofTheServer = [
   ...['GET /.well-known/oauth-protected-resource', 'GET /.well-known/oauth-protected-resource/mcp'],
   // several databases are one installation to servers only
   'GET /v1/databases',
+  // called by providers
+  ...['POST /in/:name', 'GET /in/:name'],
   // signed with the server's root key
   ...['POST /v1/tokens', 'POST /v1/portal-links'],
 ]
@@ -49,6 +51,7 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'POST /v1/webhooks/:id/pause': webhooks.pause,
   'POST /v1/webhooks/:id/resume': webhooks.resume,
   'POST /v1/webhooks/:id/test': webhooks.test,
+  'POST /v1/webhooks/:id/challenge': webhooks.challenge,
   'POST /v1/webhooks/:id/rotate-secret': webhooks.rotateSecret,
   'POST /v1/webhooks/:id/seek': webhooks.seek,
   'POST /v1/webhooks/:id/redrive': webhooks.redrive,
@@ -57,6 +60,10 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'GET /v1/streams/:stream/events/:offset/deliveries': webhooks.eventDeliveries,
   'POST /v1/webhooks/:id/deliveries/:offset/retry': webhooks.retry,
   'GET /v1/webhooks/:id/attempts': webhooks.attempts,
+  'GET /v1/sources': store.sources.list,
+  'GET /v1/sources/:name': store.sources.get,
+  'PUT /v1/sources/:name': store.sources.put,
+  'DELETE /v1/sources/:name': store.sources.delete,
   'GET /v1/tenants': tenants.list,
   'GET /v1/tenants/:tenant': tenants.get,
   'PUT /v1/tenants/:tenant': tenants.put,

@@ -4,6 +4,7 @@ import { Link, Outlet, type LinkProps } from '@tanstack/react-router'
 import IconBolt from '@tabler/icons-react/icons/IconBolt'
 import IconBuilding from '@tabler/icons-react/icons/IconBuilding'
 import IconCalendarTime from '@tabler/icons-react/icons/IconCalendarTime'
+import IconInbox from '@tabler/icons-react/icons/IconInbox'
 import IconKey from '@tabler/icons-react/icons/IconKey'
 import IconLayoutDashboard from '@tabler/icons-react/icons/IconLayoutDashboard'
 import IconLock from '@tabler/icons-react/icons/IconLock'
@@ -31,6 +32,7 @@ const DatabaseSelect = lazy(async () => ({
 const places = [
   { to: '/', label: 'Overview', Icon: IconLayoutDashboard, scopes: ['manage', 'read'] },
   { to: '/streams', label: 'Streams', Icon: IconTimeline, scopes: ['read'] },
+  { to: '/sources', label: 'Sources', Icon: IconInbox, scopes: ['manage', 'read'] },
   { to: '/webhooks', label: 'Webhooks', Icon: IconBolt, scopes: ['manage'], isForTenants: true },
   { to: '/tenants', label: 'Tenants', Icon: IconBuilding, scopes: ['manage'] },
   { to: '/queues', label: 'Queues', Icon: IconStack2, scopes: ['read'] },

@@ -17,6 +17,7 @@ import { queueRoutes } from './queues.ts'
 import { testReceiverRoutes } from './receiver.ts'
 import { scheduleRoutes } from './schedules.ts'
 import { sessionRoutes } from './sessions.ts'
+import { sourceRoutes } from './sources.ts'
 import { streamRoutes } from './streams.ts'
 import { tenantRoutes } from './tenants.ts'
 import { tokenRoutes } from './tokens.ts'
@@ -41,6 +42,7 @@ export const coreRoutes = {
   ...webhookRoutes,
   ...webhookActionRoutes,
   ...webhookLogRoutes,
+  ...sourceRoutes,
   ...tenantRoutes,
   ...channelRoutes,
   ...tokenRoutes,

@@ -1,5 +1,5 @@
 import { nothing, rotationBody, seekBody, sinceBody } from '../bodies.ts'
-import { boolean, integer, named, object, text, time } from '../json-schema.ts'
+import { boolean, integer, named, object, orNull, text, time } from '../json-schema.ts'
 import { none, ok, type Routes } from './route.ts'
 
 export const webhookActionRoutes = {
@@ -32,6 +32,16 @@ export const webhookActionRoutes = {
     body: nothing,
     optional: true,
     answers: ok({ ...object({ delivered: boolean, durationMs: integer }), additionalProperties: true }),
+  },
+  'POST /v1/webhooks/:id/challenge': {
+    summary: 'Ask the endpoint to prove that it has the secret',
+    scopes: ['manage'],
+    callers: ['keys', 'tenant keys', 'portal tokens'],
+    database: 'tenant',
+    wakes: 'nothing',
+    body: nothing,
+    optional: true,
+    answers: ok(object({ verified: boolean, error: orNull(text) })),
   },
   'POST /v1/webhooks/:id/rotate-secret': {
     summary: 'Create a new secret. The old one keeps signing for a while',

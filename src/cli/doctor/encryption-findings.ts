@@ -18,7 +18,7 @@ export async function encryption(db: Db, settings: Settings): Promise<Finding[]>
   const unreadable = await countUnreadable(db, sealer?.keyIds ?? [])
   if (unreadable > 0) {
     const key = sealer === null ? 'is not set' : 'is not the key they were encrypted with'
-    const text = `MILLRACE_ENCRYPTION_KEY ${key}. Signing secrets that cannot be decrypted: ${unreadable}; nothing is delivered to their webhooks and queue targets`
+    const text = `MILLRACE_ENCRYPTION_KEY ${key}. Signing secrets that cannot be decrypted: ${unreadable}; nothing is delivered to their webhooks and queue targets, and their sources accept nothing`
     return [{ level: 'fail', topic, text }]
   }
   if (sealer !== null) return []

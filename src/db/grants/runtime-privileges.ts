@@ -28,6 +28,8 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   offsets: ['SELECT', 'INSERT', 'UPDATE'],
   publishKeys: ['SELECT', 'UPDATE', 'DELETE'],
   horizonMarks: all,
+  sources: all,
+  sourceRejections: ['SELECT', 'INSERT', 'UPDATE'],
   webhooks: all,
   webhookLeases: all,
   webhookSecrets: all,

@@ -7,15 +7,15 @@ import type { Granted } from '../access.ts'
 import { readJsonObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { issuePortalLink, issueToken, type Issuer } from '../issue-token.ts'
+import { publicUrlOf } from '../public-url.ts'
 import type { Handlers } from '../resource.ts'
-import { isHttps } from '../session.ts'
 import { ownTenant, viewOf } from '../tenant-view.ts'
 
 /**
  * `POST /v1/tokens` for browsers that follow a stream, `POST /v1/portal-links` for customers. Neither is stored.
  */
 export function tokenHandlers(options: AppOptions): Handlers<typeof tokenRoutes> {
-  const { db, rootKey, ports, basePath = '' } = options
+  const { db, rootKey, ports } = options
   return {
     async 'POST /v1/tokens'(c) {
       const given = parseBody(tokenBody, await readJsonObject(c.req.raw))
@@ -27,18 +27,11 @@ export function tokenHandlers(options: AppOptions): Handlers<typeof tokenRoutes>
     async 'POST /v1/portal-links'(c) {
       const body = parseBody(portalLinkBody, await readJsonObject(c.req.raw))
       const tenant = ownTenant(viewOf(c), body.tenant)
-      const publicUrl = options.publicUrl ?? `${ownAddress(c)}${basePath}`
-      return c.json(await issuePortalLink(issuerOf(c), { ...body, tenant }, publicUrl), 201)
+      return c.json(await issuePortalLink(issuerOf(c), { ...body, tenant }, publicUrlOf(c, options)), 201)
     },
   }
 
   function issuerOf(c: object): Issuer {
     return { db, rootKey, clock: ports.clock, issuer: (c as Context<Granted>).get('subject') ?? 'root' }
   }
-}
-
-/** The address at which the request arrived. */
-function ownAddress(c: Context): string {
-  const { host } = new URL(c.req.url)
-  return `${isHttps(c) ? 'https' : 'http'}://${host}`
 }

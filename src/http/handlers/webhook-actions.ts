@@ -1,15 +1,15 @@
 import { nothing, rotationBody, seekBody, sinceBody } from '../../api/bodies.ts'
-import type { TestOutcome } from '../../api/delivery.ts'
 import type { Described, Schema } from '../../api/json-schema.ts'
 import { parseBody } from '../../api/parse-body.ts'
 import type { webhookActionRoutes } from '../../api/routes/webhook-actions.ts'
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
+import { challengeWebhook } from '../../webhooks/registry/challenge-webhook.ts'
 import { getWebhook } from '../../webhooks/registry/get-webhook.ts'
 import { redriveWebhook, retryDelivery, retryWebhook } from '../../webhooks/registry/redrive.ts'
 import { rotateSecret } from '../../webhooks/registry/rotate-secret.ts'
 import { seekWebhook, type SeekTarget } from '../../webhooks/registry/seek-webhook.ts'
 import { pauseWebhook, resumeWebhook } from '../../webhooks/registry/set-state.ts'
-import { testWebhook } from '../../webhooks/registry/test-webhook.ts'
+import { testWebhook, type ProbeParts } from '../../webhooks/registry/test-webhook.ts'
 import { readOptionalObject } from '../body.ts'
 import { notifyHost, type AppOptions } from '../context.ts'
 import { integerOf } from '../query.ts'
@@ -27,7 +27,12 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
     'POST /v1/webhooks/:id/resume': act(options, nothing, async (id, _, { view }) =>
       shownWebhook(view, await resumeWebhook(db, id)),
     ),
-    'POST /v1/webhooks/:id/test': act(options, nothing, (id, _, { signal }) => sendTest(options, id, signal)),
+    'POST /v1/webhooks/:id/test': act(options, nothing, (id, _, { signal }) =>
+      testWebhook(db, id, probeParts(options, signal)),
+    ),
+    'POST /v1/webhooks/:id/challenge': act(options, nothing, (id, _, { signal }) =>
+      challengeWebhook(db, id, { ...probeParts(options, signal), sealer }),
+    ),
     'POST /v1/webhooks/:id/rotate-secret': act(options, rotationBody, (id, rotation) =>
       rotateSecret(db, id, rotation, { sealer, clock }),
     ),
@@ -61,14 +66,10 @@ function act<Body>(options: AppOptions, schema: Schema<Body>, run: Action<Body>)
   }
 }
 
-async function sendTest(
-  { db, delivery, ports }: AppOptions,
-  id: string,
-  signal: AbortSignal,
-): Promise<TestOutcome> {
+function probeParts({ delivery, ports }: AppOptions, signal: AbortSignal): ProbeParts {
   if (delivery === undefined)
     throw new MillraceError('CONFLICT', 'this server does not deliver webhooks, so it cannot send a test')
-  return testWebhook(db, id, { delivery, clock: ports.clock, signal })
+  return { delivery, clock: ports.clock, signal }
 }
 
 function targetOf({ offset, time }: Described<typeof seekBody>, { offsets }: View): SeekTarget {

@@ -21,6 +21,7 @@ import { scopes } from '../../api/key.ts'
 import { activityFields } from '../../api/activity.ts'
 import { queueSettings } from '../../api/queue.ts'
 import { overviewFields } from '../../api/overview.ts'
+import { servedSource, sourceInput } from '../../api/source.ts'
 import { erasure, shownTenant, tenantBody } from '../../api/tenant.ts'
 import { portalSettings } from '../../api/token.ts'
 import { shownWebhook, webhookChange, webhookInput } from '../../api/webhook.ts'
@@ -34,6 +35,8 @@ export const components: Record<string, Schema> = {
     description: 'RFC 9457; `code` is stable. See /errors/{code}.',
     additionalProperties: true,
   },
+  Source: object(servedSource),
+  SourceInput: sourceInput,
   NewEvent: body({
     type: text,
     data: anyJson,

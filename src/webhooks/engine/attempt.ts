@@ -25,7 +25,7 @@ export interface Delivery {
 /** The recipient of a request. */
 export type Addressee = Pick<
   ClaimedWebhook,
-  'id' | 'url' | 'headers' | 'headerPrefix' | 'timeoutMs' | 'secrets' | 'signer'
+  'id' | 'url' | 'headers' | 'headerPrefix' | 'timeoutMs' | 'secrets' | 'signature' | 'signer'
 >
 
 /** Messages to agents that aren't events. Source: MCP Events (SEP-3415), "Non-event webhook bodies". */
@@ -200,12 +200,14 @@ function createIsoText(): (time: Date) => string {
 /** Never throws: the promise is rejected if a secret can't be decrypted. */
 function makeSigner(
   { createSigner, sealer }: DeliveryOptions,
-  { id, secrets }: Addressee,
+  { id, secrets, signature }: Addressee,
 ): Signer | Promise<Signer> {
   try {
     const opened = secrets.map(({ sealed }) => openSecret(sealer, sealed, id))
     const texts = opened.filter((secret) => typeof secret === 'string')
-    return texts.length === opened.length ? createSigner(texts) : Promise.all(opened).then(createSigner)
+    const endpointId = signature === 'v2a' ? id : undefined
+    if (texts.length === opened.length) return createSigner(texts, endpointId)
+    return Promise.all(opened).then((all) => createSigner(all, endpointId))
   } catch (error) {
     return Promise.reject(error)
   }

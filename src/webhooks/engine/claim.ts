@@ -5,6 +5,7 @@ import { fixedStatement } from '../../db/fixed-statement.ts'
 import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
 import type { WebhookFormat } from '../sending/format.ts'
+import type { SignatureVersion } from '../signing/secrets.ts'
 import type { Signer } from '../signing/sign.ts'
 import type { Settled } from './progress.ts'
 
@@ -89,6 +90,8 @@ export interface ClaimedWebhook {
   dueInMs: number | null
   /** All secrets that sign, the current one first. */
   secrets: { id: string; sealed: string }[]
+  /** Without it, the kind of the secrets decides between v1 and v1a. */
+  signature?: SignatureVersion | undefined
   /** Made from the secrets for the first request. */
   signer?: Signer | Promise<Signer> | undefined
   /** Milliseconds until the first secret or the webhook itself expires; null: none of them expires. */
@@ -257,6 +260,7 @@ export function readWebhooks(json: string): ClaimedWebhook[] {
       settled: lists.settled[n]!,
       dueInMs: lists.dueInMs[n]!,
       secrets: [],
+      signature: lists.signature?.[n],
       signer: undefined,
       secretsForMs: lists.expiresInMs[n]!,
       version: lists.version[n]!,

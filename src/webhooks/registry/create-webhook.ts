@@ -5,6 +5,7 @@ import { executorFor, type Db, type Executor, type TxOption } from '../../db/por
 import { qualified, runQuery } from '../../db/run.ts'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import type { Sealer } from '../sealing/seal.ts'
+import type { SignatureVersion } from '../signing/secrets.ts'
 import { signingSecret } from './signing-secret.ts'
 import { sealSecret } from '../sealing/stored-secret.ts'
 import type { TargetPolicy } from '../sending/target-url.ts'
@@ -58,7 +59,7 @@ export async function createWebhook(
 /** Generated values for a new webhook. */
 interface Made {
   id: string
-  signature: 'v1' | 'v1a'
+  signature: SignatureVersion
   /** The secret as it is stored. */
   sealed: string
   agent: NewSubscription | undefined

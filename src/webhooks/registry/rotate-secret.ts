@@ -10,6 +10,7 @@ import type { Clock } from '../../ports/ports.ts'
 import { noWebhook } from './get-webhook.ts'
 import { announced, secretRotated, wakeOfAnnounced } from './operational-events.ts'
 import type { Sealer } from '../sealing/seal.ts'
+import type { SignatureVersion } from '../signing/secrets.ts'
 import { signingSecret } from './signing-secret.ts'
 import { sealSecret } from '../sealing/stored-secret.ts'
 import { isWebhookId } from './webhook-id.ts'
@@ -65,9 +66,9 @@ export async function rotateSecret(
   }
 }
 
-async function signatureOf(on: Executor, id: string): Promise<'v1' | 'v1a'> {
+async function signatureOf(on: Executor, id: string): Promise<SignatureVersion> {
   if (!isWebhookId(id)) throw noWebhook()
-  const [row] = await runQuery<{ signature: 'v1' | 'v1a' }>(
+  const [row] = await runQuery<{ signature: SignatureVersion }>(
     on,
     sql`select w.signature from ${on.tables.webhooks} w where w.id = ${id}::text`,
   )

@@ -1,12 +1,18 @@
 import type { WebhookInput } from '../../api/webhook.ts'
-import { badSecret, generateSecret, parseSigningSecret, publicKeyOf } from '../signing/secrets.ts'
+import {
+  badSecret,
+  generateSecret,
+  parseSigningSecret,
+  publicKeyOf,
+  type SignatureVersion,
+} from '../signing/secrets.ts'
 import { createSigner } from '../signing/sign.ts'
 
 /** The secret of a new webhook. */
 export interface SigningSecret {
-  version: 'v1' | 'v1a'
+  version: SignatureVersion
   secret: string
-  /** For v1a: the key that receivers verify with. */
+  /** For v1a and v2a: the key that receivers verify with. */
   publicKey: string | null
 }
 
@@ -24,8 +30,8 @@ export async function signingSecret(
     return { version, ...(await generateSecret(version)) }
   }
   const { version } = parseSigningSecret(secret)
-  if (signature !== null && signature !== version)
+  if (signature !== null && (signature === 'v1') !== (version === 'v1'))
     throw badSecret(`is for ${version}, but signature says ${signature}`)
   await createSigner([secret])
-  return { version, secret, publicKey: await publicKeyOf(secret) }
+  return { version: signature ?? version, secret, publicKey: await publicKeyOf(secret) }
 }

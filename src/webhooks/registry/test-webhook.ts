@@ -6,12 +6,19 @@ import { qualified, runQuery } from '../../db/run.ts'
 import { foreignDatabase } from '../../db/translate-error.ts'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import type { Clock } from '../../ports/ports.ts'
-import { readWebhooks } from '../engine/claim.ts'
+import { readWebhooks, type ClaimedWebhook } from '../engine/claim.ts'
 import type { Delivery } from '../engine/attempt.ts'
 import { cancelOn } from '../sending/cancel.ts'
 import { noWebhook } from './get-webhook.ts'
 import type { SendResult } from '../sending/sender.ts'
 import { isWebhookId } from './webhook-id.ts'
+
+/** What is needed to send a request at once. */
+export interface ProbeParts {
+  delivery: (installationId: string) => Delivery
+  clock: Clock
+  signal: AbortSignal
+}
 
 /** The data of a test event. */
 const testData = '{"message":"This is a test event from Millrace. It is not part of any stream."}'
@@ -23,11 +30,18 @@ const testData = '{"message":"This is a test event from Millrace. It is not part
  * @throws NOT_FOUND; CONFLICT while its tenant is suspended; WRONG_ENVIRONMENT if the database belongs to another
  *   environment (W7)
  */
-export async function testWebhook(
+export async function testWebhook(db: Db, id: string, parts: ProbeParts): Promise<TestOutcome> {
+  const { result } = await sendProbe(db, id, parts, { type: 'millrace.test', dataText: testData })
+  return outcomeOf(result)
+}
+
+/** Sends an event that is in no stream, with more headers for the request. Throws like {@link testWebhook}. */
+export async function sendProbe(
   db: Db,
   id: string,
-  parts: { delivery: (installationId: string) => Delivery; clock: Clock; signal: AbortSignal },
-): Promise<TestOutcome> {
+  parts: ProbeParts,
+  { type, dataText, headers }: { type: string; dataText: string; headers?: Record<string, string> },
+): Promise<{ webhook: ClaimedWebhook; result: SendResult }> {
   if (!isWebhookId(id)) throw noWebhook()
   const { webhooks, installation } = db.tables
   const [row] = await runQuery<{
@@ -49,20 +63,21 @@ export async function testWebhook(
   // events never have negative offsets, and each test uses another one, because receivers drop duplicates
   const event = {
     offset: -now.getTime(),
-    type: 'millrace.test',
+    type,
     key: null,
     tenant: null,
-    dataText: testData,
+    dataText,
     headers: null,
   }
+  const webhook = readWebhooks(row.webhook)[0]!
   const result = await parts
     .delivery(row.installation_id)
     .attempt(
-      readWebhooks(row.webhook)[0]!,
+      { ...webhook, headers: { ...webhook.headers, ...headers } },
       { ...event, publishedAt: now, publishedUs: now.getTime() * 1000 },
       cancelOn(parts.signal),
     )
-  return outcomeOf(result)
+  return { webhook, result }
 }
 
 function outcomeOf(result: SendResult): TestOutcome {

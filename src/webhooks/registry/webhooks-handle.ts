@@ -1,4 +1,4 @@
-import type { DeliveredEvent, RotatedSecret, TestOutcome } from '../../api/delivery.ts'
+import type { ChallengeOutcome, DeliveredEvent, RotatedSecret, TestOutcome } from '../../api/delivery.ts'
 import type { CreatedWebhook, Webhook, WebhookChange, WebhookInput, WebhookPage } from '../../api/webhook.ts'
 import { assertJoined } from '../../db/open-transaction.ts'
 import type { Db, TxOption } from '../../db/port.ts'
@@ -11,6 +11,7 @@ import { createSealer, type Sealer } from '../sealing/seal.ts'
 import type { Sender } from '../sending/sender.ts'
 import type { TargetPolicy } from '../sending/target-url.ts'
 import { createSigner } from '../signing/sign.ts'
+import { challengeWebhook } from './challenge-webhook.ts'
 import { createWebhook } from './create-webhook.ts'
 import { deleteWebhook } from './delete-webhook.ts'
 import { getWebhook } from './get-webhook.ts'
@@ -22,7 +23,7 @@ import { redriveWebhook, retryDelivery } from './redrive.ts'
 import { rotateSecret, type Rotation } from './rotate-secret.ts'
 import { seekWebhook, type SeekTarget } from './seek-webhook.ts'
 import { pauseWebhook, resumeWebhook } from './set-state.ts'
-import { testWebhook } from './test-webhook.ts'
+import { testWebhook, type ProbeParts } from './test-webhook.ts'
 import { updateWebhook } from './update-webhook.ts'
 
 /** How to create webhooks. Use the same settings as the processes that deliver. */
@@ -58,6 +59,8 @@ export interface Webhooks {
   resume(id: string, options?: TxOption): Promise<Webhook>
   /** Sends a signed test event now. @throws CONFLICT without a `sender` */
   test(id: string, options?: { signal?: AbortSignal }): Promise<TestOutcome>
+  /** Asks the endpoint to prove that it has the secret. @throws CONFLICT without a `sender` */
+  challenge(id: string, options?: { signal?: AbortSignal }): Promise<ChallengeOutcome>
   /** Creates a new secret. The old one also signs for a while. */
   rotateSecret(id: string, rotation?: Rotation & TxOption): Promise<RotatedSecret>
   /** Moves the webhook to an offset, or to the first event at or after a time. Returns the offset. */
@@ -86,6 +89,19 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
   const sealerOf = createSealers(options)
   // in a transaction, no worker can know about the change yet, so there is nothing to wait for
   const waiting = (given: TxOption = {}) => (given.tx === undefined ? { clock: ports.clock } : given)
+  async function probeParts({ signal = new AbortController().signal } = {}): Promise<
+    ProbeParts & { sealer: Sealer | null }
+  > {
+    if (sender === undefined)
+      throw new MillraceError('CONFLICT', 'createMillrace needs webhooks.sender to send test events')
+    const sealer = await sealerOf()
+    return {
+      delivery: createDelivery({ sender, createSigner, sealer, ports }),
+      clock: ports.clock,
+      signal,
+      sealer,
+    }
+  }
   return {
     async create(input, given) {
       assertJoined(db.drizzle, given)
@@ -101,12 +117,8 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     delete: (id, given) => deleteWebhook(db, id, waiting(given)),
     pause: (id, given) => pauseWebhook(db, id, waiting(given)),
     resume: (id, given) => resumeWebhook(db, id, given),
-    async test(id, { signal = new AbortController().signal } = {}) {
-      if (sender === undefined)
-        throw new MillraceError('CONFLICT', 'createMillrace needs webhooks.sender to send test events')
-      const delivery = createDelivery({ sender, createSigner, sealer: await sealerOf(), ports })
-      return testWebhook(db, id, { delivery, clock: ports.clock, signal })
-    },
+    test: async (id, given) => testWebhook(db, id, await probeParts(given)),
+    challenge: async (id, given) => challengeWebhook(db, id, await probeParts(given)),
     async rotateSecret(id, { tx, ...rotation } = {}) {
       assertJoined(db.drizzle, { tx })
       return rotateSecret(db, id, rotation, { sealer: await sealerOf(), ...waiting({ tx }) })

@@ -4,7 +4,7 @@ import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
 
 /**
- * Counts webhooks that aren't disabled, and targets of queues, whose secret can't be decrypted here, because none
+ * Counts webhooks that aren't disabled, targets of queues and sources whose secret can't be decrypted here, because none
  * of the master keys fits. One statement.
  *
  * @param keyIds the `keyIds` of the sealer
@@ -21,6 +21,8 @@ export async function countUnreadable(db: Db, keyIds: readonly string[]): Promis
             where k.webhook_id = w.id and (k.expires_at is null or k.expires_at > now()) and ${isUnreadable(sql`k.sealed`)})
       ) + (
         select count(*) from ${db.tables.queues} q where ${isUnreadable(sql`q.target_secret`)}
+      ) + (
+        select count(*) from ${db.tables.sources} s where ${isUnreadable(sql`s.sealed`)}
       ))::integer as count`,
   )
   return row?.count ?? 0

@@ -11,7 +11,7 @@ export interface ResealReport {
   resealed: number
   /** Secrets that already were. */
   current: number
-  /** Webhooks and queues with a secret whose key isn't known here. It stays as it is. */
+  /** Webhooks, queues and sources with a secret whose key isn't known here. It stays as it is. */
   unreadable: string[]
 }
 
@@ -19,7 +19,7 @@ export interface ResealReport {
 const stepRows = 200
 
 /**
- * Encrypts all signing secrets of webhooks and queue targets again that use a previous master key or are
+ * Encrypts all signing secrets of webhooks, queue targets and sources again that use a previous master key or are
  * unencrypted. Two statements per step. You can stop and repeat it, and run it while workers deliver, as long as
  * they know the current key, too.
  */
@@ -45,8 +45,8 @@ export async function resealSecrets(
 interface StoredSecret {
   id: string
   /**
-   * The owner of the secret, which is its encryption context: the id of the webhook, or `queue` and the name of the
-   * queue.
+   * The owner of the secret, which is its encryption context: the id of the webhook, or `queue` or `source` and
+   * a name.
    */
   owner: string
   sealed: string
@@ -59,13 +59,15 @@ interface Resealed {
 }
 
 async function readSecrets(db: Db, after: string): Promise<StoredSecret[]> {
-  const { webhookSecrets, queues } = db.tables
+  const { webhookSecrets, queues, sources } = db.tables
   return runQuery<{ id: string; owner: string; sealed: string }>(
     db,
     sql`select s.id, s.owner, s.sealed from (
         select k.id, k.webhook_id as owner, k.sealed from ${webhookSecrets} k
         union all
         select 'queue ' || q.name, 'queue ' || q.name, q.target_secret from ${queues} q where q.target_secret is not null
+        union all
+        select 'source ' || o.name, 'source ' || o.name, o.sealed from ${sources} o where o.sealed is not null
       ) s where s.id > ${after}::text order by s.id limit ${stepRows}::integer`,
   )
 }
@@ -105,7 +107,11 @@ async function replaceSecrets(db: Db, made: readonly Resealed[]): Promise<number
       ), of_queues as (
         update ${db.tables.queues} q set target_secret = n.sealed
         from made n where 'queue ' || q.name = n.id and q.target_secret = n.old returning 1
-      ) select ((select count(*) from of_webhooks) + (select count(*) from of_queues))::text as count`,
+      ), of_sources as (
+        update ${db.tables.sources} o set sealed = n.sealed, version = gen_random_uuid()
+        from made n where 'source ' || o.name = n.id and o.sealed = n.old returning 1
+      ) select ((select count(*) from of_webhooks) + (select count(*) from of_queues)
+        + (select count(*) from of_sources))::text as count`,
   )
   return toNumber(row?.count)
 }

@@ -51,14 +51,21 @@ async function exchange(
   // destructured: some runtimes refuse to run fetch as a method of another object
   { fetch }: FetchSenderOptions,
   signal: AbortSignal,
-): Promise<Pick<SendAnswer, 'status' | 'retryAfter' | 'location' | 'body'>> {
+): Promise<Omit<SendAnswer, 'kind' | 'durationMs'>> {
   const headers = prepareHeaders(request.headers)
   // the type also allows shared memory, which we never pass
   const sent = request.body as string | Uint8Array<ArrayBuffer>
   const response = await fetch(url.href, { method: 'POST', headers, body: sent, redirect: 'manual', signal })
   const body = await readBody(response)
   const location = response.headers.get('location') ?? undefined
-  return { status: statusOf(response), retryAfter: response.headers.get('retry-after'), location, body }
+  const challengeResponse = response.headers.get('webhook-challenge-response') ?? undefined
+  return {
+    status: statusOf(response),
+    retryAfter: response.headers.get('retry-after'),
+    location,
+    challengeResponse,
+    body,
+  }
 }
 
 /** Runtimes that follow the Fetch standard report a redirect as status 0. */

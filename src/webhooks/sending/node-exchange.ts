@@ -46,6 +46,7 @@ export class Exchange implements Dispatcher.DispatchHandler {
   #status = 0
   #retryAfter: string | null = null
   #location: string | undefined
+  #challengeResponse: string | undefined
   #encoding: string | null = null
 
   constructor(request: SendRequest, shared: Exchanges) {
@@ -86,6 +87,7 @@ export class Exchange implements Dispatcher.DispatchHandler {
     this.#status = status
     this.#retryAfter = firstOf(headers['retry-after'])
     this.#location = firstOf(headers.location) ?? undefined
+    this.#challengeResponse = headers['webhook-challenge-response']?.toString()
     this.#encoding = firstOf(headers['content-encoding'])
   }
 
@@ -114,6 +116,7 @@ export class Exchange implements Dispatcher.DispatchHandler {
       status: this.#status,
       retryAfter: this.#retryAfter,
       location: this.#location,
+      challengeResponse: this.#challengeResponse,
       body,
       durationMs,
     })

@@ -7,7 +7,7 @@ import { connectionReset } from './send-error.ts'
 import { prepareHeaders } from './send-request.ts'
 import type { SendAnswer, SendRequest } from './sender.ts'
 
-export type Answer = Pick<SendAnswer, 'status' | 'retryAfter' | 'location' | 'body'>
+export type Answer = Omit<SendAnswer, 'kind' | 'durationMs'>
 
 /** The work's result, or a rejection at the deadline. */
 type Race = <Result>(work: Promise<Result>) => Promise<Result>
@@ -98,6 +98,7 @@ function readAnswer(stream: ClientHttp2Stream): Promise<Answer> {
     status: Number(headers[':status']),
     retryAfter: headers['retry-after'] ?? null,
     location: headers.location,
+    challengeResponse: headers['webhook-challenge-response']?.toString(),
     body: loggedBody(headers['content-encoding'] ?? null, collected.text),
   })
   return new Promise((resolve, reject) => {

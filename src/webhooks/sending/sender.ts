@@ -33,6 +33,8 @@ export interface SendAnswer {
   retryAfter: string | null
   /** The `Location` header, unparsed. */
   location?: string | undefined
+  /** The `webhook-challenge-response` header. Several are joined by commas. */
+  challengeResponse?: string | undefined
   /** The first 16 KiB of the answer's body as clean text: see answer-text.ts. */
   body: string
   durationMs: number

@@ -50,6 +50,7 @@ export async function createInstallation(
     rootKey,
     ports,
     gate,
+    home: db(names[0]!),
     targetPolicy,
     sealer,
     workRoutes,

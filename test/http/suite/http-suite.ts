@@ -12,6 +12,7 @@ import { readSuite } from './read.ts'
 import { scheduleSuite } from './schedules.ts'
 import { searchSuite } from './search.ts'
 import { sessionSuite } from './sessions.ts'
+import { sourceSuite } from './sources.ts'
 import { streamSuite } from './streams.ts'
 import { tenantSuite } from './tenants.ts'
 import { tokenSuite } from './tokens.ts'
@@ -38,6 +39,7 @@ export function httpSuite(name: string, makeTarget: () => Promise<HttpTarget>): 
     accessSuite(api)
     keySuite(api)
     sessionSuite(api)
+    sourceSuite(api)
     tokenSuite(api)
     publishSuite(api)
     fidelitySuite(api)

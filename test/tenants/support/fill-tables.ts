@@ -51,10 +51,12 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
   const { offset } = await store.stream('orders').publish(event, { idempotencyKey: tenant })
   const { id } = await store.webhooks.create({ stream: 'orders', tenant, url })
   await store.keys.create({ name: 'reader', scopes: ['read'], tenant })
+  await store.sources.put(tenant, { provider: 'stripe', secret: 'secret', stream: 'orders', tenant })
   await tenantKeyOf(db, tenant)
   await saveOffset(db, { stream: 'orders', consumer: 'reader', tenant }, offset)
   for (const row of [
     sql`${placements} (tenant, tag, database, away) values (${tenant}, ${await tenantTag(tenant)}, 'home', false)`,
+    sql`${db.tables.sourceRejections} values (${tenant}, 'no_match', 'wrong', 1, now())`,
     sql`${deliveries} (webhook_id, "offset", state) values (${id}, ${offset}, 'dead')`,
     sql`${attempts} (webhook_id, "offset", attempt, at, duration_ms, outcome) values (${id}, ${offset}, 1, now(), 1, 'dead')`,
     sql`${successes} (webhook_id, id, at, "count", entries) values (${id}, 0, now(), 0, '[]')`,

@@ -110,6 +110,7 @@ export function AddWebhook(props: {
               allowDeselect={false}
               data={[
                 { value: 'v1', label: 'A shared secret (HMAC)' },
+                { value: 'v2a', label: 'A public key and its id (v2a)' },
                 { value: 'v1a', label: 'A public key (Ed25519)' },
               ]}
             />

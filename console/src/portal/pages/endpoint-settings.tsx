@@ -75,6 +75,12 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
         )}
       </section>
       {rotate.data === undefined && signature === 'v1' && <VerifyCode />}
+      {signature === 'v2a' && (
+        <section className={css.part}>
+          <h2>{t.endpointId}</h2>
+          <code>{id}</code>
+        </section>
+      )}
       {state === 'active' && (
         <section className={css.part}>
           <div>

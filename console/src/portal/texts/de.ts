@@ -47,6 +47,7 @@ export const texts: Texts = {
 
   added: 'Ihr Endpunkt ist bereit',
   secret: 'Signaturschlüssel',
+  endpointId: 'Endpunkt-ID zum Prüfen der Signaturen',
   publicKey: 'Öffentlicher Schlüssel',
   secretHelp:
     'Kopieren Sie ihn jetzt, er wird nur einmal angezeigt. Ihr Server prüft damit, dass Anfragen von uns stammen.',

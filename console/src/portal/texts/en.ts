@@ -47,6 +47,7 @@ export const en = {
 
   added: 'Your endpoint is ready',
   secret: 'Signing secret',
+  endpointId: 'Endpoint ID for verifying signatures',
   publicKey: 'Public key',
   secretHelp: 'Copy it now: it is shown only once. Your server uses it to check that requests come from us.',
   verify: 'Check the signature',

@@ -46,6 +46,7 @@ export const texts: Texts = {
 
   added: 'Tu endpoint está listo',
   secret: 'Secreto de firma',
+  endpointId: 'ID del endpoint para verificar las firmas',
   publicKey: 'Clave pública',
   secretHelp:
     'Cópialo ahora: solo se muestra una vez. Tu servidor lo necesita para comprobar que las peticiones son nuestras.',

@@ -46,6 +46,7 @@ export const texts: Texts = {
 
   added: 'Votre point de terminaison est prêt',
   secret: 'Secret de signature',
+  endpointId: 'ID du point de terminaison pour vérifier les signatures',
   publicKey: 'Clé publique',
   secretHelp:
     'Copiez-le maintenant : il n’est affiché qu’une fois. Votre serveur en a besoin pour vérifier que les requêtes viennent de nous.',

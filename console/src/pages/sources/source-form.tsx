@@ -1,0 +1,137 @@
+import { Button, Modal, Select, Stack, TextInput, type TextInputProps } from '@mantine/core'
+import { useMutation } from '@tanstack/react-query'
+import { invalidInput } from 'millrace/errors'
+import { useState, type ReactNode } from 'react'
+import { client, hasCode } from '../../api.ts'
+import { formValues } from '../../parts/form-values.ts'
+import form from '../../parts/form.module.css'
+import { useProblems } from '../../parts/use-problems.ts'
+import { providerLabels, type Source } from './providers.ts'
+
+const choices = Object.entries(providerLabels).map(([value, label]) => ({ value, label }))
+
+/** Adds a source, or changes one. Null: neither. */
+export function SourceForm({
+  editing,
+  close,
+}: {
+  editing: Source | 'new' | null
+  close: () => void
+}): ReactNode {
+  const of = editing === 'new' ? null : editing
+  return (
+    <Modal opened={editing !== null} onClose={close} title={of?.name ?? 'Add a source'} size="lg">
+      <Fields key={of?.name} of={of} close={close} />
+    </Modal>
+  )
+}
+
+function Fields({ of, close }: { of: Source | null; close: () => void }): ReactNode {
+  const [provider, setProvider] = useState<string | null>(of?.provider ?? 'stripe')
+  const { mutate, isPending, error } = useMutation({
+    mutationFn: (given: FormData) => save(of, given),
+    onSuccess: close,
+  })
+  const problems = useProblems(error, [
+    'source',
+    'secret',
+    'stream',
+    'tenant',
+    'hmac',
+    'endpointId',
+    'verifyToken',
+  ])
+  const field = (name: string, label: string, more?: TextInputProps): ReactNode => (
+    <TextInput
+      name={name}
+      label={label}
+      error={problems.at(name)}
+      autoComplete="off"
+      spellCheck={false}
+      {...more}
+    />
+  )
+  return (
+    <form
+      onSubmit={(event) => {
+        event.preventDefault()
+        mutate(new FormData(event.currentTarget))
+      }}
+    >
+      <Stack gap="md">
+        {of === null && field('source', 'Name', { description: 'The end of its address', required: true })}
+        <Select
+          name="provider"
+          label="Provider"
+          data={choices}
+          value={provider}
+          onChange={setProvider}
+          allowDeselect={false}
+        />
+        {field('secret', provider === 'discord' ? 'Public key' : 'Secret', {
+          description: 'As the provider shows it',
+          required: true,
+        })}
+        {of !== null &&
+          field('previous', 'Previous secret', { description: 'Also accepted, during a rotation' })}
+        {provider === 'meta' &&
+          field('verifyToken', 'Verify token', {
+            description: 'Choose one, and enter it at Meta, too',
+            required: true,
+          })}
+        {provider === 'hmac' &&
+          field('hmac', 'How it signs', {
+            defaultValue: JSON.stringify(
+              of?.hmac ?? { header: 'x-signature', algorithm: 'sha256', encoding: 'hex' },
+            ),
+            classNames: { input: form.code },
+          })}
+        {(provider === 'standard-webhooks' || of?.endpointId) &&
+          field('endpointId', 'Endpoint id', {
+            description: 'Only for v2a signatures',
+            defaultValue: of?.endpointId ?? '',
+          })}
+        <div className={form.pair}>
+          {field('stream', 'Stream', { placeholder: "The source's name", defaultValue: of?.stream })}
+          {field('tenant', 'Tenant', { placeholder: 'None', defaultValue: of?.tenant ?? '' })}
+        </div>
+        {problems.rest !== null && (
+          <p className={form.problem} role="alert">
+            {problems.rest}
+          </p>
+        )}
+        <div className={form.end}>
+          <Button variant="default" onClick={close}>
+            Cancel
+          </Button>
+          <Button type="submit" loading={isPending}>
+            Save
+          </Button>
+        </div>
+      </Stack>
+    </form>
+  )
+}
+
+async function save(of: Source | null, given: FormData): Promise<Source> {
+  const { text, json } = formValues(given)
+  const name = of?.name ?? text('source')
+  // a PUT would replace the other one's secret
+  if (of === null && (await exists(name))) throw invalidInput('source', 'exists already')
+  return client.sources.put(name, {
+    provider: text('provider') as Source['provider'],
+    secret: [text('secret'), text('previous')].filter(Boolean),
+    verifyToken: text('verifyToken') || null,
+    hmac: json('hmac') as Source['hmac'],
+    endpointId: text('endpointId') || null,
+    stream: text('stream') || null,
+    tenant: text('tenant') || null,
+  })
+}
+
+function exists(name: string): Promise<boolean> {
+  return client.sources.get(name).then(
+    () => true,
+    (error: unknown) => (hasCode(error, 'NOT_FOUND') ? false : Promise.reject(error)),
+  )
+}

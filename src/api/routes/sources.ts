@@ -1,0 +1,60 @@
+import { anyJson, named, text } from '../json-schema.ts'
+import { none, ok, page, pageOf, type Routes } from './route.ts'
+
+export const sourceRoutes = {
+  'GET /v1/sources': {
+    summary: 'List sources',
+    scopes: ['manage', 'read'],
+    callers: ['keys'],
+    database: 'home only',
+    wakes: 'nothing',
+    query: page,
+    answers: ok(pageOf('sources', named('Source'))),
+  },
+  'PUT /v1/sources/:name': {
+    summary: "Create or replace a source, which receives a provider's webhooks",
+    scopes: ['manage', 'read', 'publish'],
+    callers: ['keys'],
+    // the retention of its stream
+    database: 'shared settings',
+    wakes: 'all work',
+    body: named('SourceInput'),
+    answers: ok(named('Source')),
+  },
+  'GET /v1/sources/:name': {
+    summary: 'Show a source, with its last events and rejections',
+    scopes: ['manage', 'read'],
+    callers: ['keys'],
+    database: 'home only',
+    wakes: 'nothing',
+    answers: ok(named('Source')),
+  },
+  'DELETE /v1/sources/:name': {
+    summary: 'Delete a source, but not its events',
+    scopes: ['manage'],
+    callers: ['keys'],
+    database: 'home only',
+    wakes: 'nothing',
+    answers: none,
+  },
+  'POST /in/:name': {
+    summary: "Receive a provider's webhook. Its signature replaces the key",
+    scopes: [],
+    callers: 'everyone',
+    database: 'tenant events',
+    wakes: 'stream',
+    body: anyJson,
+    answers: { 200: text, 204: null },
+    media: { body: 'application/x-www-form-urlencoded', answer: 'text/plain' },
+  },
+  'GET /in/:name': {
+    summary: "Answer Meta's check of the address",
+    scopes: [],
+    callers: 'everyone',
+    database: 'home only',
+    wakes: 'nothing',
+    query: { 'hub.mode': text, 'hub.verify_token': text, 'hub.challenge': text },
+    answers: ok(text),
+    media: { answer: 'text/plain' },
+  },
+} satisfies Routes

@@ -1,0 +1,165 @@
+import {
+  body,
+  boolean,
+  integer,
+  list,
+  object,
+  oneOf,
+  orNull,
+  text,
+  time,
+  type Fields,
+  type Schema,
+} from './json-schema.ts'
+
+/** The senders that a source can verify. `hmac` is for any other one that signs with a shared secret. */
+export const providerNames = [
+  ...([
+    'stripe',
+    'github',
+    'shopify',
+    'slack',
+    'twilio',
+    'paddle',
+    'linear',
+    'discord',
+    'meta',
+    'vercel',
+  ] as const),
+  ...(['clerk', 'resend', 'polar', 'openai', 'svix', 'standard-webhooks', 'hmac'] as const),
+] as const
+
+/** One of {@link providerNames}. */
+export type ProviderName = (typeof providerNames)[number]
+
+/** How a sender signs, for the provider `hmac`. The key is the secret in UTF-8. */
+export interface HmacSettings {
+  /** The header with the signature. It can have several parts, separated by commas, semicolons or spaces. */
+  header: string
+  /** What comes before a signature, such as `sha256=`. Default: nothing. */
+  prefix?: string
+  /** Default: `sha256`. */
+  algorithm?: 'sha1' | 'sha256' | 'sha512'
+  /** Default: `hex`. */
+  encoding?: 'hex' | 'base64'
+  /** What is signed. It ends with `{body}`, and can contain `{timestamp}`. Default: `{body}`. */
+  content?: string
+  /** The header with the timestamp, in seconds. It may be five minutes off. */
+  timestampHeader?: string
+  /** Or what comes before the timestamp in the signature's header, such as `t=`. */
+  timestampPrefix?: string
+  /** The header with the event's id. Without an id, events with the same body count as repeats. */
+  idHeader?: string
+  /** Or the path of the id in the body, such as `meta.id`. */
+  idField?: string
+  /** The header with the event's type. Without a type, it is `received`. */
+  typeHeader?: string
+  /** Or the path of the type in the body. */
+  typeField?: string
+}
+
+/** The settings of a source that aren't secret. */
+export interface SourceSettings {
+  provider: ProviderName
+  /** Where its events go. Default: a stream with the source's name. A new one keeps 30 days, and what is unread. */
+  stream?: string | null | undefined
+  /** The tenant of all its events. Default: none. */
+  tenant?: string | null | undefined
+  /** Required for the provider `hmac`. */
+  hmac?: HmacSettings | null | undefined
+  /** For Standard Webhooks with v2a signatures: the id that the sender gave you with its public key. */
+  endpointId?: string | null | undefined
+}
+
+/** What a source verifies requests with. */
+export interface SourceSecrets {
+  /** As the provider shows it. During a rotation, pass two, the new one first. */
+  secret: string | readonly string[]
+  /** For Meta: the token that you enter there with the address. */
+  verifyToken?: string | null | undefined
+}
+
+/** Everything that defines a source. */
+export interface SourceInput extends SourceSettings, SourceSecrets {}
+
+/** The requests that were rejected for one reason. */
+export interface SourceRejection {
+  /** `too_large`, `bad_body`, `bad_secret`, or a reason of WEBHOOK_INVALID, such as `no_match` or `too_old`. */
+  reason: string
+  /** What was wrong with the last one. */
+  detail: string
+  /** At least this many. */
+  count: number
+  /** When the last one came; ISO 8601. */
+  lastAt: string
+}
+
+/** A source, without its secrets. */
+export interface Source {
+  name: string
+  provider: ProviderName
+  stream: string
+  tenant: string | null
+  hmac: HmacSettings | null
+  endpointId: string | null
+  /** It comes from `app.source`, and can only be changed there. */
+  declared: boolean
+  /** Up to five, newest first, from the last thousand events of its stream. */
+  lastEvents: { offset: number; type: string; publishedAt: string }[]
+  /** Those of the last seven days, newest first. */
+  rejections: SourceRejection[]
+}
+
+/** A source as a server returns it. */
+export interface ServedSource extends Source {
+  /** The address to give to the provider; null: it is declared in an app that has another server. */
+  url: string | null
+}
+
+const short: Schema<string> = { ...text, maxLength: 128 }
+const secret: Schema<string> = { ...text, maxLength: 1024 }
+
+const hmacSettings: Schema<HmacSettings> = body({
+  header: short,
+  'prefix?': short,
+  'algorithm?': oneOf('sha1', 'sha256', 'sha512'),
+  'encoding?': oneOf('hex', 'base64'),
+  'content?': short,
+  'timestampHeader?': short,
+  'timestampPrefix?': short,
+  'idHeader?': short,
+  'idField?': short,
+  'typeHeader?': short,
+  'typeField?': short,
+})
+
+const settings = {
+  provider: oneOf(...providerNames),
+  'stream?': orNull(text),
+  'tenant?': orNull(text),
+  'hmac?': orNull(hmacSettings),
+  'endpointId?': orNull(text),
+}
+
+export const sourceSettings: Schema<SourceSettings> = body(settings)
+
+/** The request body that creates or replaces a source. */
+export const sourceInput: Schema<SourceInput> = body({
+  ...settings,
+  secret: { oneOf: [secret, { ...list(secret), maxItems: 2 }] } as Schema<string | string[]>,
+  'verifyToken?': orNull(secret),
+})
+
+/** The schema for each field of a {@link ServedSource}. */
+export const servedSource = {
+  name: text,
+  provider: settings.provider,
+  url: orNull(text),
+  stream: text,
+  tenant: orNull(text),
+  hmac: orNull(hmacSettings),
+  endpointId: orNull(text),
+  declared: boolean,
+  lastEvents: list(object({ offset: integer, type: text, publishedAt: time })),
+  rejections: list(object({ reason: text, detail: text, count: integer, lastAt: time })),
+} satisfies Fields<ServedSource>

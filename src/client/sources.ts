@@ -1,0 +1,34 @@
+import type { ServedSource, SourceInput } from '../api/source.ts'
+import { assertTenantSpelling } from '../errors/misspelled-tenant.ts'
+import { bodyOf } from './data.ts'
+import { jsonOf, segment, type Send } from './request.ts'
+import type { CallOptions, PageOptions } from './types.ts'
+
+/** The sources of the server, which receive the webhooks of providers. */
+export interface SourcesClient {
+  /** Creates or replaces a source. @throws INVALID_NAME, INVALID_INPUT; CONFLICT if it is declared in code */
+  put(name: string, input: SourceInput, options?: CallOptions): Promise<ServedSource>
+  /** @throws NOT_FOUND */
+  get(name: string, options?: CallOptions): Promise<ServedSource>
+  /** Lists them by name, one page at a time. */
+  list(options?: PageOptions): Promise<{ sources: ServedSource[]; next: string | null }>
+  /** Its events stay. @throws NOT_FOUND; CONFLICT if it is declared in code */
+  delete(name: string, options?: CallOptions): Promise<void>
+}
+
+export function createSources(send: Send): SourcesClient {
+  const item = (name: string): string => `/v1/sources/${segment('source', name)}`
+  return {
+    async put(name, input, options) {
+      assertTenantSpelling(input, options)
+      return jsonOf(
+        await send({ method: 'PUT', path: item(name), body: bodyOf(input), signal: options?.signal }),
+      )
+    },
+    get: async (name, { signal } = {}) => jsonOf(await send({ path: item(name), signal })),
+    list: async ({ limit, cursor, signal } = {}) =>
+      jsonOf(await send({ path: '/v1/sources', query: { limit, cursor }, signal })),
+    delete: async (name, { signal } = {}) =>
+      void (await send({ method: 'DELETE', path: item(name), signal })),
+  }
+}

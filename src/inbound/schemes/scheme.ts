@@ -1,0 +1,38 @@
+import type { Source } from '../../api/source.ts'
+
+export type Bytes = Uint8Array<ArrayBuffer>
+
+/** A provider's request, as it arrived. */
+export interface Arrival {
+  headers: Headers
+  body: Uint8Array
+  /** The addresses that the provider may have called, with the query. A proxy hides the real one. */
+  urls(): string[]
+  now: Date
+}
+
+/** What decides how the requests of a source are signed. */
+export type Signing = Pick<Source, 'provider' | 'hmac' | 'endpointId'>
+
+/** Checks requests with the secrets of a source. */
+export interface Verifier {
+  /**
+   * @returns the event's id, if the scheme has one
+   * @throws WEBHOOK_INVALID
+   */
+  verify(arrival: Arrival): Promise<string | void>
+  /** Answers a request that only checks the address, and needs no signature; null: it is another one. */
+  greet?(arrival: Arrival): Promise<Response | null>
+}
+
+export const encoder = new TextEncoder()
+
+export function encodeHex(bytes: Uint8Array): string {
+  return bytes.reduce((hex, byte) => hex + byte.toString(16).padStart(2, '0'), '')
+}
+
+/** Returns null unless the text has exactly this many bytes. */
+export function decodeHex(text: string, size: number): Bytes | null {
+  if (text.length !== 2 * size || /[^0-9a-f]/i.test(text)) return null
+  return Uint8Array.from({ length: size }, (_, at) => Number.parseInt(text.slice(2 * at, 2 * at + 2), 16))
+}

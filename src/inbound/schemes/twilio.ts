@@ -1,0 +1,50 @@
+import { encodeBase64 } from '../../webhooks/signing/base64.ts'
+import { createHmac } from '../../webhooks/signing/hmac.ts'
+import { sameText } from '../../webhooks/signing/same-text.ts'
+import { need, noMatch, refuse } from '../../webhooks/signing/verify.ts'
+import { formFields } from '../payload.ts'
+import { encodeHex, encoder, type Bytes, type Verifier } from './scheme.ts'
+
+/** An HMAC over the address and the fields of the form. For JSON, the address has a hash of the body. */
+export async function twilioVerifier(secrets: readonly string[]): Promise<Verifier> {
+  const keys = secrets.map((secret) => encoder.encode(secret))
+  const sha1 = await Promise.all(keys.map((key) => createHmac(key, 'sha1')))
+  const sha256 = await Promise.all(keys.map((key) => createHmac(key)))
+  return {
+    async verify({ headers, body, urls }) {
+      const given = need(headers, 'x-twilio-signature')
+      const hmacs = /HMAC_SHA256/i.test(headers.get('x-twilio-webhooks-signature-settings') ?? '')
+        ? sha256
+        : sha1
+      const addresses = urls().map((url) => new URL(url))
+      const fields = await signedFields(addresses[0]!, body)
+      for (const address of new Set(addresses.flatMap(spellings)))
+        for (const hmac of hmacs)
+          if (sameText(encodeBase64(await hmac(encoder.encode(address + fields))), given)) return
+      throw refuse(
+        'no_match',
+        'no signature matches the secret, the body and the address: behind a proxy, set MILLRACE_PUBLIC_URL',
+      )
+    },
+  }
+}
+
+/** What Twilio signs after the address. */
+export async function signedFields({ searchParams }: URL, body: Uint8Array): Promise<string> {
+  const hash = searchParams.get('bodySHA256')
+  if (hash !== null) {
+    if (hash === encodeHex(new Uint8Array(await crypto.subtle.digest('SHA-256', body as Bytes)))) return ''
+    throw noMatch()
+  }
+  const fields = formFields(new TextDecoder().decode(body))
+  return [...fields.keys()]
+    .sort()
+    .flatMap((name) => [...new Set(fields.get(name))].sort().map((value) => name + value))
+    .join('')
+}
+
+/** Some of Twilio's products sign the port, and others leave it out. */
+function spellings({ protocol, hostname, port, pathname, search }: URL): string[] {
+  const ports = ['', `:${port || (protocol === 'https:' ? 443 : 80)}`]
+  return ports.map((one) => `${protocol}//${hostname}${one}${pathname}${search}`)
+}

@@ -1,0 +1,46 @@
+import { fixedStatement } from '../db/fixed-statement.ts'
+import { jsonList, splitJsonList } from '../db/json-list.ts'
+import type { Db } from '../db/port.ts'
+import { runQuery } from '../db/run.ts'
+import { shareStatement } from '../db/share-statement.ts'
+import { isOnesFault, mayShare } from '../streams/share-publishes.ts'
+import type { SourceDefinition } from './definition.ts'
+import type { ReceivedEvent } from './open-source.ts'
+
+/**
+ * Commits an event, unless it is a repeat, and returns the number of its stream. Null: nothing was stored, because the
+ * source was changed or deleted.
+ */
+export type StoreEvent = (event: ReceivedEvent) => Promise<number | null>
+
+const statement = fixedStatement(
+  (named) => `call ${named('receive')}($1::text, $2::text::uuid, $3::text, $4::text,
+    ${['$5', '$6', '$7', '$8'].map(splitJsonList).join(', ')}, null)`,
+)
+
+/**
+ * One statement, which concurrent requests share as publishes do.
+ *
+ * @param version what the source's row must have; null: it isn't checked
+ */
+export function createStoreEvent(
+  db: Db,
+  { name, stream, tenant }: SourceDefinition,
+  version: string | null,
+): StoreEvent {
+  async function store(events: readonly ReceivedEvent[]): Promise<(number | null)[]> {
+    const ids = new Set<string>()
+    const firsts = events.filter(({ id }) => !ids.has(id) && ids.add(id))
+    const lists = (['id', 'type', 'dataText', 'headersText'] as const).map((field) =>
+      jsonList(firsts.map((event) => event[field])),
+    )
+    const [row] = await runQuery<{ o_stream_id: number | null }>(
+      db,
+      statement(db, [name, version, stream, tenant, ...lists]),
+    )
+    if (row === undefined) throw new Error('receive returned no row')
+    return events.map(() => row.o_stream_id)
+  }
+  const shared = shareStatement(store, { maxItems: 200, isOnesFault })
+  return async (event) => (await (mayShare(db, [event]) ? shared : store)([event]))[0] ?? null
+}
