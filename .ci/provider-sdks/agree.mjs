@@ -6,7 +6,7 @@ import { Paddle } from '@paddle/paddle-node-sdk'
 import * as polar from '@polar-sh/sdk/webhooks'
 import '@shopify/shopify-api/adapters/web-api'
 import { shopifyApi } from '@shopify/shopify-api'
-import slack from '@slack/bolt'
+import { isValidSlackRequest } from '@slack/bolt'
 import discord from 'discord-interactions'
 import OpenAI from 'openai'
 import { Stripe } from 'stripe'
@@ -29,7 +29,7 @@ export const verifiers = {
     })
     return (await webhooks.validate({ rawBody: body, rawRequest: new Request(url, { headers }) })).valid
   },
-  slack: ({ body, headers, secret }) => slack.isValidSlackRequest({ signingSecret: secret, body, headers }),
+  slack: ({ body, headers, secret }) => isValidSlackRequest({ signingSecret: secret, body, headers }),
   twilio: ({ url, body, headers, secret }) =>
     twilio.validateRequest(
       secret,

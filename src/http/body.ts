@@ -56,8 +56,13 @@ export async function readBody(
  * @throws BODY_TOO_LARGE, BAD_REQUEST
  */
 export async function readBytes(request: Request, maxBytes: number): Promise<Uint8Array> {
-  if (Number(request.headers.get('content-length')) > maxBytes) throw tooLarge('body', maxBytes)
-  return collect(request.body, maxBytes)
+  const announced = Number(request.headers.get('content-length'))
+  if (announced > maxBytes) throw tooLarge('body', maxBytes)
+  if (!(announced > 0) || request.headers.has('transfer-encoding')) return collect(request.body, maxBytes)
+  // HTTP ends the body at that length, and on Node, this is much faster than a stream
+  const bytes = new Uint8Array(await fromClient(request.arrayBuffer()))
+  if (bytes.length > maxBytes) throw tooLarge('body', maxBytes)
+  return bytes
 }
 
 /**
@@ -123,7 +128,7 @@ async function collect(
   const chunks: Uint8Array[] = []
   let size = 0
   for (;;) {
-    const { done, value } = await readChunk(reader)
+    const { done, value } = await fromClient(reader.read())
     if (done) return joinBytes(chunks, size)
     size += value.byteLength
     if (size > maxBytes) {
@@ -155,9 +160,9 @@ async function discard(reader: ReadableStreamDefaultReader<Uint8Array>): Promise
 }
 
 /** If a body is cut short, the client is the cause, not the server. */
-async function readChunk(reader: ReadableStreamDefaultReader<Uint8Array>) {
+async function fromClient<Read>(reading: Promise<Read>): Promise<Read> {
   try {
-    return await reader.read()
+    return await reading
   } catch (error) {
     throw new MillraceError('BAD_REQUEST', 'the body is incomplete', {
       details: { field: 'body' },

@@ -31,6 +31,7 @@ export interface SourceParts {
 
 /** A source as this process has it in memory. */
 export interface KnownSource {
+  definition: SourceDefinition
   /** Null: it is declared in code. */
   version: string | null
   /** @throws INVALID_SETTING if its secrets can't be used */
@@ -60,6 +61,7 @@ export function createKnownSources(parts: SourceParts): KnownSources {
 
   function remember(source: SourceDefinition, version: string | null, secrets: ReadSecrets): KnownSource {
     const made: KnownSource = {
+      definition: source,
       version,
       open: openOnce(source, secrets),
       store: createStoreEvent(db, source, home === db ? version : null),
@@ -73,8 +75,11 @@ export function createKnownSources(parts: SourceParts): KnownSources {
   return {
     recall(name) {
       const [declared, found] = [sources?.find(name), known.get(name)]
+      // a hot reload can replace a declaration
       if (declared !== undefined)
-        return found?.version === null ? found : remember(declared.definition, null, declared.secrets)
+        return found?.definition === declared.definition
+          ? found
+          : remember(declared.definition, null, declared.secrets)
       // another database can't check the version
       return home === db ? found : undefined
     },

@@ -26,6 +26,8 @@ describe.skipIf(!hasBrowser)('the page of sources', { timeout }, () => {
     expect(await panel.innerText()).toMatch(/1 request\s+No signature matches.*Check the secret/)
     await button(panel, 'Change').click()
     expect(await sendWith(stripe.input.secret)).toBe(200)
+    await page.emulateMedia({ colorScheme: 'dark' })
+    await page.reload()
     await panel.waitFor()
     await expectAccessible(page)
     await page.setViewportSize({ width: 360, height: 700 })
