@@ -8,6 +8,7 @@ DECLARE
   v_row record;
   v_refusal text;
   v_is_new boolean;
+  v_names jsonb;
 BEGIN
   SELECT * INTO v_ask FROM jsonb_to_record(p_request) AS r (
     environment text, app text, hash text, version text, url text, mode text, declarations jsonb, "cronTimes" jsonb,
@@ -35,6 +36,14 @@ BEGIN
       OR v_ask.mode = 'contest' AND v_row.alone_since <= clock_timestamp() - interval '10 minutes') THEN
     IF v_ask.declarations IS NULL THEN
       RETURN jsonb_build_object('outcome', 'wanted', 'now', floor(extract(epoch FROM clock_timestamp()) * 1000));
+    END IF;
+    -- A bundler may give a function only the modules that it imports. That doesn't end the other jobs of its deploy.
+    v_names := jsonb_path_query_array(v_ask.declarations, '$.jobs[*].name');
+    IF v_ask.version <> '' AND v_ask.mode <> 'force' AND EXISTS (
+      SELECT FROM "millrace"."deployments" d CROSS JOIN jsonb_path_query_array(d.declarations, '$.jobs[*].name') AS names
+        WHERE d.app = v_ask.app AND d.state = 'current' AND d.versions[1] = v_ask.version AND names @> v_names AND names <> v_names
+    ) THEN
+      RETURN jsonb_build_object('outcome', 'partial');
     END IF;
     SELECT s.name INTO v_refusal FROM "millrace"."schedules" s
       WHERE v_ask."cronTimes" ? s.name AND (s.target_kind, s.target) <> ('queue', s.name);

@@ -1,6 +1,7 @@
 import { Command } from 'commander'
 import { addAdopt } from './adopt.ts'
 import { addBackfill } from './backfill.ts'
+import { addDeployments } from './deployments.ts'
 import { addDev } from './dev.ts'
 import { addDoctor } from './doctor/doctor.ts'
 import { addForward } from './forward.ts'
@@ -81,6 +82,7 @@ export function createProgram(cli: Cli): Command {
   addMigrate(program, cli)
   addGrants(program, cli)
   addAdopt(program, cli)
+  addDeployments(program, cli)
   addBackfill(program, cli)
   addReseal(program, cli)
   addDoctor(program, cli)

@@ -3,6 +3,7 @@ import type { Deployment } from '../jobs/deployment.ts'
 import { within } from '../ports/deadline.ts'
 import type { Written } from '../ports/written.ts'
 import { runDrain, type WakeParts } from './run-drain.ts'
+import { syncDeployment } from './sync-deployment.ts'
 import { runNow, type Wake } from './wake-queue.ts'
 
 /**
@@ -21,13 +22,17 @@ const queueMs = 3_000
 export async function deliverWritten(wakeParts: WakeParts, written: Written, isRing = false): Promise<void> {
   const { clock, log } = wakeParts.ports
   const endAt = clock.now() + Math.min(wakeParts.limits.waitUntilMs, wakeParts.limits.timeLeftMs())
+  const deployment = await wakeParts.deployment?.()
+  // before the wake, which may reach another deployment; if this fails, the drain tries again
+  const sync = { cause: 'write', budgetMs: wakeParts.limits.waitUntilMs / 3 } as const
+  const syncRequests = deployment ? await syncDeployment(wakeParts, deployment, sync).catch(() => 2) : 0
   if (await wakeAnother(wakeParts, written)) return
   const budgetMs = Math.max(0, Math.ceil(endAt - clock.now()))
   await runDrain(wakeParts, {
     cause: 'write',
     streams: written.streamIds,
     budgetMs,
-    usedRequests,
+    usedRequests: usedRequests + syncRequests,
     isRing,
   }).catch((error: unknown) => log.error({ err: error }, 'Delivery after a write failed'))
 }

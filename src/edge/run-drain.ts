@@ -2,15 +2,15 @@ import { foreignDatabase } from '../db/translate-error.ts'
 import { aroundStatements, type Around } from '../drains/around-statements.ts'
 import { drain, type DrainOptions } from '../drains/drain.ts'
 import { reportOf, type CronReport, type Drained } from '../drains/report.ts'
-import { isMillraceError } from '../errors/millrace-error.ts'
 import type { Deployment } from '../jobs/deployment.ts'
-import { createPatience, endsWithin, within } from '../ports/deadline.ts'
+import { endsWithin, within } from '../ports/deadline.ts'
 import type { Clock, Ports } from '../ports/ports.ts'
 import { createDelivery } from '../webhooks/engine/attempt.ts'
 import { createSigner } from '../webhooks/signing/sign.ts'
 import { advise } from './advise.ts'
 import type { Limits } from './limits.ts'
 import type { Parts } from './parts.ts'
+import { syncDeployment } from './sync-deployment.ts'
 import { leaveTimer, sendTimer } from './timers.ts'
 import { runEverything, runNow, type Timer, type WakeQueue } from './wake-queue.ts'
 
@@ -69,21 +69,23 @@ export async function runDrain(wakeParts: WakeParts, run: Run): Promise<CronRepo
   const call = queue === undefined ? ringItself : () => queue.send(runNow(clock))
   const calls: Promise<unknown>[] = []
   const tell = (error: unknown): void => log.warn({ err: error }, 'Could not start another drain')
-  const declared = wakeParts.deployment && (await declare(wakeParts, await wakeParts.deployment(), run))
+  const deployment = await wakeParts.deployment?.()
+  const usedRequests =
+    (run.usedRequests ?? 0) + (deployment ? await syncDeployment(wakeParts, deployment, run) : 0)
   const sender = parts.openSender()
   try {
     const drained = await drain({
       ...{ ...run, db, ports, sender, createSigner, sealer, environment: settings.environment },
-      ...(declared && { deployment: declared.deployment, budgetMs: Math.max(0, endAt - clock.now()) }),
+      ...(deployment && { deployment, budgetMs: Math.max(0, endAt - clock.now()) }),
       delivery: createDelivery({ sender, createSigner, sealer, ports }),
-      maxRequests: limits.requests - (run.usedRequests ?? 0) - (declared?.requests ?? 0),
+      maxRequests: limits.requests - usedRequests,
       maxConnections: limits.connections,
       maxDrains: limits.drains,
       callAnother: call && (() => void calls.push(inLine(call).catch(tell))),
       othersBudgetMs: queue === undefined ? limits.waitUntilMs : undefined,
       settings: { leaseMs: settings.leaseMs },
     })
-    declared?.deployment.learn(drained.jobs?.state)
+    deployment?.learn(drained.jobs?.state)
     if (drained.cutShort > 0)
       advise(ports, 'warn', { attempts: drained.cutShort, budgetMs: run.budgetMs }, cutShortAdvice(run))
     const bounds = { ms: Math.max(0, endAt - clock.now()), what: 'starting the next drain' }
@@ -92,31 +94,6 @@ export async function runDrain(wakeParts: WakeParts, run: Run): Promise<CronRepo
   } finally {
     await endsWithin(clock, Math.max(0, endAt - clock.now()), Promise.all([sender.close(), ...calls]))
   }
-}
-
-/** Stores the declarations. If they are refused, everything else is still delivered. */
-async function declare(
-  { parts, ports }: WakeParts,
-  deployment: Deployment,
-  { cause, budgetMs }: Run,
-): Promise<{ deployment: Deployment; requests: number }> {
-  const what = 'storing the declarations'
-  const patience = createPatience(ports.clock, what)
-  let requests = 0
-  const db = aroundStatements(parts.db, (statement) => {
-    requests++
-    return patience(statement())
-  })
-  try {
-    // a platform's cron only calls the deployment that is live
-    const stored = cause === 'cron' ? deployment.contest(db) : deployment.sync(db)
-    await within(ports.clock, { ms: budgetMs, what }, stored)
-  } catch (error) {
-    if (!isMillraceError(error) || !['INVALID_INPUT', 'INVALID_SETTING', 'CONFLICT'].includes(error.code))
-      throw error
-    ports.log.error({ err: error }, 'The declarations of the app were refused')
-  }
-  return { deployment, requests }
 }
 
 function cutShortAdvice({ cause }: Run): string {

@@ -31,7 +31,9 @@ export async function readStalls(db: Db, scan = 1_000): Promise<Stalls> {
     sql`with webhooks (name, since, stream_id, waiting) as materialized (
         select * from ${qualified(db, 'stalled_webhooks')}(${before}, ${scan}::integer)
       ), queues (name, since, has_target) as materialized (
-        select * from ${qualified(db, 'stalled_queues')}(${before}, ${scan}::integer)
+        select q.o_name, min(q.o_since), bool_or(q.o_has_target) from (
+          select * from ${qualified(db, 'stalled_queues')}(${before}, ${scan}::integer) union all ${unroutedEvents(db)}
+        ) q group by q.o_name
       ), schedules as materialized (
         select * from (
           select s.name, s.next_at as since, s.last_error from ${schedules} s
@@ -43,7 +45,7 @@ export async function readStalls(db: Db, scan = 1_000): Promise<Stalls> {
             (select t.tenant from ${db.tables.webhooks} t where t.id = w.name)
           from ${named(sql`webhooks`)} w cross join lateral ${qualified(db, 'horizon')}(w.stream_id) h
         union all
-        select 'queue', q.name, ${isoText(sql`q.since`)}, case when not q.has_target then 'no-worker' end, null, null
+        select 'queue', q.name, ${isoText(sql`q.since`)}, coalesce(${causeOfJob(db)}, case when not q.has_target then 'no-worker' end), null, null
           from ${named(sql`queues`, sql`k.has_target desc, k.since`)} q
         union all
         select 'schedule', s.name, ${isoText(sql`s.since`)}, null, s.last_error, null from ${named(sql`schedules`)} s
@@ -68,4 +70,19 @@ export async function readStalls(db: Db, scan = 1_000): Promise<Stalls> {
       return { kind, name, tenant, since, ...explainStall(stall, deliverers) }
     }),
   }
+}
+
+/** Like `stalled_queues`, for jobs whose next event has no run yet. */
+function unroutedEvents({ tables: { jobTriggers, queues, events } }: Db): SQL {
+  return sql`select q.name, e.published_at, false from ${jobTriggers} t
+    cross join lateral (select * from ${queues} q where q.id = t.queue_id offset 0) q
+    cross join lateral (select e.published_at from ${events} e
+      where e.stream_id = t.stream_id and e."offset" > t."offset" order by e."offset" limit 1) e
+    where t.retired_at is null and not q.paused and e.published_at < ${before}`
+}
+
+/** For the stalled queue `q`; null: it is no job. */
+function causeOfJob({ tables: { jobs, queues } }: Db): SQL {
+  return sql`(select case when j.retired_at is null then 'job' else 'retired-job' end from ${jobs} j
+    where j.queue_id = (select o.id from ${queues} o where o.name = q.name))`
 }

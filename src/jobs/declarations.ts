@@ -7,6 +7,7 @@ import type { NewMessage } from '../queues/message.ts'
 import { validateMessage, type ReadyMessage } from '../queues/validate-message.ts'
 import { assertCatchUp } from '../schedules/put-schedule.ts'
 import type { CatchUp } from '../schedules/schedule.ts'
+import { assertCronFields } from '../schedules/timing.ts'
 import { assertReadableName, assertSharedName } from '../schema/names.ts'
 import type { Retention } from '../streams/stream-info.ts'
 import { splitTypes, type SplitTypes } from '../streams/type-filter.ts'
@@ -81,7 +82,7 @@ export interface Declarations {
 }
 
 /**
- * Checks a job, except for the syntax of its cron, which needs the calendar.
+ * Checks a job, except for the values in its cron, which need the calendar.
  *
  * @throws INVALID_NAME, INVALID_INPUT
  */
@@ -114,7 +115,11 @@ function messageDefaults(job: JobDeclaration): Pick<ReadyMessage, MessageDefault
 
 function scheduleOf({ cron, timeZone, catchUp }: JobDeclaration): StoredJob['schedule'] {
   if (cron !== undefined)
-    return { cron, timeZone: timeZone ?? 'UTC', catchUp: assertCatchUp(catchUp ?? 'last') }
+    return {
+      cron: assertCronFields(cron),
+      timeZone: timeZone ?? 'UTC',
+      catchUp: assertCatchUp(catchUp ?? 'last'),
+    }
   for (const [field, value] of Object.entries({ timeZone, catchUp }))
     if (value !== undefined) throw invalidInput(field, 'can only be used with cron')
   return null

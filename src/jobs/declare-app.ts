@@ -1,7 +1,6 @@
 import { sql } from 'drizzle-orm'
 import type { Db } from '../db/port.ts'
 import { qualified, runQuery } from '../db/run.ts'
-import { describeError } from '../errors/describe-error.ts'
 import { MillraceError } from '../errors/millrace-error.ts'
 import { loadCalendar, nextBoundary, validateTiming } from '../schedules/timing.ts'
 import type { Declarations, StoredJob } from './declarations.ts'
@@ -19,9 +18,9 @@ export interface Declarer {
 
 /** The result of {@link declareApp}. */
 export interface Declared {
-  /** `foreign`: the database belongs to another environment, so nothing was stored (W7). */
-  outcome: 'applied' | 'current' | 'replaced' | 'foreign'
-  /** The number of the deployment, unless it is foreign. */
+  /** Nothing is stored if the database is of another environment (`foreign`, W7), or the same deploy has more jobs (`partial`). */
+  outcome: 'applied' | 'current' | 'replaced' | 'foreign' | 'partial'
+  /** The number of the deployment, if it is stored. */
   id?: number
 }
 
@@ -83,7 +82,9 @@ async function cronTimesOf(jobs: readonly StoredJob[], now: Date): Promise<Recor
     try {
       times[name] = nextBoundary(validateTiming(schedule, now), now)
     } catch (error) {
-      throw new MillraceError('INVALID_INPUT', `the job "${name}": ${describeError(error)}`, { cause: error })
+      throw new MillraceError('INVALID_INPUT', `the job "${name}": ${(error as Error).message}`, {
+        cause: error,
+      })
     }
   }
   return times

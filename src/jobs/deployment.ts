@@ -82,6 +82,7 @@ export async function createDeployment(options: DeploymentOptions): Promise<Depl
   // not a promise: on Workers, that would belong to one request
   let isSynced = false
   let isReplaced = false
+  let isPartial = false
 
   async function declare(db: Db, mode: Declarer['mode']): Promise<boolean> {
     const usedForMs = (): number => ports.clock.now() - usedSince
@@ -91,6 +92,12 @@ export async function createDeployment(options: DeploymentOptions): Promise<Depl
       ports.log.warn(
         { deployment: id },
         `A newer deployment has replaced these declarations. If you have rolled back, run \`millrace deployments use ${id}\`. If it is another app, give each app a name`,
+      )
+    isPartial = outcome === 'partial'
+    if (isPartial)
+      ports.log.warn(
+        {},
+        "This code has loaded only some of the app's jobs, and can't run the others. Import the app from a module that declares all of them",
       )
     // the database may be adopted later
     isSynced = outcome !== 'foreign'
@@ -108,7 +115,7 @@ export async function createDeployment(options: DeploymentOptions): Promise<Depl
     contest: (db) =>
       version === '' && !isDevelopment && (isReplaced || !isSynced) ? declare(db, 'contest') : sync(db),
     learn(state) {
-      isSynced &&= state !== null
+      isSynced &&= state !== null || isPartial
       isReplaced = state === 'replaced'
     },
   }

@@ -48,7 +48,7 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
     await deployment.sync(db)
     const { state, queueIds } = await showLife(db, deployment)
     deployment.learn(state)
-    if (state === null) return { nextDueInMs: 0, active: false }
+    if (state === null && !deployment.isSynced) return { nextDueInMs: 0, active: false }
     for (const [name, id] of Object.entries(queueIds ?? {})) {
       if (workers.has(name) || stopping.signal.aborted) continue
       const ending = new AbortController()

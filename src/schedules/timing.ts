@@ -41,7 +41,7 @@ export function validateTiming(timing: Timing, now: Date): ValidTiming {
 }
 
 function validateCron(cron: string, timeZone: string, now: Date): ValidTiming {
-  const valid = { cron: assertFields(cron), timeZone: assertTimeZone(timeZone), everyMs: null }
+  const valid = { cron: assertCronFields(cron), timeZone: assertTimeZone(timeZone), everyMs: null }
   let next: Date | null
   try {
     next = nextBoundary(valid, now)
@@ -55,7 +55,7 @@ function validateCron(cron: string, timeZone: string, now: Date): ValidTiming {
 }
 
 /** The library would also accept a single date, and seven fields. */
-function assertFields(cron: unknown): string {
+export function assertCronFields(cron: unknown): string {
   if (typeof cron !== 'string') throw invalidInput('cron', 'must be a string')
   if (cron.length > maxCronLength) throw invalidInput('cron', `is longer than ${maxCronLength} characters`)
   const fields = cron.trim().split(/\s+/)

@@ -21,6 +21,7 @@ import {
 import { disk } from './disk-findings.ts'
 import { encryption } from './encryption-findings.ts'
 import { attempt, findingLine, type Finding } from './finding.ts'
+import { declaredJobs } from './job-findings.ts'
 import { postgresSettings } from './postgres-findings.ts'
 import { restores } from './restore-findings.ts'
 import { stalls } from './stall-findings.ts'
@@ -106,6 +107,7 @@ async function database(io: Io, report: (findings: Finding[]) => void): Promise<
     report(await attempt('tables', () => watchedTables(db)))
     report(await attempt('moves', () => moves(db)))
     report(await attempt('encryption', () => encryption(db, settings)))
+    report(await attempt('jobs', () => declaredJobs(db)))
     report(await attempt('progress', () => stalls(db)))
     report(await attempt('disk', () => disk(db)))
     return []

@@ -2,10 +2,12 @@ import { sql } from 'drizzle-orm'
 import { expect } from 'vitest'
 import type { Db } from '../../../src/db/port.ts'
 import { runQuery } from '../../../src/db/run.ts'
+import { requestOf } from '../../../src/drains/find-work.ts'
+import { createDeployment } from '../../../src/jobs/deployment.ts'
 import { releaseLock, renewLock } from '../../../src/locks/hold.ts'
 import { locksAreForgotten } from '../../../src/locks/purge-locks.ts'
 import { tryAcquireLock } from '../../../src/locks/try-acquire.ts'
-import { silentLog } from '../../../src/ports/system-ports.ts'
+import { createSystemPorts, silentLog } from '../../../src/ports/system-ports.ts'
 import { claimMessages } from '../../../src/queues/claim-messages.ts'
 import type { NewMessage } from '../../../src/queues/message.ts'
 import { nextSweepInMs } from '../../../src/queues/next-sweep.ts'
@@ -128,6 +130,10 @@ async function webhooks(db: Db, step: Step): Promise<void> {
   expect(await step('load retries', (on) => loadDueDeliveries(on, ['wh_zulu']))).toHaveLength(1)
   expect(await step('load a key', (on) => loadUnits(on, 'wh_zulu', ['k']))).toHaveLength(2)
 
+  const job = { name: 'on-orders', on: [{ stream: 'orders' }], handler() {} }
+  const deployment = await createDeployment({ jobs: [job], streams: [], ports: createSystemPorts(), env: {} })
+  await deployment.sync(db)
+  await runQuery(db, sql`update millrace.job_triggers set "offset" = ${last}::bigint`)
   const { offsets } = await step('publish again', publish)
   lease.token = crypto.randomUUID()
   const drain = {
@@ -142,6 +148,7 @@ async function webhooks(db: Db, step: Step): Promise<void> {
     pageEvents: 10,
     pageBytes: 1000,
     webhookIds: ['wh_zulu'],
+    deployment: requestOf(deployment),
   })
   const found = await step('find work', (on) =>
     runQuery(on, sql`select * from millrace.find_work(${request}::json)`),

@@ -96,6 +96,10 @@ export class DrivenPlatform implements Surroundings {
     return this.time.clock.now()
   }
 
+  get databaseUrl(): string {
+    return this.#databases[0]!.url
+  }
+
   get running(): DrivenProcess[] {
     return this.processes.filter(({ isRunning }) => isRunning)
   }

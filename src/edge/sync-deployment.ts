@@ -1,0 +1,32 @@
+import type { Db } from '../db/port.ts'
+import { aroundStatements } from '../drains/around-statements.ts'
+import type { DrainOptions } from '../drains/drain.ts'
+import { isMillraceError } from '../errors/millrace-error.ts'
+import type { Deployment } from '../jobs/deployment.ts'
+import { createPatience, within } from '../ports/deadline.ts'
+import type { Ports } from '../ports/ports.ts'
+
+/** Stores the declarations, and returns how many requests that took. If they are refused, everything else is still delivered. */
+export async function syncDeployment(
+  { parts, ports }: { parts: { db: Db }; ports: Ports },
+  deployment: Deployment,
+  { cause, budgetMs }: Pick<DrainOptions, 'cause' | 'budgetMs'>,
+): Promise<number> {
+  const what = 'storing the declarations'
+  const patience = createPatience(ports.clock, what)
+  let requests = 0
+  const db = aroundStatements(parts.db, (statement) => {
+    requests++
+    return patience(statement())
+  })
+  try {
+    // a platform's cron only calls the deployment that is live
+    const stored = cause === 'cron' ? deployment.contest(db) : deployment.sync(db)
+    await within(ports.clock, { ms: budgetMs, what }, stored)
+  } catch (error) {
+    if (!isMillraceError(error) || !['INVALID_INPUT', 'INVALID_SETTING', 'CONFLICT'].includes(error.code))
+      throw error
+    ports.log.error({ err: error }, 'The declarations of the app were refused')
+  }
+  return requests
+}
