@@ -46,6 +46,7 @@ const sidebar = [
       { text: 'Tenants', link: '/concepts/tenants' },
       { text: 'Environments and copies', link: '/concepts/environments' },
       { text: 'Waking and sleeping', link: '/concepts/sleeping' },
+      { text: 'Deployments', link: '/concepts/deployments' },
       { text: 'Drains', link: '/concepts/drains' },
       { text: 'How Millrace works inside', link: '/concepts/internals' },
     ],

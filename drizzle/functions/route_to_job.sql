@@ -21,6 +21,7 @@ DECLARE
   v_types text[];
   v_keys text[];
   v_headers text[];
+  v_header jsonb;
 BEGIN
   o_routed := 0;
   SELECT * INTO v_trigger FROM "millrace"."job_triggers" t
@@ -43,11 +44,15 @@ BEGIN
     v_data[o_routed] := v_event.data::text;
     v_types[o_routed] := v_event.type;
     v_keys[o_routed] := v_event.key;
-    -- As text, because jsonb refuses some escapes. Of two equal names, the last one counts.
-    v_headers[o_routed] := coalesce(nullif(rtrim(v_event.headers::text, E'} \t\r\n'), '{') || ',', '{')
-      || substr(json_strip_nulls(json_build_object('millrace-stream', v_stream, 'millrace-offset', v_through::text,
-        'millrace-published-at', to_char(v_event.published_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'),
-        'millrace-tenant', v_event.tenant))::text, 2);
+    v_header := jsonb_strip_nulls(jsonb_build_object('millrace-stream', v_stream, 'millrace-offset', v_through::text,
+      'millrace-published-at', to_char(v_event.published_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'),
+      'millrace-tenant', v_event.tenant));
+    IF json_typeof(v_event.headers) = 'object' THEN
+      -- Millrace's headers steer a run, so a publisher can't set them. Those of schedules only inform.
+      SELECT v_header || coalesce(jsonb_object_agg(h.key, h.value), '{}') INTO v_header FROM json_each_text(v_event.headers) h
+        WHERE NOT starts_with(h.key, 'millrace-') OR h.key IN ('millrace-schedule', 'millrace-due-at');
+    END IF;
+    v_headers[o_routed] := v_header;
     v_bytes := v_bytes - octet_length(v_data[o_routed]);
     EXIT WHEN v_bytes <= 0;
   END LOOP;

@@ -46,7 +46,11 @@ describe.each([
     const orders = platform.store.stream('orders')
     await orders.publish({ type: 'other', data: 9 })
     const event = { type: 'mailed', tenant: 'acme', key: 'k', headers: { a: '}' } }
-    const { offset } = await orders.publish({ ...event, data: 4 })
+    const { offset } = await orders.publish({
+      ...event,
+      data: 4,
+      headers: { ...event.headers, 'millrace-tenant': 'other', 'millrace-steps': '1' },
+    })
     await platform.advance(1_000)
     expect(dataOf(done)).toEqual([1, 3, 0, 2, 4])
     const publishedAt = new Date(platform.time.clock.date().getTime() - 1_000)
