@@ -11,6 +11,12 @@ import { adoptEnvironment } from '../../src/db/adopt-environment.ts'
 import { missingGrants } from '../../src/db/grants/check-grants.ts'
 import { assertMigrated } from '../../src/db/migrate/check-migrations.ts'
 import { readMigrationFiles } from '../../src/db/migrate/node-files.ts'
+import { declaredJobs } from '../../src/cli/doctor/job-findings.ts'
+import { createDeployment } from '../../src/jobs/deployment.ts'
+import { listDeployments, retireDeployment } from '../../src/jobs/stored-deployments.ts'
+import { startDelivery } from '../../src/node/start-delivery.ts'
+import { startJobs } from '../../src/node/start-jobs.ts'
+import { readSettings } from '../../src/settings/settings.ts'
 import { purgeLocks } from '../../src/locks/purge-locks.ts'
 import { tryAcquireLock } from '../../src/locks/try-acquire.ts'
 import { claimMessages } from '../../src/queues/claim-messages.ts'
@@ -79,6 +85,25 @@ httpSuite('the HTTP API among functions and operators that somebody planted', as
       await database.drop()
     },
   }
+})
+
+it('the jobs of an app run into no trap', async () => {
+  const database = await createTrappedDatabase()
+  const db = createNodePostgresDb({ url: database.url })
+  const [handler, warn] = [vi.fn(), vi.fn()]
+  const setup = { db, ports: { ...ports, log: { ...ports.log, warn } } }
+  const jobs = [{ name: 'job', on: [{ stream: 'orders' }], handler }]
+  const deployment = await createDeployment({ jobs, streams: [], ports, env: {} })
+  const delivery = startDelivery({ ...setup, settings: readSettings({}), sealer: null })
+  const running = await startJobs({ ...setup, notifier: delivery.notifier, deployment })
+  await publishEvents(db, 'orders', [{ type: 'made', dataText: '1' }])
+  await vi.waitFor(() => expect(handler).toHaveBeenCalled(), 20_000)
+  await Promise.all([running.stop(), delivery.stop({ withinMs: 5_000 })])
+  await retireDeployment(db, (await listDeployments(db, 1))[0]!.id)
+  expect(await declaredJobs(db)).toMatchObject([{ text: '0 jobs declared; nobody handles job any more' }])
+  expect(warn.mock.calls).toEqual([])
+  await db.close()
+  await database.drop()
 })
 
 it('the traps catch a statement that names a function or an operator alone', async () => {
