@@ -19,7 +19,7 @@ const causes = [
 export type FailureCause = (typeof causes)[number]
 
 /** Why a webhook or a queue is failing now. */
-export interface Failure {
+export interface CurrentFailure {
   cause: FailureCause
   /** The error as it was logged. For a redirect, it has the `Location`. */
   error: string
@@ -34,6 +34,6 @@ export const failureFields = {
   error: text,
   answer: orNull(text),
   nextAttemptAt: orNull(time),
-} satisfies Fields<Failure>
+} satisfies Fields<CurrentFailure>
 
 export const failureAnswer = object({ failure: orNull(object(failureFields)) })

@@ -1,4 +1,4 @@
-import { failureFields, type Failure, type FailureCause } from './failure.ts'
+import { failureFields, type CurrentFailure, type FailureCause } from './failure.ts'
 import { boolean, integer, list, object, oneOf, orNull, text, time, type Fields } from './json-schema.ts'
 
 /** What needs attention. Counts go up to 10,000. Times are ISO 8601, UTC. */
@@ -33,7 +33,7 @@ export interface Overview {
 /** A queue whose messages fail. */
 export interface FailingQueue {
   name: string
-  failure: Failure
+  failure: CurrentFailure
 }
 
 /** How many webhooks, queues and schedules have had work due for two minutes without any progress. */

@@ -1,6 +1,6 @@
 import type { Activity, ActivitySpan } from '../api/activity.ts'
 import type { DatabaseState } from '../api/databases.ts'
-import type { Failure } from '../api/failure.ts'
+import type { CurrentFailure } from '../api/failure.ts'
 import type { Overview } from '../api/overview.ts'
 import { jsonOf, type Send } from './request.ts'
 import type { CallOptions } from './types.ts'
@@ -27,6 +27,6 @@ export async function getFailure(
   send: Send,
   path: string,
   { signal }: CallOptions = {},
-): Promise<Failure | null> {
-  return jsonOf<{ failure: Failure | null }>(await send({ path: `${path}/failure`, signal })).failure
+): Promise<CurrentFailure | null> {
+  return jsonOf<{ failure: CurrentFailure | null }>(await send({ path: `${path}/failure`, signal })).failure
 }

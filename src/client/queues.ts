@@ -1,4 +1,4 @@
-import type { Failure } from '../api/failure.ts'
+import type { CurrentFailure } from '../api/failure.ts'
 import type { ClaimedFields, Held } from '../api/message.ts'
 import type { ConfiguredQueue, QueueChange, QueueCounts, QueueSettings } from '../api/queue.ts'
 import { bodyOf, bodyWithData, listWithData, objectWithData, type DataInput } from './data.ts'
@@ -143,7 +143,7 @@ export interface QueueClient {
   /** @throws NOT_FOUND */
   stats(options?: CallOptions): Promise<QueueStats>
   /** Why the next retry is needed, or else why the last dead letter of the past day failed; null: there is neither. */
-  failure(options?: CallOptions): Promise<Failure | null>
+  failure(options?: CallOptions): Promise<CurrentFailure | null>
   /** Returns a message that isn't done. @throws NOT_FOUND */
   get(id: number, options?: CallOptions): Promise<WaitingMessage>
   /** Changes a waiting message, or when it is due. @throws NOT_FOUND, CONFLICT while it is being processed */

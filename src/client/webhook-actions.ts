@@ -8,7 +8,7 @@ import type {
   WebhookAttempt,
   WebhookDelivery,
 } from '../api/delivery.ts'
-import type { Failure } from '../api/failure.ts'
+import type { CurrentFailure } from '../api/failure.ts'
 import { bodyOf, withDataText } from './data.ts'
 import { typeList } from './events.ts'
 import { getFailure } from './overview.ts'
@@ -86,7 +86,7 @@ export interface WebhookActions {
   /** Makes up to 5,000 waiting retries due now, for example after a fix. Each counts as an attempt. Returns how many. */
   retryAll(id: string, options?: CallOptions): Promise<number>
   /** Why the webhook is failing; null: it isn't, or the log no longer says why. */
-  failure(id: string, options?: CallOptions): Promise<Failure | null>
+  failure(id: string, options?: CallOptions): Promise<CurrentFailure | null>
   /** @deprecated Use `state: 'waiting'`. This lists only those that wait for an earlier event, oldest first. */
   deliveries(
     id: string,

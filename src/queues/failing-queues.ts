@@ -1,4 +1,5 @@
 import { sql } from 'drizzle-orm'
+import type { CurrentFailure } from '../api/failure.ts'
 import type { FailingQueue } from '../api/overview.ts'
 import { isoText } from '../db/iso-text.ts'
 import type { Db } from '../db/port.ts'
@@ -8,6 +9,12 @@ import { causeOf } from '../webhooks/sending/failure-text.ts'
 
 const maxQueues = 1_000
 const maxNamed = 10
+
+/** Why the messages of a queue are failing; null: they aren't. @throws INVALID_NAME */
+export async function getQueueFailure(db: Db, queue: string): Promise<CurrentFailure | null> {
+  const [failing] = await listFailingQueues(db, queue)
+  return failing?.failure ?? null
+}
 
 /**
  * Lists up to 10 queues in which a message waits for a retry, or whose last dead letter is less than a day old. It

@@ -1,5 +1,6 @@
 import { assertJoined } from '../db/open-transaction.ts'
 import type { Db, TxOption } from '../db/port.ts'
+import type { CurrentFailure } from '../api/failure.ts'
 import type { ConfiguredQueue, QueueChange } from '../api/queue.ts'
 import { assertFields } from '../errors/assert-fields.ts'
 import { invalidInput, MillraceError } from '../errors/millrace-error.ts'
@@ -19,6 +20,7 @@ import type { ClaimedMessage, Held, NewMessage } from './message.ts'
 import { getMessage, peekMessages, type WaitingMessage, type WaitingState } from './peek-messages.ts'
 import { cancelMessages } from './cancel-messages.ts'
 import { configureQueue, type TargetRules } from './configure-queue.ts'
+import { getQueueFailure } from './failing-queues.ts'
 import { updateMessage, type MessageChange } from './update-message.ts'
 import { getQueueStats, type QueueStats } from './queue-stats.ts'
 import type { SendOptions } from './send-arguments.ts'
@@ -151,6 +153,8 @@ export interface QueueHandle<Data> {
   configure(change: QueueChange, options?: TxOption): Promise<ConfiguredQueue>
   /** Undefined if the queue doesn't exist. */
   stats(options?: TxOption): Promise<QueueStats | undefined>
+  /** Why the next retry is needed, or else why the last dead letter of the past day failed; null: there is neither. */
+  failure(): Promise<CurrentFailure | null>
 }
 
 /** What a queue handle needs. */
@@ -241,6 +245,7 @@ export function createQueueHandle<Data>(name: string, parts: QueueParts): QueueH
       assertJoined(db.drizzle, options)
       return configureQueue(db, name, change, { ...options, rules: await targetRules() })
     },
+    failure: () => getQueueFailure(db, name),
     stats: (options) => getQueueStats(db, name, options),
   }
 }

@@ -24,6 +24,7 @@ export const libraryCalls = {
     seek: 'work',
     redrive: 'work',
     retry: 'work',
+    retryAll: 'work',
     // publishes an operational event
     rotateSecret: 'work',
     list: 'nothing',
@@ -36,6 +37,7 @@ export const libraryCalls = {
     delivery: 'nothing',
     eventDeliveries: 'nothing',
     attempts: 'nothing',
+    failure: 'nothing',
   },
   tenants: {
     resume: 'work',
@@ -66,6 +68,7 @@ export const libraryCalls = {
     peek: 'nothing',
     get: 'nothing',
     stats: 'nothing',
+    failure: 'nothing',
     deadLetters: 'nothing',
     purgeDeadLetters: 'nothing',
   },

@@ -7,7 +7,7 @@ import { createMillrace } from '../../src/millrace.ts'
 const ofTheServer = [
   ...['GET /healthz', 'GET /readyz', 'GET /metrics', 'GET /errors/:code', 'GET /openapi.json', 'GET /docs'],
   ...['GET /v1/session', 'POST /v1/session', 'DELETE /v1/session', 'GET /v1/receiver', 'POST /receiver'],
-  ...['GET /v1/overview', 'GET /v1/activity', 'POST /mcp', 'POST /mcp/:key'],
+  ...['GET /v1/overview', 'GET /v1/activity', 'GET /v1/search', 'POST /mcp', 'POST /mcp/:key'],
   ...['GET /.well-known/oauth-protected-resource', 'GET /.well-known/oauth-protected-resource/mcp'],
   // several databases are one installation to servers only
   'GET /v1/databases',
@@ -60,6 +60,8 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'GET /v1/streams/:stream/events/:offset/deliveries': webhooks.eventDeliveries,
   'POST /v1/webhooks/:id/deliveries/:offset/retry': webhooks.retry,
   'GET /v1/webhooks/:id/attempts': webhooks.attempts,
+  'GET /v1/webhooks/:id/failure': webhooks.failure,
+  'POST /v1/webhooks/:id/retry': webhooks.retryAll,
   'GET /v1/sources': store.sources.list,
   'GET /v1/sources/:name': store.sources.get,
   'PUT /v1/sources/:name': store.sources.put,
@@ -74,6 +76,7 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'GET /v1/channels/:channel': store.listen,
   'GET /v1/queues': store.queues,
   'GET /v1/queues/:queue': queue.stats,
+  'GET /v1/queues/:queue/failure': queue.failure,
   'PATCH /v1/queues/:queue': queue.configure,
   'POST /v1/queues/:queue/messages': queue.sendMany,
   'GET /v1/queues/:queue/messages': queue.peek,

@@ -111,6 +111,7 @@ const cases: Record<string, Case> = {
   'webhooks.seek': onWebhook(({ id }, tx) => store.webhooks.seek(id, { offset: 0 }, tx)),
   'webhooks.redrive': onWebhook(({ id }, tx) => store.webhooks.redrive(id, tx)),
   'webhooks.retry': onWebhook(({ id, offset }, tx) => store.webhooks.retry(id, offset, tx)),
+  'webhooks.retryAll': onWebhook(({ id }, tx) => store.webhooks.retryAll(id, tx)),
   'webhooks.rotateSecret': onWebhook(({ id }, tx) => store.webhooks.rotateSecret(id, tx), operational),
   'tenants.resume': onWebhook(({ tenant }, tx) => store.tenants.resume(tenant, tx)),
   'schedules.put': async (name) => ({

@@ -6,7 +6,7 @@ import type { QueueChange } from '../../api/queue.ts'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import { configureQueue } from '../../queues/configure-queue.ts'
 import { purgeDeadLetters, readDeadLetters, redriveDeadLetters } from '../../queues/dead-letters.ts'
-import { listFailingQueues } from '../../queues/failing-queues.ts'
+import { getQueueFailure } from '../../queues/failing-queues.ts'
 import { getQueueStats, listQueues, type QueueStats } from '../../queues/queue-stats.ts'
 import { grantOf } from '../access.ts'
 import { readJsonObject, readOptionalObject } from '../body.ts'
@@ -24,8 +24,7 @@ export function queueHandlers(options: AppOptions): Handlers<typeof queueRoutes>
     'DELETE /v1/queues/:queue/dead': purge(options),
     'POST /v1/queues/:queue/redrive': redrive(options),
     async 'GET /v1/queues/:queue/failure'(c) {
-      const [failing] = await listFailingQueues(options.db, c.req.param('queue'))
-      return c.json({ failure: failing?.failure ?? null })
+      return c.json({ failure: await getQueueFailure(options.db, c.req.param('queue')) })
     },
   }
 }

@@ -1,5 +1,5 @@
 import { sql, type SQL } from 'drizzle-orm'
-import type { Failure } from '../../api/failure.ts'
+import type { CurrentFailure } from '../../api/failure.ts'
 import { isoText } from '../../db/iso-text.ts'
 import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
@@ -28,7 +28,7 @@ export function latestFailure({ tables: { attempts, deliveries } }: Db): SQL {
  *
  * @throws NOT_FOUND
  */
-export async function getWebhookFailure(db: Db, id: string): Promise<Failure | null> {
+export async function getWebhookFailure(db: Db, id: string): Promise<CurrentFailure | null> {
   if (!isWebhookId(id)) throw noWebhook()
   const [row] = await runQuery<{ error: string | null; answer: string | null; next: string | null }>(
     db,

@@ -43,8 +43,10 @@ export async function redriveWebhook(
  *
  * @throws NOT_FOUND
  */
-export async function retryWebhook(db: Db, id: string): Promise<number> {
-  const moved = await revive(db, id, sql`d.state = 'retrying' and d.due_at > now()`)
+export async function retryWebhook(db: Db, id: string, options: TxOption = {}): Promise<number> {
+  const on = executorFor(db, options)
+  assertNoBatch(on, 'a retry')
+  const moved = await revive(on, id, sql`d.state = 'retrying' and d.due_at > now()`)
   if (moved === null) throw noWebhook()
   return moved
 }

@@ -1,4 +1,5 @@
 import type { ChallengeOutcome, DeliveredEvent, RotatedSecret, TestOutcome } from '../../api/delivery.ts'
+import type { CurrentFailure } from '../../api/failure.ts'
 import type { CreatedWebhook, Webhook, WebhookChange, WebhookInput, WebhookPage } from '../../api/webhook.ts'
 import { assertJoined } from '../../db/open-transaction.ts'
 import type { Db, TxOption } from '../../db/port.ts'
@@ -14,12 +15,13 @@ import { createSigner } from '../signing/sign.ts'
 import { challengeWebhook } from './challenge-webhook.ts'
 import { createWebhook } from './create-webhook.ts'
 import { deleteWebhook } from './delete-webhook.ts'
+import { getWebhookFailure } from './get-failure.ts'
 import { getWebhook } from './get-webhook.ts'
 import { listAttempts, type AttemptListRange } from './list-attempts.ts'
 import { getDelivery, listDeliveries, type DeliveryListRange } from './list-deliveries.ts'
 import { listEventDeliveries, type EventDeliveryRange } from './list-event-deliveries.ts'
 import { listWebhooks, type WebhookListRange } from './list-webhooks.ts'
-import { redriveWebhook, retryDelivery } from './redrive.ts'
+import { redriveWebhook, retryDelivery, retryWebhook } from './redrive.ts'
 import { rotateSecret, type Rotation } from './rotate-secret.ts'
 import { seekWebhook, type SeekTarget } from './seek-webhook.ts'
 import { pauseWebhook, resumeWebhook } from './set-state.ts'
@@ -69,6 +71,10 @@ export interface Webhooks {
   redrive(id: string, options?: TxOption & { since?: Date }): Promise<number>
   /** Sends one event again now, even if it was delivered. */
   retry(id: string, offset: number, options?: TxOption): Promise<void>
+  /** Makes up to 5,000 waiting retries due now. Each counts as an attempt. Returns how many. */
+  retryAll(id: string, options?: TxOption): Promise<number>
+  /** Why it is failing; null: it isn't, or the log no longer says why. */
+  failure(id: string): Promise<CurrentFailure | null>
   /** Its deliveries, newest first. */
   deliveries(id: string, range?: DeliveryListRange): ReturnType<typeof listDeliveries>
   /** The state of one event at the webhook, with the event's data. */
@@ -126,6 +132,8 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     seek: (id, target, given) => seekWebhook(db, id, target, given),
     redrive: (id, given) => redriveWebhook(db, id, given),
     retry: (id, offset, given) => retryDelivery(db, id, offset, given),
+    retryAll: (id, given) => retryWebhook(db, id, given),
+    failure: (id) => getWebhookFailure(db, id),
     deliveries: (id, range) => listDeliveries(db, id, range),
     delivery: (id, offset) => getDelivery(db, id, offset),
     async eventDeliveries(stream, offset, range) {
