@@ -36,6 +36,8 @@ BEGIN
       VALUES (p_app, p_hash, '{}', p_declarations, 'current') RETURNING id INTO v_id;
   END IF;
 
+  -- first, because their streams only get a retention if they are new
+  PERFORM "millrace"."put_source"(s::json, NULL) FROM jsonb_array_elements(p_declarations -> 'sources') s;
   FOR v_item IN SELECT jsonb_array_elements(p_declarations -> 'streams') LOOP
     PERFORM "millrace"."declare_stream"(v_item, v_before -> (v_item ->> 'name'));
   END LOOP;

@@ -1,4 +1,5 @@
--- Stops the crons and triggers of the jobs that no current deployment declares. It deletes nothing.
+-- Stops the crons and triggers of the jobs that no current deployment declares. It only deletes the rows that list
+-- the sources of replaced deployments.
 --
 -- @param p_deployment_id a deployment that ends without a successor
 CREATE OR REPLACE FUNCTION "millrace"."retire_jobs"(p_deployment_id integer DEFAULT NULL) RETURNS void
@@ -10,6 +11,8 @@ DECLARE
 BEGIN
   LOCK TABLE "millrace"."deployments" IN SHARE ROW EXCLUSIVE MODE;
   UPDATE "millrace"."deployments" d SET state = 'replaced' WHERE d.id = p_deployment_id;
+  DELETE FROM "millrace"."sources" s WHERE s.sealed IS NULL AND to_jsonb(s.name) NOT IN (
+    SELECT jsonb_path_query(d.declarations, '$.sources[*].name') FROM "millrace"."deployments" d WHERE d.state <> 'replaced');
   FOR v_job IN
     SELECT j.queue_id, j.declaration ->> 'name' AS name, j.declaration -> 'schedule' <> 'null' AS has_cron
       FROM "millrace"."jobs" j

@@ -110,6 +110,9 @@ export interface Source {
   rejections: SourceRejection[]
 }
 
+/** The checked settings of a source, with their defaults. */
+export type SourceDefinition = Omit<Source, 'declared' | 'lastEvents' | 'rejections'>
+
 /** A source as a server returns it. */
 export interface ServedSource extends Source {
   /** The address to give to the provider; null: it is declared in an app that has another server. */

@@ -1,4 +1,5 @@
 import { invalidInput } from '../errors/millrace-error.ts'
+import type { DeclaredSource } from '../inbound/known-sources.ts'
 import type { Retention } from '../streams/stream-info.ts'
 import type { DescribedEvent } from './stream-types.ts'
 
@@ -27,11 +28,13 @@ export interface Register<Item> {
 
 /** What an app has declared so far. */
 export interface Declared {
+  sources: Register<DeclaredSource>
   streams: Register<DeclaredStream>
 }
 
 export function createDeclared(onChange: () => void): Declared {
   return {
+    sources: createRegister('source', onChange),
     streams: createRegister('stream', onChange),
   }
 }

@@ -9,6 +9,7 @@ import type { EventMap } from '../streams/stream-handle.ts'
 import { portalLink, type PortalLinkOptions } from './links.ts'
 import type { AppOptions, Platform } from './platform.ts'
 import { Runtime, runtimeKey } from './runtime.ts'
+import { declareSource, type SourceOptions } from './source.ts'
 import type { AppStream, EventSchemas, StoredEvents, StreamOptions, WrittenEvents } from './stream-types.ts'
 import { declareStream } from './stream.ts'
 import { declareTable, type TableEvents, type TableOptions, type TypedTable } from './table.ts'
@@ -38,6 +39,15 @@ export interface App {
    * @throws INVALID_INPUT; INVALID_SETTING without `MILLRACE_ROOT_KEY`
    */
   portalLink(tenant: string, options?: PortalLinkOptions): Promise<PortalLink>
+  /**
+   * Receives a provider's webhooks at `/in/{name}` below the base path, and returns their stream. The data of an event is
+   * the provider's whole body. Only the compiler checks `Events`.
+   *
+   * @example
+   * export const stripe = app.source('stripe', { provider: 'stripe', secret: (env) => env.STRIPE_WEBHOOK_SECRET })
+   * @throws INVALID_NAME; INVALID_INPUT
+   */
+  source<Events extends EventMap = EventMap>(name: string, options: SourceOptions): AppStream<Events>
   /**
    * Declares the stream of a table that a migration of yours watches with `millrace.watch_table`. Its events have the
    * names and types of the Drizzle table.
@@ -77,6 +87,7 @@ export function defineAppOn(platform: Platform, options: AppOptions = {}): App {
   const app: App = {
     stream: (name: string, given?: StreamOptions) => declareStream(runtime, name, given) as never,
     portalLink: (tenant, given) => portalLink(runtime, tenant, given),
+    source: (name, given) => declareSource(runtime, name, given),
     table: (table, given) => declareTable(runtime, table, given) as never,
     store: storeOf(runtime),
     fetch: (request) => runtime.fetch(request),

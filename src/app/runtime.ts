@@ -157,7 +157,7 @@ export class Runtime {
       platform: this.#platform,
       options,
       ports,
-      edge: { basePath },
+      edge: { findSource: this.declared.sources.get, basePath },
       deliver: (written) => this.#deliver(written),
     }
   }

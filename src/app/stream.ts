@@ -57,7 +57,8 @@ function readEventSchemas(events: EventSchemas): Map<string, DescribedEvent> {
   )
 }
 
-function createStream(runtime: Runtime, declared: DeclaredStream): AppStream {
+/** The handle of a stream, whether it is declared or not. */
+export function createStream(runtime: Runtime, declared: DeclaredStream): AppStream {
   const { name, decode } = declared
   const codec = decode && { ...jsonCodec, decode: (text: string) => decode(JSON.parse(text)) }
   const handle = (): StreamHandle<EventMap> => runtime.open().store.stream(name, { codec })

@@ -24,6 +24,7 @@ import { createOwnDoorbell, isOwnRing, ownRinger, type OwnDoorbell } from './own
 import { makeParts, onceFor, openEnvironment, type EdgeOptions, type Parts } from './parts.ts'
 import { runDrain, type WakeParts } from './run-drain.ts'
 import { runWakes } from './run-wakes.ts'
+import { syncDeployment } from './sync-deployment.ts'
 import { readWakes, wakeQueueOf } from './wake-queue.ts'
 
 export type { EdgeOptions }
@@ -115,6 +116,11 @@ export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
       onNewWork,
       basePath,
       mcpRoutes: mcpRoutes?.(parts.settings.mcp),
+      sources: options.findSource && {
+        env,
+        find: options.findSource,
+        ready: () => syncForRequest(wakeParts),
+      },
       ...sharedOf.get(env)?.options,
       ...options.api,
     }
@@ -154,6 +160,12 @@ export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
     drainAll: async (env, budgetMs) => edgeFor(env).drainAll(env, budgetMs),
     drainWakes: async (env, bodies, budgetMs) => edgeFor(env).drainWakes(env, bodies, budgetMs),
   }
+}
+
+async function syncForRequest(wakeParts: WakeParts): Promise<void> {
+  const deployment = await wakeParts.deployment?.()
+  if (deployment?.isSynced === false)
+    await syncDeployment(wakeParts, deployment, { cause: 'write', budgetMs: 15_000 })
 }
 
 function makeApp(

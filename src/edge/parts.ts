@@ -1,6 +1,7 @@
 import type { NeonFetchOptions, NeonHttpOptions } from '../db/drivers/neon-http.ts'
 import type { Db } from '../db/port.ts'
 import type { AppOptions } from '../http/context.ts'
+import type { DeclaredSources } from '../inbound/known-sources.ts'
 import type { Deployment } from '../jobs/deployment.ts'
 import {
   readSettings,
@@ -48,6 +49,8 @@ export interface EdgeOptions {
   mcpRoutes?: (settings: McpSettings) => NonNullable<AppOptions['mcpRoutes']>
   /** @internal The database of `millrace/app`, which needs no address. */
   ownDb?: () => Db
+  /** @internal The sources of `millrace/app`. */
+  findSource?: DeclaredSources['find']
   /** @internal What `millrace/app` changes about the HTTP API. */
   api?: Partial<AppOptions>
 }

@@ -1,14 +1,16 @@
 import { parseBody } from '../api/parse-body.ts'
-import { sourceSettings, type HmacSettings, type Source, type SourceSettings } from '../api/source.ts'
+import {
+  sourceSettings,
+  type HmacSettings,
+  type SourceDefinition,
+  type SourceSettings,
+} from '../api/source.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
 import { assertTenant } from '../schema/labels.ts'
 import { assertSharedName } from '../schema/names.ts'
 import { assertEndpointId } from '../webhooks/signing/signed-content.ts'
 import { providerOf } from './providers.ts'
 import { separators } from './schemes/hmac.ts'
-
-/** The checked settings of a source, with their defaults. */
-export type SourceDefinition = Omit<Source, 'declared' | 'lastEvents' | 'rejections'>
 
 /** @throws INVALID_NAME, INVALID_INPUT */
 export function defineSource(name: string, settings: SourceSettings): SourceDefinition {

@@ -1,4 +1,4 @@
-import type { SourceSecrets } from '../api/source.ts'
+import type { SourceDefinition, SourceSecrets } from '../api/source.ts'
 import type { Db } from '../db/port.ts'
 import { canShare, shareStatement } from '../db/share-statement.ts'
 import { describeError } from '../errors/describe-error.ts'
@@ -6,15 +6,21 @@ import { MillraceError } from '../errors/millrace-error.ts'
 import type { Ports } from '../ports/ports.ts'
 import type { Sealer } from '../webhooks/sealing/seal.ts'
 import { openSecret } from '../webhooks/sealing/stored-secret.ts'
-import type { SourceDefinition } from './definition.ts'
 import { openSource, type OpenSource } from './open-source.ts'
 import { findStoredSources, noSource, type StoredSource } from './read-sources.ts'
 import { createRejections, type Rejections } from './rejections.ts'
 import { createStoreEvent, type StoreEvent } from './store-events.ts'
 
+/** A source whose secrets are in the app's environment. */
+export interface DeclaredSource {
+  definition: SourceDefinition
+  secrets(env: object): SourceSecrets
+}
+
 /** The sources that an app declares in code. They come before stored ones with the same names. */
 export interface DeclaredSources {
-  find(name: string): { definition: SourceDefinition; secrets(): SourceSecrets } | undefined
+  env: object
+  find(name: string): DeclaredSource | undefined
   /** Resolves once the database knows the app's declarations, so that its jobs get the first event. */
   ready(): Promise<void>
 }
@@ -79,7 +85,7 @@ export function createKnownSources(parts: SourceParts): KnownSources {
       if (declared !== undefined)
         return found?.definition === declared.definition
           ? found
-          : remember(declared.definition, null, declared.secrets)
+          : remember(declared.definition, null, () => declared.secrets(sources!.env))
       // another database can't check the version
       return home === db ? found : undefined
     },

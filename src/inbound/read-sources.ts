@@ -1,5 +1,5 @@
 import { sql, type SQL } from 'drizzle-orm'
-import type { Source } from '../api/source.ts'
+import type { Source, SourceDefinition } from '../api/source.ts'
 import { textArray } from '../db/array-literal.ts'
 import { isoText } from '../db/iso-text.ts'
 import { pageOf } from '../db/page-of.ts'
@@ -8,7 +8,6 @@ import { runQuery } from '../db/run.ts'
 import { assertInteger } from '../errors/assert-integer.ts'
 import { MillraceError } from '../errors/millrace-error.ts'
 import { assertReadableName } from '../schema/names.ts'
-import type { SourceDefinition } from './definition.ts'
 import { recently } from './rejections.ts'
 
 /** Which page of the list to return. */

@@ -1,10 +1,10 @@
+import type { SourceDefinition } from '../api/source.ts'
 import { fixedStatement } from '../db/fixed-statement.ts'
 import { jsonList, splitJsonList } from '../db/json-list.ts'
 import type { Db } from '../db/port.ts'
 import { runQuery } from '../db/run.ts'
 import { shareStatement } from '../db/share-statement.ts'
 import { isOnesFault, mayShare } from '../streams/share-publishes.ts'
-import type { SourceDefinition } from './definition.ts'
 import type { ReceivedEvent } from './open-source.ts'
 
 /**

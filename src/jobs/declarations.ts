@@ -1,6 +1,7 @@
 import type { EventTypeFields } from '../api/event-type.ts'
 import { parseBody } from '../api/parse-body.ts'
 import { queueChange, type QueueSettings } from '../api/queue.ts'
+import type { SourceDefinition } from '../api/source.ts'
 import { assertInteger } from '../errors/assert-integer.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
 import type { NewMessage } from '../queues/message.ts'
@@ -79,6 +80,7 @@ export interface StoredJob extends Pick<ReadyMessage, MessageDefault> {
 export interface Declarations {
   jobs: StoredJob[]
   streams: StreamDeclaration[]
+  sources: SourceDefinition[]
 }
 
 /**

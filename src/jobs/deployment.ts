@@ -1,3 +1,4 @@
+import type { SourceDefinition } from '../api/source.ts'
 import type { Db } from '../db/port.ts'
 import { sha256Hex } from '../db/sha256-hex.ts'
 import type { Ports } from '../ports/ports.ts'
@@ -12,6 +13,7 @@ export interface DeploymentOptions {
   name?: string | undefined
   jobs: readonly LocalJob[]
   streams: readonly StreamDeclaration[]
+  sources?: readonly SourceDefinition[]
   ports: Pick<Ports, 'clock' | 'log'>
   /** Environment variables or bindings, for the platform's id of this deployment. */
   env: Readonly<Record<string, unknown>>
@@ -76,6 +78,7 @@ export async function createDeployment(options: DeploymentOptions): Promise<Depl
   const declarations: Declarations = {
     jobs: byName(options.jobs).map(checkJob),
     streams: byName(options.streams),
+    sources: byName(options.sources ?? []),
   }
   const hash = await sha256Hex(JSON.stringify([app, declarations]))
   const version = versionOf(options.env)
