@@ -72,6 +72,7 @@ const sidebar = [
       { text: 'Settings', link: '/reference/settings' },
       { text: 'Errors', link: '/reference/errors' },
       { text: 'Guarantees', link: '/reference/guarantees' },
+      { text: 'Rules for steps', link: '/reference/steps' },
       { text: 'Limits', link: '/reference/limits' },
       { text: 'Security', link: '/reference/security' },
       { text: 'Versions', link: '/reference/versions' },

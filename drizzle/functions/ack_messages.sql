@@ -23,10 +23,13 @@ DECLARE
   v_keys text[];
   v_counted boolean;
   v_ids bigint[];
+  v_is_job boolean;
 BEGIN
-  SELECT q.id, q.retain_finished_ms, q.concurrency IS NOT NULL INTO v_queue_id, v_retain_ms, v_counted
+  SELECT q.id, q.retain_finished_ms, q.concurrency IS NOT NULL, q.is_job INTO v_queue_id, v_retain_ms, v_counted, v_is_job
     FROM "millrace"."queues" q WHERE q.name = p_queue;
-  IF v_retain_ms IS NULL AND p_leases[1] = ALL (p_leases) THEN
+  IF v_is_job THEN
+    RETURN CASE WHEN p_ids = '{}' THEN p_ids ELSE "millrace"."ack_runs"(p_queue, p_ids, p_leases, NULL, NULL, false) END;
+  ELSIF v_retain_ms IS NULL AND p_leases[1] = ALL (p_leases) THEN
     -- usually they are from one claim, which needs no join
     WITH done AS (
       DELETE FROM "millrace"."messages" m WHERE m.id = ANY (p_ids) AND m.queue_id = v_queue_id AND m.lease_token = p_leases[1]

@@ -11,6 +11,8 @@ BEGIN
   UPDATE "millrace"."tenants" t
     SET erasing_since = clock_timestamp(), erase_through = "millrace"."last_offset"(), notices_through = 0
     WHERE t.name = p_tenant AND t.erasing_since IS NULL;
+  -- runs stay in the home database when their tenant moves
+  UPDATE "millrace"."tenants" t SET erases_runs = true WHERE t.name = p_tenant AND NOT p_left;
   UPDATE "millrace"."webhooks" w SET suspended = true WHERE w.tenant = p_tenant AND NOT w.suspended;
   -- if it has moved to another database, only delete what is left here, because its keys and sources are still in use
   DELETE FROM "millrace"."sources" s WHERE s.tenant = p_tenant AND NOT p_left;

@@ -13,6 +13,7 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_nestloop = off S
 SET enable_hashjoin = on SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
   v_counted boolean;
+  v_ids bigint[];
 BEGIN
   WITH gone AS (
     DELETE FROM "millrace"."messages" m
@@ -28,8 +29,11 @@ BEGIN
           coalesce(g.reason, format('attempt %s of %s failed', g.attempts, g.max_attempts))
         FROM gone g
   )
-  SELECT array_agg(g.position), array_agg(DISTINCT g.key) FILTER (WHERE g.key IS NOT NULL), bool_or(g.counted)
-    INTO o_positions, o_keys, v_counted FROM gone g;
+  SELECT array_agg(g.position), array_agg(DISTINCT g.key) FILTER (WHERE g.key IS NOT NULL), bool_or(g.counted), array_agg(g.id)
+    INTO o_positions, o_keys, v_counted, v_ids FROM gone g;
+  IF v_ids IS NOT NULL THEN
+    PERFORM "millrace"."fail_runs"(q.name, v_ids, q.has_failure_hook) FROM "millrace"."queues" q WHERE q.id = p_queue_id AND q.is_job;
+  END IF;
   -- others may be waiting for these places of the queue's concurrency
   IF v_counted AND "millrace"."ready_messages"(p_queue_id, NULL, 1) <> '{}' THEN
     PERFORM "millrace"."wake_queue"(p_queue_id);

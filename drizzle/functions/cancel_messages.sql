@@ -7,14 +7,18 @@ SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
   v_queue_id integer;
+  v_is_job boolean;
   v_keys text[];
   v_cancelled bigint[];
 BEGIN
-  SELECT q.id INTO v_queue_id FROM "millrace"."queues" q WHERE q.name = p_queue;
+  SELECT q.id, q.is_job INTO v_queue_id, v_is_job FROM "millrace"."queues" q WHERE q.name = p_queue;
   SELECT array_agg(DISTINCT m.key) INTO v_keys
     FROM "millrace"."messages" m WHERE m.id = ANY (p_ids) AND m.queue_id = v_queue_id AND m.key IS NOT NULL;
   IF v_keys IS NOT NULL THEN
     PERFORM "millrace"."lock_keys"(v_queue_id, v_keys);
+  END IF;
+  IF v_is_job THEN
+    RETURN ARRAY(SELECT p_ids[u.position] FROM unnest("millrace"."end_runs"(v_queue_id, 'cancelled', p_ids, NULL, NULL, NULL)) AS u (position));
   END IF;
   WITH gone AS (
     DELETE FROM "millrace"."messages" m

@@ -23,6 +23,13 @@ BEGIN
   INSERT INTO "millrace"."jobs" (queue_id, deployment_id, declaration) VALUES (v_id, p_deployment_id, p_job)
     ON CONFLICT (queue_id) DO UPDATE SET deployment_id = p_deployment_id, declaration = p_job, retired_at = NULL, cron_at = NULL;
   PERFORM "millrace"."declare_queue"(v_id, p_job -> 'limits', v_was.declaration -> 'limits');
+  -- the first runs may have been sent before this
+  INSERT INTO "millrace"."runs" (id, queue_id, dedupe_key)
+    SELECT k.message_id, v_id, k.key FROM "millrace"."dedupe_keys" k
+      WHERE v_was.declaration IS NULL AND k.queue_id = v_id AND NOT starts_with(k.key, E'\n')
+        AND (SELECT m.state FROM "millrace"."messages" m WHERE m.id = k.message_id) <> 'done'
+    ON CONFLICT (id) DO NOTHING;
+  UPDATE "millrace"."queues" q SET is_job = true, has_failure_hook = (p_job ->> 'hasFailureHook')::boolean IS TRUE WHERE q.id = v_id;
 
   IF p_cron_at IS NOT NULL THEN
     INSERT INTO "millrace"."schedules" AS s (name, target_kind, target, cron, time_zone, catch_up, data, next_at)

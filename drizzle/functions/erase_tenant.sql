@@ -23,12 +23,13 @@ DECLARE
   v_rows bigint;
   v_more boolean := false;
   v_page record;
+  v_erases_runs boolean;
 BEGIN
   o_events := 0;
   o_webhooks := 0;
   o_done := false;
   o_idle := false;
-  SELECT t.erase_through, t.notices_through INTO v_through, v_notices
+  SELECT t.erase_through, t.notices_through, t.erases_runs INTO v_through, v_notices, v_erases_runs
     FROM "millrace"."tenants" t WHERE t.name = p_tenant AND t.erasing_since IS NOT NULL FOR UPDATE;
   IF NOT FOUND THEN
     o_done := true;
@@ -62,6 +63,9 @@ BEGIN
     v_more := o_webhooks >= p_rows;
   END IF;
 
+  IF v_erases_runs THEN
+    v_more := "millrace"."erase_runs"(p_tenant, p_rows) OR v_more;
+  END IF;
   DELETE FROM "millrace"."offsets" o WHERE o.tenant = p_tenant;
   DELETE FROM "millrace"."publish_keys" k USING (
       SELECT o.stream_id, o.key FROM "millrace"."publish_keys" o

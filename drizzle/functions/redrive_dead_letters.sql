@@ -5,9 +5,10 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_hashjoin = off SET enable_mergejoin = off AS $$
 DECLARE
   v_queue_id integer;
+  v_is_job boolean;
   v_ids bigint[];
 BEGIN
-  SELECT q.id INTO v_queue_id FROM "millrace"."queues" q WHERE q.name = p_queue;
+  SELECT q.id, q.is_job INTO v_queue_id, v_is_job FROM "millrace"."queues" q WHERE q.name = p_queue;
   WITH chosen AS (
     SELECT d.id FROM "millrace"."dead_letters" d
       WHERE d.queue_id = v_queue_id AND (p_ids IS NULL OR d.id = ANY (p_ids))
@@ -30,6 +31,9 @@ BEGIN
     -- they run even if they were replaced: see take_dedupe_keys
     DELETE FROM "millrace"."dedupe_keys" k
       WHERE k.queue_id = v_queue_id AND k.key = ANY (ARRAY(SELECT E'\n' || unnest(v_ids)));
+    IF v_is_job THEN
+      PERFORM "millrace"."reopen_runs"(v_ids);
+    END IF;
     PERFORM "millrace"."wake_queue"(v_queue_id);
   END IF;
   RETURN coalesce(v_ids, '{}');

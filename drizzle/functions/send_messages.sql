@@ -35,6 +35,7 @@ DECLARE
   v_ids bigint[];
   v_behind boolean[];
   v_taken bigint;
+  v_is_job boolean;
 BEGIN
   o_queue_id := "millrace"."ensure_queue"(p_queue);
   -- before the ids are taken: see move_front
@@ -103,5 +104,17 @@ BEGIN
           FROM (SELECT coalesce(u.at::timestamptz, v_now + u.delay_ms * interval '1 ms') AS at) d
       ) w
       WHERE o_ids[u.position] = v_ids[u.position];
+
+  -- runs are found by their tenant and their dedupe key, which messages have no index for
+  IF p_headers IS NULL AND p_dedupe_keys IS NULL THEN
+    RETURN;
+  END IF;
+  v_is_job := (SELECT q.is_job FROM "millrace"."queues" q WHERE q.id = o_queue_id);
+  IF v_is_job OR strpos(array_to_string(p_headers, ''), '"millrace-tenant"') > 0 THEN
+    INSERT INTO "millrace"."runs" (id, queue_id, tenant, dedupe_key)
+      SELECT u.id, o_queue_id, u.headers::json ->> 'millrace-tenant', u.dedupe_key
+        FROM unnest(v_ids, o_ids, p_headers, p_dedupe_keys) AS u (drawn, id, headers, dedupe_key)
+        WHERE u.drawn = u.id AND (v_is_job AND u.dedupe_key IS NOT NULL OR u.headers::json ->> 'millrace-tenant' IS NOT NULL);
+  END IF;
 END
 $$;

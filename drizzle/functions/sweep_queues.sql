@@ -1,4 +1,4 @@
--- Cleans up what claims haven't: expired leases in queues without workers, finished messages after their retention,
+-- Cleans up what claims haven't: expired leases in queues without workers, finished messages and runs after their retention,
 -- and expired dedupe keys. At most p_limit of each kind and queue; o_more means that there is more left. It never
 -- waits for a lock. In a database of another environment than p_environment, it does nothing.
 CREATE OR REPLACE FUNCTION "millrace"."sweep_queues"(
@@ -20,6 +20,7 @@ DECLARE
   v_released bigint;
   v_died bigint;
   v_count bigint;
+  v_ids bigint[];
 BEGIN
   o_released := 0;
   o_died := 0;
@@ -50,6 +51,12 @@ BEGIN
     o_died := o_died + v_died;
     o_removed := o_removed + v_count;
     o_more := o_more OR v_released + v_died >= p_limit OR v_count >= p_limit;
+  END LOOP;
+  FOR v_ids IN SELECT "millrace"."expired_runs"(q.id, q.retain_finished_ms, p_limit) FROM "millrace"."queues" q WHERE q.is_job ORDER BY q.id LOOP
+    CONTINUE WHEN v_ids = '{}';
+    v_count := "millrace"."remove_runs"(v_ids);
+    o_removed := o_removed + v_count;
+    o_more := o_more OR v_count >= p_limit;
   END LOOP;
   -- claims do this too, but a queue may have gone quiet
   PERFORM "millrace"."move_front"(f.queue_id) FROM "millrace"."queue_fronts" f

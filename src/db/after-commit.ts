@@ -45,7 +45,7 @@ export function tellAfterCommit(db: Db, deliver: Deliver, ports: Ports): Telling
     }
   }
 
-  return {
+  const told: TellingDb = {
     tell(written, { tx } = {}) {
       if (tx === undefined || tx === db.drizzle) return void deliver(written)
       const own = open.get(sessionOf(tx))
@@ -74,6 +74,15 @@ export function tellAfterCommit(db: Db, deliver: Deliver, ports: Ports): Telling
         ),
     },
   }
+  tellers.set(told.db, told.tell)
+  return told
+}
+
+const tellers = new WeakMap<Db, TellingDb['tell']>()
+
+/** Reports new work for a call that has a store's database, but isn't one of the store's own. */
+export async function tellOfWork(db: Db, options?: TxOption): Promise<void> {
+  await tellers.get(db)?.({ streamIds: 'all' }, options)
 }
 
 /** Each transaction waits by itself, because in workerd one invocation can't wait for the statements of another. */

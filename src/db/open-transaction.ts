@@ -1,4 +1,5 @@
 import { invalidInput } from '../errors/millrace-error.ts'
+import { createAsyncContext } from '../ports/async-context.ts'
 import { isTransaction } from './adapters/clients.ts'
 import type { DrizzlePg, TxOption } from './port.ts'
 import { assertPartOfBatch } from './part-of-batch.ts'
@@ -13,58 +14,24 @@ interface OpenTransaction {
   outer: OpenTransaction | undefined
 }
 
-/** The part of `AsyncLocalStorage` that is needed. */
-interface Context {
-  run<T>(value: OpenTransaction, work: () => T): T
-  getStore(): OpenTransaction | undefined
-  disable?(): void
-}
-
-/** Created with the first transaction, because it slows down the process. Null: the runtime doesn't have it. */
-let context: Context | null | undefined
-/** How many transactions are open in this process. */
-let running = 0
-
-/** Looked up instead of imported, because bundles for browsers and edge runtimes can't import Node modules. */
-function createContext(): Context | null {
-  const runtime = globalThis as {
-    process?: { getBuiltinModule?: (name: string) => { AsyncLocalStorage?: new () => Context } | undefined }
-    AsyncLocalStorage?: new () => Context
-  }
-  const Storage =
-    runtime.process?.getBuiltinModule?.('node:async_hooks')?.AsyncLocalStorage ?? runtime.AsyncLocalStorage
-  return Storage === undefined ? null : new Storage()
-}
+const context = createAsyncContext<OpenTransaction>()
 
 /** Runs the work of a transaction, so that calls in it without `{ tx }` are detected, until it calls `allowAll`. */
 export async function insideTransaction<T>(
   database: DrizzlePg,
   work: (allowAll: () => void) => Promise<T>,
 ): Promise<T> {
-  context ??= createContext()
-  if (context === null) return work(() => {})
-  const mine: OpenTransaction = { database, open: true, outer: context.getStore() }
-  running++
+  const mine: OpenTransaction = { database, open: true, outer: context.get() }
   try {
     return await context.run(mine, () => work(() => void (mine.open = false)))
   } finally {
     mine.open = false
-    if (--running === 0) endContext(context)
-  }
-}
-
-/** Before version 24, Node slows down every promise in the process while a context is in use. */
-function endContext({ disable }: Context): void {
-  try {
-    disable?.call(context)
-  } catch {
-    // not every runtime supports this, and those that don't aren't slowed down
   }
 }
 
 /** Whether the caller runs inside an open transaction on this database. */
 export function isInsideTransaction(database: DrizzlePg): boolean {
-  for (let found = context?.getStore(); found !== undefined; found = found.outer)
+  for (let found = context.get(); found !== undefined; found = found.outer)
     if (found.open && found.database === database) return true
   return false
 }

@@ -42,7 +42,7 @@ const maxUnderWay = 4
  * Without this, with sixteen publishers in a loop, one and fifteen of them would take turns, and need twice as many
  * commits.
  */
-const soon: (run: () => void) => void = globalThis.setImmediate ?? ((run) => setTimeout(run, 0))
+export const soon: (run: () => void) => void = globalThis.setImmediate ?? ((run) => setTimeout(run, 0))
 
 /**
  * Calls that arrive while a statement is running share the next one. No call waits for others to arrive, and with

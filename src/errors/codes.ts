@@ -76,7 +76,8 @@ export const errorCodes = {
   ISOLATION_LEVEL: {
     status: 400,
     retryable: false,
-    title: 'Reading a stream and settling a message with a key require READ COMMITTED.',
+    title:
+      'Reading a stream, settling a message with a key, and signalling or cancelling a run require READ COMMITTED.',
   },
   TRANSACTION_UNSUPPORTED: {
     status: 400,
@@ -90,6 +91,16 @@ export const errorCodes = {
     title: 'The codec of the stream could not encode or decode a value.',
   },
   LEASE_LOST: { status: 409, retryable: false, title: 'The lease has expired, or another worker holds it.' },
+  STEP_FAILED: {
+    status: 500,
+    retryable: false,
+    title: 'A step of a job has failed for good. `details.step` is its name.',
+  },
+  GIVEN_UP: {
+    status: 500,
+    retryable: false,
+    title: 'A job or a step has thrown `giveUp`, so it is not retried.',
+  },
   STORE_CLOSED: { status: 503, retryable: false, title: 'The store was closed.' },
   ABORTED: { status: 499, retryable: false, title: 'The caller aborted the call.' },
   NOT_MIGRATED: {

@@ -12,7 +12,7 @@ import { describeError } from '../errors/describe-error.ts'
 /** What a span is about. */
 export interface SpanDetails<Result> {
   name: string
-  kind: 'client' | 'producer' | 'consumer'
+  kind: 'client' | 'producer' | 'consumer' | 'internal'
   /** The `traceparent` of the parent span. Default: the active span. */
   parent?: string | undefined
   attributes: Record<string, string | number>
@@ -70,7 +70,12 @@ export function validTraceparent(text: string | null | undefined): string | unde
 
 const pattern = /^[\da-f]{2}-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})$/
 
-const kinds = { client: SpanKind.CLIENT, producer: SpanKind.PRODUCER, consumer: SpanKind.CONSUMER }
+const kinds = {
+  client: SpanKind.CLIENT,
+  producer: SpanKind.PRODUCER,
+  consumer: SpanKind.CONSUMER,
+  internal: SpanKind.INTERNAL,
+}
 /** What the API delegates to until OpenTelemetry is set up. */
 const noProvider = new ProxyTracerProvider().getDelegate()
 

@@ -8,6 +8,7 @@ import { invalidInput } from '../errors/millrace-error.ts'
 import { assertLabel } from '../schema/labels.ts'
 import { assertSharedName } from '../schema/names.ts'
 import type { ClaimedMessage, Held } from './message.ts'
+import { resultParameters, resultValues } from './run-result.ts'
 import { toHeld } from './settle-messages.ts'
 
 /** The maximum number of messages in one claim. */
@@ -104,7 +105,10 @@ export async function ackAndLease(
     arrayLiteral(done.map(({ lease }) => lease)),
     arrayLiteral(done.flatMap(({ key }) => key ?? [])),
   ]
-  const [acked, ...rows] = await runQuery<ClaimRow & { o_held: unknown }>(db, ackStatement(db, values))
+  const results = resultValues(done)
+  const statement =
+    results === undefined ? ackStatement(db, values) : ackRunsStatement(db, [...values, ...results])
+  const [acked, ...rows] = await runQuery<ClaimRow & { o_held: unknown }>(db, statement)
   return { ...toClaim(rows, request), held: toHeld(done, acked?.o_held) }
 }
 
@@ -155,6 +159,12 @@ const claimStatement = fixedStatement(
 const ackStatement = fixedStatement(
   (named) => `select ${columns}, o_held from ${named('ack_and_lease')}(${parameters},
     $9::text::bigint[], $10::text::text[]::uuid[], $11::text::text[])`,
+)
+/** The claim gets an empty part of the acknowledgement's result, so that it runs after it. */
+const ackRunsStatement = fixedStatement(
+  (named) => `select ${columns}, a.held as o_held
+    from ${named('ack_runs')}($1::text, $9::text::bigint[], $10::text::text[]::uuid[], ${resultParameters(12)}, true) a (held),
+      ${named('ack_and_lease')}(${parameters}, a.held[1:0], '{}'::uuid[], $11::text::text[])`,
 )
 const startStatement = fixedStatement(
   (named) => `select ${named('start_message')}($1::bigint, $2::uuid) as starts`,

@@ -2,7 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 import { toNumberOrNull } from '../db/decode.ts'
 import { belongsToEnvironment } from '../db/environment.ts'
 import type { Db } from '../db/port.ts'
-import { runQuery } from '../db/run.ts'
+import { qualified, runQuery } from '../db/run.ts'
 
 /**
  * Milliseconds until a sweep has something to do, by the database's clock: when a delay, a lease, the retention of
@@ -20,9 +20,14 @@ export async function nextSweepInMs(db: Db): Promise<number | null> {
   return inMs === null ? null : Math.max(0, inMs)
 }
 
-/** An SQL condition: whether a sweep would do something now. */
+/**
+ * An SQL condition: whether a sweep would do something now. Only this counts expired runs, so that they never wake the
+ * database.
+ */
 export function sweepIsDue(db: Db): SQL<boolean> {
-  return sql`coalesce(${nextSweepAt(db)} <= clock_timestamp(), false)`
+  return sql`(coalesce(${nextSweepAt(db)} <= clock_timestamp(), false) or exists (
+    select from ${db.tables.queues} q
+      where q.is_job and cardinality(${qualified(db, 'expired_runs')}(q.id, q.retain_finished_ms, 1)) > 0))`
 }
 
 function nextSweepAt({ tables: { queues, messages, dedupeKeys } }: Db): SQL {

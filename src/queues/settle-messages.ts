@@ -8,6 +8,7 @@ import { describeWithCauses } from '../errors/describe-error.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
 import { assertSharedName } from '../schema/names.ts'
 import type { Held } from './message.ts'
+import { resultParameters, resultValues } from './run-result.ts'
 
 /** Split larger batches. */
 export const maxItems = 10_000
@@ -63,7 +64,15 @@ export async function ackMessages(
   items: readonly Held[],
   options: SettleOptions = {},
 ): Promise<boolean[]> {
-  return settle(db, options, statements.ack, queue, items)
+  const results = resultValues(items)
+  return settle(
+    db,
+    options,
+    results === undefined ? statements.ack : statements.ackRuns,
+    queue,
+    items,
+    results,
+  )
 }
 
 /**
@@ -197,6 +206,7 @@ const statementOf = (name: string, more = '') =>
 
 const statements = {
   ack: statementOf('ack_messages'),
+  ackRuns: statementOf('ack_runs', `, ${resultParameters(4)}, false`),
   giveBack: statementOf('return_messages'),
   extend: statementOf('extend_messages', ', $4::integer'),
   fail: statementOf('fail_messages', ', $4::text::text[]'),
@@ -256,7 +266,7 @@ function heldArguments(queue: string, items: readonly Held[]): Value[] {
 }
 
 /** Error texts can contain anything: characters that Postgres can't store are replaced, not rejected. */
-function cleanText(text: unknown): string {
+export function cleanText(text: unknown): string {
   return (typeof text === 'string' ? text : describeWithCauses(text))
     .slice(0, maxReasonLength)
     .toWellFormed()

@@ -5,6 +5,7 @@ import { assertInteger } from '../errors/assert-integer.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
 import { assertReadableName } from '../schema/names.ts'
 import type { NewMessage } from './message.ts'
+import { stepsHeader } from './run-headers.ts'
 import { validateMessage } from './validate-message.ts'
 
 /** The fields of a waiting message that can be changed. Absent fields stay as they are. */
@@ -14,7 +15,7 @@ export type MessageChange = Partial<
 
 /**
  * Changes a waiting message, or when it can be claimed. Returns whether it did: messages that are being processed
- * or done aren't changed. One statement.
+ * or done aren't changed, and neither is the input of a run that has saved steps. One statement.
  *
  * @throws INVALID_NAME, INVALID_INPUT, INVALID_JSON, JSON_TOO_DEEP
  */
@@ -28,6 +29,7 @@ export async function updateMessage(
   assertReadableName('queue', queue)
   assertInteger(id, 'id', 0, Number.MAX_SAFE_INTEGER)
   const assignments = assignmentsOf(change)
+  const keepsInput = [change.dataText, change.type, change.headers].every((value) => value === undefined)
   const on = executorFor(db, options)
   const { queues, messages } = on.tables
   const rows = await runQuery(
@@ -37,6 +39,7 @@ export async function updateMessage(
         from ${queues} q
         where q.name = ${queue}::text and m.id = ${id}::bigint and m.queue_id = q.id
           and m.state in ('ready', 'delayed', 'blocked')
+          and (${keepsInput}::boolean or m.headers ->> ${stepsHeader}::text is null)
         returning m.queue_id
       ) select ${qualified(on, 'wake_queue')}(c.queue_id) from changed c`,
   )

@@ -105,7 +105,8 @@ function timeOf(message: NewMessage, time: Date, at: string): string {
   return dateText(time, `${at}at`)
 }
 
-function validateBackoff(backoff: Backoff, field: string): Required<Backoff> {
+/** @throws INVALID_INPUT */
+export function validateBackoff(backoff: Backoff, field: string): Required<Backoff> {
   const {
     baseMs = defaultBackoff.baseMs,
     factor = defaultBackoff.factor,

@@ -43,6 +43,8 @@ export const {
   queueFronts,
   messages,
   deadLetters,
+  runs,
+  steps,
   dedupeKeys,
   topicBindings,
   backlog,

@@ -65,6 +65,9 @@ export function queueTables(schema: PgSchema) {
       targetVersion: integer('target_version').notNull().default(0),
       /** When a message was last claimed, up to 15 seconds too early. Tells a busy queue from a stalled one. */
       claimedAt: timestamptz('claimed_at'),
+      /** Its messages are runs. Those that have ended are kept in `runs`, for `retain_finished_ms` or 7 days. */
+      isJob: boolean('is_job').notNull().default(false),
+      hasFailureHook: boolean('has_failure_hook').notNull().default(false),
     },
     (t) => [
       check('queues_retain_finished', sql`${t.retainFinishedMs} > 0`),
@@ -91,7 +94,8 @@ export function queueTables(schema: PgSchema) {
    * No foreign key to queues, because all senders would then lock the same row.
    *
    * The states: `ready`: can be claimed; claims look through no others. `delayed`: until `due_at`. `leased`: until
-   * `due_at`. `blocked`: behind another message with its key. `done`: kept until `due_at`.
+   * `due_at`. `blocked`: behind another message with its key. `done`: kept until `due_at`. A run that waits without
+   * a timeout is `delayed` without a `due_at`.
    */
   const messages = schema.table(
     'messages',

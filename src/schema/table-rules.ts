@@ -77,9 +77,12 @@ export const tableRules: Record<TableKey, TableRule> = {
   // they name transactions of the original's server
   queueFronts: { adopt: 'clear', erase: 'none', move: 'stay' },
   paces: { adopt: 'keep', erase: 'none', move: 'stay' },
-  messages: { adopt: 'change', erase: 'none', move: 'stay' },
-  deadLetters: { adopt: 'keep', erase: 'none', move: 'stay' },
-  dedupeKeys: { adopt: 'keep', erase: 'none', move: 'stay' },
+  // the runs of all tenants are in the home database
+  runs: { adopt: 'keep', erase: 'delete', move: 'stay' },
+  steps: { adopt: 'keep', erase: 'delete', move: 'stay' },
+  messages: { adopt: 'change', erase: 'delete', move: 'stay' },
+  deadLetters: { adopt: 'keep', erase: 'delete', move: 'stay' },
+  dedupeKeys: { adopt: 'keep', erase: 'delete', move: 'stay' },
   topicBindings: { adopt: 'keep', erase: 'none', move: 'stay' },
   locks: { adopt: 'change', erase: 'none', move: 'track' },
   // they only write to streams and queues of their own database

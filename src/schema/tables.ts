@@ -5,6 +5,7 @@ import { jobTables } from './job-tables.ts'
 import { lockTables } from './lock-tables.ts'
 import { assertSchemaName } from './names.ts'
 import { queueTables } from './queue-tables.ts'
+import { runTables } from './run-tables.ts'
 import { scheduleTables } from './schedule-tables.ts'
 import { sourceTables } from './source-tables.ts'
 import { streamTables } from './stream-tables.ts'
@@ -47,6 +48,7 @@ function makeTables(schemaName: string) {
     ...scheduleTables(schema),
     ...jobTables(schema),
     ...queueTables(schema),
+    ...runTables(schema),
     ...drainTables(schema),
   }
 }

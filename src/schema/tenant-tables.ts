@@ -26,6 +26,8 @@ export function tenantTables(schema: PgSchema) {
       eraseThrough: bigint('erase_through', { mode: 'number' }),
       /** How far Millrace's own stream has been searched for notices about the tenant's events. */
       noticesThrough: bigint('notices_through', { mode: 'number' }),
+      /** Its runs are erased too: it hasn't just moved to another database. */
+      erasesRuns: boolean('erases_runs'),
     },
     // lists are sorted like this, whatever the database's collation
     (t) => [

@@ -9,6 +9,7 @@ import { migrate } from '../../src/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../src/db/migrate/node-files.ts'
 import type { Db } from '../../src/db/port.ts'
 import { runQuery } from '../../src/db/run.ts'
+import { validateMessage } from '../../src/queues/validate-message.ts'
 import { createTestDatabase, type TestDatabase } from '../support/database.ts'
 import { openMigratedSession } from '../support/migrated.ts'
 import { createRuntimeRole, type RuntimeRole } from '../support/runtime-role.ts'
@@ -78,6 +79,7 @@ const withoutSearchPath: Record<string, string> = {
   stream_lock_key: 'is inlined',
   most_bytes: 'is inlined',
   head_of_key: 'is inlined',
+  last_step: 'is inlined',
   leased_of_key: 'is inlined',
   tenant_secret: 'is inlined',
   last_offset: 'is one expression, run for every publish and read: a setting takes as long as the rest',
@@ -230,6 +232,19 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     // the triggers: a returned message has fired the first, and this fires the second
     await client.query('update millrace.queues set key_rate_limit = 2')
     called.add('stamp_message').add('apply_rates')
+    for (const name of ['last_step', 'end_waits', 'lock_run', 'cancel_run']) await call(name, 0)
+    for (const name of ['answer_callers', 'reopen_runs', 'remove_runs']) await call(name, [0])
+    await call('answer_step', 0, 'a', 'signal', '1', null)
+    await call('signal_run', 0, 'a', '1')
+    await call('save_steps', '[{"id":0}]', '[]', [], false)
+    await call('start_call', 0, 'a', 'q', JSON.stringify(validateMessage({ dataText: '1' })))
+    await call('park_run', 0, ['a'])
+    await call('find_run', 'q', null, 'a')
+    await call('end_runs', id, 'cancelled', [0], null, null, null)
+    await call('ack_runs', 'q', [0], null, null, null, false)
+    await call('fail_runs', 'q', [0], true)
+    await call('expired_runs', id, null, 1)
+    await call('erase_runs', 'x', 1)
     await call('release_due', id, 10)
     await call('sweep_queues', 10, null)
 

@@ -3,6 +3,7 @@ const dueTimes = [
   ['webhooks', 'due_at'],
   ['deliveries', 'due_at'],
   ['messages', 'due_at'],
+  ['steps', 'due_at'],
   ['paces', 'next_at'],
   ['schedules', 'next_at'],
   ['schedules', 'retry_at'],

@@ -48,12 +48,23 @@ export async function inTransactionOf<Source extends TransactionSource, T>(
   source: Source,
   work: (tx: TransactionOf<Source>) => Promise<T>,
 ): Promise<T> {
+  assertTransactionSource(source)
   type Begins = Record<string, (given?: typeof work) => Promise<T> & Begins>
   const own = source as unknown as Begins
   if (hasMethod(source, 'withoutPlugins')) return own.transaction!().execute!(work)
-  const begin = ['$transaction', 'transaction', 'begin'].find((name) => hasMethod(source, name))
-  if (begin !== undefined) return own[begin]!(work)
-  if (hasMethod(source, 'connect') && 'totalCount' in source) return onPool(source as Pool, work)
+  const begin = beginners.find((name) => hasMethod(source, name))
+  return begin === undefined ? onPool(source as Pool, work) : own[begin]!(work)
+}
+
+const beginners = ['$transaction', 'transaction', 'begin']
+
+/** @throws INVALID_INPUT if it can't begin a transaction */
+export function assertTransactionSource(source: TransactionSource): void {
+  if (
+    beginners.some((name) => hasMethod(source, name)) ||
+    (hasMethod(source, 'connect') && 'totalCount' in source)
+  )
+    return
   throw invalidInput(
     'db',
     'must be a database of Drizzle, Prisma, Kysely, Knex or postgres.js, a pool of pg, or have `transaction(work)`',

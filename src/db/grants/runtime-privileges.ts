@@ -47,6 +47,8 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   queueFronts: ['SELECT', 'INSERT', 'DELETE'],
   messages: all,
   deadLetters: all,
+  runs: all,
+  steps: all,
   dedupeKeys: all,
   topicBindings: ['SELECT', 'INSERT', 'DELETE'],
   locks: all,

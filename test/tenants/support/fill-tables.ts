@@ -4,6 +4,8 @@ import { tenantKeyOf } from '../../../src/keys/tenant-key.ts'
 import { tryAcquireLock } from '../../../src/locks/try-acquire.ts'
 import type { Millrace } from '../../../src/millrace.ts'
 import { claimMessages } from '../../../src/queues/claim-messages.ts'
+import { tenantHeader } from '../../../src/queues/run-headers.ts'
+import { signalRun } from '../../../src/steps/control-runs.ts'
 import { saveOffset } from '../../../src/streams/consumer-offsets.ts'
 import { tenantTag } from '../../../src/webhooks/registry/webhook-id.ts'
 
@@ -13,6 +15,11 @@ const url = 'https://receiver.example/'
 /** Adds a row to every table whose rows belong to no tenant. */
 export async function fillShared(store: Millrace): Promise<void> {
   const { db } = store
+  // a claim leaves the row as it is
+  await runQuery(
+    db,
+    sql`insert into ${db.tables.queues} (name, is_job, claimed_at) values ('job', true, 'infinity')`,
+  )
   const { timers, horizonMarks, webhookLeases, deliveryCounts, erasedEvents, paces } = db.tables
   await store.eventTypes.set('orders', 'placed')
   await store.queue('pushed').configure({ target: { url } })
@@ -43,6 +50,15 @@ export async function fillShared(store: Millrace): Promise<void> {
     await runQuery(db, sql`insert into ${row}`)
 }
 
+/** One run that has failed, and one that is delayed and has a signal. */
+async function fillRuns(store: Millrace, tenant: string): Promise<void> {
+  const job = store.queue('job')
+  const run = { data: 1, headers: { [tenantHeader]: tenant } }
+  await job.sendMany([run, { ...run, dedupeKey: tenant, delayMs: 600_000 }])
+  await job.fail([{ ...(await job.claim()).messages[0]!, reason: 'broken' }])
+  await signalRun(store.db, 'job', { dedupeKey: tenant }, 'early', '1')
+}
+
 /** Adds a row of the tenant, who lives in the database `home`, to every table that can have one. */
 export async function fillTenant(store: Millrace, tenant: string): Promise<void> {
   const { db } = store
@@ -53,6 +69,7 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
   await store.keys.create({ name: 'reader', scopes: ['read'], tenant })
   await store.sources.put(tenant, { provider: 'stripe', secret: 'secret', stream: 'orders', tenant })
   await tenantKeyOf(db, tenant)
+  await fillRuns(store, tenant)
   await saveOffset(db, { stream: 'orders', consumer: 'reader', tenant }, offset)
   for (const row of [
     sql`${placements} (tenant, tag, database, away) values (${tenant}, ${await tenantTag(tenant)}, 'home', false)`,

@@ -1,0 +1,24 @@
+-- Passes the outcomes of runs that have ended to the steps that called them (R4).
+CREATE OR REPLACE FUNCTION "millrace"."answer_callers"(p_ids bigint[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_call record;
+BEGIN
+  FOR v_call IN
+    SELECT * FROM (SELECT s.run_id, s.name, s.child_id, s.state FROM "millrace"."steps" s WHERE s.child_id = ANY (p_ids) OFFSET 0) s
+      WHERE s.state = 'waiting' ORDER BY s.run_id
+  LOOP
+    -- a caller that has failed needs the answer if it is retried, and that may be happening just now
+    IF NOT "millrace"."lock_run"(v_call.run_id) THEN
+      PERFORM FROM "millrace"."dead_letters" d WHERE d.id = v_call.run_id FOR UPDATE;
+      CONTINUE WHEN NOT FOUND AND NOT "millrace"."lock_run"(v_call.run_id);
+    END IF;
+    PERFORM "millrace"."answer_step"(v_call.run_id, v_call.name, 'call', r.result,
+        CASE r.state WHEN 'failed' THEN r.error WHEN 'cancelled' THEN format('run %s was cancelled', r.id) END)
+      FROM "millrace"."runs" r WHERE r.id = v_call.child_id;
+  END LOOP;
+END
+$$;

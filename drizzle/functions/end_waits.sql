@@ -1,0 +1,22 @@
+-- Ends the sleeps and timeouts of a run that are due, in the order of their times. Call it before another step of the run
+-- ends, so that positions follow the database's clock even if no worker was there.
+CREATE OR REPLACE FUNCTION "millrace"."end_waits"(p_id bigint) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_now timestamptz := clock_timestamp();
+  v_row tid;
+BEGIN
+  FOR v_row IN
+    SELECT s.ctid FROM "millrace"."steps" s
+      WHERE s.run_id = p_id AND s.position IS NULL AND s.due_at <= v_now AND s.state = 'waiting' ORDER BY s.due_at
+  LOOP
+    UPDATE "millrace"."steps" s
+      SET state = CASE s.kind WHEN 'sleep' THEN 'succeeded' ELSE 'timedOut' END, ended_at = greatest(s.due_at, s.started_at),
+          position = (SELECT l.o_position + 1 FROM "millrace"."last_step"(p_id) l)
+      WHERE s.ctid = v_row;
+  END LOOP;
+END
+$$;

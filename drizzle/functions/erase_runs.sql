@@ -1,0 +1,26 @@
+-- Cancels and deletes up to p_limit runs of a tenant (R9). Returns whether any are left, including those that the others
+-- have started meanwhile.
+CREATE OR REPLACE FUNCTION "millrace"."erase_runs"(p_tenant text, p_limit integer) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_ids bigint[];
+  v_run record;
+BEGIN
+  -- the latest first, because a run that ends locks its caller after itself
+  FOR v_run IN
+    SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.tenant BETWEEN p_tenant AND p_tenant
+      ORDER BY r.tenant DESC, r.id DESC LIMIT p_limit
+  LOOP
+    DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key AND k.message_id = v_run.id;
+    PERFORM "millrace"."cancel_run"(v_run.id);
+    v_ids := v_ids || v_run.id;
+  END LOOP;
+  -- a queue that is no job may have kept them
+  DELETE FROM "millrace"."messages" m WHERE m.id = ANY (v_ids) AND m.state || '' = 'done';
+  PERFORM "millrace"."remove_runs"(v_ids);
+  RETURN EXISTS (SELECT FROM "millrace"."runs" r WHERE r.tenant = p_tenant);
+END
+$$;

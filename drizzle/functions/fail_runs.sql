@@ -1,0 +1,35 @@
+-- Records that runs have become dead letters. With p_hooks, it sends a message for the failure hook of each, in the same
+-- transaction, so that the hook also runs if no worker was left to see the failure (R8). That message has no key, because
+-- it must not wait behind other runs.
+CREATE OR REPLACE FUNCTION "millrace"."fail_runs"(p_queue text, p_ids bigint[], p_hooks boolean) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_dead record;
+  v_hook record;
+BEGIN
+  INSERT INTO "millrace"."runs" (id, queue_id, state, ended_at, error, sent_at, attempts, type, key, data)
+    SELECT d.id, d.queue_id, 'failed', d.died_at, d.reason, d.sent_at, d.attempts, d.type, d.key, d.data
+      FROM unnest(p_ids) AS u (id) CROSS JOIN LATERAL (
+        SELECT * FROM "millrace"."dead_letters" d WHERE d.id BETWEEN u.id AND u.id ORDER BY d.id LIMIT 1) d
+    ON CONFLICT (id) DO UPDATE
+      SET state = 'failed', ended_at = excluded.ended_at, error = excluded.error, parked = NULL, sent_at = excluded.sent_at,
+          attempts = excluded.attempts, type = excluded.type, key = excluded.key, data = excluded.data;
+  PERFORM "millrace"."answer_callers"(p_ids);
+  FOR v_dead IN
+    SELECT * FROM "millrace"."dead_letters" d
+      WHERE p_hooks AND d.id = ANY (p_ids) AND d.headers ->> 'millrace-failed-run' IS NULL ORDER BY d.id
+  LOOP
+    SELECT * INTO v_hook FROM "millrace"."send_messages"(p_queue, ARRAY[v_dead.data::text], ARRAY[v_dead.type], NULL,
+      ARRAY[jsonb_strip_nulls(coalesce(v_dead.headers::jsonb, '{}') || jsonb_build_object('millrace-steps', NULL,
+        'millrace-failed-run', v_dead.id::text, 'millrace-failed-key', v_dead.key, 'millrace-error', v_dead.reason))::text],
+      ARRAY[v_dead.priority], NULL, NULL, ARRAY[greatest(v_dead.max_attempts, 10)], ARRAY[v_dead.lease_ms],
+      ARRAY[v_dead.backoff_base_ms], ARRAY[v_dead.backoff_max_ms], ARRAY[v_dead.backoff_factor], NULL, NULL, NULL);
+    INSERT INTO "millrace"."runs" (id, queue_id, hook_of) VALUES (v_hook.o_ids[1], v_dead.queue_id, v_dead.id)
+      ON CONFLICT (id) DO UPDATE SET hook_of = excluded.hook_of;
+    PERFORM "millrace"."wake_queue"(v_dead.queue_id);
+  END LOOP;
+END
+$$;

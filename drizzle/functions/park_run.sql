@@ -1,0 +1,19 @@
+-- Ends the lease of a run until the first of the steps p_names is due, and gives its attempt back (R6). If none has a
+-- time, the message is delayed without one. Returns its key, which the caller has to release.
+CREATE OR REPLACE FUNCTION "millrace"."park_run"(p_id bigint, p_names text[]) RETURNS text
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_due_at timestamptz;
+  v_key text;
+BEGIN
+  SELECT s.due_at INTO v_due_at FROM "millrace"."steps" s
+    WHERE s.run_id = p_id AND s.position IS NULL AND s.name = ANY (p_names) ORDER BY s.due_at LIMIT 1;
+  UPDATE "millrace"."runs" r SET parked = true WHERE r.id = p_id;
+  UPDATE "millrace"."messages" m SET state = 'delayed', due_at = v_due_at, lease_token = NULL, attempts = m.attempts - 1
+    WHERE m.id = p_id RETURNING m.key INTO v_key;
+  RETURN v_key;
+END
+$$;

@@ -1,0 +1,36 @@
+-- Lets runs whose dead letters were redriven continue at their failed steps (R7). A failure stays if the job's code has
+-- started another step after it, because that step may have undone earlier ones.
+CREATE OR REPLACE FUNCTION "millrace"."reopen_runs"(p_ids bigint[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_step record;
+  v_child record;
+BEGIN
+  UPDATE "millrace"."runs" r SET state = NULL, ended_at = NULL, error = NULL, key = NULL, data = NULL WHERE r.id = ANY (p_ids);
+  FOR v_step IN
+    SELECT s.* FROM (
+      SELECT s.ctid AS row, s.child_id, s.state, s.position, max(s.seen) OVER (PARTITION BY s.run_id) AS seen
+        FROM "millrace"."steps" s WHERE s.run_id = ANY (p_ids)) s
+      WHERE s.state = 'failed' AND s.position > s.seen
+  LOOP
+    UPDATE "millrace"."steps" s
+      SET state = CASE s.kind WHEN 'call' THEN 'waiting' ELSE 'pending' END, position = NULL, attempts = 0, ended_at = NULL
+      WHERE s.ctid = v_step.row;
+    CONTINUE WHEN v_step.child_id IS NULL;
+    -- the called run continues too, unless somebody has already retried it
+    PERFORM FROM "millrace"."dead_letters" d WHERE d.id = v_step.child_id FOR UPDATE;
+    CONTINUE WHEN "millrace"."lock_run"(v_step.child_id);
+    SELECT r.state, (SELECT q.name FROM "millrace"."queues" q WHERE q.id = r.queue_id) AS job INTO v_child
+      FROM "millrace"."runs" r WHERE r.id = v_step.child_id;
+    IF v_child.state = 'succeeded' THEN
+      PERFORM "millrace"."answer_callers"(ARRAY[v_step.child_id]);
+    ELSIF "millrace"."redrive_dead_letters"(v_child.job, ARRAY[v_step.child_id], 1) = '{}' THEN
+      -- it was cancelled or removed, so the step starts a new one
+      DELETE FROM "millrace"."steps" s WHERE s.child_id = v_step.child_id;
+    END IF;
+  END LOOP;
+END
+$$;

@@ -1,0 +1,35 @@
+/** `waiting`: for a step, such as a sleep or a signal. `queued`: for a worker, a delay, or the retry of the whole job. */
+export const runStates = ['queued', 'running', 'waiting', 'succeeded', 'failed', 'cancelled'] as const
+
+/** One of {@link runStates}. */
+export type RunState = (typeof runStates)[number]
+
+/** The id of a run, or the latest run of its job with a dedupe key. */
+export type RunAddress = number | { dedupeKey: string }
+
+/** A run of a job. */
+export interface Run<Result = unknown, Time = Date> {
+  id: number
+  state: RunState
+  /** What the job has returned; undefined until it has succeeded. */
+  result: Result | undefined
+  /** Why it has failed, or why the last attempt did; null once it has succeeded. */
+  error: string | null
+  /** The last value that the job has reported; null: none. */
+  progress: unknown
+  tenant: string | null
+  sentAt: Time
+  endedAt: Time | null
+}
+
+/** The method of `step` that made a step. `signal` stands for `waitFor`, and `sleep` also for `sleepUntil`. */
+export type StepKind = 'run' | 'transaction' | 'batch' | 'sleep' | 'signal' | 'call'
+
+/** `pending`: its function has to run, or run again. `waiting`: for a time, a signal or another run. */
+export type StepState = 'pending' | 'waiting' | 'succeeded' | 'failed' | 'timedOut'
+
+/**
+ * What became of a signal. It isn't `accepted` if the run already has one of that name (`duplicate`), if the wait has
+ * timed out (`late`), if the run has `ended`, or if it is `unknown`.
+ */
+export type SignalOutcome = 'accepted' | 'duplicate' | 'late' | 'ended' | 'unknown'

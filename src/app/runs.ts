@@ -1,0 +1,54 @@
+import type { Run, RunAddress } from '../api/run.ts'
+import { tellOfWork } from '../db/after-commit.ts'
+import type { Db, TxOption } from '../db/port.ts'
+import { cancelRun, retryRun, signalRun } from '../steps/control-runs.ts'
+import { getRun } from '../steps/get-run.ts'
+import { savedText } from '../steps/limits.ts'
+import type { Saved } from '../steps/step.ts'
+import type { Runtime } from './runtime.ts'
+
+/** The runs of a job, by id or `{ dedupeKey }`. With `{ tx }`, a change takes effect when that transaction commits. */
+export interface Runs<Result = unknown> {
+  /** Undefined if the job has no such run, or no longer keeps it. */
+  get(run: RunAddress, options?: TxOption): Promise<Run<Saved<Result>> | undefined>
+  /**
+   * Gives a value of up to 1 MiB to `step.waitFor` of this name, now or when the run gets there (R3). Returns false if the
+   * run is unknown or has ended, if it already has this signal, or if the wait has timed out.
+   *
+   * @throws INVALID_INPUT, BODY_TOO_LARGE; ISOLATION_LEVEL unless `tx` is READ COMMITTED
+   */
+  signal(run: RunAddress, name: string, value?: unknown, options?: TxOption): Promise<boolean>
+  /**
+   * Ends a run. A step that is running may finish, but isn't saved (R5). Returns false if it is unknown or has ended.
+   *
+   * @throws INVALID_INPUT; ISOLATION_LEVEL unless `tx` is READ COMMITTED
+   */
+  cancel(run: RunAddress, options?: TxOption): Promise<boolean>
+  /** Lets a failed run continue at the step that failed (R7). Returns false for any other run. */
+  retry(run: RunAddress, options?: TxOption): Promise<boolean>
+}
+
+export function createRuns<Result>(runtime: Runtime, job: string): Runs<Result> {
+  async function change(
+    options: TxOption | undefined,
+    write: (db: Db) => Promise<boolean>,
+  ): Promise<boolean> {
+    const { db } = runtime.open()
+    const hasChanged = await write(db)
+    // also if nothing has changed: this may repeat a call that ended between its commit and its wake
+    await tellOfWork(db, options)
+    return hasChanged
+  }
+  return {
+    get: async (run, options) =>
+      (await getRun(runtime.open().db, job, run, options)) as Run<Saved<Result>> | undefined,
+    signal: (run, name, value, options) =>
+      change(
+        options,
+        async (db) =>
+          (await signalRun(db, job, run, name, savedText(value, 'value'), options)) === 'accepted',
+      ),
+    cancel: (run, options) => change(options, (db) => cancelRun(db, job, run, options)),
+    retry: (run, options) => change(options, (db) => retryRun(db, job, run, options)),
+  }
+}

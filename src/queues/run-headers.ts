@@ -1,0 +1,14 @@
+// The headers that Millrace gives to the message of a run. The SQL functions use the same names.
+
+/** The tenant that the run belongs to. `send_messages` reads it. */
+export const tenantHeader = 'millrace-tenant'
+
+/** `save_steps` adds it, so a run without it has nothing to load. */
+export const stepsHeader = 'millrace-steps'
+
+/** `fail_runs` gives these to the message of a failure hook. */
+export const failureHeaders = {
+  id: 'millrace-failed-run',
+  key: 'millrace-failed-key',
+  error: 'millrace-error',
+} as const

@@ -1,0 +1,35 @@
+import { numbersLiteral } from '../db/array-literal.ts'
+import type { Value } from '../db/fixed-statement.ts'
+import { jsonList, splitJsonList } from '../db/json-list.ts'
+import type { Held } from './message.ts'
+
+/** How a run has succeeded. */
+interface RunResult {
+  /** JSON; null: undefined. */
+  text: string | null
+  durationMs: number
+}
+
+const result = Symbol('result')
+
+type Finished = Held & { [result]?: RunResult }
+
+/** Whichever statement acknowledges this message object also saves the result. */
+export function attachResult(message: Finished, given: RunResult): void {
+  message[result] = given
+}
+
+/** The values for {@link resultParameters}; undefined if the messages have no results. */
+export function resultValues(messages: readonly Finished[]): Value[] | undefined {
+  if (!Array.isArray(messages) || !messages.some((message?: Finished) => message?.[result])) return undefined
+  const results = messages.map((message: Finished) => message[result])
+  return [
+    jsonList(results.map((each) => each?.text ?? null)),
+    numbersLiteral(results.map((each) => Math.round(each?.durationMs ?? 0))),
+  ]
+}
+
+/** The results and durations that `ack_runs` takes. @param first the number of the first parameter */
+export function resultParameters(first: number): string {
+  return `${splitJsonList(`$${first}`)}, $${first + 1}::text::bigint[]`
+}

@@ -1,0 +1,301 @@
+import { soon } from '../db/share-statement.ts'
+import { describeError } from '../errors/describe-error.ts'
+import { invalidInput, isMillraceError, MillraceError } from '../errors/millrace-error.ts'
+import { Alarm } from '../ports/alarm.ts'
+import { activeTraceparent, validTraceparent } from '../ports/tracing.ts'
+import { assertLabel } from '../schema/labels.ts'
+import { Journal, type Entry, type JournalParts } from './journal.ts'
+import { runLimits, savedValue } from './limits.ts'
+import { beginWait, hasTimedOut, performStep, type Reached, type Stage } from './perform-step.ts'
+import { enclosingAttempt, StepAttempt } from './step-attempt.ts'
+import type { Plan, WorkPlan } from './step-plans.ts'
+import { StepPromise } from './step-promise.ts'
+
+/**
+ * How the processing of a run's message ends. `yielded`: it continues elsewhere. `timedOut`: so does it, and the timeout
+ * was saved as a failure of its steps. `released`: it was parked, or the lease is lost.
+ */
+export type Ending =
+  | { how: 'returned'; value: unknown }
+  | { how: 'threw'; error: unknown }
+  | { how: 'yielded' | 'timedOut' | 'released' }
+
+/** What an {@link Execution} needs. */
+export interface ExecutionParts
+  extends Omit<JournalParts, 'signal' | 'onChange'>, Pick<Stage, 'job' | 'host'> {
+  /** A statement has shown that the run was cancelled, or that another worker has it. */
+  onLost(reason: MillraceError): void
+  /** Called once. Nothing is running or being saved by then. */
+  onEnd(ending: Ending): void
+}
+
+/** A step whose promise hasn't settled. */
+interface Open extends Reached {
+  plan: Plan
+  promise: StepPromise
+}
+
+/** Progress gets a statement of its own at most this often. */
+const progressMs = 1000
+
+/**
+ * Drives the steps of a run while a worker holds its message. It works in turns, and between two turns the job's code runs
+ * until it awaits something. A turn settles at most one step, the one that ended first. So the code sees results in the
+ * same order every time, and a race keeps its winner (R1).
+ */
+export class Execution {
+  readonly #parts: ExecutionParts
+  readonly #journal: Journal
+  readonly #stage: Stage
+  readonly #alarm: Alarm
+  readonly #names = new Set<string>()
+  readonly #open = new Set<Open>()
+  /** With their attempts; a wait that is being prepared has none. */
+  readonly #busy = new Map<Reached, StepAttempt | undefined>()
+  /** The highest position that the code has seen, of all steps and of those that failed. */
+  #seen = 0
+  #seenFailure = 0
+  #hasWorked = false
+  #isYielding = false
+  #isTurnDue = false
+  #progressAt = -Infinity
+  /** Once it is set, no step starts or settles. */
+  #ending: Ending | undefined
+  #hasEnded = false
+
+  constructor(parts: ExecutionParts) {
+    const { job, host, message, ports, save, startedAt } = parts
+    const onChange = (): void => void (this.#isTurnDue || this.#turn())
+    const journal = new Journal({ message, ports, save, startedAt, signal: host.signal, onChange })
+    this.#parts = parts
+    this.#journal = journal
+    this.#stage = { job, host, message, ports, journal, refuse: (step, error) => this.#refuse(step, error) }
+    this.#alarm = new Alarm(ports.clock, this.#takeTurn)
+    host.signal.addEventListener('abort', () => this.#interrupt())
+  }
+
+  /** Reads the saved steps. Returns false if it couldn't: then it has ended. */
+  async load(): Promise<boolean> {
+    const journal = this.#journal
+    this.#isTurnDue = true
+    journal.reload()
+    while (journal.state === 'held' && journal.isUrgent) await journal.flush()
+    this.#turn()
+    return !this.#hasEnded
+  }
+
+  /** The code has called a method of `step`. */
+  reach(name: string, planOf: () => Plan): Promise<unknown> {
+    const promise = new StepPromise(this.#takeTurn)
+    this.#warnIfParked()
+    if (this.#ending !== undefined && enclosingAttempt(this.#parts.message) === undefined) return promise
+    try {
+      this.#assertNew(name)
+      const plan = planOf()
+      const traceparent = activeTraceparent() ?? validTraceparent(this.#parts.message.headers?.traceparent)
+      const step: Open = {
+        name,
+        kind: plan.kind,
+        seen: this.#seen,
+        traceparent,
+        isRefused: false,
+        plan,
+        promise,
+      }
+      this.#journal.admit(step)
+      this.#open.add(step)
+      this.#advance(step)
+    } catch (error) {
+      this.#fail(describeError(name).slice(0, runLimits.nameLength), error)
+    }
+    this.#takeTurn()
+    return promise
+  }
+
+  /** The code has reported its progress. */
+  report(progress: string): void {
+    this.#journal.report(progress)
+    this.#takeTurn()
+  }
+
+  /** The job's function has settled. Steps that have started are still saved. */
+  finish(ending: Ending): void {
+    this.#warnIfParked()
+    this.#ending ??= ending
+    this.#turn()
+  }
+
+  #assertNew(name: string): void {
+    const outer = enclosingAttempt(this.#parts.message)
+    if (outer !== undefined) {
+      const error = invalidInput('steps', `cannot be nested, and this one is inside "${outer.name}"`)
+      for (const [step, attempt] of this.#busy) step.isRefused ||= attempt === outer
+      outer.cutOff(error)
+      throw error
+    }
+    assertLabel(name, 'name', runLimits.nameLength)
+    if (this.#names.has(name)) throw invalidInput('name', 'is used twice in this run')
+    this.#names.add(name)
+  }
+
+  readonly #takeTurn = (): void => {
+    if (this.#isTurnDue) return
+    this.#isTurnDue = true
+    soon(() => this.#turn())
+  }
+
+  #turn(): void {
+    const journal = this.#journal
+    this.#isTurnDue = false
+    if (this.#hasEnded || journal.state === 'parking') return
+    if (journal.state !== 'held') return this.#abandon()
+    if (this.#ending === undefined && this.#settleNext()) return this.#takeTurn()
+    for (const step of this.#open) this.#advance(step)
+    if (journal.isSending) return
+    const isIdle = this.#busy.size === 0 && !journal.isUrgent
+    if (isIdle && this.#ending === undefined && [...this.#open].some(({ promise }) => promise.isAwaited)) {
+      if (!this.#isYielding) return void journal.flush(Array.from(this.#open, ({ name }) => name))
+      this.#ending = { how: 'yielded' }
+    }
+    if (journal.isUrgent || journal.hasWrites || this.#isProgressDue()) void journal.flush()
+    else if (isIdle && this.#ending !== undefined) this.#end(this.#ending)
+  }
+
+  /** Gives the code the outcome of the step that ended first. Returns whether there was one. */
+  #settleNext(): boolean {
+    let first: { step: Open; entry: Entry; position: number } | undefined
+    for (const step of this.#open) {
+      const entry = this.#journal.entryOf(step)
+      const position = entry?.position ?? Infinity
+      if (position < (first?.position ?? Infinity)) first = { step, entry: entry!, position }
+    }
+    if (first === undefined) return false
+    const { step, entry, position } = first
+    this.#open.delete(step)
+    this.#seen = Math.max(this.#seen, position)
+    if (entry.state === 'failed') this.#seenFailure = Math.max(this.#seenFailure, position)
+    try {
+      this.#journal.count(step.name, entry.result)
+      settle(step.promise, entry)
+    } catch (error) {
+      this.#refuse(step, error)
+    }
+    return true
+  }
+
+  /** Starts a step, if it is new or due. */
+  #advance(step: Open): void {
+    const journal = this.#journal
+    if (this.#ending !== undefined || !journal.isCurrent || this.#busy.has(step) || journal.isUnsaved(step))
+      return
+    const { name, kind, seen, plan } = step
+    const entry = journal.entryOf(step)
+    if (entry !== undefined) {
+      if ('work' in plan && entry.state === 'pending' && (entry.dueInMs ?? 0) <= 0)
+        this.#work(step, plan, entry.attempts + 1)
+      else if (entry.position === null) this.#watch(entry)
+    } else if ('wait' in plan) void this.#track(step, undefined, () => beginWait(this.#stage, step, plan))
+    // it may undo earlier steps, so a retry of the run has to know of it even after a crash (R7)
+    else if (seen >= this.#seenFailure && this.#seenFailure > journal.seen)
+      journal.write({ name, kind, seen, state: 'pending', attempts: 0 })
+    else this.#work(step, plan, 1)
+  }
+
+  /** A step can become due while others run. The database's clock decides. */
+  #watch({ dueAt }: Entry): void {
+    const inMs = dueAt - this.#parts.ports.clock.now()
+    if (inMs > 0) this.#alarm.ring(inMs)
+    else if (!this.#journal.isSending) this.#journal.reload()
+  }
+
+  #work(step: Open, plan: WorkPlan, number: number): void {
+    const { host, message } = this.#parts
+    // the first one always starts, or the run would never get further
+    this.#isYielding ||= host.signal.aborted || (this.#hasWorked && !host.mayContinue(plan.options.timeoutMs))
+    if (this.#isYielding) return
+    this.#hasWorked = true
+    const attempt = new StepAttempt(message, step.name, number)
+    void this.#track(step, attempt, () => performStep(this.#stage, step, plan, attempt))
+  }
+
+  async #track(step: Open, attempt: StepAttempt | undefined, work: () => Promise<void>): Promise<void> {
+    this.#busy.set(step, attempt)
+    await work()
+    this.#busy.delete(step)
+    // without waiting for a turn, it can join the statement of other runs
+    if (this.#busy.size === 0 && this.#journal.isUrgent) void this.#journal.flush()
+    this.#takeTurn()
+  }
+
+  #isProgressDue(): boolean {
+    if (!this.#journal.hasProgress) return false
+    const now = this.#parts.ports.clock.now()
+    const isDue = now >= this.#progressAt || (this.#ending !== undefined && this.#busy.size === 0)
+    if (isDue) this.#progressAt = now + progressMs
+    else this.#alarm.ring(this.#progressAt - now)
+    return isDue
+  }
+
+  #refuse(step: Reached, error: unknown): void {
+    step.isRefused = true
+    this.#fail(step.name, error)
+  }
+
+  #fail(name: string, error: unknown): void {
+    if (this.#ending?.how === 'threw') return
+    this.#ending = {
+      how: 'threw',
+      error: stepFailed(name, isMillraceError(error) ? error.message : describeError(error)),
+    }
+  }
+
+  #interrupt(): void {
+    const { host } = this.#parts
+    for (const attempt of this.#busy.values()) {
+      if (attempt !== undefined && hasTimedOut(host)) {
+        this.#ending ??= { how: 'timedOut' }
+        attempt.cutOff(host.signal.reason)
+      } else attempt?.abort(host.signal.reason)
+    }
+  }
+
+  /** Nothing more can be saved. */
+  #abandon(): void {
+    const { state, error } = this.#journal
+    if (state !== 'parked') {
+      const reason = new MillraceError(
+        'LEASE_LOST',
+        `run ${this.#parts.message.id} was cancelled, or continues elsewhere`,
+      )
+      for (const attempt of this.#busy.values()) attempt?.cutOff(reason)
+      this.#parts.onLost(reason)
+    }
+    this.#end(state === 'broken' ? { how: 'threw', error } : { how: 'released' })
+  }
+
+  #end(ending: Ending): void {
+    this.#ending = ending
+    this.#hasEnded = true
+    this.#alarm.cancel()
+    this.#parts.onEnd(ending)
+  }
+
+  #warnIfParked(): void {
+    const { job, message, ports } = this.#parts
+    if (this.#journal.state !== 'parked' && this.#journal.state !== 'parking') return
+    ports.log.warn(
+      { job, run: message.id },
+      'A run was suspended while its code awaited something other than a step: move that work into step.run',
+    )
+  }
+}
+
+function settle(promise: StepPromise, { name, kind, state, result, error }: Entry): void {
+  if (state === 'failed') promise.fail(stepFailed(name, error))
+  else if (kind === 'signal' && state === 'succeeded') promise.fulfil({ value: savedValue(result) })
+  else promise.fulfil(savedValue(result))
+}
+
+function stepFailed(step: string, reason: string | null): MillraceError {
+  return new MillraceError('STEP_FAILED', `step "${step}": ${reason}`, { details: { step, reason } })
+}

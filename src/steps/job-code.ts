@@ -1,0 +1,43 @@
+import type { Db, DrizzlePg } from '../db/port.ts'
+import type { Ports } from '../ports/ports.ts'
+import type { ClaimedMessage } from '../queues/message.ts'
+import type { Step } from './step.ts'
+
+/** What a job's function knows of its run. `step`, `signal` and `progress` are created when they are first read. */
+export interface RunContext {
+  readonly message: ClaimedMessage
+  readonly tenant: string | null
+  readonly step: Step
+  readonly signal: AbortSignal
+  /** Reports any JSON value of up to 64 KiB. It is saved in the background, about once a second. */
+  readonly progress: (value: unknown) => void
+}
+
+/** The run that a failure hook is called for. */
+export interface RunFailure {
+  id: number
+  key: string | null
+  error: string
+}
+
+/** The functions of a job. */
+export interface JobCode {
+  name: string
+  ports: Pick<Ports, 'clock' | 'random' | 'log'>
+  /** Returns the run's result. */
+  run: (context: RunContext) => unknown
+  /** Has a run of its own, with the data, type, headers and tenant of the one that failed. */
+  onFailure?: ((context: RunContext, failure: RunFailure) => unknown) | undefined
+  /** Opens the transaction of `step.transaction`, unless the step names a client. */
+  transaction: <Result>(work: (tx: DrizzlePg) => Promise<Result>) => Promise<Result>
+  /** Commits the writes of `step.batch`. */
+  batch: (work: (tx: DrizzlePg) => readonly unknown[]) => Promise<readonly unknown[]>
+}
+
+/** The worker or drain that holds a run's message. */
+export interface RunHost {
+  readonly db: Db
+  readonly signal: AbortSignal
+  /** Whether another step, with this timeout of its own, may start. If not, the run continues elsewhere. */
+  mayContinue(timeoutMs?: number): boolean
+}

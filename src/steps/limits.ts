@@ -1,0 +1,37 @@
+import { isLongerThan } from '../errors/is-longer-than.ts'
+import { tooLarge } from '../errors/millrace-error.ts'
+import { jsonTextOf } from '../json/json-text-of.ts'
+import { assertJsonText, maxJsonDepth } from '../json/scan.ts'
+
+/** The limits of a run (R10). `signal_run.sql` has the first two as well. */
+export const runLimits = {
+  steps: 1000,
+  bytes: 16 * 1024 * 1024,
+  resultBytes: 1024 * 1024,
+  progressBytes: 64 * 1024,
+  nameLength: 256,
+  waitMs: 3660 * 86_400_000,
+} as const
+
+/**
+ * A value as it is saved: JSON text, or null for undefined.
+ *
+ * @throws INVALID_INPUT, BODY_TOO_LARGE, JSON_TOO_DEEP naming the field
+ */
+export function savedText(
+  value: unknown,
+  field: string,
+  maxBytes: number = runLimits.resultBytes,
+): string | null {
+  if (value === undefined) return null
+  const text = jsonTextOf(value, field)
+  if (isLongerThan(text, maxBytes)) throw tooLarge(field, maxBytes)
+  // Postgres would reject the whole statement, with the results of other runs
+  if (text.length > maxJsonDepth) assertJsonText(text, field)
+  return text
+}
+
+/** The reverse of {@link savedText}. */
+export function savedValue(text: string | null): unknown {
+  return text === null ? undefined : JSON.parse(text)
+}

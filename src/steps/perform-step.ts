@@ -1,0 +1,126 @@
+import type { StepKind } from '../api/run.ts'
+import { executorFor, type TxOption } from '../db/port.ts'
+import { loggable } from '../errors/describe-error.ts'
+import { isMillraceError } from '../errors/millrace-error.ts'
+import { inSpan } from '../ports/tracing.ts'
+import { cleanText } from '../queues/settle-messages.ts'
+import { isFinal, reasonOf } from './give-up.ts'
+import type { RunHost } from './job-code.ts'
+import type { Journal, JournalParts } from './journal.ts'
+import { savedText } from './limits.ts'
+import type { SaveAnswer, StepWrite } from './save-steps.ts'
+import type { StepAttempt } from './step-attempt.ts'
+import type { Checkpoint, WaitPlan, WorkPlan } from './step-plans.ts'
+
+/** A step that the code has reached. */
+export interface Reached {
+  name: string
+  kind: StepKind
+  /** The highest position of the results that the code had by then. */
+  seen: number
+  traceparent: string | undefined
+  /** It has broken a rule, so nothing is saved for it. */
+  isRefused: boolean
+}
+
+/** What the steps of a run share. */
+export interface Stage extends Pick<JournalParts, 'message' | 'ports'> {
+  job: string
+  host: RunHost
+  journal: Journal
+  /** Fails the run because of this step (R10). */
+  refuse(step: Reached, error: unknown): void
+}
+
+/** Puts what a step waits for into the journal. Never rejects. */
+export async function beginWait(stage: Stage, step: Reached, plan: WaitPlan): Promise<void> {
+  const { name, kind, seen } = step
+  try {
+    const wait = await inStepSpan(stage, step, 1, async (traceparent) => plan.wait(traceparent))
+    stage.journal.write({ name, kind, seen, state: 'waiting', attempts: 0, ...wait })
+  } catch (error) {
+    stage.refuse(step, error)
+  }
+}
+
+/** Makes one attempt at a step, and puts its outcome into the journal. Never rejects. */
+export async function performStep(
+  stage: Stage,
+  step: Reached,
+  plan: WorkPlan,
+  attempt: StepAttempt,
+): Promise<void> {
+  const { journal, host, ports } = stage
+  const { name, kind, seen } = step
+  const startedAt = ports.clock.now()
+  const outcome = (result: string | null): StepWrite => {
+    const tookMs = Math.round(ports.clock.now() - startedAt)
+    return { name, kind, seen, state: 'succeeded', attempts: attempt.attempt, tookMs, result }
+  }
+  let committed: SaveAnswer | undefined
+  const checkpoint: Checkpoint = async (tx, result) => {
+    if (attempt.isOver) throw attempt.signal.reason
+    committed = await journal.saveIn(
+      executorFor(host.db, { tx } as TxOption),
+      outcome(textOf(stage, step, result)),
+    )
+  }
+  try {
+    const result = await inStepSpan(stage, step, attempt.attempt, () =>
+      attempt.run(async () => plan.work(attempt, checkpoint), ports.clock, plan.options.timeoutMs),
+    )
+    if (committed === undefined) journal.write(outcome(textOf(stage, step, result)))
+    else journal.learn(committed)
+  } catch (thrown) {
+    const error = loggable(thrown)
+    if (kind !== 'run' && isMillraceError(error) && error.code === 'TRANSACTION_UNSUPPORTED')
+      stage.refuse(step, error)
+    const isInterrupted = journal.state !== 'held' || (host.signal.aborted && !hasTimedOut(host))
+    // if only the answer to a commit was lost, the database keeps the result, and answers this write with it
+    if (!step.isRefused && !isInterrupted) journal.write(failureOf(stage, plan, outcome(null), error))
+  }
+}
+
+/** Whether the job's own timeout has ended the attempt. */
+export function hasTimedOut({ signal }: RunHost): boolean {
+  return (signal.reason as Error | undefined)?.name === 'TimeoutError'
+}
+
+function textOf(stage: Stage, step: Reached, result: unknown): string | null {
+  try {
+    const text = savedText(result, 'result')
+    stage.journal.count(step.name, text)
+    return text
+  } catch (error) {
+    stage.refuse(step, error)
+    throw error
+  }
+}
+
+function failureOf(
+  { job, message, ports }: Stage,
+  { options }: WorkPlan,
+  write: StepWrite,
+  err: unknown,
+): StepWrite {
+  const { maxAttempts = message.maxAttempts, backoff = {} } = options
+  ports.log.warn({ job, run: message.id, step: write.name, attempt: write.attempts, err }, 'A step failed')
+  const error = cleanText(reasonOf(err))
+  if (write.attempts >= maxAttempts || isFinal(err)) return { ...write, state: 'failed', error }
+  return { ...write, state: 'pending', error, backoff }
+}
+
+function inStepSpan<Result>(
+  { job, message }: Stage,
+  { name, kind, traceparent }: Reached,
+  attempt: number,
+  work: (traceparent: string | undefined) => Promise<Result>,
+): Promise<Result> {
+  const attributes = {
+    'millrace.job': job,
+    'millrace.run.id': message.id,
+    'millrace.step.kind': kind,
+    'millrace.step.attempt': attempt,
+  }
+  return inSpan({ name: `step ${name}`, kind: 'internal', parent: traceparent, attributes }, work)
+}

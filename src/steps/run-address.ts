@@ -1,0 +1,26 @@
+import { sql, type SQL } from 'drizzle-orm'
+import type { RunAddress } from '../api/run.ts'
+import type { Executor } from '../db/port.ts'
+import { qualified } from '../db/run.ts'
+import { assertFields } from '../errors/assert-fields.ts'
+import { assertInteger } from '../errors/assert-integer.ts'
+import { invalidInput } from '../errors/millrace-error.ts'
+import { isObject } from '../json/is-object.ts'
+import { assertLabel } from '../schema/labels.ts'
+import { assertReadableName } from '../schema/names.ts'
+
+/**
+ * An SQL expression: the id of a job's run; null: there is none.
+ *
+ * @throws INVALID_NAME, INVALID_INPUT
+ */
+export function runIdOf(on: Executor, job: string, address: RunAddress): SQL {
+  assertReadableName('job', job)
+  const find = (id: number | null, dedupeKey: string | null): SQL =>
+    sql`${qualified(on, 'find_run')}(${job}::text, ${id}::bigint, ${dedupeKey}::text)`
+  if (typeof address === 'number') return find(assertInteger(address, 'id', 0, Number.MAX_SAFE_INTEGER), null)
+  if (!isObject(address)) throw invalidInput('id', 'must be a number, or `{ dedupeKey }`')
+  assertFields(address, { dedupeKey: true })
+  assertLabel(address.dedupeKey, 'dedupeKey', 256)
+  return find(null, address.dedupeKey)
+}

@@ -1,0 +1,167 @@
+import type { StepKind } from '../api/run.ts'
+import {
+  assertTransactionSource,
+  inTransactionOf,
+  type TransactionSource,
+} from '../db/adapters/in-transaction-of.ts'
+import { assertFields } from '../errors/assert-fields.ts'
+import { assertInteger } from '../errors/assert-integer.ts'
+import { dateText } from '../errors/date-text.ts'
+import { invalidInput } from '../errors/millrace-error.ts'
+import { isObject } from '../json/is-object.ts'
+import { tenantHeader } from '../queues/run-headers.ts'
+import { validateBackoff, validateMessage } from '../queues/validate-message.ts'
+import type { JobCode, RunHost } from './job-code.ts'
+import { runLimits } from './limits.ts'
+import type { Wait } from './save-steps.ts'
+import type { StepAttempt } from './step-attempt.ts'
+import {
+  callable,
+  type Callable,
+  type CallOptions,
+  type Step,
+  type StepContext,
+  type StepOptions,
+} from './step.ts'
+
+/** Saves the result of a step as part of a transaction. */
+export type Checkpoint = (tx: unknown, result?: unknown) => Promise<void>
+
+/** A step with a function. Unless that calls `checkpoint`, what it returns is saved afterwards. */
+export interface WorkPlan {
+  kind: StepKind
+  options: StepOptions
+  work(context: StepAttempt, checkpoint: Checkpoint): unknown
+}
+
+/** A step that waits. `wait` is only called if it isn't saved yet. */
+export interface WaitPlan {
+  kind: StepKind
+  wait(traceparent: string | undefined): Wait | Promise<Wait>
+}
+
+/** What a call of `step` asks for. */
+export type Plan = WorkPlan | WaitPlan
+
+/** What {@link createStep} needs. */
+export interface StepParts {
+  code: JobCode
+  host: RunHost
+  tenant: string | null
+  /** Returns the promise of a step. `plan` throws if the call is invalid. */
+  reach(name: string, plan: () => Plan): Promise<unknown>
+}
+
+/** Turns the calls of a job's code into plans. */
+export function createStep(parts: StepParts): Step {
+  const { code, host, tenant } = parts
+  const reach = parts.reach as (name: string, plan: () => Plan) => Promise<never>
+  return {
+    run: (name, work, options) =>
+      reach(name, () => ({ kind: 'run', options: checked(work, options), work: (context) => work(context) })),
+    transaction: (name: string, ...given: unknown[]) => reach(name, () => planTransaction(code, given)),
+    batch: (name, work, options) =>
+      reach(name, () => ({
+        kind: 'batch',
+        options: checked(work, options),
+        work: (context, checkpoint) =>
+          code.batch((tx) => withLast(work(tx, context), () => checkpoint(tx), host)),
+      })),
+    sleep: (name, ms) => reach(name, () => ({ kind: 'sleep', wait: () => ({ waitMs: duration(ms, 'ms') }) })),
+    sleepUntil: (name, time) =>
+      reach(name, () => ({ kind: 'sleep', wait: () => ({ at: dateText(time, 'time') }) })),
+    waitFor: (name, options = {}) =>
+      reach(name, () => {
+        assertOptions(options, { timeoutMs: true })
+        const waitMs = options.timeoutMs === undefined ? undefined : duration(options.timeoutMs, 'timeoutMs')
+        return { kind: 'signal', wait: () => ({ waitMs }) }
+      }),
+    call: (name, job, input, options = {}) => reach(name, () => planCall(job, input, options, tenant)),
+  }
+}
+
+const stepFields = { maxAttempts: true, backoff: true, timeoutMs: true } as const
+const callFields = {
+  key: true,
+  priority: true,
+  delayMs: true,
+  maxAttempts: true,
+  leaseMs: true,
+  backoff: true,
+} as const
+
+function assertOptions(options: unknown, known: Record<string, true>, field = 'options'): void {
+  if (!isObject(options)) throw invalidInput(field, 'must be an object')
+  assertFields(options, known)
+}
+
+function checked(work: unknown, options: StepOptions = {}): StepOptions {
+  if (typeof work !== 'function') throw invalidInput('work', 'must be a function')
+  assertOptions(options, stepFields)
+  const { maxAttempts, timeoutMs, backoff } = options
+  if (maxAttempts !== undefined) assertInteger(maxAttempts, 'maxAttempts', 1, 1000)
+  if (timeoutMs !== undefined) assertInteger(timeoutMs, 'timeoutMs', 1, 86_400_000)
+  if (backoff === undefined) return options
+  assertOptions(backoff, { baseMs: true, factor: true, maxMs: true }, 'backoff')
+  validateBackoff(backoff, 'backoff')
+  return options
+}
+
+/** A duration that was computed from a time in the past is over. */
+function duration(ms: unknown, field: string): number {
+  if (typeof ms === 'number' && ms <= runLimits.waitMs) return Math.max(0, Math.ceil(ms))
+  throw invalidInput(field, `must be a number of milliseconds, at most ${runLimits.waitMs}`)
+}
+
+type TransactionCall = [TransactionSource, (tx: unknown, context: StepContext) => unknown, StepOptions?]
+
+/** The clients of some libraries are functions too, so the second argument tells the two forms apart. */
+function planTransaction(own: TransactionSource, given: unknown[]): WorkPlan {
+  const [source, work, options] = (
+    typeof given[1] === 'function' ? given : [own, ...given]
+  ) as TransactionCall
+  assertTransactionSource(source)
+  return {
+    kind: 'transaction',
+    options: checked(work, options),
+    // the checkpoint comes last, because its lock keeps the lease from being renewed
+    work: (context, checkpoint) =>
+      inTransactionOf(source, async (tx) =>
+        checkpoint(tx, await context.unlessCutOff(() => work(tx, context))),
+      ),
+  }
+}
+
+/** Adds a write to a batch. Over HTTP, no write ends before all were created. */
+function withLast(
+  writes: readonly unknown[],
+  last: () => Promise<void>,
+  { db }: RunHost,
+): readonly unknown[] {
+  // the batch rejects it
+  if (!Array.isArray(writes)) return writes
+  const started = writes.map((write: unknown) => Promise.resolve(write))
+  return [...started, Promise.all(db.capabilities.interactiveTx ? started : []).then(last)]
+}
+
+function planCall<Input>(
+  job: Callable<Input, unknown>,
+  input: Input,
+  options: CallOptions,
+  tenant: string | null,
+): WaitPlan {
+  if (!isObject(job) || !(callable in job)) throw invalidInput('job', 'must be a job from `app.job`')
+  assertOptions(options, callFields)
+  return {
+    kind: 'call',
+    async wait(traceparent) {
+      const message = await job[callable].message(input, options)
+      const headers = {
+        ...message.headers,
+        ...(tenant && { [tenantHeader]: tenant }),
+        ...(traceparent && { traceparent }),
+      }
+      return { job: job.name, message: validateMessage({ ...message, headers }) }
+    },
+  }
+}

@@ -1,0 +1,97 @@
+import type { TransactionOf, TransactionSource } from '../db/adapters/in-transaction-of.ts'
+import type { DrizzlePg } from '../db/port.ts'
+import type { AsJson } from '../json/as-json.ts'
+import type { Backoff, NewMessage } from '../queues/message.ts'
+
+/** What a step's function knows of its attempt. */
+export interface StepContext {
+  /** The same for every attempt of this step in this run, and for no other step. At most 48 ASCII characters. */
+  readonly idempotencyKey: string
+  /** From 1. An attempt that was interrupted, by a crash or a deadline, is repeated with the same number. */
+  readonly attempt: number
+  /** Aborts when the step times out, or the run is cancelled or has to stop. */
+  readonly signal: AbortSignal
+}
+
+/** The retries of a step. */
+export interface StepOptions {
+  /** 1 to 1000. Default: that of the run. */
+  maxAttempts?: number
+  /** Default for each field: that of the run. */
+  backoff?: Backoff
+  /** How long an attempt may take: 1 to 86400000. The job's `timeoutMs` applies too. */
+  timeoutMs?: number
+}
+
+/** The options of the run that `step.call` starts. It belongs to the caller's tenant. */
+export type CallOptions = Pick<
+  NewMessage,
+  'key' | 'priority' | 'delayMs' | 'maxAttempts' | 'leaseMs' | 'backoff'
+>
+
+/** Where a job keeps what `step.call` needs. */
+export const callable: unique symbol = Symbol.for('millrace.callable')
+
+/** A job that `step.call` can run. */
+export interface Callable<Input, Result> {
+  readonly name: string
+  readonly [callable]: {
+    /** Checks the input, and adds the job's defaults. */
+    message: (input: Input, options: CallOptions) => NewMessage | Promise<NewMessage>
+    /** Only a type. */
+    result?: Result
+  }
+}
+
+/** A result after it was saved as JSON. Undefined stays undefined. */
+export type Saved<Result> = Result extends void ? Result : AsJson<Result>
+
+/**
+ * The steps of a run. A job's function starts from the top whenever its run continues, and a step that has ended gives
+ * its saved result (R1). Each name, of 1 to 256 characters, can be used once in a run.
+ *
+ * A step only rejects after its last attempt, with STEP_FAILED. If the run has to wait, the promise never settles.
+ */
+export interface Step {
+  /** Runs `work` at least once, and saves its result. */
+  run<Result>(
+    name: string,
+    work: (context: StepContext) => Result,
+    options?: StepOptions,
+  ): Promise<Saved<Awaited<Result>>>
+  /** Runs `work` in a transaction that also saves its result, so it commits exactly once (R2). Not over HTTP. */
+  transaction<Result>(
+    name: string,
+    work: (tx: DrizzlePg, context: StepContext) => Result,
+    options?: StepOptions,
+  ): Promise<Saved<Awaited<Result>>>
+  /** The same in a transaction of your own client: Drizzle, Prisma, Kysely, Knex, postgres.js, or a pool of `pg`. */
+  transaction<Source extends TransactionSource, Result>(
+    name: string,
+    db: Source,
+    work: (tx: TransactionOf<Source>, context: StepContext) => Result,
+    options?: StepOptions,
+  ): Promise<Saved<Awaited<Result>>>
+  /** Commits the writes that `work` returns exactly once, with any driver (R2). It has no result. */
+  batch(
+    name: string,
+    work: (tx: DrizzlePg, context: StepContext) => readonly unknown[],
+    options?: StepOptions,
+  ): Promise<void>
+  /** Waits for up to 3,660 days, counted from when the run first got here. */
+  sleep(name: string, ms: number): Promise<void>
+  /** Waits until a time, by the database's clock. */
+  sleepUntil(name: string, time: Date): Promise<void>
+  /** Waits for the signal of this name, which may have come already (R3). Undefined after the timeout; default: none. */
+  waitFor<Value = unknown>(
+    name: string,
+    options?: { timeoutMs?: number },
+  ): Promise<{ value: Value } | undefined>
+  /** Starts exactly one run of a job, and waits for its result. Fails if that run fails or is cancelled. */
+  call<Input, Result>(
+    name: string,
+    job: Callable<Input, Result>,
+    input: NoInfer<Input>,
+    options?: CallOptions,
+  ): Promise<Saved<Result>>
+}
