@@ -1,20 +1,8 @@
-import { execFile } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
-import { join } from 'node:path'
-import { promisify } from 'node:util'
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import type { EventType } from '../../src/api/event-type.ts'
 import { typescriptOf } from '../../src/cli/types/typescript-of.ts'
 import { schema, shared } from './support/schemas.ts'
-
-const root = join(import.meta.dirname, '../..')
-const run = promisify(execFile)
-
-const typeOf = (type: string, fields: Partial<EventType>): EventType => ({
-  ...{ type, description: '', schema: null, example: null, version: null, deprecated: false },
-  ...{ onMismatch: 'refuse', updatedAt: '', ...fields },
-})
+import { compile, typeOf } from './support/compile.ts'
 
 const orders = [
   typeOf('order.created', {
@@ -69,22 +57,12 @@ export const wrong: Events['order.paid'] = { by: 'cheque' }
 `
 
 it('the TypeScript of a catalogue tells events apart by their type, and compiles for any schema', async () => {
-  const folder = mkdtempSync(join(root, '.types-'))
-  try {
-    const anything = fc
-      .sample(schema, { numRuns: 300, seed: 1 })
-      .map((one, index) => typeOf(`type ${index}`, { schema: { ...one, ...shared } }))
-    writeFileSync(join(folder, 'orders.ts'), typescriptOf('orders', orders))
-    writeFileSync(join(folder, 'anything.ts'), typescriptOf('anything', anything))
-    writeFileSync(join(folder, 'receiver.ts'), receiver)
-    const config = { extends: '../tsconfig.json', include: ['*.ts'] }
-    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config))
-    const tsc = join(root, 'node_modules/typescript/bin/tsc')
-    const { stdout } = await run(process.execPath, [tsc, '-p', folder]).catch(
-      (error: { stdout: string }) => error,
-    )
-    expect(stdout).toBe('')
-  } finally {
-    rmSync(folder, { recursive: true })
+  const anything = fc
+    .sample(schema, { numRuns: 300, seed: 1 })
+    .map((one, index) => typeOf(`type ${index}`, { schema: { ...one, ...shared } }))
+  const files = {
+    'orders.ts': typescriptOf('orders', orders),
+    'anything.ts': typescriptOf('anything', anything),
   }
-}, 60_000)
+  expect(await compile({ ...files, 'receiver.ts': receiver })).toBe('')
+})

@@ -43,5 +43,5 @@ export function anySeed(): string {
 
 /** The same in every run, so that a failure comes from a change. The long tests look for new cases instead. */
 export function testSeed(): string {
-  return process.env.MILLRACE_LONG_TESTS === '1' ? anySeed() : '6d696c6c'
+  return process.env.MILLRACE_TEST_SEED ?? (process.env.MILLRACE_LONG_TESTS === '1' ? anySeed() : '6d696c6c')
 }

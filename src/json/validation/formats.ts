@@ -1,18 +1,50 @@
+type FormatCheck = (text: string) => boolean
+
 /**
  * The formats that are checked; JSON Schema treats all others as remarks. Each check takes linear time for any
- * text.
+ * text. They accept what Zod, Valibot and ArkType accept for the types that they give these formats.
  */
-export const formats: Record<string, (text: string) => boolean> = {
+const formats: Record<string, FormatCheck> = {
   date: isDate,
   time: isTime,
-  'date-time': (text) => /^.{10}t/i.test(text) && isDate(text.slice(0, 10)) && isTime(text.slice(11)),
-  email: (text) =>
-    /^[^\s@"(),:;<>[\\\]]{1,64}@[^\s@]+$/.test(text) && isHostname(text.slice(text.indexOf('@') + 1)),
+  'date-time': (text) => /^.{10}[t ]/i.test(text) && isDate(text.slice(0, 10)) && isTime(text.slice(11)),
+  email: (text) => isAddress(text) && isHostname(text.slice(text.indexOf('@') + 1)),
   hostname: isHostname,
   ipv4: (text) => /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/.test(text),
-  ipv6: (text) => /^[\da-f:.]{2,45}$/i.test(text) && URL.canParse(`http://[${text}]/`),
-  uri: (text) => /^[a-z][a-z\d+.-]*:[^\s"<>\\^`{|}]+$/i.test(text) && URL.canParse(text),
+  ipv6: (text) =>
+    /^[\da-f:.]{2,45}(?:%[\w.]+)?$/i.test(text) && URL.canParse(`http://[${text.split('%')[0]}]/`),
+  uri: isUrl,
   uuid: (text) => /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(text),
+}
+
+/** Beside a pattern for the whole text, which says more exactly what forms there are. */
+const withPattern: Record<string, FormatCheck> = {
+  ...formats,
+  'date-time': (text) =>
+    /^.{10}t\d\d:\d\d:\d\d(?:\.\d+)?(?:z|[+-]\d\d:\d\d)$/i.test(text)
+      ? formats['date-time']!(text)
+      : /^[+-]?\d{4}/.test(text),
+  email: isAddress,
+  hostname: (text) => isHostname(text.replace(/\.$/, '')),
+}
+
+/** The check of a format; undefined: it is only a remark. @param pattern of the same schema */
+export function formatCheck(name: string, pattern: unknown): FormatCheck | undefined {
+  const isExact = typeof pattern === 'string' && pattern.startsWith('^') && pattern.endsWith('$')
+  return Object.hasOwn(formats, name) ? (isExact ? withPattern : formats)[name] : undefined
+}
+
+/** Not `URL.canParse`: once it is optimized, Node 20's refuses hosts with letters such as "ü". */
+function isUrl(text: string): boolean {
+  try {
+    return new URL(text).href !== ''
+  } catch {
+    return false
+  }
+}
+
+function isAddress(text: string): boolean {
+  return /^[^\s@"(),:;<>[\\\]]+@[^\s@]+$/.test(text)
 }
 
 function isDate(text: string): boolean {
@@ -26,7 +58,9 @@ function isLeap(year: number): boolean {
 }
 
 function isTime(text: string): boolean {
-  return /^(?:[01]\d|2[0-3]):[0-5]\d:(?:[0-5]\d|60)(?:\.\d+)?(?:Z|[+-](?:[01]\d|2[0-3]):[0-5]\d)$/i.test(text)
+  return /^(?:[01]\d|2[0-3]):[0-5]\d(?::(?:[0-5]\d|60)(?:\.\d+)?(?:Z| ?[+-](?:[01]\d|2[0-3])(?::?[0-5]\d)?))?$/i.test(
+    text,
+  )
 }
 
 function isHostname(text: string): boolean {

@@ -2,7 +2,7 @@ import { invalidInput } from '../../errors/millrace-error.ts'
 import { canonicalJson } from '../canonical-json.ts'
 import { isObject } from '../is-object.ts'
 import { all, below, mistake, type Check, type Seen } from './check.ts'
-import { formats } from './formats.ts'
+import { formatCheck } from './formats.ts'
 import { createPattern, type Pattern } from './pattern.ts'
 
 /** What is needed to turn a keyword into a check. */
@@ -111,12 +111,17 @@ function mapOf(given: unknown, place: Place): Map<string, Check> {
 }
 
 function patternOf(given: unknown, place: Place): Pattern {
+  assertForm(given, isText, place, 'a regular expression')
   try {
-    if (isText(given)) return createPattern(given, place.spend)
+    return createPattern(given, place.spend)
   } catch (error) {
     if (!(error instanceof SyntaxError)) throw error
+    // the message begins with the whole pattern
+    throw invalidInput(
+      place.at,
+      `must be a JavaScript regular expression: ${error.message.split(': ').at(-1)}`,
+    )
   }
-  throw invalidInput(place.at, 'must be a regular expression without lookaround and backreferences')
 }
 
 /** Tries a schema, and keeps what it has evaluated only if the value matches. */
@@ -198,7 +203,7 @@ export const keywords: Record<string, Keyword> = {
   },
   format(given, place) {
     assertForm(given, isText, place, 'a text')
-    const matches = Object.hasOwn(formats, given) ? formats[given] : undefined
+    const matches = formatCheck(given, place.schema.pattern)
     return (value) =>
       !isText(value) || matches?.(value) !== false ? null : mistake(`must be a valid ${given}`)
   },

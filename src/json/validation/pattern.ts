@@ -1,7 +1,10 @@
+import { backtrack } from './backtrack.ts'
+import { parsePattern, type Part, type Repeat, type Syntax } from './pattern-syntax.ts'
+
 /**
- * Regular expressions that take linear time for any pattern and any text. JavaScript's engine tries one path after
+ * Regular expressions that take bounded time for any pattern and any text. JavaScript's engine tries one path after
  * the other, which takes years for `^(a+)+$` and forty letters. This one follows all paths at once, one character
- * at a time. Source: R. Cox, "Regular Expression Matching Can Be Simple And Fast".
+ * at a time, in linear time. Source: R. Cox, "Regular Expression Matching Can Be Simple And Fast".
  */
 export interface Pattern {
   readonly source: string
@@ -23,103 +26,71 @@ interface State {
   round: number
 }
 
-/** A part of a pattern. It creates the states that lead to `next`, and returns the first. */
-type Part = (next: State) => State
-
-/** An escape, a class in brackets, a quantifier, the beginning of a group, or a character. */
-const token =
-  /\\(?:u\{[^}]*\}|u[Dd][89ABab]..\\u[Dd][C-Fc-f]..|u.{4}|x..|c.|[Pp]\{[^}]*\}|[^])|\[(?:\\[^]|[^\\\]])*\]|(?:[*+?]|\{[\d,]+\})\??|\((?:\?(?::|<?[!=]|<[^>]*>|[^:]*:))?|[^]/gu
-
 /**
  * How many steps of the budget a state costs, because it takes memory: about as many as it has bytes.
  */
 const stateSteps = 100
 
-const isWord = (point: number): boolean => /^\w$/.test(point >= 0 ? String.fromCodePoint(point) : '')
-const isBoundary = (before: number, after: number): boolean => isWord(before) !== isWord(after)
-
-/** The assertions, which take no character. */
-const assertions: Record<string, NonNullable<State['holds']>> = {
-  '^': (before) => Number.isNaN(before),
-  $: (_, after) => Number.isNaN(after),
-  '\\b': isBoundary,
-  '\\B': (before, after) => !isBoundary(before, after),
-}
+type Spend = (steps: number) => void
 
 /**
- * Compiles a regular expression of JavaScript, with the flag `u`.
+ * Compiles a regular expression of JavaScript.
  *
  * @param spend called with the amount of work, and throws if it is too much
- * @throws SyntaxError if it is invalid, or uses look-around or back-references, which can't run in linear time
+ * @throws SyntaxError if it is invalid
  */
-export function createPattern(source: string, spend: (steps: number) => void): Pattern {
-  // it checks the whole syntax, so that everything below is well-formed
-  const native = new RegExp(source, 'u')
-  const tokens = source.match(token) ?? []
-  const kinds = new Map<string, State['accepts']>()
-  let at = 0
+export function createPattern(source: string, spend: Spend): Pattern {
+  const syntax = parsePattern(source)
+  if (syntax.isRegular) return linearPattern(syntax, spend)
+  spend(syntax.tokenCount * stateSteps)
+  return { source: syntax.source, test: (text) => backtrack(syntax, text, spend) }
+}
 
+/** Creates the states that lead to `end`, and returns the first. */
+function statesOf(root: Part, end: State, spend: Spend): State {
   // all of one form, and no larger than need be: there may be many thousands
   function state(next: State[], accepts?: State['accepts'], holds?: State['holds']): State {
     spend(stateSteps)
     return { next, accepts, holds, round: 0 }
   }
 
-  function choice(): Part {
-    const ways = [sequence()]
-    while (tokens[at] === '|') {
-      at++
-      ways.push(sequence())
-    }
-    return ways.length === 1 ? ways[0]! : (next) => state(ways.map((way) => way(next)))
-  }
-
-  function sequence(): Part {
-    const parts: Part[] = []
-    while (at < tokens.length && tokens[at] !== '|' && tokens[at] !== ')') parts.push(quantified(single()))
-    return (next) => parts.reduceRight((following, part) => part(following), next)
-  }
-
-  function single(): Part {
-    const text = tokens[at++]!
-    if (text.startsWith('(')) {
-      if (!/^\((?:\?:|\?<[^!=].*)?$/u.test(text)) throw new SyntaxError('look-around')
-      const inner = choice()
-      at++
-      return inner
-    }
-    if (/^\\[1-9k]/.test(text)) throw new SyntaxError('a reference to a group')
-    const holds = Object.hasOwn(assertions, text) ? assertions[text] : undefined
-    if (holds !== undefined) return (next) => state([next], undefined, holds)
-    const accepts = kinds.get(text) ?? characters(text)
-    kinds.set(text, accepts)
-    return (next) => state([next], accepts)
-  }
-
-  function quantified(part: Part): Part {
-    const [, sign, least, comma, most] =
-      /^(?:([*+?])|\{(\d+)(?:(,)(\d*))?\})\??$/.exec(tokens[at] ?? '') ?? []
-    if (sign === undefined && least === undefined) return part
-    at++
-    const from = sign === undefined ? Number(least) : Number(sign === '+')
-    const to = sign === '?' ? 1 : sign !== undefined || (comma && !most) ? Infinity : Number(most || least)
-    return (next) => {
-      let first = next
-      if (to === Infinity) {
-        first = state([next])
-        first.next.push(part(first))
-      } else for (let count = from; count < to; count++) first = state([next, part(first)])
-      for (let count = 0; count < from; count++) {
-        // an empty part creates no state
-        spend(1)
-        first = part(first)
-      }
-      return first
+  function before(next: State, part: Part): State {
+    switch (part.kind) {
+      case 'character':
+        return state([next], part.accepts)
+      case 'assertion':
+        return state([next], undefined, part.holds)
+      case 'sequence':
+        return part.parts.reduceRight(before, next)
+      case 'choice':
+        return state(part.parts.map((way) => before(next, way)))
+      case 'group':
+        return before(next, part.part)
+      default:
+        return repeated(next, part as Repeat)
     }
   }
 
+  function repeated(next: State, { part, least, most }: Repeat): State {
+    let first = next
+    if (most === Infinity) {
+      first = state([next])
+      first.next.push(before(first, part))
+    } else for (let count = least; count < most; count++) first = state([next, before(first, part)])
+    for (let count = 0; count < least; count++) {
+      // an empty part creates no state
+      spend(1)
+      first = before(first, part)
+    }
+    return first
+  }
+
+  return before(end, root)
+}
+
+function linearPattern({ source, root, unicode }: Syntax, spend: Spend): Pattern {
   const end: State = { next: [], accepts: undefined, holds: undefined, round: 0 }
-  const start = choice()(end)
+  const start = statesOf(root, end, spend)
   let round = 0
 
   /** The states before the next character; null: a match is complete. */
@@ -140,12 +111,12 @@ export function createPattern(source: string, spend: (steps: number) => void): P
   }
 
   return {
-    source: native.source,
+    source,
     test(text) {
       let ways: State[] = []
       let before = Number.NaN
       for (let index = 0; ;) {
-        const point = text.codePointAt(index) ?? Number.NaN
+        const point = unicode ? (text.codePointAt(index) ?? Number.NaN) : text.charCodeAt(index)
         // a match may begin anywhere
         ways.push(start)
         const reading = follow(ways, before, point)
@@ -157,15 +128,4 @@ export function createPattern(source: string, spend: (steps: number) => void): P
       }
     },
   }
-}
-
-/**
- * The characters that an escape, a class or a character matches. The results for ordinary characters are computed
- * once.
- */
-function characters(text: string): (point: number) => boolean {
-  const one = new RegExp(`^${text}$`, 'u')
-  const isOne = (point: number): boolean => one.test(String.fromCodePoint(point))
-  const known = Array.from({ length: 128 }, (_, point) => isOne(point))
-  return (point) => known[point] ?? isOne(point)
 }
