@@ -19,15 +19,19 @@ export async function startProcess({ db, settings, ports }: ProcessSetup): Promi
   const shutdown = new AbortController()
   const onNewWork = ringAfterChange({ db, ports, doorbell: settings.doorbell, notifier })
   let stopped: Promise<void> | undefined
+  function ring(): void {
+    if (notifier.mode !== 'listening') notifier.ring('all')
+  }
   async function stop(): Promise<void> {
     shutdown.abort()
     await schedules.stop()
     await delivery.stop({ withinMs })
   }
   return {
-    deliver() {
-      if (notifier.mode !== 'listening') notifier.ring('all')
-    },
+    // one that may sleep can stop listening before a transaction commits
+    deliver: Object.assign(ring, {
+      isNeeded: () => notifier.mode !== 'listening' || settings.sleep !== null,
+    }),
     edge: { ownDb: () => db, api: { ...apiOf(db, delivery), onNewWork, shutdown: shutdown.signal } },
     stop: () => (stopped ??= stop()),
   }

@@ -158,7 +158,10 @@ export class Runtime {
       options,
       ports,
       edge: { findSource: this.declared.sources.get, basePath },
-      deliver: (written) => this.#deliver(written),
+      deliver: Object.assign((written: Written) => this.#deliver(written), {
+        waitUntil: (work: Promise<unknown>) => this.#host().waitUntil?.(work),
+        isNeeded: () => this.#needsWakes(),
+      }),
     }
   }
 
@@ -193,7 +196,15 @@ export class Runtime {
     if (worker !== undefined) return worker.deliver(written)
     const { env, settings, edgeFor } = this.#connect(host)
     if (host.waitUntil === undefined) void tryRing(settings.doorbell, this.ports, written.streamIds)
-    else edgeFor(host).deliver(env, host.waitUntil)(written)
+    else return edgeFor(host).deliver(env, host.waitUntil)(written)
+  }
+
+  /** Whether `#deliver` does more than the notification of a commit. */
+  #needsWakes(): boolean {
+    const host = this.#host()
+    const worker = this.#worker ?? host.running
+    if (worker !== undefined) return worker.deliver.isNeeded?.() ?? true
+    return host.waitUntil !== undefined || this.#connect(host).settings.doorbell.url !== null
   }
 
   async #start(): Promise<void> {
