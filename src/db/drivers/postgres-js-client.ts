@@ -61,7 +61,7 @@ function castJson({ pieces, values }: Statement, types: number[]): void {
 function originalNames(columns: { name: string }[], text: string, rename: Rename): string[] {
   if (rename === undefined) return columns.map(({ name }) => name)
   // postgres.js fails on names that end with an underscore; aliases come last, so that they win
-  const words = [/\b[a-z](?:\w*[a-z\d])?\b/g, /(?<=\bas\s+"?)\w*[a-z\d]\b/gi].flatMap(
+  const words = [/\b[a-z](?:\w*[a-z\d])?\b/g, /(?<=\bas\s"?)\w*[a-z\d]\b/gi].flatMap(
     (word) => text.match(word) ?? [],
   )
   const originals = new Map(words.map((word) => [rename(word), word]))
