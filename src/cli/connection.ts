@@ -5,6 +5,7 @@ import { isMillraceError, MillraceError } from '../errors/millrace-error.ts'
 import { readLocalUrl } from '../node/local-url.ts'
 import { readTextFile } from '../node/text-file.ts'
 import type { Io } from './io.ts'
+import { parseUrl } from '../errors/parse-url.ts'
 
 /** The server that the commands talk to, and the key they use. */
 export interface Server {
@@ -43,7 +44,7 @@ export function findServer(env: Io['env'], sources: Io['sources'] = {}): Server 
  */
 export function connect(io: Io, database?: string): Client {
   const { url, file, key } = findServer(io.env, io.sources)
-  if (file !== undefined && URL.canParse(url) && !isLoopback(url))
+  if (file !== undefined && parseUrl(url) !== undefined && !isLoopback(url))
     io.stderr.write(`Using ${new URL(url).origin} (MILLRACE_URL in ${file}).\n`)
   try {
     return createClient({ url, key: key?.value ?? null, fetch: io.fetch, database })
@@ -57,7 +58,7 @@ export function connect(io: Io, database?: string): Client {
 
 /** Whether an address is on this machine. */
 export function isLoopback(url: string): boolean {
-  if (!URL.canParse(url)) return false
+  if (parseUrl(url) === undefined) return false
   const { hostname } = new URL(url)
   return hostname === 'localhost' || hostname === '[::1]' || /^127(\.\d+){3}$/.test(hostname)
 }

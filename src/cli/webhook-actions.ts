@@ -12,6 +12,7 @@ import { list, oneOf, wholeNumber } from './options.ts'
 import { printable } from './printable.ts'
 import { cell, counted, serverCommand, type Call } from './server-command.ts'
 import type { Style } from './style.ts'
+import { timeOf } from '../http/time-of.ts'
 
 const hourMs = 3_600_000
 const anyOffset = wholeNumber(0, Number.MAX_SAFE_INTEGER)
@@ -261,8 +262,9 @@ function time(text: string): Date {
 
 /** @param expected what the option accepts, for the error */
 function timeIn(text: string, expected: string): Date {
-  const at = /^\d{4}-\d\d-\d\dT.*(?:Z|[+-]\d\d:\d\d)$/.test(text) ? new Date(text) : new Date(Number.NaN)
-  if (Number.isNaN(at.getTime()))
-    throw new InvalidArgumentError(`It must be ${expected} such as 2026-01-15T12:00:00Z.`)
-  return at
+  try {
+    return timeOf('It', text)
+  } catch (error) {
+    throw new InvalidArgumentError(`${(error as Error).message.replace('a time', expected)}.`)
+  }
 }

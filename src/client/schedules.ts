@@ -31,6 +31,8 @@ export interface Schedule {
   paused: boolean
   /** ISO 8601: the next due time. */
   nextAt: string | null
+  /** Only from `put`: the next three due times. */
+  nextTimes?: string[]
   lastAt: string | null
   failures: number
   lastError: string | null

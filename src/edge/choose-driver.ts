@@ -5,6 +5,7 @@ import type { GivenPorts } from '../ports/given-ports.ts'
 import { readSettings, type Environment } from '../settings/settings.ts'
 import { createEdge, type Edge, type EdgeOptions } from './create-edge.ts'
 import { databaseOf } from './parts.ts'
+import { parseUrl } from '../errors/parse-url.ts'
 
 /** The edge app, with a database for your own routes. */
 export interface EdgeApp extends Edge {
@@ -50,5 +51,5 @@ function byAddress(openOther: OpenDb): OpenDb {
 }
 
 function usesNeon({ url = '', gateway }: NeonFetchOptions): boolean {
-  return Boolean(gateway) || (URL.canParse(url) && isNeonHost(new URL(url).hostname))
+  return Boolean(gateway) || isNeonHost(parseUrl(url)?.hostname ?? '')
 }

@@ -1,5 +1,5 @@
 import { isIP } from 'node:net'
-import { parseUrl } from './parse-url.ts'
+import { parseUrl } from '../errors/parse-url.ts'
 
 /** The headers that {@link isForeignRequest} looks at. */
 export interface RequestOrigin {

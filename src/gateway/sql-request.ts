@@ -1,5 +1,5 @@
 import type { IncomingMessage } from 'node:http'
-import { parseUrl } from './parse-url.ts'
+import { parseUrl } from '../errors/parse-url.ts'
 
 /** A parsed `POST /sql`. */
 export interface SqlRequest {

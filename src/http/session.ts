@@ -2,6 +2,7 @@ import type { Context } from 'hono'
 import { deleteCookie, getCookie, setCookie } from 'hono/cookie'
 import { MillraceError } from '../errors/millrace-error.ts'
 import { sign, verifiedText } from './signature.ts'
+import { parseUrl } from '../errors/parse-url.ts'
 
 /** Long enough to be convenient, and short enough that a forgotten browser doesn't stay logged in forever. */
 const sessionMs = 7 * 86_400_000
@@ -84,7 +85,7 @@ export function assertOwnPage(c: Context): void {
 
 /** The host and port of a URL or an origin; undefined: it is invalid. */
 export function hostOf(url: string | undefined): string | undefined {
-  return url !== undefined && URL.canParse(url) ? new URL(url).host : undefined
+  return parseUrl(url ?? '')?.host
 }
 
 /** Cookies don't depend on the port, but two servers on one machine need separate sessions. */

@@ -8,7 +8,7 @@ import type { NewMessage } from '../queues/message.ts'
 import { validateMessage, type ReadyMessage } from '../queues/validate-message.ts'
 import { assertCatchUp } from '../schedules/put-schedule.ts'
 import type { CatchUp } from '../schedules/schedule.ts'
-import { assertCronFields } from '../schedules/timing.ts'
+import { readCron } from '../schedules/read-cron.ts'
 import { assertReadableName, assertSharedName } from '../schema/names.ts'
 import type { Retention } from '../streams/stream-info.ts'
 import { splitTypes, type SplitTypes } from '../streams/type-filter.ts'
@@ -118,7 +118,7 @@ function messageDefaults(job: JobDeclaration): Pick<ReadyMessage, MessageDefault
 function scheduleOf({ cron, timeZone, catchUp }: JobDeclaration): StoredJob['schedule'] {
   if (cron !== undefined)
     return {
-      cron: assertCronFields(cron),
+      cron: readCron(cron),
       timeZone: timeZone ?? 'UTC',
       catchUp: assertCatchUp(catchUp ?? 'last'),
     }

@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { eq, sql } from 'drizzle-orm'
 import { assertNoBatch } from '../db/batch.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../db/port.ts'
 import { translated } from '../db/run.ts'
@@ -7,9 +7,9 @@ import { validateMessage } from '../queues/validate-message.ts'
 import { assertSharedName } from '../schema/names.ts'
 import { validateEvent } from '../streams/validate-event.ts'
 import { databaseNow } from './database-now.ts'
-import { scheduleColumns, toSchedule, wakeTimers } from './rows.ts'
-import type { NewSchedule, Schedule, ScheduleTarget } from './schedule.ts'
-import { loadCalendar, nextBoundary, validateTiming } from './timing.ts'
+import { scheduleColumns, timingOf, toSchedule, wakeTimers } from './rows.ts'
+import type { NewSchedule, Schedule, ScheduleTarget, Timing } from './schedule.ts'
+import { loadCalendar, nextBoundary, validateTiming, type ValidTiming } from './timing.ts'
 
 /**
  * Creates or updates a schedule. It first fires at the next due time. If an update doesn't change `cron`,
@@ -29,7 +29,7 @@ export async function putSchedule(
   assertNoBatch(on, 'putting a schedule')
   await loadCalendar()
   const now = await databaseNow(on)
-  const columns = { name, ...validate(schedule, now) }
+  const columns = { name, ...validate(schedule, await timingFor(on, name, schedule, now), now) }
   const { schedules } = on.tables
   const [row] = await translated(
     on.drizzle
@@ -63,8 +63,23 @@ function keepsItsPlace(on: Executor, paused: boolean | undefined) {
     and not (${s.paused} and ${paused === false}::boolean))`
 }
 
-function validate(schedule: NewSchedule, now: Date) {
-  const timing = validateTiming(schedule, now)
+/** Earlier releases accepted ambiguous crons and zones, and apps put their schedules at every start. */
+async function timingFor(on: Executor, name: string, given: Timing, now: Date): Promise<ValidTiming> {
+  try {
+    return validateTiming(given, now)
+  } catch (error) {
+    const { schedules } = on.tables
+    const [stored] = await translated(
+      on.drizzle.select(scheduleColumns(on)).from(schedules).where(eq(schedules.name, name)),
+    )
+    const { cron = null, everyMs = null, timeZone } = given
+    if (stored?.cron === cron && stored.timeZone === (timeZone ?? 'UTC') && everyMs === null)
+      return timingOf(stored)
+    throw error
+  }
+}
+
+function validate(schedule: NewSchedule, timing: ValidTiming, now: Date) {
   const target = assertTarget(schedule.target)
   const message = validateContent(target.kind, schedule)
   return {

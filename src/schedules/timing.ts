@@ -2,6 +2,7 @@ import { assertInteger } from '../errors/assert-integer.ts'
 import type { Cron } from 'croner'
 import { describeError } from '../errors/describe-error.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
+import { readCron } from './read-cron.ts'
 import type { Timing } from './schedule.ts'
 
 /** A {@link Timing} that was checked, with its defaults. */
@@ -12,8 +13,6 @@ export type ValidTiming =
 /** Each due time needs a transaction. Use a loop instead of a schedule for anything that runs more often. */
 const minEveryMs = 100
 const maxEveryMs = 365 * 24 * 60 * 60 * 1000
-/** Enough for two lists of all sixty minutes. */
-const maxCronLength = 256
 
 let Calendar: typeof Cron | undefined
 
@@ -41,7 +40,7 @@ export function validateTiming(timing: Timing, now: Date): ValidTiming {
 }
 
 function validateCron(cron: string, timeZone: string, now: Date): ValidTiming {
-  const valid = { cron: assertCronFields(cron), timeZone: assertTimeZone(timeZone), everyMs: null }
+  const valid = { cron: readCron(cron), timeZone: assertTimeZone(timeZone), everyMs: null }
   let next: Date | null
   try {
     next = nextBoundary(valid, now)
@@ -54,21 +53,18 @@ function validateCron(cron: string, timeZone: string, now: Date): ValidTiming {
   return valid
 }
 
-/** The library would also accept a single date, and seven fields. */
-export function assertCronFields(cron: unknown): string {
-  if (typeof cron !== 'string') throw invalidInput('cron', 'must be a string')
-  if (cron.length > maxCronLength) throw invalidInput('cron', `is longer than ${maxCronLength} characters`)
-  const fields = cron.trim().split(/\s+/)
-  const isNickname = fields.length === 1 && /^@[a-z]+$/i.test(cron.trim())
-  if (fields.length !== 5 && fields.length !== 6 && !isNickname) {
-    throw invalidInput('cron', 'must have five fields, or six with the seconds first')
-  }
-  return fields.join(' ')
-}
+/** Intl takes BST for Bangladesh, and EST for a zone without daylight saving time. */
+const ambiguousZone = /^(?:[ABCEIMNS]ST|ACT|ART|ECT)$/i
 
 /** Only names, because offsets such as +02:00 don't work in all runtimes. */
-function assertTimeZone(timeZone: unknown): string {
-  if (typeof timeZone !== 'string') throw invalidInput('timeZone', 'must be a string')
+function assertTimeZone(given: unknown): string {
+  if (typeof given !== 'string') throw invalidInput('timeZone', 'must be a string')
+  const timeZone = given.trim().replaceAll(' ', '_')
+  if (ambiguousZone.test(timeZone))
+    throw invalidInput(
+      'timeZone',
+      `"${timeZone}" is ambiguous: name a place, such as Europe/London or America/New_York`,
+    )
   try {
     if (!/^[A-Za-z]/.test(timeZone)) throw new RangeError()
     Intl.DateTimeFormat('en', { timeZone })
@@ -82,6 +78,13 @@ function assertTimeZone(timeZone: unknown): string {
 export function nextBoundary(timing: ValidTiming, after: Date): Date | null {
   if (timing.cron !== null) return parse(timing).nextRun(after)
   return new Date((Math.floor(after.getTime() / timing.everyMs) + 1) * timing.everyMs)
+}
+
+/** A due time and those that follow it, `count` in all if there are as many. */
+export function boundariesFrom(timing: ValidTiming, first: Date | null, count: number): Date[] {
+  return first === null || count === 0
+    ? []
+    : [first, ...boundariesFrom(timing, nextBoundary(timing, first), count - 1)]
 }
 
 /** The newest due times up to a moment (inclusive) and not before another, in order, at most `limit`. */

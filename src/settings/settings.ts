@@ -4,6 +4,7 @@ import { assertSchemaName } from '../schema/names.ts'
 import { parseDatabases, type NamedDatabase } from './named-databases.ts'
 import { platformEnvironment } from './platform-environment.ts'
 import { parseAllowedTargets } from '../webhooks/sending/allowed-targets.ts'
+import { parseUrl } from '../errors/parse-url.ts'
 
 /** The settings from `process.env`, or from the bindings of an edge worker. */
 export interface Settings {
@@ -214,14 +215,14 @@ function doorbellSecret(env: Environment): string | null {
 function httpUrl(env: Environment, name: string): string | null {
   const value = text(env, name)
   if (value === null) return null
-  const { protocol, username, password } = URL.canParse(value) ? new URL(value) : new URL('invalid:')
+  const { protocol, username, password } = parseUrl(value) ?? new URL('invalid:')
   if (protocol !== 'http:' && protocol !== 'https:') refuse(name, 'must be an http or https address')
   if (username !== '' || password !== '') refuse(name, 'must not contain a user or password')
   return value
 }
 
 function origin(value: string): string {
-  const url = URL.canParse(value) ? new URL(value) : null
+  const url = parseUrl(value) ?? null
   if (url !== null && url.href === `${url.origin}/`) return url.origin
   return refuse('MILLRACE_ALLOWED_ORIGINS', 'must hold origins such as https://app.example.com')
 }

@@ -11,6 +11,7 @@ import { runWorkers } from './node-next-workers.ts'
 import { refuseRequest } from './refuse-request.ts'
 import { connectVercelQueue } from './vercel-queue.ts'
 import { isOnVercel, vercelBudgetMs } from './vercel.ts'
+import { parseUrl } from '../../errors/parse-url.ts'
 
 /** A route handler of Next.js. */
 export type RouteHandler = (request: Request) => Promise<Response>
@@ -95,7 +96,7 @@ function publicUrlOf({ url, headers }: Request, basePath: string): URL | undefin
   const prefix = prefixes.find((start) => isBelow(basePath, start + pathname))
   if (prefix === undefined) return undefined
   const named = headers.get('host') ?? ''
-  const isValid = /^[\w.:[\]-]+$/.test(named) && URL.canParse(`${protocol}//${named}`)
+  const isValid = /^[\w.:[\]-]+$/.test(named) && parseUrl(`${protocol}//${named}`) !== undefined
   return new URL(`${protocol}//${isValid ? named : host}${prefix}${pathname}${search}`)
 }
 

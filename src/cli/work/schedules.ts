@@ -67,7 +67,8 @@ function addPut(schedules: Command, cli: Cli): void {
     const target = { kind: queue === undefined ? 'stream' : 'queue', name: queue ?? stream ?? '' } as const
     const input = { ...rest, target, dataText: await dataOf(cli.io, data) }
     const schedule = await call.client.schedules.put(name, input, call.options)
-    call.done(schedule, `put ${call.style.bold(name)}: fires next at ${cell(schedule.nextAt)}`)
+    const times = (schedule.nextTimes ?? [schedule.nextAt]).map((time) => cell(time)).join(', ')
+    call.done(schedule, `put ${call.style.bold(name)}: fires next at ${times}`)
   })
     .description('Create a schedule, or change it.')
     .argument('<name>')

@@ -1,4 +1,5 @@
 import { MillraceError } from '../../errors/millrace-error.ts'
+import { parseUrl } from '../../errors/parse-url.ts'
 
 /** Throws. The problem never contains any part of the address, because that has a password. */
 export type Refuse = (problem: string) => never
@@ -65,7 +66,7 @@ function parse(text: string, refuse: Refuse): URL {
     query.split('&').some((pair) => pair.includes('@') && !/^[a-z_]{4,}=/.test(pair))
   if (endsEarly && authority.includes(':')) refuse(notEncoded)
   const host = authority.slice(authority.lastIndexOf('@') + 1)
-  if (!URL.canParse(text))
+  if (parseUrl(text) === undefined)
     refuse(
       host.includes(',')
         ? severalHosts

@@ -1,5 +1,6 @@
 import { MillraceError } from '../../errors/millrace-error.ts'
 import { isNeonHost } from './neon-url.ts'
+import { parseUrl } from '../../errors/parse-url.ts'
 
 /** The address of a gateway in front of an ordinary Postgres, which replaces Neon's own proxy. */
 export interface GatewayAddress {
@@ -26,7 +27,7 @@ export function gatewayAddress(value: GatewayAddress | string | undefined): Gate
  * @throws INVALID_SETTING for a database on Neon, whose password a gateway must not get
  */
 export function throughGateway(url: string, gateway: GatewayAddress | undefined): string {
-  if (gateway === undefined || !URL.canParse(url)) return url
+  if (gateway === undefined || parseUrl(url) === undefined) return url
   const changed = new URL(url)
   if (isNeonHost(changed.hostname))
     throw invalid(

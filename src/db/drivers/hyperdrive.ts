@@ -3,10 +3,11 @@
 import type { ClientBase, Pool, QueryConfig } from 'pg'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import { withCommonTable } from '../with-common-table.ts'
+import { parseUrl } from '../../errors/parse-url.ts'
 
 /** Whether a connection string is that of a Hyperdrive binding. */
 export function isHyperdriveUrl(url: string): boolean {
-  return URL.canParse(url) && new URL(url).hostname.endsWith('.hyperdrive.local')
+  return parseUrl(url)?.hostname.endsWith('.hyperdrive.local') === true
 }
 
 /** The start of a statement that can pass for a read. */

@@ -7,6 +7,8 @@ import { objectSlices } from '../../json/slices.ts'
 import { deleteSchedule, pauseSchedule, resumeSchedule } from '../../schedules/change-schedule.ts'
 import { putSchedule } from '../../schedules/put-schedule.ts'
 import { getSchedule, listSchedules, noSchedule } from '../../schedules/read-schedules.ts'
+import { timingOf } from '../../schedules/rows.ts'
+import { boundariesFrom } from '../../schedules/timing.ts'
 import { runNow } from '../../schedules/run-now.ts'
 import type { NewSchedule, Schedule } from '../../schedules/schedule.ts'
 import { isLongerThan } from '../../errors/is-longer-than.ts'
@@ -47,7 +49,9 @@ function put(options: AppOptions): Handler<'PUT /v1/schedules/:name'> {
   return async (c) => {
     const body = await readBody(c.req.raw, { maxBytes })
     const schedule = parseSchedule(body.text, maxDataBytes)
-    return jsonText(c, scheduleText(await putSchedule(options.db, c.req.param('name'), schedule)))
+    const stored = await putSchedule(options.db, c.req.param('name'), schedule)
+    const answer = { ...stored, nextTimes: boundariesFrom(timingOf(stored), stored.nextAt, 3) }
+    return jsonText(c, scheduleText(answer))
   }
 }
 

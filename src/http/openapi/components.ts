@@ -167,6 +167,7 @@ export const components: Record<string, Schema> = {
     key: orNull(text),
     paused: boolean,
     nextAt: orNull(time),
+    'nextTimes?': list(time),
     lastAt: orNull(time),
     failures: integer,
     lastError: orNull(text),

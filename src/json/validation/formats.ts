@@ -1,3 +1,5 @@
+import { parseUrl } from '../../errors/parse-url.ts'
+
 type FormatCheck = (text: string) => boolean
 
 /**
@@ -12,8 +14,8 @@ const formats: Record<string, FormatCheck> = {
   hostname: isHostname,
   ipv4: (text) => /^(?:(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)(?:\.(?!$)|$)){4}$/.test(text),
   ipv6: (text) =>
-    /^[\da-f:.]{2,45}(?:%[\w.]+)?$/i.test(text) && URL.canParse(`http://[${text.split('%')[0]}]/`),
-  uri: isUrl,
+    /^[\da-f:.]{2,45}(?:%[\w.]+)?$/i.test(text) && parseUrl(`http://[${text.split('%')[0]}]/`) !== undefined,
+  uri: (text) => parseUrl(text) !== undefined,
   uuid: (text) => /^[\da-f]{8}(?:-[\da-f]{4}){3}-[\da-f]{12}$/i.test(text),
 }
 
@@ -32,15 +34,6 @@ const withPattern: Record<string, FormatCheck> = {
 export function formatCheck(name: string, pattern: unknown): FormatCheck | undefined {
   const isExact = typeof pattern === 'string' && pattern.startsWith('^') && pattern.endsWith('$')
   return Object.hasOwn(formats, name) ? (isExact ? withPattern : formats)[name] : undefined
-}
-
-/** Not `URL.canParse`: once it is optimized, Node 20's refuses hosts with letters such as "ü". */
-function isUrl(text: string): boolean {
-  try {
-    return new URL(text).href !== ''
-  } catch {
-    return false
-  }
 }
 
 function isAddress(text: string): boolean {

@@ -1,6 +1,7 @@
 import type { Hono } from 'hono'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import { problemResponse } from '../../http/problem.ts'
+import { parseUrl } from '../../errors/parse-url.ts'
 
 /**
  * For a development server: without a key, it only accepts requests from pages on this machine. Otherwise, a
@@ -26,5 +27,5 @@ export function onlyFromHere(app: Pick<Hono, 'fetch'>, origins: readonly string[
 }
 
 function isHere(url: string): boolean {
-  return URL.canParse(url) && /^(localhost|127(\.\d+){3}|\[::1\])$/.test(new URL(url).hostname)
+  return /^(localhost|127(\.\d+){3}|\[::1\])$/.test(parseUrl(url)?.hostname ?? '')
 }

@@ -1,6 +1,7 @@
 import ipaddr from 'ipaddr.js'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import { badPorts, forbiddenIpv4, forbiddenIpv6, forbiddenNames, publicIpv6 } from './forbidden-addresses.ts'
+import { parseUrl } from '../../errors/parse-url.ts'
 
 /** What webhooks may reach. By default only https and public addresses. */
 export interface TargetPolicy {
@@ -34,7 +35,7 @@ const notFull = 'must be a full URL, such as https://example.com/hooks'
  * @throws INVALID_SETTING when the policy has an invalid range
  */
 export function checkTargetUrl(text: string, policy: TargetPolicy): TargetCheck {
-  const url = URL.canParse(text) ? new URL(text) : null
+  const url = parseUrl(text) ?? null
   const mistake = mistakeIn(text, url)
   if (url === null || mistake !== null) return { ok: false, code: 'INVALID_INPUT', reason: mistake ?? '' }
   const reason = reachProblem(url, policy)
@@ -48,7 +49,7 @@ export function checkTargetUrl(text: string, policy: TargetPolicy): TargetCheck 
  * @throws INVALID_INPUT; TARGET_FORBIDDEN if only the policy forbids it
  */
 export function storedTargetUrl(text: string, policy: TargetPolicy, field = 'url'): string {
-  const check = checkTargetUrl(text, policy)
+  const check = checkTargetUrl(text.trim(), policy)
   if (check.ok) return check.url.href
   throw new MillraceError(check.code, `${field} ${check.reason}`, { details: { field } })
 }

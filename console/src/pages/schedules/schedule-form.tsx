@@ -2,7 +2,7 @@ import { Button, Modal, SegmentedControl, Stack, Textarea, TextInput } from '@ma
 import { useMutation, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { client, type Schedule } from '../../api.ts'
-import { localTimeZone } from '../../parts/format.ts'
+import { fullTime, localTimeZone } from '../../parts/format.ts'
 import form from '../../parts/form.module.css'
 import { useProblems } from '../../parts/use-problems.ts'
 import { Answer } from '../../parts/states.tsx'
@@ -47,8 +47,9 @@ function Fields({ of, close }: { of?: Schedule; close: () => void }) {
         dataText: text('data'),
       })
     },
-    onSuccess() {
-      say('Saved.')
+    onSuccess({ paused, nextTimes = [] }) {
+      const times = nextTimes.map((time) => fullTime(new Date(time))).join('; ')
+      say(paused ? 'Saved.' : `Saved. Next times: ${times}.`)
       close()
     },
   })
