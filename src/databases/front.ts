@@ -2,7 +2,7 @@ import { Hono, type Context, type MiddlewareHandler } from 'hono'
 import type { Granted } from '../http/access.ts'
 import { bearerToken, type Gate } from '../http/auth.ts'
 import { pathBelow, problemsBelow } from '../http/base-path.ts'
-import { dataLimits, readBody } from '../http/body.ts'
+import { copiesOf, dataLimits, readBody } from '../http/body.ts'
 import { plainHeaders, readablePath } from '../http/app.ts'
 import { executionOf } from '../http/execution-of.ts'
 import { findRoute, needsKey, type FoundRoute } from '../http/find-route.ts'
@@ -51,7 +51,7 @@ export interface FrontOptions {
   sharedApp?: DatabaseApp
 }
 
-const { maxBytes } = dataLimits({})
+const { maxBytes, maxDataBytes } = dataLimits({})
 /** How long to wait for a tenant that is being moved. */
 const movingMs = 5_000
 const lookMs = 50
@@ -80,10 +80,12 @@ export function createFront(options: FrontOptions): DatabaseApp {
       if (needsKey(request.method, path)) return api.fetch(request, ...rest)
       const found = findRoute(request.method, path)
       try {
-        if (found?.name === 'POST /in/:name')
+        if (found?.name === 'POST /in/:name') {
+          const copy = copiesOf(request, maxDataBytes)
           return await followSource(options, found, async (name) =>
-            (await appOf(name)).fetch(request.clone(), ...rest),
+            (await appOf(name)).fetch(copy(), ...rest),
           )
+        }
         const name =
           found?.route.database === 'tenant'
             ? await homeOfAgent(options, request, found.params.key)

@@ -1,5 +1,5 @@
 import { joinBytes } from '../json/join-bytes.ts'
-import { invalidInput, MillraceError, tooLarge } from '../errors/millrace-error.ts'
+import { invalidInput, isMillraceError, MillraceError, tooLarge } from '../errors/millrace-error.ts'
 import { isObject } from '../json/is-object.ts'
 import { parseJson } from '../json/scan.ts'
 import { objectSlices } from '../json/slices.ts'
@@ -58,11 +58,33 @@ export async function readBody(
 export async function readBytes(request: Request, maxBytes: number): Promise<Uint8Array> {
   const announced = Number(request.headers.get('content-length'))
   if (announced > maxBytes) throw tooLarge('body', maxBytes)
-  if (!(announced > 0) || request.headers.has('transfer-encoding')) return collect(request.body, maxBytes)
+  // the rest is read after the answer, or the next request on the connection would wait behind it
+  if (!(announced > 0) || request.headers.has('transfer-encoding'))
+    return collect(request.body, maxBytes, async (rest) => void discard(rest))
   // HTTP ends the body at that length, and on Node, this is much faster than a stream
   const bytes = new Uint8Array(await fromClient(request.arrayBuffer()))
   if (bytes.length > maxBytes) throw tooLarge('body', maxBytes)
   return bytes
+}
+
+/**
+ * Returns a function that copies a request. Its body is only read when that of a copy is: `clone` would start to read, and
+ * block the connection if nobody goes on.
+ */
+export function copiesOf(request: Request, maxBytes: number): () => Request {
+  const { url, method, headers } = request
+  let reading: Promise<Uint8Array> | undefined
+  async function pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
+    controller.enqueue(await (reading ??= readBytes(request, maxBytes)))
+    controller.close()
+  }
+  return () =>
+    new Request(url, {
+      method,
+      headers,
+      body: new ReadableStream({ pull }, { highWaterMark: 0 }),
+      duplex: 'half',
+    } as RequestInit)
 }
 
 /**
@@ -121,7 +143,7 @@ function unsupported(field: string, problem: string): MillraceError {
 async function collect(
   body: ReadableStream<Uint8Array> | null,
   maxBytes: number,
-  onExcess?: typeof discard,
+  onExcess: typeof discard,
 ): Promise<Uint8Array> {
   if (body === null) return new Uint8Array()
   const reader = body.getReader()
@@ -132,7 +154,7 @@ async function collect(
     if (done) return joinBytes(chunks, size)
     size += value.byteLength
     if (size > maxBytes) {
-      await onExcess?.(reader)
+      await onExcess(reader)
       throw tooLarge('body', maxBytes)
     }
     chunks.push(value)
@@ -164,6 +186,7 @@ async function fromClient<Read>(reading: Promise<Read>): Promise<Read> {
   try {
     return await reading
   } catch (error) {
+    if (isMillraceError(error)) throw error
     throw new MillraceError('BAD_REQUEST', 'the body is incomplete', {
       details: { field: 'body' },
       cause: error,

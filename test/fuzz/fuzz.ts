@@ -46,6 +46,8 @@ const ofOneMessage = [
   'getQueuesByQueueMessagesById',
   'patchQueuesByQueueMessagesById',
 ]
+/** They only go well with a provider's signature or token. The tests of sources try them. */
+const ofProviders = ['postInByName', 'getInByName']
 /** A server without the console has none of these, and refuses them. The tests of the console try them. */
 const ofTheConsole = ['postSession', 'deleteSession', 'postReceiver', 'getReceiver']
 
@@ -92,7 +94,7 @@ async function attack(setup: Attack): Promise<FuzzReport> {
   const sender = createSender(url, answerWithinMs)
   const book = createFaultBook(url)
   const unseen = new Set(operationsOf(document).map((one) => one.operationId))
-  for (const id of [...ofTheConsole, ...ofOneMessage]) unseen.delete(id)
+  for (const id of [...ofTheConsole, ...ofOneMessage, ...ofProviders]) unseen.delete(id)
   let requests = 0
   let hanging: Error | undefined
   const run = (number: number): Promise<void> =>
