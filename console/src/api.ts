@@ -20,6 +20,7 @@ export const client = createClient({ url: baseUrl, database: shownDatabase })
 
 type Answer<Call extends (...given: never[]) => Promise<unknown>> = Awaited<ReturnType<Call>>
 type Stream = ReturnType<typeof client.stream<Record<string, unknown>>>
+type Job = ReturnType<typeof client.job>
 type Queue = ReturnType<typeof client.queue>
 
 export type Grant = Answer<typeof client.session.get>
@@ -33,6 +34,10 @@ export type Delivery = Answer<typeof client.webhooks.deliveries>['deliveries'][n
 export type Attempt = Answer<typeof client.webhooks.attempts>['attempts'][number]
 export type Failure = NonNullable<Answer<typeof client.webhooks.failure>>
 export type Matches = Answer<typeof client.search>
+export type JobStats = Answer<Job['stats']>
+export type Run = Answer<Job['get']>
+export type RunStep = Answer<Job['steps']>[number]
+export type ListedRun = Answer<typeof client.runs>['runs'][number]
 export type QueueStats = Answer<Queue['stats']>
 export type DeadLetter = Answer<Queue['deadLetters']>['dead'][number]
 export type WaitingMessage = Answer<Queue['peek']>[number]

@@ -99,6 +99,19 @@ const routeTree = root.addChildren([
     component: lazyPage(webhookPage, 'SettingsView'),
   }),
   createRoute({
+    ...under('/jobs'),
+    component: lazyPage(() => import('./pages/jobs/jobs.tsx'), 'JobsPage'),
+  }),
+  createRoute({
+    ...under('/jobs/$job'),
+    validateSearch: texts('state', 'key', 'tenant'),
+    component: lazyPage(() => import('./pages/jobs/job.tsx'), 'JobPage'),
+  }),
+  createRoute({
+    ...under('/jobs/$job/runs/$id'),
+    component: lazyPage(() => import('./pages/run/run.tsx'), 'RunPage'),
+  }),
+  createRoute({
     ...under('/queues'),
     component: lazyPage(() => import('./pages/queues/queues.tsx'), 'QueuesPage'),
   }),

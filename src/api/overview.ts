@@ -33,6 +33,8 @@ export interface Overview {
 /** A queue whose messages fail. */
 export interface FailingQueue {
   name: string
+  /** Its messages are the runs of a job. */
+  isJob: boolean
   failure: CurrentFailure
 }
 
@@ -96,7 +98,7 @@ export const overviewFields = {
       cause: failureFields.cause,
     }),
   ),
-  failingQueues: list(object({ name: text, failure: object(failureFields) })),
+  failingQueues: list(object({ name: text, isJob: boolean, failure: object(failureFields) })),
   deliveries: object({ retrying: integer, blocked: integer, dead: integer }),
   oldestWaitingAt: orNull(time),
   messages: object({ ready: integer, delayed: integer, leased: integer, blocked: integer }),

@@ -59,7 +59,7 @@ export interface PortalLink {
 }
 
 const label = { ...text, maxLength: 128 }
-const expiresInSeconds = { ...integer, minimum: 60, maximum: 86_400, default: 3600 }
+export const expiresInSeconds = { ...integer, minimum: 60, maximum: 86_400, default: 3600 }
 
 export const tokenBody: Schema<NewToken> = body({
   'stream?': orNull(label),

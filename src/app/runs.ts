@@ -1,10 +1,13 @@
+import type { NewRunToken } from '../api/job.ts'
 import type { Run, RunAddress } from '../api/run.ts'
+import type { CreatedToken } from '../api/token.ts'
 import { tellOfWork } from '../db/after-commit.ts'
 import type { Db, TxOption } from '../db/port.ts'
 import { cancelRun, retryRun, signalRun } from '../steps/control-runs.ts'
 import { getRun } from '../steps/get-run.ts'
 import { savedText } from '../steps/limits.ts'
 import type { Saved } from '../steps/step.ts'
+import { runToken } from './run-token.ts'
 import type { Runtime } from './runtime.ts'
 
 /** The runs of a job, by id or `{ dedupeKey }`. With `{ tx }`, a change takes effect when that transaction commits. */
@@ -26,6 +29,12 @@ export interface Runs<Result = unknown> {
   cancel(run: RunAddress, options?: TxOption): Promise<boolean>
   /** Lets a failed run continue at the step that failed (R7). Returns false for any other run. */
   retry(run: RunAddress, options?: TxOption): Promise<boolean>
+  /**
+   * Creates a token with which a web page follows this run: see `followRun` in `millrace/live`.
+   *
+   * @throws INVALID_INPUT; NOT_FOUND for an unknown dedupe key; INVALID_SETTING without MILLRACE_ROOT_KEY
+   */
+  token(run: RunAddress, options?: NewRunToken): Promise<CreatedToken>
 }
 
 export function createRuns<Result>(runtime: Runtime, job: string): Runs<Result> {
@@ -48,6 +57,7 @@ export function createRuns<Result>(runtime: Runtime, job: string): Runs<Result> 
         async (db) =>
           (await signalRun(db, job, run, name, savedText(value, 'value'), options)) === 'accepted',
       ),
+    token: (run, options) => runToken(runtime, job, run, options),
     cancel: (run, options) => change(options, (db) => cancelRun(db, job, run, options)),
     retry: (run, options) => change(options, (db) => retryRun(db, job, run, options)),
   }

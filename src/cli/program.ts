@@ -23,6 +23,7 @@ import { addTail } from './tail.ts'
 import { addTypes } from './types/types.ts'
 import { addWebhooks } from './webhooks.ts'
 import { addAgents } from './work/agents.ts'
+import { addJobs } from './work/jobs.ts'
 import { addKeys } from './work/keys.ts'
 import { addLocks } from './work/locks.ts'
 import { addNotify } from './work/notify.ts'
@@ -71,6 +72,7 @@ export function createProgram(cli: Cli): Command {
   addImport(program, cli)
   addTenants(program, cli)
   addAgents(program, cli)
+  addJobs(program, cli)
   addQueues(program, cli)
   addTopics(program, cli)
   addLocks(program, cli)

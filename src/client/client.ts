@@ -1,10 +1,12 @@
 import type { Activity, ActivitySpan } from '../api/activity.ts'
 import type { DatabaseState } from '../api/databases.ts'
+import type { JobStats, RunFilter, RunPage } from '../api/job.ts'
 import type { Matches } from '../api/matches.ts'
 import type { Overview } from '../api/overview.ts'
 import { assertNoTenant } from '../errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { createEventTypes, type EventTypesClient } from './event-types.ts'
+import { createJob, type JobClient } from './jobs.ts'
 import { createKeys, type KeysClient } from './keys.ts'
 import { createLock, listLocks, type LockClient } from './locks.ts'
 import { getActivity, getDatabases, getOverview } from './overview.ts'
@@ -53,6 +55,12 @@ export interface Client {
   readonly webhooks: WebhooksClient
   readonly sources: SourcesClient
   readonly tenants: TenantsClient
+  /** A job by name. To start a run, send a message to the queue of that name. @throws INVALID_NAME */
+  job(name: string): JobClient
+  /** Lists jobs by name, with their rate, failures and duration. */
+  jobs(options?: PageOptions): Promise<{ jobs: JobStats[]; next: string | null }>
+  /** Lists the runs of a job or a tenant, the latest first. @throws INVALID_INPUT, NOT_FOUND */
+  runs(options: RunFilter & CallOptions): Promise<RunPage>
   /** A queue by name. @throws INVALID_NAME */
   queue(name: string): QueueClient
   /** Lists queues by name, with their message counts. */
@@ -82,7 +90,7 @@ export interface Client {
   createPortalLink(input: NewPortalLink, options?: CallOptions): Promise<PortalLink>
   /** What needs attention. Takes the same time, no matter how much data there is. */
   overview(options?: CallOptions): Promise<Overview>
-  /** Finds tenants by a part of their name or description, an event by its `webhook-id`, or a webhook by its id. */
+  /** Finds tenants by a part of their name or description, an event by its `webhook-id`, or a webhook or run by its id. */
   search(text: string, options?: CallOptions): Promise<Matches>
   /** The activity in each minute of the last hour, or each half hour of the last day. */
   activity(span: ActivitySpan, options?: CallOptions): Promise<Activity>
@@ -115,6 +123,9 @@ export function createClient(options: ClientOptions): Client {
     webhooks: createWebhooks(send),
     sources: createSources(send),
     tenants: createTenants(send),
+    job: (name) => createJob(send, name),
+    jobs: async ({ signal, ...query } = {}) => jsonOf(await send({ path: '/v1/jobs', query, signal })),
+    runs: async ({ signal, ...query }) => jsonOf(await send({ path: '/v1/runs', query, signal })),
     queue: (name) => createQueue(send, name),
     queues: (options) => listQueues(send, options),
     topic: (name) => createTopic(send, name),

@@ -1,6 +1,9 @@
 // The entry point of `millrace/live`, for web pages. It has to stay very small.
 import { createBackoff } from '../ports/backoff.ts'
 
+export type { LiveRun } from '../api/job.ts'
+export { followRun, type LiveRunOptions } from './follow-run.ts'
+
 /** An event, as plain JSON. */
 export interface LiveEvent<Data = unknown> {
   /** With a token for a tenant, offsets are opaque: compare them only for equality. */

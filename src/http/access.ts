@@ -37,7 +37,11 @@ export async function assertAccess(context: object, { callers, scopes }: Route, 
   const { token } = grant
   const tenant = grant.tenant?.name
   if (token !== undefined)
-    assertToken(token, callers.includes(token.portal ? 'portal tokens' : 'event tokens'), c)
+    assertToken(
+      token,
+      callers.includes(token.run ? 'run tokens' : token.portal ? 'portal tokens' : 'event tokens'),
+      c,
+    )
   else if (!callers.includes(tenant === undefined ? 'keys' : 'tenant keys')) throw nothingThere()
   if (scopes.length > 0) assertScopes(c, grant, scopes, path)
   if (tenant === undefined) return

@@ -96,7 +96,8 @@ export async function readJsonObject(request: Request): Promise<object> {
   return toObject((await readBody(request, { maxBytes: smallBodyBytes })).text)
 }
 
-function toObject(text: string): object {
+/** @throws INVALID_JSON, JSON_TOO_DEEP, INVALID_INPUT */
+export function toObject(text: string): object {
   const value = parseJson(text, 'body')
   if (!isObject(value)) throw invalidInput('body', 'must be a JSON object')
   objectSlices(text, 'body')

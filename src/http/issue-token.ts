@@ -1,3 +1,5 @@
+import { runTokenBody, type RunReference } from '../api/job.ts'
+import { parseBody } from '../api/parse-body.ts'
 import type { CreatedToken, NewPortalLink, PortalLink, PortalSettings } from '../api/token.ts'
 import type { Db } from '../db/port.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
@@ -30,6 +32,12 @@ export async function issueToken(
   const until = clock.date().getTime() + seconds * 1000
   const token = await createToken({ ...limits, tenantKey, issuer, until }, rootKey)
   return { token, expiresAt: new Date(until).toISOString() }
+}
+
+/** A token that shows one run. No statement. @throws INVALID_INPUT */
+export function issueRunToken(issuer: Issuer, run: RunReference, settings: object): Promise<CreatedToken> {
+  const { expiresInSeconds, showError = false } = parseBody(runTokenBody, settings)
+  return issueToken(issuer, { stream: null, tenant: null, run: { ...run, showError } }, expiresInSeconds)
 }
 
 /** @param publicUrl the address of the HTTP API for the customer's browser */

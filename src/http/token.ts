@@ -3,10 +3,16 @@ import type { SessionRules } from './session.ts'
 import { bytesOf, fromUrlText, sign, toUrlText, verifiedText } from './signature.ts'
 
 const prefix = 'mr_token_'
+/** Earlier releases would take a run's token for one that reads all streams. They refuse this prefix, which is signed. */
+const runPrefix = 'mr_run_'
 
 /** Encodes the claims as text for headers and URLs. */
 export function createToken(claims: TokenClaims, rootKey: string): Promise<string> {
-  return sign(prefix + toUrlText(bytesOf(JSON.stringify(claims))), 'token', rootKey)
+  return sign(
+    (claims.run ? runPrefix : prefix) + toUrlText(bytesOf(JSON.stringify(claims))),
+    'token',
+    rootKey,
+  )
 }
 
 /**
@@ -14,8 +20,9 @@ export function createToken(claims: TokenClaims, rootKey: string): Promise<strin
  * still exists.
  */
 export async function readToken(token: string, { rootKey, now }: SessionRules): Promise<TokenClaims | null> {
-  const text = token.startsWith(prefix) ? await verifiedText(token, 'token', rootKey) : undefined
+  const start = token.startsWith(runPrefix) ? runPrefix : prefix
+  const text = token.startsWith(start) ? await verifiedText(token, 'token', rootKey) : undefined
   if (text === undefined) return null
-  const claims = JSON.parse(fromUrlText(text.slice(prefix.length))) as TokenClaims
+  const claims = JSON.parse(fromUrlText(text.slice(start.length))) as TokenClaims
   return claims.until > now ? claims : null
 }

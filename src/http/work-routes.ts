@@ -2,6 +2,7 @@ import type { Hono } from 'hono'
 import { routesOfWork } from '../api/routes/routes.ts'
 import type { AppOptions } from './context.ts'
 import { currentOptions, type DeprecatedOptions } from './given-options.ts'
+import { jobHandlers } from './handlers/jobs.ts'
 import { lockHandlers } from './handlers/locks.ts'
 import { queueMessageHandlers } from './handlers/queue-messages.ts'
 import { queueHandlers } from './handlers/queues.ts'
@@ -10,7 +11,7 @@ import { topicHandlers } from './handlers/topics.ts'
 import { resource } from './resource.ts'
 
 /**
- * Queues, topics, locks and schedules, for the app's option `workRoutes`. It is optional because it needs the
+ * Queues, jobs, topics, locks and schedules, for the app's option `workRoutes`. It is optional because it needs the
  * library for cron expressions.
  */
 export function workRoutes(app: Hono, options: AppOptions): void
@@ -22,6 +23,7 @@ export function workRoutes(app: Hono, given: AppOptions | DeprecatedOptions): vo
   const handlers = {
     ...queueHandlers(options),
     ...queueMessageHandlers(options),
+    ...jobHandlers(options),
     ...topicHandlers(options),
     ...lockHandlers(options),
     ...scheduleHandlers(options),

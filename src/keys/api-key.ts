@@ -1,3 +1,4 @@
+import type { RunReference } from '../api/job.ts'
 import type { Scope } from '../api/key.ts'
 import type { PortalSettings } from '../api/token.ts'
 
@@ -26,6 +27,8 @@ export interface TokenClaims {
   tenantKey: string | null
   /** It gives access to the tenant's portal, with these settings; absent: it reads events. */
   portal?: PortalSettings
+  /** It shows this run, and no events. */
+  run?: RunReference & { showError: boolean }
 }
 
 /** The tenant that a key is bound to. */

@@ -1,14 +1,19 @@
 import type { Page } from 'playwright-core'
 import { describe, expect, it } from 'vitest'
+import { startOrderJobs } from '../http/support/order-jobs.ts'
 import { expectAccessible, expectClean, hasBrowser, loaded, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 
 let site: TestConsole
 let webhook: string
+let run: number
 
 describe.skipIf(!hasBrowser)('each page of the console', { timeout }, () => {
   useConsole(async (started) => {
     site = started
+    const jobs = await startOrderJobs(site.world.url, site.rootKey)
+    run = await jobs.failed({ tenant: 'acme', key: 'long-'.repeat(30) })
+    await jobs.close()
     webhook = await fill(site)
   })
 
@@ -27,6 +32,9 @@ describe.skipIf(!hasBrowser)('each page of the console', { timeout }, () => {
     ['its settings', () => `/webhooks/${webhook}/settings`],
     ['the tenants', () => '/tenants'],
     ['a tenant', () => '/tenants/acme'],
+    ['the jobs', () => '/jobs'],
+    ['a job', () => '/jobs/order'],
+    ['a run', () => `/jobs/order/runs/${run}`],
     ['the queues', () => '/queues'],
     ['a queue', () => '/queues/emails'],
     ['its dead letters', () => '/queues/emails/dead'],

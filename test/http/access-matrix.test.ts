@@ -3,6 +3,7 @@ import type { Scope } from '../../src/api/key.ts'
 import { createClient, type Client } from '../../src/client/client.ts'
 import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
 import { openApiDocument } from '../../src/http/openapi/document.ts'
+import { createToken } from '../../src/http/token.ts'
 import { createMigratedDatabase } from '../support/migrated.ts'
 import { rootKey, wholeApp } from './support/whole-app.ts'
 
@@ -31,6 +32,16 @@ async function createCallers(client: Client): Promise<Record<string, string | nu
     'tenant-token': (await client.createToken({ tenant: own.tenant })).token,
     portal: await portal(false),
     'read-only': await portal(true),
+    'run-token': await createToken(
+      {
+        issuer: 'root',
+        until: Date.now() + 3_600_000,
+        stream: null,
+        tenantKey: null,
+        run: { job: '1', id: 1, showError: false },
+      },
+      rootKey,
+    ),
   }
 }
 

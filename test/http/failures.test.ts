@@ -1,9 +1,8 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { createClient, type Client } from '../../src/client/client.ts'
+import type { Client } from '../../src/client/client.ts'
 import { causeOf } from '../../src/webhooks/sending/failure-text.ts'
 import { createWorld, type World } from '../delivery/support/world.ts'
-import { conforming } from './suite/conformance.ts'
-import { rootKey, wholeApp } from './support/whole-app.ts'
+import { checkedClient } from './support/checked-client.ts'
 
 let world: World
 let client: Client
@@ -13,13 +12,7 @@ const moved = { status: 308, headers: { location: 'https://ada:secret@example.co
 beforeAll(async () => {
   world = await createWorld()
   world.start()
-  const app = wholeApp({ db: world.db, targetPolicy: { allowInsecure: true } })
-  const { fetch } = conforming({ ...world, rootKey, fetch: async (request) => app.fetch(request) })
-  client = createClient({
-    url: 'http://millrace.test',
-    key: rootKey,
-    fetch: (url, init) => fetch(new Request(url, init)),
-  })
+  client = checkedClient(world.db)
 })
 afterAll(() => world.close())
 

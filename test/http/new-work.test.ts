@@ -238,6 +238,7 @@ it('every route that changes something wakes, unless it cannot make a delivery d
       "POST /mcp/:key",
       "POST /receiver",
       "POST /v1/channels/:channel",
+      "POST /v1/jobs/:job/runs/:run/token",
       "POST /v1/keys",
       "POST /v1/locks/:name",
       "POST /v1/portal-links",

@@ -1,6 +1,9 @@
 import { expect, it } from 'vitest'
 import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
 import { routes } from '../../src/api/routes/routes.ts'
+import { defineApp } from '../../src/app/node-app.ts'
+import { createRuns } from '../../src/app/runs.ts'
+import { runtimeOf } from '../../src/app/runtime.ts'
 import { createMillrace } from '../../src/millrace.ts'
 
 /** What a server has for whoever looks at it: its own state, its documents, and what the console is served with. */
@@ -9,6 +12,7 @@ const ofTheServer = [
   ...['GET /v1/session', 'POST /v1/session', 'DELETE /v1/session', 'GET /v1/receiver', 'POST /receiver'],
   ...['GET /v1/overview', 'GET /v1/activity', 'GET /v1/search', 'POST /mcp', 'POST /mcp/:key'],
   ...['GET /.well-known/oauth-protected-resource', 'GET /.well-known/oauth-protected-resource/mcp'],
+  ...['GET /v1/jobs', 'GET /v1/jobs/:job', 'GET /v1/runs', 'GET /v1/jobs/:job/runs/:run/steps'],
   // several databases are one installation to servers only
   'GET /v1/databases',
   // called by providers
@@ -21,6 +25,7 @@ const store = createMillrace({ db: createNodePostgresDb({ url: 'postgres://nobod
 const stream = store.stream('s')
 const consumer = stream.consumer('c')
 const queue = store.queue('q')
+const job = createRuns(runtimeOf(defineApp()), 'j')
 const topic = store.topic('t')
 const lock = store.lock('l')
 const { eventTypes, webhooks, tenants, schedules, keys } = store
@@ -92,6 +97,12 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'GET /v1/queues/:queue/dead': queue.deadLetters,
   'DELETE /v1/queues/:queue/dead': queue.purgeDeadLetters,
   'POST /v1/queues/:queue/redrive': queue.redrive,
+  'GET /v1/jobs/:job/runs/:run': job.get,
+  'GET /v1/run': job.get,
+  'POST /v1/jobs/:job/runs/:run/signal': job.signal,
+  'POST /v1/jobs/:job/runs/:run/cancel': job.cancel,
+  'POST /v1/jobs/:job/runs/:run/retry': job.retry,
+  'POST /v1/jobs/:job/runs/:run/token': job.token,
   'GET /v1/topics': store.topics,
   'GET /v1/topics/:topic': topic.queues,
   'POST /v1/topics/:topic/messages': topic.publish,

@@ -1,7 +1,7 @@
 import type { ReactNode } from 'react'
 import css from './status.module.css'
 
-export type Tone = 'good' | 'warn' | 'bad' | 'off'
+export type Tone = 'good' | 'busy' | 'warn' | 'bad' | 'off'
 
 /** A state in a word, and a dot for those who skim. */
 export function Status({ tone, children }: { tone: Tone; children: ReactNode }) {

@@ -11,6 +11,7 @@ import IconLock from '@tabler/icons-react/icons/IconLock'
 import IconLogout from '@tabler/icons-react/icons/IconLogout'
 import IconMenu2 from '@tabler/icons-react/icons/IconMenu2'
 import IconMoon from '@tabler/icons-react/icons/IconMoon'
+import IconPlayerPlay from '@tabler/icons-react/icons/IconPlayerPlay'
 import IconStack2 from '@tabler/icons-react/icons/IconStack2'
 import IconSun from '@tabler/icons-react/icons/IconSun'
 import IconTimeline from '@tabler/icons-react/icons/IconTimeline'
@@ -34,6 +35,7 @@ const places = [
   { to: '/streams', label: 'Streams', Icon: IconTimeline, scopes: ['read'] },
   { to: '/sources', label: 'Sources', Icon: IconInbox, scopes: ['manage', 'read'] },
   { to: '/webhooks', label: 'Webhooks', Icon: IconBolt, scopes: ['manage'], isForTenants: true },
+  { to: '/jobs', label: 'Jobs', Icon: IconPlayerPlay, scopes: ['read'] },
   { to: '/tenants', label: 'Tenants', Icon: IconBuilding, scopes: ['manage'] },
   { to: '/queues', label: 'Queues', Icon: IconStack2, scopes: ['read'] },
   { to: '/schedules', label: 'Schedules', Icon: IconCalendarTime, scopes: ['read'] },

@@ -9,10 +9,10 @@ export type Routes = Record<`${'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'} /${s
  * - `keys`: the root key, and API keys without a tenant;
  * - `tenant keys`: keys that are bound to a tenant. The handler must only show what is the tenant's (see
  *   src/http/tenant-view.ts);
- * - `event tokens` and `portal tokens`: browsers. Never let them create a key or a token, which could outlive theirs,
- *   or move a consumer that a program uses.
+ * - `event tokens`, `portal tokens` and `run tokens`: browsers. Never let them create a key or a token, which could
+ *   outlive theirs, or move a consumer that a program uses.
  */
-export type Caller = 'keys' | 'tenant keys' | 'event tokens' | 'portal tokens'
+export type Caller = 'keys' | 'tenant keys' | 'event tokens' | 'portal tokens' | 'run tokens'
 
 /** An endpoint. Access checks, the choice of a database, wakes and the OpenAPI document all follow from this. */
 export interface Route {

@@ -8,6 +8,7 @@ import { errorRoutes } from './errors.ts'
 import { eventTypeRoutes } from './event-types.ts'
 import { eventRoutes } from './events.ts'
 import { healthRoutes } from './health.ts'
+import { jobRoutes } from './jobs.ts'
 import { keyRoutes } from './keys.ts'
 import { lockRoutes } from './locks.ts'
 import { metricsRoutes } from './metrics.ts'
@@ -53,6 +54,7 @@ export const coreRoutes = {
 export const routesOfWork = {
   ...queueRoutes,
   ...queueMessageRoutes,
+  ...jobRoutes,
   ...topicRoutes,
   ...lockRoutes,
   ...scheduleRoutes,

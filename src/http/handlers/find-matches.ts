@@ -5,6 +5,7 @@ import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
 import { assertLabel } from '../../schema/labels.ts'
 import { messageIds, offsetsIn } from '../../webhooks/signing/message-id.ts'
+import { reference } from '../job-lists/run-details.ts'
 
 /** How many tenants and streams are searched. A tenant's exact name is always found. */
 const maxRows = 100_000
@@ -16,12 +17,13 @@ const maxTenants = 20
  * @throws INVALID_INPUT
  */
 export async function findMatches(db: Db, text: string): Promise<Matches> {
-  if (text === '') return { tenants: [], events: [], webhooks: [] }
+  if (text === '') return { tenants: [], events: [], webhooks: [], runs: [] }
   assertLabel(text, 'q', 256)
   const [row] = await runQuery<{ installation: string; found: string }>(
     db,
     sql`select i.id::text as installation, json_build_object(
         'tenants', (select coalesce(json_agg(t), '[]') from (${tenantsLike(db, text)}) t),
+        'runs', (${runsWith(db, text)}),
         'webhooks', (select coalesce(json_agg(w), '[]') from (
           select w.id, w.url, w.tenant from ${db.tables.webhooks} w where w.id = ${text}::text) w))::text as found
       from ${db.tables.installation} i`,
@@ -40,6 +42,17 @@ function tenantsLike({ tables: { tenants, events, placements } }: Db, text: stri
       union all (select t.name, t.description from (select * from ${tenants} limit ${maxRows}::integer) t
         where strpos(lower(concat(t.name, chr(10), t.description)), lower(${text}::text)) > 0 limit ${maxTenants}::integer)
     ) t group by t.name order by t.name <> ${text}::text, t.name limit ${maxTenants}::integer`
+}
+
+function runsWith(db: Db, text: string): SQL {
+  const { jobs, runs } = db.tables
+  return sql`select coalesce(json_agg(f.run), '[]') from (
+      select ${reference(db, sql`c.id`)} as run from (
+        select ${/^\d{1,15}$/.test(text) ? text : null}::bigint as id
+        union select (
+          select r.id from ${runs} r where r.queue_id = j.queue_id and r.dedupe_key between ${text}::text and ${text}::text
+          order by r.dedupe_key desc, r.id desc limit 1) from ${jobs} j) c offset 0) f
+    where f.run is not null`
 }
 
 async function eventsWithId(db: Db, id: string, installation: string): Promise<Matches['events']> {

@@ -50,7 +50,7 @@ function Charts({ activity: { from, stepMs, published, delivered, failed } }: { 
   const numberOf = (counts: readonly number[]): string => count(counts[pointed ?? -1] ?? sum(counts))
   const rateOf = (counts: readonly number[]) => (
     <span>
-      {pointed === undefined ? `${count(recentRate(counts, stepMs))} a minute now` : timeOf(pointed)}
+      {pointed === undefined ? `now ${count(recentRate(counts, stepMs))} a minute` : `at ${timeOf(pointed)}`}
     </span>
   )
   const shared = { timeOf, pointed, point }

@@ -35,12 +35,22 @@ export function Attention({ overview: { failing, failingQueues } }: { overview: 
             </Status>
           </li>
         ))}
-        {failingQueues.map(({ name, failure: { cause, error, nextAttemptAt } }) => (
+        {failingQueues.map(({ name, isJob, failure: { cause, error, nextAttemptAt } }) => (
           <li key={name}>
             <div>
-              <Link to="/queues/$queue" params={{ queue: name }}>
-                Queue {name}
-              </Link>
+              {isJob ? (
+                <Link
+                  to="/jobs/$job"
+                  params={{ job: name }}
+                  search={{ state: nextAttemptAt === null ? 'failed' : undefined }}
+                >
+                  Job {name}
+                </Link>
+              ) : (
+                <Link to="/queues/$queue" params={{ queue: name }}>
+                  Queue {name}
+                </Link>
+              )}
               <small>{cause === 'other' ? firstLine(error) : causes[cause].title}</small>
             </div>
             {nextAttemptAt === null ? (

@@ -55,7 +55,15 @@ function useIsFresh(overview: Overview | undefined): boolean {
     enabled: idle,
     refetchInterval: false,
   })
-  return idle && streams.data?.streams.every(({ name }) => name.startsWith('millrace.')) === true
+  const jobs = useQuery({
+    queryKey: ['jobs', 'any'],
+    queryFn: ({ signal }) => client.jobs({ limit: 1, signal }),
+    enabled: idle,
+    refetchInterval: false,
+  })
+  // a server may not have the routes of jobs
+  const hasNoJobs = jobs.isError || jobs.data?.jobs.length === 0
+  return idle && hasNoJobs && streams.data?.streams.every(({ name }) => name.startsWith('millrace.')) === true
 }
 
 function Numbers({ overview }: { overview: Overview }) {

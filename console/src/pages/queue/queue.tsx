@@ -2,7 +2,6 @@ import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import { client, type QueueStats } from '../../api.ts'
-import { Action } from '../../parts/action.tsx'
 import { Figure, Figures } from '../../parts/figures.tsx'
 import { count } from '../../parts/format.ts'
 import { Page, Views } from '../../parts/page.tsx'
@@ -10,8 +9,8 @@ import { Answer } from '../../parts/states.tsx'
 import { When } from '../../parts/when.tsx'
 import { DeadLetters } from './dead-letters.tsx'
 import { Messages } from './messages.tsx'
+import { PauseButton } from './pause-button.tsx'
 import { QueueFailure } from './queue-failure.tsx'
-import { useMay } from '../../shell/grant.ts'
 import { SendButton } from './send.tsx'
 import { Settings } from './settings.tsx'
 
@@ -92,19 +91,6 @@ function QueuePage({
         )}
       </Answer>
     </Page>
-  )
-}
-
-function PauseButton({ queue, paused }: { queue: string; paused: boolean }) {
-  const may = useMay()
-  if (!may('read')) return null
-  return (
-    <Action
-      run={() => client.queue(queue).configure({ paused: !paused })}
-      done={paused ? 'Resumed.' : 'Paused. Messages in progress will finish.'}
-    >
-      {paused ? 'Resume' : 'Pause'}
-    </Action>
   )
 }
 

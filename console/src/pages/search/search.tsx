@@ -3,6 +3,7 @@ import { getRouteApi, Link, Navigate, type LinkProps } from '@tanstack/react-rou
 import type { ReactNode } from 'react'
 import { client, type Matches } from '../../api.ts'
 import { Page, Panel } from '../../parts/page.tsx'
+import { linkToRun } from '../../parts/link-to-run.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
 import css from '../overview/overview.module.css'
 
@@ -39,8 +40,8 @@ function Results({ results }: { results: Result[] }): ReactNode {
   if (first === undefined)
     return (
       <Empty title="Nothing found in this database">
-        Search for a tenant’s name or description, the id of a webhook, or the whole <code>webhook-id</code>{' '}
-        header of a delivery. Test events and deleted events can’t be found.
+        Search for a tenant’s name or description, the id of a webhook or a run, a dedupe key, or the whole{' '}
+        <code>webhook-id</code> header of a delivery. Test events and deleted events can’t be found.
       </Empty>
     )
   if (second === undefined) return <Navigate {...first.link} replace />
@@ -59,7 +60,7 @@ function Results({ results }: { results: Result[] }): ReactNode {
   )
 }
 
-function resultsOf({ tenants, events, webhooks }: Matches): Result[] {
+function resultsOf({ tenants, events, webhooks, runs }: Matches): Result[] {
   return [
     ...events.map(({ stream, offset, type, tenant }): Result => ({
       name: type,
@@ -75,6 +76,7 @@ function resultsOf({ tenants, events, webhooks }: Matches): Result[] {
       about: 'Webhook',
       link: { to: '/webhooks/$id', params: { id } },
     })),
+    ...runs.map(({ job, id }): Result => ({ name: `Run ${id}`, about: job, link: linkToRun({ job, id }) })),
     ...tenants.map(({ name, description }): Result => ({
       name,
       about: description ?? 'Tenant',

@@ -63,7 +63,7 @@ export function Erasure({ name }: { name: string }) {
       done={`${name} is being erased.`}
       ask={{
         title: `Erase ${name}?`,
-        body: 'This deletes the events of this customer in all streams, its webhooks and its API keys. It cannot be undone.',
+        body: 'This deletes the events of this customer in all streams, its runs, its webhooks and its API keys. It cannot be undone.',
         confirm: 'Erase',
         danger: true,
       }}

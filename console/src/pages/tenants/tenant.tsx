@@ -11,6 +11,7 @@ import { Answer, Empty } from '../../parts/states.tsx'
 import { WebhookState } from '../../parts/webhook-state.tsx'
 import { When } from '../../parts/when.tsx'
 import { useMay } from '../../shell/grant.ts'
+import { RunList } from '../jobs/run-list.tsx'
 import css from '../overview/overview.module.css'
 import { OpenPortal } from '../webhooks/open-portal.tsx'
 import { Erasure, Suspension } from './tenant-actions.tsx'
@@ -71,6 +72,11 @@ export function TenantPage(): ReactNode {
         </Answer>
       </Panel>
       {mayRead && webhooks.isSuccess && <TenantEvents tenant={tenant} usual={stream} />}
+      {mayRead && (
+        <Panel title="Runs">
+          <RunList filter={{ tenant, limit: 10 }} />
+        </Panel>
+      )}
     </Page>
   )
 }

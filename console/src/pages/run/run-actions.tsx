@@ -1,0 +1,120 @@
+import { Autocomplete, Button, Group, Modal, Stack, Textarea } from '@mantine/core'
+import { useMutation } from '@tanstack/react-query'
+import { MillraceError } from 'millrace/errors'
+import { useState, type FormEvent, type ReactNode } from 'react'
+import { client, type Run, type RunStep } from '../../api.ts'
+import { Action } from '../../parts/action.tsx'
+import { formValues } from '../../parts/form-values.ts'
+import form from '../../parts/form.module.css'
+import { say } from '../../parts/toast.ts'
+import { useProblems } from '../../parts/use-problems.ts'
+import { useMay } from '../../shell/grant.ts'
+
+const refusals = {
+  duplicate: 'This run already has a signal of that name.',
+  late: 'The wait for that signal has timed out.',
+  ended: 'This run has already ended.',
+  notFailed: 'This run was already retried, or its dead letter was deleted.',
+}
+
+function refuse(why: keyof typeof refusals): never {
+  throw new MillraceError('CONFLICT', refusals[why])
+}
+
+/** What can be done with a run in its state. */
+export function RunActions({ run, steps }: { run: Run; steps: RunStep[] }): ReactNode {
+  const job = client.job(run.job)
+  const may = useMay()
+  const [isOpen, setOpen] = useState(false)
+  if (run.state === 'failed')
+    return (
+      <Action
+        variant="filled"
+        scopes={['manage', 'publish']}
+        run={async () => (await job.retry(run.id)) || refuse('notFailed')}
+        done="The run continues."
+      >
+        {steps.some(({ state }) => state === 'failed') ? 'Retry from the failed step' : 'Retry'}
+      </Action>
+    )
+  if (run.endedAt !== null) return null
+  const awaited = steps
+    .filter(({ kind, state }) => kind === 'signal' && state === 'waiting')
+    .map(({ name }) => name)
+  return (
+    <>
+      {may('publish') && (
+        <Button variant={awaited.length > 0 ? 'filled' : 'default'} onClick={() => setOpen(true)}>
+          Send a signal
+        </Button>
+      )}
+      <Action
+        run={async () => (await job.cancel(run.id)) || refuse('ended')}
+        done="The run is cancelled."
+        ask={{
+          title: `Cancel run ${run.id}?`,
+          body: 'No more steps start, and it can’t be continued. What its steps have done stays done.',
+          confirm: 'End the run',
+          danger: true,
+        }}
+      >
+        Cancel run
+      </Action>
+      <Modal opened={isOpen} onClose={() => setOpen(false)} title="Send a signal">
+        <SignalForm run={run} awaited={awaited} close={() => setOpen(false)} />
+      </Modal>
+    </>
+  )
+}
+
+function SignalForm({ run, awaited, close }: { run: Run; awaited: string[]; close: () => void }): ReactNode {
+  const { mutate, isPending, error } = useMutation({
+    async mutationFn(given: FormData) {
+      const { text, json } = formValues(given)
+      const outcome = await client.job(run.job).signal(run.id, text('name'), json('value'))
+      if (outcome !== 'accepted') refuse(outcome)
+      say('Signal sent.')
+      close()
+    },
+  })
+  const problems = useProblems(error, ['name', 'value'])
+  const submit = (event: FormEvent<HTMLFormElement>): void => {
+    event.preventDefault()
+    mutate(new FormData(event.currentTarget))
+  }
+  return (
+    <form onSubmit={submit}>
+      <Stack gap="md">
+        <Autocomplete
+          name="name"
+          label="Name"
+          description="The signal is kept until the run waits for it"
+          data={awaited}
+          defaultValue={awaited[0]}
+          error={problems.at('name')}
+          required
+        />
+        <Textarea
+          name="value"
+          label="Value"
+          description="JSON; empty means null"
+          rows={4}
+          classNames={{ input: form.code }}
+          spellCheck={false}
+          error={problems.at('value')}
+          data-autofocus
+        />
+        {problems.rest !== null && (
+          <p className={form.problem} role="alert">
+            {problems.rest}
+          </p>
+        )}
+        <Group justify="flex-end">
+          <Button type="submit" loading={isPending}>
+            Send
+          </Button>
+        </Group>
+      </Stack>
+    </form>
+  )
+}

@@ -1,0 +1,132 @@
+import { useQuery } from '@tanstack/react-query'
+import { getRouteApi, Link } from '@tanstack/react-router'
+import type { ReactNode } from 'react'
+import { client, type Run } from '../../api.ts'
+import { Copy } from '../../parts/copy.tsx'
+import { span } from '../../parts/format.ts'
+import { Json } from '../../parts/json.tsx'
+import { linkToRun } from '../../parts/link-to-run.ts'
+import { Notice } from '../../parts/notice.tsx'
+import { Page, Panel } from '../../parts/page.tsx'
+import { RunState } from '../../parts/run-state.tsx'
+import { Answer } from '../../parts/states.tsx'
+import { TenantLink } from '../../parts/tenant-link.tsx'
+import { When } from '../../parts/when.tsx'
+import facts from '../webhook/webhook.module.css'
+import { RunActions } from './run-actions.tsx'
+import css from './run.module.css'
+import { Timeline } from './timeline.tsx'
+
+const route = getRouteApi('/jobs/$job/runs/$id')
+const refreshMs = {
+  queued: 2_000,
+  running: 1_000,
+  waiting: 5_000,
+  failed: 15_000,
+  succeeded: false,
+  cancelled: false,
+} as const
+
+/** One run: what it waits for or why it failed, its steps, its input and its result. */
+export function RunPage(): ReactNode {
+  const { job, id } = route.useParams()
+  const found = useQuery({
+    queryKey: ['run', job, id],
+    // in this order, so that a run that has ended has all of its steps
+    queryFn: async ({ signal }) => ({
+      run: await client.job(job).get(Number(id), { signal }),
+      steps: await client.job(job).steps(Number(id), { signal }),
+    }),
+    // the buttons must not act on the run that was shown before
+    placeholderData: undefined,
+    refetchInterval: ({ state }) => refreshMs[state.data?.run.state ?? 'waiting'],
+  })
+  return (
+    <Page
+      key={id}
+      title={`Run ${id}`}
+      under={{ label: job, to: '/jobs/$job' }}
+      actions={found.data && <RunActions {...found.data} />}
+    >
+      <Answer query={found}>
+        {({ run, steps }) => (
+          <>
+            <Facts run={run} />
+            {run.error !== null && run.state !== 'cancelled' && (
+              <Notice
+                title={run.state === 'failed' ? 'This run has failed' : 'The last attempt failed'}
+                tone={run.state === 'failed' ? 'bad' : 'warn'}
+              >
+                <pre className={css.error} tabIndex={0}>
+                  {run.error}
+                </pre>
+              </Notice>
+            )}
+            {steps.length > 0 && <Timeline run={run} steps={steps} />}
+            <div className={css.values}>
+              <Value title="Input" text={run.dataText} />
+              {run.progress !== null && <Value title="Progress" text={JSON.stringify(run.progress)} />}
+              {run.state === 'succeeded' && <Value title="Result" text={JSON.stringify(run.result)} />}
+            </div>
+          </>
+        )}
+      </Answer>
+    </Page>
+  )
+}
+
+function Facts({ run }: { run: Run }): ReactNode {
+  const { job, state, tenant, attempts, parent, hookOf, sentAt, startedAt, dueAt, endedAt } = run
+  const keyed = (label: string, key: string | null): ReactNode =>
+    key !== null && (
+      <span className={facts.about}>
+        {label}{' '}
+        <Link to="/jobs/$job" params={{ job }} search={{ key }}>
+          {key}
+        </Link>
+      </span>
+    )
+  return (
+    <p className={facts.line}>
+      <RunState state={state} />
+      <span>
+        Sent <When at={sentAt} />
+      </span>
+      {startedAt && endedAt && <span>Took {span(Date.parse(endedAt) - Date.parse(startedAt))}</span>}
+      {state === 'queued' && dueAt && (
+        <span>
+          Due <When at={dueAt} expected />
+        </span>
+      )}
+      {attempts > 1 && <span>{attempts} attempts</span>}
+      {tenant !== null && (
+        <span className={facts.about}>
+          Tenant <TenantLink tenant={tenant} />
+        </span>
+      )}
+      {keyed('Key', run.key)}
+      {keyed('Dedupe key', run.dedupeKey)}
+      {parent && (
+        <span>
+          Called by{' '}
+          <Link {...linkToRun(parent)}>
+            {parent.job} {parent.id}
+          </Link>
+        </span>
+      )}
+      {hookOf !== null && (
+        <span>
+          Failure hook of <Link {...linkToRun({ job, id: hookOf })}>run {hookOf}</Link>
+        </span>
+      )}
+    </p>
+  )
+}
+
+function Value({ title, text }: { title: string; text: string }): ReactNode {
+  return (
+    <Panel title={title} actions={<Copy text={text} label={`Copy the ${title.toLowerCase()}`} />}>
+      <Json text={text} />
+    </Panel>
+  )
+}

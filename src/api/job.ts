@@ -1,0 +1,224 @@
+import {
+  anyJson,
+  body,
+  boolean,
+  integer,
+  list,
+  object,
+  oneOf,
+  orNull,
+  text,
+  time,
+  type Fields,
+  type Schema,
+} from './json-schema.ts'
+import { runStates, type RunState, type StepKind, type StepState } from './run.ts'
+import { expiresInSeconds } from './token.ts'
+
+/** A job that an app has declared, and how its runs do. */
+export interface JobStats {
+  name: string
+  /** False: no current deployment declares it, so its runs wait. */
+  handled: boolean
+  paused: boolean
+  cron: string | null
+  /** The streams whose events start it. */
+  streams: string[]
+  queued: number
+  running: number
+  waiting: number
+  /** Failed runs that are still kept. */
+  failed: number
+  /** Counting stopped early, so the four counts may be too low. */
+  capped: boolean
+  /** The runs that have ended in the last `spanMs`: a day, or less for a job that is new, busy or keeps them briefly. */
+  recent: {
+    spanMs: number
+    succeeded: number
+    failed: number
+    /** From start to success, with all waits. Null: none has succeeded. */
+    medianMs: number | null
+    p95Ms: number | null
+  }
+}
+
+/** A run in a list. Times are ISO 8601, UTC. */
+export interface ListedRun {
+  id: number
+  job: string
+  state: RunState
+  tenant: string | null
+  key: string | null
+  dedupeKey: string | null
+  /** Attempts of the whole job. Steps count their own. */
+  attempts: number
+  /** Why it has failed, or why the last attempt did. */
+  error: string | null
+  /** This run is the failure hook of that one. */
+  hookOf: number | null
+  sentAt: string
+  startedAt: string | null
+  /** When it continues, if it waits for a time. */
+  dueAt: string | null
+  endedAt: string | null
+}
+
+/** A run with its input and result. */
+export interface RunDetails extends ListedRun {
+  data: unknown
+  /** Null until it has succeeded. */
+  result: unknown
+  progress: unknown
+  /** The run whose `step.call` has started this one. */
+  parent: RunReference | null
+}
+
+/** Identifies a run of any job. */
+export interface RunReference {
+  job: string
+  id: number
+}
+
+/** Which runs to list. `job` or `tenant` is required. */
+export interface RunFilter {
+  job?: string | undefined
+  tenant?: string | undefined
+  /** Matches `key` and `dedupeKey`. */
+  key?: string | undefined
+  state?: RunState | undefined
+  /** The `next` of the previous page. */
+  cursor?: string | undefined
+  /** 1 to 100, default 20. */
+  limit?: number | undefined
+}
+
+/** Runs, the latest first. With several filters, a page can be short or empty and still have a `next`. */
+export interface RunPage {
+  runs: ListedRun[]
+  next: string | null
+  /** The job has thousands of unfinished runs, and only some are listed. Lists by key or tenant are complete. */
+  capped: boolean
+}
+
+/** A step of a run. */
+export interface RunStep {
+  name: string
+  kind: StepKind
+  state: StepState
+  attempts: number
+  result: unknown
+  /** Its last error, which stays if a later attempt succeeds. */
+  error: string | null
+  /** A long result was left out, or a long error cut. Ask for the step by its name to get both. */
+  shortened: boolean
+  /** The run that a `call` has started, while it is kept. */
+  child: RunReference | null
+  startedAt: string
+  /** When its sleep, its timeout or the pause before its next attempt ends. */
+  dueAt: string | null
+  endedAt: string | null
+}
+
+/** The settings of a token with which a web page follows one run. */
+export interface NewRunToken {
+  /** 60 to 86,400, default 3600. */
+  expiresInSeconds?: number
+  /** Show the run's error, too. Default: false, because errors can reveal internals. */
+  showError?: boolean
+}
+
+/** What a run's token shows. */
+export interface LiveRun<Result = unknown, Progress = unknown> {
+  state: RunState
+  /** Null until it has succeeded. */
+  result: Result | null
+  /** The last value that the job has reported; null: none. */
+  progress: Progress | null
+  /** Null unless the token has `showError`. */
+  error: string | null
+  /** ISO 8601, UTC; null: it hasn't ended. */
+  endedAt: string | null
+}
+
+export const runState: Schema<RunState> = oneOf(...runStates)
+export const runReference: Schema<RunReference> = object({ job: text, id: integer })
+const someText = orNull(text)
+const someTime = orNull(time)
+
+export const jobStats: Schema<JobStats> = object({
+  name: text,
+  handled: boolean,
+  paused: boolean,
+  cron: someText,
+  streams: list(text),
+  queued: integer,
+  running: integer,
+  waiting: integer,
+  failed: integer,
+  capped: boolean,
+  recent: object({
+    spanMs: integer,
+    succeeded: integer,
+    failed: integer,
+    medianMs: orNull(integer),
+    p95Ms: orNull(integer),
+  }),
+})
+
+const listedRun = {
+  id: integer,
+  job: text,
+  state: runState,
+  tenant: someText,
+  key: someText,
+  dedupeKey: someText,
+  attempts: integer,
+  error: someText,
+  hookOf: orNull(integer),
+  sentAt: time,
+  startedAt: someTime,
+  dueAt: someTime,
+  endedAt: someTime,
+} satisfies Fields<ListedRun>
+
+export const runPage: Schema<RunPage> = object({
+  runs: list(object(listedRun)),
+  next: someText,
+  capped: boolean,
+})
+
+export const runDetails: Schema<RunDetails> = object({
+  ...listedRun,
+  data: anyJson,
+  result: anyJson,
+  progress: anyJson,
+  parent: orNull(runReference),
+})
+
+export const runStep: Schema<RunStep> = object({
+  name: text,
+  kind: oneOf('run', 'transaction', 'batch', 'sleep', 'signal', 'call'),
+  state: oneOf('pending', 'waiting', 'succeeded', 'failed', 'timedOut'),
+  attempts: integer,
+  result: anyJson,
+  error: someText,
+  shortened: boolean,
+  child: orNull(runReference),
+  startedAt: time,
+  dueAt: someTime,
+  endedAt: someTime,
+})
+
+export const liveRun: Schema<LiveRun> = object({
+  state: runState,
+  result: anyJson,
+  progress: anyJson,
+  error: someText,
+  endedAt: someTime,
+})
+
+export const signalBody = body({ name: text, 'value?': anyJson })
+export const runTokenBody: Schema<NewRunToken> = body({
+  'expiresInSeconds?': expiresInSeconds,
+  'showError?': boolean,
+})

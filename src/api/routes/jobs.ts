@@ -1,0 +1,85 @@
+import { nothing } from '../bodies.ts'
+import {
+  jobStats,
+  liveRun,
+  runDetails,
+  runPage,
+  runState,
+  runStep,
+  runTokenBody,
+  signalBody,
+} from '../job.ts'
+import { boolean, list, object, oneOf, text } from '../json-schema.ts'
+import { createdToken } from '../token.ts'
+import { ok, page, pageOf, type Routes } from './route.ts'
+
+// No tenant keys: a run has the operator's internals, and a customer must not send its own approval.
+const reading = { scopes: ['read'], callers: ['keys'], database: 'home only', wakes: 'nothing' } as const
+const ofRun = {
+  ...reading,
+  query: { tenant: { ...text, description: 'Only if the run belongs to this tenant.' } },
+}
+const changing = { ...ofRun, wakes: 'all work' } as const
+
+export const jobRoutes = {
+  'GET /v1/jobs': {
+    ...reading,
+    summary: 'List jobs with their rate, failures and duration',
+    query: page,
+    answers: ok(pageOf('jobs', jobStats)),
+  },
+  'GET /v1/jobs/:job': { ...reading, summary: 'Show a job', answers: ok(jobStats) },
+  'GET /v1/runs': {
+    ...reading,
+    summary: 'List the runs of a job or a tenant, the latest first',
+    query: { ...page, job: text, tenant: text, key: text, state: runState },
+    answers: ok(runPage),
+  },
+  'GET /v1/jobs/:job/runs/:run': {
+    ...ofRun,
+    summary: 'Show a run, by its id or by "key:" and its dedupe key',
+    answers: ok(runDetails),
+  },
+  'GET /v1/jobs/:job/runs/:run/steps': {
+    ...ofRun,
+    summary: 'List the steps of a run, or show one in full',
+    query: { ...ofRun.query, name: text },
+    answers: ok(object({ steps: list(runStep) })),
+  },
+  'POST /v1/jobs/:job/runs/:run/signal': {
+    ...changing,
+    summary: 'Send a signal to a run',
+    scopes: ['publish'],
+    body: signalBody,
+    answers: ok(object({ outcome: oneOf('accepted', 'duplicate', 'late', 'ended') })),
+  },
+  'POST /v1/jobs/:job/runs/:run/cancel': {
+    ...changing,
+    summary: 'Cancel a run',
+    scopes: ['manage'],
+    body: nothing,
+    optional: true,
+    answers: ok(object({ cancelled: boolean })),
+  },
+  'POST /v1/jobs/:job/runs/:run/retry': {
+    ...changing,
+    summary: 'Continue a failed run at the step that failed',
+    scopes: ['manage', 'publish'],
+    body: nothing,
+    optional: true,
+    answers: ok(object({ retried: boolean })),
+  },
+  'POST /v1/jobs/:job/runs/:run/token': {
+    ...ofRun,
+    summary: 'Create a short-lived token for following a run in a browser',
+    body: runTokenBody,
+    optional: true,
+    answers: { 201: createdToken },
+  },
+  'GET /v1/run': {
+    ...reading,
+    summary: "Show the state, progress and result of a token's run",
+    callers: ['run tokens'],
+    answers: ok(liveRun),
+  },
+} satisfies Routes

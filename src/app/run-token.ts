@@ -1,0 +1,23 @@
+import type { NewRunToken } from '../api/job.ts'
+import type { RunAddress } from '../api/run.ts'
+import type { CreatedToken } from '../api/token.ts'
+import { assertInteger } from '../errors/assert-integer.ts'
+import { MillraceError } from '../errors/millrace-error.ts'
+import { issueRunToken } from '../http/issue-token.ts'
+import { getRun } from '../steps/get-run.ts'
+import { issuerOf } from './links.ts'
+import type { Runtime } from './runtime.ts'
+
+/** An id isn't looked up, so that it works before the run's transaction has committed. */
+export async function runToken(
+  runtime: Runtime,
+  job: string,
+  run: RunAddress,
+  options: NewRunToken = {},
+): Promise<CreatedToken> {
+  const issuer = issuerOf(runtime)
+  const id = typeof run === 'number' ? assertInteger(run, 'id', 0) : (await getRun(issuer.db, job, run))?.id
+  if (id === undefined)
+    throw new MillraceError('NOT_FOUND', `the job "${job}" has no run with this dedupe key`)
+  return issueRunToken(issuer, { job, id }, options)
+}

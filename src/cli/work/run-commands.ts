@@ -1,0 +1,90 @@
+import { InvalidArgumentError, type Command } from 'commander'
+import type { RunAddress } from '../../api/run.ts'
+import { MillraceError } from '../../errors/millrace-error.ts'
+import { checkJson } from '../check-json.ts'
+import type { Cli } from '../io.ts'
+import { shortError } from '../printable.ts'
+import { cell, serverCommand, type Call } from '../server-command.ts'
+
+const refusals = {
+  duplicate: 'the run already has a signal of this name',
+  late: 'the wait for this signal has timed out',
+  ended: 'the run has already ended',
+}
+
+/** `millrace jobs get | steps | signal | cancel | retry` */
+export function addRunCommands(jobs: Command, cli: Cli): void {
+  const add = (name: string, act: Parameters<typeof serverCommand>[3]): Command =>
+    serverCommand(jobs, cli, `${name} <job>`, act).argument(
+      '<run>',
+      'its id, or "key:" and its dedupe key',
+      address,
+    )
+  add('get', get).description('Show a run with its input, progress and result.')
+  add('steps', steps)
+    .description('List the steps of a run.')
+    .option('--name <name>', 'only this one, with all of its result')
+  add('signal', signal)
+    .description('Send a signal to a run.')
+    .argument('<name>', 'as in step.waitFor')
+    .argument('[value]', 'JSON', 'null')
+  add('cancel', cancel).description('Cancel a run.')
+  add('retry', retry).description('Continue a failed run at the step that failed.')
+}
+
+function address(text: string): RunAddress {
+  if (text.startsWith('key:')) return { dedupeKey: text.slice('key:'.length) }
+  if (/^\d{1,15}$/.test(text)) return Number(text)
+  throw new InvalidArgumentError('It must be an id, or "key:" and a dedupe key.')
+}
+
+async function get({ client, options, json, show }: Call, job: string, run: RunAddress): Promise<void> {
+  const { dataText, ...found } = await client.job(job).get(run, options)
+  show(json ? { ...found, dataText } : { ...found, data: dataText })
+}
+
+function steps(
+  { client, options, flags, list }: Call<{ name?: string }>,
+  job: string,
+  run: RunAddress,
+): Promise<void> {
+  return list({
+    page: async () => ({ steps: await client.job(job).steps(run, { ...flags, ...options }), next: null }),
+    items: (page) => page.steps,
+    head: ['step', 'kind', 'state', 'attempts', 'started', 'last error', 'result'],
+    row: ({ name, kind, state, attempts, startedAt, error, result, shortened }) =>
+      [
+        name,
+        kind,
+        state,
+        attempts,
+        startedAt,
+        shortError(error),
+        result ?? (shortened ? '(see --name)' : null),
+      ].map(cell),
+    none: 'No steps were found.',
+  })
+}
+
+async function signal(
+  { client, options, done }: Call,
+  job: string,
+  run: RunAddress,
+  name: string,
+  value: string,
+): Promise<void> {
+  const outcome = await client.job(job).signal(run, name, checkJson(value, 'value'), options)
+  if (outcome !== 'accepted') throw new MillraceError('CONFLICT', refusals[outcome])
+  done({ outcome }, `sent the signal ${cell(name)}`)
+}
+
+async function cancel({ client, options, done }: Call, job: string, run: RunAddress): Promise<void> {
+  if (!(await client.job(job).cancel(run, options))) throw new MillraceError('CONFLICT', refusals.ended)
+  done({ cancelled: true }, 'cancelled the run')
+}
+
+async function retry({ client, options, done }: Call, job: string, run: RunAddress): Promise<void> {
+  if (!(await client.job(job).retry(run, options)))
+    throw new MillraceError('CONFLICT', 'the run has not failed, or its dead letter was deleted')
+  done({ retried: true }, 'the run continues')
+}

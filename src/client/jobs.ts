@@ -1,0 +1,72 @@
+import type { JobStats, NewRunToken, RunDetails, RunStep } from '../api/job.ts'
+import type { RunAddress, SignalOutcome } from '../api/run.ts'
+import type { CreatedToken } from '../api/token.ts'
+import { invalidInput } from '../errors/millrace-error.ts'
+import type { Answer } from './answer-error.ts'
+import { bodyOf, objectWithData } from './data.ts'
+import { jsonOf, segment, type Send } from './request.ts'
+import type { CallOptions } from './types.ts'
+
+/** The options of a call about one run. */
+export interface RunOptions extends CallOptions {
+  /** Throw NOT_FOUND unless the run belongs to this tenant. Use it when a customer has named the run. */
+  tenant?: string
+}
+
+/** A job that an app has declared. Each call throws NOT_FOUND if the job or the run is unknown. */
+export interface JobClient {
+  stats(options?: CallOptions): Promise<JobStats>
+  /** A run, by its id or by `{ dedupeKey }`. `dataText` is its input as it was sent. */
+  get(run: RunAddress, options?: RunOptions): Promise<RunDetails & { dataText: string }>
+  /** The steps in the order in which they began, or only the one with a `name`, in full. */
+  steps(run: RunAddress, options?: RunOptions & { name?: string }): Promise<RunStep[]>
+  /** Sends a signal, which is kept until the run waits for it. The default value is null. */
+  signal(
+    run: RunAddress,
+    name: string,
+    value?: unknown,
+    options?: RunOptions,
+  ): Promise<Exclude<SignalOutcome, 'unknown'>>
+  /** False: the run had already ended. */
+  cancel(run: RunAddress, options?: RunOptions): Promise<boolean>
+  /** Continues a failed run at the step that failed. False: it hasn't failed, or its dead letter was deleted. */
+  retry(run: RunAddress, options?: RunOptions): Promise<boolean>
+  /** Creates a token for `followRun` in `millrace/live`. */
+  token(run: RunAddress, options?: RunOptions & NewRunToken): Promise<CreatedToken>
+}
+
+export function createJob(send: Send, name: string): JobClient {
+  const path = `/v1/jobs/${segment('job', name)}`
+  /** All options go into the query, so that the server refuses a misspelled tenant. */
+  function call(
+    run: RunAddress,
+    rest: string,
+    { signal, ...query }: RunOptions = {},
+    body?: object,
+  ): Promise<Answer> {
+    if ('tenant' in query && !query.tenant)
+      throw invalidInput('tenant', 'is empty: leave it out to allow any')
+    const address = segment('run', typeof run === 'object' ? `key:${run?.dedupeKey ?? ''}` : String(run))
+    return send({
+      path: `${path}/runs/${address}${rest}`,
+      query,
+      signal,
+      ...(body && { method: 'POST', body: bodyOf(body) }),
+    })
+  }
+  return {
+    stats: async ({ signal } = {}) => jsonOf(await send({ path, signal })),
+    get: async (run, options) => objectWithData(await call(run, '', options)),
+    steps: async (run, options) => memberOf(await call(run, '/steps', options), 'steps'),
+    signal: async (run, name, value, options) =>
+      memberOf(await call(run, '/signal', options, { name, value }), 'outcome'),
+    cancel: async (run, options) => memberOf(await call(run, '/cancel', options, {}), 'cancelled'),
+    retry: async (run, options) => memberOf(await call(run, '/retry', options, {}), 'retried'),
+    token: async (run, { expiresInSeconds, showError, ...options } = {}) =>
+      jsonOf(await call(run, '/token', options, { expiresInSeconds, showError })),
+  }
+}
+
+function memberOf<Value>(answer: Answer, name: string): Value {
+  return jsonOf<Record<string, Value>>(answer)[name]!
+}

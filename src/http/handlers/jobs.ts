@@ -1,0 +1,94 @@
+import type { Context } from 'hono'
+import { nothing } from '../../api/bodies.ts'
+import { signalBody, type LiveRun, type RunReference } from '../../api/job.ts'
+import { parseBody } from '../../api/parse-body.ts'
+import type { jobRoutes } from '../../api/routes/jobs.ts'
+import type { RunState } from '../../api/run.ts'
+import type { Db } from '../../db/port.ts'
+import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
+import { objectSlices } from '../../json/slices.ts'
+import { assertTenant } from '../../schema/labels.ts'
+import { cancelRun, retryRun, signalRun } from '../../steps/control-runs.ts'
+import { getRun } from '../../steps/get-run.ts'
+import { grantOf, type Granted } from '../access.ts'
+import { dataLimits, readBody, readOptionalObject, toObject } from '../body.ts'
+import type { AppOptions } from '../context.ts'
+import { issueRunToken } from '../issue-token.ts'
+import { getJobStats, listJobs } from '../job-lists/job-stats.ts'
+import { listRuns } from '../job-lists/list-runs.ts'
+import { locateRun, readRunText, readStepsText } from '../job-lists/run-details.ts'
+import { integer, pageLimit, single } from '../query.ts'
+import type { Handler, Handlers } from '../resource.ts'
+import { jsonText } from '../verbatim.ts'
+
+export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
+  const { db, rootKey, ports } = options
+  return {
+    'GET /v1/jobs': async (c, query) =>
+      c.json(await listJobs(db, single(query, 'cursor') ?? '', pageLimit(query))),
+    'GET /v1/jobs/:job': async (c) => c.json(await getJobStats(db, c.req.param('job'))),
+    async 'GET /v1/runs'(c, query) {
+      const [job, tenant, key, cursor] = ['job', 'tenant', 'key', 'cursor'].map((name) => single(query, name))
+      const state = single(query, 'state') as RunState | undefined
+      return c.json(await listRuns(db, { job, tenant, key, state, cursor, limit: integer(query, 'limit') }))
+    },
+    async 'GET /v1/jobs/:job/runs/:run'(c, query) {
+      const { id } = await findRun(db, c, query)
+      return jsonText(c, (await readRunText(db, id)) ?? noRun())
+    },
+    async 'GET /v1/jobs/:job/runs/:run/steps'(c, query) {
+      const { id } = await findRun(db, c, query)
+      return jsonText(c, `{"steps":${await readStepsText(db, id, single(query, 'name'))}}`)
+    },
+    async 'POST /v1/jobs/:job/runs/:run/signal'(c, query) {
+      const { text } = await readBody(c.req.raw, dataLimits({}))
+      const { name } = parseBody(signalBody, toObject(text))
+      const { job, id } = await findRun(db, c, query)
+      const outcome = await signalRun(db, job, id, name, objectSlices(text, 'body').get('value') ?? 'null')
+      return outcome === 'unknown' ? noRun() : c.json({ outcome })
+    },
+    'POST /v1/jobs/:job/runs/:run/cancel': change(db, 'cancelled', cancelRun),
+    'POST /v1/jobs/:job/runs/:run/retry': change(db, 'retried', retryRun),
+    async 'POST /v1/jobs/:job/runs/:run/token'(c, query) {
+      const settings = await readOptionalObject(c.req.raw)
+      const issuer = { db, rootKey, clock: ports.clock, issuer: (c as Context<Granted>).get('subject')! }
+      return c.json(await issueRunToken(issuer, await findRun(db, c, query), settings), 201)
+    },
+    async 'GET /v1/run'(c) {
+      const { job, id, showError } = grantOf(c)!.token!.run!
+      const { state, result = null, progress, error, endedAt } = (await getRun(db, job, id)) ?? noRun()
+      const run: LiveRun = {
+        state,
+        result,
+        progress,
+        error: showError ? error : null,
+        endedAt: endedAt && endedAt.toISOString(),
+      }
+      return c.json(run)
+    },
+  }
+}
+
+function change(db: Db, done: string, act: typeof cancelRun): Handler<string> {
+  return async (c, query) => {
+    parseBody(nothing, await readOptionalObject(c.req.raw))
+    const { job, id } = await findRun(db, c, query)
+    return c.json({ [done]: await act(db, job, id) })
+  }
+}
+
+/** The run that a request is about. What follows uses its id, because a dedupe key may move on to another tenant's run. */
+async function findRun(db: Db, { req }: Context, query: URLSearchParams): Promise<RunReference> {
+  const job = req.param('job') ?? ''
+  const [, id, dedupeKey = ''] = /^(?:(\d{1,15})|key:(.+))$/s.exec(req.param('run') ?? '') ?? []
+  if (id === undefined && dedupeKey === '')
+    throw invalidInput('run', 'must be an id, or "key:" and a dedupe key')
+  const tenant = single(query, 'tenant')
+  if (tenant !== undefined) assertTenant(tenant)
+  const run = (await locateRun(db, job, id === undefined ? { dedupeKey } : Number(id))) ?? noRun()
+  return tenant === undefined || tenant === run.tenant ? { job, id: run.id } : noRun()
+}
+
+function noRun(): never {
+  throw new MillraceError('NOT_FOUND', 'this job has no such run')
+}

@@ -1,0 +1,67 @@
+import { sql, type SQL } from 'drizzle-orm'
+import type { RunAddress } from '../../api/run.ts'
+import { isoText } from '../../db/iso-text.ts'
+import type { Db } from '../../db/port.ts'
+import { runQuery } from '../../db/run.ts'
+import { assertLabel } from '../../schema/labels.ts'
+import { runIdOf } from '../../steps/run-address.ts'
+import { jobOfRun, joinRun, listedRun } from './run-rows.ts'
+
+/** How much of a result or an error a list shows, so that a thousand steps fit into one response. */
+const listedSize = 500
+
+/** Finds a run, but no message of a plain queue. One statement. @throws INVALID_NAME, INVALID_INPUT */
+export async function locateRun(
+  db: Db,
+  job: string,
+  address: RunAddress,
+): Promise<{ id: number; tenant: string | null } | undefined> {
+  const [row] = await runQuery<{ id: string; tenant: string | null }>(
+    db,
+    sql`select f.id::text, r.tenant from ${runIdOf(db, job, address)} f (id) ${joinRun(db, sql`f.id`)}
+      where ${jobOfRun(db)} is not null`,
+  )
+  return row && { id: Number(row.id), tenant: row.tenant }
+}
+
+/** A run's `RunDetails` as JSON text, with its input as it was sent; undefined: it is gone. One statement. */
+export async function readRunText(db: Db, id: number): Promise<string | undefined> {
+  const parent = sql`(select s.run_id from ${db.tables.steps} s where s.child_id = ${id}::bigint limit 1)`
+  const [row] = await runQuery<{ run: string }>(
+    db,
+    sql`select to_json(l)::text as run from (
+        select ${listedRun(db)}, coalesce(m.data, r.data) as data, r.result, r.progress, ${reference(db, parent)} as parent
+        from (select) one ${joinRun(db, sql`${id}::bigint`)}) l
+      where l.id is not null`,
+  )
+  return row?.run
+}
+
+/**
+ * A run's `RunStep`s as JSON text, in the order in which they began. One statement.
+ *
+ * @param name only this one, in full
+ * @throws INVALID_INPUT
+ */
+export async function readStepsText(db: Db, id: number, name?: string): Promise<string> {
+  if (name !== undefined) assertLabel(name, 'name', 256)
+  const size = sql`${name === undefined ? listedSize : 2 ** 30}::integer`
+  const [row] = await runQuery<{ steps: string }>(
+    db,
+    sql`select coalesce(json_agg(l order by s.started_at, s.position, s.name), '[]')::text as steps
+      from ${db.tables.steps} s, lateral (
+        select s.name, s.kind, s.state, s.attempts, case when s.bytes <= ${size} then s.result end as result,
+          left(s.error, ${size}) as error, greatest(s.bytes, length(s.error)) > ${size} as shortened,
+          ${reference(db, sql`s.child_id`)} as child, ${isoText(sql`s.started_at`)} as "startedAt",
+          ${isoText(sql`s.due_at`)} as "dueAt", ${isoText(sql`s.ended_at`)} as "endedAt") l
+      where s.run_id = ${id}::bigint ${name === undefined ? sql`` : sql`and s.name = ${name}::text`}`,
+  )
+  return row!.steps
+}
+
+/** An SQL expression for the `RunReference` of an id; null if there is no such run. */
+export function reference(db: Db, id: SQL): SQL {
+  return sql`(select to_json(n) from (
+      select ${jobOfRun(db)} as job, wanted.id from (select ${id} as id) wanted ${joinRun(db, sql`wanted.id`)}) n
+    where n.job is not null)`
+}

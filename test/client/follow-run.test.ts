@@ -1,0 +1,60 @@
+import { afterEach, beforeEach, expect, it, vi } from 'vitest'
+import { followRun } from '../../src/client/live.ts'
+
+const fetch = vi.fn<typeof globalThis.fetch>()
+const options = { url: '/millrace', token: 't', onChange: vi.fn<() => void>(), onError: vi.fn<() => void>() }
+const waiting = { state: 'waiting', endedAt: null }
+const ended = { state: 'succeeded', endedAt: '2030-01-01T00:00:00.000Z' }
+
+beforeEach(() => {
+  vi.useFakeTimers()
+  vi.stubGlobal('fetch', fetch)
+  for (const mock of [fetch, options.onChange, options.onError]) mock.mockReset()
+})
+afterEach(() => {
+  vi.useRealTimers()
+  vi.unstubAllGlobals()
+})
+
+/** Answers with these runs, statuses or errors. The last one is repeated. */
+function answer(...script: (object | number)[]): void {
+  fetch.mockImplementation(async () => {
+    const next = script.length > 1 ? script.shift() : script[0]
+    if (next instanceof Error) throw next
+    return Response.json(next, { status: typeof next === 'number' ? next : 200 })
+  })
+}
+
+it('reports each change once, outlasts an outage and an expired token, and stops at the end', async () => {
+  answer(waiting, new Error('offline'), 503, waiting, 401, ended)
+  const tokens = ['first', 'second']
+  followRun({ ...options, token: async () => tokens.shift()! })
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(options.onChange.mock.calls).toEqual([[waiting], [ended]])
+  expect(fetch.mock.calls.slice(5)).toMatchObject([
+    ['/millrace/v1/run', { headers: { authorization: 'Bearer second' } }],
+  ])
+})
+
+it.each([401, 404])('gives up on a lasting %i, and says so', async (status) => {
+  answer(waiting, status)
+  followRun(options)
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(options.onError).toHaveBeenCalledOnce()
+  expect(vi.getTimerCount()).toBe(0)
+})
+
+it('sends nothing while the tab is hidden, slows down while the run waits, and can be stopped', async () => {
+  answer(waiting)
+  vi.stubGlobal('document', { hidden: true })
+  const stop = followRun(options)
+  await vi.advanceTimersByTimeAsync(5_000)
+  expect(fetch).not.toHaveBeenCalled()
+  vi.stubGlobal('document', { hidden: false })
+  await vi.advanceTimersByTimeAsync(60_000)
+  fetch.mockClear()
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(fetch).toHaveBeenCalledTimes(6)
+  stop()
+  expect(vi.getTimerCount()).toBe(0)
+})

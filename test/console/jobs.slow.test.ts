@@ -1,0 +1,73 @@
+import { afterAll, describe, expect, it } from 'vitest'
+import { startOrderJobs, type OrderJobs } from '../http/support/order-jobs.ts'
+import { button, expectAccessible, expectClean, hasBrowser, timeout } from './support/browser.ts'
+import { useConsole, type TestConsole } from './support/console.ts'
+
+let site: TestConsole
+let jobs: OrderJobs
+
+describe.skipIf(!hasBrowser)('jobs in the console', { timeout }, () => {
+  useConsole(async (started) => {
+    site = started
+    jobs = await startOrderJobs(site.world.url, site.rootKey)
+  })
+  afterAll(() => jobs.close())
+
+  it('leads from the overview to the step that failed, and retries from there', async () => {
+    const id = await jobs.failed({ dedupeKey: 'o-1' })
+    const page = await site.open('/')
+    await page.getByRole('link', { name: 'Job order' }).click()
+    expect(await page.getByLabel('Runs by state').locator('[aria-current]').textContent()).toBe('Failed 1')
+    await page.getByRole('link', { name: 'o-1' }).click()
+    const steps = page.getByRole('region', { name: 'Steps' })
+    expect(await steps.innerText()).toMatch(
+      /quote[^]*bill[^]*approval[^]*ship[^]*2 attempts[^]*the carrier is down/,
+    )
+    await steps.getByText('quote').click()
+    await steps.getByText('Small print.').waitFor()
+    await steps.getByText('bill').click()
+    await steps.getByRole('link', { name: 'of invoice' }).click()
+    await page.getByRole('link', { name: `order ${id}` }).click()
+    jobs.broken.delete(id)
+    await button(page, 'Retry from the failed step').click()
+    await page.getByRole('region', { name: 'Result' }).getByText('true').waitFor()
+    expectClean(page)
+  })
+
+  it('finds runs by tenant and id, approves one and cancels another', async () => {
+    const approved = await jobs.waiting({ tenant: 'acme', key: 'o-2' })
+    const cancelled = await jobs.waiting({ key: 'o-3' })
+    const page = await site.open('/jobs/order')
+    await page.getByRole('link', { name: 'o-3' }).waitFor()
+    await page.getByLabel('Tenant').fill('acme')
+    await button(page, 'Find').click()
+    await page.getByRole('link', { name: 'o-3' }).waitFor({ state: 'detached' })
+    await page.getByRole('link', { name: 'o-2' }).click()
+    await button(page, 'Send a signal').click()
+    await page.getByLabel('Value').fill('{"by":')
+    await button(page, 'Send').click()
+    await page.getByText(/^Is not valid JSON/).waitFor()
+    await expectAccessible(page)
+    await page.getByLabel('Value').fill('{"by": "ada"}')
+    await button(page, 'Send').click()
+    await expect.poll(() => jobs.order.get(approved)).toMatchObject({ result: { by: 'ada' } })
+    await page.getByRole('link', { name: 'order', exact: true }).click()
+    await page.getByLabel('Run id').fill(String(cancelled))
+    await button(page, 'Find').click()
+    await button(page, 'Cancel run').click()
+    await button(page, 'End the run').click()
+    await page.getByText('Stopped').waitFor()
+    await jobs.reaches(cancelled, 'cancelled')
+    expectClean(page)
+  })
+
+  it('says when nobody handles a job', async () => {
+    await site.world.sql(
+      `update millrace.jobs set retired_at = now() where declaration ->> 'name' = 'invoice'`,
+    )
+    const page = await site.open('/jobs')
+    await page.getByRole('row').filter({ hasText: 'Nobody handles this job' }).getByRole('link').click()
+    expect(await page.getByRole('alert').innerText()).toContain('No current deployment declares it')
+    expectClean(page)
+  })
+})

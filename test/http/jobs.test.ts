@@ -1,0 +1,179 @@
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import type { RunFilter } from '../../src/api/job.ts'
+import type { Client } from '../../src/client/client.ts'
+import type { JobClient } from '../../src/client/jobs.ts'
+import { followRun, type LiveRun } from '../../src/client/live.ts'
+import { envOf, run, type CommandResult } from '../cli/support/run.ts'
+import { startApiServer, type ApiServer } from '../support/api-server.ts'
+import { checkedClient } from './support/checked-client.ts'
+import { startOrderJobs, type OrderJobs } from './support/order-jobs.ts'
+
+let server: ApiServer
+let jobs: OrderJobs
+let client: Client
+let order: JobClient
+const notFound = { code: 'NOT_FOUND' }
+
+beforeAll(async () => {
+  server = await startApiServer()
+  jobs = await startOrderJobs(server.databaseUrl, server.rootKey)
+  client = checkedClient(server.db)
+  order = client.job('order')
+})
+afterAll(async () => {
+  await jobs.close()
+  await server.close()
+})
+
+/** Follows `next` through pages of one run. */
+async function idsOf(filter: RunFilter): Promise<number[]> {
+  const { runs, next } = await client.runs({ job: 'order', limit: 1, ...filter })
+  return [...runs.map(({ id }) => id), ...(next === null ? [] : await idsOf({ ...filter, cursor: next }))]
+}
+
+it('counts runs, and finds them by state, key, dedupe key, tenant and id', async () => {
+  const failed = await jobs.failed({ tenant: 'acme', key: 'k' })
+  const waiting = await jobs.waiting({ tenant: 'acme', dedupeKey: 'k' })
+  const { id: queued } = await client.queue('order').send({ data: 1, key: 'k', delayMs: 3_600_000 })
+  const { id: message } = await client.queue('plain').send({ data: 1 })
+  expect((await client.jobs()).jobs).toMatchObject([
+    { name: 'invoice', handled: true, recent: { succeeded: 2, failed: 0, medianMs: expect.any(Number) } },
+    {
+      name: 'order',
+      queued: 1,
+      running: 0,
+      waiting: 1,
+      failed: 1,
+      capped: false,
+      recent: { failed: 1, medianMs: null },
+    },
+  ])
+  for (const filter of [{}, { key: 'k' }]) expect(await idsOf(filter)).toEqual([queued, waiting, failed])
+  for (const [state, id] of Object.entries({ failed, waiting, queued }))
+    expect(await idsOf({ state } as RunFilter)).toEqual([id])
+  expect(await idsOf({ tenant: 'acme' })).toEqual([waiting, failed])
+  expect(await idsOf({ tenant: 'acme', key: 'k', state: 'failed' })).toEqual([failed])
+  expect(await idsOf({ tenant: 'acme', job: undefined })).toHaveLength(4)
+  expect((await client.search('k')).runs).toEqual([{ job: 'order', id: waiting }])
+  expect((await client.search(String(queued))).runs).toEqual([{ job: 'order', id: queued }])
+  expect((await client.search(String(message))).runs).toEqual([])
+  await expect(client.runs({ job: 'plain' })).rejects.toMatchObject(notFound)
+  await expect(client.job('plain').cancel(message)).rejects.toMatchObject(notFound)
+})
+
+it('shows the steps of a failed run, long results on request, and retries it from the failed step', async () => {
+  const id = await jobs.failed()
+  expect(await order.get(id)).toMatchObject({
+    dataText: '{"total":42}',
+    error: expect.stringContaining('carrier'),
+  })
+  const steps = await order.steps(id)
+  expect(steps).toMatchObject([
+    { name: 'quote', result: null, shortened: true },
+    { name: 'bill', result: { number: 'INV-1' }, child: { job: 'invoice' } },
+    { name: 'approval', result: true, shortened: false },
+    { name: 'ship', state: 'failed', attempts: 2 },
+  ])
+  expect(await order.steps(id, { name: 'quote' })).toMatchObject([
+    { result: { terms: expect.any(String) }, shortened: false },
+  ])
+  expect(await client.job('invoice').get(steps[1]!.child!.id)).toMatchObject({ parent: { job: 'order', id } })
+  jobs.broken.delete(id)
+  expect([await order.retry(id), await order.retry(id)]).toEqual([true, false])
+  await jobs.reaches(id, 'succeeded')
+  expect((await order.steps(id)).slice(0, 3)).toEqual(steps.slice(0, 3))
+})
+
+it('a step that waits for its retry shows its error in lists and on the overview', async () => {
+  const id = await jobs.waiting({ key: 'slow', backoff: { baseMs: 3_600_000 } })
+  jobs.broken.add(id)
+  await order.signal(id, 'approval')
+  const error = expect.stringContaining('carrier')
+  await expect
+    .poll(() => client.runs({ job: 'order', key: 'slow' }))
+    .toMatchObject({ runs: [{ state: 'waiting', error }] })
+  expect((await client.overview()).failingQueues).toMatchObject([
+    { isJob: true, failure: { error, nextAttemptAt: expect.any(String) } },
+  ])
+})
+
+it("signals by any dedupe key, and doesn't reach the run through another job or tenant", async () => {
+  const address = { dedupeKey: '../7 ü?%41' }
+  const id = await jobs.waiting({ ...address, tenant: 'acme' })
+  for (const action of ['get', 'steps', 'cancel', 'retry', 'token'] as const) {
+    await expect(order[action](id, { tenant: 'globex' })).rejects.toMatchObject(notFound)
+    await expect(client.job('invoice')[action](id)).rejects.toMatchObject(notFound)
+  }
+  await expect(order.signal(id, 'approval', 1, { tenant: 'globex' })).rejects.toMatchObject(notFound)
+  expect(await order.signal(address, 'approval', { by: 'ada' }, { tenant: 'acme' })).toBe('accepted')
+  await expect.poll(() => order.get(address)).toMatchObject({ id, result: { by: 'ada' } })
+  expect([await order.signal(id, 'other'), await order.cancel(id)]).toEqual(['ended', false])
+})
+
+it.each<[string, () => Promise<unknown>]>([
+  ['job', () => client.runs({})],
+  ['tenant', () => client.runs({ job: 'order', tenant: '' })],
+  ['state', () => client.runs({ job: 'order', state: 'dead' as never })],
+  ['cursor', () => client.runs({ job: 'order', cursor: '7' })],
+  ['run', () => order.get(1.5)],
+  ['run', () => order.get({} as never)],
+  ['tenant', () => order.get(1, { tenant: undefined })],
+  ['tenantId', () => order.cancel(1, { tenantId: 'acme' } as object)],
+  ['expiresInSeconds', () => jobs.order.token(1, { expiresInSeconds: 1 })],
+])('refuses a wrong %s', (field, call) =>
+  expect(call()).rejects.toMatchObject({ code: 'INVALID_INPUT', details: { field } }),
+)
+
+describe("a run's token", () => {
+  const read = (token: string): Promise<Response> =>
+    fetch(`${server.url}/v1/run`, { headers: { authorization: `Bearer ${token}` } })
+
+  it('lets a page follow the run to its result', async () => {
+    const id = await jobs.waiting({ dedupeKey: 'followed' })
+    const { token } = await jobs.order.token({ dedupeKey: 'followed' })
+    const seen: LiveRun[] = []
+    followRun({ url: server.url, token, onChange: (changed) => void seen.push(changed) })
+    await expect
+      .poll(() => seen)
+      .toEqual([{ state: 'waiting', progress: 'billed', result: null, error: null, endedAt: null }])
+    await order.signal(id, 'approval', 7)
+    await expect.poll(() => seen.at(-1)).toMatchObject({ state: 'succeeded', result: 7 })
+  })
+
+  it('hides the error unless asked, is no token for events, and ends with the tenant', async () => {
+    const id = await jobs.failed({ tenant: 'leaving' })
+    const [plain, telling] = await Promise.all([
+      jobs.order.token(id),
+      jobs.order.token(id, { showError: true }),
+    ])
+    expect(await (await read(plain.token)).json()).toMatchObject({ state: 'failed', error: null })
+    expect(await (await read(telling.token)).text()).toContain('carrier')
+    expect((await read(plain.token.replace('mr_run_', 'mr_token_'))).status).toBe(401)
+    await expect.poll(() => client.tenants.erase('leaving')).toMatchObject({ done: true })
+    expect((await read(plain.token)).status).toBe(404)
+  })
+})
+
+it('millrace jobs lists, shows, signals, retries and cancels, and fails if nothing happened', async () => {
+  const cli = (line: string): Promise<CommandResult> =>
+    run(['jobs', ...line.split(' ')], { env: envOf(server) })
+  const failed = await jobs.failed({ tenant: 'cli' })
+  await jobs.waiting({ dedupeKey: 'cli' })
+  const lines: [string, number, RegExp][] = [
+    ['list', 0, /order +active/],
+    ['runs --tenant cli --state failed', 0, /order +failed +cli.*carrier/],
+    [`steps order ${failed}`, 0, /ship +run +failed +2/],
+    [`retry order ${failed}`, 0, /continues/],
+    ['retry order key:cli', 1, /has not failed/],
+    ['signal order key:cli note {"a":1}', 0, /sent the signal note/],
+    ['signal order key:cli note', 1, /already has a signal/],
+    ['cancel order key:cli', 0, /cancelled/],
+    ['cancel order key:cli', 1, /already ended/],
+    ['get order key:cli --json', 0, /"state":"cancelled"/],
+    ['get order cli', 2, /must be an id/],
+  ]
+  for (const [line, status, text] of lines) {
+    const { code, out, err } = await cli(line)
+    expect([line, code, out + err]).toEqual([line, status, expect.stringMatching(text)])
+  }
+})

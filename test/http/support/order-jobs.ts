@@ -1,0 +1,87 @@
+import { expect } from 'vitest'
+import type { RunState } from '../../../src/api/run.ts'
+import { defineApp } from '../../../src/app/node-app.ts'
+import { createRuns, type Runs } from '../../../src/app/runs.ts'
+import { runtimeOf } from '../../../src/app/runtime.ts'
+import { createDeployment } from '../../../src/jobs/deployment.ts'
+import { startDelivery } from '../../../src/node/start-delivery.ts'
+import { startJobs } from '../../../src/node/start-jobs.ts'
+import { silentLog } from '../../../src/ports/system-ports.ts'
+import type { NewMessage } from '../../../src/queues/message.ts'
+import { tenantHeader } from '../../../src/queues/run-headers.ts'
+import type { RunContext } from '../../../src/steps/job-code.ts'
+import { createRunHandler } from '../../../src/steps/run-handler.ts'
+import { callable } from '../../../src/steps/step.ts'
+
+type RunOptions = Omit<NewMessage, 'dataText'> & { tenant?: string }
+
+/** A worker whose job `order` quotes, calls the job `invoice`, waits for an `approval`, and ships. */
+export interface OrderJobs {
+  order: Runs
+  /** The runs whose last step fails. */
+  broken: Set<number>
+  /** Starts a run, and returns its id when it waits for the approval. */
+  waiting(options?: RunOptions): Promise<number>
+  /** The same, but the run is approved and then fails. */
+  failed(options?: RunOptions): Promise<number>
+  reaches(id: number, state: RunState): Promise<void>
+  close(): Promise<void>
+}
+
+async function runOrder({ message, step, progress }: RunContext, broken: Set<number>): Promise<unknown> {
+  await step.run('quote', () => ({ terms: 'Small print. '.repeat(50) }))
+  await step.call('bill', { name: 'invoice', [callable]: { message: () => ({ dataText: 'null' }) } }, null)
+  progress('billed')
+  const approval = await step.waitFor('approval', { timeoutMs: 86_400_000 })
+  await step.run('ship', () =>
+    broken.has(message.id) ? Promise.reject(new Error('the carrier is down')) : null,
+  )
+  return approval?.value
+}
+
+export async function startOrderJobs(databaseUrl: string, rootKey: string): Promise<OrderJobs> {
+  const app = defineApp({ log: silentLog })
+  const env = { DATABASE_URL: databaseUrl, MILLRACE_ROOT_KEY: rootKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
+  runtimeOf(app).setHost(() => ({ env }))
+  const broken = new Set<number>()
+  const { store, ports, settings } = runtimeOf(app).open()
+  const { db, transaction, batch } = store
+  const delivery = startDelivery({ db, ports, settings, sealer: null })
+  const code = { invoice: () => ({ number: 'INV-1' }), order: (run: RunContext) => runOrder(run, broken) }
+  const jobs = Object.entries(code).map(([name, run]) => ({
+    name,
+    handler: createRunHandler({ name, ports, transaction, batch, run }),
+  }))
+  const deployment = await createDeployment({ jobs, streams: [], ports, env })
+  const running = await startJobs({ db, notifier: delivery.notifier, ports, deployment })
+  const order = createRuns(runtimeOf(app), 'order')
+  const reaches: OrderJobs['reaches'] = (id, state) =>
+    expect.poll(() => order.get(id)).toMatchObject({ state, progress: 'billed' })
+  const waiting: OrderJobs['waiting'] = async ({ tenant, ...options } = {}) => {
+    const headers = tenant === undefined ? undefined : { [tenantHeader]: tenant }
+    const { id } = await store
+      .queue('order')
+      .send({ data: { total: 42 }, maxAttempts: 2, backoff: { baseMs: 1 }, headers, ...options })
+    await reaches(id, 'waiting')
+    return id
+  }
+  const failed: OrderJobs['failed'] = async (options) => {
+    const id = await waiting(options)
+    broken.add(id)
+    await order.signal(id, 'approval', true)
+    await reaches(id, 'failed')
+    return id
+  }
+  return {
+    order,
+    broken,
+    waiting,
+    failed,
+    reaches,
+    close: () =>
+      running
+        .stop()
+        .then(() => delivery.stop({ withinMs: 1_000 }))
+        .then(() => app.close()),
+  }
+}
