@@ -127,16 +127,20 @@ export class JobRunner {
         this.#longestMs.set(job, Math.max(this.#longestMs.get(job) ?? 0, clock.now() - stepAt))
         stepAt = clock.now()
       }
-      const mayContinue = (stepMs = job.timeoutMs): boolean => {
+      const mayContinue = (stepMs = job.timeoutMs, mayBeCutOff = true): boolean => {
         endStep()
         if (!this.#renews && stepAt - startedAt >= stepsWithinMs) return false
-        if (!this.#admit(job, message, stepMs && Math.min(stepMs, job.timeoutMs ?? Infinity))) return false
+        if (!this.#admit(job, message, stepMs && Math.min(stepMs, job.timeoutMs ?? Infinity), mayBeCutOff))
+          return false
         if (job.timeoutMs !== undefined) Object.assign(limit!, this.#limit(queue))
         return true
       }
       this.attempts++
       try {
-        return await job.handler(message, new AttemptContext(context, this.#db, mayContinue))
+        return await job.handler(
+          message,
+          new AttemptContext(context, this.#db, mayContinue, this.#options.capacity.allowance),
+        )
       } finally {
         endStep()
         if (this.#options.relief !== 'queue') this.#tried.add(message.id)
@@ -145,11 +149,16 @@ export class JobRunner {
   }
 
   /** Whether an attempt or a step may start. If so, its subrequests are set aside, because nobody can count them. */
-  #admit(job: LocalJob, { id, attempt, maxAttempts }: ClaimedMessage, timeoutMs = job.timeoutMs): boolean {
+  #admit(
+    job: LocalJob,
+    { id, attempt, maxAttempts }: ClaimedMessage,
+    timeoutMs = job.timeoutMs,
+    isRepeatable = true,
+  ): boolean {
     const { allowance, time } = this.#options.capacity
     const subrequests = this.#subrequestsOf(job)
     if (allowance.spare < subrequests) return false
-    const mayBeCutOff = attempt < maxAttempts && (attempt === 1 || this.#tried.has(id))
+    const mayBeCutOff = isRepeatable && attempt < maxAttempts && (attempt === 1 || this.#tried.has(id))
     if (!this.#hasTime(job, timeoutMs, mayBeCutOff)) {
       this.#closed.add(job)
       return false

@@ -12,8 +12,11 @@ export interface JobContext extends HandlerContext {
    * `timeoutMs` starts again. False: give the message back, so that the run continues elsewhere.
    *
    * @param timeoutMs the step's own
+   * @param mayBeCutOff false: the step can't spare an attempt
    */
-  mayContinue(timeoutMs?: number): boolean
+  mayContinue(timeoutMs?: number, mayBeCutOff?: boolean): boolean
+  /** How many requests are left for statements that aren't necessary. Undefined: nobody counts them. */
+  requests?: { readonly spare: number } | undefined
 }
 
 /** A job whose handler is in this process. */
@@ -30,9 +33,16 @@ export function handlersOf({ localConcurrency, concurrency }: JobDeclaration): n
 export class AttemptContext implements JobContext {
   readonly db: Db
   readonly mayContinue: JobContext['mayContinue']
+  readonly requests: JobContext['requests']
   readonly #worker: HandlerContext
 
-  constructor(worker: HandlerContext, db: Db, mayContinue: JobContext['mayContinue']) {
+  constructor(
+    worker: HandlerContext,
+    db: Db,
+    mayContinue: JobContext['mayContinue'],
+    requests?: JobContext['requests'],
+  ) {
+    this.requests = requests
     this.#worker = worker
     this.db = db
     this.mayContinue = mayContinue

@@ -195,10 +195,18 @@ export class Execution {
         this.#work(step, plan, entry.attempts + 1)
       else if (entry.position === null) this.#watch(entry)
     } else if ('wait' in plan) void this.#track(step, undefined, () => beginWait(this.#stage, step, plan))
-    // it may undo earlier steps, so a retry of the run has to know of it even after a crash (R7)
-    else if (seen >= this.#seenFailure && this.#seenFailure > journal.seen)
-      journal.write({ name, kind, seen, state: 'pending', attempts: 0 })
+    else if (this.#needsNotice(step)) journal.write({ name, kind, seen, state: 'pending', attempts: 0 })
     else this.#work(step, plan, 1)
+  }
+
+  /**
+   * Whether a step is saved before it starts. After a failure, it may undo earlier steps, so a retry of the run has to know
+   * of it even after a crash (R7). After a long pause, the run may have been cancelled, or have continued elsewhere (R1).
+   */
+  #needsNotice({ seen }: Open): boolean {
+    return (
+      (seen >= this.#seenFailure && this.#seenFailure > this.#journal.seen) || this.#journal.isLeaseInDoubt
+    )
   }
 
   /** A step can become due while others run. The database's clock decides. */
@@ -210,8 +218,10 @@ export class Execution {
 
   #work(step: Open, plan: WorkPlan, number: number): void {
     const { host, message } = this.#parts
+    const { timeoutMs, maxAttempts = message.maxAttempts } = plan.options
     // the first one always starts, or the run would never get further
-    this.#isYielding ||= host.signal.aborted || (this.#hasWorked && !host.mayContinue(plan.options.timeoutMs))
+    this.#isYielding ||=
+      host.signal.aborted || (this.#hasWorked && !host.mayContinue(timeoutMs, number < maxAttempts))
     if (this.#isYielding) return
     this.#hasWorked = true
     const attempt = new StepAttempt(message, step.name, number)
@@ -229,8 +239,10 @@ export class Execution {
 
   #isProgressDue(): boolean {
     if (!this.#journal.hasProgress) return false
+    if (this.#ending !== undefined && this.#busy.size === 0) return true
+    if (this.#parts.host.requests?.spare === 0) return false
     const now = this.#parts.ports.clock.now()
-    const isDue = now >= this.#progressAt || (this.#ending !== undefined && this.#busy.size === 0)
+    const isDue = now >= this.#progressAt
     if (isDue) this.#progressAt = now + progressMs
     else this.#alarm.ring(this.#progressAt - now)
     return isDue

@@ -39,5 +39,7 @@ export interface RunHost {
   readonly db: Db
   readonly signal: AbortSignal
   /** Whether another step, with this timeout of its own, may start. If not, the run continues elsewhere. */
-  mayContinue(timeoutMs?: number): boolean
+  mayContinue(timeoutMs: number | undefined, mayBeCutOff: boolean): boolean
+  /** Without spare ones, progress waits for the next step or the end. */
+  readonly requests?: { readonly spare: number } | undefined
 }

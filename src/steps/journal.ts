@@ -63,9 +63,12 @@ export class Journal {
   #hasSaved = false
   #known = 0
   #last = 0
+  /** When the last statement was made, which renews the lease. */
+  #askedAt: number
 
   constructor(parts: JournalParts) {
     this.#parts = parts
+    this.#askedAt = parts.startedAt
   }
 
   /** The lease is held, and no page of steps is missing. */
@@ -76,6 +79,10 @@ export class Journal {
   /** Something has to be sent that can't be part of parking. */
   get isUrgent(): boolean {
     return this.#loads || this.#known < this.#last || this.#writes.some(({ state }) => state !== 'waiting')
+  }
+
+  get isLeaseInDoubt(): boolean {
+    return this.#parts.ports.clock.now() - this.#askedAt > this.#parts.message.leaseMs / 2
   }
 
   get hasWrites(): boolean {
@@ -192,7 +199,8 @@ export class Journal {
   #requestFor(steps: StepWrite[]): SaveRequest {
     const { message, ports, startedAt } = this.#parts
     const { id, lease, leaseMs } = message
-    const ageMs = this.#hasSaved ? undefined : Math.round(ports.clock.now() - startedAt)
+    this.#askedAt = ports.clock.now()
+    const ageMs = this.#hasSaved ? undefined : Math.round(this.#askedAt - startedAt)
     const advances = steps.some(({ state }) => state !== 'pending')
     return { run: { id, lease, leaseMs, known: this.#known, ageMs, advances, waits: this.#hasWaits }, steps }
   }

@@ -19,7 +19,8 @@ import { startJobs } from '../../src/node/start-jobs.ts'
 import { readSettings } from '../../src/settings/settings.ts'
 import { purgeLocks } from '../../src/locks/purge-locks.ts'
 import { tryAcquireLock } from '../../src/locks/try-acquire.ts'
-import { claimMessages } from '../../src/queues/claim-messages.ts'
+import { ackAndLease, claimMessages } from '../../src/queues/claim-messages.ts'
+import { attachResult } from '../../src/queues/run-result.ts'
 import { sendMessages } from '../../src/queues/send-messages.ts'
 import { ackMessages } from '../../src/queues/settle-messages.ts'
 import { sweepQueues } from '../../src/queues/sweep-queues.ts'
@@ -39,6 +40,7 @@ import { createWebhook } from '../../src/webhooks/registry/create-webhook.ts'
 import { createNodeSender } from '../../src/webhooks/sending/node-sender.ts'
 import { createNodeSigner } from '../../src/webhooks/signing/node-sign.ts'
 import { describeOnEveryDriver } from '../contract/drivers.ts'
+import { ManualJob } from '../steps/support/manual-job.ts'
 import { startReceiver } from '../support/receiver.ts'
 import { createSealer } from '../../src/webhooks/sealing/seal.ts'
 import { httpSuite } from '../http/suite/http-suite.ts'
@@ -102,6 +104,25 @@ it('the jobs of an app run into no trap', async () => {
   await retireDeployment(db, (await listDeployments(db, 1))[0]!.id)
   expect(await declaredJobs(db)).toMatchObject([{ text: '0 jobs declared; nobody handles job any more' }])
   expect(warn.mock.calls).toEqual([])
+  await db.close()
+  await database.drop()
+})
+
+it('runs and their steps run into no trap', async () => {
+  const database = await createTrappedDatabase()
+  const db = createNodePostgresDb({ url: database.url })
+  const job = await ManualJob.create(db, ({ step }) => step.waitFor('go'))
+  const { id } = await job.start({ key: 'k' })
+  expect(await job.queue.update(id, { data: 1 })).toBe(false)
+  await job.signal(id, 'go')
+  const done = await job.claim()
+  attachResult(done[0]!, { text: '1', durationMs: 1 })
+  await ackAndLease(db, job.name, done, { limit: 1 })
+  expect([await job.get(id), await job.cancel(id), await job.retry(id)]).toMatchObject([
+    { result: 1 },
+    false,
+    false,
+  ])
   await db.close()
   await database.drop()
 })

@@ -2,6 +2,7 @@ import { context, SpanKind, trace, TraceFlags, type Context, type Span } from '@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createMillrace, type Millrace } from '../../src/millrace.ts'
+import { broken, ManualJob } from '../steps/support/manual-job.ts'
 import { createWorld, type World } from './support/world.ts'
 
 const traceparent = '00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01'
@@ -116,6 +117,20 @@ describe('with OpenTelemetry', () => {
     expect(new Set(spans.map(({ traceId }) => traceId)).size).toBe(1)
     expect(spans.map(({ problem }) => problem !== undefined)).toEqual([false, false, true, false])
     expect(second!.headers.traceparent).toBe(`00-${spans[0]!.traceId}-${spans[3]!.id}-01`)
+  })
+
+  it('a run has a span for each attempt of a step and each wait, but none for what it replays', async () => {
+    const spans = setUpTelemetry()
+    const job = await ManualJob.create(world.db, async ({ step }) => {
+      await step.run('charge', ({ attempt }) => attempt === 1 && broken(), { backoff: { baseMs: 0 } })
+      await step.sleep('rest', 0)
+    })
+    await job.start()
+    expect(spans.slice(1).map(({ name, parent, problem }) => [name, parent, problem])).toEqual([
+      ['step charge', spans[0]!.id, 'broken'],
+      ['step charge', spans[0]!.id, undefined],
+      ['step rest', spans[0]!.id, undefined],
+    ])
   })
 
   it('a queue worker goes on with the trace of the message, and so does what its handler writes', async () => {

@@ -6,6 +6,7 @@ import type { Step, StepContext } from '../../src/steps/step.ts'
 import { eventually } from '../contract/support/eventually.ts'
 import { spyOn } from '../queues/spied-db.ts'
 import { awkward } from '../support/awkward-throws.ts'
+import { createDrivenClock } from '../support/clock.ts'
 import { broken, createStop, day, useJobs } from './support/manual-job.ts'
 
 const { define, open } = useJobs()
@@ -91,6 +92,26 @@ describe('a run that continues', () => {
     expect([state, asked.mock.calls.length]).toEqual(['waiting', 1])
     await job.signal(id, 'later')
     expect(await job.resume(id)).toMatchObject({ result: { value: true } })
+  })
+
+  it('R1: starts no step in a process that was frozen for longer than its lease', async () => {
+    const [clock, frozen, second] = [createDrivenClock(), createStop(), vi.fn<() => unknown>()]
+    const job = await define(
+      async ({ step, message }) => {
+        await step.run('first', () => 1)
+        if (message.attempt === 1) await frozen.here()
+        await step.run('second', second)
+      },
+      { ports: { ...createSystemPorts(), clock } },
+    )
+    const id = await job.send()
+    const stale = job.work()
+    await frozen.reached
+    await clock.advance(day)
+    expect(await job.resume(id, day)).toMatchObject({ state: 'succeeded' })
+    frozen.goOn()
+    await stale
+    expect(second).toHaveBeenCalledOnce()
   })
 
   it('warns if a branch was suspended outside of a step', async () => {

@@ -11,6 +11,7 @@ export const setUp = `
   insert into millrace.queues (name, concurrency, key_concurrency, key_rate_limit, retain_finished_ms) values
     ('plain', null, null, null, null), ('ordered', null, null, null, 3600000), ('limited', 100, 5, null, null),
     ('paced', null, null, 1, null);
+  insert into millrace.queues (name, is_job, has_failure_hook) values ('steps', true, true);
   update millrace.queues set target_url = 'https://example.com', target_secret = 's', target_timeout_ms = 1000
     where name = 'limited';
   ${addWebhooks(`unnest('{zulu,all}'::text[])`)}
@@ -30,6 +31,13 @@ export function crowd(count: number): string {
         join millrace.queues q on q.name = k.queue, ${many};
     insert into millrace.dedupe_keys (queue_id, key, message_id, expires_at)
       select millrace.ensure_queue('plain'), n, n, ${later} from ${many};
+    insert into millrace.runs (id, queue_id, state, ended_at, tenant, key, dedupe_key)
+      select -n, millrace.ensure_queue('steps'), 'succeeded', now(), 'other', n, n from ${many};
+    insert into millrace.steps (run_id, name, kind, state, position, child_id, attempts, bytes, started_at, due_at)
+      select -n, p, 'call', 'waiting', nullif(p, 0), -n, 0, 0, now(), now() from ${many}, generate_series(0, 1) p;
+    insert into millrace.dead_letters (id, queue_id, priority, attempts, max_attempts, lease_ms, backoff_base_ms,
+        backoff_max_ms, backoff_factor, sent_at, data, died_at, reason)
+      select -n, millrace.ensure_queue('steps'), 0, 1, 1, 1, 1, 1, 2, now(), '1', now(), 'no' from ${many};
     insert into millrace.paces select millrace.ensure_queue('paced'), n, ${later} from ${many};
     insert into millrace.locks (name, fence, until) select n, n, ${later} from ${many};
     insert into millrace.schedules (name, target_kind, target, every_ms, catch_up, data, next_at)
@@ -49,7 +57,7 @@ export function crowd(count: number): string {
 
 /** Deletes everything that `setUp` and `crowd` have added. */
 export const clear =
-  'messages dedupe_keys paces queues locks schedules events publish_keys successes webhooks tenants'
+  'messages runs steps dead_letters dedupe_keys paces queues locks schedules events publish_keys successes webhooks tenants'
     .split(' ')
     .map((table) => `delete from millrace.${table};`)
     .join('')

@@ -11,12 +11,17 @@ import { createSystemPorts, silentLog } from '../../../src/ports/system-ports.ts
 import { claimMessages } from '../../../src/queues/claim-messages.ts'
 import type { NewMessage } from '../../../src/queues/message.ts'
 import { nextSweepInMs } from '../../../src/queues/next-sweep.ts'
+import { tenantHeader } from '../../../src/queues/run-headers.ts'
 import { sendMessages } from '../../../src/queues/send-messages.ts'
 import * as settle from '../../../src/queues/settle-messages.ts'
 import { sweepQueues } from '../../../src/queues/sweep-queues.ts'
 import { updateMessage } from '../../../src/queues/update-message.ts'
+import { validateMessage } from '../../../src/queues/validate-message.ts'
 import { putSchedule } from '../../../src/schedules/put-schedule.ts'
 import { tickSchedules } from '../../../src/schedules/tick-schedules.ts'
+import { cancelRun, signalRun } from '../../../src/steps/control-runs.ts'
+import { getRun } from '../../../src/steps/get-run.ts'
+import { saveSteps, type StepWrite, type Wait } from '../../../src/steps/save-steps.ts'
 import { publishEvents } from '../../../src/streams/publish-events.ts'
 import { readEvents } from '../../../src/streams/read-events.ts'
 import { claimWebhooks } from '../../../src/webhooks/engine/claim.ts'
@@ -31,6 +36,7 @@ export async function frequentStatements(db: Db, step: Step): Promise<void> {
   await messages(step, 'ordered', (n) => ({ key: n === 0 ? 'hot' : `k${n}` }))
   await messages(step, 'limited', () => ({ key: 'hot' }))
   await specialMessages(db, step)
+  await runs(db, step)
   await webhooks(db, step)
   await schedulesAndLocks(db, step)
 }
@@ -82,6 +88,40 @@ async function specialMessages(db: Db, step: Step): Promise<void> {
   await runQuery(db, sql`update millrace.dedupe_keys set expires_at = now() where key = 'd0'`)
   await step('sweep', (on) => sweepQueues(on))
   await step('next sweep', (on) => nextSweepInMs(on))
+}
+
+async function runs(db: Db, step: Step): Promise<void> {
+  const headers = { [tenantHeader]: 'zulu' }
+  await step('runs: send', (on) =>
+    send(on, 'steps', (n) => ({ headers, dedupeKey: `d${n}`, dedupeMode: 'untilDone' })),
+  )
+  const claim = async (limit: number) => (await claimMessages(db, 'steps', { limit })).messages
+  const claimed = await claim(4)
+  const save = (name: string, count: number, write: Pick<StepWrite, 'kind' | 'state'> & Wait, more = {}) => {
+    const run = { leaseMs: 600_000, known: 1, ageMs: 0, advances: true, waits: true, loads: true, ...more }
+    const steps = [{ name, seen: 0, attempts: 1, ...write }]
+    return step(`runs: ${name}`, (on) =>
+      saveSteps(
+        on,
+        claimed.slice(0, count).map(({ id, lease }) => ({ run: { id, lease, ...run }, steps })),
+      ),
+    )
+  }
+  await save('save', 4, { kind: 'run', state: 'succeeded' })
+  const message = validateMessage({ dataText: '1', priority: -2 })
+  expect(
+    await save('call', 2, { kind: 'call', state: 'waiting', job: 'steps', message }, { park: ['call'] }),
+  ).toMatchObject([{ lease: 'parked' }, { lease: 'parked' }])
+  const called = await claim(2)
+  await step('runs: signal', (on) => signalRun(on, 'steps', { dedupeKey: 'd0' }, 'go', '1'))
+  await step('runs: ack', (on) => settle.ackMessages(on, 'steps', [...called, claimed[2]!]))
+  await step('runs: fail', (on) => settle.failMessages(on, 'steps', [{ ...claimed[3]!, reason: 'no' }]))
+  await step('runs: get', (on) => getRun(on, 'steps', claimed[0]!.id))
+  await step('runs: get an unknown one', (on) => getRun(on, 'steps', { dedupeKey: 'absent' }))
+  await step('runs: cancel', (on) => cancelRun(on, 'steps', claimed[0]!.id))
+  await settle.ackMessages(db, 'steps', await claim(2))
+  await runQuery(db, sql`update millrace.runs set ended_at = '2000-01-01' where tenant = 'zulu'`)
+  expect(await step('runs: remove', (on) => sweepQueues(on))).toMatchObject({ removed: 5 })
 }
 
 async function webhooks(db: Db, step: Step): Promise<void> {

@@ -22,6 +22,11 @@ export interface DrivenTime {
 /** These run on other threads. */
 const cryptoCalls = ['importKey', 'sign', 'verify', 'digest', 'encrypt', 'decrypt', 'deriveBits'] as const
 
+/** Whether callbacks of `setImmediate` are waiting. */
+function hasTurns(): boolean {
+  return process.getActiveResourcesInfo().includes('Immediate')
+}
+
 export function createDrivenTime(): DrivenTime {
   const clock = createDrivenClock()
   const held = new Set<Promise<unknown>>()
@@ -38,7 +43,8 @@ export function createDrivenTime(): DrivenTime {
       await Promise.allSettled(held)
       await nextTurn()
       if (held.size === 0) for (const callback of callbacks) callback()
-    } while (held.size > 0)
+      // a run takes a turn of the event loop for each step
+    } while (held.size > 0 || hasTurns())
   }
   async function run(isMet: () => boolean, ms: number): Promise<void> {
     const endAt = clock.now() + ms
