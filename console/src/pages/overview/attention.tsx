@@ -10,7 +10,6 @@ import css from './overview.module.css'
 
 /** Webhooks and queues that a person has to look after: whose they are, and why they fail. */
 export function Attention({ overview: { failing, failingQueues } }: { overview: Overview }): ReactNode {
-  if (failing.length + failingQueues.length === 0) return null
   return (
     <Panel title="Needs attention">
       <ul className={css.rows}>

@@ -1,18 +1,24 @@
 import { useQuery } from '@tanstack/react-query'
 import { Link, Navigate } from '@tanstack/react-router'
+import { lazy, Suspense } from 'react'
 import { client, type Overview } from '../../api.ts'
 import { Figure, Figures } from '../../parts/figures.tsx'
 import { capped, span } from '../../parts/format.ts'
+import { fromServer } from '../../parts/from-server.ts'
 import { Page, Panel } from '../../parts/page.tsx'
-import { Answer } from '../../parts/states.tsx'
+import { Answer, Loading } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
 import { useNow, When } from '../../parts/when.tsx'
 import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { ActivityPanel } from './activity.tsx'
-import { Attention } from './attention.tsx'
 import { Disk } from './disk.tsx'
 import css from './overview.module.css'
-import { Stalls } from './stalls.tsx'
+
+// most visits need neither
+const Attention = lazy(async () => ({
+  default: (await fromServer(() => import('./attention.tsx'))).Attention,
+}))
+const Stalls = lazy(async () => ({ default: (await fromServer(() => import('./stalls.tsx'))).Stalls }))
 
 /** So many failing webhooks are named. */
 const mostNamed = 10
@@ -36,7 +42,13 @@ function WholeOverview() {
     return <Navigate to="/start" replace />
   return (
     <Page title="Overview">
-      <Answer query={overview}>{(data) => <Numbers overview={data} />}</Answer>
+      <Answer query={overview}>
+        {(data) => (
+          <Suspense fallback={<Loading />}>
+            <Numbers overview={data} />
+          </Suspense>
+        )}
+      </Answer>
     </Page>
   )
 }
@@ -72,7 +84,7 @@ function Numbers({ overview }: { overview: Overview }) {
   const all = webhooks.active + webhooks.paused + webhooks.disabled
   return (
     <>
-      <Stalls stalled={overview.stalled} />
+      {overview.stalled.oldest.length > 0 && <Stalls stalled={overview.stalled} />}
       <Figures>
         <Figure
           label={
@@ -113,7 +125,7 @@ function Numbers({ overview }: { overview: Overview }) {
           {capped(messages.ready)}
         </Figure>
       </Figures>
-      <Attention overview={overview} />
+      {failing.length + overview.failingQueues.length > 0 && <Attention overview={overview} />}
       <ActivityPanel />
       <div className={css.columns}>
         <div className={css.side}>

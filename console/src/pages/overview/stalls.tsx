@@ -12,7 +12,6 @@ type Stall = Overview['stalled']['oldest'][number]
 /** Work that is due and doesn't move, grouped by what to do about it. */
 export function Stalls({ stalled }: Pick<Overview, 'stalled'>): ReactNode {
   const { webhooks, queues, schedules, oldest } = stalled
-  if (oldest.length === 0) return null
   const more = webhooks + queues + schedules - oldest.length
   return (
     <Notice title="Work is due, but isn’t moving" tone="bad">
