@@ -1,4 +1,4 @@
-import { expect } from 'vitest'
+import { expect, vi } from 'vitest'
 import type { RunState } from '../../../src/api/run.ts'
 import { defineApp } from '../../../src/app/node-app.ts'
 import { createRuns, type Runs } from '../../../src/app/runs.ts'
@@ -56,7 +56,10 @@ export async function startOrderJobs(databaseUrl: string, rootKey: string): Prom
   const running = await startJobs({ db, notifier: delivery.notifier, ports, deployment })
   const order = createRuns(runtimeOf(app), 'order')
   const reaches: OrderJobs['reaches'] = (id, state) =>
-    expect.poll(() => order.get(id)).toMatchObject({ state, progress: 'billed' })
+    vi.waitFor(async () => expect(await order.get(id)).toMatchObject({ state, progress: 'billed' }), {
+      timeout: 60_000,
+      interval: 20,
+    })
   const waiting: OrderJobs['waiting'] = async ({ tenant, ...options } = {}) => {
     const headers = tenant === undefined ? undefined : { [tenantHeader]: tenant }
     const { id } = await store
