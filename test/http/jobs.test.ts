@@ -1,8 +1,13 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { RunFilter } from '../../src/api/job.ts'
-import type { Client } from '../../src/client/client.ts'
+import { createClient, type Client } from '../../src/client/client.ts'
 import type { JobClient } from '../../src/client/jobs.ts'
 import { followRun, type LiveRun } from '../../src/client/live.ts'
+import { createEdge } from '../../src/edge/create-edge.ts'
+import { createDeployment } from '../../src/jobs/deployment.ts'
+import { createMillrace } from '../../src/millrace.ts'
+import { createSystemPorts } from '../../src/ports/system-ports.ts'
+import { createRunHandler } from '../../src/steps/run-handler.ts'
 import { envOf, run, type CommandResult } from '../cli/support/run.ts'
 import { startApiServer, type ApiServer } from '../support/api-server.ts'
 import { checkedClient } from './support/checked-client.ts'
@@ -176,4 +181,41 @@ it('millrace jobs lists, shows, signals, retries and cancels, and fails if nothi
     const { code, out, err } = await cli(line)
     expect([line, code, out + err]).toEqual([line, status, expect.stringMatching(text)])
   }
+})
+
+it('N5: in a serverless app, a signal over HTTP continues the run, and its token shows the result', async () => {
+  const { db, url, rootKey: key } = server
+  const [name, ports] = ['serverless', createSystemPorts()]
+  const env = {
+    DATABASE_URL: server.databaseUrl,
+    MILLRACE_ROOT_KEY: key,
+    MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+  }
+  const { transaction, batch } = createMillrace({ db })
+  const handler = createRunHandler({ name, ports, transaction, batch, run: ({ step }) => step.waitFor('go') })
+  const deployment = await createDeployment({
+    name,
+    jobs: [{ name, handler, timeoutMs: 5_000 }],
+    streams: [],
+    ports,
+    env,
+  })
+  await deployment.sync(db)
+  const edge = createEdge(ports, { openDb: () => db, deployment: async () => deployment })
+  const invoke: typeof fetch = async (address, init) => {
+    const left: Promise<unknown>[] = []
+    const response = await edge.fetch(new Request(address, init), env, {
+      waitUntil: (work) => void left.push(work),
+    })
+    while (left.length > 0) await left.pop()
+    return response
+  }
+  const remote = createClient({ url, key, fetch: invoke })
+  const { id } = await remote.queue(name).send({ data: null })
+  const { token } = await remote.job(name).token(id)
+  const shown = async (): Promise<unknown> =>
+    (await invoke(`${url}/v1/run`, { headers: { authorization: `Bearer ${token}` } })).json()
+  expect(await shown()).toMatchObject({ state: 'waiting' })
+  await remote.job(name).signal(id, 'go', 7)
+  expect(await shown()).toMatchObject({ state: 'succeeded', result: { value: 7 } })
 })
