@@ -88,9 +88,10 @@ export class Execution {
   reach(name: string, planOf: () => Plan): Promise<unknown> {
     const promise = new StepPromise(this.#takeTurn)
     this.#warnIfParked()
-    if (this.#ending !== undefined && enclosingAttempt(this.#parts.message) === undefined) return promise
+    const outer = enclosingAttempt(this.#parts.message)
+    if (this.#ending !== undefined && outer === undefined) return promise
     try {
-      this.#assertNew(name)
+      this.#assertNew(name, outer)
       const plan = planOf()
       const traceparent = activeTraceparent() ?? validTraceparent(this.#parts.message.headers?.traceparent)
       const step: Open = {
@@ -107,6 +108,8 @@ export class Execution {
       this.#advance(step)
     } catch (error) {
       this.#fail(describeError(name).slice(0, runLimits.nameLength), error)
+      // the function of the outer step has to end, because it may hold a transaction
+      if (outer !== undefined) promise.fail(error)
     }
     this.#takeTurn()
     return promise
@@ -125,8 +128,7 @@ export class Execution {
     this.#turn()
   }
 
-  #assertNew(name: string): void {
-    const outer = enclosingAttempt(this.#parts.message)
+  #assertNew(name: string, outer: StepAttempt | undefined): void {
     if (outer !== undefined) {
       const error = invalidInput('steps', `cannot be nested, and this one is inside "${outer.name}"`)
       for (const [step, attempt] of this.#busy) step.isRefused ||= attempt === outer

@@ -126,9 +126,11 @@ function planTransaction(own: TransactionSource, given: unknown[]): WorkPlan {
     options: checked(work, options),
     // the checkpoint comes last, because its lock keeps the lease from being renewed
     work: (context, checkpoint) =>
-      inTransactionOf(source, async (tx) =>
-        checkpoint(tx, await context.unlessCutOff(() => work(tx, context))),
-      ),
+      inTransactionOf(source, async (tx) => {
+        const call = (): unknown => work(tx, context)
+        // Only our own `tx` refuses statements after its rollback. With another, they would commit by themselves (R2).
+        return checkpoint(tx, await (source === own ? context.unlessCutOff(call) : call()))
+      }),
   }
 }
 

@@ -1,5 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { describe, expect, it, vi } from 'vitest'
+import type { TxOption } from '../../src/db/port.ts'
 import { createSystemPorts, silentLog } from '../../src/ports/system-ports.ts'
 import { giveUp } from '../../src/steps/give-up.ts'
 import type { Step, StepContext } from '../../src/steps/step.ts'
@@ -235,6 +236,27 @@ describe('a step that throws', () => {
     expect((await job.start()).result).toEqual([expect.stringContaining('longer than 1 ms'), 'rolled back'])
   })
 
+  it.each(['our own', "the user's"])(
+    'R2: cannot write past %s transaction after it was cut off',
+    async (whose) => {
+      const [slow, written, worker] = [createStop(), createStop(), new AbortController()]
+      const target = await define(broken)
+      async function work(tx: TxOption['tx']): Promise<void> {
+        worker.abort(new DOMException('too slow', 'TimeoutError'))
+        await slow.here()
+        await target.queue.send({ data: 1 }, { tx }).finally(written.goOn)
+      }
+      const job = await define(({ step }) =>
+        whose === 'our own' ? step.transaction('a', work) : step.transaction('a', open().pool, work),
+      )
+      await job.send(once)
+      await job.process((await job.claim())[0]!, { signal: worker.signal })
+      slow.goOn()
+      await written.here()
+      expect(await target.queue.peek('ready')).toEqual([])
+    },
+  )
+
   it('R2: keeps its result if only the answer to its commit was lost', async () => {
     const book = vi.fn<() => unknown>(() => 7)
     const job = await define(({ step }) => step.transaction('book', book, once), {
@@ -283,7 +305,10 @@ describe('the rules', () => {
       'step "c": steps cannot be nested',
       (step) => step.run('a', () => pause(1).then(() => step.run('c', () => 1))),
     ],
-    ['step "d": steps cannot be nested', (step) => step.transaction('a', () => step.run('d', () => 1))],
+    [
+      'step "d": steps cannot be nested',
+      (step) => step.transaction('a', open().pool, () => step.run('d', () => 1)),
+    ],
     ['step "a": result is not JSON', (step) => step.transaction('a', () => 1n)],
     ['step "a": result is over the limit', (step) => step.run('a', () => `${mebibyte}.`)],
     [
