@@ -13,16 +13,18 @@ export interface WithData {
   headers?: Record<string, string> | null | undefined
 }
 
-/** Makes the error for data that a schema has rejected. */
-export type Refuse = (mistake: Mistake) => Error
+/** A schema's output, or why it has rejected the data. */
+type Checked = { data: unknown } | Mistake
 
 /** Returns the event or message with the schema's output as its data. */
 export async function checkWritten<Item extends WithData>(
   schema: StandardSchema,
   item: Item,
-  refuse: Refuse,
+  refuse: (mistake: Mistake) => Error,
 ): Promise<Item> {
-  const data = await validate(schema, item.data, refuse)
+  const checked = await validate(schema, item.data)
+  if ('problem' in checked) throw refuse(checked)
+  const { data } = checked
   const headers = item.headers ?? {}
   // the write reports headers that aren't an object
   if (!isObject(headers)) return item
@@ -30,24 +32,27 @@ export async function checkWritten<Item extends WithData>(
 }
 
 /** Returns the data for a handler, which is the same whether the app or somebody else has written it. */
-export async function checkArrived(
-  schema: StandardSchema,
-  { data, headers }: WithData,
-  refuse: Refuse,
-): Promise<unknown> {
+export async function checkArrived(schema: StandardSchema, { data, headers }: WithData): Promise<Checked> {
   const stamp = headers?.[checkedHeader]
-  if (stamp === stampOf(data)) return data
-  if (data === null && stamp === stampOf(undefined)) return undefined
-  const output = await validate(schema, data, refuse)
-  return output === undefined ? undefined : JSON.parse(jsonTextOf(output, 'data'))
+  if (stamp === stampOf(data)) return { data }
+  if (data === null && stamp === stampOf(undefined)) return { data: undefined }
+  let checked = await validate(schema, data)
+  // JSON has no other way to say "no data", as a cron does
+  if ('problem' in checked && data === null) checked = await validate(schema, undefined)
+  if ('problem' in checked || checked.data === undefined) return checked
+  return { data: JSON.parse(jsonTextOf(checked.data, 'data')) }
 }
 
-async function validate(schema: StandardSchema, data: unknown, refuse: Refuse): Promise<unknown> {
+export function describeMistake({ path, problem }: Mistake): string {
+  return path === '' ? `data ${problem}` : `data at ${path} ${problem}`
+}
+
+async function validate(schema: StandardSchema, data: unknown): Promise<Checked> {
   const result = await schema['~standard'].validate(data)
-  if (!result.issues) return result.value
+  if (!result.issues) return { data: result.value }
   const { length, 0: first } = result.issues
   const more = length > 1 ? ` (and ${length - 1} more)` : ''
-  throw refuse({ path: pointerOf(first?.path), problem: `is invalid: ${first?.message}${more}` })
+  return { path: pointerOf(first?.path), problem: `is invalid: ${first?.message}${more}` }
 }
 
 function pointerOf(path: SchemaIssue['path'] = []): string {

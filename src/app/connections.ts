@@ -10,9 +10,10 @@ import { readSettings, type Environment, type Settings } from '../settings/setti
 import type { WebhookOptions } from '../webhooks/registry/webhooks-handle.ts'
 import { targetPolicyOf } from '../webhooks/sending/allowed-targets.ts'
 import { createFetchSender } from '../webhooks/sending/fetch-sender.ts'
+import { keepDeployment, type DeploymentSetup, type KeptDeployment } from './keep-deployment.ts'
 import type { AppOptions, Host, Opened, Platform, Running } from './platform.ts'
 
-export interface ConnectionsSetup {
+export interface ConnectionsSetup extends Pick<DeploymentSetup, 'name' | 'declared' | 'usesDrains'> {
   platform: Platform
   options: Pick<AppOptions, 'db' | 'databaseUrl'>
   ports: Ports
@@ -25,6 +26,7 @@ export interface ConnectionsSetup {
 export interface Connections extends Opened {
   /** False: there is neither a `db` nor an address, so every statement fails. */
   hasDatabase: boolean
+  deployment: KeptDeployment
   /** For a long-lived process: a second pool, so that the app's transactions never keep it from saving outcomes. */
   workDb(): Db
   edgeFor(host: Host, running?: Running): EdgeApp
@@ -47,14 +49,20 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
   const workDb = (): Db => (forWork ??= openDb()!)
   // in a serverless function, the edge chooses the driver
   const own = host.waitUntil === undefined ? openDb() : given
-  const edgeFor = keepEdges(setup, { ...setup.edge, ...(own && { ownDb: workDb }) })
+  const edgeFor = keepEdges(setup, {
+    ...setup.edge,
+    deployment: () => deployment.get(),
+    ...(own && { ownDb: workDb }),
+  })
   const db = own ?? edgeFor(host).db(env)
   const store = createMillrace({
     ...{ db, ports, deliver, webhooks: webhookOptions(setup, settings) },
     listen: settings.listen && db.capabilities.listen,
   })
+  const opened = { env, settings, ports, store, db: store.db }
+  const deployment = keepDeployment({ ...setup, opened, isServerless: host.waitUntil !== undefined })
   return {
-    ...{ env, settings, ports, store, db: store.db, workDb, edgeFor },
+    ...{ ...opened, deployment, workDb, edgeFor },
     hasDatabase: given !== undefined || databaseOf(env, settings).url !== undefined,
     close: async () => void (await Promise.all([store.close(), forWork?.close()])),
   }
@@ -74,7 +82,7 @@ function withOptions(env: Environment, { databaseUrl, db }: ConnectionsSetup['op
 }
 
 function assertOneDatabase({ databases }: Settings): void {
-  if (databases.length <= 1) return
+  if (databases.length === 0) return
   throw new MillraceError(
     'INVALID_SETTING',
     'MILLRACE_DATABASES is set, but an app uses one database: set DATABASE_URL instead',

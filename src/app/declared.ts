@@ -1,6 +1,8 @@
 import { invalidInput } from '../errors/millrace-error.ts'
 import type { DeclaredSource } from '../inbound/known-sources.ts'
+import type { JobDeclaration } from '../jobs/declarations.ts'
 import type { Retention } from '../streams/stream-info.ts'
+import type { JobOptions, JobRun } from './job-types.ts'
 import type { DescribedEvent } from './stream-types.ts'
 
 /** For a stream whose events Millrace itself writes. */
@@ -18,6 +20,13 @@ export interface DeclaredStream extends StreamForm {
   events: ReadonlyMap<string, DescribedEvent> | undefined
 }
 
+export interface DeclaredJob extends Pick<JobOptions, 'input' | 'onFailure'> {
+  declaration: JobDeclaration
+  run: (run: JobRun) => unknown
+  /** Its handler's type promises an event. */
+  needsEvent: boolean
+}
+
 /** The declarations of one kind, by name. */
 export interface Register<Item> {
   /** @throws INVALID_INPUT if the name is taken */
@@ -28,15 +37,25 @@ export interface Register<Item> {
 
 /** What an app has declared so far. */
 export interface Declared {
+  /** Grows with each declaration. */
+  revision: number
+  jobs: Register<DeclaredJob>
   sources: Register<DeclaredSource>
   streams: Register<DeclaredStream>
 }
 
 export function createDeclared(onChange: () => void): Declared {
-  return {
-    sources: createRegister('source', onChange),
-    streams: createRegister('stream', onChange),
+  function changed(): void {
+    declared.revision++
+    onChange()
   }
+  const declared: Declared = {
+    revision: 0,
+    jobs: createRegister('job', changed),
+    sources: createRegister('source', changed),
+    streams: createRegister('stream', changed),
+  }
+  return declared
 }
 
 /** A name that comes twice while the app loads is a mistake. Later, it comes from a hot reload, and replaces the first. */
@@ -54,4 +73,10 @@ function createRegister<Item>(kind: string, onChange: () => void): Register<Item
     get: (name) => items.get(name),
     all: () => [...items.values()],
   }
+}
+
+/** The error for an event type that the app doesn't declare. */
+export function unknownType({ name, types: known = [] }: DeclaredStream, field: string, type: string): Error {
+  const shown = known.length > 20 ? [...known.slice(0, 20), '…'] : known
+  return invalidInput(field, `names "${type}", but the stream "${name}" only declares: ${shown.join(', ')}`)
 }

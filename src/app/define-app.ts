@@ -5,7 +5,10 @@ import { pathBelow } from '../http/base-path.ts'
 import type { AsJson } from '../json/as-json.ts'
 import { isObject } from '../json/is-object.ts'
 import type { Millrace } from '../millrace.ts'
+import { assertSharedName } from '../schema/names.ts'
 import type { EventMap } from '../streams/stream-handle.ts'
+import type { DeclareJob, Variables } from './job-types.ts'
+import { declareJob } from './job.ts'
 import { portalLink, type PortalLinkOptions } from './links.ts'
 import type { AppOptions, Platform } from './platform.ts'
 import { Runtime, runtimeKey } from './runtime.ts'
@@ -15,7 +18,7 @@ import { declareStream } from './stream.ts'
 import { declareTable, type TableEvents, type TableOptions, type TypedTable } from './table.ts'
 
 /** Your streams and jobs, and what runs them. */
-export interface App {
+export interface App<Env = Variables> {
   /**
    * Declares a stream. `publish` checks each event with the schema of its type, and stores the schema's output.
    *
@@ -33,6 +36,14 @@ export interface App {
     options?: StreamOptions<never>,
   ): AppStream<Events, { [Type in keyof Events]: AsJson<Events[Type]> }>
   /**
+   * Declares a job. A run starts with `send`, with an event (`on`), or at the times of a `cron`.
+   *
+   * @example
+   * export const welcome = app.job('welcome', { input: User }, ({ data }) => sendEmail(data.email))
+   * @throws INVALID_NAME; INVALID_INPUT
+   */
+  job: DeclareJob<Env>
+  /**
    * Creates a link to the page where a customer manages their webhooks. It is relative if the app doesn't know its
    * address (`MILLRACE_PUBLIC_URL`).
    *
@@ -47,7 +58,7 @@ export interface App {
    * export const stripe = app.source('stripe', { provider: 'stripe', secret: (env) => env.STRIPE_WEBHOOK_SECRET })
    * @throws INVALID_NAME; INVALID_INPUT
    */
-  source<Events extends EventMap = EventMap>(name: string, options: SourceOptions): AppStream<Events>
+  source<Events extends EventMap = EventMap>(name: string, options: SourceOptions<Env>): AppStream<Events>
   /**
    * Declares the stream of a table that a migration of yours watches with `millrace.watch_table`. Its events have the
    * names and types of the Drizzle table.
@@ -75,17 +86,22 @@ export interface App {
   close(): Promise<void>
 }
 
-const optionFields = { databaseUrl: true, db: true, basePath: true, log: true } as const satisfies Record<
-  keyof AppOptions,
-  true
->
+const optionFields = {
+  databaseUrl: true,
+  db: true,
+  basePath: true,
+  name: true,
+  log: true,
+} as const satisfies Record<keyof AppOptions, true>
 
 /** `defineApp` for one JavaScript runtime. */
-export function defineAppOn(platform: Platform, options: AppOptions = {}): App {
+export function defineAppOn<Env = Variables>(platform: Platform, options: AppOptions = {}): App<Env> {
   assertOptions(options)
   const runtime = new Runtime(platform, options)
-  const app: App = {
+  const app: App<Env> = {
     stream: (name: string, given?: StreamOptions) => declareStream(runtime, name, given) as never,
+    job: (name: string, given: object, handler: unknown) =>
+      declareJob(runtime, name, given, handler as never) as never,
     portalLink: (tenant, given) => portalLink(runtime, tenant, given),
     source: (name, given) => declareSource(runtime, name, given),
     table: (table, given) => declareTable(runtime, table, given) as never,
@@ -109,7 +125,7 @@ function assertOptions(options: AppOptions): void {
   if (!isObject(options as unknown))
     throw invalidInput('options', 'must be an object, such as `{ databaseUrl }`')
   assertFields(options, optionFields)
-  const { databaseUrl, db, basePath, log } = options
+  const { databaseUrl, db, basePath, name, log } = options
   if (databaseUrl !== undefined && typeof databaseUrl !== 'string')
     throw invalidInput('databaseUrl', 'must be a string')
   if (db !== undefined && db?.capabilities === undefined)
@@ -124,5 +140,6 @@ function assertOptions(options: AppOptions): void {
     [log?.debug, log?.info, log?.warn, log?.error].some((level) => typeof level !== 'function')
   )
     throw invalidInput('log', 'must have the methods debug, info, warn and error')
+  if (name !== undefined) assertSharedName('app', name)
   if (basePath !== undefined) pathBelow(basePath)
 }

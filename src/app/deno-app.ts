@@ -1,12 +1,13 @@
 // The entry point of `millrace/app` on Deno.
 import { createEdge } from '../edge/deno-edge.ts'
 import { defineAppOn, type App } from './define-app.ts'
+import type { Variables } from './job-types.ts'
 import type { AppOptions } from './platform.ts'
 import { processHost } from './process-host.ts'
 
 export * from './public.ts'
 
 /** Creates an app: see fetch-app.ts. */
-export function defineApp(options?: AppOptions): App {
-  return defineAppOn({ createEdge, host: processHost }, options)
+export function defineApp<Env = Variables>(options?: AppOptions): App<Env> {
+  return defineAppOn<Env>({ createEdge, host: processHost }, options)
 }

@@ -1,6 +1,7 @@
 // The entry point of `millrace/app` for its types, and for runtimes that only have `fetch`.
 import { createEdge } from '../edge/fetch-edge.ts'
 import { defineAppOn, type App } from './define-app.ts'
+import type { Variables } from './job-types.ts'
 import type { AppOptions } from './platform.ts'
 import { processHost } from './process-host.ts'
 
@@ -11,6 +12,6 @@ export * from './public.ts'
  *
  * @throws INVALID_INPUT for an invalid option
  */
-export function defineApp(options?: AppOptions): App {
-  return defineAppOn({ createEdge, host: processHost }, options)
+export function defineApp<Env = Variables>(options?: AppOptions): App<Env> {
+  return defineAppOn<Env>({ createEdge, host: processHost }, options)
 }

@@ -30,10 +30,7 @@ export async function portalLink(
     tenant,
     stream: isObject(stream) ? stream.name : stream,
   })
-  const issuer = issuerOf(runtime)
-  // the portal lists the event types
-  await runtime.ready()
-  return issuePortalLink(issuer, link, runtime.publicUrl)
+  return issuePortalLink(issuerOf(runtime), link, runtime.publicUrl)
 }
 
 export async function streamToken(

@@ -4,6 +4,7 @@ import { openNodeSender } from '../webhooks/sending/node-http2.ts'
 import { nextServer } from './adapters/next-server.ts'
 import { nodeProcess } from './node-process.ts'
 import { defineAppOn, type App } from './define-app.ts'
+import type { Variables } from './job-types.ts'
 import type { AppOptions } from './platform.ts'
 import { processHost } from './process-host.ts'
 import { runtimeOf } from './runtime.ts'
@@ -11,8 +12,8 @@ import { runtimeOf } from './runtime.ts'
 export * from './public.ts'
 
 /** Creates an app: see fetch-app.ts. */
-export function defineApp(options?: AppOptions): App {
-  const app = defineAppOn(
+export function defineApp<Env = Variables>(options?: AppOptions): App<Env> {
+  const app = defineAppOn<Env>(
     { createEdge, host: processHost, openSender: openNodeSender, process: nodeProcess },
     options,
   )

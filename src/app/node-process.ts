@@ -9,6 +9,8 @@ export const nodeProcess: Platform['process'] = {
       directUrl: directUrl ?? undefined,
       schema,
       environment,
+      // a script that only sends ends by itself
+      allowExitOnIdle: true,
     }),
   // loaded on demand, so that it doesn't slow down the cold start of a serverless function
   start: async (setup) => (await import('./node-start.ts')).startProcess(setup),

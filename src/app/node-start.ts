@@ -3,6 +3,7 @@ import { openSealer } from '../node/open-sealer.ts'
 import { readiness } from '../node/readiness.ts'
 import { ringAfterChange } from '../node/ring-after-change.ts'
 import { startDelivery, type RunningDelivery } from '../node/start-delivery.ts'
+import { startJobs } from '../node/start-jobs.ts'
 import { startSchedules } from '../node/start-schedules.ts'
 import type { EdgeOptions } from '../edge/parts.ts'
 import { notify } from '../wakes/notify.ts'
@@ -12,10 +13,18 @@ import type { ProcessSetup, Running } from './platform.ts'
 const withinMs = 8_000
 
 /** Does all the work of an app in this process: jobs, webhooks, crons and housekeeping. */
-export async function startProcess({ db, settings, ports }: ProcessSetup): Promise<Running> {
+export async function startProcess({ db, settings, ports, deployment }: ProcessSetup): Promise<Running> {
   const delivery = startDelivery({ db, settings, ports, sealer: await openSealer(settings, ports.log) })
   const { notifier } = delivery
   const schedules = startSchedules({ db, ports, notifier, poll: settings.poll })
+  const jobs = await startJobs({
+    db,
+    ports,
+    notifier,
+    deployment,
+    poll: settings.poll,
+    stopGraceMs: withinMs,
+  })
   const shutdown = new AbortController()
   const onNewWork = ringAfterChange({ db, ports, doorbell: settings.doorbell, notifier })
   let stopped: Promise<void> | undefined
@@ -24,8 +33,7 @@ export async function startProcess({ db, settings, ports }: ProcessSetup): Promi
   }
   async function stop(): Promise<void> {
     shutdown.abort()
-    await schedules.stop()
-    await delivery.stop({ withinMs })
+    await Promise.all([jobs.stop(), schedules.stop(), delivery.stop({ withinMs })])
   }
   return {
     // one that may sleep can stop listening before a transaction commits

@@ -2,10 +2,10 @@ import type { Deliver } from '../db/after-commit.ts'
 import type { Db } from '../db/port.ts'
 import type { EdgeApp } from '../edge/choose-driver.ts'
 import type { EdgeOptions } from '../edge/parts.ts'
+import type { Deployment } from '../jobs/deployment.ts'
 import type { Millrace } from '../millrace.ts'
 import type { Log, Ports } from '../ports/ports.ts'
 import type { Environment, Settings } from '../settings/settings.ts'
-import type { Declared } from './declared.ts'
 
 /** The options of `defineApp`. */
 export interface AppOptions {
@@ -15,6 +15,8 @@ export interface AppOptions {
   db?: Db
   /** Where your app serves the HTTP API, the console and the portal. Default: `/millrace`. */
   basePath?: string
+  /** Only needed to tell several apps on one database apart. */
+  name?: string
   /** You can pass a pino logger. Default: warnings and errors go to the console. */
   log?: Log
 }
@@ -64,7 +66,7 @@ export interface Opened {
 }
 
 export interface ProcessSetup extends Pick<Opened, 'settings' | 'ports' | 'db'> {
-  declared: Declared
+  deployment: Deployment
 }
 
 /** What does the app's work in this process, instead of serverless drains. */

@@ -11,16 +11,16 @@ const startedKey = Symbol.for('millrace.started')
  * Stops the app that this process has started on a database, and starts another one. After a hot reload, nobody else
  * can reach the first, and it would keep running old code.
  *
- * @param address null: it isn't known, so the database is asked who it is
+ * Without an address, the database is asked who it is
  */
 export async function replaceStarted(
   db: Db,
-  address: string | null,
+  { address, name = '' }: { address: string | null; name: string | undefined },
   start: () => Promise<Stop>,
 ): Promise<void> {
   const started = ((globalThis as { [startedKey]?: Map<string, Promise<Stop | void>> })[startedKey] ??=
     new Map())
-  const key = `${db.schema} ${address ?? (await identityOf(db))}`
+  const key = `${name} ${db.schema} ${address ?? (await identityOf(db))}`
   const next = Promise.resolve(started.get(key))
     .then((stop) => stop?.())
     .then(start)

@@ -5,6 +5,7 @@ import type { CronReport, DrainReport } from '../drains/report.ts'
 import type { EdgeApp } from '../edge/choose-driver.ts'
 import { servePages } from '../edge/serve-pages.ts'
 import { invalidInput, MillraceError } from '../errors/millrace-error.ts'
+import { pathBelow } from '../http/base-path.ts'
 import type { Millrace } from '../millrace.ts'
 import { createTurns } from '../ports/in-turn.ts'
 import type { Ports } from '../ports/ports.ts'
@@ -14,6 +15,7 @@ import type { Environment } from '../settings/settings.ts'
 import { openConnections, type Connections, type ConnectionsSetup } from './connections.ts'
 import { consoleLog } from './console-log.ts'
 import { createDeclared, type Declared } from './declared.ts'
+import { isInsideDrain } from './inside-drain.ts'
 import type { AppOptions, Host, Opened, Platform, Running } from './platform.ts'
 import { replaceStarted } from './replace-started.ts'
 
@@ -46,6 +48,9 @@ export class Runtime {
   #running: Running | undefined
   /** The declarations have changed since the process was started. */
   #isOutdated = false
+  #hasWritten = false
+  /** In a process without workers: stores the declarations after a write. */
+  #syncing: Promise<void> | undefined
   /** Starts and stops take turns. */
   readonly #inTurn = createTurns()
 
@@ -75,15 +80,32 @@ export class Runtime {
     return this.#connect(this.#host()).store
   }
 
-  /** Call this before a write, and before the first `await`: that is how a batch recognizes its calls. */
-  async ready(options?: TxOption): Promise<void> {
-    assertJoined(this.open().db.drizzle, options)
+  /**
+   * The store for a write. Call this before the first `await`: that is how a batch recognizes its calls. A write never waits
+   * for the declarations, which could wait for the caller's open transaction. They are stored after it.
+   */
+  storeFor(options?: TxOption): Millrace {
+    const { db, store } = this.open()
+    assertJoined(db.drizzle, options)
+    this.#hasWritten = true
+    return store
+  }
+
+  /** Stores the declarations, and wakes whoever has new work by them. Not in a transaction, which may roll back. */
+  async ready(options?: TxOption, given?: Partial<Host>): Promise<void> {
+    const host = this.#host(given)
+    const { db, deployment } = this.#open(host)
+    assertJoined(db.drizzle, options)
+    if (options?.tx !== undefined || host.running !== undefined) return
+    if (await (await deployment.get()).sync(db)) this.#wake({ streamIds: 'all' }, host)
   }
 
   async fetch(request: Request, given?: Partial<Host>): Promise<Response> {
     const page = await servePages(request, { env: this.#host(given).env, basePath: this.basePath })
     if (page !== undefined) return page
     const { edge, env, waitUntil = () => {} } = this.#edge(given)
+    // other requests, such as health checks and those of providers, may not wake the database
+    if (pathBelow(this.basePath)(request).startsWith('/v1/')) await this.#tryReady(given)
     return edge.fetch(request, env, { waitUntil })
   }
 
@@ -123,6 +145,8 @@ export class Runtime {
   close(): Promise<void> {
     return this.#inTurn(async () => {
       await this.#stop()
+      if (this.#hasWritten && this.#standIn === undefined) await (this.#syncing ?? this.#tryReady())
+      this.#hasWritten = false
       const connections = this.#connections.get(this.#host().env)
       this.#connections = new WeakMap()
       await connections?.close()
@@ -140,7 +164,11 @@ export class Runtime {
     const platform = { ...this.#platform, openSender: running.edge.openSender }
     const connections = openConnections({ ...this.#setup(), ...setup, platform }, { env })
     this.#standIn = { connections, running }
-    return () => connections.close().finally(() => (this.#standIn = undefined))
+    return async () => {
+      await connections.close()
+      this.#standIn = undefined
+      this.#hasWritten = false
+    }
   }
 
   get #worker(): Running | undefined {
@@ -157,6 +185,9 @@ export class Runtime {
       platform: this.#platform,
       options,
       ports,
+      name: options.name,
+      declared: this.declared,
+      usesDrains: () => this.#worker === undefined,
       edge: { findSource: this.declared.sources.get, basePath },
       deliver: Object.assign((written: Written) => this.#deliver(written), {
         waitUntil: (work: Promise<unknown>) => this.#host().waitUntil?.(work),
@@ -167,10 +198,10 @@ export class Runtime {
 
   #connect(host: Host): Connections {
     const known = this.#standIn?.connections ?? this.#connections.get(host.env)
-    if (known !== undefined) return known
-    const connections = openConnections(this.#setup(), host)
+    const connections = known ?? openConnections(this.#setup(), host)
+    connections.deployment.noteUse()
     // the settings may still be loaded
-    if (connections.hasDatabase) this.#connections.set(host.env, connections)
+    if (known === undefined && connections.hasDatabase) this.#connections.set(host.env, connections)
     return connections
   }
 
@@ -190,8 +221,24 @@ export class Runtime {
     return { env, waitUntil: host.waitUntil, edge: edgeFor(host, this.#worker) }
   }
 
+  #tryReady(given?: Partial<Host>): Promise<void> {
+    return this.ready(undefined, given).catch((err: unknown) =>
+      this.ports.log.error({ err }, 'Could not store the declarations of the app'),
+    )
+  }
+
   #deliver(written: Written): void {
     const host = this.#host()
+    // workers and drains store the declarations themselves
+    const isAlone = (this.#worker ?? host.running ?? host.waitUntil) === undefined
+    if (isAlone && this.#connections.get(host.env)?.deployment.isSynced === false) {
+      this.#hasWritten = true
+      this.#syncing ??= this.#tryReady().finally(() => (this.#syncing = undefined))
+    }
+    if (!isInsideDrain()) return this.#wake(written, host)
+  }
+
+  #wake(written: Written, host: Host): void {
     const worker = this.#worker ?? host.running
     if (worker !== undefined) return worker.deliver(written)
     const { env, settings, edgeFor } = this.#connect(host)
@@ -204,7 +251,9 @@ export class Runtime {
     const host = this.#host()
     const worker = this.#worker ?? host.running
     if (worker !== undefined) return worker.deliver.isNeeded?.() ?? true
-    return host.waitUntil !== undefined || this.#connect(host).settings.doorbell.url !== null
+    if (isInsideDrain()) return false
+    const { settings, deployment } = this.#connect(host)
+    return host.waitUntil !== undefined || settings.doorbell.url !== null || !deployment.isSynced
   }
 
   async #start(): Promise<void> {
@@ -216,11 +265,12 @@ export class Runtime {
         'app.start() needs a long-lived process: in a serverless function, use an adapter or app.fetch',
       )
     this.#isOutdated = false
-    await this.ready()
-    const { settings, ports, workDb } = this.#open(this.#host())
-    const setup = { settings, ports, db: workDb(), declared: this.declared }
+    const { settings, ports, workDb, deployment } = this.#open(this.#host())
+    const setup = { settings, ports, db: workDb(), deployment: await deployment.get() }
+    // if this fails, nothing was started, and an app that is running stays
+    await setup.deployment.sync(setup.db)
     const address = this.options.db === undefined ? settings.databaseUrl : null
-    await replaceStarted(setup.db, address, async () => {
+    await replaceStarted(setup.db, { address, name: this.options.name }, async () => {
       const running = (this.#running = await process.start(setup))
       return async () => (this.#running === running ? this.#stop() : undefined)
     })

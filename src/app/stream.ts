@@ -13,7 +13,7 @@ import type { ConsumerHandle, EventMap, EventOf, StreamHandle } from '../streams
 import { assertTypes, typeMatcher } from '../streams/type-filter.ts'
 import { assertEvent } from '../streams/validate-event.ts'
 import { checkWritten } from './check-data.ts'
-import type { DeclaredStream, StreamForm } from './declared.ts'
+import { unknownType, type DeclaredStream, type StreamForm } from './declared.ts'
 import { streamToken } from './links.ts'
 import type { Runtime } from './runtime.ts'
 import type { AppStream, DescribedEvent, EventSchemas, StreamOptions } from './stream-types.ts'
@@ -67,14 +67,14 @@ export function createStream(runtime: Runtime, declared: DeclaredStream): AppStr
   return {
     name,
     async publish(event, options) {
-      const [checked] = await Promise.all([checkEvent(declared, event), runtime.ready(options)])
-      return handle().publish(checked, publishing(options))
+      const stream = runtime.storeFor(options).stream(name)
+      return stream.publish(await checkEvent(declared, event), publishing(options))
     },
     async publishMany(events, options) {
+      const stream = runtime.storeFor(options).stream(name)
       assertEvents(events)
-      const checks = Promise.all(events.map((event, index) => checkEvent(declared, event, index)))
-      const [checked] = await Promise.all([checks, runtime.ready(options)])
-      return handle().publishMany(checked, publishing(options))
+      const checks = events.map((event, index) => checkEvent(declared, event, index))
+      return stream.publishMany(await Promise.all(checks), publishing(options))
     },
     on: (...types) => withKnownTypes(declared, { stream: name, types }),
     token: (options) => streamToken(runtime, name, options),
@@ -133,10 +133,4 @@ function withKnownTypes<Filter extends { types?: readonly string[] } | undefined
   const unknown = known && types.find((type) => !known.some(typeMatcher([type])))
   if (unknown !== undefined) throw unknownType(declared, 'types', unknown)
   return filter
-}
-
-/** The error for an event type that the app doesn't declare. */
-export function unknownType({ name, types: known = [] }: DeclaredStream, field: string, type: string): Error {
-  const shown = known.length > 20 ? [...known.slice(0, 20), '…'] : known
-  return invalidInput(field, `names "${type}", but the stream "${name}" only declares: ${shown.join(', ')}`)
 }

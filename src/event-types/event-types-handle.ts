@@ -150,7 +150,7 @@ export function assertEventType(type: string, fields: Partial<EventTypeFields>):
 }
 
 /** Checks the schema and the example, and returns them as they are stored. */
-async function jsonOf({ schema = null, example = null }: Partial<EventTypeFields>) {
+export async function jsonOf({ schema = null, example = null }: Partial<EventTypeFields>) {
   let patternBytes = 0
   if (schema !== null) {
     const { compileSchema } = await import('../json/validation/compile-schema.ts')

@@ -34,6 +34,7 @@ describe('defineApp', () => {
   it('says to migrate if the tables are missing', async () => {
     const app = apps.create({}, { MILLRACE_SCHEMA: 'absent' })
     await expect(app.stream('orders').publish(placed)).rejects.toThrow('millrace migrate')
+    await expect(app.start()).rejects.toThrow('millrace migrate')
   })
 
   it('prefers its options to the variables, and connects again after close', async () => {

@@ -48,3 +48,33 @@ it("publishes a schema's input, and reads its output as JSON, narrowed by the fi
     return (await shop.read({ types: ['order.placed'] })).events[0]!.data
   }).returns.resolves.toEqualTypeOf<{ at: string; count: number }>()
 })
+
+it("types a job's input, data, event, env and result", () => {
+  const input = z.object({ at: z.date(), count: z.number().default(1) })
+  const onFailure = ({ data, error }: { data: { at: string }; error: string }): string => data.at + error
+  const sent = app.job('sent', { input, onFailure }, async ({ data }) => ({ data, doneAt: new Date() }))
+  app.job(
+    'one',
+    { on: shop.on('user.joined'), onFailure: ({ event }) => event.data.name },
+    ({ data, event }) => {
+      expectTypeOf(data).toEqualTypeOf<{ name: string }>()
+      expectTypeOf(event.type).toEqualTypeOf<'user.joined'>()
+    },
+  )
+  app.job('several', { on: [shop.on('order.*'), shop.on('user.left')] }, ({ event }) => {
+    if (event.type === 'order.item.added') expectTypeOf(event.data.sku).toBeNumber()
+  })
+  app.job<{ at: Date }>('typed', {}, ({ data }) => expectTypeOf(data.at).toBeString())
+  const nightly = defineApp<{ LIMIT: number }>().job('nightly', { cron: '@daily' }, async ({ env, step }) => {
+    expectTypeOf(env.LIMIT).toBeNumber()
+    expectTypeOf((await step.call('call', sent, { at: new Date() })).doneAt).toBeString()
+  })
+  expectTypeOf(async () => {
+    await nightly.send()
+    // @ts-expect-error the input is missing
+    await sent.send()
+    // @ts-expect-error the input is a Date
+    await sent.sendMany([{ data: { at: '' } }])
+    return (await sent.get(1))!.result!
+  }).returns.resolves.toEqualTypeOf<{ data: { at: string; count: number }; doneAt: string }>()
+})

@@ -43,7 +43,11 @@ const otherHandlers = ['email', 'tail', 'tailStream', 'trace', 'test']
  * export default withMillrace(app, hono)
  * @throws INVALID_INPUT
  */
-export function withMillrace(app: App, own: object = {}, options: CloudflareOptions = {}): MillraceWorker {
+export function withMillrace(
+  app: App<unknown>,
+  own: object = {},
+  options: CloudflareOptions = {},
+): MillraceWorker {
   const runtime = runtimeOf(app)
   if (!isObject(own as unknown))
     throw invalidInput('handlers', 'must be an object, such as `{ fetch }` or a Hono app')

@@ -27,7 +27,7 @@ const otherBudgetMs = 25_000
  * export const { GET, POST, PUT, PATCH, DELETE, OPTIONS } = nextHandlers(app)
  */
 export function nextHandlers(
-  app: App,
+  app: App<unknown>,
 ): Record<'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE' | 'OPTIONS', RouteHandler> {
   const runtime = runtimeOf(app)
   const handler: RouteHandler = (request) => handle(runtime, request)
@@ -38,7 +38,7 @@ export function nextHandlers(
  * Runs what is due when Vercel Queues call. It needs a route of its own, because Vercel makes that route private.
  * Anywhere else, it answers with status 404.
  */
-export function vercelQueueHandler(app: App): RouteHandler {
+export function vercelQueueHandler(app: App<unknown>): RouteHandler {
   const runtime = runtimeOf(app)
   const drain = async (wake: unknown): Promise<void> =>
     void (await runtime.drainWakes([wake], vercelBudgetMs()))
@@ -58,7 +58,7 @@ export function vercelQueueHandler(app: App): RouteHandler {
  * @param load imports the file that exports `app`
  * @throws INVALID_INPUT if that isn't an app
  */
-export async function registerApp(load: () => Promise<{ app: App }>): Promise<void> {
+export async function registerApp(load: () => Promise<{ app: App<unknown> }>): Promise<void> {
   if (typeof load !== 'function')
     throw invalidInput('load', "must be a function, such as `() => import('./millrace')`")
   if (isOnVercel(process.env)) await connectVercelQueue()

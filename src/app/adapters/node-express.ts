@@ -25,7 +25,7 @@ const bodyIsGone =
  * server.use(expressHandler(app))
  */
 export function expressHandler(
-  app: App,
+  app: App<unknown>,
 ): (request: IncomingMessage, response: ServerResponse, next: () => void) => void {
   const runtime = runtimeOf(app)
   const listener = getRequestListener(

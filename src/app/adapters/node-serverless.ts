@@ -37,7 +37,7 @@ export interface Serverless {
  *
  * @throws INVALID_INPUT for an invalid option
  */
-export function serverless(app: App, options: ServerlessOptions = {}): Serverless {
+export function serverless(app: App<unknown>, options: ServerlessOptions = {}): Serverless {
   assertOptions(options)
   const runtime = runtimeOf(app)
   const { waitUntilMs, queue } = options

@@ -1,0 +1,73 @@
+-- Compatible with processes that know 0000_baseline.
+-- From drizzle/functions/route_to_job.sql
+-- Sends a page of events to a job, and moves the offset of its trigger in the same transaction (J3). The lock on the
+-- trigger keeps the messages in the order of their events. o_more is null if another call has it.
+CREATE OR REPLACE FUNCTION "millrace"."route_to_job"(
+  p_stream_id integer,
+  p_queue_id integer,
+  p_horizon bigint,
+  OUT o_routed integer,
+  OUT o_more boolean
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_sort = off SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_trigger record;
+  v_event record;
+  v_stream text;
+  v_through bigint;
+  v_rows integer := 1000;
+  v_bytes bigint := 4194304;
+  v_data text[];
+  v_types text[];
+  v_keys text[];
+  v_headers text[];
+  v_header jsonb;
+BEGIN
+  o_routed := 0;
+  SELECT * INTO v_trigger FROM "millrace"."job_triggers" t
+    WHERE t.stream_id = p_stream_id AND t.queue_id = p_queue_id AND t.retired_at IS NULL FOR UPDATE SKIP LOCKED;
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  SELECT s.name INTO v_stream FROM "millrace"."streams" s WHERE s.id = p_stream_id;
+  FOR v_event IN
+    SELECT e.*, (v_trigger.types IS NULL OR e.type = ANY (v_trigger.types) OR e.type LIKE ANY (v_trigger.type_patterns))
+        AND e."offset" > coalesce((SELECT t.erase_through FROM "millrace"."tenants" t WHERE t.name = e.tenant), 0) AS is_wanted
+      FROM "millrace"."events" e
+      WHERE e.stream_id = p_stream_id AND e."offset" > v_trigger."offset" AND e."offset" <= p_horizon
+      ORDER BY e."offset" LIMIT v_rows
+  LOOP
+    v_through := v_event."offset";
+    v_rows := v_rows - 1;
+    CONTINUE WHEN NOT v_event.is_wanted;
+    o_routed := o_routed + 1;
+    v_data[o_routed] := v_event.data::text;
+    v_types[o_routed] := v_event.type;
+    v_keys[o_routed] := v_event.key;
+    v_header := jsonb_strip_nulls(jsonb_build_object('millrace-stream', v_stream, 'millrace-offset', v_through::text,
+      'millrace-published-at', to_char(v_event.published_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'),
+      'millrace-tenant', v_event.tenant));
+    IF json_typeof(v_event.headers) = 'object' THEN
+      -- Millrace's headers steer a run, so a publisher can't set them. Those of schedules only inform.
+      SELECT v_header || coalesce(jsonb_object_agg(h.key, h.value), '{}') INTO v_header FROM json_each_text(v_event.headers) h
+        WHERE NOT starts_with(h.key, 'millrace-') OR h.key IN ('millrace-schedule', 'millrace-due-at', 'millrace-checked');
+    END IF;
+    v_headers[o_routed] := v_header;
+    v_bytes := v_bytes - octet_length(v_data[o_routed]);
+    EXIT WHEN v_bytes <= 0;
+  END LOOP;
+  o_more := v_rows = 0 OR v_bytes <= 0;
+  UPDATE "millrace"."job_triggers" t SET "offset" = v_through
+    WHERE t.stream_id = p_stream_id AND t.queue_id = p_queue_id AND v_through IS NOT NULL;
+  IF o_routed > 0 THEN
+    PERFORM "millrace"."send_messages"(j.d ->> 'name', v_data, v_types, v_keys, v_headers, ARRAY[(j.d ->> 'priority')::bigint],
+        NULL, NULL, ARRAY[(j.d ->> 'maxAttempts')::bigint], ARRAY[(j.d ->> 'leaseMs')::bigint],
+        ARRAY[(j.d #>> '{backoff,baseMs}')::bigint], ARRAY[(j.d #>> '{backoff,maxMs}')::bigint],
+        ARRAY[(j.d #>> '{backoff,factor}')::double precision], NULL, NULL, NULL)
+      FROM (SELECT j.declaration AS d FROM "millrace"."jobs" j WHERE j.queue_id = p_queue_id) j;
+    PERFORM "millrace"."wake_queue"(p_queue_id);
+  END IF;
+END
+$$;

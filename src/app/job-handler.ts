@@ -1,0 +1,97 @@
+import { eventOf } from '../jobs/event-of.ts'
+import type { LocalJob } from '../jobs/local-job.ts'
+import type { ClaimedMessage } from '../queues/message.ts'
+import { giveUp } from '../steps/give-up.ts'
+import type { RunContext } from '../steps/job-code.ts'
+import { createRunHandler } from '../steps/run-handler.ts'
+import { checkArrived, describeMistake } from './check-data.ts'
+import { unknownType, type Declared, type DeclaredJob } from './declared.ts'
+import type { JobRun, RunEvent, Variables } from './job-types.ts'
+import type { Opened } from './platform.ts'
+
+type Arrived = Pick<JobRun, 'data' | 'event'>
+
+/** Why a message can never become a run. */
+interface Refused {
+  refused: string
+}
+
+/** Makes the handler of a job's messages: it checks their data, and calls the user's functions. */
+export function handlerOf(
+  job: DeclaredJob,
+  declared: Declared,
+  { store, ports, env }: Opened,
+): LocalJob['handler'] {
+  const { run, onFailure } = job
+  return createRunHandler({
+    name: job.declaration.name,
+    ports,
+    transaction: (work) => store.transaction(work),
+    batch: (work) => store.batch(work),
+    async run(context) {
+      const arrived = await read(job, declared, context.message)
+      if ('refused' in arrived) throw giveUp(arrived.refused)
+      return run(runOf(context, arrived, env as Variables))
+    },
+    onFailure:
+      onFailure &&
+      (async (context, { id, key, error }) => {
+        const arrived = await read(job, declared, { ...context.message, key })
+        if ('refused' in arrived) return
+        await onFailure(Object.assign(runOf(context, arrived, env as Variables), { id, error }))
+      }),
+  })
+}
+
+/** With getters, because most handlers use none of the three, and making them takes time. */
+function runOf(context: RunContext, { data, event }: Arrived, env: Variables): JobRun {
+  const { message, tenant } = context
+  return {
+    data,
+    event,
+    env,
+    tenant,
+    id: message.id,
+    attempt: message.attempt,
+    get step() {
+      return context.step
+    },
+    get signal() {
+      return context.signal
+    },
+    get progress() {
+      return context.progress
+    },
+  }
+}
+
+async function read(
+  { input, needsEvent }: DeclaredJob,
+  declared: Declared,
+  message: ClaimedMessage,
+): Promise<Arrived | Refused> {
+  const stored: unknown = JSON.parse(message.dataText)
+  const found = eventOf(message)
+  if (found === undefined && needsEvent)
+    return { refused: 'the job only runs on events, but this run was sent' }
+  const event = found && (await readEvent(declared, { ...found, data: stored }))
+  if (event !== undefined && 'refused' in event) return event
+  const data = event === undefined ? stored : event.data
+  if (input === undefined) return { data, event }
+  // the headers of an event are about the schema of its type
+  const checked = await checkArrived(input, { data, headers: event === undefined ? message.headers : null })
+  return 'problem' in checked ? { refused: describeMistake(checked) } : { data: checked.data, event }
+}
+
+async function readEvent({ streams }: Declared, event: RunEvent): Promise<RunEvent | Refused> {
+  const stream = streams.get(event.stream)
+  if (stream?.decode !== undefined) return { ...event, data: stream.decode(event.data) }
+  if (stream?.events === undefined) return event
+  const described = stream.events.get(event.type)
+  // retried, because a newer deployment may know the type
+  if (described === undefined) throw unknownType(stream, 'event', event.type)
+  const checked = await checkArrived(described.schema, event)
+  return 'problem' in checked
+    ? { refused: `event "${event.type}": ${describeMistake(checked)}` }
+    : { ...event, ...checked }
+}

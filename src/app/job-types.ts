@@ -1,0 +1,108 @@
+import type { JobSettings } from '../jobs/declarations.ts'
+import type { JobEvent } from '../jobs/event-of.ts'
+import type { AsJson } from '../json/as-json.ts'
+import type { InputOf, OutputOf, StandardSchema } from '../json/standard-schema.ts'
+import type { NewMessage } from '../queues/message.ts'
+import type { SendOptions } from '../queues/send-arguments.ts'
+import type { SentMessage } from '../queues/send-messages.ts'
+import type { RunContext } from '../steps/job-code.ts'
+import type { Callable } from '../steps/step.ts'
+import type { Runs } from './runs.ts'
+import type { EventSelection } from './stream-types.ts'
+
+/** Environment variables. For Cloudflare's bindings, use `defineApp<Env>()`. */
+export type Variables = Record<string, string | undefined>
+
+/** The event that has started a run. */
+export type RunEvent<Event = { type: string; data: unknown }> = Event extends {
+  type: infer Type
+  data: infer Data
+}
+  ? Omit<JobEvent, 'type'> & { type: Type; data: Data }
+  : never
+
+/** What a job's handler gets. */
+export interface JobRun<Data = unknown, Env = Variables, Event = RunEvent | undefined> extends Omit<
+  RunContext,
+  'message'
+> {
+  /** The input, or the data of the event. */
+  readonly data: Data
+  readonly event: Event
+  /** The same for every attempt of this run. */
+  readonly id: number
+  /** From 1. */
+  readonly attempt: number
+  readonly env: Env
+}
+
+/** The options of `app.job`. */
+export interface JobOptions<Run = JobRun> extends JobSettings {
+  /** Checks the data of each run. The handler gets its output, as JSON. */
+  input?: StandardSchema
+  /** Starts one run for each of these events, in order for each key. */
+  on?: EventSelection | readonly EventSelection[]
+  /** Called when a run has failed for good, unless its data was invalid. It is retried, and can have steps. */
+  onFailure?: (run: Run & { readonly error: string }) => unknown
+}
+
+/** The options of one run. They come before those of its job. */
+export interface RunOptions extends Omit<NewMessage, 'dataText' | 'type'> {
+  /** The customer that the run belongs to. It is erased with that tenant. */
+  tenant?: string | null
+}
+
+/** A job that you can send. */
+export interface Job<Input = unknown, Result = unknown> extends Runs<Result>, Callable<Input, Result> {
+  /**
+   * Starts a run. With `{ tx }`, it exists if and only if your transaction commits.
+   *
+   * @throws INVALID_INPUT, also if the job's schema rejects the data
+   */
+  send(
+    ...given: undefined extends Input
+      ? [data?: Input, options?: RunOptions & SendOptions]
+      : [data: Input, options?: RunOptions & SendOptions]
+  ): Promise<SentMessage>
+  /** Starts several runs, all or none, with one statement. */
+  sendMany(runs: readonly (RunOptions & { data: Input })[], options?: SendOptions): Promise<SentMessage[]>
+}
+
+/** A job that only events start. */
+export interface EventJob<Result = unknown> extends Runs<Result> {
+  readonly name: string
+}
+
+type Selected<On> = On extends readonly (infer One)[]
+  ? Selected<One>
+  : On extends EventSelection<infer Event>
+    ? RunEvent<Event>
+    : never
+
+type EventRun<On, Env> = JobRun<
+  Selected<On> extends { data: unknown } ? Selected<On>['data'] : never,
+  Env,
+  Selected<On>
+>
+
+/** `app.job`. A handler that returns has succeeded, with that result. One that throws is retried. */
+export interface DeclareJob<Env> {
+  /** Declares a job whose input a schema checks. */
+  <Schema extends StandardSchema, Result>(
+    name: string,
+    options: JobOptions<JobRun<AsJson<OutputOf<Schema>>, Env>> & { input: Schema },
+    handler: (run: JobRun<AsJson<OutputOf<Schema>>, Env>) => Result,
+  ): Job<InputOf<Schema>, Awaited<Result>>
+  /** Declares a job that events start. */
+  <On extends EventSelection | readonly EventSelection[], Result>(
+    name: string,
+    options: Omit<JobOptions<EventRun<On, Env>>, 'on'> & { on: On; input?: never; cron?: never },
+    handler: (run: EventRun<On, Env>) => Result,
+  ): EventJob<Awaited<Result>>
+  /** Declares a job without a schema, such as one with a `cron`. */
+  <Data = unknown, Result = unknown>(
+    name: string,
+    options: JobOptions<JobRun<AsJson<Data>, Env>> & { input?: never },
+    handler: (run: JobRun<AsJson<Data>, Env>) => Result,
+  ): Job<Data, Awaited<Result>>
+}

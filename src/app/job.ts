@@ -1,0 +1,128 @@
+import { assertFields } from '../errors/assert-fields.ts'
+import { invalidInput, MillraceError } from '../errors/millrace-error.ts'
+import { checkJob } from '../jobs/declarations.ts'
+import { isObject } from '../json/is-object.ts'
+import { isStandardSchema } from '../json/standard-schema.ts'
+import { encodeMessages, type MessageOf } from '../queues/queue-handle.ts'
+import { tenantHeader } from '../queues/run-headers.ts'
+import type { SendOptions } from '../queues/send-arguments.ts'
+import type { SentMessage } from '../queues/send-messages.ts'
+import { assertHandler } from '../queues/work/options.ts'
+import { assertTenant } from '../schema/labels.ts'
+import { callable } from '../steps/step.ts'
+import { checkWritten, describeMistake } from './check-data.ts'
+import type { DeclaredJob } from './declared.ts'
+import type { Job, JobOptions, RunOptions } from './job-types.ts'
+import { createRuns } from './runs.ts'
+import type { Runtime } from './runtime.ts'
+
+const optionFields = {
+  ...{ input: true, on: true, onFailure: true, cron: true, timeZone: true, catchUp: true },
+  ...{
+    priority: true,
+    maxAttempts: true,
+    leaseMs: true,
+    backoff: true,
+    timeoutMs: true,
+    retainFinishedMs: true,
+  },
+  ...{ concurrency: true, keyConcurrency: true, rateLimit: true, keyRateLimit: true },
+  ...{ localConcurrency: true, subrequests: true },
+} as const satisfies Record<keyof JobOptions, true>
+
+type NewRun = RunOptions & { data: unknown }
+
+/**
+ * Declares a job, and returns its handle. Reads no setting.
+ *
+ * @throws INVALID_NAME; INVALID_INPUT
+ */
+export function declareJob(
+  runtime: Runtime,
+  name: string,
+  options: JobOptions,
+  run: DeclaredJob['run'],
+): Job {
+  assertOptions(options)
+  assertHandler(run)
+  const { input, onFailure, on = [], ...settings } = options
+  const declaration = { ...settings, name, on: [on].flat(), hasFailureHook: onFailure !== undefined }
+  checkJob(declaration)
+  const needsEvent = declaration.on.length > 0 && input === undefined && settings.cron === undefined
+  const job = { declaration, input, run, onFailure, needsEvent }
+  runtime.declared.jobs.add(name, job)
+  return createJob(runtime, job)
+}
+
+function assertOptions(options: JobOptions): void {
+  if (!isObject(options as unknown))
+    throw invalidInput('options', 'must be an object: `app.job(name, {}, handler)`')
+  assertFields(options, optionFields)
+  const { input, onFailure, on = [] } = options
+  if (input !== undefined && !isStandardSchema(input))
+    throw invalidInput('input', 'must be a Standard Schema, such as one of Zod, Valibot or ArkType')
+  if (onFailure !== undefined && typeof onFailure !== 'function')
+    throw invalidInput('onFailure', 'must be a function')
+  if ([on].flat().some((selection) => typeof selection?.stream !== 'string'))
+    throw invalidInput('on', "must come from a stream: `orders.on('order.placed')`")
+}
+
+function createJob(runtime: Runtime, job: DeclaredJob): Job {
+  const { name } = job.declaration
+  async function sendMany(runs: readonly NewRun[], options?: SendOptions): Promise<SentMessage[]> {
+    const store = runtime.storeFor(options)
+    if (!Array.isArray(runs) || runs.some((run) => !isObject(run) || !('data' in run)))
+      throw invalidInput('runs', 'must be a list of objects with data: `[{ data }]`')
+    const messages = runs.map((run, index) => messageOf(job, run, runs.length > 1 ? `[${index}].` : ''))
+    return store.queue(name).sendMany(await Promise.all(messages), options)
+  }
+  return {
+    ...createRuns(runtime, name),
+    name,
+    sendMany,
+    async send(data, options = {}) {
+      // a transaction in the place of the options gets its own error
+      runtime.storeFor(options)
+      const { tx, traceparent, ...run } = options
+      return (await sendMany([{ ...run, data }], { tx, traceparent }))[0]!
+    },
+    [callable]: {
+      message: async (data, options) => encodeMessages([await messageOf(job, { ...options, data }, '')])[0]!,
+    },
+  }
+}
+
+/** @param at the prefix for names in errors */
+async function messageOf(
+  { declaration, input, needsEvent }: DeclaredJob,
+  { tenant, ...run }: NewRun,
+  at: string,
+): Promise<MessageOf<unknown>> {
+  if (needsEvent)
+    throw invalidInput(
+      'job',
+      `"${declaration.name}" only runs on events: publish one, or give the job an input`,
+    )
+  const {
+    priority = declaration.priority,
+    maxAttempts = declaration.maxAttempts,
+    leaseMs = declaration.leaseMs,
+  } = run
+  const backoff = isObject(run.backoff)
+    ? { ...declaration.backoff, ...run.backoff }
+    : (run.backoff ?? declaration.backoff)
+  const message = { ...run, priority, maxAttempts, leaseMs, backoff }
+  if (tenant !== undefined && tenant !== null) {
+    assertTenant(tenant)
+    message.headers = { ...run.headers, [tenantHeader]: tenant }
+  }
+  if (input === undefined) return { ...message, data: run.data ?? null }
+  return checkWritten(
+    input,
+    message,
+    (mistake) =>
+      new MillraceError('INVALID_INPUT', `job "${declaration.name}": ${at}${describeMistake(mistake)}`, {
+        details: { field: `${at}data`, path: mistake.path },
+      }),
+  )
+}

@@ -1,0 +1,70 @@
+import { createDeployment, type Deployment } from '../jobs/deployment.ts'
+import type { Declared } from './declared.ts'
+import { insideDrain } from './inside-drain.ts'
+import { handlerOf } from './job-handler.ts'
+import type { Opened } from './platform.ts'
+import { declarationOf } from './stream-declaration.ts'
+
+export interface DeploymentSetup {
+  name: string | undefined
+  declared: Declared
+  opened: Opened
+  /** A forwarder has to wake it. */
+  isServerless: boolean
+  /** Whether jobs run in serverless drains at the moment. */
+  usesDrains(): boolean
+}
+
+/** An app's declarations as a deployment. It is made again if they change. */
+export interface KeptDeployment {
+  /** Call this before a write: a new job gets the events since the first one. */
+  noteUse(): void
+  /** Sends no statement. */
+  get(): Promise<Deployment>
+  readonly isSynced: boolean
+}
+
+export function keepDeployment(setup: DeploymentSetup): KeptDeployment {
+  const { declared, opened } = setup
+  let kept: { revision: number; usedSince: number; deployment?: Deployment } | undefined
+  function current(): NonNullable<typeof kept> {
+    if (kept?.revision !== declared.revision) kept = { revision: declared.revision, usedSince: 0 }
+    // while a Worker loads, its clock shows 0
+    kept.usedSince ||= opened.ports.clock.now()
+    return kept
+  }
+  return {
+    noteUse: current,
+    async get() {
+      const state = current()
+      // the promise isn't shared: on Workers, it would belong to one request
+      const made = state.deployment ?? (await makeDeployment(setup, state.usedSince))
+      return (state.deployment ??= made)
+    },
+    get isSynced() {
+      return current().deployment?.isSynced === true
+    },
+  }
+}
+
+async function makeDeployment(
+  { name, declared, opened, isServerless, usesDrains }: DeploymentSetup,
+  usedSince: number,
+): Promise<Deployment> {
+  const { env, ports, settings } = opened
+  return createDeployment({
+    ...{ name, ports, env, usedSince },
+    url: isServerless ? settings.publicUrl : null,
+    isDevelopment: env.NODE_ENV === 'development',
+    sources: declared.sources.all().map(({ definition }) => definition),
+    jobs: declared.jobs.all().map((job) => {
+      const plain = handlerOf(job, declared, opened)
+      const inDrain = insideDrain(plain)
+      return {
+        ...job.declaration,
+        handler: (message, context) => (usesDrains() ? inDrain : plain)(message, context),
+      }
+    }),
+    streams: await Promise.all(declared.streams.all().map((stream) => declarationOf(stream, ports.log))),
+  })
+}

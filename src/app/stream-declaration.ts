@@ -1,0 +1,51 @@
+import type { JsonSchema } from '../api/event-type.ts'
+import { describeError } from '../errors/describe-error.ts'
+import { describeSchema } from '../event-types/describe-schema.ts'
+import { jsonOf } from '../event-types/event-types-handle.ts'
+import type { EventTypeDeclaration, StreamDeclaration } from '../jobs/declarations.ts'
+import type { Log } from '../ports/ports.ts'
+import type { DeclaredStream } from './declared.ts'
+import type { DescribedEvent } from './stream-types.ts'
+
+type Warn = (reason: string) => void
+type StoredJson = Pick<EventTypeDeclaration, 'schema' | 'example' | 'patternBytes'>
+
+/** What the database gets to know of a stream. What the catalogue can't hold is left out, with a warning. */
+export async function declarationOf(
+  { name, retention, events }: DeclaredStream,
+  log: Log,
+): Promise<StreamDeclaration> {
+  const eventTypes: EventTypeDeclaration[] = []
+  for (const [type, event] of events ?? []) {
+    const { description = '', version = null, deprecated = false, onMismatch = 'refuse' } = event
+    const json = await storedJson(event, (reason) =>
+      log.warn(
+        { stream: name, type, reason },
+        "The catalogue leaves out an event type's schema or example. The app still checks its events",
+      ),
+    )
+    eventTypes.push({ type, description, version, deprecated, onMismatch, ...json })
+  }
+  return { name, retention, eventTypes }
+}
+
+async function storedJson({ schema, example }: DescribedEvent, warn: Warn): Promise<StoredJson> {
+  const stored = await firstStorable(describeSchema(schema), warn)
+  if (example === undefined) return stored
+  try {
+    return await jsonOf({
+      schema: JSON.parse(stored.schema ?? 'null'),
+      example: JSON.parse(JSON.stringify(example)),
+    })
+  } catch (error) {
+    warn(describeError(error))
+    return stored
+  }
+}
+
+function firstStorable([schema, ...looser]: readonly JsonSchema[], warn: Warn): Promise<StoredJson> {
+  return jsonOf({ schema }).catch((error: unknown) => {
+    if (looser.length === 0) warn(describeError(error))
+    return firstStorable(looser, warn)
+  })
+}

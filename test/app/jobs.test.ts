@@ -1,0 +1,128 @@
+import pg from 'pg'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { z } from 'zod'
+import { defineApp, giveUp } from '../../src/app/node-app.ts'
+import { runtimeOf } from '../../src/app/runtime.ts'
+import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
+import { useApps } from './support/apps.ts'
+
+const apps = useApps()
+const events = { placed: z.number(), paid: z.number() }
+
+describe('a started app', () => {
+  it('retries a job, logs its failure by default, and keeps its result', async () => {
+    const warn = vi.spyOn(console, 'warn').mockReturnValue()
+    onTestFinished(() => warn.mockRestore())
+    const app = apps.create({ log: undefined }, { GREETING: 'hello' })
+    const error = new Error('not yet')
+    const job = app.job('retried', { backoff: { baseMs: 0 } }, ({ data, attempt, tenant, env, id }) => {
+      if (attempt === 1) throw error
+      return { data, tenant, id, greeting: env.GREETING, outcome: 'fail' }
+    })
+    await app.start()
+    const { id } = await job.send(1, { tenant: 'acme' })
+    const result = { data: 1, tenant: 'acme', id, greeting: 'hello' }
+    await expect.poll(() => job.get(id)).toMatchObject({ state: 'succeeded', result })
+    expect(warn.mock.calls.flat()).toContain(error)
+  })
+
+  it('runs jobs for events and crons, calls other jobs, and tells the failure hook', async () => {
+    const app = apps.create()
+    const orders = app.stream('orders', { events })
+    const onFailure = vi.fn<(run: object) => void>()
+    const double = app.job('double', { input: z.number().transform((n) => n * 2) }, ({ data }) => data)
+    app.job('receipt', { on: orders.on('paid'), onFailure }, async ({ data, step }) => {
+      throw giveUp(`got ${await step.call('double', double, data)}`)
+    })
+    const reports: string[] = []
+    app.job('report', { cron: '@yearly', input: z.string().default('all') }, ({ data }) => reports.push(data))
+    await app.start()
+    await orders.publishMany([
+      { type: 'placed', data: 1 },
+      { type: 'paid', data: 2, key: 'o_1', tenant: 'acme' },
+    ])
+    await app.store.schedules.runNow('report')
+    const event = { stream: 'orders', type: 'paid', key: 'o_1' }
+    await expect
+      .poll(() => onFailure.mock.calls)
+      .toMatchObject([[{ data: 2, tenant: 'acme', event, error: expect.stringContaining('got 4') }]])
+    await expect.poll(() => reports).toEqual(['all'])
+  })
+
+  it('is replaced by the next start, and follows a job that is declared again', async () => {
+    const [old, next] = [apps.create(), apps.create()]
+    const job = old.job('reloaded', {}, () => 'old')
+    next.job('reloaded', {}, () => 'next')
+    async function expectResult(result: string): Promise<void> {
+      const { id } = await job.send()
+      await expect.poll(() => job.get(id)).toMatchObject({ result })
+    }
+    await old.start()
+    await next.start()
+    expect(runtimeOf(old).running).toBeUndefined()
+    await expectResult('next')
+    const before = runtimeOf(next).running
+    next.job('reloaded', {}, () => 'edited')
+    await expect.poll(() => runtimeOf(next).running === before).toBe(false)
+    await expectResult('edited')
+  })
+})
+
+it.each(['commit', 'rollback'])(
+  'stores its declarations after a first write and a %s, on a pool of one',
+  async (end) => {
+    const pool = new pg.Pool({ connectionString: apps.url(), max: 1 })
+    onTestFinished(() => pool.end())
+    const app = apps.create({ db: createNodePostgresDb({ pool }) })
+    const orders = app.stream(end, { events, retention: { count: 7 } })
+    const seen: number[] = []
+    app.job(end, { on: orders.on() }, ({ data }) => seen.push(data))
+    const tx = await pool.connect()
+    await tx.query('begin')
+    await orders.publish({ type: 'placed', data: 1, key: 'a' }, { tx })
+    await tx.query(end)
+    tx.release()
+    await orders.publish({ type: 'placed', data: 2, key: 'a' })
+    await expect.poll(() => app.store.stream(end).info()).toMatchObject({ retention: { count: 7 } })
+    // a process that only writes runs nothing
+    expect(seen).toEqual([])
+    await app.start()
+    await expect.poll(() => seen).toEqual(end === 'commit' ? [1, 2] : [2])
+  },
+)
+
+it('runs a job after the write in a serverless function, and what that job sends in the same drain', async () => {
+  const { db, env } = runtimeOf(apps.create()).open()
+  const app = apps.create({ db })
+  const pending: Promise<unknown>[] = []
+  runtimeOf(app).setHost(() => ({ env, waitUntil: (promise) => pending.push(promise) }))
+  const second = app.job('second', {}, () => 'done')
+  await app.job('first', {}, () => second.send(null, { dedupeKey: 'a' })).send()
+  await pending[0]
+  expect(await second.get({ dedupeKey: 'a' })).toMatchObject({ result: 'done' })
+  expect(pending).toHaveLength(1)
+})
+
+it("gives a run its job's options, unless it has its own", async () => {
+  const app = apps.create()
+  const job = app.job('options', { maxAttempts: 3, priority: 5 }, () => {})
+  await job.sendMany([{ data: 1 }, { data: 2, maxAttempts: 1 }])
+  const { messages } = await app.store.queue('options').claim({ limit: 2 })
+  expect(messages).toMatchObject([
+    { maxAttempts: 3, priority: 5 },
+    { maxAttempts: 1, priority: 5 },
+  ])
+  await expect(job.sendMany([1] as never)).rejects.toThrow('[{ data }]')
+  await expect(job.send(1, { delay: 1 } as never)).rejects.toThrow('delay is not a known field')
+})
+
+it.each([
+  ['retries is not a known field', { retries: 3 }],
+  ['input must be a Standard Schema', { input: { type: 'object' } }],
+  ['on must come from a stream', { on: 'order.placed' }],
+  ['cron must have five fields', { cron: 'sometimes' }],
+  ['maxAttempts', { maxAttempts: 0 }],
+  ['options must be an object', () => {}],
+])('refuses a wrong job: %s', (message, options) => {
+  expect(() => defineApp().job('wrong', options as never, () => {})).toThrow(message)
+})
