@@ -35,7 +35,7 @@ BEGIN
     PERFORM "millrace"."fail_runs"(q.name, v_ids, q.has_failure_hook) FROM "millrace"."queues" q WHERE q.id = p_queue_id AND q.is_job;
   END IF;
   -- others may be waiting for these places of the queue's concurrency
-  IF v_counted AND "millrace"."ready_messages"(p_queue_id, NULL, 1) <> '{}' THEN
+  IF v_counted IS TRUE AND "millrace"."ready_messages"(p_queue_id, NULL, 1) <> '{}' THEN
     PERFORM "millrace"."wake_queue"(p_queue_id);
   END IF;
 END

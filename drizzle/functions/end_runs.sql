@@ -44,7 +44,7 @@ BEGIN
     PERFORM "millrace"."release_keys"(p_queue_id, v_keys);
   END IF;
   -- as in ack_messages
-  IF v_counted AND current_setting('millrace.claims_next', true) IS DISTINCT FROM 'on'
+  IF v_counted IS TRUE AND current_setting('millrace.claims_next', true) IS DISTINCT FROM 'on'
     AND "millrace"."ready_messages"(p_queue_id, NULL, 1) <> '{}' THEN
     PERFORM "millrace"."wake_queue"(p_queue_id);
   END IF;

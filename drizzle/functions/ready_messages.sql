@@ -1,10 +1,11 @@
 -- Returns the ids of the first p_limit ready messages of p_types (null: of any type), in the order of a claim. It starts at
--- the queue's front, if there is one (see move_front), and locks nothing.
+-- the queue's front, if there is one (see move_front), and locks nothing. With many delayed messages, Postgres would
+-- start parallel workers for the stamps, which takes far longer than the query.
 CREATE OR REPLACE FUNCTION "millrace"."ready_messages"(p_queue_id integer, p_types text[], p_limit integer) RETURNS bigint[]
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
-SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+SET plan_cache_mode = force_generic_plan SET jit = off SET max_parallel_workers_per_gather = 0 AS $$
 DECLARE
   v_stamp bigint;
   v_priorities integer[];
