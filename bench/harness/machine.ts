@@ -30,6 +30,8 @@ const packages = [
   'graphile-worker',
   '@event-driven-io/emmett-postgresql',
   'bullmq',
+  '@dbos-inc/dbos-sdk',
+  'openworkflow',
   'pg',
   'undici',
 ]

@@ -2,6 +2,7 @@ import { existsSync } from 'node:fs'
 import type { EventLog } from './event-log.ts'
 import type { QueuePeer } from './queue-peer.ts'
 import { hasRedis, startRedis } from './redis.ts'
+import type { StepEngine } from './step-engine.ts'
 
 const installed = existsSync(new URL('../node_modules', import.meta.url))
 
@@ -40,6 +41,11 @@ export async function openQueuePeers(url: string): Promise<QueuePeer[]> {
 export async function openEventLogs(url: string): Promise<EventLog[]> {
   return installed ? [await load<EventLog>('emmett', 'openEmmett', url)] : []
 }
+
+/** Opens each of the engines for steps that are at hand. */
+export const stepPeers: ((url: string) => Promise<StepEngine>)[] = installed
+  ? [(url) => load('dbos', 'openDbos', url), (url) => load('openworkflow', 'openOpenWorkflow', url)]
+  : []
 
 /** By a name that is made up: what bench/ alone has installed must not be needed to check the rest. */
 async function load<Peer>(file: string, open: string, url: string): Promise<Peer> {

@@ -20,6 +20,8 @@ import { queues } from './queues.ts'
 import { read } from './read.ts'
 import { scale } from './scale.ts'
 import { serverless } from './serverless.ts'
+import { sleepingRuns } from './sleeping-runs.ts'
+import { steps } from './steps.ts'
 import { bulkTables, tables } from './tables.ts'
 
 /** All parts, in the order in which they run. */
@@ -44,6 +46,8 @@ export const parts: readonly Part[] = [
   drainCost,
   longJobs,
   depthPart,
+  steps,
+  sleepingRuns,
   bundle,
   memory,
   growth,

@@ -43,6 +43,7 @@ import { describeOnEveryDriver } from '../contract/drivers.ts'
 import { ManualJob } from '../steps/support/manual-job.ts'
 import { startReceiver } from '../support/receiver.ts'
 import { createSealer } from '../../src/webhooks/sealing/seal.ts'
+import { checkedClient } from '../http/support/checked-client.ts'
 import { httpSuite } from '../http/suite/http-suite.ts'
 import { createMigratedDatabase } from '../support/migrated.ts'
 import { trapsFor, trapsForConversions } from './support/traps.ts'
@@ -92,7 +93,7 @@ httpSuite('the HTTP API among functions and operators that somebody planted', as
 it('the jobs of an app run into no trap', async () => {
   const database = await createTrappedDatabase()
   const db = createNodePostgresDb({ url: database.url })
-  const [handler, warn] = [vi.fn(), vi.fn()]
+  const [handler, warn] = [vi.fn<() => void>(), vi.fn<() => void>()]
   const setup = { db, ports: { ...ports, log: { ...ports.log, warn } } }
   const jobs = [{ name: 'job', on: [{ stream: 'orders' }], handler }]
   const deployment = await createDeployment({ jobs, streams: [], ports, env: {} })
@@ -101,6 +102,11 @@ it('the jobs of an app run into no trap', async () => {
   await publishEvents(db, 'orders', [{ type: 'made', dataText: '1' }])
   await vi.waitFor(() => expect(handler).toHaveBeenCalled(), 20_000)
   await Promise.all([running.stop(), delivery.stop({ withinMs: 5_000 })])
+  const client = checkedClient(db)
+  const { id } = await client.queue('job').send({ data: 1 })
+  for (const filter of [{}, { key: 'k' }, { tenant: 't' }]) await client.runs({ job: 'job', ...filter })
+  await Promise.all([client.jobs(), client.job('job').get(id), client.job('job').steps(id)])
+  await client.job('job').cancel(id)
   await retireDeployment(db, (await listDeployments(db, 1))[0]!.id)
   expect(await declaredJobs(db)).toMatchObject([{ text: '0 jobs declared; nobody handles job any more' }])
   expect(warn.mock.calls).toEqual([])

@@ -1,0 +1,122 @@
+import { sql } from 'drizzle-orm'
+import { expect, it, onTestFinished, vi } from 'vitest'
+import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
+import type { Db } from '../../src/db/port.ts'
+import { runQuery } from '../../src/db/run.ts'
+import type { NewMessage } from '../../src/queues/message.ts'
+import { sendMessages } from '../../src/queues/send-messages.ts'
+import { cancelRun, signalRun } from '../../src/steps/control-runs.ts'
+import { migrateDatabase } from '../support/migrated.ts'
+import { createRandom, testSeed, type Random } from '../support/random.ts'
+import { startThrowawayPostgres } from '../support/throwaway-postgres.ts'
+import { Fleet } from './steps/fleet.ts'
+import { model, randomProgram, retries, type Program } from './steps/programs.ts'
+
+const rounds = 20
+const runsPerRound = 100
+
+/** Every call here can be repeated, and is until Postgres is back. */
+function insist<Result>(call: () => Promise<Result>): Promise<Result> {
+  return vi.waitFor(call, { timeout: 120_000, interval: 50 })
+}
+
+async function column<Value = string>(db: Db, from: string): Promise<Value[]> {
+  const rows = await insist(() =>
+    runQuery<{ value: Value }>(db, sql.raw(`select * from (${from}) t (value)`)),
+  )
+  return rows.map(({ value }) => value)
+}
+
+function messageOf(program: Program, place: number): NewMessage {
+  const key = place < 10 ? `${program.name.split('-')[0]} ${place % 5}` : null
+  return { ...retries, key, dataText: JSON.stringify(program), dedupeKey: program.name }
+}
+
+/** The signals and the cancellation of a run. The acceptance of a signal commits with it. */
+function callsFor(
+  db: Db,
+  { name: dedupeKey, signals, end }: ReturnType<typeof randomProgram>,
+): (() => Promise<unknown>)[] {
+  const signal = (name: string) => () =>
+    db.transaction(async ({ drizzle: tx }) => {
+      if ((await signalRun(db, 'program', { dedupeKey }, name, JSON.stringify(name), { tx })) === 'accepted')
+        await tx.execute(sql`insert into public.accepted values (${name})`)
+    })
+  return [
+    ...signals.map(signal),
+    ...(end === 'cancelled' ? [() => cancelRun(db, 'program', { dedupeKey })] : []),
+  ]
+}
+
+/** Sends the runs, with trouble in each round, and waits until all have ended. */
+async function load(db: Db, random: Random, trouble: (round: number) => unknown): Promise<Program[]> {
+  const programs: Program[] = []
+  const untilAtMost = (count: number): Promise<void> =>
+    insist(async () =>
+      expect(await column(db, `select m::text from millrace.messages m offset ${count} limit 3`)).toEqual([]),
+    )
+  for (let round = 0; round < rounds; round++) {
+    const made = Array.from({ length: runsPerRound }, (_, place) =>
+      randomProgram(`${round}-${place}`, random),
+    )
+    programs.push(...made)
+    await insist(() => sendMessages(db, 'program', made.map(messageOf)))
+    const calls = made
+      .flatMap((program) => callsFor(db, program))
+      .map((call) => ({ call, isEarly: random.chance(0.5) }))
+    const make = async (early: boolean): Promise<void> => {
+      for (const { call, isEarly } of calls) if (isEarly === early) await insist(call)
+    }
+    await make(true)
+    await untilAtMost(1.5 * runsPerRound)
+    await Promise.all([make(false), trouble(round)])
+  }
+  await untilAtMost(0)
+  return programs
+}
+
+it.for(['workers', 'drains'])(
+  'R1 R2 R3 R4 R5 R8: 2,000 random runs end as their model does, while %s and Postgres are killed',
+  { timeout: 900_000 },
+  async (way) => {
+    const server = await startThrowawayPostgres()
+    onTestFinished(server.close)
+    await migrateDatabase(server.url)
+    const db = createNodePostgresDb({ url: server.url })
+    onTestFinished(db.close)
+    for (const table of ['ledger', 'repeats', 'accepted'])
+      await db.drizzle.execute(`create table public.${table} (line text)`)
+    const fleet = new Fleet(server.url, way)
+    onTestFinished(() => fleet.close())
+    await insist(async () =>
+      expect(
+        await column(db, 'select name from millrace.queues where is_job'),
+        `${fleet.output}`,
+      ).toHaveLength(1),
+    )
+
+    const seed = testSeed()
+    const programs = await load(db, createRandom(seed + way), (round) => {
+      if (round % 7 === 3) return server.crash()
+      return round % 7 === 5 ? fleet.freeze(round % 2, 3000) : fleet.kill(round % 2)
+    })
+
+    const accepted = new Set(await column(db, 'table public.accepted'))
+    const lines = (await column(db, 'table public.ledger')).toSorted()
+    const ends = await column(
+      db,
+      `select concat_ws(' ', dedupe_key, state, result) from millrace.runs where dedupe_key is not null order by id`,
+    )
+    const expected = programs.map((program) => ({ ...program, ...model(program, accepted) }))
+    expect(ends, `seed ${seed}`).toEqual(
+      expected.map(({ name, end, result }) => `${name} ${end}${end === 'succeeded' ? ` ${result}` : ''}`),
+    )
+    // a cancelled run may have committed any of its lines, but none twice
+    const committed = expected.flatMap((run) =>
+      run.lines.filter((line) => run.end !== 'cancelled' || lines.includes(line)),
+    )
+    expect(lines, `seed ${seed}`).toEqual(committed.toSorted())
+    expect((await column(db, `select data #>> '{}' from millrace.events`)).toSorted()).toEqual(lines)
+    expect(await column(db, 'table public.repeats'), `seed ${seed}`).toEqual([])
+  },
+)

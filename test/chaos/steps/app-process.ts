@@ -1,0 +1,108 @@
+// An app that runs programs: `workers` in a long-lived process, or `drains`, one short invocation after the other.
+import { sql } from 'drizzle-orm'
+import { setTimeout as delay } from 'node:timers/promises'
+import pg from 'pg'
+import type { DrizzlePg, TxOption } from '../../../src/db/port.ts'
+import { createEdge } from '../../../src/edge/node-edge.ts'
+import { createSystemPorts } from '../../../src/ports/system-ports.ts'
+import { giveUp } from '../../../src/steps/give-up.ts'
+import type { StepAttempt } from '../../../src/steps/step-attempt.ts'
+import { callable, type Callable, type Step, type StepContext } from '../../../src/steps/step.ts'
+import { hostJob, type HostedJob } from '../../steps/support/host-job.ts'
+import { mix, retries, type Part, type Program } from './programs.ts'
+
+const pool = new pg.Pool({ connectionString: process.env.DATABASE_URL, max: 4 })
+pool.on('error', () => {})
+process.on('disconnect', () => process.exit())
+
+const publish = (line: string, options: TxOption): Promise<unknown> =>
+  app.store.stream('ledger').publish({ type: 'line', data: line }, options)
+const book = (tx: DrizzlePg, line: string): unknown[] => [
+  tx.execute(sql`insert into public.ledger values (${line})`),
+  publish(line, { tx }),
+]
+
+const job: Callable<Program, number> = {
+  name: 'program',
+  [callable]: { message: (program) => ({ ...retries, dataText: JSON.stringify(program) }) },
+}
+
+const app: HostedJob = hostJob(process.env.DATABASE_URL!, {
+  ...{ name: job.name, localConcurrency: 20, ...retries },
+  async run({ step, message }) {
+    const { parts, start, end } = JSON.parse(message.dataText) as Program
+    const result = await runParts(step, parts, start)
+    if (end === 'cancelled') await step.waitFor('never')
+    if (end === 'failed') throw giveUp(`gave up at ${result}`)
+    return result
+  },
+  onFailure: ({ step, message }, { error }) =>
+    step.batch('hook', (tx) => book(tx, `${(JSON.parse(message.dataText) as Program).name} ${error}`)),
+})
+
+async function runParts(step: Step, parts: Part[], start: number): Promise<number> {
+  let value = start
+  for (const part of parts)
+    value =
+      part.kind === 'call'
+        ? await step.call(part.name, job, {
+            name: part.name,
+            parts: part.parts,
+            start: value,
+            end: 'succeeded',
+          })
+        : mix(value, await runPart(step, part, value))
+  return value
+}
+
+async function runPart(step: Step, part: Exclude<Part, { kind: 'call' }>, value: number): Promise<unknown> {
+  const { name } = part
+  const line = `${name} ${value}`
+  const end = ({ attempt }: StepContext): string => {
+    if ('failures' in part && attempt <= part.failures) throw new Error('not yet')
+    return name
+  }
+  const transact = (): Promise<string> =>
+    step.transaction(name, (tx, context) => Promise.all(book(tx, line)).then(() => end(context)))
+  switch (part.kind) {
+    case 'run':
+      return step.run(name, (context) => noteRepeat(context as StepAttempt).then(() => end(context)))
+    case 'transaction':
+      return transact()
+    case 'own transaction':
+      return step.transaction(name, pool, async (tx, context) => {
+        await tx.query('insert into public.ledger values ($1)', [line])
+        return publish(line, { tx }).then(() => end(context))
+      })
+    case 'batch':
+      return step.batch(name, (tx, context) => book(tx, `${end(context)} ${value}`))
+    case 'compensated':
+      return step.run(`${name} fails`, () => Promise.reject(giveUp('no'))).catch(transact)
+    case 'sleep':
+      return step.sleep(name, part.ms)
+    case 'sleepUntil':
+      return step.sleepUntil(name, new Date(Date.now() + part.ms))
+    case 'race':
+      return Promise.race([step.waitFor(`${name} loses`), step.sleep(name, part.ms)])
+    case 'signal':
+      return (await step.waitFor(name))?.value
+    case 'timeout':
+    case 'signal or timeout':
+      return (await step.waitFor(name, { timeoutMs: part.ms }))?.value
+    case 'parallel':
+      return Promise.all(part.branches.map((parts) => runParts(step, parts, value)))
+  }
+}
+
+/** Only under a valid lease: a process can be frozen right before this, for longer than its lease lasts. */
+async function noteRepeat({ name, message }: StepAttempt): Promise<void> {
+  await pool.query(
+    `insert into public.repeats select s.name from millrace.steps s, millrace.messages m
+      where s.run_id = $1 and s.name = $2 and s.position is not null and m.id = $1 and m.lease_token = $3`,
+    [message.id, name, message.lease],
+  )
+}
+
+const edge = createEdge(createSystemPorts(), { deployment: () => app.deployment })
+if (process.argv[2] === 'workers') await app.start()
+else for (;;) await Promise.allSettled([edge.drainAll(process.env, 2000), delay(100)])

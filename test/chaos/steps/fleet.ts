@@ -1,0 +1,44 @@
+import { fork, type ChildProcess } from 'node:child_process'
+import { once } from 'node:events'
+import { compiled } from '../../support/compiled.ts'
+
+/** Two processes of the app, each of which starts again whenever it ends. */
+export class Fleet {
+  /** The last error that one has printed. */
+  output = ''
+  readonly #children: ChildProcess[] = []
+  readonly #fork: () => ChildProcess
+  #isClosed = false
+
+  constructor(url: string, way: string) {
+    const script = compiled('test/chaos/steps/app-process.ts')
+    this.#fork = () =>
+      fork(script, [way], {
+        env: { DATABASE_URL: url },
+        execArgv: [],
+        stdio: ['ignore', 'ignore', 'pipe', 'ipc'],
+      })
+    for (const place of [0, 1]) this.#start(place)
+  }
+
+  kill(place: number): void {
+    this.#children[place]!.kill('SIGKILL')
+  }
+
+  freeze(place: number, ms: number): void {
+    const child = this.#children[place]!
+    child.kill('SIGSTOP')
+    setTimeout(() => child.kill('SIGCONT'), ms).unref()
+  }
+
+  async close(): Promise<void> {
+    this.#isClosed = true
+    await Promise.all(this.#children.map((child) => child.kill('SIGKILL') && once(child, 'exit')))
+  }
+
+  #start(place: number): void {
+    const child = (this.#children[place] = this.#fork())
+    child.stderr!.on('data', (bytes: Buffer) => (this.output = String(bytes)))
+    child.on('exit', () => this.#isClosed || this.#start(place))
+  }
+}
