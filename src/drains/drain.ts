@@ -34,6 +34,8 @@ export interface DrainOptions
   othersBudgetMs?: number | undefined
   /** Whose jobs it runs. Default: none. */
   deployment?: Deployment | undefined
+  /** It never waits for work that is due soon. Default: false. */
+  isTimeStopped?: boolean
   settings?: Partial<EngineSettings>
 }
 
@@ -172,7 +174,7 @@ class Drain {
       else if (this.#isOpen && this.#wantsLook()) await this.#tryLook('next')
       const nextMs = this.#isOpen ? (this.#isStale ? 0 : this.#dueAt - this.#now) : Infinity
       if (this.#isBusy) this.#callOthers()
-      else if (nextMs >= soonMs || (nextMs > 0 && this.#leavesWork)) return
+      else if (nextMs >= soonMs || (nextMs > 0 && (this.#leavesWork || this.#options.isTimeStopped))) return
       const pollInMs = this.#isBusy ? this.#pollAt - this.#now : Infinity
       await this.#waker.wait({ dueInMs: Math.max(0, Math.min(nextMs, pollInMs, time.leftMs)) })
       await sleep(this.#options.ports.clock, Math.min(gatherMs, time.leftMs))

@@ -14,6 +14,8 @@ import type { JobRunner } from './job-runner.ts'
 export interface TargetWorkOptions extends Omit<PushParts, 'bounds' | 'settings'> {
   capacity: Capacity
   jobs: JobRunner
+  /** It never waits for a rate limit. Default: false. */
+  isTimeStopped?: boolean
   /** A claim has shown whether its queue has more than this drain can take. */
   onClaim: () => void
   /** Messages were settled that no worker here follows up on. The next ones of their keys may be ready. */
@@ -226,7 +228,7 @@ export class TargetWork {
     const hasMore = queue.ready === readyCount || worker.claimed < queue.ready
     worker.isBehind = hasMore && nextDueMs === 0 && limitedBy === undefined
     const isPaced = hasMore && limitedBy === 'rate' && (nextDueMs ?? Infinity) <= paceMs
-    worker.claims &&= worker.isBehind || isPaced
+    worker.claims &&= worker.isBehind || (isPaced && !this.#options.isTimeStopped)
     const lastMs = this.#rests.get(queue.id)?.ms ?? 0
     this.#rest(queue, worker.claimed > 0 ? 0 : Math.min(maxRestMs, Math.max(firstRestMs, 2 * lastMs)))
     this.#options.onClaim()

@@ -12,6 +12,8 @@ export interface PlatformLimits {
    * isn't set. Default: 6 on Cloudflare, otherwise no limit.
    */
   connections?: number
+  /** @internal For `millrace/testing`: the database's clock stands still, so waiting makes nothing due. */
+  isTimeStopped?: boolean
 }
 
 /** Cloudflare's cron and queue runs may take 15 minutes. MILLRACE_SUBREQUESTS keeps them within their CPU time. */
@@ -36,6 +38,7 @@ export function limitsOf(env: Environment, { subrequests }: Settings, given: Pla
     waitUntilMs,
     timeLeftMs: given.timeLeftMs ?? (() => Infinity),
     connections,
+    isTimeStopped: given.isTimeStopped ?? false,
     requests: isSet || connections < Infinity ? subrequests : Infinity,
     // on Cloudflare, this many send as much at once as a forwarder
     drains: wholeNumber(env, 'MILLRACE_MAX_DRAINS', { otherwise: 50, min: 1, max: 250 }),

@@ -81,6 +81,7 @@ export async function runDrain(wakeParts: WakeParts, run: Run): Promise<CronRepo
       maxRequests: limits.requests - usedRequests,
       maxConnections: limits.connections,
       maxDrains: limits.drains,
+      isTimeStopped: limits.isTimeStopped,
       callAnother: call && (() => void calls.push(inLine(call).catch(tell))),
       othersBudgetMs: queue === undefined ? limits.waitUntilMs : undefined,
       settings: { leaseMs: settings.leaseMs },

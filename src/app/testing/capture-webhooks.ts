@@ -1,0 +1,53 @@
+import { describeError } from '../../errors/describe-error.ts'
+import type { Sender } from '../../webhooks/sending/sender.ts'
+
+/** A signed request that would have gone to an endpoint. */
+export interface CapturedWebhook {
+  url: string
+  /** Names in lower case. */
+  headers: Record<string, string>
+  body: string
+  /** The parsed body: `{ type, timestamp, data }` in the standard format. */
+  payload: unknown
+}
+
+/** An attempt to deliver a webhook. */
+export interface DeliveredWebhook extends CapturedWebhook {
+  /** What `respond` answered; null: it threw. */
+  status: number | null
+}
+
+/** Answers for an endpoint, with a status or a response. Throwing counts as a failed connection. */
+export type Respond = (webhook: CapturedWebhook) => number | Response | Promise<number | Response>
+
+/** A sender that adds each request to a list, and sends nothing. */
+export function captureWebhooks(delivered: DeliveredWebhook[], respond: Respond = () => 200): Sender {
+  return {
+    async send({ url, headers, body: sent }) {
+      const body = typeof sent === 'string' ? sent : new TextDecoder().decode(sent)
+      const attempt: DeliveredWebhook = { url, headers, body, payload: JSON.parse(body), status: null }
+      delivered.push(attempt)
+      try {
+        const answer = await respond(attempt)
+        const response = typeof answer === 'number' ? new Response(null, { status: answer }) : answer
+        const { status } = response
+        attempt.status = status
+        return {
+          kind: 'answer',
+          status,
+          retryAfter: response.headers.get('retry-after'),
+          body: await response.text(),
+          durationMs: 0,
+        }
+      } catch (error) {
+        return {
+          kind: 'error',
+          reason: 'connect',
+          message: describeError(error).slice(0, 300),
+          durationMs: 0,
+        }
+      }
+    },
+    async close() {},
+  }
+}

@@ -1,0 +1,170 @@
+// The entry point of `millrace/testing`.
+import type { Extensions, PGlite } from '@electric-sql/pglite'
+import { storeClosed } from '../../db/drivers/store-closed.ts'
+import type { DrainReport } from '../../drains/report.ts'
+import { assertFields } from '../../errors/assert-fields.ts'
+import { assertInteger } from '../../errors/assert-integer.ts'
+import { invalidInput } from '../../errors/millrace-error.ts'
+import { randomHex } from '../../keys/api-key.ts'
+import type { Millrace } from '../../millrace.ts'
+import { createTurns } from '../../ports/in-turn.ts'
+import type { Log } from '../../ports/ports.ts'
+import type { Environment } from '../../settings/settings.ts'
+import type { EventMap, ReadEventOf, StreamHandle } from '../../streams/stream-handle.ts'
+import type { App } from '../define-app.ts'
+import { runtimeOf, type Runtime, type StandIn } from '../runtime.ts'
+import { captureWebhooks, type DeliveredWebhook, type Respond } from './capture-webhooks.ts'
+import { openTestDatabase, type TestDatabase } from './test-database.ts'
+
+export type { CapturedWebhook, DeliveredWebhook } from './capture-webhooks.ts'
+
+/** The options of {@link testApp}. */
+export interface TestOptions {
+  /** Where the database's clock starts. Default: the present. */
+  now?: Date
+  /** Variables and bindings, in addition to those of the process. The process's settings of Millrace are ignored. */
+  env?: Environment
+  /** Answers for webhook endpoints. Default: 200. */
+  respond?: Respond
+  /** Default: the app's. */
+  log?: Log
+  /** PGlite's extensions, for your own tables. */
+  extensions?: Extensions
+}
+
+/** An app in a test. Nothing runs, and no time passes, until you say so. */
+export interface TestApp {
+  /** The database, for your own tables: `drizzle(test.pglite)`. */
+  readonly pglite: PGlite
+  /** The root key, for `app.fetch`. */
+  readonly key: string
+  /** The time of the database. */
+  now(): Date
+  /** Runs the jobs and delivers the webhooks that are due, and those that they cause. */
+  runUntilIdle(): Promise<void>
+  /** Moves the database's clock, and runs each sleep, retry and cron on the way at its own time. `Date` doesn't move. */
+  advance(ms: number): Promise<void>
+  /** The events of a stream, oldest first. */
+  published<Event>(stream: { search(): Promise<{ events: Event[] }> }): Promise<Event[]>
+  /** The events of all streams except Millrace's own, oldest first. */
+  published(): Promise<(ReadEventOf<EventMap> & { stream: string })[]>
+  /** Every attempt to deliver a webhook, oldest first. */
+  delivered(): DeliveredWebhook[]
+  /** Deletes the database, and gives the app its own settings back. */
+  close(): Promise<void>
+}
+
+const optionFields = {
+  now: true,
+  env: true,
+  respond: true,
+  log: true,
+  extensions: true,
+} as const satisfies Record<keyof TestOptions, true>
+
+/** Of each drain, in real time: longer than any test. */
+const budgetMs = 3_600_000
+
+/**
+ * Moves your app to an empty database in memory, until `close`. Webhooks are captured instead of sent.
+ *
+ * @example
+ * const test = await testApp(app)
+ * const { id } = await welcome.send(user)
+ * await test.advance(3 * 86_400_000)
+ * expect(await welcome.get(id)).toMatchObject({ state: 'succeeded' })
+ * @throws INVALID_INPUT; CONFLICT if the app is started, or in another test
+ */
+export async function testApp(app: App<unknown>, options: TestOptions = {}): Promise<TestApp> {
+  const runtime = runtimeOf(app)
+  assertFields(options, optionFields)
+  const { now = runtime.ports.clock.date() } = options
+  if (!Number.isFinite(now?.getTime?.())) throw invalidInput('now', 'must be a valid Date')
+  const database = await openTestDatabase(now, options.extensions)
+  const delivered: DeliveredWebhook[] = []
+  const standIn = standInOf(runtime, database, options, delivered)
+  let giveBack: (() => Promise<void>) | undefined
+  let closed: Promise<void> | undefined
+  const inTurn = createTurns()
+  // it waits for its turn: a handler that is still running must not get the app's real database
+  const close = (): Promise<void> =>
+    (closed ??= inTurn(async () => giveBack?.())
+      .finally(() => database.db.close())
+      .finally(() => database.pglite.close()))
+  try {
+    giveBack = runtime.standIn(standIn)
+    await runtime.ready()
+  } catch (error) {
+    await close()
+    throw error
+  }
+  const { store } = runtime
+  const drain: Drain = () =>
+    closed === undefined ? runtime.drainAll(budgetMs) : Promise.reject(storeClosed())
+  const advance = (ms: number): Promise<void> => inTurn(() => runFor(ms, drain, database))
+  return {
+    ...{ pglite: database.pglite, key: String(standIn.env.MILLRACE_ROOT_KEY), advance, close },
+    now: () => new Date(database.time.nowMs),
+    runUntilIdle: () => advance(0),
+    published: (stream?: object) =>
+      (stream === undefined ? readStreams(store) : readAll(stream as Readable)) as never,
+    delivered: () => [...delivered],
+  }
+}
+
+function standInOf(
+  { ports }: Runtime,
+  { db }: TestDatabase,
+  options: TestOptions,
+  delivered: DeliveredWebhook[],
+): StandIn {
+  const own = Object.entries(process.env).filter(([name]) => !/^(?:MILLRACE_|DATABASE_URL)/.test(name))
+  const keys = { MILLRACE_ROOT_KEY: randomHex(24), MILLRACE_ENCRYPTION_KEY: randomHex(24) }
+  const sender = captureWebhooks(delivered, options.respond)
+  return {
+    env: { ...Object.fromEntries(own), ...keys, ...options.env },
+    options: { db },
+    ports: { ...ports, log: options.log ?? ports.log },
+    running: {
+      edge: { openSender: () => sender, limits: { isTimeStopped: true }, api: { onNewWork() {} } },
+      deliver: Object.assign(() => {}, { isNeeded: () => false }),
+      async stop() {},
+    },
+  }
+}
+
+type Drain = () => Promise<DrainReport>
+
+async function runFor(ms: number, drain: Drain, { time }: TestDatabase): Promise<void> {
+  assertInteger(ms, 'ms', 0)
+  for (let leftMs = ms; ;) {
+    const { cut, nextDueInMs } = await drain()
+    if (cut) continue
+    if (leftMs === 0) return
+    const stepMs = Math.min(leftMs, Math.max(1, nextDueInMs ?? Infinity))
+    time.nowMs += stepMs
+    leftMs -= stepMs
+  }
+}
+
+type Readable = Pick<StreamHandle<EventMap>, 'read'>
+
+async function readAll(stream: Readable): Promise<ReadEventOf<EventMap>[]> {
+  if (typeof stream?.read !== 'function') throw invalidInput('stream', 'must be what app.stream returns')
+  const all: ReadEventOf<EventMap>[] = []
+  for (let page = { next: 0, more: true }; page.more;) {
+    const { events, ...rest } = await stream.read({ after: page.next, limit: 1000 })
+    all.push(...events)
+    page = rest
+  }
+  return all
+}
+
+async function readStreams(store: Millrace): Promise<ReadEventOf<EventMap>[]> {
+  const { drizzle, tables } = store.db
+  const streams = await drizzle.select({ stream: tables.streams.name }).from(tables.streams)
+  const pages = streams
+    .filter(({ stream }) => !stream.startsWith('millrace.'))
+    .map(async ({ stream }) => (await readAll(store.stream(stream))).map((event) => ({ ...event, stream })))
+  return (await Promise.all(pages)).flat().sort((one, other) => one.publishedUs - other.publishedUs)
+}
