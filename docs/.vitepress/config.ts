@@ -54,7 +54,12 @@ const sidebar = [
   {
     text: 'Reference',
     items: [
+      { text: 'The app', link: '/reference/app' },
       { text: 'Library', link: '/reference/library' },
+      { text: 'Queues and workers', link: '/reference/queues' },
+      { text: 'Managing webhooks', link: '/reference/webhooks' },
+      { text: 'The event catalogue', link: '/reference/event-types' },
+      { text: 'Following a stream', link: '/reference/following' },
       {
         text: 'Types',
         collapsed: true,

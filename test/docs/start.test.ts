@@ -18,7 +18,7 @@ interface Reader {
 
 const ports = ['8787', '9000', '3000']
 /** These go on until they are stopped. */
-const stays = /millrace (?:dev|listen)|node (?:receiver|worker)/
+const stays = /millrace (?:dev|listen)|node .*(?:receiver|worker)/
 
 let database: TestDatabase
 let folder: string
@@ -54,7 +54,8 @@ function install(): void {
   command('node', `${node} "$@"`)
   command('npx', `shift; exec '${process.execPath}' '${compiled('src/cli/main.ts')}' "$@"`)
   const config = { extends: '../tsconfig.json', compilerOptions: { allowJs: true }, include: ['.'] }
-  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config))
+  writeFileSync(join(folder, 'sources.json'), JSON.stringify(config))
+  writeFileSync(join(folder, 'package.json'), JSON.stringify({ type: 'module' }))
 }
 
 async function createReader(): Promise<Reader> {
@@ -69,7 +70,7 @@ async function createReader(): Promise<Reader> {
   const env = {
     ...process.env,
     PATH: `${folder}:${process.env.PATH}`,
-    TSX_TSCONFIG_PATH: join(folder, 'tsconfig.json'),
+    TSX_TSCONFIG_PATH: join(folder, 'sources.json'),
     DATABASE_URL: database.url,
     PORT: own.get('8787'),
     MILLRACE_URL: `http://localhost:${own.get('8787')}`,
@@ -96,7 +97,7 @@ async function createReader(): Promise<Reader> {
     seen: () => seen,
     async follow(page) {
       for (const { language, code } of blocksOf(page)) {
-        const file = /^\/\/ (\S+\.mjs)\n/.exec(code)?.[1]
+        const file = /^\/\/ (\S+\.m?js)\n/.exec(code)?.[1]
         if (file !== undefined) writeFileSync(join(folder, file), fitted(code))
         if (language !== 'sh') continue
         // the page says to stop the receiver first; after it came the publish, which has ended
