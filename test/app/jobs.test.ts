@@ -4,7 +4,8 @@ import { z } from 'zod'
 import { defineApp, giveUp } from '../../src/app/node-app.ts'
 import { runtimeOf } from '../../src/app/runtime.ts'
 import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
-import { useApps } from './support/apps.ts'
+import { createGate } from '../support/receiver.ts'
+import { call, useApps } from './support/apps.ts'
 
 const apps = useApps()
 const events = { placed: z.number(), paid: z.number() }
@@ -47,6 +48,24 @@ describe('a started app', () => {
       .poll(() => onFailure.mock.calls)
       .toMatchObject([[{ data: 2, tenant: 'acme', event, error: expect.stringContaining('got 4') }]])
     await expect.poll(() => reports).toEqual(['all'])
+  })
+
+  it('lets a running job finish, and publish, while it closes', async () => {
+    const app = apps.create()
+    const [notes, started, finish] = [app.stream('closing'), createGate(), createGate()]
+    const job = app.job('closing', {}, async () => {
+      started.open()
+      await finish.opened
+      return notes.publish({ type: 'done', data: null })
+    })
+    await app.start()
+    const { id } = await job.send()
+    await started.opened
+    const closed = app.close()
+    await expect.poll(async () => (await call(app, '/readyz')).json()).toMatchObject({ mode: 'closed' })
+    finish.open()
+    await closed
+    expect(await job.get(id)).toMatchObject({ state: 'succeeded' })
   })
 
   it('is replaced by the next start, and follows a job that is declared again', async () => {
