@@ -74,7 +74,7 @@ export async function performStep(
   } catch (thrown) {
     const error = loggable(thrown)
     if (kind !== 'run' && isMillraceError(error) && error.code === 'TRANSACTION_UNSUPPORTED')
-      stage.refuse(step, error)
+      stage.refuse(step, kind === 'batch' ? error : 'this driver has no transactions: use step.batch')
     const isInterrupted = journal.state !== 'held' || (host.signal.aborted && !hasTimedOut(host))
     // if only the answer to a commit was lost, the database keeps the result, and answers this write with it
     if (!step.isRefused && !isInterrupted) journal.write(failureOf(stage, plan, outcome(null), error))
