@@ -116,7 +116,10 @@ function valueOf(column: Column, value: unknown): unknown {
   if (column.dataType.startsWith('number')) return Number(value)
   // Drizzle reads a timestamp without a zone as UTC, and `new Date` would take the local one
   if (column.columnType === 'PgTimestamp') return /T[\d:.]+$/.test(value) ? `${value}Z` : value
-  return /^Pg(Point|Line|Vector|HalfVector)/.test(column.columnType)
-    ? column.mapFromDriverValue(value)
-    : value
+  if (!/^Pg(Point|Line|Vector|HalfVector)/.test(column.columnType)) return value
+  // in Drizzle 1, only drivers can parse these
+  const numbers = value.slice(1, -1).split(',').map(Number)
+  const [a, b, c] = numbers
+  if (column.columnType === 'PgPointObject') return { x: a, y: b }
+  return column.columnType === 'PgLineABC' ? { a, b, c } : numbers
 }

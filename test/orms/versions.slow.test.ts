@@ -67,7 +67,11 @@ describe.each(versions)(
     beforeAll(() => install(folder(), given), timeout)
 
     it('Q3: pass the contracts of transactions and drivers', async () => {
-      const files = ['test/orms/transactions.test.ts', 'test/contract/db.contract.test.ts']
+      const files = [
+        'test/orms/transactions.test.ts',
+        'test/contract/db.contract.test.ts',
+        'test/table-changes/app-table.test.ts',
+      ]
       const flags = [
         '--config=test/orms/support/other-versions.config.ts',
         '--maxWorkers=1',
