@@ -25,18 +25,28 @@ function serve(app: App): Site {
   return siteOf({ fetch }, rootKey)
 }
 
-it('I2: a declared source gives a typed stream, with each event once', async () => {
+it('I2: a declared source gives a typed stream, whose job runs once for each event', async () => {
   const app = appWith(env, { db: shared.db })
   const events = app.source<{ 'invoice.paid': { id: string } }>('stripe', {
     provider: 'stripe',
     tenant: 'acme',
     secret: (env) => [env.NEXT_SECRET, env.SECRET],
   })
+  const ran: string[] = []
+  app.job('book', { on: events.on('invoice.paid') }, ({ data }) => void ran.push(data.id))
   const site = serve(app)
+  await site.post('stripe', await stripe.sample({ secret: 'wrong' }))
   for (const attempt of [1, 2, 3])
     expect(
       (await site.post('stripe', await stripe.sample({ id: 'evt_1', fields: { attempt } }))).status,
     ).toBe(200)
+  expect(ran).toEqual(['evt_1'])
+  expect((await events.info())?.retention).toMatchObject({ ageMs: 30 * 86_400_000, keepUnread: true })
+  expect(await site.client.sources.get('stripe')).toMatchObject({
+    declared: true,
+    url: 'https://app.example/millrace/in/stripe',
+    rejections: [{ reason: 'no_match' }],
+  })
   const page = await events.read()
   expect(page.events).toMatchObject([{ type: 'invoice.paid', tenant: 'acme', data: { attempt: 1 } }])
   expectTypeOf(page.events[0]!.data).toEqualTypeOf<{ id: string }>()
