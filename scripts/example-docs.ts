@@ -24,6 +24,7 @@ export function withStyle(diagram: string): string {
 
 if (import.meta.url === pathToFileURL(process.argv[1] ?? '').href) {
   copyInto('docs/guides/', withExamples)
+  copyInto('docs/platforms/', withExamples)
   copyInto('docs/diagrams/', withStyle)
 }
 

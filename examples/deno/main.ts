@@ -1,25 +1,9 @@
-// Run it with `deno serve --allow-net --allow-env --unstable-cron main.ts`, or on Deno Deploy unchanged.
-import process from 'node:process'
-import { createEdge } from 'millrace/edge'
-import { createSystemPorts } from 'millrace/ports'
+// Run it with `deno serve --allow-net --allow-env --unstable-cron main.ts`.
+import { serverless } from 'millrace/serverless'
+import { app } from '../millrace.ts'
 
-declare const Deno: {
-  cron(name: string, schedule: string, run: () => Promise<unknown>): Promise<void>
-}
+const host = serverless(app)
 
-const edge = createEdge(createSystemPorts(console))
-const env = { ...process.env }
+void Deno.cron('millrace', '* * * * *', () => host.cron(55_000))
 
-// a run is skipped if the last one hasn't ended
-void Deno.cron('millrace', '* * * * *', () => edge.drainAll(env, 55_000))
-
-export default {
-  async fetch(request: Request): Promise<Response> {
-    const drains: Promise<unknown>[] = []
-    const waitUntil = (drain: Promise<unknown>): void => void drains.push(drain)
-    const response = await edge.fetch(request, env, { waitUntil })
-    // Deno Deploy may stop an app five seconds after its last response
-    if (env.DENO_DEPLOYMENT_ID) await Promise.all(drains)
-    return response
-  },
-}
+export default { fetch: host.wrap(app.fetch) }

@@ -90,7 +90,7 @@ describe('beside the package as npm would install it, without its sources', () =
         platform: 'node',
         packages: 'external',
         // as a Next.js app has it
-        alias: { '@': join(folder, 'examples/vercel') },
+        alias: { '@': join(folder, 'examples/next') },
         logLevel: 'silent',
       })
       const names = Object.values(metafile.outputs).flatMap(({ imports }) => imports.map(({ path }) => path))

@@ -8,3 +8,7 @@ declare module 'next/server' {
 declare module '@neon/functions' {
   export function waitUntil(work: Promise<unknown>): void
 }
+
+declare const Deno: {
+  cron(name: string, schedule: string, run: () => Promise<void>): Promise<void>
+}

@@ -87,3 +87,17 @@ it('a portal link has the address of its request', async () => {
     'https://two.test/hooks/portal',
   ])
 })
+
+it('the first request starts a new cron, and only a reload of `wrangler dev` sets its timer again', async () => {
+  async function timersAfter(url: string): Promise<number> {
+    const app = hostedApp({ name: 'reports' })
+    app.job('report', { cron: '0 0 29 2 *' }, () => {})
+    const site = deploy(app)
+    await site.fetch(url)
+    await site.consume()
+    return site.delayed.length
+  }
+  expect(await timersAfter('https://app.test/')).toBe(1)
+  expect(await timersAfter('https://app.test/')).toBe(0)
+  expect(await timersAfter('http://localhost:8787/')).toBe(1)
+})

@@ -2,10 +2,11 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { nextServer } from '../../src/app/adapters/next-server.ts'
 import { nextHandlers, registerApp, vercelQueueHandler } from '../../src/app/adapters/next.ts'
 import { runtimeOf } from '../../src/app/runtime.ts'
+import { silentLog } from '../../src/ports/system-ports.ts'
 import { hostedApp, stubEnvs, subscribe, useSettings, withKey } from './support/host.ts'
 import { imitateVercel } from './support/vercel.ts'
 
-useSettings()
+const settings = useSettings()
 afterEach(() => void Object.assign(nextServer(), { queue: undefined, copies: new Map() }))
 
 describe('the route', () => {
@@ -91,5 +92,46 @@ describe('on Vercel', () => {
     await nextServer().queue?.send({})
     expect(runtimeOf(app).publicUrl).toBe(url)
     expect(vercel.sent.map(({ headers }) => headers.get('vqs-deployment-id'))).toEqual([deployment])
+  })
+})
+
+describe('in a long-lived server', () => {
+  /** Loads the app's file, whose job returns this text. */
+  function load(version: string, log = silentLog) {
+    const app = hostedApp({ name: 'server', log })
+    const job = app.job('version', {}, () => version)
+    async function run(): Promise<unknown> {
+      const { id } = await job.send(null)
+      await expect.poll(() => job.get(id)).toMatchObject({ state: 'succeeded' })
+      return (await job.get(id))?.result
+    }
+    return { app, run, isRunning: () => runtimeOf(app).running !== undefined }
+  }
+
+  it('one copy of the app works, and the others wake it even without LISTEN', async () => {
+    stubEnvs({ MILLRACE_LISTEN: '0', MILLRACE_POLL_MIN_MS: '3600000' })
+    await registerApp(async () => load('registered'))
+    const ofRoute = load('route')
+    expect([await ofRoute.run(), await ofRoute.run()]).toEqual(['registered', 'registered'])
+    expect(ofRoute.isRunning()).toBe(false)
+  })
+
+  it('after edits in development, only the newest copy works, and older ones can still send', async () => {
+    vi.stubEnv('NODE_ENV', 'development')
+    const first = load('first')
+    await registerApp(async () => first)
+    const copies = [first, load('second'), load('third')]
+    await expect.poll(() => copies.map((copy) => copy.isRunning())).toEqual([false, false, true])
+    expect(await first.run()).toBe('third')
+  })
+
+  it('the site starts without its database, and the workers follow when it is there', async () => {
+    vi.stubEnv('DATABASE_URL', '')
+    const error = vi.fn<() => void>()
+    const copy = load('late', { ...silentLog, error })
+    await registerApp(async () => copy)
+    expect(error).toHaveBeenCalledOnce()
+    stubEnvs(settings())
+    expect(await copy.run()).toBe('late')
   })
 })

@@ -173,7 +173,7 @@ describe('the packed package', { timeout: 20 * minutes }, () => {
 
     let printed: string
     beforeAll(async () => {
-      cpSync(join(root, 'examples/vercel'), project('next'), { recursive: true })
+      cpSync(join(root, 'test/compatibility/hosts/vercel'), project('next'), { recursive: true })
       printed = await runIn(project('next'), ['next', 'build'], { DATABASE_URL: '' })
     }, 20 * minutes)
 

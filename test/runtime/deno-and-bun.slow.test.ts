@@ -60,7 +60,8 @@ describe.runIf(isInstalled('deno'))('on Deno', () => {
     const example = 'examples/deno/main.ts'
     const command = /`(deno .*) main\.ts`/.exec(readFileSync(example, 'utf8'))![1]!.split(' ')
     await expectToDeliver(
-      await startExample(example, (port) => [...command, '--host=127.0.0.1', `--port=${port}`]),
+      (await startExample(example, (port) => [...command, '--host=127.0.0.1', `--port=${port}`])) +
+        '/millrace',
     )
   })
 })

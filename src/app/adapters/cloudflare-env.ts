@@ -1,8 +1,8 @@
 import { wakeQueueOf, type WakeQueue } from '../../edge/wake-queue.ts'
 import type { Environment } from '../../settings/settings.ts'
 
-/** A tenth of what Workers Paid allows, which keeps an invocation well within its 30 seconds of CPU time. */
-const subrequests = '1000'
+/** Enough to renew leases for a whole run. Workers Paid allows five times as many, but only 30 seconds of CPU time. */
+const subrequests = '2000'
 
 const known = new WeakMap<object, Environment>()
 

@@ -5,6 +5,8 @@ import type { Runtime } from '../runtime.ts'
 export async function startIsolate(runtime: Runtime, first: Request): Promise<void> {
   try {
     if (isLocal(first)) await restoreTimers(runtime)
+    else if (runtime.declared.jobs.all().some(({ declaration }) => declaration.cron !== undefined))
+      await runtime.ready()
   } catch (error) {
     runtime.ports.log.error({ err: error }, 'Could not start the crons and retries of the app')
   }

@@ -1,0 +1,7 @@
+import { serverless } from 'millrace/serverless'
+import { app } from '../millrace.ts'
+
+const host = serverless(app)
+
+export const config = { schedule: '* * * * *' }
+export default () => host.cron(28_000)

@@ -1,0 +1,29 @@
+import { expect, it, onTestFinished } from 'vitest'
+import { startWorkerd } from '../runtime/support/workerd.ts'
+import { startReceiver } from '../support/receiver.ts'
+import { useSettings, withKey } from './support/host.ts'
+
+const settings = useSettings()
+
+it('in workerd, jobs from every kind of handler run, sleep and continue', async () => {
+  const receiver = await startReceiver()
+  onTestFinished(() => receiver.close())
+  const workerd = await startWorkerd({
+    entry: 'test/hosts/support/worker.ts',
+    name: 'shop',
+    bindings: { ...settings(), RECEIVER: receiver.url },
+    options: {
+      durableObjects: { ROOMS: 'Room' },
+      queueProducers: { MILLRACE_QUEUE: 'wakes', MINE: 'mine' },
+      queueConsumers: { wakes: { maxBatchTimeout: 0 }, mine: { maxBatchTimeout: 0 } },
+    },
+  })
+  onTestFinished(() => workerd.close())
+  const get = (path: string) => workerd.fetch(new Request(`http://worker/${path}`, { headers: withKey }))
+  for (const [before, kind] of ['fetch', 'queue', 'object', 'scheduled'].entries()) {
+    if (kind === 'scheduled') await workerd.cron()
+    else expect((await get(kind)).status, kind).toBe(200)
+    expect((await receiver.waitFor(before + 1, 60_000))[before]?.path).toBe(`/${kind}`)
+  }
+  expect(await (await get('admin/jobs/v1/queues')).text()).toContain('report')
+})
