@@ -1,4 +1,4 @@
-import { Hono, type Context, type MiddlewareHandler } from 'hono'
+import type { Context, Hono, MiddlewareHandler } from 'hono'
 import type { Granted } from '../http/access.ts'
 import { bearerToken, type Gate } from '../http/auth.ts'
 import { pathBelow, problemsBelow } from '../http/base-path.ts'
@@ -6,6 +6,7 @@ import { copiesOf, dataLimits, readBody } from '../http/body.ts'
 import { plainHeaders, readablePath } from '../http/app.ts'
 import { executionOf } from '../http/execution-of.ts'
 import { findRoute, needsKey, type FoundRoute } from '../http/find-route.ts'
+import { createRouter } from '../http/create-router.ts'
 import { crossOrigin } from '../http/cross-origin.ts'
 import { asMillraceError, logFailure, problemResponse } from '../http/problem.ts'
 import { fromUrlText } from '../http/signature.ts'
@@ -69,7 +70,7 @@ export function createFront(options: FrontOptions): DatabaseApp {
     return known
   }
   const getPath = pathBelow(basePath)
-  const api = new Hono<Granted>({ getPath })
+  const api = createRouter<Granted>(basePath)
   api.onError((error, c) => problemResponse(shownError(c, logged(error, c.req.raw))))
   if (basePath !== '') api.use(problemsBelow(basePath))
   api.use(plainHeaders, crossOrigin(allowedOrigins), gate.middleware as MiddlewareHandler, readablePath)

@@ -1,9 +1,10 @@
-import { Hono, type MiddlewareHandler } from 'hono'
+import type { Hono, MiddlewareHandler } from 'hono'
 import { coreRoutes } from '../api/routes/routes.ts'
 import { MillraceError } from '../errors/millrace-error.ts'
-import { pathBelow, problemsBelow } from './base-path.ts'
+import { problemsBelow } from './base-path.ts'
 import { createGate, type Gate } from './auth.ts'
 import type { AppOptions } from './context.ts'
+import { createRouter } from './create-router.ts'
 import { crossOrigin } from './cross-origin.ts'
 import { needsKey } from './find-route.ts'
 import { currentOptions, type DeprecatedOptions } from './given-options.ts'
@@ -52,7 +53,7 @@ export function createApp(given: AppOptions | DeprecatedOptions): Hono {
   if (maxBodyBytes !== undefined && !(Number.isSafeInteger(maxBodyBytes) && maxBodyBytes > 0)) {
     throw new MillraceError('INVALID_SETTING', 'maxBodyBytes must be a whole number above 0')
   }
-  const app = new Hono({ getPath: pathBelow(basePath) })
+  const app = createRouter(basePath)
   app.onError((error, c) => {
     const known = asMillraceError(error)
     if (known.status >= 500) logFailure(options.ports.log, c.req.raw, known)

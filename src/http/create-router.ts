@@ -1,0 +1,14 @@
+import type { Env, Hono } from 'hono'
+import { HonoBase } from 'hono/hono-base'
+import { TrieRouter } from 'hono/router/trie-router'
+import { pathBelow } from './base-path.ts'
+
+/**
+ * A Hono app below a base path, with the router that `findRoute` uses. Hono's default would add two more to the bundle,
+ * and compile all routes at each cold start.
+ *
+ * @throws INVALID_SETTING if the base path is invalid
+ */
+export function createRouter<Own extends Env = object>(basePath: string): Hono<Own> {
+  return new HonoBase<Own>({ router: new TrieRouter(), getPath: pathBelow(basePath) })
+}
