@@ -27,12 +27,24 @@ const sidebar = [
     ],
   },
   {
+    text: 'Platforms',
+    items: [
+      { text: 'Overview', link: '/platforms/' },
+      { text: 'Next.js', link: '/platforms/next' },
+      { text: 'Cloudflare Workers', link: '/platforms/cloudflare' },
+      { text: 'Express, Hono and Node', link: '/platforms/node' },
+      { text: 'Netlify', link: '/platforms/netlify' },
+      { text: 'AWS Lambda', link: '/platforms/lambda' },
+      { text: 'Deno', link: '/platforms/deno' },
+      { text: 'Neon Functions', link: '/platforms/neon-functions' },
+    ],
+  },
+  {
     text: 'Going live',
     items: [
       { text: 'Test your app', link: '/guides/testing' },
       { text: 'Preview branches', link: '/guides/preview-branches' },
       { text: 'Going to production', link: '/guides/production' },
-      { text: 'Serverless platforms', link: '/guides/serverless' },
       { text: 'Serverless with any Postgres', link: '/guides/any-postgres' },
       { text: 'Inside an existing app', link: '/guides/inside-your-app' },
       { text: 'Monitoring', link: '/guides/monitoring' },
@@ -70,6 +82,7 @@ const sidebar = [
           { text: 'Databases and migrations', link: '/reference/types/databases' },
         ],
       },
+      { text: 'Serverless building blocks', link: '/reference/edge' },
       { text: 'HTTP API', link: '/reference/http' },
       { text: 'HTTP endpoints', link: '/reference/endpoints' },
       { text: 'SQL functions', link: '/reference/sql' },
