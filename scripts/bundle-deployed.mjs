@@ -18,9 +18,15 @@ export async function bundleDeployed(entry) {
     assets: _assets,
     ...config
   } = readConfig({ config: join(root, 'wrangler.toml') }).rawConfig
+  const alias = Object.fromEntries(
+    Object.entries(config.alias).map(([name, file]) => [name, join(root, file)]),
+  )
   const folder = await mkdtemp(join(tmpdir(), 'millrace-worker-'))
   try {
-    await writeFile(join(folder, 'wrangler.json'), JSON.stringify({ ...config, main: join(root, entry) }))
+    await writeFile(
+      join(folder, 'wrangler.json'),
+      JSON.stringify({ ...config, alias, main: join(root, entry) }),
+    )
     await promisify(execFile)(
       process.execPath,
       [

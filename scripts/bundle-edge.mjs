@@ -22,6 +22,19 @@ const lookUpNodeModules = {
   },
 }
 
+/**
+ * Does what `[alias]` does in wrangler.toml.
+ *
+ * @type {import('esbuild').Plugin}
+ */
+const leaveOutPartsOfPg = {
+  name: 'leave-out-parts-of-pg',
+  setup({ onResolve }) {
+    onResolve({ filter: /^\.\/native$/ }, () => ({ path: `${root}workers/left-out/pg-native.cjs` }))
+    onResolve({ filter: /^pgpass$/ }, () => ({ path: `${root}workers/left-out/pgpass.cjs` }))
+  },
+}
+
 /** @type {import('esbuild').BuildOptions} */
 export const forWorkerd = {
   format: 'esm',
@@ -33,7 +46,7 @@ export const forWorkerd = {
   external: ['node:*', 'cloudflare:*'],
   loader: { '.json': 'json' },
   define: { 'process.env.NODE_ENV': '"production"' },
-  plugins: [lookUpNodeModules],
+  plugins: [leaveOutPartsOfPg, lookUpNodeModules],
 }
 
 /** @param {string} entry the worker's entry file, relative to the package */

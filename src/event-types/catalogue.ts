@@ -3,6 +3,8 @@ import type { EventType, JsonSchema } from '../api/event-type.ts'
 import type { Db, Executor } from '../db/port.ts'
 import { runQuery } from '../db/run.ts'
 import { budgetFor, type Budget, type Mistake } from '../json/validation/check.ts'
+import { compileSchema } from '../json/validation/compile-schema.ts'
+import { findRepeatedName } from '../json/validation/repeated-name.ts'
 
 /** The check for the data of an event type. */
 interface TypeCheck {
@@ -59,9 +61,6 @@ export async function loadCatalogue(db: Db, stream: string, on: Executor = db): 
     known.delete(stream)
     return none
   }
-  // loaded only when needed: many workers never publish to a stream with types
-  const { compileSchema } = await import('../json/validation/compile-schema.ts')
-  const { findRepeatedName } = await import('../json/validation/repeated-name.ts')
   const types = JSON.parse(row.types) as [string, JsonSchema, EventType['onMismatch']][]
   const checks = new Map<string, TypeCheck>()
   let size = row.types.length

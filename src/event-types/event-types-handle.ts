@@ -14,6 +14,7 @@ import { jsonTextOf } from '../json/json-text-of.ts'
 import { withJsonSchema } from '../json/standard-schema.ts'
 import { storableJson } from '../json/storable-json.ts'
 import { isLongerThan } from '../errors/is-longer-than.ts'
+import { compileSchema } from '../json/validation/compile-schema.ts'
 import { assertLabel } from '../schema/labels.ts'
 import { assertReadableName, assertSharedName } from '../schema/names.ts'
 
@@ -153,7 +154,6 @@ export function assertEventType(type: string, fields: Partial<EventTypeFields>):
 export async function jsonOf({ schema = null, example = null }: Partial<EventTypeFields>) {
   let patternBytes = 0
   if (schema !== null) {
-    const { compileSchema } = await import('../json/validation/compile-schema.ts')
     const validate = compileSchema(schema)
     ;({ patternBytes } = validate)
     const mistake = validate(example)

@@ -25,5 +25,5 @@ function isLocal({ url, headers }: Request): boolean {
 async function restoreTimers(runtime: Runtime): Promise<void> {
   const { db, store } = runtime.open()
   await translated(db.drizzle.delete(db.tables.timers))
-  await store.deliver()
+  store.deliver()
 }
