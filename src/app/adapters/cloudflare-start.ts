@@ -24,6 +24,6 @@ function isLocal({ url, headers }: Request): boolean {
 /** `wrangler dev` loses its delayed messages with each reload, but the database still counts on them. */
 async function restoreTimers(runtime: Runtime): Promise<void> {
   const { db, store } = runtime.open()
-  await translated(db.drizzle.delete(db.tables.timers))
+  await translated(db.drizzle.delete(db.tables.deploymentTimers))
   store.deliver()
 }
