@@ -250,6 +250,7 @@ const config = {
         'test/*/run.ts',
         'bench/**',
         'examples/**',
+        'test/compatibility/hosts/**',
       ],
       rules: { 'eslint/no-console': 'off' },
     },
