@@ -36,9 +36,11 @@ it('the package goes by the same names here as when it is installed', () => {
   )
   const sourceOf = (built: string): string => built.replace('./dist/', './').replace(/\.js$/, '.ts')
   const named = Object.entries(paths).filter(([name]) => name.startsWith('millrace'))
-  expect(Object.fromEntries(named)).toEqual(
-    Object.fromEntries(modules.map(([name, target]) => [name, [sourceOf(target.default)]])),
-  )
+  expect(Object.fromEntries(named)).toEqual({
+    ...Object.fromEntries(modules.map(([name, target]) => [name, [sourceOf(target.default)]])),
+    // examples and pages start it, which takes the entry for Node
+    'millrace/app': ['./src/app/node-app.ts'],
+  })
   for (const [, target] of modules) {
     expect(target.types).toBe(target.default.replace(/\.js$/, '.d.ts'))
     expect(existsSync(join(root, sourceOf(target.default))), target.default).toBe(true)
