@@ -87,6 +87,7 @@ const sidebar = [
       { text: 'HTTP endpoints', link: '/reference/endpoints' },
       { text: 'SQL functions', link: '/reference/sql' },
       { text: 'Command line', link: '/reference/cli' },
+      { text: 'What init does', link: '/reference/init' },
       { text: 'Settings', link: '/reference/settings' },
       { text: 'Errors', link: '/reference/errors' },
       { text: 'Guarantees', link: '/reference/guarantees' },

@@ -19,6 +19,7 @@ import { createTestDatabase } from '../support/database.ts'
 import { freePort } from '../support/free-port.ts'
 import { appSettings, doMainJob, mainJobDone } from '../support/main-job.ts'
 import { createMigratedDatabase } from '../support/migrated.ts'
+import { describeInitializedApps } from './initialized-apps.ts'
 import { receiveFirstWebhook } from './support/first-webhook.ts'
 import { cloneCheckout, root, runProgram, shellEnv, startProgram } from './support/programs.ts'
 
@@ -154,10 +155,12 @@ describe('the packed package', { timeout: 20 * minutes }, () => {
       const files = ['app.mts', 'app.cts', 'everything.mts']
       writeFileSync(join(cwd, 'everything.mts'), everything())
       writeFileSync(join(cwd, 'tsconfig.json'), JSON.stringify({ compilerOptions: options, files }))
-      const compiler = join(cwd, '../node_modules', name, 'bin/tsc')
-      const stdout = await runProgram(cwd, ['node', compiler, '-p', '.']).catch(
-        (failed: { stdout: string }) => failed.stdout,
-      )
+      const stdout =
+        name === 'oldest'
+          ? await runProgram(cwd, ['node', 'check.cjs'])
+          : await runProgram(cwd, ['node', '../node_modules/newest/bin/tsc', '-p', '.']).catch(
+              (failed: { stdout: string }) => failed.stdout,
+            )
       // Drizzle's declarations have errors of their own
       const ours = stdout
         .split('\n')
@@ -166,73 +169,83 @@ describe('the packed package', { timeout: 20 * minutes }, () => {
     })
   })
 
-  describe('beside Next.js', () => {
-    const project = installed('next', [
+  describe('beside frameworks', () => {
+    const project = installed('frameworks', [
       ...['next', 'react', 'react-dom', '@vercel/queue', 'typescript@5.9', '@types/react', '@types/node@20'],
+      ...['postgres', 'hono', 'wrangler@4.86.0', 'express'],
+      ...['prisma', '@prisma/client', '@prisma/adapter-pg'].map((name) => `${name}@7.10.1`),
+      // Prisma's would download an engine that isn't needed
+      '--ignore-scripts',
     ])
 
-    let printed: string
-    beforeAll(async () => {
-      cpSync(join(root, 'test/compatibility/hosts/vercel'), project('next'), { recursive: true })
-      printed = await runIn(project('next'), ['next', 'build'], { DATABASE_URL: '' })
-    }, 20 * minutes)
+    describeInitializedApps(project)
 
-    it('is built and checked without DATABASE_URL, also in the example for Vercel', () => {
-      expect(printed).toContain('/orders')
-      expect(printed).toContain('/api/signup')
-    })
+    describe('Next.js', () => {
+      let printed: string
+      beforeAll(async () => {
+        cpSync(join(root, 'test/compatibility/hosts/vercel'), project('next'), { recursive: true })
+        printed = await runIn(project('next'), ['next', 'build'], { DATABASE_URL: '' })
+      }, 20 * minutes)
 
-    it.each(databaseRoutes)(
-      'W1, Q2: delivers a webhook and a job under `next start`, %s',
-      async (_name, route) => {
-        const env = {
-          ...appSettings,
-          ...(await route(await createAppDatabase())),
-          PORT: String(await freePort()),
-        }
-        await startProgram(
-          project('next'),
-          [project('node_modules/.bin/next'), 'start', '-H', '127.0.0.1'],
-          env,
-          'Ready',
-        )
-        expect(await doMainJob(`http://127.0.0.1:${env.PORT}`, '/api/signup')).toMatchObject(mainJobDone)
-      },
-    )
-  })
-
-  describe('beside Wrangler', () => {
-    const project = installed('wrangler', ['hono', 'wrangler@4.86.0'])
-
-    it('is bundled for Workers', async () => {
-      const printed = await runIn(project('workers'), ['wrangler', 'deploy', '--dry-run'])
-      expect(printed).toContain('Total Upload')
-    })
-
-    it.each([
-      { how: 'over TCP', flags: ['nodejs_compat'], compatibilityDate: '2026-04-01' },
-      { how: 'over TCP', flags: ['nodejs_compat'], compatibilityDate: '2024-09-23' },
-      { how: "over Neon's protocol, without Node's modules", flags: [], compatibilityDate: '2026-04-01' },
-    ])('runs the example $how, as of $compatibilityDate', async ({ flags, compatibilityDate }) => {
-      const cwd = project('workers')
-      cpSync(join(root, 'examples/queue-handler/worker.ts'), join(cwd, 'worker.ts'))
-      const options = [
-        `--compatibility-date=${compatibilityDate}`,
-        ...flags.map((flag) => `--compatibility-flag=${flag}`),
-      ]
-      await runIn(cwd, ['wrangler', 'deploy', 'worker.ts', '--dry-run', '--outdir=out', ...options])
-      const url = await createAppDatabase()
-      const miniflare = new Miniflare({
-        modules: [
-          { type: 'ESModule', path: 'worker.js', contents: readFileSync(join(cwd, 'out/worker.js'), 'utf8') },
-        ],
-        compatibilityDate,
-        compatibilityFlags: flags,
-        cf: false,
-        bindings: { ...appSettings, ...(flags.length > 0 ? { DATABASE_URL: url } : await overNeon(url)) },
+      it('is built and checked without DATABASE_URL, also in the example for Vercel', () => {
+        expect(printed).toContain('/orders')
+        expect(printed).toContain('/api/signup')
       })
-      onTestFinished(() => miniflare.dispose())
-      expect(await doMainJob((await miniflare.ready).origin, '/signup')).toMatchObject(mainJobDone)
+
+      it.each(databaseRoutes)(
+        'W1, Q2: delivers a webhook and a job under `next start`, %s',
+        async (_name, route) => {
+          const env = {
+            ...appSettings,
+            ...(await route(await createAppDatabase())),
+            PORT: String(await freePort()),
+          }
+          await startProgram(
+            project('next'),
+            [project('node_modules/.bin/next'), 'start', '-H', '127.0.0.1'],
+            env,
+            'Ready',
+          )
+          expect(await doMainJob(`http://127.0.0.1:${env.PORT}`, '/api/signup')).toMatchObject(mainJobDone)
+        },
+      )
+    })
+
+    describe('Wrangler', () => {
+      it('is bundled for Workers', async () => {
+        const printed = await runIn(project('workers'), ['wrangler', 'deploy', '--dry-run'])
+        expect(printed).toContain('Total Upload')
+      })
+
+      it.each([
+        { how: 'over TCP', flags: ['nodejs_compat'], compatibilityDate: '2026-04-01' },
+        { how: 'over TCP', flags: ['nodejs_compat'], compatibilityDate: '2024-09-23' },
+        { how: "over Neon's protocol, without Node's modules", flags: [], compatibilityDate: '2026-04-01' },
+      ])('runs the example $how, as of $compatibilityDate', async ({ flags, compatibilityDate }) => {
+        const cwd = project('workers')
+        cpSync(join(root, 'examples/queue-handler/worker.ts'), join(cwd, 'worker.ts'))
+        const options = [
+          `--compatibility-date=${compatibilityDate}`,
+          ...flags.map((flag) => `--compatibility-flag=${flag}`),
+        ]
+        await runIn(cwd, ['wrangler', 'deploy', 'worker.ts', '--dry-run', '--outdir=out', ...options])
+        const url = await createAppDatabase()
+        const miniflare = new Miniflare({
+          modules: [
+            {
+              type: 'ESModule',
+              path: 'worker.js',
+              contents: readFileSync(join(cwd, 'out/worker.js'), 'utf8'),
+            },
+          ],
+          compatibilityDate,
+          compatibilityFlags: flags,
+          cf: false,
+          bindings: { ...appSettings, ...(flags.length > 0 ? { DATABASE_URL: url } : await overNeon(url)) },
+        })
+        onTestFinished(() => miniflare.dispose())
+        expect(await doMainJob((await miniflare.ready).origin, '/signup')).toMatchObject(mainJobDone)
+      })
     })
   })
 })

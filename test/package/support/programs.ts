@@ -29,6 +29,9 @@ export const shellEnv: NodeJS.ProcessEnv = {
   NEXT_TELEMETRY_DISABLED: '1',
   WRANGLER_SEND_METRICS: 'false',
   WRANGLER_HIDE_BANNER: 'true',
+  CHECKPOINT_DISABLE: '1',
+  // `prisma generate` doesn't run this engine, but would download it
+  PRISMA_SCHEMA_ENGINE_BINARY: process.execPath,
 }
 
 /** Runs a program to its end, and returns what it printed. */
