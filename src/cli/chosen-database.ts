@@ -27,8 +27,11 @@ export function settingsIn({ env, sources }: Io): Settings {
 
 /** Where the address of the database came from, such as `DATABASE_URL in .env.local`. */
 export function originOf({ env, sources }: Io): string {
-  const name = addressSettings.find((one) => env[one]?.trim())
-  return name === undefined ? 'DATABASE_URL is not set' : `${name} in ${sources[name] ?? 'the environment'}`
+  const [name, ...others] = addressSettings.filter((one) => env[one]?.trim())
+  if (name === undefined) return 'DATABASE_URL is not set'
+  return [name, ...others.filter((one) => sources[one] !== sources[name])]
+    .map((one) => `${one} in ${sources[one] ?? 'the environment'}`)
+    .join(', ')
 }
 
 /** Whether a file, not the real environment, names the database. */
@@ -45,6 +48,9 @@ export function startingEmbedded(settings: Settings, io: Io): Settings {
 
 /** `dev` migrates and delivers, so a file can only give it a database on this computer: it may name production. */
 export function forDevelopment(io: Io): Io {
+  const { DATABASE_URL_UNPOOLED: _, ...env } = io.env
+  // a direct address alone is no request to deliver from there
+  if (!addressSettings.some((name) => env[name]?.trim())) return { ...io, env }
   if (!isNamedByFile(io) || isOnThisComputer(io)) return io
   io.stderr.write(
     `Ignoring ${originOf(io)}, which isn't a Postgres on this computer. To deliver from it, set the variable in your shell.\n`,

@@ -141,6 +141,10 @@ describe('millrace dev', () => {
     expect(settingsIn(forDevelopment(inFolder(files, { DATABASE_URL: eu }))).databaseUrl).toBe(eu)
   })
 
+  it('does not deliver from a direct address alone', () => {
+    expect(settingsIn(forDevelopment(inFolder({}, { DATABASE_URL_UNPOOLED: eu }))).databaseUrl).toBeNull()
+  })
+
   it('starts the embedded database if a file has its address, and still opens its secrets', async () => {
     const io = inFolder({
       '.env': `DATABASE_URL=postgres://postgres:pw@127.0.0.1:6000/millrace\nMILLRACE_ENCRYPTION_KEY=${key}`,
