@@ -113,7 +113,7 @@ export class Journal {
   /** Adds the result of a step to the size of the run. @throws BODY_TOO_LARGE */
   count(name: string, result: string | null): void {
     const text = result ?? ''
-    const bytes = /[^ -~]/.test(text) ? encoder.encode(text).length : text.length
+    const bytes = /^[ -~]*$/.test(text) ? text.length : encoder.encode(text).length
     const total = this.#bytes + bytes - (this.#sizes.get(name) ?? 0)
     if (total > runLimits.bytes) throw tooLarge('the sum of all results', runLimits.bytes)
     this.#bytes = total

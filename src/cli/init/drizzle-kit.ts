@@ -1,3 +1,4 @@
+import { indentAt } from './edits/draft.ts'
 import { inStyleOf, statementsOf } from './edits/source-code.ts'
 import type { Project } from './project.ts'
 
@@ -38,7 +39,7 @@ function addFilter({ draft }: Project, file: string, filter: string, schema: str
   // a spread object may bring a filter of its own
   if (dialect === undefined || others.length > 0 || code.includes('...')) return false
   const text = draft.read(file)
-  const gap = dialect.startsLine ? `\n${/[ \t]*$/.exec(text.slice(0, dialect.start))![0]}` : ' '
+  const gap = dialect.startsLine ? `\n${indentAt(text, dialect.start)}` : ' '
   draft.insert(file, [{ at: dialect.start, text: inStyleOf(text, [filter]) + gap }])
   return true
 }

@@ -62,7 +62,7 @@ function parse(text: string, refuse: Refuse): URL {
   // After an unencoded / ? or #, the start of a password would pass for the host, and show up in messages.
   const endsEarly =
     fragment.includes('@') ||
-    (authority.includes('@') ? /@.*[/:.]/ : /@/).test(path) ||
+    (authority.includes('@') ? /@[^@/:.]*[/:.]/ : /@/).test(path) ||
     query.split('&').some((pair) => pair.includes('@') && !/^[a-z_]{4,}=/.test(pair))
   if (endsEarly && authority.includes(':')) refuse(notEncoded)
   const host = authority.slice(authority.lastIndexOf('@') + 1)
@@ -102,7 +102,7 @@ function withoutHost({ protocol, username, password, port, pathname, searchParam
 
 /** Converts libpq's other form, `host=db user=app password='a b'`. Undefined: it is something else. */
 function fromKeywords(text: string): string | undefined {
-  const pair = /([a-z_]+)\s*=\s*(?:'((?:\\.|[^'\\])*)'|((?:\\.|[^\s\\])+))\s*/gy
+  const pair = /\b([a-z_]+)\s*=\s*(?:'((?:\\.|[^'\\])*)'|((?:\\.|[^\s\\])+))\s*/gy
   if (text.replace(pair, '') !== '') return undefined
   const values = Array.from(text.matchAll(pair), ([, name, quoted, plain]): [string, string] => [
     name!,

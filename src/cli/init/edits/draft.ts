@@ -90,6 +90,11 @@ export function inserted(before: string, insertions: readonly Insertion[]): stri
     .reduceRight((all, { at, text }) => all.slice(0, at) + text + all.slice(at), before)
 }
 
+/** The indentation of the line with this position. */
+export function indentAt(text: string, at: number): string {
+  return /^[ \t]*/.exec(text.slice(text.lastIndexOf('\n', at) + 1))![0]
+}
+
 function insertInto(file: OpenFile, given: readonly Insertion[]): void {
   const ending = file.text.includes('\r\n') ? '\r\n' : '\n'
   const insertions = given.map(({ at, text }) => ({ at, text: text.replaceAll('\n', ending) }))

@@ -1,6 +1,6 @@
 import { findNodeAtLocation, parseTree, stripComments, type Node } from 'jsonc-parser'
 import { nested, type Addition } from './addition.ts'
-import type { Insertion } from './draft.ts'
+import { indentAt, type Insertion } from './draft.ts'
 
 /** The node of a value, with its position. */
 export function jsonNodeAt(text: string, path: readonly string[]): Node | undefined {
@@ -26,7 +26,7 @@ function asLastChild(text: string, parent: Node, entry: string, step: string): I
   const from = last === undefined ? parent.offset + 1 : last.offset + last.length
   const tail = text.slice(from, parent.offset + parent.length - 1)
   const trailingComma = stripComments(tail).includes(',') ? ',' : ''
-  const indent = /[ \t]*$/.exec(tail)![0] + step
+  const indent = indentAt(text, from + tail.length) + step
   const added = tail.includes('\n')
     ? `\n${entry}`.replaceAll('\n', `\n${indent}`)
     : `${last ? ' ' : ''}${entry.replace(/\n\s*/g, ' ')}`
