@@ -27,6 +27,11 @@ describe('millrace init', () => {
     expect((await run(['init'], { cwd, typed: 'Y\n' })).out).toContain('wrote 4 files')
   })
 
+  it('names the app after its package', async () => {
+    const { files } = await init(manifestWith([], { name: '@acme/shop.api' }))
+    expect(files['millrace.js']).toContain("defineApp({ name: 'acme-shop-api' })")
+  })
+
   it('writes nothing if a file was saved while it was asking', () => {
     const draft = createDraft(folderWith({ b: 'old' }))
     for (const file of ['a', 'b']) draft.append(file, 'ours')

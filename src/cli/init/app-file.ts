@@ -52,7 +52,12 @@ export function importLine(name: string, from: string, isCommonJs = false): stri
     : `import { ${name} } from '${from}'`
 }
 
-function appCode({ orm }: Project, isCommonJs: boolean): string {
+function appCode({ orm, manifest }: Project, isCommonJs: boolean): string {
+  // tells apps on one database apart; `@acme/shop` becomes `acme-shop`
+  const name = manifest.name
+    ?.match(/[a-z\d]+/gi)
+    ?.join('-')
+    .slice(0, 128)
   const declare = isCommonJs ? 'const' : 'export const'
   const publish = "await events.publish({ type: 'order.placed', tenant: 'acme', data: { id: 1 } }"
   const example = orm?.transaction
@@ -62,7 +67,7 @@ function appCode({ orm }: Project, isCommonJs: boolean): string {
       : [`${publish})`]
   return `${importLine('defineApp', 'millrace/app', isCommonJs)}
 
-${declare} app = defineApp()
+${declare} app = defineApp(${name ? `{ name: '${name}' }` : ''})
 
 // Events for your customers' webhooks and for your jobs, kept for 30 days. To publish one:
 ${example.map((line) => `//   ${line}`).join('\n')}

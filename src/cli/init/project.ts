@@ -21,6 +21,7 @@ export interface Project {
 }
 
 interface Manifest {
+  name?: string
   type?: string
   main?: string
   workspaces?: unknown
