@@ -17,6 +17,7 @@ const sidebar = [
       { text: 'Describe your events', link: '/guides/event-types' },
       { text: 'Receive and verify webhooks', link: '/guides/receive-webhooks' },
       { text: 'Background jobs', link: '/guides/background-jobs' },
+      { text: 'Jobs with steps', link: '/guides/steps' },
       { text: 'The transactional outbox', link: '/guides/outbox' },
       { text: 'Webhooks from providers', link: '/guides/inbound-webhooks' },
       { text: 'Events from your tables', link: '/guides/table-changes' },
