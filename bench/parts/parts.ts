@@ -1,6 +1,7 @@
 import type { Part } from '../harness/case.ts'
 import { ageing } from './ageing.ts'
 import { agents } from './agents.ts'
+import { appPart } from './app.ts'
 import { bundle } from './bundle.ts'
 import { bursts } from './bursts.ts'
 import { customers } from './customers.ts'
@@ -39,6 +40,7 @@ export const parts: readonly Part[] = [
   scale,
   agents,
   queues,
+  appPart,
   bursts,
   ageing,
   push,

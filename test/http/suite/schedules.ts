@@ -21,7 +21,11 @@ export function scheduleSuite(api: Api): void {
   describe('a schedule', () => {
     it('is put, read, paused, resumed and deleted', async () => {
       const path = `/v1/schedules/${freshName('n')}`
-      const put = await expectJson<Shown>(await api.call('PUT', path, nightly(freshName('q'))), 200)
+      const { nextTimes, ...put } = await expectJson<Shown & { nextTimes: string[] }>(
+        await api.call('PUT', path, nightly(freshName('q'))),
+        200,
+      )
+      expect(nextTimes[0]).toBe(put.nextAt)
       expect(put).toMatchObject({ cron: '0 3 * * *', catchUp: 'last', paused: false, data: { job: 1 } })
       expect(Date.parse(put.nextAt!)).not.toBeNaN()
       expect(await expectJson(await api.call('GET', path), 200)).toEqual(put)
