@@ -9,6 +9,7 @@ const ts = createRequire(`${root}docs/package.json`)('typescript')
 
 /** Each page, and the modules it documents. */
 const pages = {
+  app: { title: 'Types of the app', modules: ['millrace/app', 'millrace/testing'] },
   millrace: { title: 'Types of the library', modules: ['millrace', 'millrace/errors'] },
   client: { title: 'Types of the HTTP client', modules: ['millrace/client', 'millrace/live'] },
   webhooks: { title: 'Types of webhook verification', modules: ['millrace/webhooks'] },
@@ -16,6 +17,7 @@ const pages = {
     title: 'Databases and migrations',
     modules: [
       'millrace/node-postgres',
+      'millrace/postgres-js',
       'millrace/neon-ws',
       'millrace/neon-http',
       'millrace/pglite',
@@ -26,10 +28,12 @@ const pages = {
     ],
   },
 }
-/** Types that are only passed from one call to another, so readers don't need their members. */
-const opaque = new Set(['Db', 'DirectConnection', 'Notifier', 'Sender'])
+/** Types that a page only shows if it exports them: they are just passed between calls, or have their own page. */
+const opaque = new Set(['Db', 'DirectConnection', 'Millrace', 'Notifier', 'Sender'])
 
 const { paths } = JSON.parse(readFileSync(`${root}tsconfig.json`, 'utf8')).compilerOptions
+// of the app's entry points, this one has the published types
+paths['millrace/app'] = ['./src/app/fetch-app.ts']
 const fileOf = (module) => fileURLToPath(new URL(`../${paths[module][0]}`, import.meta.url))
 const files = Object.values(pages).flatMap(({ modules }) => modules.map(fileOf))
 const program = ts.createProgram(files, {
