@@ -9,6 +9,8 @@ export interface WatchedTable {
   /** Without either. */
   name: string
   stream: string
+  columns: string[]
+  tenantColumn: string | null
   /** Postgres's estimate; null: it has none. */
   rows: number | null
   enabled: boolean
@@ -29,6 +31,7 @@ export async function listWatchedTables(on: Executor): Promise<WatchedTable[]> {
     sql`select json_build_object(
         'table', concat(c.relnamespace::regnamespace, '.', quote_ident(c.relname::text)), 'name', c.relname,
         'stream', w.o_stream, 'outdatedColumns', w.o_outdated,
+        'columns', w.o_columns[1 : w.o_listed], 'tenantColumn', w.o_columns[w.o_listed + w.o_keyed + 1],
         'rows', case when c.reltuples > 0::real then c.reltuples::bigint end,
         'enabled', (select bool_and(t.tgenabled in ('O', 'A')) from pg_catalog.pg_trigger t
           where t.tgfoid = w.o_function::oid),

@@ -113,7 +113,9 @@ describe('a watched table', () => {
       ['altered.updated', '1', 'acme', { missing: ['status'], new: { id: 1 }, old: {} }],
       ['altered.deleted', null, null, { missing: ['id', 'org', 'status'], old: {} }],
     ])
-    expect(await doctor('altered')).toMatch(/^fail .*renamed.*status.*\nfail .*primary key/)
+    expect(await doctor('altered')).toMatch(
+      /^fail .*renamed.*status.*tenant_column => E?'org'\)\nfail .*no customer.*\nfail .*primary key/,
+    )
     await run(`select millrace.watch_table('altered', array['number']); insert into altered values (2)`)
     expect((await dataOf('altered')).slice(3)).toEqual([{ new: { number: '2' } }])
     expect(await doctor('altered')).not.toContain('fail')
