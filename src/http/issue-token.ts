@@ -3,6 +3,7 @@ import { parseBody } from '../api/parse-body.ts'
 import type { CreatedToken, NewPortalLink, PortalLink, PortalSettings } from '../api/token.ts'
 import type { Db } from '../db/port.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
+import { parseUrl } from '../errors/parse-url.ts'
 import type { TokenClaims } from '../keys/api-key.ts'
 import { tenantKeyOf } from '../keys/tenant-key.ts'
 import type { Clock } from '../ports/ports.ts'
@@ -55,6 +56,6 @@ export async function issuePortalLink(
 function assertTheme({ theme }: PortalSettings): void {
   if (theme?.accent && !/^#[0-9a-f]{6}$/i.test(theme.accent))
     throw invalidInput('theme.accent', 'must be a colour such as #0f726b')
-  if (theme?.logo && !(theme.logo.startsWith('https://') && URL.canParse(theme.logo)))
+  if (theme?.logo && !(theme.logo.startsWith('https://') && parseUrl(theme.logo)))
     throw invalidInput('theme.logo', 'must be an https address')
 }
