@@ -97,9 +97,12 @@ async function readShort(request: Request): Promise<string | null> {
   if (request.body === null) return ''
   const decoder = new TextDecoder()
   let [text, bytes] = ['', 0]
-  for await (const chunk of request.body as unknown as AsyncIterable<Uint8Array>) {
+  // leaving a `for await` would cancel the body, which blocks its connection
+  const reader: ReadableStreamDefaultReader<Uint8Array> = request.body.getReader()
+  for (;;) {
+    const { done, value: chunk } = await reader.read()
+    if (done) break
     bytes += chunk.length
-    // leaving the loop cancels the rest
     if (bytes > mostBodyBytes) return null
     text += decoder.decode(chunk, { stream: true })
   }

@@ -58,9 +58,7 @@ export async function readBody(
 export async function readBytes(request: Request, maxBytes: number): Promise<Uint8Array> {
   const announced = Number(request.headers.get('content-length'))
   if (announced > maxBytes) throw tooLarge('body', maxBytes)
-  // the rest is read after the answer, or the next request on the connection would wait behind it
-  if (!(announced > 0) || request.headers.has('transfer-encoding'))
-    return collect(request.body, maxBytes, async (rest) => void discard(rest))
+  if (!(announced > 0) || request.headers.has('transfer-encoding')) return collect(request.body, maxBytes)
   // HTTP ends the body at that length, and on Node, this is much faster than a stream
   const bytes = new Uint8Array(await fromClient(request.arrayBuffer()))
   if (bytes.length > maxBytes) throw tooLarge('body', maxBytes)
@@ -144,7 +142,7 @@ function unsupported(field: string, problem: string): MillraceError {
 async function collect(
   body: ReadableStream<Uint8Array> | null,
   maxBytes: number,
-  onExcess: typeof discard,
+  onExcess?: typeof discard,
 ): Promise<Uint8Array> {
   if (body === null) return new Uint8Array()
   const reader = body.getReader()
@@ -155,7 +153,7 @@ async function collect(
     if (done) return joinBytes(chunks, size)
     size += value.byteLength
     if (size > maxBytes) {
-      await onExcess(reader)
+      await onExcess?.(reader)
       throw tooLarge('body', maxBytes)
     }
     chunks.push(value)
@@ -166,8 +164,8 @@ async function collect(
 const discardBytes = 4 * 1024 * 1024
 
 /**
- * Reads the rest of a rejected body, up to a limit. If the client is still sending, it would otherwise get a
- * connection reset instead of the response.
+ * Reads the rest of a rejected body, up to a limit. If the connection ends with the response, a client that is still
+ * sending would otherwise get a reset instead.
  */
 async function discard(reader: ReadableStreamDefaultReader<Uint8Array>): Promise<void> {
   try {
@@ -176,7 +174,6 @@ async function discard(reader: ReadableStreamDefaultReader<Uint8Array>): Promise
       if (done) return
       size += value.byteLength
     }
-    await reader.cancel()
   } catch {
     // an aborted body doesn't matter here
   }

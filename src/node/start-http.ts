@@ -1,6 +1,6 @@
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { getRequestListener, RequestError } from '@hono/node-server'
+import { RequestError } from '@hono/node-server'
 import type { Hono } from 'hono'
 import { MillraceError } from '../errors/millrace-error.ts'
 import { isForeignRequest } from '../gateway/foreign-request.ts'
@@ -8,6 +8,7 @@ import type { GatewayRoutes } from '../gateway/neon-gateway.ts'
 import { asMillraceError, problemResponse } from '../http/problem.ts'
 import { memoryBytes } from './memory-bytes.ts'
 import { limitUnread } from './unread-answers.ts'
+import { drainingListener } from './unread-bodies.ts'
 import { takeTurns } from './upload-turns.ts'
 
 /** A running server. */
@@ -43,12 +44,12 @@ export function startHttp(app: Pick<Hono, 'fetch'>, address: Address): Promise<R
   const { port, hostname } = address
   const maxBytes = memoryBytes() / 16
   const { fetch } = takeTurns(address.localOnly === true ? refuseForeign(app) : app, maxBytes)
-  const listener = getRequestListener(fetch, { hostname, errorHandler: answerUnread })
+  const listener = drainingListener(fetch, { hostname, errorHandler: answerUnread })
   let gateway: GatewayRoutes | undefined
   return new Promise((resolve, reject) => {
     const server = createServer((request, response) => {
       const answered = !isForeignRequest(request.headers) && gateway?.answer(request, response)
-      if (answered !== true) void listener(request, response)
+      if (answered !== true) listener(request, response)
     })
     const answers = trackAnswers(server)
     limitUnread(server, maxBytes)

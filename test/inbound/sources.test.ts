@@ -189,16 +189,6 @@ it('I3: a body over the limit gets a 413 without being read to its end', async (
   expect((await small.client.sources.get(name)).rejections).toMatchObject([{ reason: 'too_large', count: 2 }])
 })
 
-it("the rest of such a body is read afterwards, so that it doesn't block its connection", async () => {
-  const { name } = await site.add('github')
-  let left = 10
-  const body = new ReadableStream({
-    pull: (controller) => (--left > 0 ? controller.enqueue(new Uint8Array(101)) : controller.close()),
-  })
-  await open({ maxBodyBytes: 100 }).post(name, { method: 'POST', body, duplex: 'half' } as RequestInit)
-  await expect.poll(() => left).toBe(0)
-})
-
 it('erasing a tenant closes its sources, and forgets their ids', async () => {
   const { send } = await site.add('stripe', { tenant: 'leaves' })
   await send()

@@ -1,8 +1,8 @@
 // The entry point of `millrace/express`.
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { getRequestListener } from '@hono/node-server'
 import { isBelow, pathBelow } from '../../http/base-path.ts'
 import { asMillraceError, logFailure, problemResponse } from '../../http/problem.ts'
+import { drainingListener } from '../../node/unread-bodies.ts'
 import type { App } from '../define-app.ts'
 import { runtimeOf, type Runtime } from '../runtime.ts'
 import { refuseRequest } from './refuse-request.ts'
@@ -28,7 +28,7 @@ export function expressHandler(
   app: App<unknown>,
 ): (request: IncomingMessage, response: ServerResponse, next: () => void) => void {
   const runtime = runtimeOf(app)
-  const listener = getRequestListener(
+  const listener = drainingListener(
     (request, { incoming }) =>
       handle(runtime, request, incoming as Incoming).catch((thrown: unknown) => {
         const error = asMillraceError(thrown)
@@ -42,7 +42,7 @@ export function expressHandler(
     if (!isBelow(runtime.basePath, url.split('?')[0]!)) return next()
     // Express removes the path at which a middleware is mounted
     request.url = url
-    void listener(request, response)
+    listener(request, response)
   }
 }
 
