@@ -1,4 +1,5 @@
 import type { Io } from './io.ts'
+import { printable } from './printable.ts'
 import { usageError } from './usage-error.ts'
 
 /**
@@ -8,8 +9,9 @@ import { usageError } from './usage-error.ts'
  */
 export async function confirm(io: Io, warning: string, word: string): Promise<void> {
   if (!io.stdin.isTTY) throw usageError(`${warning} If you are sure, add --yes.`)
-  const answer = await ask(io, `${warning}\nTo confirm, type ${word}: `)
-  if (answer !== word) throw usageError('That is something else, so nothing was deleted.')
+  const answer = await ask(io, `${warning}\nTo confirm, type ${printable(word)}: `)
+  if (answer !== printable(word).trim() && answer !== word)
+    throw usageError('That is something else, so nothing was deleted.')
 }
 
 /** Asks a question at the terminal, and returns the line that is typed. */

@@ -1,6 +1,7 @@
-/** C0 and C1 controls and DEL, which terminals obey; and what reverses the direction of text. */
-// oxlint-disable-next-line no-control-regex -- control characters are what this is about
-const unprintable = /[\u0000-\u001f\u007f-\u009f\u200e\u200f\u202a-\u202e\u2066-\u2069]/g
+import { cutText } from '../errors/cut-text.ts'
+
+/** C0 and C1 controls and DEL, which terminals obey; what reverses, breaks or hides in a line; halves of characters. */
+const unprintable = /[\p{Cc}\u061c\u200b\u200e\u200f\u2028-\u202e\u2060\u2066-\u2069\ufeff\p{Cs}]/gu
 
 /**
  * Makes text from elsewhere safe to show on a terminal: characters that would be invisible are escaped as in JSON.
@@ -19,10 +20,17 @@ export function jsonLine(text: string): string {
   return text.replace(/[\r\n\t]+ */g, ' ')
 }
 
+/** A result for `--json`, on one line. Its `data` is written from its `dataText`, because parsing rounds long numbers. */
+export function printableJson(result: object): string {
+  const { data, ...rest } = result as { data?: unknown; dataText?: unknown }
+  if (data === undefined || typeof rest.dataText !== 'string') return printable(JSON.stringify(result))
+  return printable(`${JSON.stringify(rest).slice(0, -1)},"data":${jsonLine(rest.dataText)}}`)
+}
+
 /** The beginning of an error, on one line, so that the table's next column stays in view. `--json` prints all of it. */
 export function shortError(text: string | null): string | null {
   const line = text?.replace(/\s+/g, ' ') ?? null
-  return line !== null && line.length > 60 ? `${line.slice(0, 59)}…` : line
+  return line !== null && line.length > 60 ? `${cutText(line, 59)}…` : line
 }
 
 /** Indents valid JSON; the tokens themselves don't change. */

@@ -1,6 +1,6 @@
 import { listDeployments, restoreDeployment, retireDeployment } from '../jobs/stored-deployments.ts'
 import type { Io } from './io.ts'
-import { printable } from './printable.ts'
+import { printable, printableJson } from './printable.ts'
 import { createStyle } from './style.ts'
 import { table } from './table.ts'
 import { withDatabase } from './with-database.ts'
@@ -10,11 +10,11 @@ const name = 'millrace deployments'
 export function runList(io: Io, { limit, json }: { limit: number; json?: boolean }): Promise<void> {
   return withDatabase(io, name, async ({ db, description }) => {
     const found = await listDeployments(db, limit)
-    if (json === true) return found.forEach((one) => io.stdout.write(`${JSON.stringify(one)}\n`))
+    if (json === true) return found.forEach((one) => io.stdout.write(`${printableJson(one)}\n`))
     if (found.length === 0)
       return void io.stdout.write(`No app has run on this database yet: ${description}\n`)
     const rows = found.map(({ id, app, current, appliedAt, version, jobs }) => [
-      ...[String(id), app ?? '-', current ? 'current' : 'replaced', `${appliedAt.slice(0, 19)}Z`],
+      ...[String(id), printable(app ?? '-'), current ? 'current' : 'replaced', `${appliedAt.slice(0, 19)}Z`],
       ...[printable(version ?? '-'), jobs.join(', ')],
     ])
     io.stdout.write(table(['ID', 'APP', 'STATE', 'APPLIED', 'VERSION', 'JOBS'], rows))

@@ -6,6 +6,7 @@ import { readMigrationFiles } from '../db/migrate/node-files.ts'
 import { objectsOf } from '../db/migrate/objects.ts'
 import { forDeploy, settingsIn } from './chosen-database.ts'
 import type { Io } from './io.ts'
+import { printable } from './printable.ts'
 import { createStyle } from './style.ts'
 import { withDatabase, withDatabases } from './with-database.ts'
 
@@ -44,7 +45,7 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
         : `${ok}${applied.length} of ${files.length} migrations ${dryRun ? 'are missing in' : 'were applied to'} schema ${db.schema}: ${description}\n`,
     )
     for (const granted of done.roles ?? [])
-      if (granted.name !== role) io.stdout.write(`${roleText(granted)}\n`)
+      if (granted.name !== role) io.stdout.write(`${printable(roleText(granted))}\n`)
     if (grants !== undefined && !dryRun) io.stdout.write(`${ok}${role} has all grants that Millrace needs\n`)
   })
   if (!dryRun && settingsIn(io).databases.length > 1) await join(io)

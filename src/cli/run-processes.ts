@@ -14,12 +14,13 @@ import { required, type Settings } from '../settings/settings.ts'
 import { warnOfUnknownSettings } from '../settings/unknown-settings.ts'
 import { forDevelopment, isNamedByFile, originOf, settingsIn, startingEmbedded } from './chosen-database.ts'
 import type { Io } from './io.ts'
+import { printable } from './printable.ts'
 
 /** Runs everything in one process, on loopback only. Webhook targets may use http and private addresses. */
 export async function runDev(anywhere: Io, flags: { port?: number }): Promise<void> {
   const io = forDevelopment(anywhere)
   const say = (line: string): void => io.stdout.write(`${line}\n`)
-  const ports = createSystemPorts(createTerminalLog((line) => io.stderr.write(`${line}\n`)))
+  const ports = createSystemPorts(createTerminalLog((line) => io.stderr.write(`${printable(line)}\n`)))
   const given = settingsOf({ ...io, env: { MILLRACE_ALLOW_INSECURE_TARGETS: '1', ...io.env } }, ports, flags)
   const settings = await withLocalKeys(startingEmbedded(given, io))
   if (settings.databaseUrl !== null) say(`Using ${originOf(io)}.`)
@@ -30,8 +31,8 @@ export async function runDev(anywhere: Io, flags: { port?: number }): Promise<vo
     {
       ...{ name: 'millrace dev', settings, ports, deliver: true, migrate: true, progress: say },
       api: { port: settings.port, hostname: '127.0.0.1', localOnly: true },
-      onAttempt: (report) => say(describeAttempt(report)),
-      onPush: (report) => say(describePush(report)),
+      onAttempt: (report) => say(printable(describeAttempt(report))),
+      onPush: (report) => say(printable(describePush(report))),
       local: true,
       consoleFolder,
       onReady: ({ port, ...running }) => {

@@ -3,6 +3,7 @@ import { isMillraceError } from '../errors/millrace-error.ts'
 import { withEnvFiles } from '../node/env-files.ts'
 import { explainError } from './explain-error.ts'
 import type { Cli, Io } from './io.ts'
+import { printable } from './printable.ts'
 import { createProgram } from './program.ts'
 import { createStyle } from './style.ts'
 
@@ -54,7 +55,7 @@ function report(error: unknown, { io }: Cli, command: readonly string[]): number
 }
 
 function complain(io: Io, message: string): void {
-  io.stderr.write(`${createStyle(io.stderr, io.env).red('millrace:')} ${message}\n`)
+  io.stderr.write(`${createStyle(io.stderr, io.env).red('millrace:')} ${printable(message)}\n`)
 }
 
 function oneLine(text: string): string {

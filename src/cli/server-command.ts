@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { Client } from '../client/client.ts'
 import { connect } from './connection.ts'
 import type { Cli } from './io.ts'
-import { printable } from './printable.ts'
+import { jsonLine, printable, printableJson } from './printable.ts'
 import { createStyle, type Style } from './style.ts'
 import { table } from './table.ts'
 
@@ -68,7 +68,7 @@ function callOf(
 ): Call<never> {
   const { io } = cli
   const style = createStyle(io.stdout, io.env)
-  const print = (value: object): void => io.stdout.write(`${JSON.stringify(value)}\n`)
+  const print = (value: object): void => io.stdout.write(`${printableJson(value)}\n`)
   return {
     cli,
     client: connect(io, database),
@@ -79,7 +79,8 @@ function callOf(
     done: (result, line) => (json ? print(result) : io.stdout.write(`${style.green('✓')} ${line}\n`)),
     show(facts) {
       if (json) return print(facts)
-      const entries = Object.entries(facts)
+      const { dataText, ...rest } = facts as { dataText?: string }
+      const entries = Object.entries(dataText === undefined ? facts : { ...rest, data: jsonLine(dataText) })
       const width = Math.max(...entries.map(([name]) => name.length))
       for (const [name, value] of entries) io.stdout.write(`${name.padEnd(width)}  ${cell(value)}\n`)
     },

@@ -3,7 +3,9 @@ import { stripVTControlCharacters } from 'node:util'
 /** Aligns rows in columns. Colour codes don't count as width. */
 export function table(head: string[], rows: string[][]): string {
   const all = [head, ...rows]
-  const widths = head.map((_, column) => Math.max(...all.map((row) => widthOf(row[column] ?? ''))))
+  const widths = head.map((_, column) =>
+    all.reduce((most, row) => Math.max(most, widthOf(row[column] ?? '')), 0),
+  )
   return all.map((row) => `${lineOf(row, widths)}\n`).join('')
 }
 

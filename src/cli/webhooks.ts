@@ -95,7 +95,7 @@ function listAll({ client, flags, list, style }: Call<ListFlags>): Promise<void>
 async function createOne(call: Call<Record<string, unknown>>, stream: string, url: string): Promise<void> {
   const input: WebhookInput = { stream, url, ...fieldsOf(call.flags, creation) }
   const created = await call.client.webhooks.create(input, call.options)
-  const line = `created ${call.style.bold(created.id)}: ${created.stream} → ${created.url} ${forTenants(created, call.style)}`
+  const line = `created ${call.style.bold(created.id)}: ${created.stream} → ${cell(created.url)} ${forTenants(created, call.style)}`
   call.done(created, `${line}${secretLines(created, call.style)}${holdLines(created, call.style)}`)
 }
 

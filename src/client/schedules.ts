@@ -1,6 +1,7 @@
+import type { Answer } from './answer-error.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, PageOptions } from './types.ts'
-import { bodyWithData, type DataInput } from './data.ts'
+import { bodyWithData, listWithData, objectWithData, type DataInput } from './data.ts'
 
 /** The settings of a schedule. Use either `cron` (with `timeZone`) or `everyMs`. */
 export type ScheduleInput = DataInput & {
@@ -28,6 +29,8 @@ export interface Schedule {
   type: string | null
   key: string | null
   data: unknown
+  /** The data, byte for byte as it was put. */
+  dataText?: string
   paused: boolean
   /** ISO 8601: the next due time. */
   nextAt: string | null
@@ -61,22 +64,27 @@ export interface SchedulesClient {
 }
 
 const collection = '/v1/schedules'
+const scheduleOf = objectWithData<Schedule & { dataText: string }>
 
 export function createSchedules(send: Send): SchedulesClient {
   const item = (name: string): string => `${collection}/${segment('schedule', name)}`
-  const act = async <T>(name: string, action: string, { signal }: CallOptions = {}): Promise<T> =>
-    jsonOf(await send({ method: 'POST', path: `${item(name)}/${action}`, signal }))
+  const act = (name: string, action: string, { signal }: CallOptions = {}): Promise<Answer> =>
+    send({ method: 'POST', path: `${item(name)}/${action}`, signal })
   return {
     async put(name, schedule, { signal } = {}) {
-      return jsonOf(await send({ method: 'PUT', path: item(name), body: bodyWithData(schedule), signal }))
+      return scheduleOf(await send({ method: 'PUT', path: item(name), body: bodyWithData(schedule), signal }))
     },
-    get: async (name, { signal } = {}) => jsonOf(await send({ path: item(name), signal })),
+    get: async (name, { signal } = {}) => scheduleOf(await send({ path: item(name), signal })),
     async list({ limit, cursor, signal } = {}) {
-      return jsonOf(await send({ path: collection, query: { limit, cursor }, signal }))
+      const answer = await send({ path: collection, query: { limit, cursor }, signal })
+      return {
+        ...jsonOf<{ next: string | null }>(answer),
+        schedules: listWithData<Schedule>(answer, 'schedules'),
+      }
     },
-    pause: (name, options) => act(name, 'pause', options),
-    resume: (name, options) => act(name, 'resume', options),
-    runNow: (name, options) => act(name, 'run', options),
+    pause: async (name, options) => scheduleOf(await act(name, 'pause', options)),
+    resume: async (name, options) => scheduleOf(await act(name, 'resume', options)),
+    runNow: async (name, options) => jsonOf(await act(name, 'run', options)),
     async delete(name, { signal } = {}) {
       await send({ method: 'DELETE', path: item(name), signal })
     },

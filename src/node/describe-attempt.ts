@@ -1,3 +1,4 @@
+import { cutText } from '../errors/cut-text.ts'
 import type { PushReport } from '../queues/push/run-target.ts'
 import type { AttemptReport } from '../webhooks/engine/attempt.ts'
 import type { SendResult } from '../webhooks/sending/sender.ts'
@@ -26,7 +27,7 @@ function describeResult(result: SendResult): string {
   const took = `${Math.round(result.durationMs)} ms`
   if (result.kind === 'error') return `${result.message} (after ${took})`
   const { status, body } = result
-  const why = status < 300 ? '' : body.replace(/\s+/g, ' ').trim().slice(0, shownCharacters)
+  const why = status < 300 ? '' : cutText(body.replace(/\s+/g, ' ').trim(), shownCharacters)
   return `${status} in ${took}${why === '' ? '' : `: ${why}`}`
 }
 

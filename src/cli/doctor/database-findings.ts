@@ -9,6 +9,7 @@ import { readMigrationFiles } from '../../db/migrate/node-files.ts'
 import { readOwner } from '../../db/environment.ts'
 import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
+import { cutText } from '../../errors/cut-text.ts'
 import type { Clock } from '../../ports/ports.ts'
 import type { Settings } from '../../settings/settings.ts'
 import { listHorizonHolders, type LockHolder } from '../../streams/horizon-holders.ts'
@@ -177,7 +178,7 @@ function describeHolder({
 }: LockHolder): string {
   const who = prepared === null ? `pid ${pid}` : `prepared transaction "${prepared}"`
   const facts = [user, application, state, `for ${(ageMs / 1000).toFixed(1)} s`].filter(Boolean).join(', ')
-  const statement = query === '' ? '' : `: ${query.replace(/\s+/g, ' ').slice(0, 120)}`
+  const statement = query === '' ? '' : `: ${cutText(query.replace(/\s+/g, ' '), 120)}`
   return ignored
     ? `${who} holds a lock on stream ${stream} without publishing. Readers ignore it, but only Millrace should take such locks (${facts})${statement}`
     : `stream ${stream} is held back by ${who} (${facts})${statement}`

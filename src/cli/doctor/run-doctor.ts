@@ -4,6 +4,7 @@ import { settingsIn } from '../chosen-database.ts'
 import { findServer } from '../connection.ts'
 import type { Cli, Io } from '../io.ts'
 import { packageVersion } from '../../node/package-version.ts'
+import { printableJson } from '../printable.ts'
 import { createStyle } from '../style.ts'
 import type { Settings } from '../../settings/settings.ts'
 import { withDatabase, type NamedDatabase } from '../with-database.ts'
@@ -38,7 +39,7 @@ export async function runDoctor(cli: Cli, json: boolean): Promise<void> {
   const report = (findings: Finding[]): void => {
     for (const finding of findings) {
       if (finding.level === 'fail') cli.exitCode = 1
-      io.stdout.write(json ? `${JSON.stringify(finding)}\n` : findingLine(finding, style))
+      io.stdout.write(json ? `${printableJson(finding)}\n` : findingLine(finding, style))
     }
   }
   const text = `Millrace ${packageVersion()} on Node ${process.versions.node}, ${process.platform}`

@@ -1,4 +1,5 @@
 import type { SourceSettings } from '../../api/source.ts'
+import { cutText } from '../../errors/cut-text.ts'
 import { defineSource } from '../../inbound/definition.ts'
 import type { Signing } from '../../inbound/schemes/scheme.ts'
 import { isObject } from '../../json/is-object.ts'
@@ -66,7 +67,7 @@ async function post(io: Io, url: string, sample: SignedSample): Promise<{ status
   try {
     // providers don't follow redirects either
     const response = await io.fetch(url, { ...sample, redirect: 'manual', signal })
-    return { status: response.status, answer: (await response.text()).slice(0, 500) }
+    return { status: response.status, answer: cutText(await response.text(), 500) }
   } catch (cause) {
     throw new Error(`can't reach ${url}: is the app running?`, { cause })
   } finally {

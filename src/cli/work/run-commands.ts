@@ -38,9 +38,8 @@ function address(text: string): RunAddress {
   throw new InvalidArgumentError('It must be an id, or "key:" and a dedupe key.')
 }
 
-async function get({ client, options, json, show }: Call, job: string, run: RunAddress): Promise<void> {
-  const { dataText, ...found } = await client.job(job).get(run, options)
-  show(json ? { ...found, dataText } : { ...found, data: dataText })
+async function get({ client, options, show }: Call, job: string, run: RunAddress): Promise<void> {
+  show(await client.job(job).get(run, options))
 }
 
 function steps(

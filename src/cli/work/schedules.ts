@@ -28,7 +28,7 @@ export function addSchedules(program: Command, cli: Cli): void {
       head: ['name', 'when', 'target', 'state', 'next', 'failures'],
       row: ({ name, cron, timeZone, everyMs, target, paused, nextAt, failures }) => [
         cell(name),
-        cron === null ? `every ${everyMs} ms` : `${cron} ${timeZone}`,
+        cron === null ? `every ${everyMs} ms` : cell(`${cron} ${timeZone}`),
         `${target.kind} ${cell(target.name)}`,
         paused ? style.yellow('paused') : style.green('active'),
         cell(nextAt),
