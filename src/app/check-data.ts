@@ -2,8 +2,9 @@
 // schema's output, which a second run could reject or change again, and notes that in a header.
 import { isObject } from '../json/is-object.ts'
 import { jsonTextOf } from '../json/json-text-of.ts'
+import { mistakeOf } from '../json/schema-mistake.ts'
 import type { Mistake } from '../json/validation/check.ts'
-import type { SchemaIssue, StandardSchema } from '../json/standard-schema.ts'
+import type { StandardSchema } from '../json/standard-schema.ts'
 
 const checkedHeader = 'millrace-checked'
 
@@ -49,15 +50,7 @@ export function describeMistake({ path, problem }: Mistake): string {
 
 async function validate(schema: StandardSchema, data: unknown): Promise<Checked> {
   const result = await schema['~standard'].validate(data)
-  if (!result.issues) return { data: result.value }
-  const { length, 0: first } = result.issues
-  const more = length > 1 ? ` (and ${length - 1} more)` : ''
-  return { path: pointerOf(first?.path), problem: `is invalid: ${first?.message}${more}` }
-}
-
-function pointerOf(path: SchemaIssue['path'] = []): string {
-  const names = Array.from(path, (part) => String(typeof part === 'object' ? part.key : part))
-  return names.map((name) => `/${name.replaceAll('~', '~0').replaceAll('/', '~1')}`).join('')
+  return result.issues ? mistakeOf(result.issues) : { data: result.value }
 }
 
 /** A checksum (FNV-1a), so that the header doesn't count for data that was edited, or that it was copied to. */

@@ -4,6 +4,7 @@ import { invalidInput, isMillraceError, MillraceError } from '../errors/millrace
 import { Alarm } from '../ports/alarm.ts'
 import { activeTraceparent, validTraceparent } from '../ports/tracing.ts'
 import { assertLabel } from '../schema/labels.ts'
+import { checkSignal } from './check-signal.ts'
 import { Journal, type Entry, type JournalParts } from './journal.ts'
 import { runLimits, savedValue } from './limits.ts'
 import { beginWait, hasTimedOut, performStep, type Reached, type Stage } from './perform-step.ts'
@@ -178,7 +179,7 @@ export class Execution {
     if (entry.state === 'failed') this.#seenFailure = Math.max(this.#seenFailure, position)
     try {
       this.#journal.count(step.name, entry.result)
-      settle(step.promise, entry)
+      settle(step, entry)
     } catch (error) {
       this.#refuse(step, error)
     }
@@ -304,10 +305,11 @@ export class Execution {
   }
 }
 
-function settle(promise: StepPromise, { name, kind, state, result, error }: Entry): void {
-  if (state === 'failed') promise.fail(stepFailed(name, error))
-  else if (kind === 'signal' && state === 'succeeded') promise.fulfil({ value: savedValue(result) })
-  else promise.fulfil(savedValue(result))
+function settle({ promise, plan }: Open, { name, kind, state, result, error }: Entry): void {
+  if (state === 'failed') return promise.fail(stepFailed(name, error))
+  const value = savedValue(result)
+  if (kind !== 'signal' || state !== 'succeeded') return promise.fulfil(value)
+  promise.fulfil({ value: 'wait' in plan && plan.schema ? checkSignal(plan.schema, value) : value })
 }
 
 function stepFailed(step: string, reason: string | null): MillraceError {

@@ -1,5 +1,5 @@
 import { isLongerThan } from '../errors/is-longer-than.ts'
-import { tooLarge } from '../errors/millrace-error.ts'
+import { MillraceError, tooLarge } from '../errors/millrace-error.ts'
 import { jsonTextOf } from '../json/json-text-of.ts'
 import { assertJsonText, maxJsonDepth } from '../json/scan.ts'
 
@@ -29,6 +29,16 @@ export function savedText(
   // Postgres would reject the whole statement, with the results of other runs
   if (text.length > maxJsonDepth) assertJsonText(text, field)
   return text
+}
+
+/** {@link savedText} for what a function has returned, which is often a library's answer that nobody needs. */
+export function resultText(result: unknown, field: string): string | null {
+  try {
+    return savedText(result, field)
+  } catch (error) {
+    const { code, message, details } = error as MillraceError
+    throw new MillraceError(code, `${message}. Return nothing, or only the values that you need`, { details })
+  }
 }
 
 /** The reverse of {@link savedText}. */

@@ -7,7 +7,7 @@ import { cleanText } from '../queues/settle-messages.ts'
 import { isFinal, reasonOf } from './give-up.ts'
 import type { RunHost } from './job-code.ts'
 import type { Journal, JournalParts } from './journal.ts'
-import { savedText } from './limits.ts'
+import { resultText } from './limits.ts'
 import type { SaveAnswer, StepWrite } from './save-steps.ts'
 import type { StepAttempt } from './step-attempt.ts'
 import type { Checkpoint, WaitPlan, WorkPlan } from './step-plans.ts'
@@ -88,7 +88,7 @@ export function hasTimedOut({ signal }: RunHost): boolean {
 
 function textOf(stage: Stage, step: Reached, result: unknown): string | null {
   try {
-    const text = savedText(result, 'result')
+    const text = resultText(result, 'result')
     stage.journal.count(step.name, text)
     return text
   } catch (error) {

@@ -8,7 +8,7 @@ import type { HandlerOutcome } from '../queues/work/work-queue.ts'
 import { Execution, type Ending } from './execution.ts'
 import { isFinal, reasonOf } from './give-up.ts'
 import type { JobCode, RunContext, RunHost } from './job-code.ts'
-import { runLimits, savedText } from './limits.ts'
+import { resultText, runLimits, savedText } from './limits.ts'
 import { createSave, type Save } from './save-steps.ts'
 import { createStep } from './step-plans.ts'
 import type { Step } from './step.ts'
@@ -33,7 +33,7 @@ export function createRunHandler(code: JobCode): RunHandler {
     )
     if (ending.how === 'returned') {
       try {
-        const text = savedText(ending.value, 'the result of the job')
+        const text = resultText(ending.value, 'the result of the job')
         return void attachResult(message, { text, durationMs: code.ports.clock.now() - startedAt })
       } catch (error) {
         return fail(message, error)

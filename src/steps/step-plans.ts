@@ -7,8 +7,9 @@ import {
 import { assertFields } from '../errors/assert-fields.ts'
 import { assertInteger } from '../errors/assert-integer.ts'
 import { dateText } from '../errors/date-text.ts'
-import { invalidInput } from '../errors/millrace-error.ts'
+import { invalidInput, isMillraceError, MillraceError } from '../errors/millrace-error.ts'
 import { isObject } from '../json/is-object.ts'
+import { isStandardSchema, type StandardSchema } from '../json/standard-schema.ts'
 import { tenantHeader } from '../queues/run-headers.ts'
 import { validateBackoff, validateMessage } from '../queues/validate-message.ts'
 import type { JobCode, RunHost } from './job-code.ts'
@@ -37,6 +38,8 @@ export interface WorkPlan {
 /** A step that waits. `wait` is only called if it isn't saved yet. */
 export interface WaitPlan {
   kind: StepKind
+  /** For the value of a signal. */
+  schema?: StandardSchema | undefined
   wait(traceparent: string | undefined): Wait | Promise<Wait>
 }
 
@@ -72,9 +75,12 @@ export function createStep(parts: StepParts): Step {
       reach(name, () => ({ kind: 'sleep', wait: () => ({ at: dateText(time, 'time') }) })),
     waitFor: (name, options = {}) =>
       reach(name, () => {
-        assertOptions(options, { timeoutMs: true })
+        assertOptions(options, { timeoutMs: true, schema: true })
+        const { schema } = options
+        if (schema !== undefined && !isStandardSchema(schema))
+          throw invalidInput('schema', 'must be a Standard Schema, such as one of Zod')
         const waitMs = options.timeoutMs === undefined ? undefined : duration(options.timeoutMs, 'timeoutMs')
-        return { kind: 'signal', wait: () => ({ waitMs }) }
+        return { kind: 'signal', schema, wait: () => ({ waitMs }) }
       }),
     call: (name, job, input, options = {}) => reach(name, () => planCall(job, input, options, tenant)),
   }
@@ -129,9 +135,22 @@ function planTransaction(own: TransactionSource, given: unknown[]): WorkPlan {
       inTransactionOf(source, async (tx) => {
         const call = (): unknown => work(tx, context)
         // Only our own `tx` refuses statements after its rollback. With another, they would commit by themselves (R2).
-        return checkpoint(tx, await (source === own ? context.unlessCutOff(call) : call()))
+        if (source === own) return checkpoint(tx, await context.unlessCutOff(call))
+        return checkpoint(tx, await call()).catch(explainOtherDatabase)
       }),
   }
+}
+
+/** Another database lacks Millrace's schema, or the run. Its own errors suggest a migration or a cancellation. */
+function explainOtherDatabase(error: unknown): never {
+  if (!isMillraceError(error)) throw error
+  const lacksRun = error.code === 'CONFLICT' && error.details.sqlState === undefined
+  if (!lacksRun && error.code !== 'NOT_MIGRATED') throw error
+  throw new MillraceError(
+    'CONFLICT',
+    "db does not find this run. Unless the run was cancelled or continues elsewhere, db is a client of another database: connect it to Millrace's, which under testApp is test.pglite",
+    { cause: error },
+  )
 }
 
 /** Adds a write to a batch. Over HTTP, no write ends before all were created. */

@@ -1,6 +1,7 @@
 import type { TransactionOf, TransactionSource } from '../db/adapters/in-transaction-of.ts'
 import type { DrizzlePg } from '../db/port.ts'
 import type { AsJson } from '../json/as-json.ts'
+import type { StandardSchema } from '../json/standard-schema.ts'
 import type { Backoff, NewMessage } from '../queues/message.ts'
 
 /** What a step's function knows of its attempt. */
@@ -85,7 +86,11 @@ export interface Step {
   /** Waits for the signal of this name, which may have come already (R3). Undefined after the timeout; default: none. */
   waitFor<Value = unknown>(
     name: string,
-    options?: { timeoutMs?: number },
+    options?: {
+      timeoutMs?: number
+      /** Checks the value each time the run gets here. It has to be synchronous. A value that it rejects fails the run. */
+      schema?: StandardSchema<unknown, Value>
+    },
   ): Promise<{ value: Value } | undefined>
   /** Starts exactly one run of a job, and waits for its result. Fails if that run fails or is cancelled. */
   call<Input, Result>(

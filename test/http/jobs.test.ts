@@ -163,12 +163,14 @@ it('millrace jobs lists, shows, signals, retries and cancels, and fails if nothi
   const cli = (line: string): Promise<CommandResult> =>
     run(['jobs', ...line.split(' ')], { env: envOf(server) })
   const failed = await jobs.failed({ tenant: 'cli' })
-  await jobs.waiting({ dedupeKey: 'cli' })
+  await jobs.waiting({ dedupeKey: 'cli', key: 'turn' })
   const lines: [string, number, RegExp][] = [
     ['list', 0, /order +active/],
     ['runs --tenant cli --state failed', 0, /order +failed +cli.*carrier/],
     [`steps order ${failed}`, 0, /ship +run +failed +2/],
     [`retry order ${failed}`, 0, /continues/],
+    ['signal order key:turn approval', 1, /takes a dedupe key.*jobs runs JOB --key KEY/],
+    ['runs order --key turn', 0, /key +dedupe key.* turn +cli /is],
     ['retry order key:cli', 1, /has not failed/],
     ['signal order key:cli note {"a":1}', 0, /sent the signal note/],
     ['signal order key:cli note', 1, /already has a signal/],

@@ -1,10 +1,11 @@
 import { setTimeout as pause } from 'node:timers/promises'
-import { describe, expect, it, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { TxOption } from '../../src/db/port.ts'
 import { createSystemPorts, silentLog } from '../../src/ports/system-ports.ts'
 import { giveUp } from '../../src/steps/give-up.ts'
 import type { Step, StepContext } from '../../src/steps/step.ts'
 import { eventually } from '../contract/support/eventually.ts'
+import { openDb } from '../queues/support.ts'
 import { spyOn } from '../queues/spied-db.ts'
 import { awkward } from '../support/awkward-throws.ts'
 import { createDrivenClock } from '../support/clock.ts'
@@ -257,6 +258,25 @@ describe('a step that throws', () => {
     },
   )
 
+  it('R2: rolls back in a client of another database, and names that cause', async () => {
+    const { pool, close } = await openDb()
+    onTestFinished(close)
+    const job = await define(({ step }) =>
+      step.transaction(
+        'book',
+        pool,
+        async (tx) => void (await tx.query('create table public.ledger ()')),
+        once,
+      ),
+    )
+    expect((await job.start()).error).toContain('a client of another database')
+    await pool.query('alter schema millrace rename to unrelated')
+    expect((await job.start()).error).toContain('a client of another database')
+    job.run = ({ step }) =>
+      step.transaction('book', open().pool, (tx) => tx.query('wrong').catch(() => {}), once)
+    expect((await job.start()).error).toContain('an earlier statement')
+  })
+
   it('R2: keeps its result if only the answer to its commit was lost', async () => {
     const book = vi.fn<() => unknown>(() => 7)
     const job = await define(({ step }) => step.transaction('book', book, once), {
@@ -310,6 +330,8 @@ describe('the rules', () => {
       (step) => step.transaction('a', open().pool, () => step.run('d', () => 1)),
     ],
     ['step "a": result is not JSON', (step) => step.transaction('a', () => 1n)],
+    ['BigInt. Return nothing, or only the values', (step) => step.run('a', () => [{ insertId: 1n }])],
+    ['step "a": schema must be a Standard Schema', (step) => step.waitFor('a', { schema: {} as never })],
     ['step "a": result is over the limit', (step) => step.run('a', () => `${mebibyte}.`)],
     [
       'step "a": result is nested deeper',

@@ -1,6 +1,10 @@
+import type { Type } from 'arktype'
 import { sql } from 'drizzle-orm'
-import { describe, expect, it, vi } from 'vitest'
+import * as v from 'valibot'
+import { describe, expect, expectTypeOf, it, vi } from 'vitest'
+import { z } from 'zod'
 import { runQuery } from '../../src/db/run.ts'
+import type { StandardSchema } from '../../src/json/standard-schema.ts'
 import { ackAndLease } from '../../src/queues/claim-messages.ts'
 import { nextSweepInMs, sweepIsDue } from '../../src/queues/next-sweep.ts'
 import { tenantHeader } from '../../src/queues/run-headers.ts'
@@ -165,6 +169,45 @@ describe('a signal', () => {
       await job.signal(1, 'go', 1, { tx })
     })
     await expect(stale).rejects.toMatchObject({ code: 'ISOLATION_LEVEL' })
+  })
+})
+
+describe('the schema of a signal', () => {
+  it('types the value, transforms the original on each replay, and leaves a timeout alone', async () => {
+    const job = await define(async ({ step }) => {
+      const cents = await step.waitFor('euros', { schema: z.number().transform((n) => `${n * 100}`) })
+      const empty = await step.waitFor('empty', { schema: v.optional(v.boolean(), true) })
+      const late = await step.waitFor('late', {
+        schema: z.number() as unknown as Type<number>,
+        timeoutMs: day,
+      })
+      expectTypeOf(cents).toEqualTypeOf<{ value: string } | undefined>()
+      expectTypeOf(empty).toEqualTypeOf<{ value: boolean } | undefined>()
+      expectTypeOf(late).toEqualTypeOf<{ value: number } | undefined>()
+      return { cents, empty, late }
+    })
+    const { id } = await job.start()
+    await job.signal(id, 'euros', 2)
+    await job.signal(id, 'empty', null)
+    await job.work()
+    expect((await job.resume(id, day)).result).toEqual({ cents: { value: '200' }, empty: { value: true } })
+  })
+
+  it.each<[string, StandardSchema]>([
+    ["the signal's value at /ok is invalid", z.object({ ok: z.boolean() })],
+    ['schema must be synchronous', v.objectAsync({})],
+    ['schema must be synchronous, and must not throw', z.unknown().transform(broken)],
+  ])('R10: fails the run past any catch, until the code accepts the value: %s', async (error, schema) => {
+    const job = await define(({ step }) => step.waitFor('go', { schema }).catch(() => 'caught'))
+    const { id } = await job.start()
+    await job.signal(id, 'go', { ok: 'false' })
+    expect(await job.resume(id)).toMatchObject({
+      state: 'failed',
+      error: expect.stringContaining(`step "go": ${error}`),
+    })
+    job.run = ({ step }) => step.waitFor('go', { schema: z.object({ ok: z.stringbool() }) })
+    await job.retry(id)
+    expect((await job.resume(id)).result).toEqual({ value: { ok: false } })
   })
 })
 

@@ -64,17 +64,11 @@ async function listRuns(
     },
     items: (page) => page.runs,
     limit: flags.limit,
-    head: ['id', 'job', 'state', 'tenant', 'key', 'sent', 'error'],
+    head: ['id', 'job', 'state', 'tenant', 'key', 'dedupe key', 'sent', 'error'],
     row: (run) =>
-      [
-        run.id,
-        run.job,
-        run.state,
-        run.tenant,
-        run.dedupeKey ?? run.key,
-        run.sentAt,
-        shortError(run.error),
-      ].map(cell),
+      [run.id, run.job, run.state, run.tenant, run.key, run.dedupeKey, run.sentAt, shortError(run.error)].map(
+        cell,
+      ),
     none: 'No run matches.',
   })
   if (isCapped)

@@ -85,10 +85,14 @@ async function findRun(db: Db, { req }: Context, query: URLSearchParams): Promis
     throw invalidInput('run', 'must be an id, or "key:" and a dedupe key')
   const tenant = single(query, 'tenant')
   if (tenant !== undefined) assertTenant(tenant)
-  const run = (await locateRun(db, job, id === undefined ? { dedupeKey } : Number(id))) ?? noRun()
-  return tenant === undefined || tenant === run.tenant ? { job, id: run.id } : noRun()
+  const run = await locateRun(db, job, id === undefined ? { dedupeKey } : Number(id))
+  if (run !== undefined && (tenant === undefined || tenant === run.tenant)) return { job, id: run.id }
+  return noRun(
+    dedupeKey &&
+      '. "key:" takes a dedupe key. For an ordering key, such as an event\'s, find the id with `millrace jobs runs JOB --key KEY`',
+  )
 }
 
-function noRun(): never {
-  throw new MillraceError('NOT_FOUND', 'this job has no such run')
+function noRun(advice = ''): never {
+  throw new MillraceError('NOT_FOUND', `this job has no such run${advice}`)
 }
