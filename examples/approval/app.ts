@@ -16,7 +16,8 @@ export const reply = app.job(
     )
     progress({ draft })
 
-    const approval = await step.waitFor<boolean>('approval', {
+    const approval = await step.waitFor('approval', {
+      schema: z.boolean(),
       timeoutMs: 3 * 86_400_000,
     })
     if (approval?.value !== true) return { sent: false }
