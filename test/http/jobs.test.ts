@@ -172,7 +172,12 @@ it('millrace jobs lists, shows, signals, retries and cancels, and fails if nothi
     ['signal order key:turn approval', 1, /takes a dedupe key.*jobs runs JOB --key KEY/],
     ['runs order --key turn', 0, /key +dedupe key.* turn +cli /is],
     ['retry order key:cli', 1, /has not failed/],
-    ['signal order key:cli note {"a":1}', 0, /sent the signal note/],
+    [
+      'signal order key:cli note {"a":1}',
+      0,
+      /sent the signal note\nThe run waits for approval, not for note/,
+    ],
+    [`signal order ${await jobs.waiting()} approval`, 0, /sent the signal approval\n$/],
     ['signal order key:cli note', 1, /already has a signal/],
     ['cancel order key:cli', 0, /cancelled/],
     ['cancel order key:cli', 1, /already ended/],

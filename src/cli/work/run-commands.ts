@@ -66,15 +66,28 @@ function steps(
 }
 
 async function signal(
-  { client, options, done }: Call,
+  { cli, client, options, done }: Call,
   job: string,
   run: RunAddress,
   name: string,
   value: string,
 ): Promise<void> {
-  const outcome = await client.job(job).signal(run, name, checkJson(value, 'value'), options)
+  const checked = checkJson(value, 'value')
+  // Read first, because the signal moves the run on. A key that may send signals need not be allowed to read.
+  const before = await client
+    .job(job)
+    .steps(run, options)
+    .catch(() => [])
+  const awaited = before
+    .filter(({ kind, state }) => kind === 'signal' && state === 'waiting')
+    .map((step) => step.name)
+  const outcome = await client.job(job).signal(run, name, checked, options)
   if (outcome !== 'accepted') throw new MillraceError('CONFLICT', refusals[outcome])
   done({ outcome }, `sent the signal ${cell(name)}`)
+  if (awaited.length > 0 && !awaited.includes(name))
+    cli.io.stderr.write(
+      `The run waits for ${awaited.map(cell).join(', ')}, not for ${cell(name)}. It keeps your signal in case it needs it later.\n`,
+    )
 }
 
 async function cancel({ client, options, done }: Call, job: string, run: RunAddress): Promise<void> {
