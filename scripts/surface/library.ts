@@ -18,7 +18,8 @@ const shared = new Set([
   ...['KnexClient', 'KyselyClient', 'PostgresJsClient', 'PrismaClient'],
 ])
 /** The ends of paths that programs only pass on. What is below them is not public. */
-const opaque = /(\.tx|\.tables|\.shared|\.workRoutes|\.mcpRoutes| mcpRoutes\(\))$/
+const opaque =
+  /(\.tx|\.tables|\.shared|\.ownDb|\.findSource|\)\.api|\.workRoutes|\.mcpRoutes| mcpRoutes\(\))$/
 /** Types of the platform whose first argument is what a program works with. */
 const containers = /^(Readonly)?(Array|Set)$|^(Async)?(Iterable|Iterator|IterableIterator|Generator)$/
 

@@ -239,12 +239,12 @@ describe('the migration files', () => {
       text
         .split('\n')
         .filter((line) => !line.trimStart().startsWith('--'))
-        // names of settings of the session and of a stream, not of the schema
+        // names of settings of the session, of a stream, of headers and of the command, not of the schema
         .map((line) =>
           line
             .replaceAll('"millrace"', '')
             .replaceAll(
-              /millrace\.(held|offsets|announced|arriving|claims_next|database_identity)|'millrace\.(webhooks)?'/g,
+              /millrace\.(held|offsets|announced|arriving|claims_next|database_identity|watch)|['"]millrace(-|\.(webhooks)?['"])|`millrace /g,
               '',
             ),
         )

@@ -150,7 +150,7 @@ function Fields({ of, close }: { of?: Schedule; close: () => void }) {
           name="data"
           label="Data"
           description="Any JSON"
-          defaultValue={of === undefined ? '{}' : JSON.stringify(of.data, null, 2)}
+          defaultValue={of === undefined ? '{}' : of.dataText}
           autosize
           minRows={3}
           maxRows={12}
