@@ -136,6 +136,14 @@ export const goals: readonly Goal[] = [
   },
   { ...figure('P43', 'time to backfill them', 'watched-bulk', 'backfill', 12), against: ['a tenth'] },
   figure('P44', 'memory of that backfill command', 'watched-bulk', 'rss', 150),
+  {
+    ...figure('P45', 'time to import 100,000 endpoints, 256 MB heap', 'file-endpoints', 'time', 12),
+    against: ['a tenth'],
+  },
+  {
+    ...figure('P46', 'time to publish a file of 1,000,000 events, 256 MB heap', 'file-events', 'time', 12),
+    against: ['a tenth'],
+  },
 ]
 
 function one(

@@ -9,6 +9,7 @@ import { delivery } from './delivery.ts'
 import { depthPart } from './depth.ts'
 import { drainCost } from './drain-cost.ts'
 import { fanOutPart } from './fan-out.ts'
+import { files } from './files.ts'
 import { growth } from './growth.ts'
 import { inbound } from './inbound.ts'
 import { latency } from './latency.ts'
@@ -32,6 +33,7 @@ export const parts: readonly Part[] = [
   inbound,
   tables,
   bulkTables,
+  files,
   read,
   delivery,
   latency,

@@ -94,6 +94,7 @@ const sidebar = [
       { text: 'Settings', link: '/reference/settings' },
       { text: 'Errors', link: '/reference/errors' },
       { text: 'Guarantees', link: '/reference/guarantees' },
+      { text: 'Files', link: '/reference/files' },
       { text: 'Limits', link: '/reference/limits' },
       { text: 'Security', link: '/reference/security' },
       { text: 'Versions', link: '/reference/versions' },

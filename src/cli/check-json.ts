@@ -7,9 +7,9 @@ import { parseJson } from '../json/scan.ts'
  * @param what what the message calls the text: `data`, `line 7`
  * @throws INVALID_JSON, JSON_TOO_DEEP
  */
-export function checkJson(text: string, what: string): unknown {
+export function checkJson(text: string, what: string, envelopeLevels = 0): unknown {
   try {
-    return parseJson(text, what)
+    return parseJson(text, what, envelopeLevels)
   } catch (error) {
     if (!isMillraceError(error) || error.code !== 'INVALID_JSON') throw error
     throw new MillraceError('INVALID_JSON', `${error.message}${hint(text)}`, { details: error.details })

@@ -145,6 +145,8 @@ function eventLine(event: ReadEvent, style: Style): string {
 
 function eventJson(event: ReadEvent): string {
   const { offset, type, key, tenant, headers, publishedAt, dataText } = event
-  const rest = JSON.stringify({ headers, publishedAt }).slice(1)
-  return `${JSON.stringify({ offset, type, key, tenant }).slice(0, -1)},"data":${jsonLine(dataText)},${rest}`
+  const data = jsonLine(dataText)
+  // with the original text, `publish` restores the line breaks
+  const rest = JSON.stringify({ headers, publishedAt, ...(data !== dataText && { dataText }) }).slice(1)
+  return `${JSON.stringify({ offset, type, key, tenant }).slice(0, -1)},"data":${data},${rest}`
 }

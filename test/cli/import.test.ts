@@ -1,6 +1,7 @@
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { runInNewContext } from 'node:vm'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { createClient, type Client } from '../../src/client/client.ts'
 import { startApiServer, type ApiServer } from '../support/api-server.ts'
@@ -206,4 +207,108 @@ it("names the webhook through which an earlier import sends everybody's events t
   expect((await runImport(file, '--allow-no-tenant')).lines).toMatchObject([named, { result: 'exists' }])
   await client.webhooks.delete(id)
   expect((await runImport(file)).lines[0]).toMatchObject({ result: 'created', tenant: 'acme' })
+})
+
+it('tells endpoints without ids apart by their URLs, also one that an earlier release imported', async () => {
+  const [a, b, c] = ['a', 'b', 'c'].map((host) => ({ app: 'no-ids', url: `https://${host}.example` }))
+  const metadata = { importedFrom: 'svix:undefined' }
+  await client.webhooks.create({ stream: 'events', tenant: 'no-ids', url: a!.url, metadata })
+  const file = save('no-ids', [a!, b!, c!, c!, { ...c, filterTypes: ['x'] }])
+  const results = async (...flags: string[]): Promise<string> =>
+    (await runImport(file, ...flags)).lines.map(({ result }) => result).join(' ')
+  expect(await results('--dry-run')).toBe('exists new new exists failed')
+  expect(await results()).toBe('exists created created exists failed')
+  expect(await results()).toBe('exists exists exists exists failed')
+})
+
+it('reads null as missing, and reports each line, whatever its fields hold', async () => {
+  const nulls = save('nulls', [{ ...svix, id: 'ep_null', headers: null, metadata: null, disabled: null }])
+  expect((await runImport(nulls)).lines).toMatchObject([{ result: 'created' }])
+  const entries = [svix, outpost].flatMap((entry) =>
+    Object.keys(entry).flatMap((name) =>
+      [null, 7, 'x', [1], { url: 1, secret: 1 }].map((value) => ({
+        ...entry,
+        id: crypto.randomUUID(),
+        [name]: value,
+      })),
+    ),
+  )
+  const { lines } = await runImport(save('odd', entries), '--dry-run')
+  expect(lines).toMatchObject(entries.map((_, index) => ({ line: index + 1 })))
+})
+
+it.each([
+  ['uses mTLS', { ...svix, mtls: true }],
+  ['secret', { ...svix, secret: 'whsec_!' }],
+  ['filterTypes must be a list', { ...svix, filterTypes: {} }],
+  ['webhook of Millrace', { ...svix, stream: 'a', ordering: 'key' }],
+  ['topics must be', { ...outpost, topics: 'order.*' }],
+  ['custom_headers must be', { ...outpost, config: { url: svix.url, custom_headers: '{' } }],
+])('refuses an endpoint with "%s"', async (words, entry) => {
+  const { lines } = await runImport(save('refused', [{ ...entry, id: words }]))
+  expect(lines).toMatchObject([{ result: 'failed', problem: expect.stringContaining(words) }])
+})
+
+it.each([
+  ['no secret', { ...svix, secret: undefined }],
+  ['no secret', { ...outpost, credentials: null }],
+  ['ignored: filter_types', { ...svix, filter_types: ['a'] }],
+  ['differ', { ...svix, tenant: 'other' }],
+  ['not a Standard Webhooks key', { ...outpost, credentials: { secret: 'ab'.repeat(32) } }],
+  ['default mode', { ...outpost, credentials: { secret: `whsec_${'ab'.repeat(32)}` } }],
+  ['previous secret', { ...outpost, credentials: { secret, previous_secret: secret } }],
+])('imports an endpoint with the warning "%s"', async (words, entry) => {
+  expect(await runImport(save('warned', [{ ...entry, id: words }]))).toMatchObject({
+    code: 0,
+    lines: [{ result: 'created', warnings: [expect.stringContaining(words)] }],
+  })
+})
+
+it('turns the credentials of a URL into a header', async () => {
+  const { lines } = await runImport(save('basic', [{ app: 'basic', url: 'https://ada:p%40ss@a.example/in' }]))
+  expect(await client.webhooks.get(lines[0]!.id!)).toMatchObject({
+    url: 'https://a.example/in',
+    headers: { authorization: `Basic ${btoa('ada:p@ss')}` },
+  })
+})
+
+it.each([[[]], [['--json']]])('prints no password, and stops at invalid JSON (%j)', async (flags) => {
+  const starts = ['https://a:§§', 'https://§§', 'https://a:§/§#§', 'https://a:§@§/§', 'a:§§', ' ftp://a:§ §']
+  const lines = starts.map((start) => JSON.stringify({ app: 'hidden', url: `${start}@a.example/` }))
+  const stdin = [...lines, '{"url":a:§§@a.example}'].join('\n')
+  const { code, out, err } = await run(['import', 'events', '-', ...flags], { env: envOf(server), stdin })
+  expect([code, out.split('***@a.example').length - 1]).toEqual([1, 6])
+  expect(err).toMatch(/Stopped after 6 endpoints.*\n.*line 7 is not valid JSON/)
+  expect(out + err).not.toContain('§')
+})
+
+it("reports what the guide's script finds in the region of a Svix token", async () => {
+  const guide = readFileSync(new URL('../../docs/guides/migrate.md', import.meta.url), 'utf8')
+  const script = guide.split('// svix-endpoints.mjs')[1]!.split('```')[0]
+  const answers: Record<string, object> = {
+    '': { done: true, data: [{ id: 'eu', throttleRate: 5 }] },
+    'eu/endpoint/': { done: true, data: ['a', 'b', 'c'].map((id) => ({ id, url: svix.url })) },
+    'eu/endpoint/a/transformation': { enabled: true, code: 'code' },
+    'eu/endpoint/b/oauth': { clientId: 'id' },
+    'eu/endpoint/c/transformation': { enabled: false, code: 'code' },
+  }
+  async function fetch(url: string): Promise<Response> {
+    const path = url.replace('https://api.eu.svix.com/api/v1/app/', '').split('?')[0]!
+    if (path.endsWith('/secret/')) return Response.json({ key: secret })
+    if (path.endsWith('/headers/')) return Response.json({ headers: {}, sensitive: [] })
+    return Response.json(answers[path] ?? {}, {
+      status: answers[path] ? 200 : path.endsWith('mtls') ? 403 : 404,
+    })
+  }
+  const entries: object[] = []
+  await runInNewContext(`(async () => {${script}})()`, {
+    fetch,
+    process: { env: { SVIX_TOKEN: 'token.eu' } },
+    console: { log: (line: string) => entries.push(JSON.parse(line) as object) },
+  })
+  expect((await runImport(save('script', entries))).lines).toMatchObject([
+    { problem: expect.stringContaining('transformation') },
+    { problem: expect.stringContaining('OAuth') },
+    { result: 'created', warnings: [expect.stringContaining('rate limit'), expect.stringContaining('mtls')] },
+  ])
 })

@@ -72,7 +72,7 @@ describe('millrace in a process of its own', () => {
 
   it('does not wait for the end of a pipe when it has failed', async () => {
     const { child, err, ended } = spawnCli('publish', 'piped', '--ndjson', '-')
-    child.stdin.write('{"type":"a"\n')
+    child.stdin.write('{"type":"a\n')
     expect(await ended).toBe(1)
     expect(err()).toMatch(/^millrace: line 1 is not valid JSON: .*\n$/)
   })

@@ -1,54 +1,25 @@
+import { createHash } from 'node:crypto'
 import type { WebhookInput } from '../../api/webhook.ts'
+import { isMillraceError } from '../../errors/millrace-error.ts'
 import { findMisspelledTenant } from '../../errors/misspelled-tenant.ts'
+import { parseUrl } from '../../errors/parse-url.ts'
+import { isObject } from '../../json/is-object.ts'
+import { shownUrl, splitCredentials } from './credentials.ts'
+import { readOutpost, readSvix, type Translation } from './services.ts'
 
 /** An endpoint of another service, as a webhook. */
 export interface ForeignEndpoint {
   /** Its id in the other service: `svix:ep_…`, `outpost:des_…`. */
   origin: string
+  /** For printing: it has no credentials. */
   url: string
   tenant: string | null
   /** Null: see `problem`. */
   input: Omit<WebhookInput, 'stream'> | null
   /** The part that has no equivalent here, so that the webhook has to be created by hand. Null: none. */
   problem: string | null
-}
-
-/** An endpoint as Svix's API lists it, with its application, secret and headers beside it. */
-interface SvixEndpoint {
-  id: string
-  /** Missing if the line is something else, such as a whole page of Svix's list. */
-  url?: string
-  app?: string
-  /** Another name for `app`. */
-  tenant?: string
-  secret?: string
-  headers?: Record<string, string>
-  /** The names of headers whose values Svix hides. */
-  sensitive?: string[]
-  description?: string
-  metadata?: Record<string, string>
-  disabled?: boolean
-  throttleRate?: number | null
-  rateLimit?: number | null
-  filterTypes?: string[] | null
-  eventTypes?: string[] | null
-  channels?: string[] | null
-}
-
-/** A destination as Outpost's API lists it, with its tenant. */
-interface OutpostDestination {
-  id: string
-  type: string
-  tenant_id?: string
-  /** Replaces `tenant_id`. */
-  tenant?: string
-  topics: '*' | string[]
-  filter?: object | null
-  disabled_at?: string | null
-  config?: { url?: string; custom_headers?: string }
-  delivery_metadata?: Record<string, string> | null
-  credentials?: { secret?: string }
-  metadata?: Record<string, string> | null
+  /** What the customer could notice, although it is imported. */
+  warnings: string[]
 }
 
 /**
@@ -57,85 +28,67 @@ interface OutpostDestination {
  *
  * @param allowNoTenant accept an endpoint without a tenant, although it receives the events of all
  */
-export function readEndpoint(entry: Record<string, unknown>, allowNoTenant: boolean): ForeignEndpoint {
-  const endpoint =
-    'topics' in entry
-      ? readOutpost(entry as unknown as OutpostDestination)
-      : readSvix(entry as unknown as SvixEndpoint)
-  if (endpoint.tenant !== null || endpoint.problem !== null) return endpoint
+export function readEndpoint(value: unknown, allowNoTenant: boolean): ForeignEndpoint {
+  const entry = isObject(value) ? value : {}
+  const isOutpost = 'topics' in entry || ('config' in entry && !('url' in entry))
+  const url = textOf(isOutpost && isObject(entry.config) ? entry.config.url : entry.url) ?? ''
+  const tenant = textOf(isOutpost ? (entry.tenant ?? entry.tenant_id) : (entry.app ?? entry.tenant))
+  const origin = originOf(isOutpost ? 'outpost' : 'svix', textOf(entry.id), url)
+  const failed = { origin, url: shownUrl(url), tenant, input: null, warnings: [] }
+  try {
+    const { input, problems, warnings } = withBasicAuth(isOutpost ? readOutpost(entry) : readSvix(entry))
+    const problem =
+      problems.filter(Boolean).join('; ') || (tenant === null && withoutTenant(entry, allowNoTenant))
+    if (problem) return { ...failed, problem }
+    return {
+      ...failed,
+      input: { ...input, tenant, format: 'raw', metadata: { ...input.metadata, importedFrom: origin } },
+      problem: null,
+      warnings: warnings.filter((one) => one !== false),
+    }
+  } catch (error) {
+    if (!isMillraceError(error)) throw error
+    return { ...failed, problem: error.message }
+  }
+}
+
+/** The origin is stored with the webhook, so that a repeated import finds it. Without an id, the URL identifies it. */
+export function originOf(service: string, id: string | null, url: string): string {
+  if (id) return `${service}:${id}`
+  const plain = splitCredentials(url).url
+  return `${service}:url:${digest(parseUrl(plain)?.href ?? plain)}`
+}
+
+/** Stands for a text of any length in 16 characters. */
+export function digest(text: string): string {
+  return createHash('sha256').update(text).digest().toString('base64url', 0, 12)
+}
+
+function textOf(value: unknown): string | null {
+  return typeof value === 'string' || typeof value === 'number' ? String(value) : null
+}
+
+function withoutTenant(entry: object, isAllowed: boolean): string | false {
   const misspelled = findMisspelledTenant(entry)
-  if (misspelled === undefined && allowNoTenant) return endpoint
+  if (misspelled === undefined && isAllowed) return false
   const advice =
     misspelled === undefined
       ? 'add "tenant" to its line, or pass --allow-no-tenant'
       : `rename "${misspelled}" to "tenant"`
+  return `it has no tenant, so it would receive the events of all: ${advice}`
+}
+
+function withBasicAuth(translation: Translation): Translation {
+  const { input, problems, warnings } = translation
+  const { url, authorization } = splitCredentials(input.url)
+  if (authorization === undefined) return translation
+  const hasHeader = Object.keys(input.headers ?? {}).some((name) => name.toLowerCase() === 'authorization')
   return {
-    ...endpoint,
-    input: null,
-    problem: `it has no tenant, so it would receive the events of all: ${advice}`,
-  }
-}
-
-function readSvix(endpoint: SvixEndpoint): ForeignEndpoint {
-  const { id, url = '', secret, headers = {}, description, metadata, disabled, channels } = endpoint
-  const types = endpoint.filterTypes ?? endpoint.eventTypes
-  const given = new Set(Object.keys(headers).map((name) => name.toLowerCase()))
-  const hidden = (endpoint.sensitive ?? []).filter((name) => !given.has(name.toLowerCase()))
-  const problem =
-    url === ''
-      ? 'it is not an endpoint: the file needs one endpoint per line'
-      : channels?.length
-        ? 'it has channels: create a webhook with a filter instead'
-        : hidden.length > 0
-          ? `Svix hides the value of ${hidden.join(', ')}: add it to the headers in the file`
-          : null
-  return found(`svix:${id}`, url, problem, {
-    url,
-    tenant: endpoint.app ?? endpoint.tenant ?? null,
-    types: types?.length ? types : null,
-    rateLimit: endpoint.throttleRate ?? endpoint.rateLimit ?? null,
-    headers,
-    headerPrefix: 'svix',
-    description,
-    metadata,
-    secret,
-    paused: disabled,
-  })
-}
-
-function readOutpost(destination: OutpostDestination): ForeignEndpoint {
-  const { id, type, topics, filter, config = {}, credentials, metadata } = destination
-  const { url = '', custom_headers: headers = '' } = config
-  const problem =
-    type !== 'webhook'
-      ? `it is of type ${type}, not a webhook`
-      : Object.keys(filter ?? {}).length > 0
-        ? 'its filter has a different syntax: create it by hand'
-        : Object.keys(destination.delivery_metadata ?? {}).length > 0
-          ? 'Outpost sends its delivery_metadata as headers: create it by hand, with these headers'
-          : null
-  return found(`outpost:${id}`, url, problem, {
-    url,
-    tenant: destination.tenant ?? destination.tenant_id ?? null,
-    types: topics === '*' || topics.includes('*') ? null : topics,
-    headers: headers === '' ? null : (JSON.parse(headers) as Record<string, string>),
-    metadata,
-    // in Outpost's default mode, the secret is not a Standard Webhooks key, and receivers verify another signature
-    secret: credentials?.secret?.startsWith('whsec_') ? credentials.secret : null,
-    paused: typeof destination.disabled_at === 'string',
-  })
-}
-
-/** The origin is stored with the webhook, so that a repeated import finds it. */
-function found(
-  origin: string,
-  url: string,
-  problem: string | null,
-  { metadata, ...input }: Omit<WebhookInput, 'stream'>,
-): ForeignEndpoint {
-  return {
-    ...{ origin, url, problem, tenant: input.tenant ?? null },
-    input:
-      problem === null ? { ...input, format: 'raw', metadata: { ...metadata, importedFrom: origin } } : null,
+    input: { ...input, url, headers: { ...input.headers, authorization } },
+    problems: [
+      ...problems,
+      hasHeader && 'it has credentials in its URL and an Authorization header: remove one',
+    ],
+    warnings: [...warnings, 'the credentials in its URL become an Authorization header'],
   }
 }

@@ -1,17 +1,19 @@
 import type { Command } from 'commander'
-import type { WebhookInput } from '../../api/webhook.ts'
-import type { Client } from '../../client/client.ts'
-import { isMillraceError } from '../../errors/millrace-error.ts'
+import { invalidInput, isMillraceError, MillraceError } from '../../errors/millrace-error.ts'
+import { parseJson } from '../../json/scan.ts'
+import { placeName, readEntries, type Entry } from '../files/entries.ts'
+import { openSource } from '../files/source.ts'
 import type { Cli } from '../io.ts'
-import { objectsIn } from '../json-objects.ts'
+import { createProgress } from '../publish/progress.ts'
 import { cell, counted, serverCommand, type Call } from '../server-command.ts'
-import { readText } from '../publish/read-lines.ts'
-import { readEndpoint, type ForeignEndpoint } from './endpoints.ts'
+import { readEndpoint } from './endpoints.ts'
+import { createImporter, type ImportFlags, type Result } from './importer.ts'
 
 const help = `
 The file has one endpoint per line, as the API of Svix or Outpost lists it, with its
 tenant and secret. The guide "Move from Svix, Outpost, pg-boss or QStash" has a script
 that makes it. The tenant is in "app" (Svix), "tenant_id" (Outpost) or "tenant".
+A JSON array works, too, and - reads stdin. Warnings name what a customer could notice.
 
 Running it again creates only what is missing: each webhook has the id of its endpoint
 in its metadata, as importedFrom. Endpoints that are disabled become paused webhooks.
@@ -20,22 +22,19 @@ Examples:
   $ millrace import events endpoints.ndjson --dry-run
   $ millrace import events endpoints.ndjson --paused`
 
-interface ImportFlags {
-  dryRun?: boolean
-  paused?: boolean
-  allowNoTenant?: boolean
-}
-
-/** What happened to an endpoint. */
-interface Outcome {
+/** A row of the report. */
+interface Outcome extends Result {
+  line: number
   origin: string
   tenant: string | null
   url: string
-  result: 'created' | 'new' | 'exists' | 'failed'
-  /** The webhook's id. */
-  id?: string
-  problem?: string
+  warnings?: string[]
 }
+
+/** Each takes some memory, so that repeats are found. */
+const maxEndpoints = 500_000
+/** The report is printed in parts, each with at most this much of the file. */
+const [partRows, partBytes] = [1000, 1024 * 1024]
 
 /** `millrace import <stream> <file>` */
 export function addImport(program: Command, cli: Cli): void {
@@ -49,96 +48,77 @@ export function addImport(program: Command, cli: Cli): void {
 }
 
 async function importAll(call: Call<ImportFlags>, stream: string, file: string): Promise<void> {
-  const { cli, client, options, flags, list, style } = call
-  const { allowNoTenant = false } = flags
-  const endpoints = objectsIn(await readText(cli.io, file)).map((entry) => readEndpoint(entry, allowNoTenant))
-  const known = await importedInto(client, stream, options.signal)
+  const { io } = call.cli
+  const source = await openSource(io, file)
+  const importOne = await createImporter(call, stream)
+  const progress = createProgress(io, { name: stream, total: source.totalBytes, unit: 'endpoints' })
+  const counts = { all: 0, failed: 0, warned: 0 }
   const outcomes: Outcome[] = []
-  for (const endpoint of endpoints) {
-    const { origin, url, tenant } = endpoint
-    const outcome = earlier(known, endpoint, allowNoTenant) ?? (await create(call, stream, endpoint))
-    if (outcome.id !== undefined) known.set(placeOf(tenant, origin), outcome.id)
-    outcomes.push({ origin, tenant, url, ...outcome })
+  let [printedBytes, isComplete] = [0, false]
+  try {
+    for await (const entry of readEntries(source)) {
+      if (io.signal.aborted) throw new MillraceError('ABORTED', 'stopped')
+      if (counts.all === maxEndpoints)
+        throw invalidInput(
+          placeName(entry),
+          `is over the limit of ${maxEndpoints} endpoints: split the file there`,
+        )
+      const endpoint = readEndpoint(valueOf(entry), call.flags.allowNoTenant ?? false)
+      const { origin, tenant, url, warnings } = endpoint
+      const result = await importOne(endpoint)
+      const warns = result.result !== 'failed' && warnings.length > 0
+      outcomes.push({ line: entry.line, origin, tenant, url, ...result, ...(warns && { warnings }) })
+      counts.failed += Number(result.result === 'failed')
+      counts.warned += Number(warns)
+      progress.update({ done: entry.end, events: ++counts.all })
+      if (entry.end - printedBytes < partBytes && outcomes.length < partRows) continue
+      printedBytes = entry.end
+      progress.clear()
+      await print(call, outcomes.splice(0))
+    }
+    isComplete = true
+  } finally {
+    progress.clear()
+    if (outcomes.length > 0 || (isComplete && counts.all === 0)) await print(call, outcomes)
+    if (counts.warned > 0) io.stderr.write(`${counted(counts.warned, 'endpoint')} with warnings\n`)
+    if (counts.failed > 0) io.stderr.write(`${counted(counts.failed, 'endpoint')} could not be imported\n`)
+    if (!isComplete && counts.all > 0)
+      io.stderr.write(
+        `Stopped after ${counted(counts.all, 'endpoint')}. Another run creates only what is missing.\n`,
+      )
   }
+  if (counts.failed > 0) call.cli.exitCode = 1
+}
+
+function valueOf(entry: Entry): unknown {
+  try {
+    return parseJson(entry.text, placeName(entry))
+  } catch (error) {
+    if (!isMillraceError(error) || error.code !== 'INVALID_JSON') throw error
+    // the parser quotes the text around an unexpected token, which may be a password
+    const message = error.message.replace(
+      /: (?:Unexpected token|JSON Parse error|").*/s,
+      ': unexpected token',
+    )
+    throw new MillraceError(error.code, message)
+  }
+}
+
+async function print({ cli, list, style }: Call<ImportFlags>, outcomes: Outcome[]): Promise<void> {
   const paint = { created: style.green, new: style.green, exists: String, failed: style.red }
   await list({
     page: async () => ({ outcomes, next: null }),
     items: (page) => page.outcomes,
     head: ['result', 'tenant', 'url', 'webhook', 'problem'],
-    row: ({ result, tenant, url, id, problem }) => [
+    row: ({ result, tenant, url, id, problem, warnings, line }) => [
       paint[result](result),
-      ...[tenant, url, id, problem].map(cell),
+      // a refused value can have any length, and all rows are padded to it
+      ...[tenant?.slice(0, 128), url.slice(0, 2048), id].map(cell),
+      warnings
+        ? style.yellow(cell(`warning: ${warnings.join('; ')}`))
+        : cell(problem && `${problem} (line ${line})`),
     ],
     none: 'The file has no endpoints.',
   })
-  const failed = outcomes.filter(({ result }) => result === 'failed').length
-  if (failed === 0) return
-  cli.io.stderr.write(`${counted(failed, 'endpoint')} could not be imported\n`)
-  cli.exitCode = 1
-}
-
-type Result = Pick<Outcome, 'result' | 'id' | 'problem'>
-
-/** What earlier imports made of an endpoint; undefined: nothing. */
-function earlier(
-  known: Map<string, string>,
-  { origin, tenant }: ForeignEndpoint,
-  allowNoTenant: boolean,
-): Result | undefined {
-  const forAll = known.get(placeOf(null, origin))
-  if (forAll !== undefined && (tenant !== null || !allowNoTenant)) {
-    const problem = `it was imported without a tenant, and receives the events of all: run \`millrace webhooks delete ${forAll}\`, then import it with its tenant`
-    return { result: 'failed', problem }
-  }
-  const id = known.get(placeOf(tenant, origin))
-  return id === undefined ? undefined : { result: 'exists', id }
-}
-
-/** Customers can change the metadata of their webhooks, so an origin only counts within its tenant. */
-function placeOf(tenant: string | null, origin: string): string {
-  return JSON.stringify([tenant, origin])
-}
-
-/** The webhooks of earlier imports, by the endpoint that each comes from. */
-async function importedInto(
-  client: Client,
-  stream: string,
-  signal: AbortSignal,
-): Promise<Map<string, string>> {
-  const known = new Map<string, string>()
-  for (let cursor: string | null | undefined; cursor !== null;) {
-    const page = await client.webhooks.list({ stream, cursor, limit: 100, signal })
-    for (const { id, tenant, metadata } of page.webhooks)
-      if (metadata.importedFrom !== undefined) known.set(placeOf(tenant, metadata.importedFrom), id)
-    cursor = page.next
-  }
-  return known
-}
-
-/** If one is refused, the others are still created. */
-async function create(
-  { client, options, flags }: Call<ImportFlags>,
-  stream: string,
-  { input, problem }: ForeignEndpoint,
-): Promise<Result> {
-  if (input === null) return { result: 'failed', problem: problem ?? '' }
-  const paused = flags.paused || input.paused
-  try {
-    if (flags.dryRun) {
-      await assertWebhook({ ...input, stream })
-      return { result: 'new' }
-    }
-    const { id } = await client.webhooks.create({ ...input, stream, paused }, options)
-    return { result: 'created', id }
-  } catch (error) {
-    if (!isMillraceError(error) || error.status >= 500 || error.status === 401) throw error
-    return { result: 'failed', problem: error.message }
-  }
-}
-
-/** Checks what the server would refuse, whatever its settings are. */
-async function assertWebhook(input: WebhookInput): Promise<void> {
-  const { parseWebhookInput } = await import('../../webhooks/registry/webhook-input.ts')
-  const { signingSecret } = await import('../../webhooks/registry/signing-secret.ts')
-  await signingSecret(parseWebhookInput(input, { allowInsecure: true }))
+  await cli.io.stdout.drained()
 }

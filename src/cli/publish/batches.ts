@@ -1,10 +1,13 @@
-import { MillraceError } from '../../errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
+import { isObject } from '../../json/is-object.ts'
+import { objectSlices } from '../../json/slices.ts'
 import { checkJson } from '../check-json.ts'
-import type { Line } from './read-lines.ts'
+import { placeName, type Entry } from '../files/entries.ts'
+import { jsonLine } from '../printable.ts'
 
-/** Lines that are published together. */
+/** Events that are published together. */
 export interface Batch {
-  lines: Line[]
+  lines: Entry[]
   bytes: number
 }
 
@@ -13,19 +16,20 @@ const maxEvents = 500
 const maxBytes = 900 * 1024
 
 /**
- * Groups lines into batches. It checks that each line is an event before sending any of its batch, and skips blank
- * lines.
+ * Groups entries into batches. It checks that each is an event before sending any of its batch.
  *
+ * @param skip how many entries to leave out at the start
  * @throws INVALID_JSON, JSON_TOO_DEEP, INVALID_INPUT; the message names the line
  */
 export async function* toBatches(
-  lines: AsyncIterable<Line>,
-  fromLine: number,
+  entries: AsyncIterable<Entry>,
+  skip: number,
 ): AsyncGenerator<Batch, void, undefined> {
   let batch: Batch = { lines: [], bytes: 0 }
-  for await (const line of lines) {
-    if (line.number < fromLine || line.text.trim() === '') continue
-    assertEvent(line)
+  let read = 0
+  for await (const entry of entries) {
+    if (++read <= skip) continue
+    const line = { ...entry, text: eventText(entry) }
     const bytes = Buffer.byteLength(line.text) + 1
     if (batch.lines.length > 0 && batch.bytes + bytes > maxBytes) {
       yield batch
@@ -42,12 +46,20 @@ export async function* toBatches(
 }
 
 /** The server checks the rest, and names the event's position in the batch. */
-function assertEvent({ number, text }: Line): void {
-  const event = checkJson(text, `line ${number}`)
-  if (typeof event === 'object' && event !== null && 'type' in event && 'data' in event) return
-  throw new MillraceError('INVALID_INPUT', `line ${number} must be an event: {"type":…,"data":…}`, {
-    details: { field: `line ${number}` },
-  })
+function eventText(entry: Entry): string {
+  const name = placeName(entry)
+  const event = checkJson(entry.text, name, 1)
+  if (!isObject(event) || !('type' in event && 'data' in event))
+    throw invalidInput(name, 'must be an event: {"type":…,"data":…}')
+  return 'offset' in event ? fromTail(objectSlices(entry.text, name), event.dataText) : entry.text
+}
+
+/** An event that `tail --json` has printed. Its `dataText` only counts if `data` wasn't edited since. */
+function fromTail(members: Map<string, string>, dataText: unknown): string {
+  if (typeof dataText === 'string' && jsonLine(dataText) === members.get('data'))
+    members.set('data', dataText)
+  for (const name of ['offset', 'publishedAt', 'dataText']) members.delete(name)
+  return `{${Array.from(members, ([name, text]) => `${JSON.stringify(name)}:${text}`).join(',')}}`
 }
 
 /** An error from the server, with the line in the file instead of the position in the batch. */
@@ -57,5 +69,5 @@ export function withLine(error: MillraceError, batch: Batch): MillraceError {
   const line = place === null ? batch.lines.length === 1 && batch.lines[0] : batch.lines[Number(place[1])]
   if (!line || field === '') return error
   const words = place === null ? error.message : error.message.replace(place[0], '').trim()
-  return new MillraceError(error.code, `line ${line.number}: ${words}`, { details: { line: line.number } })
+  return new MillraceError(error.code, `${placeName(line)}: ${words}`, { details: { line: line.line } })
 }

@@ -13,7 +13,10 @@ export interface Progress {
 const redrawMs = 100
 const barWidth = 24
 
-export function createProgress(io: Io, task: { name: string; total: number | null }): Progress {
+export function createProgress(
+  io: Io,
+  task: { name: string; total: number | null; unit?: string },
+): Progress {
   const { stderr } = io
   if (!stderr.isTTY) return { update() {}, clear() {} }
   const style = createStyle(stderr, io.env)
@@ -27,7 +30,7 @@ export function createProgress(io: Io, task: { name: string; total: number | nul
       drawnAt = now
       shown = true
       const perSecond = Math.round(events / Math.max((now - startedAt) / 1000, 0.001))
-      const count = `${grouped(events)} events, ${grouped(perSecond)}/s`
+      const count = `${grouped(events)} ${task.unit ?? 'events'}, ${grouped(perSecond)}/s`
       const bar = task.total === null ? '' : barOf(done / Math.max(task.total, 1), style.cyan)
       stderr.write(`\r\u001b[K${task.name} ${bar}${style.dim(count)}`)
     },

@@ -1,12 +1,14 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { StreamClient } from '../../client/streams.ts'
 import { isMillraceError, MillraceError } from '../../errors/millrace-error.ts'
+import { parsePublishBody } from '../../http/publish-body.ts'
 import { connect } from '../connection.ts'
 import { explainError } from '../explain-error.ts'
+import { placeName, readEntries, type Place } from '../files/entries.ts'
+import { openSource } from '../files/source.ts'
 import type { Io } from '../io.ts'
 import { toBatches, withLine, type Batch } from './batches.ts'
 import { createProgress } from './progress.ts'
-import { openSource, readLines } from './read-lines.ts'
 
 /** What {@link publishLines} takes. */
 export interface LinesToPublish {
@@ -14,7 +16,9 @@ export interface LinesToPublish {
   /** `-`: stdin. */
   file: string
   fromLine: number
-  /** Each batch's key is made of this and the number of its first line. Default: a random one. */
+  /** How many events to leave out from that line on. */
+  skip: number
+  /** Each batch's key is made of this and the place of its first event. Default: a random one. */
   idempotencyKey?: string | undefined
 }
 
@@ -31,7 +35,7 @@ export interface PublishedLines {
 const retryDelaysMs = [250, 500, 1000, 2000, 4000]
 
 /**
- * Publishes NDJSON batch by batch, with a progress bar on a terminal. Each batch has an idempotency key, so that it
+ * Publishes a file batch by batch, with a progress bar on a terminal. Each batch has an idempotency key, so that it
  * can be sent again if its response got lost.
  *
  * @throws the error that stopped it; the message says which lines are stored and where to continue
@@ -42,24 +46,24 @@ export async function publishLines(io: Io, what: LinesToPublish): Promise<Publis
   const keyBase = what.idempotencyKey ?? `cli-${crypto.randomUUID()}`
   const progress = createProgress(io, { name: what.stream, total: source.totalBytes })
   const done: PublishedLines = { events: 0, batches: 0, first: null, last: null }
-  let nextLine = what.fromLine
+  let next: Place = { line: what.fromLine, skip: what.skip }
   try {
-    for await (const batch of toBatches(readLines(source.chunks), what.fromLine)) {
-      nextLine = batch.lines[0]?.number ?? nextLine
+    for await (const batch of toBatches(readEntries(source, what.fromLine), what.skip)) {
+      next = batch.lines[0]!
       const offsets = await publishBatch(io, { stream, batch, keyBase, patient: done.batches > 0 })
-      const end = batch.lines.at(-1)
-      nextLine = (end?.number ?? 0) + 1
+      const end = batch.lines.at(-1)!
+      next = end.next
       done.events += offsets.length
       done.batches += 1
       done.first ??= offsets[0] ?? null
       done.last = offsets.at(-1) ?? done.last
-      progress.update({ done: end?.end ?? 0, events: done.events })
+      progress.update({ done: end.end, events: done.events })
     }
     if (io.signal.aborted) throw new MillraceError('ABORTED', 'stopped')
     return done
   } catch (error) {
     progress.clear()
-    throw stopped(error, { io, events: done.events, nextLine, what })
+    throw stopped(error, { io, events: done.events, next, what })
   } finally {
     progress.clear()
   }
@@ -74,17 +78,27 @@ async function publishBatch(
     patient,
   }: { stream: StreamClient; batch: Batch; keyBase: string; patient: boolean },
 ): Promise<number[]> {
-  const text = batch.lines.map((line) => line.text).join('\n')
-  const options = { idempotencyKey: `${keyBase}:${batch.lines[0]?.number}`, signal: io.signal }
+  const { line, skip } = batch.lines[0]!
+  const options = { idempotencyKey: `${keyBase}:${line}${skip === 0 ? '' : `.${skip}`}`, signal: io.signal }
+  const texts = batch.lines.map(({ text }) => text)
+  async function send(): Promise<{ offsets: number[] }> {
+    if (!texts.some((text) => text.includes('\n'))) return stream.publishNdjson(texts.join('\n'), options)
+    // NDJSON can't hold the line breaks of indented data
+    const { events } = parsePublishBody(
+      { mediaType: 'application/json', text: `[${texts.join(',')}]` },
+      Infinity,
+    )
+    return stream.publishMany(events, options)
+  }
   for (const delayMs of patient ? retryDelaysMs : []) {
     try {
-      return (await stream.publishNdjson(text, options)).offsets
+      return (await send()).offsets
     } catch (error) {
       if (!isMillraceError(error) || !error.retryable) throw translate(error, batch)
       await delay(delayMs, undefined, { signal: io.signal }).catch(() => {})
     }
   }
-  return stream.publishNdjson(text, options).then(
+  return send().then(
     ({ offsets }) => offsets,
     (error: unknown) => {
       throw translate(error, batch)
@@ -99,16 +113,16 @@ function translate(error: unknown, batch: Batch): unknown {
 /** Says in one line what stopped it, what is stored, and how to continue. */
 function stopped(
   error: unknown,
-  { io, events, nextLine, what }: { io: Io; events: number; nextLine: number; what: LinesToPublish },
+  { io, events, next, what }: { io: Io; events: number; next: Place; what: LinesToPublish },
 ): unknown {
   // before the first batch, there is nothing to continue
   if (events === 0 && what.fromLine === 1) return error
   const unsure = isMillraceError(error) && (error.code === 'ABORTED' || error.retryable)
   const rest = unsure
-    ? `those of the batch from line ${nextLine} may be`
-    : `nothing from line ${nextLine} on is`
+    ? `those of the batch from ${placeName(next)} may be`
+    : `nothing from ${placeName(next)} on is`
   return new Error(
-    `${explainError(error, io)}; the ${events} events before line ${nextLine} are published, ${rest}: continue with --from-line ${nextLine}`,
+    `${explainError(error, io)}; the ${events} events before ${placeName(next)} are published, ${rest}: continue with --from-line ${next.line}${next.skip === 0 ? '' : ` --skip ${next.skip}`}`,
     { cause: error },
   )
 }

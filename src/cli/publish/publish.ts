@@ -15,6 +15,7 @@ interface PublishFlags {
   idempotencyKey?: string
   ndjson?: string
   fromLine?: number
+  skip?: number
   json?: boolean
 }
 
@@ -23,10 +24,11 @@ Examples:
   $ millrace publish orders '{"id":"o_1","total":42}' --type order.created --key o_1
   $ echo '{"id":"o_1"}' | millrace publish orders --type order.paid
   $ millrace publish orders --ndjson events.ndjson
+  $ millrace tail orders --json | millrace publish copy --ndjson -
 
-The data is kept byte for byte. A line of NDJSON is one event:
+The data is kept byte for byte. The file has one event, a JSON array, or one per line:
   {"type":"order.created","data":{"id":"o_1"},"key":"o_1","headers":{"trace":"abc"}}
-Lines go in batches of at most 500, each stored whole or not at all. If it stops
+Events go in batches of at most 500, each stored whole or not at all. If it stops
 half-way, it prints the line to continue from; with --idempotency-key, running the same
 file again publishes only what is missing.`
 
@@ -36,7 +38,7 @@ export function addPublish(program: Command, cli: Cli): void {
     .command('publish')
     .summary('publish an event, or a file of them')
     .description(
-      'Publishes an event to a stream, or many from NDJSON. The stream is created with its first event.',
+      'Publishes an event to a stream, or many from a file. The stream is created with its first event.',
     )
     .argument('<stream>', 'the name of the stream')
     .argument('[data]', 'the data as JSON (default, or with -: read from stdin)')
@@ -45,8 +47,13 @@ export function addPublish(program: Command, cli: Cli): void {
     .option('--tenant <id>', 'the customer it belongs to, by your own id')
     .option('--header <name=value>', 'metadata of the event; may be repeated', pair)
     .option('--idempotency-key <key>', 'a repeat with the same key within 24 hours publishes nothing new')
-    .option('--ndjson <file>', 'publish each line of a file as an event; - reads stdin')
+    .option('--ndjson <file>', 'publish the events of a JSON or NDJSON file; - reads stdin')
     .option('--from-line <n>', 'with --ndjson: begin at this line', wholeNumber(1, Number.MAX_SAFE_INTEGER))
+    .option(
+      '--skip <n>',
+      'with --ndjson: leave out this many events first',
+      wholeNumber(0, Number.MAX_SAFE_INTEGER),
+    )
     .option('--json', 'print the result as JSON')
     .addHelpText('after', examples)
     .action((stream: string, data: string | undefined, flags: PublishFlags) =>
@@ -65,6 +72,7 @@ async function publishOne(
   const { type, key = null, tenant = null, header = null, idempotencyKey } = flags
   if (type === undefined) throw usageError('an event needs a type: add --type, such as --type order.created')
   if (flags.fromLine !== undefined) throw usageError('--from-line needs --ndjson')
+  if (flags.skip !== undefined) throw usageError('--skip needs --ndjson')
   const dataText = await dataOf(io, data)
   const event = { type, dataText, key, tenant, headers: header }
   const { offset, replayed } = await connect(io)
@@ -92,8 +100,8 @@ async function publishFile(
     if (flags[name] !== undefined)
       throw usageError(`with --ndjson each line has its own ${name}: remove --${name}`)
   }
-  const { ndjson: file = '-', fromLine = 1, idempotencyKey } = flags
-  const result = await publishLines(io, { stream, file, fromLine, idempotencyKey })
+  const { ndjson: file = '-', fromLine = 1, skip = 0, idempotencyKey } = flags
+  const result = await publishLines(io, { stream, file, fromLine, skip, idempotencyKey })
   if (flags.json === true) {
     io.stdout.write(`${JSON.stringify(result)}\n`)
     return

@@ -1,12 +1,14 @@
 import type { Command } from 'commander'
-import { eventTypeFields, type EventType, type EventTypeFields } from '../../api/event-type.ts'
-import { invalidInput, isMillraceError, MillraceError } from '../../errors/millrace-error.ts'
-import { objectsIn } from '../json-objects.ts'
+import { eventTypeFields, type EventType } from '../../api/event-type.ts'
+import { invalidInput, isMillraceError, MillraceError, tooLarge } from '../../errors/millrace-error.ts'
+import { isObject } from '../../json/is-object.ts'
+import { checkJson } from '../check-json.ts'
+import { placeName, readEntries } from '../files/entries.ts'
+import { openSource, type Source } from '../files/source.ts'
 import { fieldsOf, withFields } from '../field-options.ts'
 import { connect } from '../connection.ts'
 import type { Cli } from '../io.ts'
 import { cell, counted, serverCommand, type Call } from '../server-command.ts'
-import { readText } from '../publish/read-lines.ts'
 import { typescriptOf } from './typescript-of.ts'
 
 const examples = `
@@ -19,7 +21,7 @@ Examples:
   $ millrace types list orders --json > event-types.json
   $ millrace types generate orders > events.ts
 
-The file is a JSON array of types, or has one type per line:
+The file has one type, a JSON array of types, or one per line:
   {"type":"order.created","description":"…","schema":{…},"example":{…}}`
 
 /** `millrace types list | set | apply | remove | generate` */
@@ -79,8 +81,10 @@ export function addTypes(program: Command, cli: Cli): void {
 }
 
 async function apply({ cli, client, options, done }: Call, stream: string, file: string): Promise<void> {
-  const types = typesIn(await readText(cli.io, file))
-  for (const { type, fields } of types) {
+  const types = await typesIn(await openSource(cli.io, file))
+  for (const text of types) {
+    // the format that `list` prints
+    const { type, updatedAt: _, ...fields } = JSON.parse(text) as EventType
     try {
       await client.eventTypes.set(stream, type, fields, options)
     } catch (error) {
@@ -91,11 +95,21 @@ async function apply({ cli, client, options, done }: Call, stream: string, file:
   done({ set: types.length }, `set ${counted(types.length, 'type')} of ${cell(stream)}`)
 }
 
-function typesIn(text: string): { type: string; fields: Partial<EventTypeFields> }[] {
-  return objectsIn(text).map((entry, index) => {
-    // the format that `list` prints
-    const { type, updatedAt: _, ...fields } = entry as unknown as EventType
-    if (typeof type !== 'string') throw invalidInput(`[${index}].type`, 'is missing')
-    return { type, fields }
-  })
+/** The types of a stream have at most 4 MiB. The rest is room for indentation. */
+const maxFileBytes = 32 * 1024 * 1024
+const maxEntries = 10_000
+
+/** Reads the whole file, so that nothing of a broken one is applied. */
+async function typesIn(source: Source): Promise<string[]> {
+  const texts: string[] = []
+  for await (const entry of readEntries(source)) {
+    if (entry.end > maxFileBytes) throw tooLarge('the file', maxFileBytes)
+    if (texts.length === maxEntries)
+      throw invalidInput('the file', `is over the limit of ${maxEntries} entries`)
+    const value = checkJson(entry.text, placeName(entry))
+    if (!isObject(value) || typeof value.type !== 'string')
+      throw invalidInput(placeName(entry), 'must be an event type: {"type":…}')
+    texts.push(entry.text)
+  }
+  return texts
 }

@@ -3,7 +3,7 @@ import type { NewMessage } from '../../client/queues.ts'
 import { checkJson } from '../check-json.ts'
 import type { Io } from '../io.ts'
 import { decimal, oneOf, pair, wholeNumber } from '../options.ts'
-import { readText } from '../publish/read-lines.ts'
+import { readText } from '../files/source.ts'
 import { usageError } from '../usage-error.ts'
 
 const day = 86_400_000

@@ -1,0 +1,180 @@
+// What the fields of Svix and Outpost mean here.
+import type { Schema } from '../../api/json-schema.ts'
+import { parseBody } from '../../api/parse-body.ts'
+import type { WebhookInput } from '../../api/webhook.ts'
+import { invalidInput } from '../../errors/millrace-error.ts'
+import { isObject } from '../../json/is-object.ts'
+
+/** An endpoint in our terms. In the lists, `false` stands for what doesn't apply. */
+export interface Translation {
+  input: Omit<WebhookInput, 'stream'>
+  problems: (string | false)[]
+  warnings: (string | false)[]
+}
+
+/** An endpoint as Svix's API lists it, with its application, secret and headers beside it. */
+interface SvixEndpoint {
+  /** Missing if the line is something else, such as a whole page of Svix's list. */
+  url?: string
+  app?: string
+  /** Another name for `app`. */
+  tenant?: string
+  secret?: string
+  headers?: Record<string, string>
+  /** The names of headers whose values Svix hides. */
+  sensitive?: string[]
+  description?: string
+  metadata?: Record<string, string>
+  disabled?: boolean
+  throttleRate?: number
+  rateLimit?: number
+  filterTypes?: string[]
+  eventTypes?: string[]
+  channels?: string[]
+  transformation?: unknown
+  oauth?: unknown
+  mtls?: unknown
+  appRateLimit?: unknown
+  /** The settings that the export wasn't allowed to read. */
+  unchecked?: string[]
+}
+
+/** A destination as Outpost's API lists it, with its tenant. */
+interface OutpostDestination {
+  type?: string
+  topics?: '*' | string[]
+  filter?: object
+  disabled_at?: string
+  config?: { custom_headers?: unknown }
+  delivery_metadata?: Record<string, string>
+  credentials?: { previous_secret?: unknown }
+  metadata?: Record<string, string>
+}
+
+const text: Schema = { type: 'string' }
+const texts: Schema = { type: 'array', items: text }
+const object: Schema = { type: 'object', additionalProperties: true }
+const id: Schema = { oneOf: [text, { type: 'number' }] }
+
+/** A field with an empty schema is checked with the webhook, or doesn't affect deliveries. */
+const svixFields: Record<string, Schema> = {
+  ...{ id, url: text, app: text, tenant: text, secret: text, headers: object, sensitive: texts },
+  ...{ metadata: object, filterTypes: texts, eventTypes: texts, channels: texts, unchecked: texts },
+  ...{ description: {}, throttleRate: {}, rateLimit: {}, transformation: {}, oauth: {}, mtls: {} },
+  ...{ appRateLimit: {}, uid: {}, version: {}, createdAt: {}, updatedAt: {} },
+  disabled: { type: 'boolean' },
+}
+
+const outpostFields: Record<string, Schema> = {
+  ...{ id, type: text, tenant_id: text, tenant: text, filter: object, disabled_at: text },
+  ...{ config: object, credentials: object, delivery_metadata: object, metadata: object },
+  ...{ created_at: {}, updated_at: {}, target: {}, target_url: {} },
+  topics: { oneOf: [{ type: 'string', enum: ['*'] }, texts] },
+}
+
+/** Checks the known fields, and warns of the others. Null counts as missing. */
+function readFields<Fields>(entry: object, properties: Record<string, Schema>): [Fields, string | false] {
+  const given = Object.entries(entry).filter(([, value]) => value !== null)
+  const known = Object.fromEntries(given.filter(([name]) => Object.hasOwn(properties, name)))
+  const others = given.map(([name]) => name).filter((name) => !Object.hasOwn(known, name))
+  return [
+    parseBody({ type: 'object', properties }, known) as Fields,
+    others.length > 0 && `unknown fields are ignored: ${others.join(', ')}`,
+  ]
+}
+
+const noSecret = 'it has no secret, so the customer needs a new one: see `millrace webhooks rotate-secret`'
+
+/** @throws INVALID_INPUT if a field has the wrong type */
+export function readSvix(entry: object): Translation {
+  const [endpoint, ignored] = readFields<SvixEndpoint>(entry, svixFields)
+  const { url = '', app, tenant = app, secret, headers = {}, description, metadata } = endpoint
+  const { channels = [], sensitive = [], unchecked = [] } = endpoint
+  const types = endpoint.filterTypes ?? endpoint.eventTypes
+  const given = new Set(Object.keys(headers).map((name) => name.toLowerCase()))
+  const hidden = sensitive.filter((name) => !given.has(name.toLowerCase()))
+  return {
+    input: {
+      ...{ url, headers, description, metadata, secret },
+      types: types?.length ? types : null,
+      rateLimit: endpoint.throttleRate ?? endpoint.rateLimit ?? null,
+      headerPrefix: 'svix',
+      paused: endpoint.disabled,
+    },
+    problems: [
+      url === '' &&
+        'it is not an endpoint, because it has no url: the file needs one endpoint per line, or an array of them',
+      'stream' in entry &&
+        'ordering' in entry &&
+        'it is a webhook of Millrace: use `millrace webhooks create`',
+      channels.length > 0 && 'it has channels: create a webhook with a filter instead',
+      hidden.length > 0 && `Svix hides the value of ${hidden.join(', ')}: add it to the headers in the file`,
+      isOn(endpoint.transformation) && 'it has a transformation, so the customer would get other requests',
+      isOn(endpoint.oauth) && 'it uses OAuth, and Millrace would send no token',
+      isOn(endpoint.mtls) && 'it uses mTLS, and Millrace would send no certificate',
+    ],
+    warnings: [
+      secret === undefined && noSecret,
+      app !== undefined && app !== tenant && '"app" and "tenant" differ: "app" is used',
+      isOn(endpoint.appRateLimit) && "its application's rate limit is not imported",
+      unchecked.length > 0 && `check in Svix whether it uses ${unchecked.join(', ')}`,
+      ignored,
+    ],
+  }
+}
+
+/** Reads a flag, or the configuration itself. */
+function isOn(setting: unknown): boolean {
+  return isObject(setting)
+    ? setting.enabled !== false && Object.values(setting).some(Boolean)
+    : Boolean(setting)
+}
+
+/** @throws INVALID_INPUT if a field has the wrong type */
+export function readOutpost(entry: object): Translation {
+  const [destination, ignored] = readFields<OutpostDestination>(entry, outpostFields)
+  const { type, topics, filter = {}, config = {}, credentials = {}, metadata } = destination
+  if (type === undefined) throw invalidInput('type', 'is missing')
+  if (topics === undefined) throw invalidInput('topics', 'is missing')
+  const [{ url = '' }] = readFields<{ url?: string }>(config, { url: text })
+  const [{ secret = '' }] = readFields<{ secret?: string }>(credentials, { secret: text })
+  const isKept = secret.startsWith('whsec_')
+  return {
+    input: {
+      url,
+      types: topics.includes('*') ? null : (topics as string[]),
+      headers: customHeaders(config.custom_headers),
+      metadata,
+      secret: isKept ? secret : null,
+      paused: destination.disabled_at !== undefined,
+    },
+    problems: [
+      type !== 'webhook' && `it is of type ${type}, not a webhook`,
+      Object.keys(filter).length > 0 && 'its filter has a different syntax: create it by hand',
+      Object.keys(destination.delivery_metadata ?? {}).length > 0 &&
+        'Outpost sends its delivery_metadata as headers: create it by hand, with these headers',
+    ],
+    warnings: [
+      secret === '' && noSecret,
+      secret !== '' &&
+        !isKept &&
+        'its secret is not a Standard Webhooks key: the customer needs a new one, and has to verify another signature',
+      // both of Outpost's modes use the prefix, but only the default one makes hexadecimal secrets
+      /^whsec_[0-9a-f]+$/.test(secret) &&
+        "its secret looks like one of Outpost's default mode: it is kept, but the customer has to verify another signature",
+      Boolean(credentials.previous_secret) && 'its previous secret is not imported',
+      ignored,
+    ],
+  }
+}
+
+/** Outpost lists them as JSON in a string. */
+function customHeaders(given: unknown): Record<string, string> | null {
+  try {
+    const headers: unknown = typeof given === 'string' ? JSON.parse(given || 'null') : (given ?? null)
+    if (headers === null || isObject(headers)) return headers as Record<string, string> | null
+  } catch {
+    // the parser's message would quote the values
+  }
+  throw invalidInput('config.custom_headers', 'must be a JSON object')
+}

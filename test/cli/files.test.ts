@@ -1,0 +1,131 @@
+import { Readable } from 'node:stream'
+import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { readEntries } from '../../src/cli/files/entries.ts'
+import { createClient, type Client } from '../../src/client/client.ts'
+import { savedAs } from '../support/folder-with.ts'
+import { startApiServer, type ApiServer } from '../support/api-server.ts'
+import { envOf, run, start, type CommandOptions, type CommandResult } from './support/run.ts'
+
+let server: ApiServer
+let client: Client
+beforeAll(async () => {
+  server = await startApiServer()
+  client = createClient({ url: server.url, key: server.rootKey })
+})
+afterAll(() => server.close())
+
+const cli = (words: string, stdin?: CommandOptions['stdin']): Promise<CommandResult> =>
+  run(words.split(' '), { env: envOf(server), stdin })
+
+async function stored(stream: string): Promise<string[]> {
+  return (await client.stream(stream).read({ limit: 1000 })).events.map(({ dataText }) => dataText)
+}
+
+const shapes: [string, (values: object[]) => string][] = [
+  ['NDJSON', (values) => values.map((value) => `\n${JSON.stringify(value)}\n`).join('')],
+  ['an array on one line', (values) => JSON.stringify(values)],
+  ['an indented array', (values) => JSON.stringify(values, null, 2)],
+  ['indented objects', (values) => values.map((value) => JSON.stringify(value, null, '\t')).join('\n')],
+]
+
+describe.each(shapes)('%s', (_shape, write) => {
+  it.each(savedAs)('gives the same events, types and endpoints in %s', async (_encoding, save) => {
+    const [stream, text] = [crypto.randomUUID(), 'é😀 "}],\\']
+    await cli(`publish ${stream} --ndjson -`, save(write([text, 1].map((data) => ({ type: 'a', data })))))
+    expect(await stored(stream)).toEqual([JSON.stringify(text), '1'])
+    const types = [{ type: 'a', description: text, schema: { type: 'object' } }]
+    await cli(`types apply ${stream} -`, save(write(types)))
+    expect(await client.eventTypes.list(stream)).toMatchObject(types)
+    const endpoints = [{ tenant: 'a', url: 'https://a.example/', description: text }]
+    await cli(`import ${stream} -`, save(write(endpoints)))
+    expect((await client.webhooks.list({ stream })).webhooks).toMatchObject(endpoints)
+  })
+
+  it('continues where it says, without a gap or a repeat', async () => {
+    const stream = crypto.randomUUID()
+    const events = Array.from({ length: 503 }, (_, index) => ({ type: 'a', data: [[index]] }))
+    const { err } = await cli(`publish ${stream} --ndjson -`, write([...events, {}]))
+    await cli(`publish ${stream} --ndjson - ${/continue with (.*)/.exec(err)?.[1]}`, write(events))
+    expect((await stored(stream)).map((text) => JSON.parse(text) as unknown)).toEqual(
+      events.map(({ data }) => data),
+    )
+  })
+})
+
+it('agrees with JSON.parse on an array with any one byte missing, read byte by byte', async () => {
+  const whole = String.raw`[ {"a":"\\","b":["\"]",{}]},${'\n'}12 ,"x,",[[],null],{"c":{"d":true}} ]`
+  async function cut(text: string): Promise<unknown> {
+    const chunks = Readable.from(Array.from(Buffer.from(text), (byte) => Buffer.of(byte)))
+    const values: unknown[] = []
+    for await (const entry of readEntries({ chunks, totalBytes: null })) values.push(JSON.parse(entry.text))
+    return values
+  }
+  for (let at = 0; at <= whole.length; at++) {
+    const text = whole.slice(0, at) + whole.slice(at + 1)
+    const expected: unknown = await Promise.resolve(text)
+      .then(JSON.parse)
+      .catch(() => 'invalid')
+    expect([text, await cut(text).catch(() => 'invalid')]).toEqual([text, expected])
+  }
+})
+
+it('publishes each batch of an array on one line, once', async () => {
+  const text = JSON.stringify(Array.from({ length: 1000 }, () => ({ type: 'a', data: 1 })))
+  for (const _ of [1, 2]) await cli('publish line --ndjson - --idempotency-key k', text)
+  expect((await cli('tail line --json')).out.trim().split('\n')).toHaveLength(1000)
+})
+
+it('names a line that is cut off, and can begin after it', async () => {
+  const text = '{"type":"a","data":[1\n{"type":"a","data":2}'
+  expect((await cli('publish cut --ndjson -', text)).err).toContain('line 1 is not valid JSON')
+  await cli('publish cut --ndjson - --from-line 2', text)
+  expect(await stored('cut')).toEqual(['2'])
+})
+
+it('S9: publishes what tail prints byte for byte, or as it was edited', async () => {
+  const dataText = '{\r\n\t"n": 12345678901234567890,\n  "n": 1.0 }'
+  const fields = { type: 'a', key: 'k', tenant: 't', headers: { h: '1' } }
+  await cli('publish original --ndjson -', `[{"data":${dataText},${JSON.stringify(fields).slice(1)}]`)
+  const { out } = await cli('tail original --json')
+  await cli('publish copy --ndjson -', out + out.replace('1.0', '2.0'))
+  expect((await client.stream('copy').read()).events).toMatchObject([
+    { ...fields, dataText },
+    { data: { n: 2 } },
+  ])
+})
+
+it('applies the types that list prints', async () => {
+  const fields = { description: 'A', schema: { const: 'a\u2028b' }, example: 'a\u2028b', deprecated: true }
+  const { updatedAt: _, ...type } = await client.eventTypes.set('listed', 'a', fields)
+  await cli('types apply applied -', (await cli('types list listed --json')).out)
+  expect(await client.eventTypes.list('applied')).toMatchObject([type])
+})
+
+it.each([
+  ['publish s -t a', 'x', '4194304 bytes'],
+  ['publish s --ndjson -', 'x', '4194304 bytes'],
+  ['import s -', 'x', '4194304 bytes'],
+  ['types apply s -', '{"type":"a"}\n', '10000 entries'],
+])('%s stops reading endless input, and names the limit', async (words, text, limit) => {
+  async function* endless(): AsyncGenerator<Uint8Array> {
+    for (;;) yield Buffer.from(text.repeat(65_536))
+  }
+  expect(await cli(words, endless())).toMatchObject({
+    code: 1,
+    err: expect.stringContaining(`limit of ${limit}`),
+  })
+})
+
+it('reports endpoints and shows progress before the input has ended', async () => {
+  const stdin = new Readable({ read() {} })
+  stdin.push(`[${'{},'.repeat(1000)}`)
+  const command = start(['import', 's', '-', '--json'], { env: envOf(server), stdin, tty: true })
+  await command.until((out, err) => out !== '' && err.includes(' endpoints, '))
+  for (const rest of ['{}]', null]) stdin.push(rest)
+  expect([await command.done, command.out().trim().split('\n').length]).toEqual([1, 1001])
+})
+
+it('names UTF-16 that is cut off', async () => {
+  const { err } = await cli('types apply s -', Buffer.from('{"ty', 'utf16le').subarray(0, -1))
+  expect(err).toContain('stdin is not valid UTF-16')
+})
