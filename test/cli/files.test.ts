@@ -118,11 +118,11 @@ it.each([
 
 it('reports endpoints and shows progress before the input has ended', async () => {
   const stdin = new Readable({ read() {} })
-  stdin.push(`[${'{},'.repeat(1000)}`)
+  stdin.push(`[${'{},'.repeat(1100)}`)
   const command = start(['import', 's', '-', '--json'], { env: envOf(server), stdin, tty: true })
   await command.until((out, err) => out !== '' && err.includes(' endpoints, '))
   for (const rest of ['{}]', null]) stdin.push(rest)
-  expect([await command.done, command.out().trim().split('\n').length]).toEqual([1, 1001])
+  expect([await command.done, command.out().trim().split('\n').length]).toEqual([1, 1101])
 })
 
 it('names UTF-16 that is cut off', async () => {

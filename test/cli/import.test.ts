@@ -312,3 +312,15 @@ it("reports what the guide's script finds in the region of a Svix token", async 
     { result: 'created', warnings: [expect.stringContaining('rate limit'), expect.stringContaining('mtls')] },
   ])
 })
+
+it('reports all that it has created when the server fails half-way', async () => {
+  const entries = Array.from({ length: 20 }, (_, index) => ({ ...svix, id: `half_${index}` }))
+  const fetch: typeof globalThis.fetch = (input, init) =>
+    String(init?.body).includes('half_2')
+      ? Promise.reject(new TypeError('fetch failed'))
+      : globalThis.fetch(input, init)
+  const { code, out } = await run(['import', 'half', save('half', entries)], { env: envOf(server), fetch })
+  const ids = (await client.webhooks.list({ stream: 'half' })).webhooks.map(({ id }) => id)
+  expect([code, out.match(/wh_\w+/g)?.sort()]).toEqual([1, ids.sort()])
+  expect(ids.length).toBeLessThan(10)
+})

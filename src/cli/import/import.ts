@@ -2,12 +2,13 @@ import type { Command } from 'commander'
 import { invalidInput, isMillraceError, MillraceError } from '../../errors/millrace-error.ts'
 import { parseJson } from '../../json/scan.ts'
 import { placeName, readEntries, type Entry } from '../files/entries.ts'
-import { openSource } from '../files/source.ts'
+import { openSource, type Source } from '../files/source.ts'
 import type { Cli } from '../io.ts'
 import { createProgress } from '../publish/progress.ts'
 import { cell, counted, serverCommand, type Call } from '../server-command.ts'
 import { readEndpoint } from './endpoints.ts'
 import { createImporter, type ImportFlags, type Result } from './importer.ts'
+import { mapAhead } from './map-ahead.ts'
 
 const help = `
 The file has one endpoint per line, as the API of Svix or Outpost lists it, with its
@@ -33,6 +34,7 @@ interface Outcome extends Result {
 
 /** Each takes some memory, so that repeats are found. */
 const maxEndpoints = 500_000
+const requestsAtOnce = 8
 /** The report is printed in parts, each with at most this much of the file. */
 const [partRows, partBytes] = [1000, 1024 * 1024]
 
@@ -50,29 +52,18 @@ export function addImport(program: Command, cli: Cli): void {
 async function importAll(call: Call<ImportFlags>, stream: string, file: string): Promise<void> {
   const { io } = call.cli
   const source = await openSource(io, file)
-  const importOne = await createImporter(call, stream)
   const progress = createProgress(io, { name: stream, total: source.totalBytes, unit: 'endpoints' })
   const counts = { all: 0, failed: 0, warned: 0 }
   const outcomes: Outcome[] = []
   let [printedBytes, isComplete] = [0, false]
   try {
-    for await (const entry of readEntries(source)) {
-      if (io.signal.aborted) throw new MillraceError('ABORTED', 'stopped')
-      if (counts.all === maxEndpoints)
-        throw invalidInput(
-          placeName(entry),
-          `is over the limit of ${maxEndpoints} endpoints: split the file there`,
-        )
-      const endpoint = readEndpoint(valueOf(entry), call.flags.allowNoTenant ?? false)
-      const { origin, tenant, url, warnings } = endpoint
-      const result = await importOne(endpoint)
-      const warns = result.result !== 'failed' && warnings.length > 0
-      outcomes.push({ line: entry.line, origin, tenant, url, ...result, ...(warns && { warnings }) })
-      counts.failed += Number(result.result === 'failed')
-      counts.warned += Number(warns)
-      progress.update({ done: entry.end, events: ++counts.all })
-      if (entry.end - printedBytes < partBytes && outcomes.length < partRows) continue
-      printedBytes = entry.end
+    for await (const { end, ...outcome } of outcomesOf(call, stream, source)) {
+      outcomes.push(outcome)
+      if (outcome.result === 'failed') counts.failed += 1
+      if (outcome.warnings) counts.warned += 1
+      progress.update({ done: end, events: ++counts.all })
+      if (end - printedBytes < partBytes && outcomes.length < partRows) continue
+      printedBytes = end
       progress.clear()
       await print(call, outcomes.splice(0))
     }
@@ -88,6 +79,29 @@ async function importAll(call: Call<ImportFlags>, stream: string, file: string):
       )
   }
   if (counts.failed > 0) call.cli.exitCode = 1
+}
+
+async function* outcomesOf(
+  call: Call<ImportFlags>,
+  stream: string,
+  source: Source,
+): AsyncGenerator<Outcome & Pick<Entry, 'end'>, void, undefined> {
+  const importOne = await createImporter(call, stream)
+  let read = 0
+  yield* mapAhead(readEntries(source), requestsAtOnce, (entry) => {
+    if (call.options.signal.aborted) throw new MillraceError('ABORTED', 'stopped')
+    if (++read > maxEndpoints)
+      throw invalidInput(
+        placeName(entry),
+        `is over the limit of ${maxEndpoints} endpoints: split the file there`,
+      )
+    const endpoint = readEndpoint(valueOf(entry), call.flags.allowNoTenant ?? false)
+    const { origin, tenant, url, warnings } = endpoint
+    return importOne(endpoint).then((result) => ({
+      ...{ line: entry.line, end: entry.end, origin, tenant, url, ...result },
+      ...(result.result !== 'failed' && warnings.length > 0 && { warnings }),
+    }))
+  })
 }
 
 function valueOf(entry: Entry): unknown {

@@ -26,7 +26,7 @@ export async function createImporter(
 ): Promise<(endpoint: ForeignEndpoint) => Promise<Result>> {
   const known = await importedInto(call, stream)
   const settingsInFile = new Map<string, string>()
-  return async (endpoint) => {
+  async function importOne(endpoint: ForeignEndpoint): Promise<Result> {
     const place = placeOf(endpoint.tenant, endpoint.origin)
     const [before, settings] = [settingsInFile.get(place), digest(canonicalJson(endpoint.input))]
     if (before === settings) return { result: 'exists', id: known.get(place) }
@@ -36,6 +36,14 @@ export async function createImporter(
     if (outcome.id !== undefined) known.set(place, outcome.id)
     if (outcome.result !== 'failed') settingsInFile.set(place, settings)
     return outcome
+  }
+  // lines with the same origin take turns, so that each sees what became of the one before
+  const latest = new Map<string, Promise<Result>>()
+  return (endpoint) => {
+    const { origin } = endpoint
+    const turn = Promise.resolve(latest.get(origin)).then(() => importOne(endpoint))
+    latest.set(origin, turn)
+    return turn.finally(() => latest.get(origin) === turn && latest.delete(origin))
   }
 }
 
