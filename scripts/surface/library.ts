@@ -13,13 +13,13 @@ import type { Surface } from './surface.ts'
 
 /** Large types that many calls take or return. Their members are listed once, as `shared`. */
 const shared = new Set([
-  ...['ClaimedWebhook', 'Db', 'Delivery', 'Forwarder', 'Metrics'],
+  ...['App', 'ClaimedWebhook', 'Db', 'Delivery', 'Forwarder', 'Metrics'],
   ...['MillraceError', 'Notifier', 'Sealer', 'Sender', 'Webhook'],
   ...['KnexClient', 'KyselyClient', 'PostgresJsClient', 'PrismaClient'],
 ])
 /** The ends of paths that programs only pass on. What is below them is not public. */
 const opaque =
-  /(\.tx|\.tables|\.shared|\.ownDb|\.findSource|\)\.api|\.workRoutes|\.mcpRoutes| mcpRoutes\(\))$/
+  /(createEdge\(1\)\.api| App\.store|\.tx|\.tables|\.shared|\.workRoutes|\.mcpRoutes| mcpRoutes\(\))$/
 /** Types of the platform whose first argument is what a program works with. */
 const containers = /^(Readonly)?(Array|Set)$|^(Async)?(Iterable|Iterator|IterableIterator|Generator)$/
 
@@ -191,7 +191,10 @@ function isForeign({ declarations }: TypeSymbol): boolean {
 function fieldParts(checker: Checker, type: Type): [string, Type[]][] {
   const fields = checker
     .getPropertiesOfType(type)
-    .filter((field) => !isForeign(field) && !/#|^prototype$/.test(field.name))
+    // the last three only connect `millrace/app` with the edge
+    .filter(
+      (field) => !isForeign(field) && !/#|^(prototype|ownDb|findSource|isTimeStopped)$/.test(field.name),
+    )
     .map((field): [string, Type[]] => [
       `.${field.name.replace(/^__(@\w+)@\d+$/, '$1')}`,
       [
