@@ -5,8 +5,7 @@ import { jsonTextOf } from '../json/json-text-of.ts'
 import { mistakeOf } from '../json/schema-mistake.ts'
 import type { Mistake } from '../json/validation/check.ts'
 import type { StandardSchema } from '../json/standard-schema.ts'
-
-const checkedHeader = 'millrace-checked'
+import { checkedHeader } from '../queues/run-headers.ts'
 
 /** An event or a message. */
 export interface WithData {

@@ -12,3 +12,6 @@ export const failureHeaders = {
   key: 'millrace-failed-key',
   error: 'millrace-error',
 } as const
+
+/** Marks data that the app's schema has accepted: see src/app/check-data.ts. */
+export const checkedHeader = 'millrace-checked'

@@ -1,4 +1,5 @@
 import type { eventRoutes } from '../../api/routes/events.ts'
+import { checkedHeader } from '../../queues/run-headers.ts'
 import { publishEvents } from '../../streams/publish-events.ts'
 import { dataLimits, readBody } from '../body.ts'
 import { notifyHost, type AppOptions } from '../context.ts'
@@ -24,6 +25,8 @@ function publish(options: AppOptions): Handler<'POST /v1/streams/:stream/events'
     const body = await readBody(c.req.raw, { maxBytes, ndjson: true })
     const view = viewOf(c)
     const { events, single } = parsePublishBody(body, maxDataBytes)
+    // a customer must not get past the app's schema
+    if (view.tenant !== null) for (const { headers } of events) delete headers?.[checkedHeader]
     const stream = c.req.param('stream')
     const idempotencyKey = await ownIdempotencyKey(view, c.req.header('idempotency-key'))
     const published = await publishEvents(
