@@ -38,11 +38,12 @@ export async function readBody(
 ): Promise<BodyText> {
   const mediaType = mediaTypeOf(request, options.ndjson ?? false)
   const announced = Number(request.headers.get('content-length') ?? 0)
+  const body = bodyOf(request)
   if (announced > options.maxBytes) {
-    if (request.body !== null) await discard(request.body.getReader())
+    if (body !== null) await discard(body.getReader())
     throw tooLarge('body', options.maxBytes)
   }
-  const bytes = await collect(request.body, options.maxBytes, discard)
+  const bytes = await collect(body, options.maxBytes, discard)
   try {
     return { mediaType, text: new TextDecoder('utf-8', { fatal: true }).decode(bytes) }
   } catch {
@@ -58,7 +59,7 @@ export async function readBody(
 export async function readBytes(request: Request, maxBytes: number): Promise<Uint8Array> {
   const announced = Number(request.headers.get('content-length'))
   if (announced > maxBytes) throw tooLarge('body', maxBytes)
-  if (!(announced > 0) || request.headers.has('transfer-encoding')) return collect(request.body, maxBytes)
+  if (!(announced > 0) || request.headers.has('transfer-encoding')) return collect(bodyOf(request), maxBytes)
   // HTTP ends the body at that length, and on Node, this is much faster than a stream
   const bytes = new Uint8Array(await fromClient(request.arrayBuffer()))
   if (bytes.length > maxBytes) throw tooLarge('body', maxBytes)
@@ -108,7 +109,7 @@ export function toObject(text: string): object {
  * @throws like readJsonObject
  */
 export async function readOptionalObject(request: Request): Promise<object> {
-  if (request.body === null || request.headers.get('content-length') === '0') return {}
+  if (bodyOf(request) === null || request.headers.get('content-length') === '0') return {}
   // on Node, every POST has a stream, and a request without a body doesn't have to send its length
   const { text } = await readBody(request, { maxBytes: smallBodyBytes })
   return text === '' ? {} : toObject(text)
@@ -185,9 +186,19 @@ async function fromClient<Read>(reading: Promise<Read>): Promise<Read> {
     return await reading
   } catch (error) {
     if (isMillraceError(error)) throw error
-    throw new MillraceError('BAD_REQUEST', 'the body is incomplete', {
-      details: { field: 'body' },
-      cause: error,
-    })
+    throw incomplete(error)
   }
+}
+
+/** On Node, even asking for the body throws once the client has left in the middle of it. */
+function bodyOf(request: Request): Request['body'] {
+  try {
+    return request.body
+  } catch (error) {
+    throw incomplete(error)
+  }
+}
+
+function incomplete(cause: unknown): MillraceError {
+  return new MillraceError('BAD_REQUEST', 'the body is incomplete', { details: { field: 'body' }, cause })
 }

@@ -105,7 +105,10 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     const dialog = page.getByRole('dialog')
     await dialog.getByLabel('URL').fill(`${site.world.receiver.url}/public`)
     await dialog.getByRole('combobox', { name: 'Signature' }).click()
-    await page.getByRole('option', { name: /public key/ }).click()
+    await page
+      .getByRole('option', { name: /public key/ })
+      .last()
+      .click()
     await dialog.getByRole('button', { name: 'Add webhook' }).click()
     await page.getByText(/^whpk_/).waitFor()
     await button(page, 'Go to the webhook').click()
