@@ -1,5 +1,5 @@
 import { resolve } from 'node:path'
-import { placeOf } from '../db/address/read-address.ts'
+import { placeOf, refuseSetting } from '../db/address/read-address.ts'
 import { savedUrl } from '../embedded/embedded-url.ts'
 import { isMillraceError, MillraceError } from '../errors/millrace-error.ts'
 import { withDatabasesFile } from '../node/databases-file.ts'
@@ -13,8 +13,9 @@ import type { Io } from './io.ts'
  *
  * @throws INVALID_SETTING with the name of the variable, and of the file that it came from
  */
-export function settingsIn({ env, sources }: Io): Settings {
+export function settingsIn({ env, sources, unreadable }: Io): Settings {
   try {
+    assertAddressesRead(env, unreadable)
     const settings = readSettings(withDatabasesFile(env))
     return { ...settings, databaseUrl: settings.databaseUrl ?? settings.directUrl }
   } catch (error) {
@@ -22,6 +23,17 @@ export function settingsIn({ env, sources }: Io): Settings {
     const { code, message, details } = error
     const file = sources[String(details.setting)]
     throw file === undefined ? error : new MillraceError(code, `${file}: ${message}`, { details })
+  }
+}
+
+/** A line that can't be read must not leave a command with the embedded database. */
+function assertAddressesRead(env: Io['env'], unreadable: Io['unreadable'] = {}): void {
+  const hasAddress = addressSettings.some((name) => env[name]?.trim())
+  for (const name of addressSettings) {
+    if (/^\s*[‘-‟«»]/.test(env[name] ?? ''))
+      refuseSetting(name, 'is in curly quotes: use straight ones, or none')
+    if (!hasAddress && (env[name] ?? env.DATABASE_URL) === undefined && unreadable[name])
+      refuseSetting(name, `can't be read (${unreadable[name]})`)
   }
 }
 
@@ -64,7 +76,7 @@ export function forDevelopment(io: Io): Io {
  * @throws INVALID_SETTING unless the real environment names a database
  */
 export function forDeploy(io: Io): Io {
-  const real = withoutFromFiles(io, settingsOfDatabase)
+  const real = withoutFromFiles({ ...io, unreadable: {} }, settingsOfDatabase)
   if (settingsIn(real).databaseUrl !== null) return real
   throw new MillraceError(
     'INVALID_SETTING',

@@ -1,6 +1,7 @@
+import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'dotenv'
-import { readTextFile } from './text-file.ts'
+import { decodeText } from './text-file.ts'
 
 /** The variables of a process. */
 export type Variables = Record<string, string | undefined>
@@ -10,6 +11,8 @@ export interface FoundSettings {
   env: Variables
   /** The file that each variable came from. Those of the real environment aren't listed. */
   sources: Variables
+  /** Why a setting that a file names can't be read from it. */
+  unreadable?: Variables
 }
 
 /** Earlier ones win, as in Wrangler and Next.js. */
@@ -35,6 +38,7 @@ export const settingsOfDatabase: readonly string[] = [
 interface EnvFile {
   name: string
   values: Record<string, string>
+  unreadable: Variables
 }
 
 /**
@@ -48,7 +52,8 @@ export function withEnvFiles(real: Variables, folder: string, warn: (line: strin
   const all: Variables = Object.assign({}, ...files.map(({ values }) => values).toReversed(), real)
   const inFiles = files.map(({ values }) => databaseIn(values, all)).find(Boolean)
   const isOverridden = inFiles !== undefined && (databaseIn(real, all) ?? inFiles) !== inFiles
-  const found: FoundSettings = { env: { ...real }, sources: {} }
+  const unreadable: Variables = Object.assign({}, ...files.map((file) => file.unreadable).toReversed())
+  const found: FoundSettings = { env: { ...real }, sources: {}, unreadable }
   for (const { name: file, values } of files) {
     // otherwise, `migrate` could use the direct address of another database
     const chosen = databaseIn(found.env, all)
@@ -76,26 +81,41 @@ function databaseIn(values: Variables, all: Variables): string | undefined {
 }
 
 function readEnvFile(folder: string, name: string, warn: (line: string) => void): EnvFile {
-  let text = ''
+  let bytes = Buffer.alloc(0)
   try {
-    text = readTextFile(join(folder, name))
+    bytes = readFileSync(join(folder, name))
   } catch (error) {
     const { code } = error as NodeJS.ErrnoException
     // Python's virtual environments are often a folder named .env
     if (code !== 'ENOENT' && code !== 'EISDIR')
       warn(`${name} can't be read (${code}), so its settings are missing`)
   }
+  const text = decodeText(bytes)
   const values = parse(text)
-  if (text.includes('\0'))
-    warn(`${name} mixes UTF-8 and UTF-16, so settings may be missing: save it as UTF-8`)
-  for (const [, setting = ''] of text.matchAll(/^[ \t]*(?:set +|\$env:)?(\w+)/gim))
-    if (ownName.test(setting) && !(setting in values)) warn(`${name}: write ${setting} as ${setting}=value`)
+  const mixed = `${name} mixes UTF-8 and UTF-16, so settings may be missing: save it as UTF-8`
+  const unreadable: Variables = {}
+  // without zero bytes and byte-order marks, a name looks the same in both encodings
+  const ascii = bytes
+    .toString('latin1')
+    .replaceAll('\0', '')
+    .replace(/\xff\xfe|\xfe\xff|\xef\xbb\xbf/g, '\n')
+  for (const setting of missingIn(ascii, values)) unreadable[setting] = mixed
+  for (const setting of missingIn(text, values))
+    unreadable[setting] = `${name}: write ${setting} as ${setting}=value`
+  for (const cause of new Set([text.includes('\0') && mixed, ...Object.values(unreadable)]))
+    if (cause) warn(cause)
   // Without quotes, # starts a comment. Half a password must not pass for a host, so let the address be refused.
   for (const setting of addressSettings) {
     const value = values[setting]
     if (value && /^\S*@/.test(text.split(`${value}#`)[1] ?? '')) values[setting] = `${value}#@`
   }
-  return { name, values }
+  return { name, values, unreadable }
+}
+
+/** The settings that begin a line, also in the syntax of a shell, but didn't get a value. */
+function missingIn(text: string, values: Variables): string[] {
+  const starts = text.matchAll(/^[ \t]*(?:(?:set|setx|setenv|export) +(?:-\w+ +)*|\$env:)?["']?(\w+)/gim)
+  return Array.from(starts, ([, name = '']) => name).filter((name) => ownName.test(name) && !(name in values))
 }
 
 /** Replaces `$NAME`, `${NAME}` and `${NAME:-default}`. An unknown name stays, since it may be part of a password. */

@@ -129,3 +129,27 @@ it('names UTF-16 that is cut off', async () => {
   const { err } = await cli('types apply s -', Buffer.from('{"ty', 'utf16le').subarray(0, -1))
   expect(err).toContain('stdin is not valid UTF-16')
 })
+
+it('imports settings in the spelling of any SDK', async () => {
+  const url = 'https://a.example/'
+  const lines = [
+    { id: 'a', app: 'acme', url, disabled: true, filter_types: ['o'] },
+    { id: 'b', app: 'acme', url, Disabled: true, FilterTypes: ['o'] },
+    { tenant: 'acme', Type: 'webhook', config: { url }, Topics: ['o'], disabledAt: '2026-01-15' },
+  ]
+  await cli('import spellings -', JSON.stringify(lines))
+  const { webhooks } = await client.webhooks.list({ stream: 'spellings' })
+  expect(webhooks).toMatchObject(lines.map(() => ({ types: ['o'], state: 'paused' })))
+})
+
+it.each([
+  ['import s -', { app: 'a', URL: 'https://a.example/' }, 'URL must be spelled "url"'],
+  ['import s -', { app: 'a', disabled: false, Disabled: true }, 'disabled is given in two spellings'],
+  ['types apply s -', { type: 'object', properties: {} }, 'is a bare JSON Schema'],
+  ['publish s --ndjson -', { Type: 'x', Data: 1 }, 'write "Type" and "Data" in lower case'],
+  ['jobs signal j 1 s ["9007199254740995",1.50,1e3,0,9007199254740993]', {}, 'number 9007199254740993,'],
+])('names the cause for %s of %j', async (words, value, cause) => {
+  const { code, out, err } = await cli(words, JSON.stringify(value))
+  expect(out + err).toContain(cause)
+  expect(code).toBe(1)
+})

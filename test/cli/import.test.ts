@@ -252,7 +252,7 @@ it.each([
 it.each([
   ['no secret', { ...svix, secret: undefined }],
   ['no secret', { ...outpost, credentials: null }],
-  ['ignored: filter_types', { ...svix, filter_types: ['a'] }],
+  ['ignored: labels', { ...svix, labels: ['a'] }],
   ['differ', { ...svix, tenant: 'other' }],
   ['not a Standard Webhooks key', { ...outpost, credentials: { secret: 'ab'.repeat(32) } }],
   ['default mode', { ...outpost, credentials: { secret: `whsec_${'ab'.repeat(32)}` } }],

@@ -66,3 +66,14 @@ it('the TypeScript of a catalogue tells events apart by their type, and compiles
   }
   expect(await compile({ ...files, 'receiver.ts': receiver })).toBe('')
 })
+
+it.each([
+  [{ minItems: 2, maxItems: 2 }, '[string, number]'],
+  [{ minItems: 1, items: false }, '[string, (number)?]'],
+  [{ maxItems: 1 }, '[(string)?]'],
+  [{ minItems: 3, maxItems: 1e9 }, '[string, number, unknown, ...unknown[]]'],
+  [{ minItems: 3, items: false }, '= never'],
+])('gives a tuple with %j its length', (limits, type) => {
+  const tuple = { prefixItems: [{ type: 'string' }, { type: 'number' }], ...limits }
+  expect(typescriptOf('s', [typeOf('a', { schema: tuple })])).toContain(type)
+})

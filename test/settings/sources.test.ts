@@ -92,6 +92,20 @@ describe('.env files', () => {
 })
 
 describe('millrace migrate', () => {
+  it.each([
+    ['write DATABASE_URL as', `set DATABASE_URL=${eu}`],
+    ['write DATABASE_URL as', `$env:DATABASE_URL = "${eu}"`],
+    ['mixes UTF-8', Buffer.concat([Buffer.from('A=1\n'), Buffer.from(`DATABASE_URL=${eu}`, 'utf16le')])],
+    ['mixes UTF-8', Buffer.concat([Buffer.from('A=1\n', 'utf16le'), Buffer.from(`DATABASE_URL=${eu}`)])],
+    ['curly quotes', `DATABASE_URL=“${eu}”`],
+  ])('fails if the only address is unreadable: %s (%#)', async (cause, text) => {
+    const io = inFolder({ '.env': text })
+    expect(() => settingsIn(io)).toThrow(cause)
+    const env = { MILLRACE_DATA_DIR: join(io.cwd, 'data') }
+    expect((await run(['migrate'], { cwd: io.cwd, env })).code).toBe(1)
+    expect(settingsIn(inFolder({ '.env': text }, { DATABASE_URL: home })).databaseUrl).toBe(home)
+  })
+
   it('uses the database of a file and says so, but not for a deploy', async () => {
     const { url, drop } = await createTestDatabase()
     onTestFinished(() => drop())

@@ -3,6 +3,7 @@ import type { Schema } from '../../api/json-schema.ts'
 import { parseBody } from '../../api/parse-body.ts'
 import type { WebhookInput } from '../../api/webhook.ts'
 import { invalidInput } from '../../errors/millrace-error.ts'
+import { canonicalJson } from '../../json/canonical-json.ts'
 import { isObject } from '../../json/is-object.ts'
 
 /** An endpoint in our terms. In the lists, `false` stands for what doesn't apply. */
@@ -45,9 +46,9 @@ interface OutpostDestination {
   topics?: '*' | string[]
   filter?: object
   disabled_at?: string
-  config?: { custom_headers?: unknown }
+  config?: object
   delivery_metadata?: Record<string, string>
-  credentials?: { previous_secret?: unknown }
+  credentials?: object
   metadata?: Record<string, string>
 }
 
@@ -72,11 +73,32 @@ const outpostFields: Record<string, Schema> = {
   topics: { oneOf: [{ type: 'string', enum: ['*'] }, texts] },
 }
 
+/**
+ * The known field that a name stands for: SDKs write `filterTypes` as `filter_types` or `FilterTypes`. What identifies
+ * an endpoint has only one spelling, so that a repeated import finds what an earlier one has created.
+ */
+function fieldOf(name: string, properties: object, entry: object): string | undefined {
+  if (Object.hasOwn(properties, name)) return name
+  const plain = (one: string): string => one.toLowerCase().replace(/[-_\s]/g, '')
+  const field = Object.keys(properties).find((one) => plain(one) === plain(name))
+  if (field === undefined || ['id', 'app', 'tenant', 'tenant_id'].includes(field)) return undefined
+  if (['url', 'config'].includes(field) && !Reflect.get(entry, field))
+    throw invalidInput(name, `must be spelled "${field}"`)
+  return field
+}
+
 /** Checks the known fields, and warns of the others. Null counts as missing. */
 function readFields<Fields>(entry: object, properties: Record<string, Schema>): [Fields, string | false] {
   const given = Object.entries(entry).filter(([, value]) => value !== null)
-  const known = Object.fromEntries(given.filter(([name]) => Object.hasOwn(properties, name)))
-  const others = given.map(([name]) => name).filter((name) => !Object.hasOwn(known, name))
+  const known: Record<string, unknown> = {}
+  const others: string[] = []
+  for (const [name, value] of given) {
+    const field = fieldOf(name, properties, entry)
+    if (field === undefined) others.push(name)
+    else if (field in known && canonicalJson(known[field]) !== canonicalJson(value))
+      throw invalidInput(field, 'is given in two spellings, with different values: remove one')
+    else known[field] = value
+  }
   return [
     parseBody({ type: 'object', properties }, known) as Fields,
     others.length > 0 && `unknown fields are ignored: ${others.join(', ')}`,
@@ -136,14 +158,20 @@ export function readOutpost(entry: object): Translation {
   const { type, topics, filter = {}, config = {}, credentials = {}, metadata } = destination
   if (type === undefined) throw invalidInput('type', 'is missing')
   if (topics === undefined) throw invalidInput('topics', 'is missing')
-  const [{ url = '' }] = readFields<{ url?: string }>(config, { url: text })
-  const [{ secret = '' }] = readFields<{ secret?: string }>(credentials, { secret: text })
+  const [{ url = '', custom_headers }] = readFields<{ url?: string; custom_headers?: unknown }>(config, {
+    url: text,
+    custom_headers: {},
+  })
+  const [{ secret = '', previous_secret }] = readFields<{ secret?: string; previous_secret?: unknown }>(
+    credentials,
+    { secret: text, previous_secret: {} },
+  )
   const isKept = secret.startsWith('whsec_')
   return {
     input: {
       url,
       types: topics.includes('*') ? null : (topics as string[]),
-      headers: customHeaders(config.custom_headers),
+      headers: customHeaders(custom_headers),
       metadata,
       secret: isKept ? secret : null,
       paused: destination.disabled_at !== undefined,
@@ -162,7 +190,7 @@ export function readOutpost(entry: object): Translation {
       // both of Outpost's modes use the prefix, but only the default one makes hexadecimal secrets
       /^whsec_[0-9a-f]+$/.test(secret) &&
         "its secret looks like one of Outpost's default mode: it is kept, but the customer has to verify another signature",
-      Boolean(credentials.previous_secret) && 'its previous secret is not imported',
+      Boolean(previous_secret) && 'its previous secret is not imported',
       ignored,
     ],
   }

@@ -1,7 +1,7 @@
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
 import { isObject } from '../../json/is-object.ts'
 import { objectSlices } from '../../json/slices.ts'
-import { checkJson } from '../check-json.ts'
+import { capitalsHint, checkJson } from '../check-json.ts'
 import { placeName, type Entry } from '../files/entries.ts'
 import { jsonLine } from '../printable.ts'
 
@@ -50,7 +50,7 @@ function eventText(entry: Entry): string {
   const name = placeName(entry)
   const event = checkJson(entry.text, name, 1)
   if (!isObject(event) || !('type' in event && 'data' in event))
-    throw invalidInput(name, 'must be an event: {"type":…,"data":…}')
+    throw invalidInput(name, `must be an event: {"type":…,"data":…}${capitalsHint(event, ['type', 'data'])}`)
   return 'offset' in event ? fromTail(objectSlices(entry.text, name), event.dataText) : entry.text
 }
 

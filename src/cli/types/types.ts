@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { eventTypeFields, type EventType } from '../../api/event-type.ts'
 import { invalidInput, isMillraceError, MillraceError, tooLarge } from '../../errors/millrace-error.ts'
 import { isObject } from '../../json/is-object.ts'
-import { checkJson } from '../check-json.ts'
+import { capitalsHint, checkJson } from '../check-json.ts'
 import { placeName, readEntries } from '../files/entries.ts'
 import { openSource, type Source } from '../files/source.ts'
 import { fieldsOf, withFields } from '../field-options.ts'
@@ -99,6 +99,8 @@ async function apply({ cli, client, options, done }: Call, stream: string, file:
 const maxFileBytes = 32 * 1024 * 1024
 const maxEntries = 10_000
 
+const schemaKeywords = ['$schema', '$ref', 'properties', 'required', 'items', 'allOf', 'anyOf', 'oneOf']
+
 /** Reads the whole file, so that nothing of a broken one is applied. */
 async function typesIn(source: Source): Promise<string[]> {
   const texts: string[] = []
@@ -107,8 +109,16 @@ async function typesIn(source: Source): Promise<string[]> {
     if (texts.length === maxEntries)
       throw invalidInput('the file', `is over the limit of ${maxEntries} entries`)
     const value = checkJson(entry.text, placeName(entry))
+    if (isObject(value) && !('schema' in value) && schemaKeywords.some((name) => name in value))
+      throw invalidInput(
+        placeName(entry),
+        'is a bare JSON Schema: wrap it as {"type":"order.created","schema":…}',
+      )
     if (!isObject(value) || typeof value.type !== 'string')
-      throw invalidInput(placeName(entry), 'must be an event type: {"type":…}')
+      throw invalidInput(
+        placeName(entry),
+        `must be an event type: {"type":…}${capitalsHint(value, ['type', 'schema'])}`,
+      )
     texts.push(entry.text)
   }
   return texts

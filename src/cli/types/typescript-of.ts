@@ -164,12 +164,27 @@ function memberName(name: string): string {
   return /^[A-Za-z_$][\w$]*$/.test(name) ? name : literal(name)
 }
 
-function listType({ prefixItems, items }: Record<string, unknown>, scope: Scope): string {
+/** How many items a tuple spells out after its `prefixItems`. A limit beyond that is left to the server. */
+const maxRepeats = 16
+
+function listType(
+  { prefixItems, items, minItems = 0, maxItems = Infinity }: Record<string, unknown>,
+  scope: Scope,
+): string {
   const item = typeOf(items, scope)
   const rest = /^\w+$/.test(item) ? `${item}[]` : `Array<${item}>`
   if (!Array.isArray(prefixItems)) return rest
-  const first = prefixItems.map((item) => `(${typeOf(item, scope)})?`)
-  return `[${[...first, ...(items === false ? [] : [`...${rest}`])].join(', ')}]`
+  const min = Number(minItems)
+  const max = Math.min(Number(maxItems), items === false ? prefixItems.length : Infinity)
+  if (min > max) return 'never'
+  const longest = prefixItems.length + maxRepeats
+  const length = max <= longest ? max : Math.min(Math.max(min, prefixItems.length), longest)
+  const repeated = length > prefixItems.length && /\W/.test(item) ? scope.alias('item', item) : item
+  const first = Array.from({ length }, (_, index) => {
+    const type = index < prefixItems.length ? typeOf(prefixItems[index], scope) : repeated
+    return index < min ? type : `(${type})?`
+  })
+  return `[${[...first, ...(length === max ? [] : [`...${rest}`])].join(', ')}]`
 }
 
 /** A value as a literal type. JSON is valid TypeScript, except that a list may have any length here. */

@@ -1,7 +1,7 @@
 import { InvalidArgumentError, type Command } from 'commander'
 import type { RunAddress } from '../../api/run.ts'
 import { MillraceError } from '../../errors/millrace-error.ts'
-import { checkJson } from '../check-json.ts'
+import { assertExactNumbers, checkJson } from '../check-json.ts'
 import type { Cli } from '../io.ts'
 import { shortError } from '../printable.ts'
 import { cell, serverCommand, type Call } from '../server-command.ts'
@@ -73,6 +73,7 @@ async function signal(
   value: string,
 ): Promise<void> {
   const checked = checkJson(value, 'value')
+  assertExactNumbers(value, 'value')
   // Read first, because the signal moves the run on. A key that may send signals need not be allowed to read.
   const before = await client
     .job(job)
