@@ -2,7 +2,7 @@ import type { Context, Hono, MiddlewareHandler } from 'hono'
 import type { Granted } from '../http/access.ts'
 import { bearerToken, type Gate } from '../http/auth.ts'
 import { pathBelow, problemsBelow } from '../http/base-path.ts'
-import { copiesOf, dataLimits, readBody } from '../http/body.ts'
+import { bodyOf, copiesOf, dataLimits, readBody } from '../http/body.ts'
 import { plainHeaders, readablePath } from '../http/app.ts'
 import { executionOf } from '../http/execution-of.ts'
 import { findRoute, needsKey, type FoundRoute } from '../http/find-route.ts'
@@ -127,7 +127,7 @@ async function route(options: FrontOptions, c: Context<Granted>): Promise<Respon
   const grant = c.get('grant')!
   const { method } = c.req.raw
   const url = new URL(c.req.url)
-  const body = c.req.raw.body && (await readBody(c.req.raw, { maxBytes, ndjson: true }))
+  const body = bodyOf(c.req.raw) && (await readBody(c.req.raw, { maxBytes, ndjson: true }))
   const named = grant.tenant === null ? url.searchParams.get('database') : null
   if (named !== null) {
     databaseNamed(databases, named)

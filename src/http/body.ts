@@ -191,7 +191,7 @@ async function fromClient<Read>(reading: Promise<Read>): Promise<Read> {
 }
 
 /** On Node, even asking for the body throws once the client has left in the middle of it. */
-function bodyOf(request: Request): Request['body'] {
+export function bodyOf(request: Request): Request['body'] {
   try {
     return request.body
   } catch (error) {
