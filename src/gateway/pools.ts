@@ -37,6 +37,8 @@ export function createPools(target: Target, log: Log): Pools {
     pool.on('error', (error) =>
       log.debug({ error: error.message }, 'The Neon gateway lost an idle connection'),
     )
+    // The pool only listens to idle connections. The error of one in use reaches its query, and must not end the process.
+    pool.on('connect', (client) => client.on('error', () => {}))
     pool.on('remove', () => dropIfEmpty(key, pool))
     pools.set(key, pool)
     return pool
