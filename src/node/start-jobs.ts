@@ -121,6 +121,8 @@ async function work(
   const options = resolveOptions({
     ports,
     concurrency: handlersOf(job),
+    // Larger claims and acknowledgements make up for saving results. Runs that are claimed ahead count towards a limit.
+    prefetch: Math.min(1000, handlersOf(job) * (job.concurrency ? 1 : 3)),
     leaseMs,
     timeoutMs,
     stopGraceMs,
