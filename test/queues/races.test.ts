@@ -103,7 +103,8 @@ describe('a connection that dies', () => {
   it('on the last attempt leaves a dead message with a reason, and a key that goes on (Q2)', async () => {
     await sendMessages(open.db, 'crash', many(2, { key: 'k', maxAttempts: 1, leaseMs: 60_000 }))
     const client = await open.pool.connect()
-    const lost = new Promise((resolve) => client.once('error', resolve))
+    // not `once`: the server's last message and the end of the socket are an error each
+    const lost = new Promise((resolve) => client.on('error', resolve))
     const { rows } = await client.query<{ pid: number; o_id: string }>(
       `select pg_backend_pid() as pid, o_id from millrace.claim_messages('crash', 1, null, null)`,
     )
