@@ -88,6 +88,8 @@ export async function openServer(): Promise<OpenedServer> {
   const { url, drop } = await createMigratedDatabase()
   const db = createNodePostgresDb({ url })
   const pool = new pg.Pool({ connectionString: url })
+  // dropping the database can overtake the end of its sessions
+  pool.on('error', () => {})
   return {
     url,
     db,

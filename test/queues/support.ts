@@ -16,6 +16,8 @@ export async function openDb(): Promise<OpenDb> {
   const { url, drop } = await createMigratedDatabase()
   const db = createNodePostgresDb({ url, maxConnections: 20 })
   const pool = new pg.Pool({ connectionString: url })
+  // dropping the database can overtake the end of its sessions
+  pool.on('error', () => {})
   return {
     db,
     pool,
