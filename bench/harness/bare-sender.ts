@@ -12,11 +12,12 @@ export interface BareSender {
   close(): Promise<void>
 }
 
-/** @param connections at most so many at once */
-export async function createBareSender(url: string, connections: number): Promise<BareSender> {
-  const agent = new Agent({ connections })
+/** Signs and sends one request with the JSON given as data. */
+type SignedPost = (url: string, id: string, dataText: string) => Promise<void>
+
+export async function createSignedPost(agent: Agent): Promise<SignedPost> {
   const signer = createNodeSigner([(await generateSecret('v1')).secret])
-  async function send(id: string, dataText: string): Promise<void> {
+  return async (url, id, dataText) => {
     const timestamp = Math.floor(Date.now() / 1000)
     const body = `{"type":"bench.event","timestamp":"${new Date().toISOString()}","data":${dataText}}`
     const headers = {
@@ -28,6 +29,13 @@ export async function createBareSender(url: string, connections: number): Promis
     const answer = await request(url, { dispatcher: agent, method: 'POST', headers, body })
     await answer.body.dump()
   }
+}
+
+/** @param connections at most so many at once */
+export async function createBareSender(url: string, connections: number): Promise<BareSender> {
+  const agent = new Agent({ connections })
+  const post = await createSignedPost(agent)
+  const send: BareSender['send'] = (id, dataText) => post(url, id, dataText)
   return {
     send,
     async sendMany(count, concurrency, dataText) {

@@ -1,12 +1,15 @@
 import { execFileSync, spawn, type ChildProcess } from 'node:child_process'
-import { readFile } from 'node:fs/promises'
+import { readFile, rm } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
+import { bundleProcesses } from '../../scripts/bundle-processes.mjs'
 
 /** The forwarder as deploy/ starts it on a VM, in a process of its own. */
 export interface ForwarderProcess {
   /** Memory in use (resident set) in MB: now, and the most so far. */
   memory(): Promise<{ now: number; most: number }>
-  stop(): Promise<void>
+  /** The CPU time of all its threads so far. */
+  cpuMs(): Promise<number>
+  stop(signal?: NodeJS.Signals): Promise<void>
 }
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
@@ -16,23 +19,44 @@ export function buildForwarder(): void {
   execFileSync(process.execPath, ['scripts/build.mjs', '--if-changed'], { cwd: root, stdio: 'inherit' })
 }
 
+/** Builds only the programs in dist/, which takes a second. */
+export async function bundleForwarder(): Promise<void> {
+  // the rest of dist/ may now be older than they are
+  await rm(`${root}dist/.built-from`, { force: true })
+  await bundleProcesses(`${root}dist`)
+}
+
 /** Starts a forwarder on a database, and waits until it delivers. */
-export async function startForwarderProcess(url: string): Promise<ForwarderProcess> {
-  const child = spawn(
-    process.execPath,
-    ['--max-semi-space-size=16', '--max-old-space-size=256', 'dist/workers/forwarder.js'],
-    {
-      cwd: root,
-      env: { ...process.env, DATABASE_URL: url, MILLRACE_ALLOW_INSECURE_TARGETS: '1' },
-      stdio: ['ignore', 'pipe', 'inherit'],
-    },
-  )
+export async function startForwarderProcess(
+  url: string,
+  env: NodeJS.ProcessEnv = {},
+): Promise<ForwarderProcess> {
+  const unit = await readFile(`${root}deploy/millrace-forwarder.service`, 'utf8')
+  const options = /^ExecStart=.*/m
+    .exec(unit)![0]
+    .split(' ')
+    .filter((word) => word.startsWith('--'))
+  return startSendingProcess([...options, 'dist/workers/forwarder.js'], {
+    DATABASE_URL: url,
+    MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+    ...env,
+  })
+}
+
+/** Starts Node, and waits until it prints "Delivering". */
+export async function startSendingProcess(args: string[], env: NodeJS.ProcessEnv): Promise<ForwarderProcess> {
+  const child = spawn(process.execPath, args, {
+    cwd: root,
+    env: { ...process.env, ...env },
+    stdio: ['ignore', 'pipe', 'inherit'],
+  })
+  const ended = new Promise((resolve) => child.once('exit', resolve))
   await lineWith(child, 'Delivering')
   return {
     memory: () => readMemory(child.pid!),
-    async stop() {
-      const ended = new Promise((resolve) => child.once('exit', resolve))
-      child.kill('SIGTERM')
+    cpuMs: () => readCpuMs(child.pid!),
+    async stop(signal = 'SIGTERM') {
+      child.kill(signal)
       await ended
     },
   }
@@ -44,6 +68,12 @@ function lineWith(child: ChildProcess, text: string): Promise<void> {
     child.stdout!.on('data', (bytes: Buffer) => bytes.includes(text) && resolve())
     child.once('exit', (code) => reject(new Error(`the forwarder ended with ${code}`)))
   })
+}
+
+/** Linux counts user and system time in hundredths of a second. */
+async function readCpuMs(pid: number): Promise<number> {
+  const fields = (await readFile(`/proc/${pid}/stat`, 'utf8')).split(') ')[1]!.split(' ')
+  return (Number(fields[11]) + Number(fields[12])) * 10
 }
 
 /** As Linux tells it. */

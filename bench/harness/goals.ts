@@ -144,6 +144,9 @@ export const goals: readonly Goal[] = [
     ...figure('P46', 'time to publish a file of 1,000,000 events, 256 MB heap', 'file-events', 'time', 12),
     against: ['a tenth'],
   },
+  one('P47', 'healthy deliveries to 2,000 HTTPS origins', 'internet', ['bare'], 0.9),
+  { ...figure('P48', 'as above, CPU time per delivery', 'internet', 'cpu', 1.2), against: ['bare'] },
+  figure('P49', 'as above, memory of the forwarder (MB)', 'internet', 'rss', 200),
 ]
 
 function one(

@@ -12,6 +12,7 @@ import { fanOutPart } from './fan-out.ts'
 import { files } from './files.ts'
 import { growth } from './growth.ts'
 import { inbound } from './inbound.ts'
+import { internetPart } from './internet.ts'
 import { latency } from './latency.ts'
 import { longJobs } from './long-jobs.ts'
 import { memory } from './memory.ts'
@@ -35,6 +36,7 @@ export const parts: readonly Part[] = [
   bulkTables,
   files,
   read,
+  internetPart,
   delivery,
   latency,
   fanOutPart,

@@ -1,0 +1,99 @@
+// P47 to P49: a backlog for customers on the internet. Each has an HTTPS origin of its own, and some are broken.
+import { defaultEngineSettings } from '../../src/webhooks/engine/settings.ts'
+import type { OpenPart, Part, Sample } from '../harness/case.ts'
+import { addDistance } from '../harness/distance.ts'
+import {
+  bundleForwarder,
+  startForwarderProcess,
+  startSendingProcess,
+  type ForwarderProcess,
+} from '../harness/forwarder-process.ts'
+import {
+  addCustomers,
+  healthyOf,
+  publishBacklog,
+  startInternet,
+  twoKilobytes,
+  type Internet,
+} from '../harness/internet.ts'
+import type { Lab } from '../harness/lab.ts'
+
+/** From the moment a new process is ready until the last event has reached a healthy endpoint. */
+async function watch(sender: ForwarderProcess, internet: Internet, events: number): Promise<Sample> {
+  const [startMs, cpuMs] = [performance.now(), await sender.cpuMs()]
+  const healthy = healthyOf(events, internet.urls.length)
+  try {
+    await internet.arrived(healthy)
+    return {
+      rate: healthy / ((performance.now() - startMs) / 1000),
+      cpu: ((await sender.cpuMs()) - cpuMs) / healthy,
+      rss: (await sender.memory()).most,
+      handshakes: internet.counts.handshakes / internet.counts.requests,
+    }
+  } finally {
+    // it would wait for the requests that hang
+    await sender.stop('SIGKILL')
+    internet.reset()
+  }
+}
+
+async function forward(lab: Lab, internet: Internet, events: number): Promise<Sample> {
+  const base = await lab.openBase('internet')
+  const url = new URL(base.url)
+  const distance = await addDistance(Number(url.port), 20)
+  url.port = String(distance.port)
+  try {
+    await addCustomers(base, 'orders', internet)
+    await publishBacklog(base, 'orders', events, internet.urls.length)
+    return await watch(await startForwarderProcess(url.href, internet.env), internet, events)
+  } finally {
+    distance.close()
+    await base.close()
+  }
+}
+
+async function sendBare(internet: Internet, events: number): Promise<Sample> {
+  const args = ['bench/bare-loop.ts', String(events), twoKilobytes(0), ...internet.urls]
+  return watch(await startSendingProcess(args, internet.env), internet, events)
+}
+
+export const internetPart: Part = {
+  name: 'internet',
+  async open(lab, { quick }): Promise<OpenPart> {
+    if (process.platform !== 'linux')
+      return { cases: [], notes: ['This part runs on Linux only.'], close: async () => {} }
+    await bundleForwarder()
+    const [origins, events] = quick ? [100, 300] : [2_000, 12_000]
+    const internet = await startInternet(origins)
+    return {
+      cases: [
+        {
+          id: 'internet',
+          title: `${events.toLocaleString('en')} events of 2 KB to ${origins.toLocaleString('en')} HTTPS origins that answer in 200 ms; 5% fail, 1% hang`,
+          units: {
+            rate: 'healthy deliveries/s',
+            cpu: 'CPU ms/delivery',
+            rss: 'MB',
+            handshakes: 'handshakes/request',
+          },
+          contestants: [
+            {
+              name: 'Millrace',
+              settings: 'a new forwarder with the options in deploy/, 20 ms from its database',
+              measure: () => forward(lab, internet, events),
+            },
+            {
+              name: 'bare',
+              settings: `a new process with undici's Agent, one TLS context, a TLS session for each origin and no heap limit; ${defaultEngineSettings.maxSends} signed requests at once, besides those that hang; no database, no retries`,
+              measure: () => sendBare(internet, events),
+            },
+          ],
+        },
+      ],
+      notes: [
+        'The origins are loopback addresses, so there are no DNS lookups, and handshakes cost CPU time but no round trips.',
+      ],
+      close: async () => internet.close(),
+    }
+  },
+}
