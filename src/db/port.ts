@@ -54,6 +54,8 @@ export interface Db extends Executor {
   /** For messages: `node-postgres`, `postgres-js`, `neon-http`, `neon-ws` or `pglite`. */
   readonly driver: string
   readonly capabilities: Capabilities
+  /** @internal For `millrace/testing`: its time isn't the real one, so nothing is signed with it. */
+  readonly hasTestClock?: boolean
   /**
    * Runs `work` in a transaction. It commits when the promise resolves, and rolls back when it rejects.
    *

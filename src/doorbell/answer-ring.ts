@@ -1,11 +1,15 @@
 import type { Clock } from '../ports/ports.ts'
 import { createCoalescer } from './coalesce.ts'
 import { createRememberedRings } from './remembered-rings.ts'
-import { createRingSigner, ringHeaders, type RingSigner, type SignedRing } from './ring-signature.ts'
+import {
+  createRingSigner,
+  ringHeaders,
+  toleranceS,
+  type RingSigner,
+  type SignedRing,
+} from './ring-signature.ts'
 import { parseRing, type Ring } from './ring.ts'
 
-/** The clock difference and transit time that are tolerated. */
-export const toleranceS = 300
 /** About 33 rings a second within the tolerance. Beyond that, older ones are refused. */
 const mostRemembered = 10_000
 /** Room for a hundred streams. */
@@ -28,7 +32,7 @@ export interface DoorbellOptions {
 export interface Doorbell {
   /**
    * 202 `{mode}` for a valid ring; 401 without a fresh, valid signature; 409 for a repeated ring; 400 and 413 for
-   * an invalid body. 401 gives no reason: it would only help an attacker.
+   * an invalid body. 401 gives no reason, which would only help an attacker, but it always tells the time.
    */
   answer(request: Request): Promise<Response>
   close(): void
@@ -61,7 +65,7 @@ export function createRingReader(
     if (body === null) return say(413)
     const now = Math.floor(clock.date().getTime() / 1000)
     const signed = await authentic(request.headers, body, { signer, now })
-    if (signed === null) return say(401)
+    if (signed === null) return say(401, undefined, { [ringHeaders.timestamp]: String(now) })
     if (!remembered.take(signed.id, signed.timestamp, now)) return say(409)
     return parseRing(body) ?? say(400)
   }
@@ -74,8 +78,12 @@ const words: Record<number, string> = {
   413: 'too large',
 }
 
-function say(status: number, facts: object = { error: words[status] }): Response {
-  return Response.json(facts, { status })
+function say(
+  status: number,
+  facts: object = { error: words[status] },
+  headers: Record<string, string> = {},
+): Response {
+  return Response.json(facts, { status, headers })
 }
 
 async function authentic(

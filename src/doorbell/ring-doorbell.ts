@@ -2,7 +2,7 @@ import { MillraceError } from '../errors/millrace-error.ts'
 import { startDeadline } from '../ports/deadline.ts'
 import type { Ports } from '../ports/ports.ts'
 import { formatRing, type Ring } from './ring.ts'
-import { createRingSigner, ringHeaders } from './ring-signature.ts'
+import { createRingSigner, ringHeaders, toleranceS } from './ring-signature.ts'
 
 /** What {@link ringDoorbell} takes. */
 export interface RingOptions {
@@ -19,7 +19,7 @@ export interface RingOptions {
 
 /** What the forwarder answered. */
 export interface RingAnswer {
-  /** 202: accepted; 401: wrong secret, or the clocks differ too much; 409: seen before. */
+  /** 202: accepted; 401: wrong secret; 409: seen before. */
   status: number
   /** Its mode when the ring came: `sleeping`, `listening`, `polling` …; null unless the status is 202. */
   mode: string | null
@@ -29,27 +29,22 @@ export interface RingAnswer {
 const mostAnswerChars = 1024
 
 /**
- * Rings a forwarder's doorbell. Each call is a ring of its own, with a fresh id.
+ * Rings a forwarder's doorbell. Each call is a ring of its own, with a fresh id. If the clocks differ too much, it
+ * rings again with the doorbell's time: the database can't tell which one is right, because it may be asleep.
  *
  * @throws SERVER_UNREACHABLE when no answer comes in time, ABORTED
  */
 export async function ringDoorbell(options: RingOptions): Promise<RingAnswer> {
-  const { clock, fetch } = options.ports
-  const body = formatRing(options.ring)
+  const { clock } = options.ports
   const timestamp = Math.floor(clock.date().getTime() / 1000)
-  const id = crypto.randomUUID()
-  const signature = await createRingSigner(options.secret).sign({ id, timestamp, body })
-  const headers = {
-    'content-type': 'application/json',
-    [ringHeaders.id]: id,
-    [ringHeaders.timestamp]: String(timestamp),
-    [ringHeaders.signature]: signature,
-  }
   const deadline = startDeadline(clock, options.timeoutMs ?? 3_000, options.signal)
   try {
-    // a redirect would carry a signed ring to another address
-    const init: RequestInit = { method: 'POST', headers, body, redirect: 'manual', signal: deadline.signal }
-    const response = await fetch(doorbellUrl(options.url), init)
+    let response = await sendRing(options, timestamp, deadline.signal)
+    const theirs = Number(response.headers.get(ringHeaders.timestamp) ?? timestamp)
+    if (response.status === 401 && Math.abs(theirs - timestamp) > toleranceS) {
+      await response.body?.cancel()
+      response = await sendRing(options, theirs, deadline.signal)
+    }
     return { status: response.status, mode: modeIn((await response.text()).slice(0, mostAnswerChars)) }
   } catch (error) {
     if (options.signal?.aborted) throw new MillraceError('ABORTED', 'the ring was aborted', { cause: error })
@@ -57,6 +52,23 @@ export async function ringDoorbell(options: RingOptions): Promise<RingAnswer> {
   } finally {
     deadline.clear()
   }
+}
+
+async function sendRing(
+  { url, secret, ring, ports: { fetch } }: RingOptions,
+  timestamp: number,
+  signal: AbortSignal,
+): Promise<Response> {
+  const body = formatRing(ring)
+  const id = crypto.randomUUID()
+  const headers = {
+    'content-type': 'application/json',
+    [ringHeaders.id]: id,
+    [ringHeaders.timestamp]: String(timestamp),
+    [ringHeaders.signature]: await createRingSigner(secret).sign({ id, timestamp, body }),
+  }
+  // a redirect would carry a signed ring to another address
+  return fetch(doorbellUrl(url), { method: 'POST', headers, body, redirect: 'manual', signal })
 }
 
 /** The address of the doorbell: a bare host means its usual path. */

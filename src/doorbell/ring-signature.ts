@@ -8,6 +8,9 @@ export interface SignedRing {
   body: string
 }
 
+/** The clock difference and transit time that are tolerated. */
+export const toleranceS = 300
+
 /** The headers of a ring. */
 export const ringHeaders = {
   id: 'millrace-ring-id',

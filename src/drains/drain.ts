@@ -20,7 +20,7 @@ import { WebhookWork } from './webhook-work.ts'
 export interface DrainOptions
   extends
     DrainLimits,
-    Pick<EngineOptions, 'db' | 'ports' | 'delivery' | 'environment'>,
+    Pick<EngineOptions, 'db' | 'ports' | 'delivery' | 'environment' | 'onTime'>,
     Pick<PushParts, 'sender' | 'createSigner' | 'sealer'> {
   /** What has started the drain. Only a cron, and a wake that continues its `chores`, clean up. */
   cause: 'write' | 'wake' | 'chores' | 'cron'
@@ -256,6 +256,7 @@ class Drain {
     const chores = isFirst ? dueChores(db, cause === 'cron' || cause === 'chores') : null
     const work = await within(ports.clock, bounds, this.#patience(findWork(db, request, chores)))
     if (!work.ours) return void (this.#foreign = { environment: work.environment })
+    this.#options.onTime?.(work.timers.now, leasedAt)
     const { pages: _pages, webhooks, ...seen } = work
     this.#seen = seen
     this.#seenAt = this.#now

@@ -1,5 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { arrayLiteral } from '../db/array-literal.ts'
+import { databaseMsText } from '../db/database-clock.ts'
 import { toNumber, toNumberOrNull } from '../db/decode.ts'
 import type { Db } from '../db/port.ts'
 import { qualified, runQuery } from '../db/run.ts'
@@ -151,7 +152,7 @@ export async function findWork(db: Db, request: WorkRequest, chores: SQL | null)
   const [row] = await runQuery<Row>(
     db,
     sql`select f.o_facts as facts, f.o_webhooks as webhooks, f.o_pages as pages,
-        ceil(extract(epoch from clock_timestamp()) * 1000.0)::text as now,
+        ${sql.raw(databaseMsText)} as now,
         ceil(extract(epoch from ${nextScheduleAt(db)} - clock_timestamp()) * 1000.0)::text as schedule,
         to_json(array(select round(extract(epoch from t.at) * 1000.0) from ${db.tables.timers} t
           where t.at > clock_timestamp() order by t.at limit 10))::text as timers,

@@ -1,3 +1,4 @@
+import { createDatabaseClock } from '../db/database-clock.ts'
 import { foreignDatabase } from '../db/translate-error.ts'
 import { aroundStatements, type Around } from '../drains/around-statements.ts'
 import { drain, type DrainOptions } from '../drains/drain.ts'
@@ -73,11 +74,13 @@ export async function runDrain(wakeParts: WakeParts, run: Run): Promise<CronRepo
   const usedRequests =
     (run.usedRequests ?? 0) + (deployment ? await syncDeployment(wakeParts, deployment, run) : 0)
   const sender = parts.openSender()
+  const databaseClock = createDatabaseClock(db, ports)
+  const sending = { sender, createSigner, sealer, ports: { ...ports, clock: databaseClock } }
   try {
     const drained = await drain({
-      ...{ ...run, db, ports, sender, createSigner, sealer, environment: settings.environment },
+      ...{ ...run, ...sending, db, environment: settings.environment, onTime: databaseClock.learn },
       ...(deployment && { deployment, budgetMs: Math.max(0, endAt - clock.now()) }),
-      delivery: createDelivery({ sender, createSigner, sealer, ports }),
+      delivery: createDelivery(sending),
       maxRequests: limits.requests - usedRequests,
       maxConnections: limits.connections,
       maxDrains: limits.drains,

@@ -1,4 +1,5 @@
 import { sql } from 'drizzle-orm'
+import { createDatabaseClock } from '../db/database-clock.ts'
 import type { Db } from '../db/port.ts'
 import { qualified, runQuery } from '../db/run.ts'
 import { endsWithin } from '../ports/deadline.ts'
@@ -99,7 +100,9 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
     })
   }
   const { sealer } = setup
-  const delivery = createDelivery({ sender, createSigner: createNodeSigner, sealer, ports, onAttempt })
+  const clock = createDatabaseClock(db, ports)
+  const sending = { sender, createSigner: createNodeSigner, sealer, ports: { ...ports, clock } }
+  const delivery = createDelivery({ ...sending, onAttempt })
   const engine = new Engine({
     db,
     ports,
@@ -108,13 +111,14 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
     environment: settings.environment,
     keyIds: sealer?.keyIds,
     bounds,
+    onTime: clock.learn,
   })
   const waker = createWaker({ ports, polls: settings.poll, modes: notifier, seat: seatOf(notifier, engine) })
   const claiming = claimInLoop({ engine, waker, onWake: notifier.onWake, ports, onClaim: setup.onClaim })
   const housekeeping = startHousekeeping({ db, ports, notifier })
   const apps = serveApps({ db, ports, notifier, poll: settings.poll, rootKey: settings.rootKey })
   const push = startPush({
-    ...{ db, ports, sender, createSigner: createNodeSigner, sealer, notifier, bounds },
+    ...{ ...sending, db, notifier, bounds, onTime: clock.learn },
     poll: settings.poll,
     leaseMs: settings.leaseMs,
     onPush: setup.onPush,

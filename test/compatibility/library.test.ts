@@ -73,7 +73,9 @@ describe('a program for the first release', () => {
   it('runs a server with its own settings, a clock without `date()`, and `forwarder`', async () => {
     const [empty, receiver] = [await createTestDatabase(), await startReceiver()]
     const settings = settingsFor(empty.url)
-    const ports = { ...createSystemPorts(), clock: new ClockOf2001() }
+    const warnings: { aheadMs?: number }[] = []
+    const log = { ...createSystemPorts().log, warn: (facts: object) => void warnings.push(facts) }
+    const ports = { ...createSystemPorts(log), clock: new ClockOf2001() }
     const { db } = await openDatabase(settings, { log: ports.log, applicationName: 'millrace' })
     await migrateDatabase(db, settings)
     const reports: number[][] = []
@@ -92,7 +94,9 @@ describe('a program for the first release', () => {
     await own.webhooks.create({ stream: 'ticks', url: receiver.url })
     await own.schedules.put('tick', { ...event, target: { kind: 'stream', name: 'ticks' }, everyMs: 100 })
     const [request] = await receiver.waitFor(1)
-    expect(new Date(Number(request!.headers['webhook-timestamp']) * 1000).getUTCFullYear()).toBe(2001)
+    const signedMs = Number(request!.headers['webhook-timestamp']) * 1000
+    const { aheadMs } = warnings.find((facts) => 'aheadMs' in facts)!
+    expect(new Date(signedMs + aheadMs!).getUTCFullYear()).toBe(2001)
     await expect.poll(() => reports[0]).toEqual([0, 0])
     expect(await db.drizzle.select().from(db.tables.installation)).toMatchObject([{ environment: 'staging' }])
   })

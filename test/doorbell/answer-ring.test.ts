@@ -201,6 +201,30 @@ describe('who rings', () => {
     expect(clock.pending()).toBe(0)
   })
 
+  it.for([
+    [600_000, secret, [401, 202]],
+    [-600_000, secret, [401, 202]],
+    [600_000, 'wrong', [401, 401]],
+    [0, 'wrong', [401]],
+  ] as const)('rings once more only if the clocks differ: by %i ms, with %s', async ([ms, key, expected]) => {
+    const { bell, clock } = setUp()
+    clock.moveDate(ms)
+    const statuses: number[] = []
+    const fetch: typeof globalThis.fetch = async (url, init) => {
+      const answer = await bell.answer(new Request(url, init))
+      statuses.push(answer.status)
+      return answer
+    }
+    const ports = { clock: createDrivenClock(), fetch }
+    const last = await ringDoorbell({
+      url: 'http://forwarder',
+      secret: key,
+      ports,
+      ring: { streamIds: 'all' },
+    })
+    expect([statuses, last.status]).toEqual([expected, expected.at(-1)])
+  })
+
   it('keeps the path of an address that has one', () => {
     expect(doorbellUrl('http://a:1')).toBe('http://a:1/doorbell')
     expect(doorbellUrl('https://a/wake/up')).toBe('https://a/wake/up')

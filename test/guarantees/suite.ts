@@ -3,6 +3,7 @@ import type { DrivenPlatform, PlatformOptions } from '../edge/support/driven-pla
 import { usePlatform } from '../edge/support/use-platform.ts'
 import { testQueues } from './queues.ts'
 import { testWebhooks } from './webhooks.ts'
+import { testWrongClock } from './wrong-clock.ts'
 
 /** Tests every W and Q guarantee of docs/reference/guarantees.md with each way to run. */
 export function describeGuarantees(ways: [name: string, options: PlatformOptions][]): void {
@@ -13,5 +14,6 @@ export function describeGuarantees(ways: [name: string, options: PlatformOptions
     const start = (): Promise<DrivenPlatform> => startPlatform({ ...way, deployments })
     testWebhooks(start)
     testQueues(start)
+    testWrongClock(start)
   })
 }

@@ -36,7 +36,7 @@ export async function openTestDatabase(start: Date, extensions?: Extensions): Pr
     migrated = await pglite.dumpDataDir('none')
   }
   time.nowMs = start.getTime()
-  return { pglite, db, time }
+  return { pglite, db: { ...db, hasTestClock: true }, time }
 }
 
 interface WasmOptions {

@@ -124,7 +124,13 @@ export async function clockSkew(db: Db, clock: Clock): Promise<Finding[]> {
   const text = `the database is ${Math.abs(skewMs)} ms ${skewMs < 0 ? 'behind' : 'ahead of'} this machine`
   if (Math.abs(skewMs) < skewWarnMs) return [{ level: 'ok', topic: 'clocks', text }]
   const level = Math.abs(skewMs) < skewFailMs ? 'warn' : 'fail'
-  return [{ level, topic: 'clocks', text: `${text}: webhooks are signed with this machine's time` }]
+  return [
+    {
+      level,
+      topic: 'clocks',
+      text: `${text}: correct the clock that is wrong. Outgoing requests follow the database's, but tokens and incoming webhooks are checked by this machine's`,
+    },
+  ]
 }
 
 /** Whether new offsets will be higher than all that consumers and webhooks have reached. */

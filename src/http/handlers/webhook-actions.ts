@@ -69,7 +69,7 @@ function act<Body>(options: AppOptions, schema: Schema<Body>, run: Action<Body>)
 function probeParts({ delivery, ports }: AppOptions, signal: AbortSignal): ProbeParts {
   if (delivery === undefined)
     throw new MillraceError('CONFLICT', 'this server does not deliver webhooks, so it cannot send a test')
-  return { delivery, clock: ports.clock, signal }
+  return { delivery, ports, signal }
 }
 
 function targetOf({ offset, time }: Described<typeof seekBody>, { offsets }: View): SeekTarget {

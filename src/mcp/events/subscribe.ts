@@ -1,4 +1,5 @@
 import type { WebhookInput } from '../../api/webhook.ts'
+import { createDatabaseClock } from '../../db/database-clock.ts'
 import { notifyHost } from '../../http/context.ts'
 import { isObject } from '../../json/is-object.ts'
 import { createWebhook } from '../../webhooks/registry/create-webhook.ts'
@@ -56,13 +57,16 @@ export async function subscribe(call: Call, verifier: Verifier): Promise<string>
 async function createOrRenew(call: Call, verifier: Verifier): Promise<string> {
   const { options } = call
   const wanted = await readWanted(call)
+  const clock = createDatabaseClock(options.db, options.ports)
+  const askedAt = clock.now()
   const known = await readSubscriber(options.db, wanted)
+  clock.learn(known.databaseMs, askedAt)
   const renewed = known.subscription?.live === true ? await renew(call, wanted, known.subscription) : null
   if (renewed !== null) return renewed
   if (known.suspended) throw new RpcError('Forbidden', { detail: 'the customer is suspended' })
   if (known.owned >= maxSubscriptions)
     throw new RpcError('ResourceExhausted', { limit: 'subscriptions', max: maxSubscriptions })
-  if (!known.verified) await verify(call, wanted, known, verifier)
+  if (!known.verified) await verify(call, wanted, known, verifier, clock.date())
   return begin(call, wanted).catch(async (error: unknown) => {
     // the same subscription may have been requested twice at once
     const { subscription } = await readSubscriber(options.db, wanted)
@@ -144,6 +148,7 @@ async function verify(
   { id, webhookId, owner, url, secret }: Wanted,
   { installationId }: Subscriber,
   verifier: Verifier,
+  at: Date,
 ): Promise<void> {
   if (options.delivery === undefined)
     throw new RpcError('Unsupported', { feature: 'deliveryMode', value: 'webhook' })
@@ -158,6 +163,7 @@ async function verify(
   await verifier.verify(options.delivery(installationId), endpoint, {
     owner,
     signal: context.req.raw.signal,
+    at,
   })
 }
 

@@ -23,7 +23,11 @@ export interface Verifier {
   /**
    * @throws RpcError if the endpoint doesn't return the challenge, or its host has failed too often for the owner
    */
-  verify(delivery: Delivery, endpoint: Addressee, by: { owner: string; signal: AbortSignal }): Promise<void>
+  verify(
+    delivery: Delivery,
+    endpoint: Addressee,
+    by: { owner: string; signal: AbortSignal; at: Date },
+  ): Promise<void>
 }
 
 export function createVerifier(clock: Clock): Verifier {
@@ -40,7 +44,7 @@ export function createVerifier(clock: Clock): Verifier {
   }
 
   return {
-    async verify(delivery, endpoint, { owner, signal }) {
+    async verify(delivery, endpoint, { owner, signal, at }) {
       const count = countOf(`${owner} ${new URL(endpoint.url).host}`)
       if (count.challenges >= maxChallenges)
         throw new RpcError('ResourceExhausted', {
@@ -49,7 +53,7 @@ export function createVerifier(clock: Clock): Verifier {
         })
       count.challenges++
       const challenge = crypto.randomUUID()
-      const result = await delivery.tell(endpoint, { type: 'verification', challenge }, cancelOn(signal))
+      const result = await delivery.tell(endpoint, { type: 'verification', challenge }, cancelOn(signal), at)
       const reason = problemOf(result, challenge)
       if (reason !== null)
         throw new RpcError('CallbackEndpointError', { reason } satisfies { [key: string]: JsonSafe })

@@ -1,5 +1,6 @@
 import { sql } from 'drizzle-orm'
-import { toNumberOrNull } from '../../db/decode.ts'
+import { databaseMsText } from '../../db/database-clock.ts'
+import { toNumber, toNumberOrNull } from '../../db/decode.ts'
 import { belongsToEnvironment } from '../../db/environment.ts'
 import type { Db } from '../../db/port.ts'
 import { qualified, runQuery } from '../../db/run.ts'
@@ -29,13 +30,18 @@ export interface JobQueue extends Pick<TargetQueue, 'id' | 'name' | 'concurrency
 /**
  * Lists the queues with a target or a job that aren't paused, the next to send first. Empty if the database belongs to
  * another environment (W7). One statement, which reads a few index entries for each queue with messages.
+ *
+ * @param onTime gets the database's time, unless the list is empty
  */
-export async function findTargets(db: Db): Promise<(TargetQueue | JobQueue)[]> {
+export async function findTargets(
+  db: Db,
+  onTime?: (databaseMs: number) => void,
+): Promise<(TargetQueue | JobQueue)[]> {
   const { queues, jobs } = db.tables
-  const rows = await runQuery<Omit<TargetQueue, 'dueInMs'> & { dueInMs: string | null }>(
+  const rows = await runQuery<Omit<TargetQueue, 'dueInMs'> & { dueInMs: string | null; now: string }>(
     db,
     sql`select q.id, q.name, q.target_url as url, q.target_timeout_ms as "timeoutMs", q.target_secret as secret,
-        q.target_version as version, q.concurrency,
+        q.target_version as version, q.concurrency, ${sql.raw(databaseMsText)} as now,
         ceil(extract(epoch from d.o_due_at - clock_timestamp()) * 1000.0)::bigint::text as "dueInMs"
       from (
         select * from ${queues} q where q.target_url is not null
@@ -48,5 +54,6 @@ export async function findTargets(db: Db): Promise<(TargetQueue | JobQueue)[]> {
       where not q.paused and ${belongsToEnvironment(db)}
       order by d.o_due_at nulls last, q.id`,
   )
-  return rows.map((row) => ({ ...row, dueInMs: toNumberOrNull(row.dueInMs) }))
+  if (rows[0] !== undefined) onTime?.(toNumber(rows[0].now))
+  return rows.map(({ now: _now, ...row }) => ({ ...row, dueInMs: toNumberOrNull(row.dueInMs) }))
 }

@@ -1,3 +1,4 @@
+import type { LearnTime } from '../../db/database-clock.ts'
 import { describeError } from '../../errors/describe-error.ts'
 import type { Log } from '../../ports/ports.ts'
 import type { Waker } from '../../ports/waker.ts'
@@ -13,6 +14,8 @@ export interface PusherOptions extends PushParts {
   onEnd?: () => void
   /** Called after each look that finds the queue of a job. */
   onJobs?: () => void
+  /** Called after each look that finds a queue, before anything is sent. */
+  onTime?: LearnTime
 }
 
 /** The result of `look`. */
@@ -106,7 +109,8 @@ export function createPusher(options: PusherOptions): Pusher {
     },
     async look() {
       known = null
-      const queues = await findTargets(options.db)
+      const askedAt = clock.now()
+      const queues = await findTargets(options.db, (databaseMs) => options.onTime?.(databaseMs, askedAt))
       const found = queues.filter((queue) => queue.url !== null)
       if (found.length < queues.length) options.onJobs?.()
       known = new Set(found.map(({ id }) => id))

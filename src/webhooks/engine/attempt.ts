@@ -14,10 +14,10 @@ import { openSecret } from '../sealing/stored-secret.ts'
 
 /** Makes delivery attempts and decides what follows from them. */
 export interface Delivery {
-  /** Makes one attempt to deliver an event to a webhook. */
-  attempt(webhook: ClaimedWebhook, event: StoredEvent, cancel: Cancel): Promise<SendResult>
+  /** Makes one attempt to deliver an event to a webhook. It is signed for the time `at`; default: now. */
+  attempt(webhook: ClaimedWebhook, event: StoredEvent, cancel: Cancel, at?: Date): Promise<SendResult>
   /** Sends an agent a message that isn't an event, with the same headers and signature. */
-  tell(agent: Addressee, message: AgentMessage, cancel: Cancel): Promise<SendResult>
+  tell(agent: Addressee, message: AgentMessage, cancel: Cancel, at?: Date): Promise<SendResult>
   /** @param attempt the number of the attempt, from 1 */
   judge(webhook: ClaimedWebhook, event: StoredEvent, attempt: number, result: SendResult): Outcome
 }
@@ -82,34 +82,40 @@ export function createDelivery(options: DeliveryOptions): (installationId: strin
     return opened === null ? unreadable : signAndSend(opened, webhook, message)
   }
 
-  function send(to: Addressee, id: string, formatted: FormattedEvent, cancel: Cancel): Promise<SendResult> {
-    const timestamp = Math.floor(ports.clock.date().getTime() / 1000)
+  function send(
+    to: Addressee,
+    id: string,
+    formatted: FormattedEvent,
+    cancel: Cancel,
+    at?: Date,
+  ): Promise<SendResult> {
+    const timestamp = Math.floor((at ?? ports.clock.date()).getTime() / 1000)
     const message = { id, timestamp, formatted, cancel }
     const signer = (to.signer ??= makeSigner(options, to))
     return signer instanceof Promise ? openAndSend(signer, to, message) : signAndSend(signer, to, message)
   }
 
-  function tell(agent: Addressee, message: AgentMessage, cancel: Cancel): Promise<SendResult> {
+  function tell(agent: Addressee, message: AgentMessage, cancel: Cancel, at?: Date): Promise<SendResult> {
     const id = `msg_${message.type}_${crypto.randomUUID()}`
     const body = JSON.stringify(message)
-    return send(agent, id, { contentType: 'application/json', headers: {}, body }, cancel)
+    return send(agent, id, { contentType: 'application/json', headers: {}, body }, cancel, at)
   }
 
   return (installationId) => {
     const idOf = messageIds(installationId)
     return {
-      attempt(webhook, event, cancel) {
+      attempt(webhook, event, cancel, at) {
         try {
           const { agent } = webhook
           const id =
             agent === null ? idOf(event, webhook.format1Through) : agentMessageId(idOf(event), webhook.id)
           const formatted = format(webhook, event, id)
           const deliver = (): Promise<SendResult> =>
-            sendTraced(webhook, event, formatted, (made) => send(webhook, id, made, cancel))
+            sendTraced(webhook, event, formatted, (made) => send(webhook, id, made, cancel, at))
           if (agent?.lost !== true) return deliver()
           // only once, whatever it answers: not every agent knows this message
           agent.lost = false
-          return tell(webhook, { type: 'gap', cursor: '0' }, cancel).then(deliver)
+          return tell(webhook, { type: 'gap', cursor: '0' }, cancel, at).then(deliver)
         } catch (error) {
           return Promise.reject(error)
         }

@@ -1,6 +1,7 @@
 import type { EventFilter } from '../../api/event-filter.ts'
 import { arrayLiteral, numbersLiteral } from '../../db/array-literal.ts'
-import { toNumberOrNull } from '../../db/decode.ts'
+import { databaseMsText } from '../../db/database-clock.ts'
+import { toNumber, toNumberOrNull } from '../../db/decode.ts'
 import { fixedStatement } from '../../db/fixed-statement.ts'
 import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
@@ -141,6 +142,8 @@ export interface Claim {
   environment: string | null
   /** If false, nothing is handed out: the database belongs to another environment, or is a copy (W7). */
   ours: boolean
+  /** The database's time, in milliseconds since 1970. */
+  databaseMs: number
 }
 
 /**
@@ -155,7 +158,7 @@ export function tokensOfWorker(): () => string {
 
 const claimStatement = fixedStatement(
   (named) => `select o_webhooks, o_unreadable, o_busy, o_elsewhere, o_routed, o_more, o_held, o_active,
-      o_next_due_in_ms::text, o_installation_id, o_environment, o_ours
+      o_next_due_in_ms::text, o_installation_id, o_environment, o_ours, ${databaseMsText} as now
     from ${named('claim_webhooks')}($1::boolean, $2::text::integer[], $3::text::bigint[], $4::text::text[], $5::text::uuid,
       $6::integer, $7::integer, $8::integer, $9::text, $10::text::text[])`,
 )
@@ -197,6 +200,7 @@ export async function claimWebhooks(db: Db, request: ClaimRequest): Promise<Clai
     installationId: row.o_installation_id,
     environment: row.o_environment,
     ours: row.o_ours,
+    databaseMs: toNumber(row.now),
   }
 }
 
@@ -294,4 +298,5 @@ interface ClaimRow {
   o_installation_id: string
   o_environment: string | null
   o_ours: boolean
+  now: string
 }

@@ -1,3 +1,4 @@
+import type { LearnTime } from '../../db/database-clock.ts'
 import type { Db } from '../../db/port.ts'
 import { Alarm } from '../../ports/alarm.ts'
 import { createPatience, type Patience } from '../../ports/deadline.ts'
@@ -44,6 +45,8 @@ export interface EngineOptions {
   allowance?: Allowance
   /** Default: it works for a forwarder. */
   drain?: DrainTerms
+  /** Called after every claim, before anything is sent. */
+  onTime?: LearnTime
 }
 
 /** Webhooks that were leased for an engine, with the events that were read for them. */
@@ -217,6 +220,7 @@ export class Engine {
     this.#givenBack.clear()
     const request = { scope, routed, token, leaseMs, limit, tenantLimit, environment, keyIds }
     const [claim] = await Promise.all([this.#ask(() => claimWebhooks(db, request)), this.#readAhead(scope)])
+    this.#options.onTime?.(claim.databaseMs, leasedAt)
     for (const [id, head] of claim.busy) if (!this.wakeTo(id, head)) claim.elsewhere.push(id)
     const shared = claim.webhooks.filter(({ tenant }) => tenant === null).length
     const tookAll = this.#tenants.claimed(claim.webhooks, tenantLimit) || shared >= limit

@@ -1,5 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { AgentSubscription } from '../../api/webhook.ts'
+import { databaseMsText } from '../../db/database-clock.ts'
 import { isoText } from '../../db/iso-text.ts'
 import type { Db } from '../../db/port.ts'
 import { qualified, runQuery } from '../../db/run.ts'
@@ -50,6 +51,8 @@ export interface Subscriber {
   /** Its tenant is suspended, so nothing may be sent. */
   suspended: boolean
   installationId: string
+  /** The database's time, in milliseconds since 1970. */
+  databaseMs: number
 }
 
 /** Reads a subscription, and what else its owner has. One statement. */
@@ -74,7 +77,7 @@ export async function readSubscriber(
           where ${isOwned} and (w.expires_at is null or w.expires_at > clock_timestamp())),
         'suspended', exists (
           select 1 from ${tenants} t where t.name = ${tenant}::text and t.suspended_at is not null),
-        'installationId', i.id)::text as found
+        'installationId', i.id, 'databaseMs', ${sql.raw(databaseMsText)}::bigint)::text as found
       from ${installation} i`,
   )
   return JSON.parse(row?.found ?? '{}') as Subscriber

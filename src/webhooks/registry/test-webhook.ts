@@ -1,11 +1,13 @@
 import { sql } from 'drizzle-orm'
 import type { TestOutcome } from '../../api/delivery.ts'
+import { createDatabaseClock, databaseMsText } from '../../db/database-clock.ts'
+import { toNumber } from '../../db/decode.ts'
 import { belongsToEnvironment } from '../../db/environment.ts'
 import type { Db } from '../../db/port.ts'
 import { qualified, runQuery } from '../../db/run.ts'
 import { foreignDatabase } from '../../db/translate-error.ts'
 import { MillraceError } from '../../errors/millrace-error.ts'
-import type { Clock } from '../../ports/ports.ts'
+import type { Ports } from '../../ports/ports.ts'
 import { readWebhooks, type ClaimedWebhook } from '../engine/claim.ts'
 import type { Delivery } from '../engine/attempt.ts'
 import { cancelOn } from '../sending/cancel.ts'
@@ -16,7 +18,7 @@ import { isWebhookId } from './webhook-id.ts'
 /** What is needed to send a request at once. */
 export interface ProbeParts {
   delivery: (installationId: string) => Delivery
-  clock: Clock
+  ports: Pick<Ports, 'clock' | 'log'>
   signal: AbortSignal
 }
 
@@ -44,22 +46,27 @@ export async function sendProbe(
 ): Promise<{ webhook: ClaimedWebhook; result: SendResult }> {
   if (!isWebhookId(id)) throw noWebhook()
   const { webhooks, installation } = db.tables
+  const clock = createDatabaseClock(db, parts.ports)
+  const askedAt = clock.now()
   const [row] = await runQuery<{
     webhook: string
     installation_id: string
     ours: boolean
     suspended: boolean
+    now: string
   }>(
     db,
     sql`select ${qualified(db, 'describe_webhooks')}(array[w.id], null, null) as webhook,
-        w.suspended, i.id::text as installation_id, ${belongsToEnvironment(db)} as ours
+        w.suspended, i.id::text as installation_id, ${belongsToEnvironment(db)} as ours,
+        ${sql.raw(databaseMsText)} as now
       from ${webhooks} w cross join ${installation} i
       where w.id = ${id}::text`,
   )
   if (row === undefined) throw noWebhook()
   if (!row.ours) throw new MillraceError('WRONG_ENVIRONMENT', foreignDatabase)
   if (row.suspended) throw new MillraceError('CONFLICT', 'the tenant is suspended, so nothing is sent to it')
-  const now = parts.clock.date()
+  clock.learn(toNumber(row.now), askedAt)
+  const now = clock.date()
   // events never have negative offsets, and each test uses another one, because receivers drop duplicates
   const event = {
     offset: -now.getTime(),
@@ -76,6 +83,7 @@ export async function sendProbe(
       { ...webhook, headers: { ...webhook.headers, ...headers } },
       { ...event, publishedAt: now, publishedUs: now.getTime() * 1000 },
       cancelOn(parts.signal),
+      now,
     )
   return { webhook, result }
 }

@@ -103,7 +103,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     const sealer = await sealerOf()
     return {
       delivery: createDelivery({ sender, createSigner, sealer, ports }),
-      clock: ports.clock,
+      ports,
       signal,
       sealer,
     }
