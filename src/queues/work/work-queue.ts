@@ -14,7 +14,8 @@ import {
   type ResolvedOptions,
   type WorkOptions,
 } from './options.ts'
-import { createReceiver, type Receiver, type ReceiverControls } from './receiver.ts'
+import type { ReceiverControls } from './receiver-state.ts'
+import { createReceiver, type Receiver } from './receiver.ts'
 import { createSettler, type Settlement, type Settler } from './settler.ts'
 import { limitTo, type TimeLimit } from './time-limit.ts'
 import { endsWithin } from '../../ports/deadline.ts'
