@@ -61,9 +61,13 @@ export function fullTime(at: Date): string {
 
 /** `https://example.com/hooks/1` in the part that tells whose it is, and the rest. */
 export function splitUrl(url: string): { host: string; path: string } {
-  if (!URL.canParse(url)) return { host: url, path: '' }
-  const { host, pathname, search } = new URL(url)
-  return { host, path: pathname === '/' ? '' : `${pathname}${search}` }
+  // older browsers have no `URL.canParse`
+  try {
+    const { host, pathname, search } = new URL(url)
+    return { host, path: pathname === '/' ? '' : `${pathname}${search}` }
+  } catch {
+    return { host: url, path: '' }
+  }
 }
 
 /** Such as `Europe/Berlin`. */

@@ -6,6 +6,7 @@ import { useState } from 'react'
 import { client, type Scope } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { Snippet } from '../../parts/copy.tsx'
+import { DialogForm } from '../../parts/dialog-form.tsx'
 import form from '../../parts/form.module.css'
 import { More } from '../../parts/more.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
@@ -129,63 +130,43 @@ function CreateKey({ close }: { close: () => void }) {
     )
   }
   return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault()
-        mutate(new FormData(event.currentTarget))
-      }}
-    >
-      <Stack gap="md">
+    <DialogForm label="Create" submit={mutate} isPending={isPending} problem={problems.rest} close={close}>
+      <TextInput
+        name="name"
+        label="What it is for"
+        placeholder="Checkout service"
+        required
+        error={problems.at('name')}
+        data-autofocus
+      />
+      <Checkbox.Group label="Permissions" defaultValue={['publish']}>
+        <Stack gap="xs" mt="xs">
+          {Object.entries(scopes).map(([scope, description]) => (
+            <Checkbox
+              key={scope}
+              name="scope"
+              value={scope}
+              label={scope}
+              description={description}
+              disabled={!may(scope as Scope)}
+            />
+          ))}
+        </Stack>
+      </Checkbox.Group>
+      <div className={form.pair}>
         <TextInput
-          name="name"
-          label="What it is for"
-          placeholder="Checkout service"
-          required
-          error={problems.at('name')}
-          data-autofocus
+          name="streamPrefix"
+          label="Only streams that begin with"
+          description="Empty: all streams"
+          error={problems.at('streamPrefix')}
         />
-        <Checkbox.Group label="Permissions" defaultValue={['publish']}>
-          <Stack gap="xs" mt="xs">
-            {Object.entries(scopes).map(([scope, description]) => (
-              <Checkbox
-                key={scope}
-                name="scope"
-                value={scope}
-                label={scope}
-                description={description}
-                disabled={!may(scope as Scope)}
-              />
-            ))}
-          </Stack>
-        </Checkbox.Group>
-        <div className={form.pair}>
-          <TextInput
-            name="streamPrefix"
-            label="Only streams that begin with"
-            description="Empty: all streams"
-            error={problems.at('streamPrefix')}
-          />
-          <TextInput
-            name="tenant"
-            label="Only this tenant"
-            description="Empty: all tenants"
-            error={problems.at('tenant')}
-          />
-        </div>
-        {problems.rest !== null && (
-          <p className={form.problem} role="alert">
-            {problems.rest}
-          </p>
-        )}
-        <Group justify="flex-end" gap="xs">
-          <Button variant="default" onClick={close}>
-            Cancel
-          </Button>
-          <Button type="submit" loading={isPending}>
-            Create
-          </Button>
-        </Group>
-      </Stack>
-    </form>
+        <TextInput
+          name="tenant"
+          label="Only this tenant"
+          description="Empty: all tenants"
+          error={problems.at('tenant')}
+        />
+      </div>
+    </DialogForm>
   )
 }

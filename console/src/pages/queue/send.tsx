@@ -1,8 +1,9 @@
-import { Button, Group, Modal, Stack, Textarea, TextInput } from '@mantine/core'
+import { Button, Modal, Textarea, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { useState } from 'react'
 import { client } from '../../api.ts'
+import { DialogForm } from '../../parts/dialog-form.tsx'
 import form from '../../parts/form.module.css'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
@@ -44,51 +45,31 @@ function SendForm({ queue, close }: { queue: string; close: () => void }) {
   })
   const problems = useProblems(error, ['data', 'type', 'key', 'delayMs'])
   return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault()
-        mutate(new FormData(event.currentTarget))
-      }}
-    >
-      <Stack gap="md">
-        <Textarea
-          name="data"
-          label="Data"
-          description="Any JSON"
-          defaultValue="{}"
-          autosize
-          minRows={4}
-          maxRows={16}
-          required
-          error={problems.at('data')}
-          classNames={{ input: form.code }}
-          data-autofocus
+    <DialogForm label="Send" submit={mutate} isPending={isPending} problem={problems.rest} close={close}>
+      <Textarea
+        name="data"
+        label="Data"
+        description="Any JSON"
+        defaultValue="{}"
+        autosize
+        minRows={4}
+        maxRows={16}
+        required
+        error={problems.at('data')}
+        classNames={{ input: form.code }}
+        data-autofocus
+      />
+      <div className={form.pair}>
+        <TextInput name="type" label="Type" error={problems.at('type')} />
+        <TextInput name="key" label="Key" error={problems.at('key')} />
+        <TextInput
+          name="seconds"
+          label="Delay in seconds"
+          inputMode="decimal"
+          pattern="\d*\.?\d*"
+          error={problems.at('delayMs')}
         />
-        <div className={form.pair}>
-          <TextInput name="type" label="Type" error={problems.at('type')} />
-          <TextInput name="key" label="Key" error={problems.at('key')} />
-          <TextInput
-            name="seconds"
-            label="Delay in seconds"
-            inputMode="decimal"
-            pattern="\d*\.?\d*"
-            error={problems.at('delayMs')}
-          />
-        </div>
-        {problems.rest !== null && (
-          <p className={form.problem} role="alert">
-            {problems.rest}
-          </p>
-        )}
-        <Group justify="flex-end" gap="xs">
-          <Button variant="default" onClick={close}>
-            Cancel
-          </Button>
-          <Button type="submit" loading={isPending}>
-            Send
-          </Button>
-        </Group>
-      </Stack>
-    </form>
+      </div>
+    </DialogForm>
   )
 }

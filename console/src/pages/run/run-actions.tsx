@@ -1,9 +1,10 @@
-import { Autocomplete, Button, Group, Modal, Stack, Textarea } from '@mantine/core'
+import { Autocomplete, Button, Modal, Textarea } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { MillraceError } from 'millrace/errors'
-import { useState, type FormEvent, type ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import { client, type Run, type RunStep } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
+import { DialogForm } from '../../parts/dialog-form.tsx'
 import { formValues } from '../../parts/form-values.ts'
 import form from '../../parts/form.module.css'
 import { say } from '../../parts/toast.ts'
@@ -78,43 +79,27 @@ function SignalForm({ run, awaited, close }: { run: Run; awaited: string[]; clos
     },
   })
   const problems = useProblems(error, ['name', 'value'])
-  const submit = (event: FormEvent<HTMLFormElement>): void => {
-    event.preventDefault()
-    mutate(new FormData(event.currentTarget))
-  }
   return (
-    <form onSubmit={submit}>
-      <Stack gap="md">
-        <Autocomplete
-          name="name"
-          label="Name"
-          description="The signal is kept until the run waits for it"
-          data={awaited}
-          defaultValue={awaited[0]}
-          error={problems.at('name')}
-          required
-        />
-        <Textarea
-          name="value"
-          label="Value"
-          description="JSON; empty means null"
-          rows={4}
-          classNames={{ input: form.code }}
-          spellCheck={false}
-          error={problems.at('value')}
-          data-autofocus
-        />
-        {problems.rest !== null && (
-          <p className={form.problem} role="alert">
-            {problems.rest}
-          </p>
-        )}
-        <Group justify="flex-end">
-          <Button type="submit" loading={isPending}>
-            Send
-          </Button>
-        </Group>
-      </Stack>
-    </form>
+    <DialogForm label="Send" submit={mutate} isPending={isPending} problem={problems.rest}>
+      <Autocomplete
+        name="name"
+        label="Name"
+        description="The signal is kept until the run waits for it"
+        data={awaited}
+        defaultValue={awaited[0]}
+        error={problems.at('name')}
+        required
+      />
+      <Textarea
+        name="value"
+        label="Value"
+        description="JSON; empty means null"
+        rows={4}
+        classNames={{ input: form.code }}
+        spellCheck={false}
+        error={problems.at('value')}
+        data-autofocus
+      />
+    </DialogForm>
   )
 }

@@ -1,8 +1,9 @@
-import { Button, Modal, SegmentedControl, Stack, Textarea, TextInput } from '@mantine/core'
+import { Modal, SegmentedControl, Textarea, TextInput } from '@mantine/core'
 import { useMutation, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { client, type Schedule } from '../../api.ts'
 import { fullTime, localTimeZone } from '../../parts/format.ts'
+import { DialogForm } from '../../parts/dialog-form.tsx'
 import form from '../../parts/form.module.css'
 import { useProblems } from '../../parts/use-problems.ts'
 import { Answer } from '../../parts/states.tsx'
@@ -64,114 +65,102 @@ function Fields({ of, close }: { of?: Schedule; close: () => void }) {
     'data',
   ])
   return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault()
-        mutate(new FormData(event.currentTarget))
-      }}
+    <DialogForm
+      label="Save"
+      submit={mutate}
+      isPending={isPending}
+      problem={problems.rest}
+      close={close}
+      disabled={!may('manage', 'publish')}
+      isLong
     >
-      <Stack gap="md">
-        {of === undefined && (
-          <TextInput
-            name="name"
-            label="Name"
-            placeholder="nightly-report"
-            required
-            error={problems.at('name') ?? problems.at('schedule')}
-            data-autofocus
-          />
-        )}
-        <SegmentedControl
-          value={by}
-          onChange={setBy}
-          aria-label="Repeat"
-          data={[
-            { value: 'cron', label: 'On a calendar (cron)' },
-            { value: 'every', label: 'At a fixed interval' },
-          ]}
+      {of === undefined && (
+        <TextInput
+          name="name"
+          label="Name"
+          placeholder="nightly-report"
+          required
+          error={problems.at('name') ?? problems.at('schedule')}
+          data-autofocus
         />
-        {by === 'cron' ? (
-          <div className={form.pair}>
-            <TextInput
-              name="cron"
-              label="Cron"
-              description="Minute, hour, day, month, weekday"
-              placeholder="0 7 * * 1-5"
-              defaultValue={of?.cron ?? ''}
-              required
-              error={problems.at('cron')}
-            />
-            <TextInput
-              name="timeZone"
-              label="Time zone"
-              description="Such as Europe/Berlin"
-              defaultValue={of?.timeZone ?? localTimeZone()}
-              error={problems.at('timeZone')}
-            />
-          </div>
-        ) : (
-          <TextInput
-            name="seconds"
-            label="Seconds"
-            inputMode="decimal"
-            pattern="\d*\.?\d*"
-            defaultValue={of?.everyMs == null ? 60 : of.everyMs / 1000}
-            required
-            error={problems.at('everyMs')}
-          />
-        )}
-        <SegmentedControl
-          value={kind}
-          onChange={setKind}
-          aria-label="Send to"
-          data={[
-            { value: 'queue', label: 'Message to a queue' },
-            { value: 'stream', label: 'Event to a stream' },
-          ]}
-        />
+      )}
+      <SegmentedControl
+        value={by}
+        onChange={setBy}
+        aria-label="Repeat"
+        data={[
+          { value: 'cron', label: 'On a calendar (cron)' },
+          { value: 'every', label: 'At a fixed interval' },
+        ]}
+      />
+      {by === 'cron' ? (
         <div className={form.pair}>
           <TextInput
-            name="target"
-            label={kind === 'queue' ? 'Queue' : 'Stream'}
-            defaultValue={of?.target.name}
+            name="cron"
+            label="Cron"
+            description="Minute, hour, day, month, weekday"
+            placeholder="0 7 * * 1-5"
+            defaultValue={of?.cron ?? ''}
             required
-            error={problems.at('target')}
+            error={problems.at('cron')}
           />
           <TextInput
-            name="type"
-            label="Type"
-            defaultValue={of?.type ?? ''}
-            required={kind === 'stream'}
-            error={problems.at('type')}
+            name="timeZone"
+            label="Time zone"
+            description="Such as Europe/Berlin"
+            defaultValue={of?.timeZone ?? localTimeZone()}
+            error={problems.at('timeZone')}
           />
-          <TextInput name="key" label="Key" defaultValue={of?.key ?? ''} />
         </div>
-        <Textarea
-          name="data"
-          label="Data"
-          description="Any JSON"
-          defaultValue={of === undefined ? '{}' : of.dataText}
-          autosize
-          minRows={3}
-          maxRows={12}
+      ) : (
+        <TextInput
+          name="seconds"
+          label="Seconds"
+          inputMode="decimal"
+          pattern="\d*\.?\d*"
+          defaultValue={of?.everyMs == null ? 60 : of.everyMs / 1000}
           required
-          error={problems.at('data')}
-          classNames={{ input: form.code }}
+          error={problems.at('everyMs')}
         />
-        {problems.rest !== null && (
-          <p className={form.problem} role="alert">
-            {problems.rest}
-          </p>
-        )}
-        <div className={form.end}>
-          <Button variant="default" onClick={close}>
-            Cancel
-          </Button>
-          <Button type="submit" loading={isPending} disabled={!may('manage', 'publish')}>
-            Save
-          </Button>
-        </div>
-      </Stack>
-    </form>
+      )}
+      <SegmentedControl
+        value={kind}
+        onChange={setKind}
+        aria-label="Send to"
+        data={[
+          { value: 'queue', label: 'Message to a queue' },
+          { value: 'stream', label: 'Event to a stream' },
+        ]}
+      />
+      <div className={form.pair}>
+        <TextInput
+          name="target"
+          label={kind === 'queue' ? 'Queue' : 'Stream'}
+          defaultValue={of?.target.name}
+          required
+          error={problems.at('target')}
+        />
+        <TextInput
+          name="type"
+          label="Type"
+          defaultValue={of?.type ?? ''}
+          required={kind === 'stream'}
+          error={problems.at('type')}
+        />
+        <TextInput name="key" label="Key" defaultValue={of?.key ?? ''} />
+      </div>
+      <Textarea
+        name="data"
+        label="Data"
+        description="Any JSON"
+        defaultValue={of === undefined ? '{}' : of.dataText}
+        autosize
+        minRows={3}
+        maxRows={12}
+        required
+        error={problems.at('data')}
+        classNames={{ input: form.code }}
+      />
+    </DialogForm>
   )
 }

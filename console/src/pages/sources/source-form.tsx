@@ -1,8 +1,9 @@
-import { Button, Modal, Select, Stack, TextInput, type TextInputProps } from '@mantine/core'
+import { Modal, Select, TextInput, type TextInputProps } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { invalidInput } from 'millrace/errors'
 import { useState, type ReactNode } from 'react'
 import { client, hasCode } from '../../api.ts'
+import { DialogForm } from '../../parts/dialog-form.tsx'
 import { formValues } from '../../parts/form-values.ts'
 import form from '../../parts/form.module.css'
 import { useProblems } from '../../parts/use-problems.ts'
@@ -52,64 +53,51 @@ function Fields({ of, close }: { of: Source | null; close: () => void }): ReactN
     />
   )
   return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault()
-        mutate(new FormData(event.currentTarget))
-      }}
+    <DialogForm
+      label="Save"
+      submit={mutate}
+      isPending={isPending}
+      problem={problems.rest}
+      close={close}
+      isLong
     >
-      <Stack gap="md">
-        {of === null && field('source', 'Name', { description: 'The end of its address', required: true })}
-        <Select
-          name="provider"
-          label="Provider"
-          data={choices}
-          value={provider}
-          onChange={setProvider}
-          allowDeselect={false}
-        />
-        {field('secret', provider === 'discord' ? 'Public key' : 'Secret', {
-          description: 'As the provider shows it',
+      {of === null && field('source', 'Name', { description: 'The end of its address', required: true })}
+      <Select
+        name="provider"
+        label="Provider"
+        data={choices}
+        value={provider}
+        onChange={setProvider}
+        allowDeselect={false}
+      />
+      {field('secret', provider === 'discord' ? 'Public key' : 'Secret', {
+        description: 'As the provider shows it',
+        required: true,
+      })}
+      {of !== null &&
+        field('previous', 'Previous secret', { description: 'Also accepted, during a rotation' })}
+      {provider === 'meta' &&
+        field('verifyToken', 'Verify token', {
+          description: 'Choose one, and enter it at Meta, too',
           required: true,
         })}
-        {of !== null &&
-          field('previous', 'Previous secret', { description: 'Also accepted, during a rotation' })}
-        {provider === 'meta' &&
-          field('verifyToken', 'Verify token', {
-            description: 'Choose one, and enter it at Meta, too',
-            required: true,
-          })}
-        {provider === 'hmac' &&
-          field('hmac', 'How it signs', {
-            defaultValue: JSON.stringify(
-              of?.hmac ?? { header: 'x-signature', algorithm: 'sha256', encoding: 'hex' },
-            ),
-            classNames: { input: form.code },
-          })}
-        {(provider === 'standard-webhooks' || of?.endpointId) &&
-          field('endpointId', 'Endpoint id', {
-            description: 'Only for v2a signatures',
-            defaultValue: of?.endpointId ?? '',
-          })}
-        <div className={form.pair}>
-          {field('stream', 'Stream', { placeholder: "The source's name", defaultValue: of?.stream })}
-          {field('tenant', 'Tenant', { placeholder: 'None', defaultValue: of?.tenant ?? '' })}
-        </div>
-        {problems.rest !== null && (
-          <p className={form.problem} role="alert">
-            {problems.rest}
-          </p>
-        )}
-        <div className={form.end}>
-          <Button variant="default" onClick={close}>
-            Cancel
-          </Button>
-          <Button type="submit" loading={isPending}>
-            Save
-          </Button>
-        </div>
-      </Stack>
-    </form>
+      {provider === 'hmac' &&
+        field('hmac', 'How it signs', {
+          defaultValue: JSON.stringify(
+            of?.hmac ?? { header: 'x-signature', algorithm: 'sha256', encoding: 'hex' },
+          ),
+          classNames: { input: form.code },
+        })}
+      {(provider === 'standard-webhooks' || of?.endpointId) &&
+        field('endpointId', 'Endpoint id', {
+          description: 'Only for v2a signatures',
+          defaultValue: of?.endpointId ?? '',
+        })}
+      <div className={form.pair}>
+        {field('stream', 'Stream', { placeholder: "The source's name", defaultValue: of?.stream })}
+        {field('tenant', 'Tenant', { placeholder: 'None', defaultValue: of?.tenant ?? '' })}
+      </div>
+    </DialogForm>
   )
 }
 

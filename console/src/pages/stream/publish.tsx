@@ -1,9 +1,10 @@
-import { Button, Group, Modal, Stack, Textarea, TextInput } from '@mantine/core'
+import { Button, Modal, Textarea, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { useNavigate } from '@tanstack/react-router'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { useState } from 'react'
 import { client } from '../../api.ts'
+import { DialogForm } from '../../parts/dialog-form.tsx'
 import form from '../../parts/form.module.css'
 import { count } from '../../parts/format.ts'
 import { say } from '../../parts/toast.ts'
@@ -52,73 +53,53 @@ function PublishForm({ stream, tenant, close }: Place & { close: () => void }) {
   })
   const problems = useProblems(error, ['stream', 'type', 'key', 'tenant', 'data'])
   return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault()
-        mutate(new FormData(event.currentTarget))
-      }}
-    >
-      <Stack gap="md">
-        {stream === undefined && (
-          <TextInput
-            name="stream"
-            label="Stream"
-            description="Created with its first event"
-            required
-            error={problems.at('stream')}
-            data-autofocus
-          />
-        )}
+    <DialogForm label="Publish" submit={mutate} isPending={isPending} problem={problems.rest} close={close}>
+      {stream === undefined && (
         <TextInput
-          name="type"
-          label="Type"
-          placeholder="order.created"
+          name="stream"
+          label="Stream"
+          description="Created with its first event"
           required
-          error={problems.at('type')}
+          error={problems.at('stream')}
           data-autofocus
         />
-        <div className={form.pair}>
-          <TextInput
-            name="key"
-            label="Key"
-            description="Events with the same key arrive in order"
-            placeholder="order-1"
-            error={problems.at('key')}
-          />
-          <TextInput
-            name="tenant"
-            label="Tenant"
-            description="The customer it belongs to"
-            defaultValue={tenant ?? ''}
-            error={problems.at('tenant')}
-          />
-        </div>
-        <Textarea
-          name="data"
-          label="Data"
-          description="Any JSON, kept byte for byte"
-          defaultValue={'{\n  "total": 42\n}'}
-          autosize
-          minRows={5}
-          maxRows={16}
-          required
-          error={problems.at('data')}
-          styles={{ input: { fontFamily: 'var(--mono)', fontSize: 12.5 } }}
+      )}
+      <TextInput
+        name="type"
+        label="Type"
+        placeholder="order.created"
+        required
+        error={problems.at('type')}
+        data-autofocus
+      />
+      <div className={form.pair}>
+        <TextInput
+          name="key"
+          label="Key"
+          description="Events with the same key arrive in order"
+          placeholder="order-1"
+          error={problems.at('key')}
         />
-        {problems.rest !== null && (
-          <p className={form.problem} role="alert">
-            {problems.rest}
-          </p>
-        )}
-        <Group justify="flex-end" gap="xs">
-          <Button variant="default" onClick={close}>
-            Cancel
-          </Button>
-          <Button type="submit" loading={isPending}>
-            Publish
-          </Button>
-        </Group>
-      </Stack>
-    </form>
+        <TextInput
+          name="tenant"
+          label="Tenant"
+          description="The customer it belongs to"
+          defaultValue={tenant ?? ''}
+          error={problems.at('tenant')}
+        />
+      </div>
+      <Textarea
+        name="data"
+        label="Data"
+        description="Any JSON, kept byte for byte"
+        defaultValue={'{\n  "total": 42\n}'}
+        autosize
+        minRows={5}
+        maxRows={16}
+        required
+        error={problems.at('data')}
+        styles={{ input: { fontFamily: 'var(--mono)', fontSize: 12.5 } }}
+      />
+    </DialogForm>
   )
 }

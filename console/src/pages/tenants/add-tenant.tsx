@@ -1,9 +1,9 @@
-import { Button, Group, Modal, Stack, TextInput } from '@mantine/core'
+import { Button, Modal, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { useState } from 'react'
 import { client } from '../../api.ts'
-import form from '../../parts/form.module.css'
+import { DialogForm } from '../../parts/dialog-form.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
@@ -30,35 +30,18 @@ export function AddTenant() {
         Add tenant
       </Button>
       <Modal opened={open} onClose={() => setOpen(false)} title="Add a tenant">
-        <form
-          onSubmit={(event) => {
-            event.preventDefault()
-            mutate(new FormData(event.currentTarget))
-          }}
-        >
-          <Stack gap="md">
-            <TextInput
-              name="tenant"
-              label="Tenant id"
-              description="Your own id for this customer, as in its events and webhooks"
-              placeholder="acme"
-              required
-              error={problems.at('tenant')}
-              data-autofocus
-            />
-            <TextInput name="description" label="Description" error={problems.at('description')} />
-            {problems.rest !== null && (
-              <p className={form.problem} role="alert">
-                {problems.rest}
-              </p>
-            )}
-            <Group justify="flex-end">
-              <Button type="submit" loading={isPending}>
-                Add
-              </Button>
-            </Group>
-          </Stack>
-        </form>
+        <DialogForm label="Add" submit={mutate} isPending={isPending} problem={problems.rest}>
+          <TextInput
+            name="tenant"
+            label="Tenant id"
+            description="Your own id for this customer, as in its events and webhooks"
+            placeholder="acme"
+            required
+            error={problems.at('tenant')}
+            data-autofocus
+          />
+          <TextInput name="description" label="Description" error={problems.at('description')} />
+        </DialogForm>
       </Modal>
     </>
   )

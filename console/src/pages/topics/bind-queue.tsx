@@ -1,9 +1,9 @@
-import { Button, Group, Modal, Stack, TextInput } from '@mantine/core'
+import { Button, Modal, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { useState } from 'react'
 import { client } from '../../api.ts'
-import form from '../../parts/form.module.css'
+import { DialogForm } from '../../parts/dialog-form.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
@@ -34,40 +34,17 @@ export function BindQueue() {
         Bind a queue
       </Button>
       <Modal opened={open} onClose={() => setOpen(false)} title="Bind a queue to a topic">
-        <form
-          onSubmit={(event) => {
-            event.preventDefault()
-            mutate(new FormData(event.currentTarget))
-          }}
-        >
-          <Stack gap="md">
-            <TextInput
-              name="topic"
-              label="Topic"
-              placeholder="order.created"
-              required
-              error={problems.at('topic')}
-              data-autofocus
-            />
-            <TextInput
-              name="queue"
-              label="Queue"
-              placeholder="emails"
-              required
-              error={problems.at('queue')}
-            />
-            {problems.rest !== null && (
-              <p className={form.problem} role="alert">
-                {problems.rest}
-              </p>
-            )}
-            <Group justify="flex-end">
-              <Button type="submit" loading={isPending}>
-                Bind
-              </Button>
-            </Group>
-          </Stack>
-        </form>
+        <DialogForm label="Bind" submit={mutate} isPending={isPending} problem={problems.rest}>
+          <TextInput
+            name="topic"
+            label="Topic"
+            placeholder="order.created"
+            required
+            error={problems.at('topic')}
+            data-autofocus
+          />
+          <TextInput name="queue" label="Queue" placeholder="emails" required error={problems.at('queue')} />
+        </DialogForm>
       </Modal>
     </>
   )
