@@ -61,6 +61,11 @@ describe('the check of a value against its schema', () => {
     [{ oneOf: [{ type: 'number' }, { type: 'integer' }] }, 1, ' matches more than one alternative'],
     [{ pattern: '^(?<year>[0-9]{4,})$' }, '2026', null],
     [{ format: 'date-time' }, '2026-02-29T12:00:00Z', ' must be a valid date-time'],
+    [
+      { format: 'date-time' },
+      '2026-02-28T12:00:00',
+      ' must be a valid date-time: add a time zone, such as Z or +01:00',
+    ],
     [{ format: 'date-time' }, '2028-02-29T12:00:00.5+01:00', null],
     [{ format: 'email' }, 'a@b.example', null],
     [{ format: 'email' }, 'a b@c', ' must be a valid email'],

@@ -36,6 +36,12 @@ export function formatCheck(name: string, pattern: unknown): FormatCheck | undef
   return Object.hasOwn(formats, name) ? (isExact ? withPattern : formats)[name] : undefined
 }
 
+/** What is wrong with a text that fails the check of its format. */
+export function formatProblem(name: string, text: string): string {
+  const lacksZone = name.endsWith('time') && formats[name]!(`${text}Z`)
+  return `must be a valid ${name}${lacksZone ? ': add a time zone, such as Z or +01:00' : ''}`
+}
+
 function isAddress(text: string): boolean {
   return /^[^\s@"(),:;<>[\\\]]+@[^\s@]+$/.test(text)
 }

@@ -2,7 +2,7 @@ import { invalidInput } from '../../errors/millrace-error.ts'
 import { canonicalJson } from '../canonical-json.ts'
 import { isObject } from '../is-object.ts'
 import { all, below, mistake, type Check, type Seen } from './check.ts'
-import { formatCheck } from './formats.ts'
+import { formatCheck, formatProblem } from './formats.ts'
 import { createPattern, type Pattern } from './pattern.ts'
 
 /** What is needed to turn a keyword into a check. */
@@ -205,7 +205,7 @@ export const keywords: Record<string, Keyword> = {
     assertForm(given, isText, place, 'a text')
     const matches = formatCheck(given, place.schema.pattern)
     return (value) =>
-      !isText(value) || matches?.(value) !== false ? null : mistake(`must be a valid ${given}`)
+      !isText(value) || matches?.(value) !== false ? null : mistake(formatProblem(given, value))
   },
   minItems: sizeLimit(itemsOf, false, 'items'),
   maxItems: sizeLimit(itemsOf, true, 'items'),
