@@ -48,7 +48,7 @@ export interface HmacSettings {
   timestampHeader?: string
   /** Or what comes before the timestamp in the signature's header, such as `t=`. */
   timestampPrefix?: string
-  /** The header with the event's id. Without an id, events with the same body count as repeats. */
+  /** The header with the event's id. Without an id, events with the same type and body count as repeats. */
   idHeader?: string
   /** Or the path of the id in the body, such as `meta.id`. */
   idField?: string

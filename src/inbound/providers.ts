@@ -112,7 +112,11 @@ export function providerOf({ provider, hmac }: Signing): Provider {
 function configured(scheme: HmacSettings): Provider {
   return {
     scheme,
-    id: ({ header, field }) => header(scheme.idHeader) ?? field(scheme.idField),
+    id({ header, field, dataText }) {
+      const type = header(scheme.typeHeader)
+      // events of different types can have the same body; an id with a line break is stored as its hash
+      return header(scheme.idHeader) ?? field(scheme.idField) ?? (type && `${type}\n${dataText}`)
+    },
     type: ({ header, field }) => header(scheme.typeHeader) ?? field(scheme.typeField),
   }
 }

@@ -45,6 +45,15 @@ it.each(providerNames)(
   },
 )
 
+it('I2: without ids, the same body with another type in a header is another event', async () => {
+  const { name, input, events } = await site.add('hmac', { hmac: { header: 'x-sign', typeHeader: 'x-type' } })
+  const body = '{"order":5}'
+  const signature = createHmac('sha256', input.secret).update(body).digest('hex')
+  for (const type of ['paid', 'shipped', 'paid'])
+    await site.post(name, { method: 'POST', body, headers: { 'x-sign': signature, 'x-type': type } })
+  expect(await events()).toMatchObject([{ type: 'paid' }, { type: 'shipped' }])
+})
+
 it.each([
   ['meta', 'x-hub-signature-256', 'sha256=', 'sha256'],
   ['vercel', 'x-vercel-signature', '', 'sha1'],
