@@ -13,6 +13,7 @@ import { callable } from '../steps/step.ts'
 import { checkWritten, describeMistake } from './check-data.ts'
 import type { DeclaredJob } from './declared.ts'
 import type { Job, JobOptions, RunOptions } from './job-types.ts'
+import { assertNoTx } from './misplaced-tx.ts'
 import { createRuns } from './runs.ts'
 import type { Runtime } from './runtime.ts'
 
@@ -81,6 +82,7 @@ function createJob(runtime: Runtime, job: DeclaredJob): Job {
     name,
     sendMany,
     async send(data, options = {}) {
+      assertNoTx(data, 'data', 'send(')
       // a transaction in the place of the options gets its own error
       runtime.storeFor(options)
       const { tx, traceparent, ...run } = options

@@ -7,6 +7,7 @@ import { cancelRun, retryRun, signalRun } from '../steps/control-runs.ts'
 import { getRun } from '../steps/get-run.ts'
 import { savedText } from '../steps/limits.ts'
 import type { Saved } from '../steps/step.ts'
+import { assertNoTx } from './misplaced-tx.ts'
 import { runToken } from './run-token.ts'
 import type { Runtime } from './runtime.ts'
 
@@ -52,11 +53,10 @@ export function createRuns<Result>(runtime: Runtime, job: string): Runs<Result> 
     get: async (run, options) =>
       (await getRun(runtime.open().db, job, run, options)) as Run<Saved<Result>> | undefined,
     signal: (run, name, value, options) =>
-      change(
-        options,
-        async (db) =>
-          (await signalRun(db, job, run, name, savedText(value, 'value'), options)) === 'accepted',
-      ),
+      change(options, async (db) => {
+        assertNoTx(value, 'value', 'signal(run, name, ')
+        return (await signalRun(db, job, run, name, savedText(value, 'value'), options)) === 'accepted'
+      }),
     token: (run, options) => runToken(runtime, job, run, options),
     cancel: (run, options) => change(options, (db) => cancelRun(db, job, run, options)),
     retry: (run, options) => change(options, (db) => retryRun(db, job, run, options)),

@@ -46,7 +46,9 @@ export class Runtime {
   #connections = new WeakMap<Environment, Connections>()
   #standIn: { connections: Connections; running: Running } | undefined
   #running: Running | undefined
-  /** The declarations have changed since the process was started. */
+  /** The revision of the declarations that the workers run. */
+  #runningRevision = 0
+  /** The declarations have changed since the last try to start. */
   #isOutdated = false
   #hasWritten = false
   /** In a process without workers: stores the declarations after a write. */
@@ -257,7 +259,9 @@ export class Runtime {
   }
 
   async #start(): Promise<void> {
-    if (this.#standIn !== undefined || (this.#running !== undefined && !this.#isOutdated)) return
+    const { revision } = this.declared
+    if (this.#standIn !== undefined || (this.#running !== undefined && this.#runningRevision === revision))
+      return
     const { process } = this.#platform
     if (process === undefined)
       throw new MillraceError(
@@ -272,6 +276,7 @@ export class Runtime {
     const address = this.options.db === undefined ? settings.databaseUrl : null
     await replaceStarted(setup.db, { address, name: this.options.name }, async () => {
       const running = (this.#running = await process.start(setup))
+      this.#runningRevision = revision
       return async () => (this.#running === running ? this.#stop() : undefined)
     })
   }

@@ -1,10 +1,14 @@
 import type { ClaimedMessage } from '../queues/message.ts'
+import { failureHeaders, stepsHeader } from '../queues/run-headers.ts'
 import type { StoredEvent } from '../streams/event.ts'
 
 /** The event that has started a run. Its data is that of the message. */
 export interface JobEvent extends Omit<StoredEvent, 'dataText' | 'publishedUs'> {
   stream: string
 }
+
+/** The run has got these later. Passed on with the event's, they would steer another run. */
+const addedHeaders = [stepsHeader, ...Object.values(failureHeaders)]
 
 /** Reads what drizzle/functions/route_to_job.sql has put into a message; undefined: no event has started it. */
 export function eventOf({ type, key, headers }: ClaimedMessage): JobEvent | undefined {
@@ -16,6 +20,7 @@ export function eventOf({ type, key, headers }: ClaimedMessage): JobEvent | unde
     'millrace-tenant': tenant = null,
     ...own
   } = headers
+  for (const name of addedHeaders) delete own[name]
   return {
     ...{ stream, offset: Number(offset), type, key, tenant, publishedAt: new Date(publishedAt) },
     headers: Object.keys(own).length === 0 ? null : own,

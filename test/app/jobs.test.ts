@@ -1,9 +1,10 @@
 import pg from 'pg'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { defineApp, giveUp } from '../../src/app/node-app.ts'
+import { defineApp, giveUp, type JobRun } from '../../src/app/node-app.ts'
 import { runtimeOf } from '../../src/app/runtime.ts'
 import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
+import { silentLog } from '../../src/ports/system-ports.ts'
 import { createGate } from '../support/receiver.ts'
 import { call, useApps } from './support/apps.ts'
 
@@ -48,6 +49,40 @@ describe('a started app', () => {
       .poll(() => onFailure.mock.calls)
       .toMatchObject([[{ data: 2, tenant: 'acme', event, error: expect.stringContaining('got 4') }]])
     await expect.poll(() => reports).toEqual(['all'])
+  })
+
+  it("R1: shows an event's own headers after a wait and in the failure hook, so that they can be passed on", async () => {
+    const app = apps.create()
+    const notes = app.stream('notes')
+    const seen: unknown[] = []
+    const alert = app.job('alert', {}, () => seen.push('alerted'))
+    const onFailure = ({ event }: JobRun) => alert.send(null, { headers: event!.headers! })
+    app.job('noted', { on: notes.on(), onFailure }, async ({ event, step }) => {
+      await step.sleep('pause', 0)
+      seen.push(event.headers)
+      throw giveUp('no use')
+    })
+    await app.start()
+    await notes.publish({ type: 'made', data: 1, headers: { request: 'r1' } })
+    await expect.poll(() => seen).toEqual([{ request: 'r1' }, 'alerted'])
+  })
+
+  it('starts a later job with the next start, if its declaration could not be stored at first', async () => {
+    const error = vi.fn<() => void>()
+    const app = apps.create({ log: { ...silentLog, error } })
+    await app.store.schedules.put('late', {
+      target: { kind: 'queue', name: 'other' },
+      cron: '@yearly',
+      data: 1,
+    })
+    await app.start()
+    const job = app.job('late', { cron: '@yearly' }, () => 'done')
+    await expect.poll(() => error).toHaveBeenCalled()
+    await expect(app.start()).rejects.toThrow('has another target')
+    await app.store.schedules.delete('late')
+    await app.start()
+    const { id } = await job.send()
+    await expect.poll(() => job.get(id)).toMatchObject({ result: 'done' })
   })
 
   it('lets a running job finish, and publish, while it closes', async () => {
@@ -133,6 +168,14 @@ it("gives a run its job's options, unless it has its own", async () => {
   ])
   await expect(job.sendMany([1] as never)).rejects.toThrow('[{ data }]')
   await expect(job.send(1, { delay: 1 } as never)).rejects.toThrow('delay is not a known field')
+})
+
+it('Q3: refuses { tx } in the place of optional data, which would be sent outside of the transaction', async () => {
+  const job = apps.create().job('misplaced', {}, () => {})
+  const tx = { query: async () => [] }
+  await expect(job.send({ tx })).rejects.toThrow('send(undefined, { tx })')
+  const { id } = await job.send({ tx: { query: 'plain data' } })
+  await expect(job.signal(id, 'go', { tx })).rejects.toThrow('signal(run, name, undefined, { tx })')
 })
 
 it.each([
