@@ -1,5 +1,5 @@
 -- The offset after which a new trigger starts: before the events since p_since, and before those of open transactions. A
--- stream from the last day that no other deployment has declared comes with this one. SQL may have published to it before
+-- stream from the last day that no other deployment has used comes with this one. SQL may have published to it before
 -- the app first ran, so it is read from its beginning.
 CREATE OR REPLACE FUNCTION "millrace"."trigger_start"(p_deployment_id integer, p_stream_id integer, p_since timestamptz)
 RETURNS bigint
@@ -12,7 +12,9 @@ BEGIN
     SELECT FROM "millrace"."streams" s
       WHERE s.id = p_stream_id AND s.created_at > p_since - interval '24 hours' AND NOT EXISTS (
         SELECT FROM "millrace"."deployments" d
-          WHERE d.id <> p_deployment_id AND d.declarations -> 'streams' @> jsonb_build_array(jsonb_build_object('name', s.name)))
+          WHERE d.id <> p_deployment_id AND jsonb_path_match(d.declarations,
+            '$.streams[*].name == $name || $.sources[*].stream == $name || $.jobs[*].on[*].stream == $name',
+            jsonb_build_object('name', s.name)))
   ) THEN
     RETURN 0;
   END IF;

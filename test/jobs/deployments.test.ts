@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { declaredJobs } from '../../src/cli/doctor/job-findings.ts'
 import { readStalls } from '../../src/health/stalls.ts'
+import { defineSource } from '../../src/inbound/definition.ts'
 import { checkJob, type JobDeclaration } from '../../src/jobs/declarations.ts'
 import { listDeployments } from '../../src/jobs/stored-deployments.ts'
 import { run } from '../cli/support/run.ts'
@@ -126,6 +127,21 @@ it('J3: a new job starts with the first event of its deployment, or with a strea
   await platform.publish([{ data: 2 }])
   await platform.advance(2_000)
   expect([runsOf('both', older, newer), runsOf('added', newer)]).toEqual([[1, 2], [2]])
+})
+
+it.each([
+  ['a source', {}, [defineSource('orders', { provider: 'stripe' })]],
+  ['a job under its old name', { on: onOrders }, []],
+])('J3: a new job does not get the past of a young stream that %s has used', async (_, old, sources) => {
+  const platform = await start()
+  await runEach(platform, codeOf({ old }, { name: 'shop', sources }))
+  await platform.publish([{ data: 1 }])
+  await platform.advance(hourMs)
+  const newer = codeOf({ renamed: { on: onOrders } }, { name: 'shop', sources })
+  await runEach(platform, newer)
+  await platform.publish([{ data: 2 }])
+  await platform.advance(2_000)
+  expect(runsOf('renamed', newer)).toEqual([2])
 })
 
 it.each([

@@ -151,6 +151,29 @@ describe('a watched table', () => {
     expect(await doctor(`"Odd's"`)).toMatch(/^ok/)
   })
 
+  it('publishes generated columns, also virtual ones (T1)', async () => {
+    const [{ kind }] = await run(
+      `select case when current_setting('server_version_num')::int < 180000 then 'stored' else 'virtual' end as kind`,
+    )
+    await run(`create table sums (id int primary key, net numeric, doc jsonb, day date,
+        gross numeric(9, 2) generated always as (net * 1.191) ${kind},
+        late boolean generated always as (day > '2026-01-31') ${kind},
+        org text generated always as (doc ->> 'org') ${kind});
+      set local datestyle = 'German';
+      select millrace.watch_table('sums', '{gross,late}', tenant_column => 'org')`)
+    await run(`insert into sums values (1, 1, '{"org":"acme"}', '2026-02-01'); update sums set net = 2`)
+    await run(`select millrace.backfill_rows('sums', 10)`)
+    expect(await doctor('sums')).toMatch(/^ok/)
+    await run('alter table sums rename net to price; delete from sums')
+    const row = { gross: '2.38', late: true }
+    expect((await read('sums')).map(({ tenant, data }) => [tenant, data])).toEqual([
+      ['acme', { new: { ...row, gross: '1.19' } }],
+      ['acme', { new: row, old: { gross: '1.19' } }],
+      ['acme', { new: row }],
+      ['acme', { old: row }],
+    ])
+  })
+
   it('sees writes to its partitions, also to later ones', async () => {
     await watch('parts', 'partition by list (id); create table part1 partition of parts for values in (1)')
     await run(

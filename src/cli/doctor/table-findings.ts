@@ -26,7 +26,7 @@ function findingsOf(watched: WatchedTable, schema: string): Finding[] {
   if (outdatedColumns.length > 0)
     add(
       'fail',
-      `columns were renamed, dropped or given another type: ${outdatedColumns.join(', ')}. ${again}`,
+      `columns were renamed, dropped or given another type or expression: ${outdatedColumns.join(', ')}. ${again}`,
     )
   if (outdatedColumns.includes(watched.tenantColumn ?? ''))
     add(
