@@ -88,6 +88,7 @@ const sidebar = [
       },
       { text: 'HTTP API', link: '/reference/http' },
       { text: 'HTTP endpoints', link: '/reference/endpoints' },
+      { text: 'Repeating a request', link: '/reference/repeats' },
       { text: 'SQL functions', link: '/reference/sql' },
       { text: 'Command line', link: '/reference/cli' },
       { text: 'What init does', link: '/reference/init' },

@@ -73,6 +73,10 @@ BEGIN
     WHERE k.stream_id = old.stream_id AND k.key = old.key;
   GET DIAGNOSTICS v_rows = ROW_COUNT;
   v_more := v_more OR v_rows >= p_rows;
+  DELETE FROM "millrace"."receipts" r WHERE r.id = ANY (ARRAY(
+    SELECT o.id FROM "millrace"."receipts" o WHERE o.tenant = p_tenant AND (o.moves OR v_erases_runs) LIMIT p_rows));
+  GET DIAGNOSTICS v_rows = ROW_COUNT;
+  v_more := v_more OR v_rows >= p_rows;
 
   -- Events that Millrace has published about the tenant's webhooks, and about deliveries of its events to other
   -- webhooks. They can only be found while the tenant's events exist.

@@ -23,6 +23,7 @@ BEGIN
     'successes', (
       SELECT coalesce(json_agg(s), '[]') FROM unnest(v_ids) AS i (id) CROSS JOIN LATERAL (
         SELECT * FROM "millrace"."successes" s WHERE s.webhook_id = i.id ORDER BY s.id DESC LIMIT 1000) s),
+    'receipts', (SELECT coalesce(json_agg(r), '[]') FROM "millrace"."receipts" r WHERE r.tenant = p_tenant AND r.moves),
     'offsets', (SELECT coalesce(json_agg(o), '[]') FROM "millrace"."offsets" o WHERE o.tenant = p_tenant)
   )::text;
 END

@@ -37,6 +37,8 @@ BEGIN
     SELECT * FROM json_populate_recordset(NULL::"millrace"."webhook_secrets", v_data -> 'secrets');
   INSERT INTO "millrace"."webhook_spans"
     SELECT * FROM json_populate_recordset(NULL::"millrace"."webhook_spans", v_data -> 'spans');
+  INSERT INTO "millrace"."receipts"
+    SELECT * FROM json_populate_recordset(NULL::"millrace"."receipts", v_data -> 'receipts') ON CONFLICT DO NOTHING;
   INSERT INTO "millrace"."deliveries"
     SELECT * FROM json_populate_recordset(NULL::"millrace"."deliveries", v_data -> 'deliveries');
   FOR v_row IN SELECT * FROM json_array_elements(v_data -> 'offsets') LOOP

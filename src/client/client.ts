@@ -30,6 +30,7 @@ import { createTopic, listTopics, type TopicClient } from './topics.ts'
 import type {
   AnyEvents,
   CallOptions,
+  CreateOptions,
   ClientOptions,
   Health,
   PageOptions,
@@ -81,13 +82,13 @@ export interface Client {
    *
    * @throws INVALID_INPUT, FORBIDDEN
    */
-  createToken(input: NewToken, options?: CallOptions): Promise<CreatedToken>
+  createToken(input: NewToken, options?: CreateOptions): Promise<CreatedToken>
   /**
    * Creates a link to the portal where a customer manages its own webhooks.
    *
    * @throws INVALID_INPUT, FORBIDDEN
    */
-  createPortalLink(input: NewPortalLink, options?: CallOptions): Promise<PortalLink>
+  createPortalLink(input: NewPortalLink, options?: CreateOptions): Promise<PortalLink>
   /** What needs attention. Takes the same time, no matter how much data there is. */
   overview(options?: CallOptions): Promise<Overview>
   /** Finds tenants by a part of their name or description, an event by its `webhook-id`, or a webhook or run by its id. */

@@ -20,7 +20,7 @@ export async function postEvents(
     path: `/v1/streams/${segment('stream', stream)}/events`,
     body: body.text,
     ...(body.contentType === undefined ? {} : { contentType: body.contentType }),
-    headers: idempotencyKey === undefined ? {} : { 'idempotency-key': headerSafe(idempotencyKey) },
+    idempotencyKey,
     signal,
   })
 }
@@ -37,11 +37,6 @@ export function toPublishedMany(answer: Answer): PublishedMany {
 
 function isReplay(answer: Answer): boolean {
   return answer.headers.get('idempotent-replayed') === 'true'
-}
-
-function headerSafe(key: string): string {
-  if (/^[\x20-\x7e]{1,256}$/.test(key)) return key
-  throw invalidInput('idempotencyKey', 'must be 1 to 256 printable ASCII characters')
 }
 
 /**

@@ -5,7 +5,7 @@ import { invalidInput } from '../errors/millrace-error.ts'
 import type { Answer } from './answer-error.ts'
 import { bodyOf, objectWithData } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
-import type { CallOptions } from './types.ts'
+import type { CallOptions, CreateOptions } from './types.ts'
 
 /** The options of a call about one run. */
 export interface RunOptions extends CallOptions {
@@ -25,14 +25,14 @@ export interface JobClient {
     run: RunAddress,
     name: string,
     value?: unknown,
-    options?: RunOptions,
+    options?: RunOptions & CreateOptions,
   ): Promise<Exclude<SignalOutcome, 'unknown'>>
   /** False: the run had already ended. */
   cancel(run: RunAddress, options?: RunOptions): Promise<boolean>
   /** Continues a failed run at the step that failed. False: it hasn't failed, or its dead letter was deleted. */
-  retry(run: RunAddress, options?: RunOptions): Promise<boolean>
+  retry(run: RunAddress, options?: RunOptions & CreateOptions): Promise<boolean>
   /** Creates a token for `followRun` in `millrace/live`. */
-  token(run: RunAddress, options?: RunOptions & NewRunToken): Promise<CreatedToken>
+  token(run: RunAddress, options?: RunOptions & NewRunToken & CreateOptions): Promise<CreatedToken>
 }
 
 export function createJob(send: Send, name: string): JobClient {
@@ -41,7 +41,7 @@ export function createJob(send: Send, name: string): JobClient {
   function call(
     run: RunAddress,
     rest: string,
-    { signal, ...query }: RunOptions = {},
+    { signal, idempotencyKey, ...query }: RunOptions & CreateOptions = {},
     body?: object,
   ): Promise<Answer> {
     if ('tenant' in query && !query.tenant)
@@ -51,6 +51,7 @@ export function createJob(send: Send, name: string): JobClient {
       path: `${path}/runs/${address}${rest}`,
       query,
       signal,
+      idempotencyKey,
       ...(body && { method: 'POST', body: bodyOf(body) }),
     })
   }

@@ -2,7 +2,7 @@ import type { ApiKey, CreatedKey, NewKey } from '../api/key.ts'
 import { assertTenantSpelling } from '../errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
-import type { CallOptions, PageOptions } from './types.ts'
+import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 
 export type { ApiKey, CreatedKey, NewKey, Scope } from '../api/key.ts'
 
@@ -13,7 +13,7 @@ export interface KeysClient {
    *
    * @throws INVALID_INPUT, FORBIDDEN for scopes that your own key doesn't have
    */
-  create(input: NewKey, options?: CallOptions): Promise<CreatedKey>
+  create(input: NewKey, options?: CreateOptions): Promise<CreatedKey>
   /** A page of keys by id, of all or of one tenant. */
   list(
     options?: PageOptions & { tenant?: string | undefined },
@@ -32,8 +32,10 @@ export function createKeys(send: Send): KeysClient {
   return {
     async create(input, options = {}) {
       assertTenantSpelling(input, options)
-      const { signal } = options
-      return jsonOf(await send({ method: 'POST', path: collection, body: bodyOf(input), signal }))
+      const { signal, idempotencyKey } = options
+      return jsonOf(
+        await send({ method: 'POST', path: collection, body: bodyOf(input), signal, idempotencyKey }),
+      )
     },
     async list(options = {}) {
       assertTenantSpelling(options)

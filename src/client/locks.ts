@@ -1,6 +1,6 @@
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
-import type { CallOptions, PageOptions } from './types.ts'
+import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 
 /** A lock that you hold. */
 export interface HeldLock {
@@ -29,7 +29,7 @@ export interface LockClient {
    *
    * @throws CONFLICT if somebody else holds it
    */
-  acquire(options: { ttlMs: number; waitMs?: number } & CallOptions): Promise<HeldLock>
+  acquire(options: { ttlMs: number; waitMs?: number } & CreateOptions): Promise<HeldLock>
   /**
    * Extends the lock to `ttlMs` from now on. Returns when it expires.
    *
@@ -46,9 +46,9 @@ export function createLock(send: Send, name: string): LockClient {
   const path = `/v1/locks/${segment('lock', name)}`
   return {
     name,
-    async acquire({ ttlMs, waitMs, signal }) {
+    async acquire({ ttlMs, waitMs, signal, idempotencyKey }) {
       const body = bodyOf({ ttlMs, waitMs })
-      return jsonOf(await send({ method: 'POST', path, body, signal, waitMs: waitMs ?? 0 }))
+      return jsonOf(await send({ method: 'POST', path, body, signal, idempotencyKey, waitMs: waitMs ?? 0 }))
     },
     async renew(token, { ttlMs, signal }) {
       const body = bodyOf({ token, ttlMs })

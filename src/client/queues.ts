@@ -4,7 +4,7 @@ import type { ConfiguredQueue, QueueChange, QueueCounts, QueueSettings } from '.
 import { bodyOf, bodyWithData, listWithData, objectWithData, type DataInput } from './data.ts'
 import { getFailure } from './overview.ts'
 import { jsonOf, segment, type Send } from './request.ts'
-import type { CallOptions, PageOptions } from './types.ts'
+import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 
 /** A message to send. Units and defaults are the same as in the library. */
 export type NewMessage = DataInput & {
@@ -117,9 +117,9 @@ export interface ClaimOptions {
 export interface QueueClient {
   readonly name: string
   /** @throws INVALID_INPUT, INVALID_NAME, INVALID_JSON, BODY_TOO_LARGE */
-  send(message: NewMessage, options?: CallOptions): Promise<SentMessage>
+  send(message: NewMessage, options?: CreateOptions): Promise<SentMessage>
   /** Sends 1 to 10,000 messages, all or none. */
-  sendMany(messages: readonly NewMessage[], options?: CallOptions): Promise<SentMessage[]>
+  sendMany(messages: readonly NewMessage[], options?: CreateOptions): Promise<SentMessage[]>
   /**
    * Claims messages, and waits up to `waitMs` (0 to 30,000, default 0) if there are none. `nextDueMs` is the time
    * until more may be due; null: unknown.
@@ -151,7 +151,7 @@ export interface QueueClient {
   /** Deletes a waiting message. @throws NOT_FOUND, CONFLICT while it is being processed */
   cancel(id: number, options?: CallOptions): Promise<void>
   /** Changes some settings: limits, a pause, or the target that messages are sent to. */
-  configure(change: QueueChange, options?: CallOptions): Promise<ConfiguredQueue>
+  configure(change: QueueChange, options?: CreateOptions): Promise<ConfiguredQueue>
   deadLetters(options?: PageOptions<number>): Promise<{ dead: DeadLetter[]; next: number | null }>
   /** Sends dead letters again, and returns their ids. */
   redrive(options?: { ids?: readonly number[]; limit?: number } & CallOptions): Promise<number[]>
@@ -162,8 +162,14 @@ export interface QueueClient {
 /** @throws INVALID_NAME for names that can't be part of a URL */
 export function createQueue(send: Send, name: string): QueueClient {
   const path = `/v1/queues/${segment('queue', name)}`
-  const post = (to: string, body: string | undefined, { signal }: CallOptions = {}) =>
-    send({ method: 'POST', path: `${path}/${to}`, ...(body === undefined ? {} : { body }), signal })
+  const post = (to: string, body: string | undefined, { signal, idempotencyKey }: CreateOptions = {}) =>
+    send({
+      method: 'POST',
+      path: `${path}/${to}`,
+      ...(body === undefined ? {} : { body }),
+      signal,
+      idempotencyKey,
+    })
   const settle = async (to: string, items: readonly Held[], fields: string[], options?: CallOptions) => {
     // a claimed message can be passed as it is, but has more fields than the server accepts
     const chosen = ['id', 'lease', ...fields]
@@ -208,8 +214,8 @@ export function createQueue(send: Send, name: string): QueueClient {
     async cancel(id, { signal } = {}) {
       await send({ method: 'DELETE', path: `${path}/messages/${id}`, signal })
     },
-    configure: async (change, { signal } = {}) =>
-      jsonOf(await send({ method: 'PATCH', path, body: bodyOf(change), signal })),
+    configure: async (change, { signal, idempotencyKey } = {}) =>
+      jsonOf(await send({ method: 'PATCH', path, body: bodyOf(change), signal, idempotencyKey })),
     async deadLetters({ limit, cursor, signal } = {}) {
       const answer = await send({ path: `${path}/dead`, query: { limit, cursor }, signal })
       return {

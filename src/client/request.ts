@@ -13,7 +13,7 @@ export interface ApiRequest {
   body?: string
   /** Default `application/json`. */
   contentType?: string
-  headers?: Record<string, string>
+  idempotencyKey?: string | undefined
   signal?: AbortSignal | undefined
   /** How long the server was asked to wait. This is added to the timeout. */
   waitMs?: number
@@ -37,7 +37,7 @@ export function createSend(options: ClientOptions): Send {
   // called directly, the global fetch would lose its `this` on workerd ("Illegal invocation")
   const fetch = options.fetch ?? ((input, init) => globalThis.fetch(input, init))
   return async (request) => {
-    const { method = 'GET', body, headers } = request
+    const { method = 'GET', body, idempotencyKey } = request
     const timeoutMs = (options.timeoutMs ?? defaultTimeoutMs) + (request.waitMs ?? 0)
     const timeout = AbortSignal.timeout(timeoutMs)
     const init: RequestInit = {
@@ -45,7 +45,7 @@ export function createSend(options: ClientOptions): Send {
       headers: {
         ...authorization,
         ...(body === undefined ? {} : { 'content-type': request.contentType ?? 'application/json' }),
-        ...headers,
+        ...(idempotencyKey === undefined ? {} : { 'idempotency-key': headerSafe(idempotencyKey) }),
       },
       signal: request.signal === undefined ? timeout : AbortSignal.any([request.signal, timeout]),
       ...(body === undefined ? {} : { body }),
@@ -128,6 +128,11 @@ function bearer(key: string | null): Record<string, string> {
   if (key === null) return {}
   if (!/^[\x21-\x7e]+$/.test(key)) throw invalidInput('key', 'must be printable ASCII without spaces')
   return { authorization: `Bearer ${key}` }
+}
+
+function headerSafe(key: string): string {
+  if (/^[\x20-\x7e]{1,256}$/.test(key)) return key
+  throw invalidInput('idempotencyKey', 'must be 1 to 256 printable ASCII characters')
 }
 
 function queryText(query: ApiRequest['query'] = {}): string {

@@ -1,6 +1,6 @@
 import type { Answer } from './answer-error.ts'
 import { jsonOf, segment, type Send } from './request.ts'
-import type { CallOptions, PageOptions } from './types.ts'
+import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 import { bodyWithData, listWithData, objectWithData, type DataInput } from './data.ts'
 
 /** The settings of a schedule. Use either `cron` (with `timeZone`) or `everyMs`. */
@@ -58,7 +58,7 @@ export interface SchedulesClient {
    *
    * @throws NOT_FOUND
    */
-  runNow(name: string, options?: CallOptions): Promise<{ dueAt: string; number: number }>
+  runNow(name: string, options?: CreateOptions): Promise<{ dueAt: string; number: number }>
   /** @throws NOT_FOUND */
   delete(name: string, options?: CallOptions): Promise<void>
 }
@@ -68,8 +68,11 @@ const scheduleOf = objectWithData<Schedule & { dataText: string }>
 
 export function createSchedules(send: Send): SchedulesClient {
   const item = (name: string): string => `${collection}/${segment('schedule', name)}`
-  const act = (name: string, action: string, { signal }: CallOptions = {}): Promise<Answer> =>
-    send({ method: 'POST', path: `${item(name)}/${action}`, signal })
+  const act = (
+    name: string,
+    action: string,
+    { signal, idempotencyKey }: CreateOptions = {},
+  ): Promise<Answer> => send({ method: 'POST', path: `${item(name)}/${action}`, signal, idempotencyKey })
   return {
     async put(name, schedule, { signal } = {}) {
       return scheduleOf(await send({ method: 'PUT', path: item(name), body: bodyWithData(schedule), signal }))

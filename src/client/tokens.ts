@@ -2,24 +2,28 @@ import type { CreatedToken, NewPortalLink, NewToken, PortalLink } from '../api/t
 import { assertTenantSpelling } from '../errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, type Send } from './request.ts'
-import type { CallOptions } from './types.ts'
+import type { CreateOptions } from './types.ts'
 
 export type { CreatedToken, NewPortalLink, NewToken, PortalLink }
 
 export async function createToken(
   send: Send,
   input: NewToken,
-  options: CallOptions = {},
+  options: CreateOptions = {},
 ): Promise<CreatedToken> {
   assertTenantSpelling(input, options)
-  const { signal } = options
-  return jsonOf(await send({ method: 'POST', path: '/v1/tokens', body: bodyOf(input), signal }))
+  const { signal, idempotencyKey } = options
+  return jsonOf(
+    await send({ method: 'POST', path: '/v1/tokens', body: bodyOf(input), signal, idempotencyKey }),
+  )
 }
 
 export async function createPortalLink(
   send: Send,
   input: NewPortalLink,
-  { signal }: CallOptions = {},
+  { signal, idempotencyKey }: CreateOptions = {},
 ): Promise<PortalLink> {
-  return jsonOf(await send({ method: 'POST', path: '/v1/portal-links', body: bodyOf(input), signal }))
+  return jsonOf(
+    await send({ method: 'POST', path: '/v1/portal-links', body: bodyOf(input), signal, idempotencyKey }),
+  )
 }

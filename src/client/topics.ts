@@ -1,13 +1,13 @@
 import { bodyWithData } from './data.ts'
 import type { NewMessage } from './queues.ts'
 import { jsonOf, segment, type Send } from './request.ts'
-import type { CallOptions, PageOptions } from './types.ts'
+import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 
 /** A topic on the server. Its messages go to every queue that is bound to it. */
 export interface TopicClient {
   readonly name: string
   /** Sends messages to every bound queue, all or none. If no queue is bound, nothing is sent. */
-  publish(messages: readonly NewMessage[], options?: CallOptions): Promise<{ queues: number; sent: number }>
+  publish(messages: readonly NewMessage[], options?: CreateOptions): Promise<{ queues: number; sent: number }>
   /** Returns whether this call bound it. */
   bind(queue: string, options?: CallOptions): Promise<boolean>
   /** @throws NOT_FOUND if it isn't bound */
@@ -22,10 +22,10 @@ export function createTopic(send: Send, name: string): TopicClient {
   const binding = (queue: string): string => `${path}/queues/${segment('queue', queue)}`
   return {
     name,
-    async publish(messages, { signal } = {}) {
+    async publish(messages, { signal, idempotencyKey } = {}) {
       const texts = messages.map((message, index) => bodyWithData(message, `[${index}].`))
       const body = `[${texts.join(',')}]`
-      return jsonOf(await send({ method: 'POST', path: `${path}/messages`, body, signal }))
+      return jsonOf(await send({ method: 'POST', path: `${path}/messages`, body, signal, idempotencyKey }))
     },
     bind: async (queue, { signal } = {}) =>
       (await send({ method: 'PUT', path: binding(queue), signal })).status === 201,

@@ -29,6 +29,15 @@ export interface CallOptions {
   signal?: AbortSignal | undefined
 }
 
+/** Options of calls that create something. */
+export interface CreateOptions extends CallOptions {
+  /**
+   * A repeat within 24 hours creates nothing and returns the first result, with its secrets. Another call with the same
+   * key throws IDEMPOTENCY_CONFLICT. 1 to 256 printable ASCII characters.
+   */
+  idempotencyKey?: string | undefined
+}
+
 /** Which page of a list to return. */
 export interface PageOptions<Cursor = string> extends CallOptions {
   /** 1 to 500, default 100. */

@@ -13,7 +13,7 @@ import { bodyOf, withDataText } from './data.ts'
 import { typeList } from './events.ts'
 import { getFailure } from './overview.ts'
 import { jsonOf, segment, type Send } from './request.ts'
-import type { CallOptions, Webhook } from './types.ts'
+import type { CallOptions, CreateOptions, Webhook } from './types.ts'
 
 export type { DeliveredEvent, EventDelivery, RotatedSecret, TestOutcome, WebhookAttempt, WebhookDelivery }
 
@@ -67,7 +67,7 @@ export interface WebhookActions {
    */
   rotateSecret(
     id: string,
-    options?: CallOptions & { secret?: string | undefined; overlapMs?: number | undefined },
+    options?: CreateOptions & { secret?: string | undefined; overlapMs?: number | undefined },
   ): Promise<RotatedSecret>
   /**
    * Moves the webhook to an offset, or to the first event published at or after a time. Returns the offset.
@@ -127,12 +127,13 @@ export interface WebhookActions {
 const longestAttemptMs = 30_000
 
 export function createWebhookActions(send: Send, item: (id: string) => string): WebhookActions {
-  const post = async (id: string, action: string, options: CallOptions = {}, body: object = {}) =>
+  const post = async (id: string, action: string, options: CreateOptions = {}, body: object = {}) =>
     send({
       method: 'POST',
       path: `${item(id)}/${action}`,
       body: bodyOf(body),
       signal: options.signal,
+      idempotencyKey: options.idempotencyKey,
       ...(action === 'test' || action === 'challenge' ? { waitMs: longestAttemptMs } : {}),
     })
   return {
@@ -140,8 +141,8 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
     resume: async (id, options) => jsonOf(await post(id, 'resume', options)),
     test: async (id, options) => jsonOf(await post(id, 'test', options)),
     challenge: async (id, options) => jsonOf(await post(id, 'challenge', options)),
-    async rotateSecret(id, { signal, ...rotation } = {}) {
-      return jsonOf(await post(id, 'rotate-secret', { signal }, rotation))
+    async rotateSecret(id, { signal, idempotencyKey, ...rotation } = {}) {
+      return jsonOf(await post(id, 'rotate-secret', { signal, idempotencyKey }, rotation))
     },
     async seek(id, place, options) {
       const body = 'time' in place ? { time: place.time.toISOString() } : place

@@ -4,6 +4,7 @@ import { createWebhookActions, type WebhookActions } from './webhook-actions.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type {
   CallOptions,
+  CreateOptions,
   CreatedWebhook,
   Webhook,
   WebhookChange,
@@ -19,7 +20,7 @@ export interface WebhooksClient extends WebhookActions {
    *
    * @throws INVALID_INPUT, INVALID_NAME, TARGET_FORBIDDEN, OFFSET_AHEAD
    */
-  create(input: WebhookInput, options?: CallOptions): Promise<CreatedWebhook>
+  create(input: WebhookInput, options?: CreateOptions): Promise<CreatedWebhook>
   /** Lists them by id, one page at a time. */
   list(options?: WebhookListOptions): Promise<WebhookPage>
   /** @throws NOT_FOUND */
@@ -42,8 +43,10 @@ export function createWebhooks(send: Send): WebhooksClient {
     ...createWebhookActions(send, item),
     async create(input, options = {}) {
       assertTenantSpelling(input, options)
-      const { signal } = options
-      return jsonOf(await send({ method: 'POST', path: collection, body: bodyOf(input), signal }))
+      const { signal, idempotencyKey } = options
+      return jsonOf(
+        await send({ method: 'POST', path: collection, body: bodyOf(input), signal, idempotencyKey }),
+      )
     },
     async list(options = {}) {
       assertTenantSpelling(options)

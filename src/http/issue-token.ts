@@ -1,7 +1,9 @@
+import { sql } from 'drizzle-orm'
 import { runTokenBody, type RunReference } from '../api/job.ts'
 import { parseBody } from '../api/parse-body.ts'
 import type { CreatedToken, NewPortalLink, PortalLink, PortalSettings } from '../api/token.ts'
 import type { Db } from '../db/port.ts'
+import { requestOf, runOnce } from '../db/run-once.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
 import { parseUrl } from '../errors/parse-url.ts'
 import type { TokenClaims } from '../keys/api-key.ts'
@@ -9,6 +11,7 @@ import { tenantKeyOf } from '../keys/tenant-key.ts'
 import type { Clock } from '../ports/ports.ts'
 import { assertTenant } from '../schema/labels.ts'
 import { assertSharedName } from '../schema/names.ts'
+import { tenantOfRun } from '../steps/run-address.ts'
 import { createToken } from './token.ts'
 
 /** Who issues a token, and what that takes. */
@@ -21,7 +24,7 @@ export interface Issuer extends Pick<TokenClaims, 'issuer'> {
 /** What a token gives access to. */
 type Limits = Omit<TokenClaims, 'tenantKey' | 'issuer' | 'until'> & { tenant: string | null }
 
-/** Creates a token, which isn't stored. One statement with a tenant, otherwise none. */
+/** Creates a token, which is only stored for an idempotency key. One statement for that, and one for a tenant. */
 export async function issueToken(
   { db, rootKey, clock, issuer }: Issuer,
   { tenant, ...limits }: Limits,
@@ -32,7 +35,10 @@ export async function issueToken(
   const tenantKey = tenant === null ? null : await tenantKeyOf(db, tenant)
   const until = clock.date().getTime() + seconds * 1000
   const token = await createToken({ ...limits, tenantKey, issuer, until }, rootKey)
-  return { token, expiresAt: new Date(until).toISOString() }
+  const made = { token, expiresAt: new Date(until).toISOString() }
+  if (!requestOf(db)) return made
+  const owner = limits.run ? tenantOfRun(db, sql`${limits.run.id}::bigint`) : tenant
+  return (await runOnce(db, sql`select 1`, { made, tenant: owner })).made
 }
 
 /** A token that shows one run. No statement. @throws INVALID_INPUT */

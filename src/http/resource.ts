@@ -5,6 +5,7 @@ import { assertAccess } from './access.ts'
 import { notifyHost, type AppOptions } from './context.ts'
 import { problemResponse } from './problem.ts'
 import { assertKnown } from './query.ts'
+import { handleOnce, type RepeatOptions } from './repeats.ts'
 
 /** The context of a request, with the path parameters of its route. */
 export type RouteContext<Name> = Context<object, Name extends `${string} ${infer Path}` ? Path : string>
@@ -40,8 +41,12 @@ export type Handlers<Declared> = { [Name in keyof Declared]: Handler<Name, Resul
 
 type Host = Pick<AppOptions, 'ports' | 'onNewWork'>
 
-/** The host is required as soon as one route wakes something. */
-type HostOf<Declared> = Declared[keyof Declared] extends { wakes: 'nothing' } ? [host?: Host] : [host: Host]
+/** The host is required as soon as one route replays, or wakes something. */
+type HostOf<Declared> = [Extract<Declared[keyof Declared], { repeat: 'replays' }>] extends [never]
+  ? Declared[keyof Declared] extends { wakes: 'nothing' }
+    ? [host?: Host]
+    : [host: Host]
+  : [host: Host & RepeatOptions]
 
 /**
  * Serves declared routes. Checks the caller's access and the names of query parameters, calls the handler, and
@@ -63,7 +68,9 @@ export function resource<Declared extends Routes>(
       await assertAccess(c, route, path)
       const { searchParams } = new URL(c.req.url)
       if (isStrict) assertKnown(searchParams, parameters)
-      return respond(c, route, await handle(c, searchParams), host)
+      const run = async (): Promise<Response> => respond(c, route, await handle(c, searchParams), host)
+      const hasKey = route.repeat === 'replays' && c.req.header('idempotency-key') !== undefined
+      return hasKey ? handleOnce(c, route, host as Host & RepeatOptions, run) : run()
     })
     allowed.set(path, [...(allowed.get(path) ?? []), method === 'GET' ? 'GET, HEAD' : method])
   }

@@ -3,7 +3,8 @@ import { scopes, type CreatedKey, type NewKey } from '../api/key.ts'
 import { textArray } from '../db/array-literal.ts'
 import { isoText } from '../db/iso-text.ts'
 import { executorFor, type Db, type TxOption } from '../db/port.ts'
-import { qualified, runQuery } from '../db/run.ts'
+import { runOnce } from '../db/run-once.ts'
+import { qualified } from '../db/run.ts'
 import { sha256Hex } from '../db/sha256-hex.ts'
 import { invalidInput, MillraceError } from '../errors/millrace-error.ts'
 import { assertLabel, assertTenant } from '../schema/labels.ts'
@@ -30,14 +31,15 @@ export async function createKey(
   const on = executorFor(db, options)
   const held =
     tenant === null ? sql`` : sql`and ${qualified(on, 'hold_tenant')}(${tenant}::text, true) is not null`
-  const [row] = await runQuery<{ at: string }>(
+  const { row, made } = await runOnce<{ at: string }, { id: string; key: string }>(
     on,
     sql`insert into ${on.tables.apiKeys} (id, name, hash, scopes, stream_prefix, tenant)
       select ${id}::text, ${name}::text, ${await sha256Hex(key)}::text, ${textArray(granted)},
         ${streamPrefix}::text, ${tenant}::text
       where (${by}::text is null or exists (select from ${on.tables.apiKeys} k where k.hash = ${by}::text)) ${held}
       returning ${isoText(sql`created_at`)} as at`,
+    { made: { id, key }, tenant },
   )
   if (row === undefined) throw new MillraceError('UNAUTHORIZED', 'the API key is not valid')
-  return { id, name, scopes: granted, streamPrefix, tenant, createdAt: row.at, key }
+  return { id: made.id, name, scopes: granted, streamPrefix, tenant, createdAt: row.at, key: made.key }
 }

@@ -1,9 +1,9 @@
+import { runOnce } from '../db/run-once.ts'
 import { assertInteger } from '../errors/assert-integer.ts'
 import { sql, type SQL } from 'drizzle-orm'
 import { toDate, toNumber } from '../db/decode.ts'
 import { isoText } from '../db/iso-text.ts'
 import { executorFor, type Executor, type TxOption } from '../db/port.ts'
-import { runQuery } from '../db/run.ts'
 import { assertSharedName } from '../schema/names.ts'
 import { maxTtlMs, minTtlMs, type Lock } from './lock.ts'
 
@@ -45,10 +45,14 @@ export async function attemptLock(
   assertInteger(options.ttlMs, 'ttlMs', minTtlMs, maxTtlMs)
   const on = executorFor(db, options)
   const token = crypto.randomUUID()
-  const [row] = await runQuery<AttemptRow>(on, attemptStatement(on, name, token, options.ttlMs))
+  const { row, made } = await runOnce<AttemptRow, string>(
+    on,
+    attemptStatement(on, name, token, options.ttlMs),
+    { made: token, when: sql`r.fence is not null` },
+  )
   if (row === undefined) throw new Error('the attempt returned no row')
   if (row.fence === null) return { acquired: false, heldForMs: toNumber(row.held_for_ms) }
-  return { acquired: true, lock: { name, token, fence: toNumber(row.fence), until: toDate(row.until) } }
+  return { acquired: true, lock: { name, token: made, fence: toNumber(row.fence), until: toDate(row.until) } }
 }
 
 interface AttemptRow {

@@ -2,7 +2,8 @@ import { sql, type SQL } from 'drizzle-orm'
 import { parseBody } from '../api/parse-body.ts'
 import { queueChange, type ConfiguredQueue, type QueueChange } from '../api/queue.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../db/port.ts'
-import { qualified, runQuery } from '../db/run.ts'
+import { runOnce } from '../db/run-once.ts'
+import { qualified } from '../db/run.ts'
 import { assertSharedName } from '../schema/names.ts'
 import { signingSecret } from '../webhooks/registry/signing-secret.ts'
 import type { Sealer } from '../webhooks/sealing/seal.ts'
@@ -48,7 +49,7 @@ export async function configureQueue(
     (name) => sql`${sql.identifier(name)} = ${changeOf(name, target?.secret === undefined)}`,
   )
   const limitsKeys = limits.keyConcurrency !== undefined || limits.keyRateLimit !== undefined
-  const [row] = await runQuery<SettingsRow & { secret: string | null }>(
+  const { row, made: shown } = await runOnce<SettingsRow & { is_new: boolean | null }, typeof made>(
     on,
     sql`with changed as (
         insert into ${on.tables.queues} as q (${sql.join(
@@ -59,14 +60,15 @@ export async function configureQueue(
         on conflict (name) do update set ${sql.join([sql`name = excluded.name`, ...changes], sql`, `)}
         returning *
       ), ${countLeased(on)}${limitsKeys ? sql`, ${unblockAll(on)}` : sql``}
-      select ${settingsColumns}, q.target_secret as secret, ${qualified(on, 'wake_queue')}(q.id),
+      select ${settingsColumns}, q.target_secret = ${sealed}::text as is_new, ${qualified(on, 'wake_queue')}(q.id),
         pg_notify(${`${on.schema}.wake`}::text, 't')
       from changed q`,
+    { made },
   )
   if (row === undefined) throw new Error('the change returned no row')
   const settings = toSettings(row)
-  if (made === null || row.secret !== sealed) return settings
-  const { secret, publicKey } = made
+  if (shown === null || !row.is_new) return settings
+  const { secret, publicKey } = shown
   return { ...settings, secret, ...(publicKey === null ? {} : { publicKey }) }
 }
 

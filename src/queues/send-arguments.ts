@@ -4,6 +4,7 @@ import type { TxOption } from '../db/port.ts'
 import { jsonArray } from '../db/json-list.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
 import type { NewMessage } from './message.ts'
+import { tenantHeader } from './run-headers.ts'
 import { validateMessage, type ReadyMessage } from './validate-message.ts'
 
 /** One call uses one statement. Split anything larger. */
@@ -59,4 +60,10 @@ export function sendArguments(messages: readonly NewMessage[], traceparent?: str
     texts((message) => (message.dedupeMode === 'window' ? null : message.dedupeMode)),
   ]
   return sql.join(columns, sql`, `)
+}
+
+/** The tenant of all these messages; undefined: they have none, or several. */
+export function commonTenant(messages: readonly NewMessage[]): string | undefined {
+  const [tenant, ...others] = new Set(messages.map(({ headers }) => headers?.[tenantHeader]))
+  return others.length === 0 ? tenant : undefined
 }

@@ -1,12 +1,13 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { toNumber, toNumbers } from '../db/decode.ts'
 import { executorFor, type Db, type TxOption } from '../db/port.ts'
-import { qualified, runQuery } from '../db/run.ts'
+import { requestOf, runOnce } from '../db/run-once.ts'
+import { qualified } from '../db/run.ts'
 import { wakesAfterCommit } from '../db/wake-after-commit.ts'
 import { inWriteSpan } from '../ports/tracing.ts'
 import { assertSharedName } from '../schema/names.ts'
 import type { NewMessage } from './message.ts'
-import { sendArguments, type SendOptions } from './send-arguments.ts'
+import { commonTenant, sendArguments, type SendOptions } from './send-arguments.ts'
 
 /** The result of {@link sendMessages}. */
 export interface Sent {
@@ -39,24 +40,27 @@ export async function sendMessages(
 ): Promise<Sent> {
   assertSharedName('queue', queue)
   return inWriteSpan('send', queue, options.traceparent, (traceparent) =>
-    send(db, queue, sendArguments(messages, traceparent), options),
+    send(db, queue, sendArguments(messages, traceparent), options, requestOf(db) && commonTenant(messages)),
   )
 }
 
-async function send(db: Db, queue: string, args: SQL, options: TxOption): Promise<Sent> {
+async function send(db: Db, queue: string, args: SQL, options: TxOption, tenant?: string): Promise<Sent> {
   const on = executorFor(db, options)
   const wakes = wakesAfterCommit(options.tx)
   const wake =
     wakes === undefined
       ? sql`${qualified(on, 'wake_queue')}(s.o_queue_id)::text`
       : sql`${qualified(on, 'announce_wake')}('queue', ${queue}::text)::text`
+  // a procedure can't be part of the statement that stores a receipt
   const statement =
-    options.tx === undefined
+    options.tx === undefined && !requestOf(on)
       ? sql`call ${qualified(on, 'send')}(${queue}::text, ${args}, null, null, null)`
       : sql`select s.o_queue_id, s.o_ids, s.o_sent,
           case when s.o_ids <> '{}' then ${wake} end
         from ${qualified(on, 'send_messages')}(${queue}::text, ${args}) s`
-  const [row] = await runQuery<{ o_queue_id: number; o_ids: unknown; o_sent: unknown }>(on, statement)
+  const { row } = await runOnce<{ o_queue_id: number; o_ids: unknown; o_sent: unknown }>(on, statement, {
+    tenant,
+  })
   if (row === undefined) throw new Error('send returned no row')
   wakes?.queues.add(toNumber(row.o_queue_id))
   // null: all of them

@@ -1,12 +1,13 @@
 import { and, asc, eq, sql, type SQL } from 'drizzle-orm'
 import { toNumber, toNumbers } from '../db/decode.ts'
 import { executorFor, type Db, type TxOption } from '../db/port.ts'
+import { requestOf, runOnce } from '../db/run-once.ts'
 import { qualified, runQuery, translated } from '../db/run.ts'
 import { wakesAfterCommit } from '../db/wake-after-commit.ts'
 import { inWriteSpan } from '../ports/tracing.ts'
 import { assertReadableName, assertSharedName } from '../schema/names.ts'
 import type { NewMessage } from './message.ts'
-import { sendArguments, type SendOptions } from './send-arguments.ts'
+import { commonTenant, sendArguments, type SendOptions } from './send-arguments.ts'
 
 /** A queue that is bound to a topic. */
 export interface TopicBinding {
@@ -149,11 +150,23 @@ export async function publishToTopic(
 ): Promise<TopicPublished> {
   assertSharedName('topic', topic)
   return inWriteSpan('publish', topic, options.traceparent, (traceparent) =>
-    publish(db, topic, sendArguments(messages, traceparent), options),
+    publish(
+      db,
+      topic,
+      sendArguments(messages, traceparent),
+      options,
+      requestOf(db) && commonTenant(messages),
+    ),
   )
 }
 
-async function publish(db: Db, topic: string, args: SQL, options: TxOption): Promise<TopicPublished> {
+async function publish(
+  db: Db,
+  topic: string,
+  args: SQL,
+  options: TxOption,
+  tenant?: string,
+): Promise<TopicPublished> {
   const on = executorFor(db, options)
   const wakes = wakesAfterCommit(options.tx)
   const wake =
@@ -161,11 +174,11 @@ async function publish(db: Db, topic: string, args: SQL, options: TxOption): Pro
       ? sql`${qualified(on, 'wake_queues')}(s.o_queue_ids)`
       : sql`${qualified(on, 'announce_wake')}('topic', ${topic}::text)`
   const statement =
-    options.tx === undefined
+    options.tx === undefined && !requestOf(on)
       ? sql`call ${qualified(on, 'publish_to_topic')}(${topic}::text, ${args}, null, null)`
       : sql`select s.o_queue_ids, s.o_sent, ${wake}
         from ${qualified(on, 'send_to_topic')}(${topic}::text, ${args}) s`
-  const [row] = await runQuery<{ o_queue_ids: unknown; o_sent: unknown }>(on, statement)
+  const { row } = await runOnce<{ o_queue_ids: unknown; o_sent: unknown }>(on, statement, { tenant })
   if (row === undefined) throw new Error('publish returned no row')
   const queueIds = toNumbers(row.o_queue_ids)
   for (const id of queueIds) wakes?.queues.add(id)

@@ -3,7 +3,7 @@ import { toDate, toNumber, toNumbers } from '../db/decode.ts'
 import { assertNoBatch } from '../db/batch.ts'
 import { executorFor, type Db, type TxOption } from '../db/port.ts'
 import { isoText } from '../db/iso-text.ts'
-import { runQuery } from '../db/run.ts'
+import { runOnce } from '../db/run-once.ts'
 import { noSchedule, getSchedule } from './read-schedules.ts'
 import { dueAtHeader, scheduleHeader, sendStatement } from './targets.ts'
 
@@ -27,7 +27,7 @@ export async function runNow(db: Db, name: string, options: TxOption = {}): Prom
   if (schedule === null) throw noSchedule(name)
   const { schedules } = on.tables
   const headers = sql`array[(select h.headers from header h)]`
-  const [row] = await runQuery<{ numbers: unknown; due_at: string }>(
+  const { row } = await runOnce<{ numbers: unknown; due_at: string }>(
     on,
     sql`with clock as materialized (
         select ${isoText(sql`clock_timestamp()`)} as due_at

@@ -31,6 +31,7 @@ export const {
   placements,
   placementChange,
   offsetRange,
+  receipts,
   lockFence,
   locks,
   schedules,

@@ -56,6 +56,8 @@ export const tableRules: Record<TableKey, TableRule> = {
   events: { adopt: 'keep', erase: 'delete', move: 'move' },
   offsets: { adopt: 'keep', erase: 'delete', move: 'move' },
   publishKeys: { adopt: 'keep', erase: 'delete', move: 'move' },
+  // they have the original's secrets and locks. Those of keys, tokens and messages stay in the home database
+  receipts: { adopt: 'clear', erase: 'delete', move: 'move' },
   horizonMarks: { adopt: 'keep', erase: 'none', move: 'stay' },
   // they send nothing, and those of all tenants are in the home database
   sources: { adopt: 'keep', erase: 'delete', move: 'stay' },

@@ -5,6 +5,7 @@ import { jobTables } from './job-tables.ts'
 import { lockTables } from './lock-tables.ts'
 import { assertSchemaName } from './names.ts'
 import { queueTables } from './queue-tables.ts'
+import { requestTables } from './request-tables.ts'
 import { runTables } from './run-tables.ts'
 import { scheduleTables } from './schedule-tables.ts'
 import { sourceTables } from './source-tables.ts'
@@ -44,6 +45,7 @@ function makeTables(schemaName: string) {
     ...sourceTables(schema),
     ...webhookTables(schema),
     ...tenantTables(schema),
+    ...requestTables(schema),
     ...lockTables(schema),
     ...scheduleTables(schema),
     ...jobTables(schema),

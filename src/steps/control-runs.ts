@@ -1,13 +1,14 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { RunAddress, SignalOutcome } from '../api/run.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../db/port.ts'
-import { qualified, runQuery } from '../db/run.ts'
+import { runOnce } from '../db/run-once.ts'
+import { qualified } from '../db/run.ts'
 import { isLongerThan } from '../errors/is-longer-than.ts'
 import { tooLarge } from '../errors/millrace-error.ts'
 import { storableJson } from '../json/storable-json.ts'
 import { assertLabel } from '../schema/labels.ts'
 import { runLimits } from './limits.ts'
-import { runIdOf } from './run-address.ts'
+import { runIdOf, tenantOfRun } from './run-address.ts'
 
 /**
  * Sends a signal to a run, which gets it when it waits for that name (R3). One statement.
@@ -27,10 +28,8 @@ export async function signalRun(
   if (isLongerThan(valueText ?? '', runLimits.resultBytes)) throw tooLarge('value', runLimits.resultBytes)
   const value = valueText === null ? null : storableJson(valueText, 'value')
   const on = executorFor(db, options)
-  return select(
-    on,
-    sql`${qualified(on, 'signal_run')}(${runIdOf(on, job, address)}, ${name}::text, ${value}::text::json)`,
-  )
+  const id = runIdOf(on, job, address)
+  return select(on, id, sql`${qualified(on, 'signal_run')}(${id}, ${name}::text, ${value}::text::json)`)
 }
 
 /**
@@ -45,7 +44,8 @@ export async function cancelRun(
   options: TxOption = {},
 ): Promise<boolean> {
   const on = executorFor(db, options)
-  return select(on, sql`${qualified(on, 'cancel_run')}(${runIdOf(on, job, address)})`)
+  const id = runIdOf(on, job, address)
+  return select(on, id, sql`${qualified(on, 'cancel_run')}(${id})`)
 }
 
 /**
@@ -60,12 +60,17 @@ export async function retryRun(
   options: TxOption = {},
 ): Promise<boolean> {
   const on = executorFor(db, options)
-  const ids = sql`array[${runIdOf(on, job, address)}]`
-  return select(on, sql`cardinality(${qualified(on, 'redrive_dead_letters')}(${job}::text, ${ids}, 1)) > 0`)
+  const id = runIdOf(on, job, address)
+  return select(
+    on,
+    id,
+    sql`cardinality(${qualified(on, 'redrive_dead_letters')}(${job}::text, array[${id}], 1)) > 0`,
+  )
 }
 
-async function select<Answer>(on: Executor, expression: SQL): Promise<Answer> {
-  const [row] = await runQuery<{ answer: Answer }>(on, sql`select ${expression} as answer`)
+async function select<Answer>(on: Executor, id: SQL, expression: SQL): Promise<Answer> {
+  const tenant = tenantOfRun(on, id)
+  const { row } = await runOnce<{ answer: Answer }>(on, sql`select ${expression} as answer`, { tenant })
   if (row === undefined) throw new Error('the statement returned no row')
   return row.answer
 }

@@ -24,3 +24,8 @@ export function runIdOf(on: Executor, job: string, address: RunAddress): SQL {
   assertLabel(address.dedupeKey, 'dedupeKey', 256)
   return find(null, address.dedupeKey)
 }
+
+/** An SQL expression: the tenant of the run with this id. */
+export function tenantOfRun(on: Executor, id: SQL): SQL {
+  return sql`(select u.tenant from ${on.tables.runs} u where u.id = (select ${id}))`
+}

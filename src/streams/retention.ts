@@ -2,6 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 import { toNumber, toNumberOrNull } from '../db/decode.ts'
 import { belongsToEnvironment } from '../db/environment.ts'
 import type { Db } from '../db/port.ts'
+import { deleteExpiredReceipts } from '../db/receipts.ts'
 import { qualified, runQuery } from '../db/run.ts'
 import type { Clock } from '../ports/ports.ts'
 import { trimStep } from './trim-stream.ts'
@@ -59,7 +60,7 @@ export async function runRetention(db: Db, options: RetentionOptions): Promise<R
     }
     if (isOver()) return { deleted, nextDueInMs: 0 }
   }
-  while (maySpend() && (await forgetPublishKeys(db)) === stepRows);
+  while (maySpend() && (await forgetKeys(db)) === stepRows);
   return { deleted, nextDueInMs: isOver() ? 0 : nextDueInMs }
 }
 
@@ -68,10 +69,11 @@ export async function runRetention(db: Db, options: RetentionOptions): Promise<R
  * Events that are kept because somebody hasn't read them yet count, too.
  */
 export function retentionIsDue(db: Db): SQL<boolean> {
-  const { streams, events, horizonMarks, publishKeys } = db.tables
+  const { streams, events, horizonMarks, publishKeys, receipts } = db.tables
   const head = sql`(select max(e."offset") from ${events} e where e.stream_id = s.id)`
   const marked = sql`coalesce((select max(m.horizon) from ${horizonMarks} m where m.stream_id = s.id), 0)`
-  return sql`(exists (select 1 from ${publishKeys} k where k.expires_at < now()) or exists (
+  return sql`(exists (select 1 from ${publishKeys} k where k.expires_at < now())
+    or coalesce((select min(r.expires_at) from ${receipts} r) < now(), false) or exists (
     select 1 from ${streams} s
     where (s.retain_age_ms is not null and (${head} > ${marked} or exists (
         select 1 from ${horizonMarks} m
@@ -167,8 +169,8 @@ function unreadBound(db: Db): SQL {
         where w.stream_id = s.id and d.state <> 'dead') u) end)`
 }
 
-/** Deletes expired keys in one step, and returns how many. */
-async function forgetPublishKeys(db: Db): Promise<number> {
+/** Deletes expired keys of publishes and of other requests in one step, and returns the higher count. */
+async function forgetKeys(db: Db): Promise<number> {
   const { publishKeys } = db.tables
   const [row] = await runQuery<{ forgotten: string }>(
     db,
@@ -177,8 +179,8 @@ async function forgetPublishKeys(db: Db): Promise<number> {
         order by o.expires_at limit ${stepRows}::integer for update skip locked
       ), gone as (
         delete from ${publishKeys} k using old where k.stream_id = old.stream_id and k.key = old.key returning 1
-      )
-      select count(*)::text as forgotten from gone`,
+      ), receipts as (${deleteExpiredReceipts(db, stepRows)})
+      select greatest(count(*), (select count(*) from receipts))::text as forgotten from gone`,
   )
   return toNumber(row?.forgotten)
 }

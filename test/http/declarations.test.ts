@@ -13,6 +13,7 @@ const route = {
   callers: ['keys'],
   database: 'home',
   wakes: 'all work',
+  repeat: 'acts again',
   query: { days: integer },
   answers: none,
 } satisfies Route
@@ -47,6 +48,9 @@ it('a missing field, handler or wake does not compile', () => {
   expectTypeOf<Omit<typeof route, 'callers'>>().not.toExtend<Route>()
   expectTypeOf<Omit<typeof route, 'database'>>().not.toExtend<Route>()
   expectTypeOf<Omit<typeof route, 'wakes'>>().not.toExtend<Route>()
+  expectTypeOf<{ [name]: Omit<typeof route, 'repeat'> }>().not.toExtend<Routes>()
+  // @ts-expect-error the host has no database for the first responses
+  resource(new Hono(), { [name]: { ...route, repeat: 'replays' } }, { [name]: done }, { ports })
   // @ts-expect-error the route has no handler
   resource(new Hono(), declared, {}, { ports })
   // @ts-expect-error the second handler has no route

@@ -62,7 +62,7 @@ describe('the OpenAPI document', () => {
     for (const [name, { scopes }] of Object.entries(routes)) {
       const [method, path] = methodAndPath(name)
       const operation = paths[path.replace(/:(\w+)/g, '{$1}')]?.[method.toLowerCase()]
-      expect(operation?.description, name).toBe(
+      expect(operation?.description?.match(/^Scopes: .*?\./)?.[0], name).toBe(
         scopes.length === 0 ? undefined : `Scopes: ${scopes.join(', ')}.`,
       )
     }

@@ -10,6 +10,7 @@ export const agentRoutes = {
     database: 'tenant',
     // depends on the message: tools call other routes, and a subscription reports itself
     wakes: 'nothing',
+    repeat: 'acts again',
     body: anyJson,
     answers: ok(anyJson),
   },
@@ -19,6 +20,7 @@ export const agentRoutes = {
     callers: 'everyone',
     database: 'tenant',
     wakes: 'nothing',
+    repeat: 'acts again',
     body: anyJson,
     answers: ok(anyJson),
   },
@@ -44,6 +46,7 @@ export const agentRoutes = {
     callers: ['keys'],
     database: 'tenant',
     wakes: 'nothing',
+    repeat: 'no effect',
     answers: none,
   },
   'DELETE /v1/streams/:stream/agents': {
@@ -52,6 +55,7 @@ export const agentRoutes = {
     callers: ['keys'],
     database: 'tenant',
     wakes: 'nothing',
+    repeat: 'no effect',
     answers: none,
   },
 } satisfies Routes

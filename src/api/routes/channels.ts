@@ -9,6 +9,7 @@ export const channelRoutes = {
     callers: ['keys'],
     database: 'home',
     wakes: 'nothing',
+    repeat: 'acts again',
     body: notificationBody,
     answers: none,
   },

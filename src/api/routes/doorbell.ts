@@ -9,6 +9,7 @@ export const doorbellRoutes = {
     callers: 'everyone',
     database: 'home',
     wakes: 'nothing',
+    repeat: 'acts again',
     answers: { 202: object({ mode: text }) },
   },
 } satisfies Routes

@@ -16,6 +16,7 @@ export const eventTypeRoutes = {
     callers: ['keys'],
     database: 'shared settings',
     wakes: 'all work',
+    repeat: 'no effect',
     body: named('EventTypeInput'),
     optional: true,
     answers: ok(named('EventType')),
@@ -26,6 +27,7 @@ export const eventTypeRoutes = {
     callers: ['keys'],
     database: 'shared settings',
     wakes: 'all work',
+    repeat: 'no effect',
     answers: none,
   },
 } satisfies Routes

@@ -8,6 +8,7 @@ export const keyRoutes = {
     callers: ['keys', 'tenant keys'],
     database: 'home only',
     wakes: 'nothing',
+    repeat: 'replays',
     body: named('KeyInput'),
     answers: { 201: named('Key') },
   },
@@ -26,6 +27,7 @@ export const keyRoutes = {
     callers: ['keys', 'tenant keys'],
     database: 'home only',
     wakes: 'nothing',
+    repeat: 'no effect',
     answers: none,
   },
 } satisfies Routes

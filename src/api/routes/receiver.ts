@@ -8,6 +8,7 @@ export const testReceiverRoutes = {
     callers: 'everyone',
     database: 'home only',
     wakes: 'nothing',
+    repeat: 'acts again',
     body: anyJson,
     answers: none,
   },

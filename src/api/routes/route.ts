@@ -2,7 +2,8 @@ import { integer, list, named, object, orNull, text, type Schema } from '../json
 import type { Scope } from '../key.ts'
 
 /** Declarations by method and path, such as `GET /v1/streams/:stream`. */
-export type Routes = Record<`${'GET' | 'POST' | 'PUT' | 'PATCH' | 'DELETE'} /${string}`, Route>
+export type Routes = Record<`GET /${string}`, Route> &
+  Record<`${'POST' | 'PUT' | 'PATCH' | 'DELETE'} /${string}`, Route & Required<Pick<Route, 'repeat'>>>
 
 /**
  * Who sends a request:
@@ -39,6 +40,15 @@ export interface Route {
    * or anything. Copying shared settings is work, too.
    */
   wakes: 'nothing' | 'stream' | 'queue targets' | 'all work'
+  /**
+   * What happens if the same request arrives again. Required for all methods but GET.
+   * - `replays`: with an `Idempotency-Key`, it gets the first response. The handler takes its database from `dbOf`, and
+   *   writes with `runOnce`. This is for every route that creates something with a new id or secret;
+   * - `replays offsets`: the same, but with the keys of a stream, which the library and SQL use, too;
+   * - `no effect`: it finds the state that it asks for, although its response may differ;
+   * - `acts again`: it creates nothing, but sends, claims or moves something once more.
+   */
+  repeat?: 'replays' | 'replays offsets' | 'no effect' | 'acts again'
   /** Query parameters. Under `/v1`, all others are refused. */
   query?: Record<string, Schema>
   body?: Schema

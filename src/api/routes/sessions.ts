@@ -9,6 +9,7 @@ export const sessionRoutes = {
     callers: 'everyone',
     database: 'home only',
     wakes: 'nothing',
+    repeat: 'acts again',
     body: sessionBody,
     answers: ok(named('Grant')),
   },
@@ -26,6 +27,7 @@ export const sessionRoutes = {
     callers: 'everyone',
     database: 'home only',
     wakes: 'nothing',
+    repeat: 'no effect',
     answers: none,
   },
 } satisfies Routes

@@ -18,6 +18,7 @@ export const sourceRoutes = {
     // the retention of its stream
     database: 'shared settings',
     wakes: 'all work',
+    repeat: 'no effect',
     body: named('SourceInput'),
     answers: ok(named('Source')),
   },
@@ -35,6 +36,7 @@ export const sourceRoutes = {
     callers: ['keys'],
     database: 'home only',
     wakes: 'nothing',
+    repeat: 'no effect',
     answers: none,
   },
   'POST /in/:name': {
@@ -43,6 +45,7 @@ export const sourceRoutes = {
     callers: 'everyone',
     database: 'tenant events',
     wakes: 'stream',
+    repeat: 'no effect',
     body: anyJson,
     answers: { 200: text, 204: null },
     media: { body: 'application/x-www-form-urlencoded', answer: 'text/plain' },

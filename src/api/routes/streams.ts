@@ -25,6 +25,7 @@ export const streamRoutes = {
     callers: ['keys'],
     database: 'shared settings',
     wakes: 'all work',
+    repeat: 'no effect',
     body: named('RetentionBody'),
     answers: ok(named('Retention')),
   },

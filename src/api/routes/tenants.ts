@@ -26,6 +26,7 @@ export const tenantRoutes = {
     callers: ['keys'],
     database: 'tenant',
     wakes: 'nothing',
+    repeat: 'no effect',
     body: named('TenantInput'),
     optional: true,
     answers: ok(named('Tenant')),
@@ -37,6 +38,7 @@ export const tenantRoutes = {
     database: 'tenant',
     // housekeeping erases what the request has no time for
     wakes: 'all work',
+    repeat: 'no effect',
     answers: { 200: named('Erasure'), 202: named('Erasure') },
   },
   'POST /v1/tenants/:tenant/suspend': {
@@ -45,6 +47,7 @@ export const tenantRoutes = {
     callers: ['keys'],
     database: 'tenant',
     wakes: 'nothing',
+    repeat: 'no effect',
     body: nothing,
     optional: true,
     answers: ok(named('Tenant')),
@@ -55,6 +58,7 @@ export const tenantRoutes = {
     callers: ['keys'],
     database: 'tenant',
     wakes: 'all work',
+    repeat: 'no effect',
     body: nothing,
     optional: true,
     answers: ok(named('Tenant')),

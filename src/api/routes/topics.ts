@@ -26,6 +26,7 @@ export const topicRoutes = {
     callers: ['keys'],
     database: 'home',
     wakes: 'queue targets',
+    repeat: 'replays',
     body: oneOrMore('NewMessage'),
     answers: { 201: object({ queues: integer, sent: integer }) },
   },
@@ -35,6 +36,7 @@ export const topicRoutes = {
     callers: ['keys'],
     database: 'home',
     wakes: 'nothing',
+    repeat: 'no effect',
     answers: { 200: object({ topic: text, queue: text }), 201: object({ topic: text, queue: text }) },
   },
   'DELETE /v1/topics/:topic/queues/:queue': {
@@ -43,6 +45,7 @@ export const topicRoutes = {
     callers: ['keys'],
     database: 'home',
     wakes: 'nothing',
+    repeat: 'no effect',
     answers: none,
   },
 } satisfies Routes

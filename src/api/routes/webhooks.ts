@@ -8,6 +8,7 @@ export const webhookRoutes = {
     callers: ['keys', 'tenant keys', 'portal tokens'],
     database: 'shared settings',
     wakes: 'all work',
+    repeat: 'replays',
     body: named('WebhookInput'),
     answers: { 201: named('CreatedWebhook') },
   },
@@ -34,6 +35,7 @@ export const webhookRoutes = {
     callers: ['keys', 'tenant keys', 'portal tokens'],
     database: 'shared settings',
     wakes: 'all work',
+    repeat: 'no effect',
     body: named('WebhookChange'),
     answers: ok(named('Webhook')),
   },
@@ -43,6 +45,7 @@ export const webhookRoutes = {
     callers: ['keys', 'tenant keys', 'portal tokens'],
     database: 'shared settings',
     wakes: 'all work',
+    repeat: 'no effect',
     answers: none,
   },
 } satisfies Routes

@@ -44,6 +44,19 @@ export function numbered({ pieces }: Statement): string {
  * @returns null if the statement has no rows to return
  */
 export function withJsonRows(text: string, shape: 'objects' | 'arrays'): string | null {
+  const opened = openMainQuery(text)
+  const object = 'pg_catalog.row_to_json(millrace_rows.*)'
+  const row =
+    shape === 'objects' ? object : `(select pg_catalog.json_agg(value) from pg_catalog.json_each(${object}))`
+  return opened && `${opened}\n    ) select ${row}${textCast} as row from millrace_rows`
+}
+
+/**
+ * Starts the common table `millrace_rows` before the main query of a statement. The caller closes its parenthesis.
+ *
+ * @returns null if the statement has no rows to return
+ */
+export function openMainQuery(text: string): string | null {
   const outer = outerTokens(text)
   // common tables that write have to stay at the top level
   const mainAt =
@@ -54,12 +67,8 @@ export function withJsonRows(text: string, shape: 'objects' | 'arrays'): string 
   if (main === undefined) return null
   if (!['select', 'values', '('].includes(main.word) && !outer.some(({ word }) => word === 'returning'))
     return null
-  const object = 'pg_catalog.row_to_json(millrace_rows.*)'
-  const row =
-    shape === 'objects' ? object : `(select pg_catalog.json_agg(value) from pg_catalog.json_each(${object}))`
   return `${mainAt === 0 ? 'with' : `${text.slice(0, main.index)},`} millrace_rows as materialized (
-    ${text.slice(main.index)}
-    ) select ${row}${textCast} as row from millrace_rows`
+    ${text.slice(main.index)}`
 }
 
 /** The tokens outside of parentheses, and the outermost parentheses. */

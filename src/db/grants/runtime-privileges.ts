@@ -27,6 +27,7 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   events: ['SELECT'],
   offsets: ['SELECT', 'INSERT', 'UPDATE'],
   publishKeys: ['SELECT', 'UPDATE', 'DELETE'],
+  receipts: all,
   horizonMarks: all,
   sources: all,
   sourceRejections: ['SELECT', 'INSERT', 'UPDATE'],

@@ -18,6 +18,7 @@ import { getJobStats, listJobs } from '../job-lists/job-stats.ts'
 import { listRuns } from '../job-lists/list-runs.ts'
 import { locateRun, readRunText, readStepsText } from '../job-lists/run-details.ts'
 import { integer, pageLimit, single } from '../query.ts'
+import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { jsonText } from '../verbatim.ts'
 
@@ -44,14 +45,25 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
       const { text } = await readBody(c.req.raw, dataLimits({}))
       const { name } = parseBody(signalBody, toObject(text))
       const { job, id } = await findRun(db, c, query)
-      const outcome = await signalRun(db, job, id, name, objectSlices(text, 'body').get('value') ?? 'null')
+      const outcome = await signalRun(
+        dbOf(c, db),
+        job,
+        id,
+        name,
+        objectSlices(text, 'body').get('value') ?? 'null',
+      )
       return outcome === 'unknown' ? noRun() : c.json({ outcome })
     },
     'POST /v1/jobs/:job/runs/:run/cancel': change(db, 'cancelled', cancelRun),
     'POST /v1/jobs/:job/runs/:run/retry': change(db, 'retried', retryRun),
     async 'POST /v1/jobs/:job/runs/:run/token'(c, query) {
       const settings = await readOptionalObject(c.req.raw)
-      const issuer = { db, rootKey, clock: ports.clock, issuer: (c as Context<Granted>).get('subject')! }
+      const issuer = {
+        db: dbOf(c, db),
+        rootKey,
+        clock: ports.clock,
+        issuer: (c as Context<Granted>).get('subject')!,
+      }
       return c.json(await issueRunToken(issuer, await findRun(db, c, query), settings), 201)
     },
     async 'GET /v1/run'(c) {
@@ -73,7 +85,7 @@ function change(db: Db, done: string, act: typeof cancelRun): Handler<string> {
   return async (c, query) => {
     parseBody(nothing, await readOptionalObject(c.req.raw))
     const { job, id } = await findRun(db, c, query)
-    return c.json({ [done]: await act(db, job, id) })
+    return c.json({ [done]: await act(dbOf(c, db), job, id) })
   }
 }
 

@@ -11,6 +11,7 @@ import type { Gate } from '../auth.ts'
 import { readJsonObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { pageLimit, single } from '../query.ts'
+import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { ownTenant, viewOf } from '../tenant-view.ts'
 
@@ -41,7 +42,7 @@ function create({ db }: AppOptions): Handler<'POST /v1/keys'> {
     const subject = (c as Context<Granted>).get('subject')
     // a key that was revoked a moment ago in another process leaves none behind
     const by = subject === 'root' ? null : subject
-    return c.json(await createKey(db, { ...wanted, tenant }, { by }), 201)
+    return c.json(await createKey(dbOf(c, db), { ...wanted, tenant }, { by }), 201)
   }
 }
 

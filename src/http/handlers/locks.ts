@@ -12,6 +12,7 @@ import { readJsonObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { inPlace } from '../places.ts'
 import { pageLimit, single } from '../query.ts'
+import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers, RouteContext } from '../resource.ts'
 
 /** The same limit as for reads that wait, because proxies close silent connections. */
@@ -42,7 +43,7 @@ function acquire({ db, ports }: AppOptions): Handler<'POST /v1/locks/:name'> {
     if ((wanted.waitMs ?? 0) > maxWaitMs) throw invalidInput('waitMs', `must be at most ${maxWaitMs}`)
     const name = c.req.param('name')
     const lock = await inPlace(c, wanted.waitMs, (signal) =>
-      acquireLock(db, ports, name, { ...wanted, signal }),
+      acquireLock(dbOf(c, db), ports, name, { ...wanted, signal }),
     )
     if (lock === null) throw new MillraceError('CONFLICT', `another client holds the lock "${name}"`)
     return c.json(lock)

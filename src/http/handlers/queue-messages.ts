@@ -25,6 +25,7 @@ import {
 } from '../../queues/settle-messages.ts'
 import { updateMessage } from '../../queues/update-message.ts'
 import { dataLimits, readBody } from '../body.ts'
+import { dbOf } from '../repeats.ts'
 import { claim } from './claim.ts'
 import type { AppOptions } from '../context.ts'
 import { parseMessageChange, parseMessages } from '../message-body.ts'
@@ -112,7 +113,7 @@ function send(options: AppOptions): Handler<'POST /v1/queues/:queue/messages'> {
   return async (c) => {
     const { text } = await readBody(c.req.raw, { maxBytes })
     const { messages, single } = parseMessages(text, maxDataBytes)
-    const sent = await sendMessages(options.db, c.req.param('queue'), messages, {
+    const sent = await sendMessages(dbOf(c, options.db), c.req.param('queue'), messages, {
       traceparent: c.req.header('traceparent'),
     })
     return c.json(single ? sent.messages[0] : { messages: sent.messages }, 201)

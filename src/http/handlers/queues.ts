@@ -12,6 +12,7 @@ import { grantOf } from '../access.ts'
 import { readJsonObject, readOptionalObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { list, integer, integerOf, pageLimit, single } from '../query.ts'
+import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { jsonText, withData } from '../verbatim.ts'
 
@@ -61,7 +62,9 @@ function shownTo(c: object, queue: QueueStats): QueueStats {
 function configure({ db, sealer, targetPolicy: policy }: AppOptions): Handler<'PATCH /v1/queues/:queue'> {
   return async (c) => {
     const change = (await readJsonObject(c.req.raw)) as QueueChange
-    return c.json(await configureQueue(db, c.req.param('queue'), change, { rules: { sealer, policy } }))
+    return c.json(
+      await configureQueue(dbOf(c, db), c.req.param('queue'), change, { rules: { sealer, policy } }),
+    )
   }
 }
 

@@ -16,6 +16,7 @@ import { assertReadableName } from '../../schema/names.ts'
 import { dataLimits, readBody, readOptionalObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { pageLimit, single } from '../query.ts'
+import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { jsonText, withData } from '../verbatim.ts'
 
@@ -28,7 +29,7 @@ export function scheduleHandlers(options: AppOptions): Handlers<typeof scheduleR
     'DELETE /v1/schedules/:name': remove(options),
     'POST /v1/schedules/:name/pause': act(async (name) => scheduleText(await pauseSchedule(db, name))),
     'POST /v1/schedules/:name/resume': act(async (name) => scheduleText(await resumeSchedule(db, name))),
-    'POST /v1/schedules/:name/run': act(async (name) => JSON.stringify(await runNow(db, name))),
+    'POST /v1/schedules/:name/run': act(async (name, c) => JSON.stringify(await runNow(dbOf(c, db), name))),
   }
 }
 
@@ -83,11 +84,11 @@ function remove({ db }: AppOptions): Handler<'DELETE /v1/schedules/:name'> {
 }
 
 /** An action whose body is missing or an empty object. */
-function act(run: (name: string) => Promise<string>): Handler<string> {
+function act(run: (name: string, c: object) => Promise<string>): Handler<string> {
   return async (c) => {
     const name = nameOf(c.req.param('name') ?? '')
     parseBody(nothing, await readOptionalObject(c.req.raw))
-    return jsonText(c, await run(name))
+    return jsonText(c, await run(name, c))
   }
 }
 

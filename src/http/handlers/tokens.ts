@@ -8,11 +8,12 @@ import { readJsonObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { issuePortalLink, issueToken, type Issuer } from '../issue-token.ts'
 import { publicUrlOf } from '../public-url.ts'
+import { dbOf } from '../repeats.ts'
 import type { Handlers } from '../resource.ts'
 import { ownTenant, viewOf } from '../tenant-view.ts'
 
 /**
- * `POST /v1/tokens` for browsers that follow a stream, `POST /v1/portal-links` for customers. Neither is stored.
+ * `POST /v1/tokens` for browsers that follow a stream, `POST /v1/portal-links` for customers.
  */
 export function tokenHandlers(options: AppOptions): Handlers<typeof tokenRoutes> {
   const { db, rootKey, ports } = options
@@ -32,6 +33,11 @@ export function tokenHandlers(options: AppOptions): Handlers<typeof tokenRoutes>
   }
 
   function issuerOf(c: object): Issuer {
-    return { db, rootKey, clock: ports.clock, issuer: (c as Context<Granted>).get('subject') ?? 'root' }
+    return {
+      db: dbOf(c, db),
+      rootKey,
+      clock: ports.clock,
+      issuer: (c as Context<Granted>).get('subject') ?? 'root',
+    }
   }
 }

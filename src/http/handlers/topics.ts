@@ -6,6 +6,7 @@ import { dataLimits, readBody } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { parseMessages } from '../message-body.ts'
 import { pageLimit, single } from '../query.ts'
+import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 
 export function topicHandlers(options: AppOptions): Handlers<typeof topicRoutes> {
@@ -42,7 +43,7 @@ function publish(options: AppOptions): Handler<'POST /v1/topics/:topic/messages'
   return async (c) => {
     const { text } = await readBody(c.req.raw, { maxBytes })
     const { messages } = parseMessages(text, maxDataBytes)
-    const { queueIds, sent } = await publishToTopic(options.db, c.req.param('topic'), messages, {
+    const { queueIds, sent } = await publishToTopic(dbOf(c, options.db), c.req.param('topic'), messages, {
       traceparent: c.req.header('traceparent'),
     })
     return c.json({ queues: queueIds.length, sent }, 201)

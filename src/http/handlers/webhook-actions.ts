@@ -2,6 +2,7 @@ import { nothing, rotationBody, seekBody, sinceBody } from '../../api/bodies.ts'
 import type { Described, Schema } from '../../api/json-schema.ts'
 import { parseBody } from '../../api/parse-body.ts'
 import type { webhookActionRoutes } from '../../api/routes/webhook-actions.ts'
+import type { Db } from '../../db/port.ts'
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
 import { challengeWebhook } from '../../webhooks/registry/challenge-webhook.ts'
 import { getWebhook } from '../../webhooks/registry/get-webhook.ts'
@@ -13,6 +14,7 @@ import { testWebhook, type ProbeParts } from '../../webhooks/registry/test-webho
 import { readOptionalObject } from '../body.ts'
 import { notifyHost, type AppOptions } from '../context.ts'
 import { integerOf } from '../query.ts'
+import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { shownWebhook, viewOf, type View } from '../tenant-view.ts'
 import { timeOf } from '../time-of.ts'
@@ -33,8 +35,8 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
     'POST /v1/webhooks/:id/challenge': act(options, nothing, (id, _, { signal }) =>
       challengeWebhook(db, id, { ...probeParts(options, signal), sealer }),
     ),
-    'POST /v1/webhooks/:id/rotate-secret': act(options, rotationBody, (id, rotation) =>
-      rotateSecret(db, id, rotation, { sealer, clock }),
+    'POST /v1/webhooks/:id/rotate-secret': act(options, rotationBody, (id, rotation, request) =>
+      rotateSecret(request.db, id, rotation, { sealer, clock }),
     ),
     'POST /v1/webhooks/:id/seek': act(options, seekBody, async (id, place, { view }) => {
       const offset = await seekWebhook(db, id, targetOf(place, view))
@@ -53,14 +55,18 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
   }
 }
 
-type Action<Body> = (id: string, body: Body, request: { signal: AbortSignal; view: View }) => Promise<object>
+type Action<Body> = (
+  id: string,
+  body: Body,
+  request: { signal: AbortSignal; view: View; db: Db },
+) => Promise<object>
 
 /** A request without a body counts as `{}`. */
 function act<Body>(options: AppOptions, schema: Schema<Body>, run: Action<Body>): Handler<string> {
   return async (c) => {
     const id = c.req.param('id') ?? ''
     const body = parseBody(schema, await readOptionalObject(c.req.raw))
-    const answer = await run(id, body, { signal: c.req.raw.signal, view: viewOf(c) })
+    const answer = await run(id, body, { signal: c.req.raw.signal, view: viewOf(c), db: dbOf(c, options.db) })
     notifyHost(options.ports, options.onWebhookChange, { id, change: 'revived' })
     return c.json(answer)
   }

@@ -1,5 +1,6 @@
 import type { webhookRoutes } from '../../api/routes/webhooks.ts'
 import type { WebhookChange, WebhookInput } from '../../api/webhook.ts'
+import { requestOf } from '../../db/run-once.ts'
 import { assertFewWebhooks } from '../../webhooks/registry/assert-few-webhooks.ts'
 import { createWebhook } from '../../webhooks/registry/create-webhook.ts'
 import { deleteWebhook } from '../../webhooks/registry/delete-webhook.ts'
@@ -10,6 +11,7 @@ import { usualHeaderPrefix } from '../../webhooks/registry/usual-header-prefix.t
 import { readJsonObject } from '../body.ts'
 import { notifyHost, type AppOptions, type WebhookInfo } from '../context.ts'
 import { boolean, single, integer } from '../query.ts'
+import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { assertOwnFields, ownStream, ownTenant, ownWebhook, shownWebhook, viewOf } from '../tenant-view.ts'
 
@@ -28,13 +30,15 @@ function create(options: AppOptions): Handler<'POST /v1/webhooks'> {
   return async (c) => {
     const view = viewOf(c)
     const input = ownWebhook(view, (await readJsonObject(c.req.raw)) as WebhookInput)
-    if (view.tenant !== null) {
+    const db = dbOf(c, options.db)
+    // the first request may have taken the last place
+    if (view.tenant !== null && !requestOf(db)?.first) {
       await assertFewWebhooks(options.db, String(input.stream), view.tenant)
       if (view.isPortal) {
         input.headerPrefix = await usualHeaderPrefix(options.db, input.stream, view.tenant)
       }
     }
-    const created = await createWebhook(options.db, input, rules)
+    const created = await createWebhook(db, input, rules)
     changed(options, { id: created.id, change: 'created' })
     return c.json(shownWebhook(view, created), 201)
   }

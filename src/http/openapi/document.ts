@@ -21,7 +21,10 @@ export interface OpenApiOperation {
   tags: string[]
   parameters?: object[]
   requestBody?: { required: boolean; content: Record<string, { schema: Schema }> }
-  responses: Record<string, { description: string; content?: Record<string, { schema: Schema }> }>
+  responses: Record<
+    string,
+    { description: string; headers?: object; content?: Record<string, { schema: Schema }> }
+  >
   security: object[]
 }
 
@@ -51,14 +54,41 @@ export function openApiDocument(version: string): OpenApi {
   }
 }
 
+const replays = 'A repeat with the same Idempotency-Key gets the first response.'
+const repeats: Record<NonNullable<Route['repeat']>, string> = {
+  replays,
+  'replays offsets': replays,
+  'no effect': 'A repeat has no further effect.',
+  'acts again': 'A repeat acts again.',
+}
+
+const keyHeader = {
+  name: 'Idempotency-Key',
+  in: 'header',
+  required: false,
+  description: 'Remembered for 24 hours. With another request, it is a 409.',
+  schema: { ...text, minLength: 1, maxLength: 256 },
+}
+const replayHeaders = { 'Idempotent-Replayed': { description: '`true` for a repeat.', schema: text } }
+
+function takesKey({ repeat }: Route): boolean {
+  return repeat === 'replays' || repeat === 'replays offsets'
+}
+
 function describe(method: string, path: string, operation: Route): OpenApiOperation {
   const api = path.startsWith('/v1/')
-  const { scopes, callers } = operation
-  const parameters = [...pathParameters(path), ...queryParameters(operation.query)]
+  const { scopes, callers, repeat } = operation
+  const parameters = [
+    ...pathParameters(path),
+    ...queryParameters(operation.query),
+    ...(takesKey(operation) ? [keyHeader] : []),
+  ]
+  const notes = [scopes.length > 0 && `Scopes: ${scopes.join(', ')}.`, repeat && repeats[repeat]]
+  const description = notes.filter(Boolean).join(' ')
   return {
     operationId: operationId(method, path),
     summary: operation.summary,
-    ...(scopes.length > 0 && { description: `Scopes: ${scopes.join(', ')}.` }),
+    ...(description && { description }),
     tags: [path.split('/')[api ? 2 : 0] || 'server'],
     ...(parameters.length > 0 && { parameters }),
     ...(operation.body && { requestBody: requestBody(operation, operation.body) }),
@@ -99,12 +129,16 @@ function requestBody({ optional = false, media }: Route, schema: Schema) {
   }
 }
 
-function responses({ answers, media }: Route): OpenApiOperation['responses'] {
+function responses(route: Route): OpenApiOperation['responses'] {
+  const { answers, media } = route
   const problem = {
     description: 'A problem',
     content: { 'application/problem+json': { schema: named('Problem') } },
   }
-  const known = Object.entries(answers).map(([status, schema]) => [status, answer(schema, media?.answer)])
+  const known = Object.entries(answers).map(([status, schema]) => [
+    status,
+    { ...answer(schema, media?.answer), ...(takesKey(route) && { headers: replayHeaders }) },
+  ])
   return { ...Object.fromEntries(known), default: problem }
 }
 

@@ -2,7 +2,8 @@ import { sql, type SQL } from 'drizzle-orm'
 import type { AgentSubscription, CreatedWebhook, WebhookInput } from '../../api/webhook.ts'
 import { toNumber } from '../../db/decode.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../db/port.ts'
-import { qualified, runQuery } from '../../db/run.ts'
+import { runOnce } from '../../db/run-once.ts'
+import { qualified } from '../../db/run.ts'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import type { Sealer } from '../sealing/seal.ts'
 import type { SignatureVersion } from '../signing/secrets.ts'
@@ -46,11 +47,19 @@ export async function createWebhook(
   const made = { id, signature: version, sealed: await sealSecret(rules.sealer, secret, id), agent }
   const on = executorFor(db, options)
   for (let attempt = 1; attempt <= maxTries; attempt++) {
-    const [row] = await runQuery<CreateRow>(on, createStatement(on, checked, made))
+    const { row, made: shown } = await runOnce<CreateRow, { secret: string }>(
+      on,
+      createStatement(on, checked, made),
+      {
+        made: { secret, ...(publicKey === null ? {} : { publicKey }) },
+        when: sql`r.view is not null`,
+        tenant: checked.tenant,
+      },
+    )
     if (row === undefined) throw new Error('the creation returned no row')
     if (!row.legal) throw offsetAhead(row.last)
     if (row.view !== null) {
-      return { ...toWebhook({ view: row.view }), secret, ...(publicKey === null ? {} : { publicKey }) }
+      return { ...toWebhook({ view: row.view }), ...shown }
     }
   }
   throw new MillraceError('DATABASE_BUSY', 'the stream is being created by another request')

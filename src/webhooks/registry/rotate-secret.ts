@@ -1,3 +1,4 @@
+import { runOnce } from '../../db/run-once.ts'
 import { assertInteger } from '../../errors/assert-integer.ts'
 import { sql, type SQL } from 'drizzle-orm'
 import type { RotatedSecret } from '../../api/delivery.ts'
@@ -56,14 +57,17 @@ export async function rotateSecret(
   assertInteger(overlapMs, 'overlapMs', 0, maxOverlapMs)
   const on = executorFor(db, options)
   assertNoBatch(on, 'a rotation')
-  const made = await signingSecret({ signature: await signatureOf(on, id), secret: rotation.secret })
-  const overlapUntil = await replaceSecret(on, id, await sealSecret(sealer, made.secret, id), overlapMs)
+  const { secret, publicKey } = await signingSecret({
+    signature: await signatureOf(on, id),
+    secret: rotation.secret,
+  })
+  const statement = replaceStatement(on, id, await sealSecret(sealer, secret, id), overlapMs)
+  const rotated = await replaceSecret(on, id, statement, {
+    secret,
+    ...(publicKey === null ? {} : { publicKey }),
+  })
   if (clock !== undefined) await awaitQuiet(db, id, clock)
-  return {
-    secret: made.secret,
-    ...(made.publicKey === null ? {} : { publicKey: made.publicKey }),
-    overlapUntil,
-  }
+  return rotated
 }
 
 async function signatureOf(on: Executor, id: string): Promise<SignatureVersion> {
@@ -76,10 +80,19 @@ async function signatureOf(on: Executor, id: string): Promise<SignatureVersion> 
   return row.signature
 }
 
-async function replaceSecret(on: Executor, id: string, sealed: string, overlapMs: number): Promise<string> {
+async function replaceSecret(
+  on: Executor,
+  id: string,
+  statement: SQL,
+  shown: Omit<RotatedSecret, 'overlapUntil'>,
+): Promise<RotatedSecret> {
+  const tenant = sql`(select w.tenant from ${on.tables.webhooks} w where w.id = ${id}::text)`
   for (let attempt = 1; attempt <= maxTries; attempt++) {
-    const [row] = await runQuery<{ until: string }>(on, replaceStatement(on, id, sealed, overlapMs))
-    if (row !== undefined) return row.until
+    const { row, made } = await runOnce<{ until: string }, typeof shown>(on, statement, {
+      made: shown,
+      tenant,
+    })
+    if (row !== undefined) return { ...made, overlapUntil: row.until }
     await signatureOf(on, id)
   }
   throw new MillraceError('DATABASE_BUSY', 'the webhook is being changed by another request')

@@ -73,6 +73,7 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
   await saveOffset(db, { stream: 'orders', consumer: 'reader', tenant }, offset)
   for (const row of [
     sql`${placements} (tenant, tag, database, away) values (${tenant}, ${await tenantTag(tenant)}, 'home', false)`,
+    sql`${db.tables.receipts} values (${tenant}, '{}', '', ${tenant}, true, 'infinity')`,
     sql`${db.tables.sourceRejections} values (${tenant}, 'no_match', 'wrong', 1, now())`,
     sql`${deliveries} (webhook_id, "offset", state) values (${id}, ${offset}, 'dead')`,
     sql`${attempts} (webhook_id, "offset", attempt, at, duration_ms, outcome) values (${id}, ${offset}, 1, now(), 1, 'dead')`,

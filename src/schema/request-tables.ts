@@ -1,0 +1,32 @@
+import { sql } from 'drizzle-orm'
+import { boolean, index, text } from 'drizzle-orm/pg-core'
+import type { PgSchema } from 'drizzle-orm/pg-core'
+import { timestamptz } from './column-types.ts'
+
+/** What requests with an `Idempotency-Key` have done: see db/run-once.ts. Publishes use `publish_keys` instead. */
+export function requestTables(schema: PgSchema) {
+  const receipts = schema.table(
+    'receipts',
+    {
+      /** A hash of the caller and the key. */
+      id: text('id').primaryKey(),
+      /** The row that the request's statement has returned, as JSON. */
+      result: text('result').notNull(),
+      /** What the process has generated for the response, encrypted. Only the same request can decrypt it. */
+      sealed: text('sealed').notNull(),
+      /** Null: none, or several. */
+      tenant: text('tenant'),
+      /** It goes with its tenant to another database, because repeats will arrive there. */
+      moves: boolean('moves').notNull(),
+      expiresAt: timestamptz('expires_at').notNull(),
+    },
+    (t) => [
+      index('receipts_expires').on(t.expiresAt),
+      index('receipts_tenant')
+        .on(t.tenant)
+        .where(sql`${t.tenant} is not null`),
+    ],
+  )
+
+  return { receipts }
+}
