@@ -5,6 +5,7 @@ import { createMillrace } from '../../src/millrace.ts'
 import { createSystemPorts } from '../../src/ports/system-ports.ts'
 import { createWorld, type World } from '../delivery/support/world.ts'
 import { countServerStatements } from '../support/server-statements.ts'
+import { stoppedClock } from '../support/stopped-clock.ts'
 
 let world: World
 beforeEach(async () => {
@@ -34,11 +35,7 @@ it.for(['never', 'while small', 'after growing'])(
     // one session, whose plans are cached; and no time passes, so that a slow machine adds no polls
     const db = createNodePostgresDb({ url: world.url, maxConnections: 1 })
     const ports = createSystemPorts()
-    const setTimeout = (fn: () => void, ms: number) => ports.clock.setTimeout(fn, ms < 100 ? ms : 100_000)
-    const edge = createEdge(
-      { ...ports, clock: { ...ports.clock, now: () => 0, setTimeout } },
-      { openDb: () => db },
-    )
+    const edge = createEdge({ ...ports, clock: stoppedClock(ports.clock) }, { openDb: () => db })
     const wakes: unknown[] = []
     const MILLRACE_QUEUE = { send: async (wake: unknown) => wakes.push(wake) }
     const env = { DATABASE_URL: world.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1', MILLRACE_QUEUE }

@@ -41,6 +41,8 @@ const every = async (condition: () => Promise<void>): Promise<void> => {
 describe('a cron run at the edge', () => {
   it('makes one statement when nothing is due, whatever waits for its time', async () => {
     await edge.call('POST', '/v1/webhooks', { stream: 'orders', url: `${receiver.url}/hook` })
+    // a new webhook starts a drain of its own, after the response
+    await edge.settled()
     await configureStream(edge.db, 'kept', { ageMs: 3_600_000 })
     await sendMessages(edge.db, 'jobs', [{ dataText: '1', delayMs: 3_600_000 }, { dataText: '2' }])
     const target = { kind: 'queue', name: 'jobs' } as const

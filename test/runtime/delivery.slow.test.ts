@@ -136,8 +136,10 @@ it('W7: an edge of another environment publishes and reads, but delivers nothing
 
 it('publishes with one round trip, and drains ten events of a webhook with three', async () => {
   receiver.answer({})
-  const edge = await site()
+  const edge = await site({ entry: 'test/runtime/support/stopped-edge.ts' })
   await createWebhook(edge, 'orders')
+  // a new webhook starts a drain of its own, after the response
+  await edge.settled()
   const events = Array.from({ length: 10 }, (_, n) => ({ type: 'made', data: { n } }))
   const counted = await countServerStatements(edge.databaseUrl)
   await counted?.reset()

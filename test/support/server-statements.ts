@@ -26,7 +26,9 @@ export async function countServerStatements(databaseUrl: string): Promise<Server
     process.stderr.write('nothing is counted at the server: it has not loaded pg_stat_statements\n')
     return undefined
   }
-  await ask('create extension if not exists pg_stat_statements')
+  // without the lock, one of two files that get here together fails with a duplicate key
+  await ask(`select pg_advisory_xact_lock(hashtext('pg_stat_statements'));
+    create extension if not exists pg_stat_statements`)
   const read = () =>
     ask<{ query: string; calls: number }>(
       `select s.query, s.calls::integer as calls from pg_stat_statements s
