@@ -8,9 +8,7 @@ import { getSchedule, listSchedules } from '../../src/schedules/read-schedules.t
 import { runNow } from '../../src/schedules/run-now.ts'
 import { readEvents } from '../../src/streams/read-events.ts'
 import { describeOnEveryDriver } from '../contract/drivers.ts'
-import { dueTimes, fallBehind, intoStream, tick } from './support.ts'
-
-const hourMs = 3_600_000
+import { dueTimes, fallBehind, intoStream, periodMs, tick } from './support.ts'
 
 describeOnEveryDriver('a schedule', (given) => {
   it('reads as it was put, its data byte for byte', async () => {
@@ -56,8 +54,8 @@ describeOnEveryDriver('a schedule', (given) => {
     await fallBehind(db, 'again', 3)
     const same = await putSchedule(db, 'again', intoStream('again', { type: 'other' }))
     expect(same.type).toBe('other')
-    expect(same.nextAt!.getTime()).toBe(first.nextAt!.getTime() - 3 * hourMs)
-    const other = await putSchedule(db, 'again', intoStream('again', { everyMs: 2 * hourMs }))
+    expect(same.nextAt!.getTime()).toBe(first.nextAt!.getTime() - 3 * periodMs)
+    const other = await putSchedule(db, 'again', intoStream('again', { everyMs: 2 * periodMs }))
     expect(other.nextAt!.getTime()).toBeGreaterThanOrEqual(first.nextAt!.getTime())
     expect(other.createdAt).toEqual(first.createdAt)
   })

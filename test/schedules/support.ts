@@ -6,9 +6,12 @@ import { tickSchedules, type Tick } from '../../src/schedules/tick-schedules.ts'
 import { readEvents } from '../../src/streams/read-events.ts'
 import { createSystemPorts } from '../../src/ports/system-ports.ts'
 
-/** A schedule into the stream of the given name, hourly unless told otherwise. */
+/** A fifth of a year: a boundary that passes during a test would fire every schedule once more. */
+export const periodMs: number = 73 * 86_400_000
+
+/** A schedule into the stream of the given name, every {@link periodMs} unless told otherwise. */
 export function intoStream(name: string, more: Partial<NewSchedule> = {}): NewSchedule {
-  const timing = more.cron === undefined && more.everyMs === undefined ? { everyMs: 3_600_000 } : {}
+  const timing = more.cron === undefined && more.everyMs === undefined ? { everyMs: periodMs } : {}
   return { target: { kind: 'stream', name }, type: 'tick', dataText: '{}', ...timing, ...more }
 }
 

@@ -9,9 +9,9 @@ import { putSchedule } from '../../src/schedules/put-schedule.ts'
 import { getSchedule } from '../../src/schedules/read-schedules.ts'
 import { runNow } from '../../src/schedules/run-now.ts'
 import { describeOnEveryDriver } from '../contract/drivers.ts'
-import { dueTimes, fallBehind, intoStream, tick } from './support.ts'
+import { dueTimes, fallBehind, intoStream, periodMs, tick } from './support.ts'
 
-const hourMs = 3_600_000
+const yearMs = 365 * 86_400_000
 
 async function revisionOf(db: Db, name: string): Promise<string> {
   const [row] = await runQuery<{ revision: string }>(
@@ -26,7 +26,7 @@ describeOnEveryDriver('a tick', (given) => {
     const { db } = given()
     const { nextAt } = await putSchedule(db, 'all', intoStream('all', { catchUp: 'all' }))
     await putSchedule(db, 'last', intoStream('last', { catchUp: 'last' }))
-    await putSchedule(db, 'none', intoStream('none', { catchUp: 'none', everyMs: 24 * hourMs }))
+    await putSchedule(db, 'none', intoStream('none', { catchUp: 'none' }))
     await putSchedule(db, 'flood', intoStream('flood', { catchUp: 'all' }))
     await fallBehind(db, 'all', 3)
     await fallBehind(db, 'last', 3)
@@ -35,17 +35,17 @@ describeOnEveryDriver('a tick', (given) => {
     await runQuery(
       db,
       sql`update ${db.tables.schedules} set next_at = date_trunc('day', clock_timestamp(), 'UTC') - interval '1 day',
-        every_ms = 365 * 86400000::bigint where name = 'none'`,
+        every_ms = ${yearMs}::bigint where name = 'none'`,
     )
     const next = nextAt!.getTime()
     expect(await tick(db)).toMatchObject({ role: 'fired', fired: 3 + 1 + 64, failed: 0 })
-    expect(await dueTimes(db, 'all')).toEqual([next - 3 * hourMs, next - 2 * hourMs, next - hourMs])
-    expect(await dueTimes(db, 'last')).toEqual([next - hourMs])
+    expect(await dueTimes(db, 'all')).toEqual([next - 3 * periodMs, next - 2 * periodMs, next - periodMs])
+    expect(await dueTimes(db, 'last')).toEqual([next - periodMs])
     expect(await dueTimes(db, 'none')).toEqual([])
     const flood = await dueTimes(db, 'flood')
-    expect(flood).toEqual(Array.from({ length: 64 }, (_, index) => next - (64 - index) * hourMs))
-    expect(await getSchedule(db, 'all')).toMatchObject({ nextAt, lastAt: new Date(next - hourMs) })
-    expect((await getSchedule(db, 'none'))!.nextAt!.getTime()).toBeGreaterThan(next)
+    expect(flood).toEqual(Array.from({ length: 64 }, (_, index) => next - (64 - index) * periodMs))
+    expect(await getSchedule(db, 'all')).toMatchObject({ nextAt, lastAt: new Date(next - periodMs) })
+    expect((await getSchedule(db, 'none'))!.nextAt!.getTime()).toBe(Math.ceil(next / yearMs) * yearMs)
     expect(await tick(db)).toMatchObject({ role: 'idle', fired: 0 })
   })
 
@@ -53,8 +53,13 @@ describeOnEveryDriver('a tick', (given) => {
     const { db } = given()
     const target = { kind: 'queue' as const, name: 'jobs' }
     const dataText = '{"n": 1}'
-    const plain = await putSchedule(db, 'queue.plain', { target, everyMs: hourMs, catchUp: 'all', dataText })
-    await putSchedule(db, 'queue.full', { target, everyMs: hourMs, type: 'job', key: 'k', dataText })
+    const plain = await putSchedule(db, 'queue.plain', {
+      target,
+      everyMs: periodMs,
+      catchUp: 'all',
+      dataText,
+    })
+    await putSchedule(db, 'queue.full', { target, everyMs: periodMs, type: 'job', key: 'k', dataText })
     await fallBehind(db, 'queue.plain', 2)
     await fallBehind(db, 'queue.full', 1)
     expect(await tick(db)).toMatchObject({ fired: 3, failed: 0 })
@@ -71,9 +76,9 @@ describeOnEveryDriver('a tick', (given) => {
     expect(seen).toHaveLength(4)
     expect(seen).toEqual(
       expect.arrayContaining([
-        expected('queue.plain', null, null, next - 2 * hourMs),
-        expected('queue.plain', null, null, next - hourMs),
-        expected('queue.full', 'job', 'k', next - hourMs),
+        expected('queue.plain', null, null, next - 2 * periodMs),
+        expected('queue.plain', null, null, next - periodMs),
+        expected('queue.full', 'job', 'k', next - periodMs),
         expected('queue.plain', null, null, ran.dueAt.getTime()),
       ]),
     )
@@ -86,7 +91,7 @@ describeOnEveryDriver('a tick', (given) => {
     await putSchedule(db, 'late', intoStream('late'))
     await fallBehind(db, 'late', 1)
     const { nextAt } = (await getSchedule(db, 'late'))!
-    const due = { fire: [nextAt!], next: new Date(nextAt!.getTime() + hourMs) }
+    const due = { fire: [nextAt!], next: new Date(nextAt!.getTime() + periodMs) }
     const firing = {
       name: 'late',
       targetKind: 'stream' as const,
@@ -114,7 +119,8 @@ describeOnEveryDriver('a tick', (given) => {
     await runQuery(
       db,
       sql`insert into ${db.tables.schedules} (name, target_kind, target, every_ms, catch_up, type, data, next_at)
-        select 'many.' || n, 'stream', 'many', 3600000, 'last', 'tick', '{}', date_trunc('hour', clock_timestamp())
+        select 'many.' || n, 'stream', 'many', ${periodMs}::bigint, 'last', 'tick', '{}',
+          to_timestamp(${(Math.floor(Date.now() / periodMs) * periodMs) / 1000}::float8)
         from generate_series(1, 120) n`,
     )
     await runQuery(
