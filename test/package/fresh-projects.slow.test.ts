@@ -93,7 +93,7 @@ describe('the packed package', { timeout: 20 * minutes }, () => {
   })
 
   describe('delivers a first webhook', () => {
-    const pnpm = ['npx', '--yes', 'pnpm@12', 'add']
+    const pnpm = ['npx', '--yes', 'pnpm@12.30.1', 'add']
 
     it('in a clone, after `npm install` alone', async () => {
       expect(isBuiltByInstall).toBe(true)
@@ -112,9 +112,10 @@ describe('the packed package', { timeout: 20 * minutes }, () => {
   })
 
   describe('with the oldest Drizzle that fits, and tools', () => {
-    const compilers = { '5.6': 'oldest', '7': 'newest' }
+    const compilers = { '5.6': 'oldest', '7.0': 'newest' }
     const project = installed('tools', [
-      ...['drizzle-orm@0.44.0', '@electric-sql/pglite', '@opentelemetry/api@1.4.1', 'jest', '@types/node@20'],
+      ...['drizzle-orm@0.44.0', '@opentelemetry/api@1.4.1', 'jest@30.5.2'],
+      ...['@electric-sql/pglite', '@types/node'].map(locked),
       ...Object.entries(compilers).map(([version, name]) => `${name}@npm:typescript@${version}`),
     ])
 
@@ -171,8 +172,9 @@ describe('the packed package', { timeout: 20 * minutes }, () => {
 
   describe('beside frameworks', () => {
     const project = installed('frameworks', [
-      ...['next', 'react', 'react-dom', '@vercel/queue', 'typescript@5.9', '@types/react', '@types/node@20'],
-      ...['postgres', 'hono', 'wrangler@4.86.0', 'express'],
+      ...['next@16.5.3', 'typescript@5.9', 'wrangler@4.86.0'],
+      ...['react', 'react-dom', '@types/react', '@types/node'].map(locked),
+      ...['@vercel/queue', 'postgres', 'hono', 'express'].map(locked),
       ...['prisma', '@prisma/client', '@prisma/adapter-pg'].map((name) => `${name}@7.10.1`),
       // Prisma's would download an engine that isn't needed
       '--ignore-scripts',
@@ -249,6 +251,12 @@ describe('the packed package', { timeout: 20 * minutes }, () => {
     })
   })
 })
+
+/** A package in the version of the checkout, so that a new release of it fails no test. */
+function locked(name: string): string {
+  const { version } = JSON.parse(readFileSync(join(root, 'node_modules', name, 'package.json'), 'utf8'))
+  return `${name}@${version}`
+}
 
 /** Imports every module of the package, but that for a bus which is not installed. */
 function everything(): string {
