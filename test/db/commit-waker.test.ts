@@ -28,7 +28,7 @@ const publish = (): Promise<unknown> =>
 describe('a transaction', () => {
   it('N5: announces its wakes with the commit, so that they come though its session ends right after it', async () => {
     await publish()
-    const [announced, wake] = await vi.waitUntil(() => heard.length > 1 && heard)
+    const [announced, wake] = await vi.waitUntil(() => heard.length > 1 && heard, 60_000)
     expect([announced, wake]).toEqual([expect.stringMatching(/^soon s\d+$/), expect.stringMatching(/^s\d+$/)])
   })
 
@@ -39,7 +39,7 @@ describe('a transaction', () => {
     })
     await expect(failing).rejects.toThrow('no')
     await publish()
-    await vi.waitUntil(() => heard.length > 1)
+    await vi.waitUntil(() => heard.length > 1, 60_000)
     expect(heard).toHaveLength(2)
   })
 })

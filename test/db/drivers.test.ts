@@ -111,7 +111,7 @@ describe('a pool of the caller', () => {
   afterAll(() => database.drop())
 
   it('is used, and stays open and unchanged after close', async () => {
-    const pool = new pg.Pool({ connectionString: database.url, max: 2 })
+    const pool = new pg.Pool({ connectionString: database.url, max: 2 }).on('error', () => {})
     const connect = pool.connect
     const store = createMillrace({ db: createNodePostgresDb({ pool }) })
     const stream = store.stream('shared')
@@ -129,7 +129,10 @@ describe('a pool of the caller', () => {
   })
 
   it('below a Drizzle database gives transactions with its own settings', async () => {
-    const own = drizzle(new pg.Pool({ connectionString: database.url }), { casing: 'snake_case' })
+    const own = drizzle(
+      new pg.Pool({ connectionString: database.url }).on('error', () => {}),
+      { casing: 'snake_case' },
+    )
     await own.execute(sql`create schema shop`)
     await own.execute(sql`create table shop.orders (order_id text primary key)`)
     const store = createMillrace({ db: createNodePostgresDb({ drizzle: own }) })

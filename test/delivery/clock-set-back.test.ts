@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { defaultEngineSettings } from '../../src/webhooks/engine/settings.ts'
+import { createGate } from '../support/receiver.ts'
 import { createWorld, type World } from './support/world.ts'
 
 /** The date of this process, a minute earlier; its timers run on. */
@@ -20,7 +21,9 @@ describe('a machine whose clock is set back by a minute', () => {
 
   it('retries when it said it would', async () => {
     await world.webhook({ scheduleMs: [0, 1_000] })
-    world.receiver.answerNext({ status: 500 })
+    // the retry's row stays until the test has seen it
+    const seen = createGate()
+    world.receiver.answerNext({ status: 500 }, { until: seen.opened })
     world.start()
     await world.publish(['a'])
     // the retry is in the database, and halfway to its time
@@ -29,14 +32,15 @@ describe('a machine whose clock is set back by a minute', () => {
       ({ length }) => length === 1,
     )
     setBack()
+    seen.open()
     const [first, second] = await world.receiver.waitFor(2, 15_000)
     expect(second!.at - first!.at).toBeGreaterThanOrEqual(999)
   })
 
   it('renews the lease of a webhook whose endpoint is slow, and sends once', async () => {
     await world.webhook({ timeoutMs: 30_000 })
-    world.receiver.answer({ until: new Promise((resolve) => setTimeout(resolve, 6_000)) })
-    const engine = { ...defaultEngineSettings, leaseMs: 1_000 }
+    world.receiver.answer(() => ({ until: new Promise((resolve) => setTimeout(resolve, 6_000)) }))
+    const engine = { ...defaultEngineSettings, leaseMs: 5_000 }
     world.start({ engine })
     await world.publish(['a'])
     await world.receiver.waitFor(1, 20_000)

@@ -1,12 +1,12 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { Db } from '../../src/db/port.ts'
-import { systemClock } from '../../src/ports/system-ports.ts'
+import { createSystemPorts, systemClock } from '../../src/ports/system-ports.ts'
 import { pauseWebhook, resumeWebhook } from '../../src/webhooks/registry/set-state.ts'
 import { createGate } from '../support/receiver.ts'
 import { countStatements, kindOf } from './support/counting-db.ts'
 import { startMember, type Member } from './support/fleet.ts'
 import { createScriptedEndpoint } from './support/script.ts'
-import { createWorld, firstArrivals, offsetOf, type World } from './support/world.ts'
+import { ageLeases, createWorld, firstArrivals, offsetOf, type World } from './support/world.ts'
 
 interface WebhookRow {
   offset: string
@@ -63,22 +63,25 @@ describe('leases', () => {
     const gate = createGate()
     world.onClose(gate.open)
     world.receiver.answerNext({ until: gate.opened })
-    const engine = { leaseMs: 2_000 }
-    world.start({ engine })
-    world.start({ engine })
     const offsets = await world.publish(['k', 'k'])
+    const clock = world.drivenClock()
+    const { db, underWay } = countStatements(world.db)
+    const setup = { db, ports: { ...createSystemPorts(), clock }, engine: { leaseMs: 12_000 } }
+    world.start(setup)
+    world.start(setup)
     await world.receiver.waitFor(1, 20_000)
-    const [claimed] = await world.sql<{ lease_until: Date; lease_version: string }>(
-      'select lease_until, lease_version::text from millrace.webhooks',
-    )
-    // three renewals later it is still the same holder's
-    const later = new Date(claimed!.lease_until.getTime() + 3_000).toISOString()
-    await world.until<{ late: boolean }>(
-      `select lease_until > '${later}' as late from millrace.webhooks`,
-      ([row]) => row?.late === true,
-    )
+    const [claimed] = await world.sql<WebhookRow>(webhookRows)
+    for (let second = 0; second < 28; second++) {
+      await world.until('select 1', () => underWay() === 0)
+      await ageLeases(world, 1_000)
+      await clock.advance(1_000)
+    }
+    expect(await world.sql('select from millrace.webhooks where lease_until > now()')).toHaveLength(1)
     gate.open()
-    await world.until<WebhookRow>(webhookRows, ([row]) => Number(row?.offset) === offsets[1])
+    await world.until<WebhookRow>(webhookRows, ([row]) => {
+      if (underWay() === 0) void clock.advance(50)
+      return Number(row?.offset) === offsets[1]
+    })
     expect(world.receiver.requests.map(offsetOf)).toEqual(offsets)
     const [row] = await world.sql<WebhookRow>(webhookRows)
     expect(row!.lease_version).toBe(claimed!.lease_version)
@@ -123,7 +126,7 @@ describe('leases', () => {
     member.wake('all')
     const from = clock.now()
     await world.until<{ offset: string }>('select "offset"::text from millrace.webhooks', ([row]) => {
-      void clock.advance(100)
+      if (member.counting.underWay() === 0) void clock.advance(100)
       return Number(row?.offset) === offset
     })
     expect([...hung].toSorted()).toEqual(['flush', 'read'])
@@ -141,7 +144,7 @@ describe('leases', () => {
     hanging = offsets[3]!
     const start = (name: string): Member => {
       const delivery = endpoint.deliveryFor(name)
-      return startMember({ name, db: world.db, delivery, settings: { leaseMs: 2_000 }, pollMs: 200 })
+      return startMember({ name, db: world.db, delivery, pollMs: 200 })
     }
     const killed = start('killed')
     // its key has four more, which wait
@@ -151,6 +154,8 @@ describe('leases', () => {
       ([row]) => row?.settled?.to === offsets.at(-1),
     )
     killed.cut()
+    await world.until('select 1', () => killed.counting.underWay() === 0)
+    await ageLeases(world, 60_000)
     const other = start('other')
     world.onClose(() => Promise.all([killed.stop(), other.stop()]))
     await world.until<{ offset: string }>(

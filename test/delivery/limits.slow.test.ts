@@ -2,7 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { Clock } from '../../src/ports/ports.ts'
 import { sleep } from '../../src/ports/sleep.ts'
 import { systemClock } from '../../src/ports/system-ports.ts'
-import { kindOf } from './support/counting-db.ts'
+import { countStatements, kindOf } from './support/counting-db.ts'
 import { startMember, type MemberOptions } from './support/fleet.ts'
 import { publishEvents } from '../../src/streams/publish-events.ts'
 import { createScriptedEndpoint, type Act, type Arrival } from './support/script.ts'
@@ -28,10 +28,11 @@ describe('limits', () => {
     plan: (webhookId: string, offset: number) => Act[],
     settings: MemberOptions['settings'],
     clock: Clock = systemClock,
+    db = world.db,
   ): Arrival[] {
     const endpoint = createScriptedEndpoint(clock, plan)
     const delivery = endpoint.deliveryFor('one')
-    const member = startMember({ name: 'one', db: world.db, delivery, settings, clock, pollMs: 200 })
+    const member = startMember({ name: 'one', db, delivery, settings, clock, pollMs: 200 })
     world.onClose(() => member.stop())
     return endpoint.history
   }
@@ -146,14 +147,15 @@ describe('limits', () => {
       'hanging',
     )
     const clock = world.drivenClock()
-    const history = start((webhookId) => (webhookId === id ? [] : ['hangs']), {}, clock)
+    const { db, underWay } = countStatements(world.db)
+    const history = start((webhookId) => (webhookId === id ? [] : ['hangs']), {}, clock, db)
     const answered = (): number => history.filter(({ webhookId }) => webhookId === id).length
     await world.until('select 1', () => history.length >= 256)
     for (let round = 1; round <= 3; round++) {
       const from = clock.now()
       await world.publish(['a', 'b', 'c'], 'answered')
       await world.until('select 1', () => {
-        void clock.advance(50)
+        if (underWay() === 0) void clock.advance(50)
         return answered() === 3 * round
       })
       // at first nobody knows who hangs

@@ -10,7 +10,7 @@ import { flushPart } from './support/flush-part.ts'
 import { heldUp } from './support/held-up.ts'
 import { startMember } from './support/fleet.ts'
 import { createScriptedEndpoint, type Act } from './support/script.ts'
-import { createWorld, type World } from './support/world.ts'
+import { ageLeases, createWorld, type World } from './support/world.ts'
 
 const ports = createSystemPorts()
 
@@ -213,11 +213,6 @@ describe('races at the database', () => {
     expect(await world.sql('select * from millrace.deliveries order by "offset"')).toEqual(before)
   })
 
-  /** Makes every lease a minute older. */
-  const passMinute = (): Promise<unknown> =>
-    world.sql(`with claims as (update millrace.webhook_leases set ends_at = ends_at - interval '1 min')
-      update millrace.webhooks set lease_until = lease_until - interval '1 min'`)
-
   it('a webhook whose holder died is claimed as due once its lease has run out, with no wake (W1)', async () => {
     const { id } = await world.webhook()
     await world.publish(['k'])
@@ -225,7 +220,7 @@ describe('races at the database', () => {
     const { webhooks, nextDueInMs } = await claim({ scope: { streams: [] } })
     expect(webhooks).toEqual([])
     expect(nextDueInMs).toBeLessThanOrEqual(60_000)
-    await passMinute()
+    await ageLeases(world, 60_000)
     const again = await claim({ scope: { streams: [] } })
     expect(again.webhooks.map((webhook) => webhook.id)).toEqual([id])
   })
@@ -238,7 +233,7 @@ describe('races at the database', () => {
     const flush = (release: boolean) =>
       writeOutcomes(world.db, [flushPart(renewed.id, token, { renew: true, release, offset: 1 })], 90_000)
     await flush(false)
-    await passMinute()
+    await ageLeases(world, 60_000)
     const next = await claim({ scope: { streams: [] } })
     expect(next.webhooks.map(({ id }) => id)).toEqual([abandoned.id])
     expect(next.nextDueInMs).toBeGreaterThan(20_000)

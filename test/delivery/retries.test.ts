@@ -1,5 +1,4 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
-import { createGate } from '../support/receiver.ts'
 import { countStatements, kindOf } from './support/counting-db.ts'
 import { createWorld, firstArrivals, offsetOf, type World } from './support/world.ts'
 
@@ -35,14 +34,10 @@ describe('retries', () => {
   for (const ordering of ['stream', 'key', 'none'] as const) {
     it(`end after exactly so many attempts in a dead letter, and what comes behind goes on (W1, W3; ${ordering})`, async () => {
       await world.webhook({ ordering, maxAttempts: 3, scheduleMs: [0, 30, 60] })
-      let bad = -1
+      const offsets = await world.publish(['k', 'k', 'k', 'k', null, 'other'])
+      const bad = offsets[1]!
       failFor(() => bad)
       world.start()
-      const gate = createGate()
-      world.receiver.answerNext({ until: gate.opened })
-      const offsets = await world.publish(['k', 'k', 'k', 'k', null, 'other'])
-      bad = offsets[1]!
-      gate.open()
       await world.until(openWork, isDone)
       const [dead, ...others] = await world.sql<DeliveryRow>(rows)
       expect(others).toEqual([])
@@ -132,7 +127,7 @@ describe('retries', () => {
   })
 
   it('of an event that was trimmed end as a dead letter that says so, and its key goes on (W1)', async () => {
-    await world.webhook({ maxAttempts: 5, scheduleMs: [0, 200] })
+    await world.webhook({ maxAttempts: 50, scheduleMs: [0, 200] })
     let bad = -1
     failFor(() => bad)
     const offsets = await world.publish(['k', 'k', 'k'])

@@ -99,7 +99,7 @@ describe('statements', () => {
   it('with wakes on and nothing due, ten minutes pass without any', async () => {
     const clock = world.drivenClock()
     await world.webhook()
-    const { db, statements } = countStatements(world.db)
+    const { db, statements, underWay } = countStatements(world.db)
     const delivery = world.start({ db, ports: { ...createSystemPorts(), clock } })
     await delivery.notifier.waitFor('listening')
     const [offset] = await world.publish(['a'])
@@ -123,7 +123,7 @@ describe('statements', () => {
       seen = statements.length
       await clock.advance(61_000)
       let looks = 0
-      await world.until('select 1', () => looks++ === 10)
+      await world.until('select 1', () => underWay() === 0 && looks++ === 10)
     }
     const quiet = statements.length
     for (let minute = 0; minute < 10; minute++) await clock.advance(60_000)

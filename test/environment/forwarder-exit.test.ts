@@ -24,6 +24,7 @@ afterEach(async () => {
 it('W7: a forwarder for another environment ends at once, with 78 and a line that says why', async () => {
   forwarder = startForwarderProcess(database.url, { MILLRACE_ENVIRONMENT: 'preview-12' })
   expect(await forwarder.exited).toBe(78)
+  await forwarder.said('WRONG_ENVIRONMENT')
   expect(forwarder.output()).toMatch(
     /^millrace: the database belongs to another environment.* is not set, .* is "preview-12".*WRONG_ENVIRONMENT/m,
   )
@@ -35,6 +36,7 @@ it('W7: one whose database is adopted under its hands ends so too, and starts ag
   await forwarder.ready()
   await adoptEnvironment(db, { environment: 'preview-12' })
   expect(await forwarder.exited).toBe(78)
+  await forwarder.said('WRONG_ENVIRONMENT')
   expect(forwarder.output()).toContain('WRONG_ENVIRONMENT')
   const env = { DATABASE_URL: database.url, MILLRACE_ENVIRONMENT: 'preview-12' }
   await (await startProcess(env)).stop()

@@ -113,6 +113,15 @@ export async function createWorld(): Promise<World> {
   }
 }
 
+/** Makes the leases of webhooks older in the database. */
+export async function ageLeases(world: World, ms: number): Promise<void> {
+  await world.sql(
+    `with claims as (update millrace.webhook_leases set ends_at = ends_at - $1 * interval '1 ms')
+      update millrace.webhooks set lease_until = lease_until - $1 * interval '1 ms'`,
+    [ms],
+  )
+}
+
 /** The offset of a delivery, out of its `webhook-id`. */
 export function offsetOf(request: ReceivedRequest): number {
   return Number(/_(\d+)$/.exec(String(request.headers['webhook-id']))?.[1])
