@@ -11,6 +11,7 @@ import { createNodeSender } from '../../src/webhooks/sending/node-sender.ts'
 import { createNodeSigner } from '../../src/webhooks/signing/node-sign.ts'
 import { describeOnEveryDriver } from '../contract/drivers.ts'
 import { startReceiver, type ReceivedRequest, type Receiver } from '../support/receiver.ts'
+import { stoppedClock } from '../support/stopped-clock.ts'
 import { kindOf, countStatements } from './support/counting-db.ts'
 import { offsetOf } from './support/world.ts'
 
@@ -138,7 +139,8 @@ describeOnEveryDriver('deliveries', (given) => {
       Array.from({ length: 10 }, (_, n) => ({ type: 't', key: `k${n % 3}`, dataText: String(n) })),
     )
     statements.length = 0
-    await drain({ db, ports, delivery, environment: null, budgetMs: 20_000 })
+    const stopped = { ...ports, clock: stoppedClock(ports.clock) }
+    await drain({ db, ports: stopped, delivery, environment: null, budgetMs: 20_000 })
     expect(at('/few')).toHaveLength(10)
     expect(statements.map(kindOf)).toEqual(['claim', 'flush', 'claim'])
   })

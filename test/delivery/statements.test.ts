@@ -3,6 +3,7 @@ import { createSystemPorts, systemClock } from '../../src/ports/system-ports.ts'
 import { publishEvents } from '../../src/streams/publish-events.ts'
 import { drain } from './support/drain.ts'
 import { createGate } from '../support/receiver.ts'
+import { stoppedClock } from '../support/stopped-clock.ts'
 import { countStatements, kindOf } from './support/counting-db.ts'
 import { startMember } from './support/fleet.ts'
 import { createScriptedEndpoint } from './support/script.ts'
@@ -43,7 +44,8 @@ describe('statements', () => {
     const { db, statements, answers } = countStatements(world.db)
     const endpoint = createScriptedEndpoint(systemClock, () => [])
     const delivery = endpoint.deliveryFor('one')
-    await drain({ db, ports: createSystemPorts(), delivery, environment: null, budgetMs: 20_000 })
+    const ports = { ...createSystemPorts(), clock: stoppedClock(systemClock) }
+    await drain({ db, ports, delivery, environment: null, budgetMs: 20_000 })
     expect(endpoint.history).toHaveLength(1)
     expect(statements.map(kindOf)).toEqual(['claim', 'flush', 'claim'])
     expect(JSON.stringify(answers).length).toBeLessThan(10_000)

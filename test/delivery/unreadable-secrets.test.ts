@@ -36,7 +36,7 @@ describe('a webhook whose secret cannot be opened', () => {
     const sealer = key === null ? null : await createSealer({ current: key })
     const errors = start(sealer)
     for (let n = 1; n <= 3; n++) {
-      await world.publish([null])
+      await world.publish(['k'])
       await world.receiver.waitFor((all) => all.filter(({ path }) => path === '/clear').length >= n, 20_000)
     }
     expect(errors).toEqual([{ webhookIds: [sealed.id] }])
