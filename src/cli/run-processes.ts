@@ -12,6 +12,7 @@ import { aborted } from '../ports/sleep.ts'
 import { createSystemPorts } from '../ports/system-ports.ts'
 import { required, type Settings } from '../settings/settings.ts'
 import { warnOfUnknownSettings } from '../settings/unknown-settings.ts'
+import { warnOfIgnoredProxy } from '../webhooks/sending/ignored-proxy.ts'
 import { forDevelopment, isNamedByFile, originOf, settingsIn, startingEmbedded } from './chosen-database.ts'
 import type { Io } from './io.ts'
 import { printable } from './printable.ts'
@@ -83,7 +84,9 @@ export async function runForward(io: Io): Promise<void> {
 function settingsOf(io: Io, { log }: Ports, { port }: { port?: number } = {}): Settings {
   warnOfUnknownSettings(io.env, log)
   if (isNamedByFile(io)) log.info({}, `Using ${originOf(io)}`)
-  return settingsIn(port === undefined ? io : { ...io, env: { ...io.env, PORT: String(port) } })
+  const settings = settingsIn(port === undefined ? io : { ...io, env: { ...io.env, PORT: String(port) } })
+  warnOfIgnoredProxy(io.env, settings, log)
+  return settings
 }
 
 function jsonPorts({ env, stdout }: Io): Ports {

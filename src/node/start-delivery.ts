@@ -17,6 +17,7 @@ import { defaultEngineSettings, type EngineSettings } from '../webhooks/engine/s
 import { Memory, Places } from '../webhooks/engine/limits.ts'
 import { claimInLoop } from '../webhooks/engine/loop.ts'
 import type { Sender } from '../webhooks/sending/sender.ts'
+import { warnOfIgnoredProxy } from '../webhooks/sending/ignored-proxy.ts'
 import { openNodeSender } from '../webhooks/sending/node-http2.ts'
 import { createNodeSigner } from '../webhooks/signing/node-sign.ts'
 import type { Sealer } from '../webhooks/sealing/seal.ts'
@@ -57,9 +58,10 @@ export interface SharedDelivery {
 
 /** @param databases all databases in the metrics */
 export function createSharedDelivery(
-  { settings, ports: { clock }, engine }: Pick<DeliverySetup, 'settings' | 'ports' | 'engine'>,
+  { settings, ports: { clock, log }, engine }: Pick<DeliverySetup, 'settings' | 'ports' | 'engine'>,
   databases: () => Iterable<MeasuredDatabase>,
 ): SharedDelivery {
+  warnOfIgnoredProxy(process.env, settings, log)
   const bounds = { ...defaultEngineSettings, maxBytes: memoryBytes() / 8, ...engine }
   // for webhooks and the targets of queues together
   const places = new Places({ clock, total: bounds.maxSends, perHost: bounds.maxSendsPerHost })

@@ -4,6 +4,7 @@ import { assertSchemaName } from '../schema/names.ts'
 import { parseDatabases, type NamedDatabase } from './named-databases.ts'
 import { platformEnvironment } from './platform-environment.ts'
 import { parseAllowedTargets } from '../webhooks/sending/allowed-targets.ts'
+import { readEgressProxy } from '../webhooks/sending/egress-proxy.ts'
 import { parseUrl } from '../errors/parse-url.ts'
 
 /** The settings from `process.env`, or from the bindings of an edge worker. */
@@ -42,6 +43,8 @@ export interface Settings {
   allowInsecureTargets: boolean
   /** Private ranges that webhooks can use. Default: none. */
   allowedTargets: string[]
+  /** The HTTP proxy for requests to webhooks and queue targets, with its credentials; null: none. */
+  egressProxy: string | null
   /** Port of the HTTP server. Default 8787. */
   port: number
   /** False behind a pooler in transaction mode: only poll. Default: true. */
@@ -127,6 +130,7 @@ export function readSettings(env: Environment): Settings {
     publicUrl: publicUrl(env),
     allowInsecureTargets: flag(env, 'MILLRACE_ALLOW_INSECURE_TARGETS', false),
     allowedTargets: targets(env),
+    egressProxy: egressProxyOf(env),
     port: wholeNumber(env, 'PORT', { otherwise: 8787, min: 0, max: 65_535 }),
     listen: flag(env, 'MILLRACE_LISTEN', true),
     // below a second, a busy machine loses its leases; above ten minutes, a crash becomes an outage
@@ -248,6 +252,13 @@ function environmentName(env: Environment, name: string): string | null {
 function targets(env: Environment): string[] {
   const value = text(env, 'MILLRACE_ALLOWED_TARGETS')
   return value === null ? [] : parseAllowedTargets(value)
+}
+
+function egressProxyOf(env: Environment): string | null {
+  const name = 'MILLRACE_EGRESS_PROXY'
+  const value = text(env, name)
+  if (value !== null) readEgressProxy(value, name)
+  return value
 }
 
 function namedDatabases(env: Environment): NamedDatabase[] {

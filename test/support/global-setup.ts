@@ -21,6 +21,7 @@ export const suiteSettings = { max_connections: 300, max_prepared_transactions: 
  * to create databases).
  */
 export default async function setup(project: TestProject): Promise<() => Promise<void>> {
+  keepProxyForNpm()
   const given = process.env.MILLRACE_TEST_DATABASE_URL
   const server = given === undefined ? await startOwnServer() : { url: given, close: async () => {} }
   const prefix = provideServer(project, server.url, given === undefined ? 'strategy file_copy' : '')
@@ -29,6 +30,15 @@ export default async function setup(project: TestProject): Promise<() => Promise
     if (given !== undefined) await dropDatabases(given, prefix)
     await server.close()
   }
+}
+
+/** Millrace warns of HTTPS_PROXY, and tests expect the same log on every machine. Only npm needs the network. */
+function keepProxyForNpm(): void {
+  const { env } = process
+  const proxy = env.https_proxy ?? env.HTTPS_PROXY
+  if (proxy !== undefined) for (const tool of ['npm', 'pnpm']) env[`${tool}_config_https_proxy`] ??= proxy
+  for (const name of ['https_proxy', 'HTTPS_PROXY', 'MILLRACE_EGRESS_PROXY'])
+    Reflect.deleteProperty(env, name)
 }
 
 /** Tells the tests which server to use, and returns the prefix of their databases. */

@@ -24,6 +24,7 @@ import { encryption } from './encryption-findings.ts'
 import { attempt, findingLine, type Finding } from './finding.ts'
 import { declaredJobs } from './job-findings.ts'
 import { postgresSettings } from './postgres-findings.ts'
+import { egressProxy } from './proxy-findings.ts'
 import { restores } from './restore-findings.ts'
 import { stalls } from './stall-findings.ts'
 import { watchedTables } from './table-findings.ts'
@@ -45,6 +46,7 @@ export async function runDoctor(cli: Cli, json: boolean): Promise<void> {
   const text = `Millrace ${packageVersion()} on Node ${process.versions.node}, ${process.platform}`
   report([{ level: 'ok', topic: 'version', text }])
   report(await httpServer(io))
+  report(await attempt('proxy', () => egressProxy(io.env)))
   report(await attempt('database', () => database(io, report)))
 }
 

@@ -20,12 +20,14 @@ export function parseAllowedTargets(text: string): string[] {
   })
 }
 
-/** Which targets the settings allow. */
+/** Which targets the settings allow, and how to reach them. */
 export function targetPolicyOf(settings: {
   allowInsecureTargets: boolean
   allowedTargets: readonly string[]
+  egressProxy?: string | null
 }): TargetPolicy {
-  return { allowInsecure: settings.allowInsecureTargets, allowedCidrs: settings.allowedTargets }
+  const { allowInsecureTargets: allowInsecure, allowedTargets: allowedCidrs, egressProxy } = settings
+  return { allowInsecure, allowedCidrs, ...(egressProxy && { egressProxy }) }
 }
 
 function problemOf(range: string): string | null {

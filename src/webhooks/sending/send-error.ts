@@ -4,6 +4,7 @@ import type { SendErrorReason, SendFailure } from './sender.ts'
 
 const reasonsByCode: Readonly<Record<string, SendErrorReason>> = {
   TARGET_FORBIDDEN: 'forbidden',
+  PROXY_FAILED: 'proxy',
   DNS_FAILED: 'dns',
   ENOTFOUND: 'dns',
   EAI_AGAIN: 'dns',

@@ -22,6 +22,8 @@ export type SendErrorReason =
   | 'alpn'
   | 'reset'
   | 'forbidden'
+  /** The egress proxy can't be reached, or refuses. */
+  | 'proxy'
   | 'aborted'
   | 'protocol'
 

@@ -9,6 +9,8 @@ export interface TargetPolicy {
   allowInsecure?: boolean
   /** Private ranges that are allowed, such as `10.20.0.0/16`. Defaults to none. */
   allowedCidrs?: readonly string[]
+  /** A sender connects only through this HTTP proxy: `http://user:password@host:port`. Needs Node. Defaults to none. */
+  egressProxy?: string | null | undefined
 }
 
 /**

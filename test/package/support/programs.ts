@@ -13,7 +13,9 @@ export const shellEnv: NodeJS.ProcessEnv = {
   ...Object.fromEntries(
     Object.entries(process.env).filter(
       ([name]) =>
-        !/^(npm_(?!config_(registry|cache)$)|VITEST|NODE_ENV$|DATABASE_URL|MILLRACE_(?!URL$))/.test(name),
+        !/^(npm_(?!config_(registry|cache|https_proxy)$)|VITEST|NODE_ENV$|DATABASE_URL|MILLRACE_(?!URL$))/.test(
+          name,
+        ),
     ),
   ),
   PATH: process.env

@@ -1,5 +1,6 @@
 import { spawnSync } from 'node:child_process'
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { isIP } from 'node:net'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { canRun, isInstalled } from '../../support/installed.ts'
@@ -14,7 +15,7 @@ export interface Certificate {
 export interface TestAuthority {
   /** The path of its certificate, for NODE_EXTRA_CA_CERTS. */
   path: string
-  /** A certificate for an IP address, signed by it. */
+  /** A certificate for an IP address or a host name, signed by it. */
   issue(address: string): Certificate
   /** One that its holder signed itself. */
   selfSigned(address: string): Certificate
@@ -46,7 +47,7 @@ export function createAuthority(): TestAuthority {
     issue(address) {
       const name = `issued-${made++}`
       const [request, out] = [at(`${name}.csr`), at(`${name}.pem`)]
-      writeFileSync(at(`${name}.ext`), `subjectAltName=IP:${address}\n`)
+      writeFileSync(at(`${name}.ext`), `subjectAltName=${isIP(address) === 0 ? 'DNS' : 'IP'}:${address}\n`)
       const asked = newKey.filter((word) => word !== '-days' && word !== '2')
       openssl('req', ...asked, '-keyout', at(`${name}.key`), '-out', request, '-subj', `/CN=${address}`)
       const signing = ['-CA', at('ca.pem'), '-CAkey', at('ca.key'), '-CAcreateserial', '-days', '2']

@@ -3,12 +3,13 @@
 import { createHttp2Sender, preferHttp1 } from '../../../src/webhooks/sending/node-http2.ts'
 import { createNodeSender } from '../../../src/webhooks/sending/node-sender.ts'
 
-const { urls, together, timeoutMs } = JSON.parse(process.argv[2] ?? '{}') as {
+const { urls, together, timeoutMs, egressProxy } = JSON.parse(process.argv[2] ?? '{}') as {
   urls: string[]
   together: boolean
   timeoutMs: number
+  egressProxy?: string
 }
-const policy = { allowInsecure: true }
+const policy = { allowInsecure: true, egressProxy }
 const sender = preferHttp1(createNodeSender({ policy }), createHttp2Sender({ policy }))
 const send = (url: string) => sender.send({ url, headers: { 'webhook-id': 'x' }, body: '{"n":1}', timeoutMs })
 const results = []

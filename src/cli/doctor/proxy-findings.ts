@@ -1,0 +1,42 @@
+// with its path, because Bun replaces plain 'undici' with a module that can't connect
+import { buildConnector } from 'undici/index.js'
+import { readSettings, type Environment } from '../../settings/settings.ts'
+import { readEgressProxy } from '../../webhooks/sending/egress-proxy.ts'
+import { ignoredProxyText } from '../../webhooks/sending/ignored-proxy.ts'
+import { addressOfHost } from '../../webhooks/sending/target-url.ts'
+import type { Finding } from './finding.ts'
+
+const topic = 'proxy'
+
+/** Whether the egress proxy takes connections. It opens no tunnel, which would need a target. */
+export async function egressProxy(env: Environment): Promise<Finding[]> {
+  // mistakes in other settings have findings of their own
+  const url = readSettings({ MILLRACE_EGRESS_PROXY: env.MILLRACE_EGRESS_PROXY }).egressProxy
+  if (url === null) {
+    const text = ignoredProxyText(env)
+    return text === null ? [] : [{ level: 'warn', topic, text }]
+  }
+  const { origin } = readEgressProxy(url, 'MILLRACE_EGRESS_PROXY')
+  const error = await tryConnecting(new URL(origin))
+  if (error !== null)
+    return [
+      { level: 'fail', topic, text: `${origin} cannot be reached (${error.code}), so every delivery fails` },
+    ]
+  return [
+    {
+      level: 'ok',
+      topic,
+      text: `${origin} takes connections; a test event checks its credentials and rules`,
+    },
+  ]
+}
+
+function tryConnecting({ host, hostname, protocol, port }: URL): Promise<NodeJS.ErrnoException | null> {
+  const target = { host, hostname: addressOfHost(hostname) ?? hostname, protocol, port }
+  return new Promise((resolve) => {
+    buildConnector({ timeout: 5_000 })(target, (error, socket) => {
+      socket?.destroy()
+      resolve(error)
+    })
+  })
+}
