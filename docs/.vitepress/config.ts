@@ -14,6 +14,7 @@ const sidebar = [
     text: 'Guides',
     items: [
       { text: 'Webhooks for your customers', link: '/guides/customer-webhooks' },
+      { text: 'Authenticate to endpoints', link: '/guides/endpoint-authentication' },
       { text: 'Describe your events', link: '/guides/event-types' },
       { text: "Verify Millrace's webhooks", link: '/guides/receive-webhooks' },
       { text: 'Background jobs', link: '/guides/background-jobs' },

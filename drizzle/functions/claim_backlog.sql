@@ -41,6 +41,9 @@ BEGIN
   FOR v_webhook IN
     SELECT c.id, c.listed, w.stream_id, w.tenant, w."offset", w.timeout_ms, w.lease_version,
         coalesce(w.state = 'active' AND NOT w.suspended, false) AS active, coalesce(w.due_at <= v_now, false) AS due,
+        -- earlier releases don't list 'credentials', and would send requests without them
+        w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY['credentials',
+          substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL) AS opens,
         w.saturated AND w.due_at IS NOT NULL AS saturated
       FROM (
         (SELECT b.webhook_id AS id, b.due_at, true AS listed FROM "millrace"."backlog" b
@@ -69,7 +72,7 @@ BEGIN
     END IF;
     IF NOT v_webhook.due AND v_events.o_first > (v_horizons ->> v_webhook.stream_id::text)::bigint THEN
       o_held := true;
-    ELSIF EXISTS (
+    ELSIF NOT v_webhook.opens OR EXISTS (
       SELECT FROM "millrace"."webhook_secrets" k
         WHERE k.webhook_id = v_webhook.id AND (k.expires_at IS NULL OR k.expires_at > now())
           AND k.sealed ^@ 'v1.' AND split_part(k.sealed, '.', 2) <> ALL (p_key_ids)

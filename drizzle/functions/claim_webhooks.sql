@@ -158,6 +158,9 @@ BEGIN
           SELECT e."offset" FROM "millrace"."events" e
             WHERE e.stream_id = w.stream_id AND e."offset" > w."offset" ORDER BY e."offset" DESC LIMIT 1) END) AS head,
         CASE WHEN t.first < t.last THEN 4 ELSE 3 END AS weight,
+        -- earlier releases don't list 'credentials', and would send requests without them
+        w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY['credentials',
+          substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL) AS opens,
         w.lease_until > now() AS busy, w.due_at <= now() AS due, w.saturated AND w.due_at IS NOT NULL AS full
       FROM wanted c
       -- OFFSET 0 makes Postgres use the index for each webhook, even if it misjudges the size of the table
@@ -181,7 +184,7 @@ BEGIN
         -- not EXISTS, for which Postgres would read the secrets of all webhooks
         SELECT k.id FROM "millrace"."webhook_secrets" k
           WHERE k.webhook_id = f.id AND (k.expires_at IS NULL OR k.expires_at > now())
-            AND k.sealed ^@ 'v1.' AND split_part(k.sealed, '.', 2) <> ALL (p_key_ids) LIMIT 1) IS NULL AS readable
+            AND k.sealed ^@ 'v1.' AND split_part(k.sealed, '.', 2) <> ALL (p_key_ids) LIMIT 1) IS NULL AND f.opens AS readable
       FROM found f
       WHERE f.busy IS NOT TRUE AND (f.due OR (NOT f.full AND f.head IS NOT NULL))
   ), ranked AS MATERIALIZED (

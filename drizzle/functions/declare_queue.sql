@@ -13,7 +13,7 @@ BEGIN
         key_concurrency = "millrace"."declared_value"('keyConcurrency', p_new, p_old, to_jsonb(q.key_concurrency))::integer,
         rate_limit = "millrace"."declared_value"('rateLimit', p_new, p_old, to_jsonb(q.rate_limit))::double precision,
         key_rate_limit = "millrace"."declared_value"('keyRateLimit', p_new, p_old, to_jsonb(q.key_rate_limit))::double precision,
-        target_url = NULL, target_timeout_ms = NULL, target_secret = NULL,
+        target_url = NULL, target_timeout_ms = NULL, target_secret = NULL, target_auth = NULL,
         target_version = q.target_version + (q.target_url IS NOT NULL)::integer
     WHERE q.id = p_id RETURNING * INTO v_is;
   IF v_is.concurrency IS NOT NULL AND v_was.concurrency IS NULL THEN

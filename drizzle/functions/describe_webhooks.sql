@@ -17,6 +17,8 @@ BEGIN
         'scheduleMs', array_agg(to_json(t.schedule_ms)), 'jitterPercent', array_agg(t.jitter_percent),
         'timeoutMs', array_agg(t.timeout_ms), 'rateLimit', array_agg(t.rate_limit), 'headers', array_agg(t.headers),
         'eventHeaders', array_agg(t.event_headers), 'headerPrefix', array_agg(t.header_prefix),
+        'credentials', json_object_agg(t.id, json_build_object('auth', t.sealed_auth, 'headers', t.sealed_headers))
+          FILTER (WHERE t.credentials_origin IS NOT NULL),
         'offset', array_agg(t.from_offset), 'head', array_agg(t.head), 'saturated', array_agg(t.saturated),
         'settled', array_agg(t.settled), 'dueInMs', array_agg(t.due_in_ms), 'expiresInMs', array_agg(t.expires_in_ms),
         'format1Through', (SELECT i.format_1_through FROM "millrace"."installation" i WHERE i.singleton = 1),

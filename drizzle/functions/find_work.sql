@@ -65,7 +65,7 @@ BEGIN
   END IF;
 
   SELECT coalesce(json_agg(json_build_object('id', q.id, 'name', q.name, 'url', q.target_url,
-        'timeoutMs', q.target_timeout_ms, 'secret', q.target_secret, 'version', q.target_version,
+        'timeoutMs', q.target_timeout_ms, 'secret', q.target_secret, 'auth', q.target_auth, 'version', q.target_version,
         'concurrency', q.concurrency, 'ready', t.o_ready,
         'dueInMs', ceil(extract(epoch FROM t.o_due_at - clock_timestamp()) * 1000)) ORDER BY t.turn), '[]'),
       coalesce(bool_or(t.o_due_at <= clock_timestamp() AND q.target_timeout_ms <= v_ask."timeoutMs"), false)

@@ -8,6 +8,7 @@ const causes = [
   'forbidden-address',
   'redirect',
   'unauthorized',
+  'access-token',
   'not-found',
   'rate-limit',
   'rejected',

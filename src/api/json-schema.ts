@@ -9,6 +9,8 @@ export interface Schema<Value = unknown> {
   description?: string
   default?: unknown
   deprecated?: boolean
+  /** The value is a secret. */
+  writeOnly?: boolean
   minimum?: number
   maximum?: number
   maxLength?: number

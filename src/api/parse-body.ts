@@ -16,7 +16,7 @@ export function parseBody<Value>(schema: Schema<Value>, value: unknown): Value {
 
 /** @param path the path of the value in the body; '' for the body itself */
 function assertMatches(schema: Schema, value: unknown, path: string): void {
-  const chosen = schema.oneOf?.find((one) => isOfType(one, value)) ?? schema
+  const chosen = choiceOf(schema, value, path)
   const field = path || 'body'
   if (!isOfType(chosen, value) || (chosen.enum && !chosen.enum.includes(value as string)))
     throw invalidInput(field, `must be ${wordsOf(schema)}`)
@@ -31,6 +31,16 @@ function assertMatches(schema: Schema, value: unknown, path: string): void {
     !(value >= (chosen.minimum ?? -Infinity) && value <= (chosen.maximum ?? Infinity))
   )
     throw invalidInput(field, `must be from ${chosen.minimum} to ${chosen.maximum}`)
+}
+
+/** The choice of a schema that a value has to match. Objects are told apart by their field `type`. */
+function choiceOf(schema: Schema, value: unknown, path: string): Schema {
+  const alike = schema.oneOf?.filter((one) => isOfType(one, value)) ?? []
+  const types = alike.flatMap(({ properties }) => properties?.type?.enum ?? [])
+  if (types.length === 0) return alike[0] ?? schema
+  const { type } = value as { type: string }
+  assertMatches({ enum: types }, type, `${path}.type`)
+  return alike.find(({ properties }) => properties?.type?.enum?.includes(type))!
 }
 
 function assertItems(
@@ -69,7 +79,7 @@ const typeWords: Record<string, string> = {
 }
 
 function wordsOf({ type, enum: choices, oneOf }: Schema): string {
-  if (oneOf !== undefined) return oneOf.map(wordsOf).join(' or ')
+  if (oneOf !== undefined) return [...new Set(oneOf.map(wordsOf))].join(' or ')
   if (choices !== undefined) return `one of ${choices.map(String).join(', ')}`
   return [type ?? []]
     .flat()

@@ -14,6 +14,7 @@ import {
 export interface QueueTarget {
   /**
    * Receives each message as a POST. Has to be `https` and a public address, unless the server allows others.
+   * `user:password@` is sent as Basic authentication, and shown as `***@`. Pass that back to keep it.
    */
   url: string
   /** The time limit of an attempt, until the response is complete: 1000 to 900,000 ms, default 30,000. */

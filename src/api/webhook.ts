@@ -14,12 +14,18 @@ import {
   type Fields,
   type Schema,
 } from './json-schema.ts'
+import {
+  shownCredentials,
+  webhookCredentials,
+  type ShownCredentials,
+  type WebhookCredentials,
+} from './webhook-auth.ts'
 
 /** The settings of a webhook that you can change. */
 export interface WebhookSettings {
   /**
    * Where to send events: at most 2048 characters. Has to be `https` and a public address, unless the server allows
-   * others.
+   * others. `user:password@` is moved to `auth`.
    */
   url: string
   /** Event types to deliver: 1 to 100, with `*` allowed at the end; null, the default: all. */
@@ -134,13 +140,14 @@ export interface WebhookStatus {
 }
 
 /** A webhook as the server returns it, without its secrets. */
-export interface Webhook extends WebhookStatus, WebhookChoices, WebhookSettings {}
+export interface Webhook extends WebhookStatus, WebhookChoices, WebhookSettings, ShownCredentials {}
 
 /** Absent and null both mean the default. */
 type OrDefault<Fields> = { [Name in keyof Fields]?: Fields[Name] | null }
 
 /** The settings of a new webhook. */
-export interface WebhookInput extends OrDefault<Omit<WebhookChoices & WebhookSettings, 'stream' | 'url'>> {
+export interface WebhookInput
+  extends OrDefault<Omit<WebhookChoices & WebhookSettings, 'stream' | 'url'>>, WebhookCredentials {
   stream: string
   url: string
   /** Which events to deliver: new ones (`now`, the default), all (`start`), or those after an offset. */
@@ -152,7 +159,7 @@ export interface WebhookInput extends OrDefault<Omit<WebhookChoices & WebhookSet
 }
 
 /** The settings to change. Absent ones stay as they are, and null restores the default. */
-export interface WebhookChange extends OrDefault<Omit<WebhookSettings, 'url'>> {
+export interface WebhookChange extends OrDefault<Omit<WebhookSettings, 'url'>>, WebhookCredentials {
   url?: string
 }
 
@@ -265,7 +272,7 @@ export const webhookBeginning = {
   },
   secret: { ...text, default: null, description: 'sign with this secret instead of a new one' },
   paused: { ...boolean, default: false, description: 'start paused: its events wait' },
-} satisfies Fields<Omit<WebhookInput, keyof Webhook>>
+} satisfies Fields<Omit<WebhookInput, keyof Webhook | keyof WebhookCredentials>>
 
 /** The state, as data. */
 export const webhookStatus = {
@@ -290,15 +297,23 @@ export const webhookStatus = {
 
 /** The request body that creates a webhook. */
 export const webhookInput: Schema<WebhookInput> = body(
-  optional({ ...webhookChoices, ...webhookSettings, ...webhookBeginning }),
+  optional({ ...webhookChoices, ...webhookSettings, ...webhookCredentials, ...webhookBeginning }),
 ) as Schema<never>
 
 const { url, ...rest } = webhookSettings
 /** The request body that changes a webhook. */
-export const webhookChange: Schema<WebhookChange> = body({ ...optional(rest), 'url?': url })
+export const webhookChange: Schema<WebhookChange> = body({
+  ...optional({ ...rest, ...webhookCredentials }),
+  'url?': url,
+})
 
 /** A webhook as the server returns it. */
-export const shownWebhook = { ...webhookStatus, ...shown(webhookChoices), ...shown(webhookSettings) }
+export const shownWebhook = {
+  ...webhookStatus,
+  ...shown(webhookChoices),
+  ...shown(webhookSettings),
+  ...shownCredentials,
+}
 
 /** Fields with a default are optional, and can be null. */
 function optional(fields: Record<string, Schema>): Record<string, Schema> {

@@ -1,6 +1,7 @@
 import type { Command } from 'commander'
 import type { Schema } from '../api/json-schema.ts'
 import { json, list, oneOf, pair, position, wholeNumber } from './options.ts'
+import { usageError } from './usage-error.ts'
 
 type Fields = Record<string, Schema>
 type Parse = (text: string, previous: never) => unknown
@@ -11,7 +12,7 @@ const short: Record<string, string> = { types: '-t, ', from: '-f, ' }
 /** Adds an option for each field of a request body: `--max-attempts <n>` for `maxAttempts`. */
 export function withFields(command: Command, fields: Fields): Command {
   for (const [name, schema] of Object.entries(fields)) {
-    const [placeholder, parse] = formOf(schema)
+    const [placeholder, parse] = schema.writeOnly ? secretFormOf(name, schema) : formOf(schema)
     const value = placeholder && ` <${placeholder}>`
     const flags = `${short[name] ?? ''}--${kebab(optionName(name, schema))}${value}`
     if (parse === undefined) command.option(flags, helpOf(schema))
@@ -50,6 +51,19 @@ function formOf({ type, enum: choices, items, minimum = 0, maximum = 0, ...rest 
   if (items?.type !== 'integer') return type === 'array' ? ['list', list] : ['text']
   const number = wholeNumber(items.minimum ?? 0, items.maximum ?? 0)
   return ['list', (text, previous) => [...(previous ?? []), ...list(text, undefined).map(number)]]
+}
+
+/** Commander's own error would print the value. */
+function secretFormOf(name: string, schema: Schema): [string, Parse] {
+  const [placeholder, parse]: [string, Parse] = isMap(schema) ? ['name=value', pair] : ['json', json]
+  const parseQuietly: Parse = (text, previous) => {
+    try {
+      return parse(text, previous)
+    } catch {
+      throw usageError(`--${kebab(optionName(name, schema))} must be <${placeholder}>`)
+    }
+  }
+  return [placeholder, parseQuietly]
 }
 
 /** `attempts before an event is dead, 1 to 50 (default: 10)` */

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { webhookCredentials } from '../api/webhook-auth.ts'
 import {
   webhookBeginning,
   webhookChoices,
@@ -21,7 +22,8 @@ Examples:
   $ millrace webhooks redrive wh_… --since 2026-01-15T12:00:00Z`
 
 const { stream: _, ...choices } = webhookChoices
-const { url: __, ...defaulted } = webhookSettings
+const changeable = { ...webhookSettings, ...webhookCredentials }
+const { url: __, ...defaulted } = changeable
 const creation = { ...choices, ...defaulted, ...webhookBeginning }
 
 /** `millrace webhooks …` */
@@ -46,7 +48,7 @@ export function addWebhooks(program: Command, cli: Cli): void {
     .description('Change settings of a webhook. The others stay as they are.')
     .argument('<id>', 'wh_…')
     .option('--reset <settings>', 'reset these settings to their defaults, such as types,rate-limit', list)
-  withFields(update, webhookSettings)
+  withFields(update, changeable)
   addWebhookActions(webhooks, cli)
   serverCommand(webhooks, cli, 'show', async ({ client, options, show }, id: string) =>
     show(await client.webhooks.get(id, options)),
@@ -108,7 +110,7 @@ async function updateOne(
   const unknown = reset.find((name) => !cleared.map(kebab).includes(name))
   if (unknown !== undefined) throw usageError(`--reset: ${unknown} is not a setting with a default`)
   const change = {
-    ...fieldsOf(call.flags, webhookSettings),
+    ...fieldsOf(call.flags, changeable),
     ...Object.fromEntries(cleared.map((name) => [name, null])),
   }
   call.show(await call.client.webhooks.update(id, change, call.options))

@@ -7,6 +7,7 @@ import { maxPageEvents } from '../streams/read-events.ts'
 import type { ClaimScope } from '../webhooks/engine/claim.ts'
 import type { EngineOptions } from '../webhooks/engine/engine.ts'
 import type { EngineSettings } from '../webhooks/engine/settings.ts'
+import { knowsCredentials } from '../webhooks/sealing/stored-credentials.ts'
 import { createCapacity, renewals, type Capacity, type DrainLimits } from './capacity.ts'
 import { Chores, dueChores } from './chores.ts'
 import { findWork, requestOf, type Work, type WorkRequest } from './find-work.ts'
@@ -281,7 +282,13 @@ class Drain {
     // a handler may have published to any of them
     this.#looksAtAllStreams ||= kind === 'poll' || this.#jobs.attempts > 0
     return {
-      ...{ environment, keyIds: sealer?.keyIds ?? [], drain: this.#id, maxDrains, readyCount },
+      ...{
+        environment,
+        keyIds: [...(sealer?.keyIds ?? []), knowsCredentials],
+        drain: this.#id,
+        maxDrains,
+        readyCount,
+      },
       streamIds: streams === 'all' || this.#looksAtAllStreams ? null : streams,
       deployment: deployment && requestOf(deployment),
       busy: !isLast && this.#isBusy,

@@ -127,13 +127,15 @@ export class WebhookWork {
   #within(time: TimeBudget, delivery: Delivery): Delivery {
     return {
       ...delivery,
-      attempt: (webhook, event, cancel) => {
+      attempt: (webhook, event, cancel, at) => {
         this.progressed = true
         return time.attempt(webhook.timeoutMs, (timeoutMs) =>
           delivery.attempt(
             timeoutMs === webhook.timeoutMs ? webhook : { ...webhook, timeoutMs },
             event,
             cancel,
+            at,
+            this.#options.capacity.allowance,
           ),
         )
       },

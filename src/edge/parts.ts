@@ -10,6 +10,7 @@ import {
   type McpSettings,
   type Settings,
 } from '../settings/settings.ts'
+import type { Tokens } from '../webhooks/engine/authenticate.ts'
 import { targetPolicyOf } from '../webhooks/sending/allowed-targets.ts'
 import type { Sender } from '../webhooks/sending/sender.ts'
 import type { TargetPolicy } from '../webhooks/sending/target-url.ts'
@@ -21,6 +22,7 @@ export interface Parts {
   settings: Settings
   db: Db
   sealer: Sealer | null
+  tokens: Tokens
   /** Opens a sender that follows the target policy from the settings. */
   openSender: () => Sender
 }
@@ -92,7 +94,7 @@ export async function makeParts(
   const { encryptionKey: current, previousEncryptionKeys: previous } = settings
   const sealer = current === null ? null : await createSealer({ current, previous })
   const policy = targetPolicyOf(settings)
-  return { settings, db, sealer, openSender: () => openSender({ policy }) }
+  return { settings, db, sealer, tokens: new Map(), openSender: () => openSender({ policy }) }
 }
 
 /**

@@ -62,7 +62,7 @@ function createLine(clock: Clock): Around {
 /** Runs a drain in this invocation, and arranges for others to do what it leaves. */
 export async function runDrain(wakeParts: WakeParts, run: Run): Promise<CronReport> {
   const { parts, ports, limits, queue, ringItself } = wakeParts
-  const { settings, sealer } = parts
+  const { settings, sealer, tokens } = parts
   const { clock, log } = ports
   const endAt = clock.now() + run.budgetMs
   const inLine: Around = limits.connections < Infinity ? createLine(clock) : (request) => request()
@@ -80,7 +80,7 @@ export async function runDrain(wakeParts: WakeParts, run: Run): Promise<CronRepo
     const drained = await drain({
       ...{ ...run, ...sending, db, environment: settings.environment, onTime: databaseClock.learn },
       ...(deployment && { deployment, budgetMs: Math.max(0, endAt - clock.now()) }),
-      delivery: createDelivery(sending),
+      delivery: createDelivery({ ...sending, tokens }),
       maxRequests: limits.requests - usedRequests,
       maxConnections: limits.connections,
       maxDrains: limits.drains,

@@ -116,7 +116,7 @@ export function shownPage({ tenant, offsets }: View, page: EventPage, after = 0)
 }
 
 /** The fields of a webhook that customers can set in the portal. */
-const portalFields = new Set(['stream', 'tenant', 'url', 'description', 'types'])
+const portalFields = new Set(['stream', 'tenant', 'url', 'description', 'types', 'auth', 'secretHeaders'])
 
 /** Rejects other fields, because only the operator can set them. @throws FORBIDDEN */
 export function assertOwnFields({ isPortal }: View, input: object): void {

@@ -4,12 +4,15 @@ import { queueChange, type ConfiguredQueue, type QueueChange } from '../api/queu
 import { executorFor, type Db, type Executor, type TxOption } from '../db/port.ts'
 import { runOnce } from '../db/run-once.ts'
 import { qualified } from '../db/run.ts'
+import { invalidInput } from '../errors/millrace-error.ts'
 import { assertSharedName } from '../schema/names.ts'
+import { originOf } from '../webhooks/registry/credentials.ts'
 import { signingSecret } from '../webhooks/registry/signing-secret.ts'
 import type { Sealer } from '../webhooks/sealing/seal.ts'
 import { sealSecret } from '../webhooks/sealing/stored-secret.ts'
-import { storedTargetUrl, type TargetPolicy } from '../webhooks/sending/target-url.ts'
+import { readTarget, type TargetPolicy } from '../webhooks/sending/target-url.ts'
 import { secretContext, settingsColumns, toSettings, type SettingsRow } from './queue-settings.ts'
+import { sealTargetAuth } from './target-auth.ts'
 
 /** The rules for targets, and how their secrets are stored. */
 export interface TargetRules {
@@ -40,14 +43,17 @@ export async function configureQueue(
   const on = executorFor(db, options)
   const made = target ? await signingSecret({ secret: target.secret }) : null
   const sealed = made && (await sealSecret(rules.sealer, made.secret, secretContext(queue)))
+  const read = target ? readTarget(target.url, rules.policy, 'target.url') : null
+  const keepsAuth = read?.auth?.username === '***' && read.auth.password === ''
+  const auth = read && !keepsAuth ? await sealTargetAuth(rules.sealer, queue, read) : null
   const values = {
     ...limitValues(limits),
-    ...(target === undefined ? {} : targetValues(target, sealed, rules.policy)),
+    ...(target === undefined ? {} : targetValues(read && { ...target, url: read.url }, sealed, auth)),
   }
   const names = Object.keys(values)
-  const changes = names.map(
-    (name) => sql`${sql.identifier(name)} = ${changeOf(name, target?.secret === undefined)}`,
-  )
+  const changes = names
+    .filter((name) => !(keepsAuth && name === 'target_auth'))
+    .map((name) => sql`${sql.identifier(name)} = ${changeOf(name, target?.secret === undefined)}`)
   const limitsKeys = limits.keyConcurrency !== undefined || limits.keyRateLimit !== undefined
   const { row, made: shown } = await runOnce<SettingsRow & { is_new: boolean | null }, typeof made>(
     on,
@@ -56,7 +62,8 @@ export async function configureQueue(
           ['name', ...names].map((name) => sql.identifier(name)),
           sql`, `,
         )})
-        values (${sql.join([sql`${queue}::text`, ...Object.values(values)], sql`, `)})
+        select ${sql.join([sql`${queue}::text`, ...Object.values(values)], sql`, `)}
+        where ${keepsAuth ? hasAuthFor(on, queue, read.url) : sql`true`}
         on conflict (name) do update set ${sql.join([sql`name = excluded.name`, ...changes], sql`, `)}
         returning *
       ), ${countLeased(on)}${limitsKeys ? sql`, ${unblockAll(on)}` : sql``}
@@ -65,11 +72,20 @@ export async function configureQueue(
       from changed q`,
     { made },
   )
-  if (row === undefined) throw new Error('the change returned no row')
+  if (row === undefined)
+    throw invalidInput(
+      'target.url',
+      'needs user:password in place of ***, because none are stored for its origin',
+    )
   const settings = toSettings(row)
   if (shown === null || !row.is_new) return settings
   const { secret, publicKey } = shown
   return { ...settings, secret, ...(publicKey === null ? {} : { publicKey }) }
+}
+
+function hasAuthFor(on: Executor, queue: string, url: string): SQL {
+  return sql`exists (select from ${on.tables.queues} o
+    where o.name = ${queue}::text and o.target_auth is not null and starts_with(o.target_url, ${originOf(url)}))`
 }
 
 function limitValues(limits: Omit<QueueChange, 'target'>): Record<string, SQL> {
@@ -93,13 +109,14 @@ function limitValues(limits: Omit<QueueChange, 'target'>): Record<string, SQL> {
 function targetValues(
   target: NonNullable<QueueChange['target']> | null,
   sealed: string | null,
-  policy: TargetPolicy,
+  auth: string | null,
 ): Record<string, SQL> {
   const timeoutMs = target === null ? null : (target.timeoutMs ?? defaultTimeoutMs)
   return {
-    target_url: sql`${target && storedTargetUrl(target.url, policy, 'target.url')}::text`,
+    target_url: sql`${target && target.url}::text`,
     target_timeout_ms: sql`${timeoutMs}::integer`,
     target_secret: sql`${sealed}::text`,
+    target_auth: sql`${auth}::text`,
     target_version: sql`1`,
   }
 }

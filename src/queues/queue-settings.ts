@@ -39,7 +39,9 @@ export function secretContext(queue: string): string {
 export const settingsColumns = sql`q.retain_finished_ms::text as "retainFinishedMs", q.paused, q.concurrency,
   q.key_concurrency as "keyConcurrency", ${floatText(sql`q.rate_limit`)} as "rateLimit",
   ${floatText(sql`q.key_rate_limit`)} as "keyRateLimit",
-  q.target_url as "targetUrl", q.target_timeout_ms as "targetTimeoutMs"`
+  case when q.target_auth is null then q.target_url
+    else regexp_replace(q.target_url, '//'::text, '//***@'::text) end as "targetUrl",
+  q.target_timeout_ms as "targetTimeoutMs"`
 
 /** What {@link settingsColumns} selects. */
 export interface SettingsRow {

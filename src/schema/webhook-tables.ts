@@ -36,6 +36,15 @@ export function webhookTables(schema: PgSchema) {
       /** Requests per second; null: unlimited. */
       rateLimit: integer('rate_limit'),
       headers: verbatimJson('headers'),
+      /** What the API shows of `sealed_auth`. */
+      auth: verbatimJson('auth'),
+      /** Basic or OAuth 2 credentials as JSON, encrypted like a signing secret. */
+      sealedAuth: text('sealed_auth'),
+      secretHeaderNames: verbatimJson('secret_header_names'),
+      /** Secret headers as JSON, encrypted in the same way. */
+      sealedHeaders: text('sealed_headers'),
+      /** The origin that these credentials are for, and a slash; null: there are none. */
+      credentialsOrigin: text('credentials_origin'),
       /** Send the event's own headers, too. */
       eventHeaders: boolean('event_headers').notNull().default(false),
       /** A second prefix for the signature headers; null: only `webhook`. */
@@ -98,6 +107,8 @@ export function webhookTables(schema: PgSchema) {
       index('webhooks_owner')
         .on(t.streamId, t.owner)
         .where(sql`${t.owner} is not null`),
+      // earlier releases would change the URL and keep the credentials
+      check('webhooks_credentials_origin', sql`pg_catalog.starts_with(${t.url}, ${t.credentialsOrigin})`),
       check('webhooks_offset', sql`${t.offset} >= 0`),
     ],
   )

@@ -264,12 +264,19 @@ it.each([
   })
 })
 
-it('turns the credentials of a URL into a header', async () => {
+it('turns the credentials of a URL into Basic authentication', async () => {
   const { lines } = await runImport(save('basic', [{ app: 'basic', url: 'https://ada:p%40ss@a.example/in' }]))
   expect(await client.webhooks.get(lines[0]!.id!)).toMatchObject({
     url: 'https://a.example/in',
-    headers: { authorization: `Basic ${btoa('ada:p@ss')}` },
+    auth: { type: 'basic' },
   })
+})
+
+it('imports an endpoint with OAuth once its line has the credentials', async () => {
+  const auth = { type: 'oauth2', tokenUrl: 'https://a.example/token', clientId: 'a' }
+  const entry = { ...svix, id: 'oauth', oauth: true, auth: { ...auth, clientSecret: 'b' } }
+  const { lines } = await runImport(save('oauth', [entry]))
+  expect((await client.webhooks.get(lines[0]!.id!)).auth).toEqual(auth)
 })
 
 it.each([[[]], [['--json']]])('prints no password, and stops at invalid JSON (%j)', async (flags) => {

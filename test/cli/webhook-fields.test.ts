@@ -78,6 +78,28 @@ describe('the fields of a webhook', () => {
     expect(await update('--reset', 'url')).toMatchObject({ code: 2 })
   })
 
+  it('include credentials, which are not printed, even if they are mistyped', async () => {
+    const webhooks = (...args: string[]) => run(['webhooks', ...args, '--json'], { env: envOf(server) })
+    const auth = '{"type":"basic","username":"§","password":"§"}'
+    const { out } = await webhooks(
+      'create',
+      'a',
+      samples.url[1],
+      '--auth',
+      auth,
+      '--secret-header',
+      'x-key=k',
+    )
+    const created = JSON.parse(out) as Webhook
+    expect(created).toMatchObject({ auth: { type: 'basic' }, secretHeaderNames: ['x-key'] })
+    for (const option of ['--auth', '--secret-header']) {
+      const { code, err } = await webhooks('update', created.id, option, auth.slice(1))
+      expect([code, out + err]).toEqual([2, expect.not.stringContaining('§')])
+    }
+    const reset = await webhooks('update', created.id, '--reset', 'auth,secret-headers')
+    expect(JSON.parse(reset.out)).toMatchObject({ auth: null, secretHeaderNames: [] })
+  })
+
   it('are all in docs/reference/http.md', () => {
     const docs = readFileSync(new URL('../../docs/reference/http.md', import.meta.url), 'utf8')
     for (const name of Object.keys({ ...webhookChoices, ...webhookSettings, ...webhookBeginning }))

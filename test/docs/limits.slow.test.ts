@@ -131,6 +131,7 @@ const refused: Record<string, (amount: number) => Promise<unknown>> = {
   filter: (n) => hook({ filter: { data: { a: [text(n - '{"data":{"a":[""]}}'.length)] } } }),
   'headers of a webhook': (n) => hook({ headers: entries(n) }),
   "size of a webhook's headers": (n) => hook({ headers: { h: text(n - 5) } }),
+  'password or client secret': (n) => hook({ auth: { type: 'basic', username: 'a', password: text(n) } }),
   'entries of metadata': (n) => hook({ metadata: entries(n) }),
   'size of metadata': (n) => hook({ metadata: { h: text(n - 1) } }),
   'attempts for each event': (maxAttempts) => hook({ maxAttempts }),

@@ -341,3 +341,18 @@ it('can be to an event type that the operator described, with its schema', async
     ((await stream.poll({ ...wanted, cursor: '0' }))!.events as Sent[]).map(({ data }) => data.data),
   ).toEqual([{ total: 2 }])
 })
+
+it('sends the credentials of a URL, and takes new ones with a renewal', async () => {
+  const stream = await openStream('guarded')
+  const subscribe = (login: string) =>
+    stream.subscribe({ delivery: { secret, url: stream.url.replace('//', `//${login}@`) } })
+  const { id } = await subscribe('agent:old')
+  expect(await subscribe('agent:new')).toMatchObject({ id })
+  await stream.publish(1)
+  await stream.received(1)
+  const requests = (await receiver.waitFor(2)).filter(({ path }) => path === '/guarded')
+  expect(requests.map(({ headers }) => atob(String(headers.authorization).slice(6)))).toEqual([
+    'agent:old',
+    'agent:new',
+  ])
+})

@@ -30,7 +30,12 @@ export const causes: Record<Failure['cause'], { title: string; advice: string }>
   unauthorized: {
     title: 'The endpoint denies access',
     advice:
-      'Check that it uses the current signing secret and the raw body, and that no login or firewall is in the way.',
+      'Check that it uses the current signing secret and the raw body, and that no firewall is in the way. If it needs a login, check the authentication settings.',
+  },
+  'access-token': {
+    title: 'The OAuth server gives no access token',
+    advice:
+      'Check the token URL, client ID, scope and audience in the settings, and that the client secret hasn’t expired.',
   },
   'not-found': {
     title: 'Nothing accepts requests at this URL',

@@ -1,5 +1,5 @@
 import { describeError } from '../../errors/describe-error.ts'
-import type { Sender } from '../../webhooks/sending/sender.ts'
+import type { SendAnswer, Sender } from '../../webhooks/sending/sender.ts'
 
 /** A signed request that would have gone to an endpoint. */
 export interface CapturedWebhook {
@@ -20,11 +20,20 @@ export interface DeliveredWebhook extends CapturedWebhook {
 /** Answers for an endpoint, with a status or a response. Throwing counts as a failed connection. */
 export type Respond = (webhook: CapturedWebhook) => number | Response | Promise<number | Response>
 
-/** A sender that adds each request to a list, and sends nothing. */
+const token: SendAnswer = {
+  kind: 'answer',
+  status: 200,
+  retryAfter: null,
+  body: '{"access_token":"test-token"}',
+  durationMs: 0,
+}
+
+/** A sender that adds each webhook to a list, and sends nothing. It grants every request for an OAuth 2 token. */
 export function captureWebhooks(delivered: DeliveredWebhook[], respond: Respond = () => 200): Sender {
   return {
     async send({ url, headers, body: sent }) {
       const body = typeof sent === 'string' ? sent : new TextDecoder().decode(sent)
+      if (body.startsWith('grant_type=')) return token
       const attempt: DeliveredWebhook = { url, headers, body, payload: JSON.parse(body), status: null }
       delivered.push(attempt)
       try {

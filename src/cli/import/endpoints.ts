@@ -4,8 +4,9 @@ import { isMillraceError } from '../../errors/millrace-error.ts'
 import { findMisspelledTenant } from '../../errors/misspelled-tenant.ts'
 import { parseUrl } from '../../errors/parse-url.ts'
 import { isObject } from '../../json/is-object.ts'
-import { shownUrl, splitCredentials } from './credentials.ts'
-import { readOutpost, readSvix, type Translation } from './services.ts'
+import { splitUserinfo } from '../../webhooks/sending/basic-auth.ts'
+import { shownUrl } from './credentials.ts'
+import { readOutpost, readSvix } from './services.ts'
 
 /** An endpoint of another service, as a webhook. */
 export interface ForeignEndpoint {
@@ -36,7 +37,7 @@ export function readEndpoint(value: unknown, allowNoTenant: boolean): ForeignEnd
   const origin = originOf(isOutpost ? 'outpost' : 'svix', textOf(entry.id), url)
   const failed = { origin, url: shownUrl(url), tenant, input: null, warnings: [] }
   try {
-    const { input, problems, warnings } = withBasicAuth(isOutpost ? readOutpost(entry) : readSvix(entry))
+    const { input, problems, warnings } = isOutpost ? readOutpost(entry) : readSvix(entry)
     const problem =
       problems.filter(Boolean).join('; ') || (tenant === null && withoutTenant(entry, allowNoTenant))
     if (problem) return { ...failed, problem }
@@ -55,7 +56,7 @@ export function readEndpoint(value: unknown, allowNoTenant: boolean): ForeignEnd
 /** The origin is stored with the webhook, so that a repeated import finds it. Without an id, the URL identifies it. */
 export function originOf(service: string, id: string | null, url: string): string {
   if (id) return `${service}:${id}`
-  const plain = splitCredentials(url).url
+  const plain = splitUserinfo(url).url
   return `${service}:url:${digest(parseUrl(plain)?.href ?? plain)}`
 }
 
@@ -76,19 +77,4 @@ function withoutTenant(entry: object, isAllowed: boolean): string | false {
       ? 'add "tenant" to its line, or pass --allow-no-tenant'
       : `rename "${misspelled}" to "tenant"`
   return `it has no tenant, so it would receive the events of all: ${advice}`
-}
-
-function withBasicAuth(translation: Translation): Translation {
-  const { input, problems, warnings } = translation
-  const { url, authorization } = splitCredentials(input.url)
-  if (authorization === undefined) return translation
-  const hasHeader = Object.keys(input.headers ?? {}).some((name) => name.toLowerCase() === 'authorization')
-  return {
-    input: { ...input, url, headers: { ...input.headers, authorization } },
-    problems: [
-      ...problems,
-      hasHeader && 'it has credentials in its URL and an Authorization header: remove one',
-    ],
-    warnings: [...warnings, 'the credentials in its URL become an Authorization header'],
-  }
 }

@@ -34,6 +34,8 @@ interface SvixEndpoint {
   channels?: string[]
   transformation?: unknown
   oauth?: unknown
+  /** Ours: added to the line by hand. */
+  auth?: WebhookInput['auth']
   mtls?: unknown
   appRateLimit?: unknown
   /** The settings that the export wasn't allowed to read. */
@@ -62,7 +64,7 @@ const svixFields: Record<string, Schema> = {
   ...{ id, url: text, app: text, tenant: text, secret: text, headers: object, sensitive: texts },
   ...{ metadata: object, filterTypes: texts, eventTypes: texts, channels: texts, unchecked: texts },
   ...{ description: {}, throttleRate: {}, rateLimit: {}, transformation: {}, oauth: {}, mtls: {} },
-  ...{ appRateLimit: {}, uid: {}, version: {}, createdAt: {}, updatedAt: {} },
+  ...{ auth: {}, appRateLimit: {}, uid: {}, version: {}, createdAt: {}, updatedAt: {} },
   disabled: { type: 'boolean' },
 }
 
@@ -110,14 +112,14 @@ const noSecret = 'it has no secret, so the customer needs a new one: see `millra
 /** @throws INVALID_INPUT if a field has the wrong type */
 export function readSvix(entry: object): Translation {
   const [endpoint, ignored] = readFields<SvixEndpoint>(entry, svixFields)
-  const { url = '', app, tenant = app, secret, headers = {}, description, metadata } = endpoint
+  const { url = '', app, tenant = app, secret, headers = {}, description, metadata, auth } = endpoint
   const { channels = [], sensitive = [], unchecked = [] } = endpoint
   const types = endpoint.filterTypes ?? endpoint.eventTypes
   const given = new Set(Object.keys(headers).map((name) => name.toLowerCase()))
   const hidden = sensitive.filter((name) => !given.has(name.toLowerCase()))
   return {
     input: {
-      ...{ url, headers, description, metadata, secret },
+      ...{ url, headers, description, metadata, secret, auth },
       types: types?.length ? types : null,
       rateLimit: endpoint.throttleRate ?? endpoint.rateLimit ?? null,
       headerPrefix: 'svix',
@@ -132,7 +134,9 @@ export function readSvix(entry: object): Translation {
       channels.length > 0 && 'it has channels: create a webhook with a filter instead',
       hidden.length > 0 && `Svix hides the value of ${hidden.join(', ')}: add it to the headers in the file`,
       isOn(endpoint.transformation) && 'it has a transformation, so the customer would get other requests',
-      isOn(endpoint.oauth) && 'it uses OAuth, and Millrace would send no token',
+      isOn(endpoint.oauth) &&
+        auth === undefined &&
+        'it uses OAuth: add "auth" with the client credentials to its line',
       isOn(endpoint.mtls) && 'it uses mTLS, and Millrace would send no certificate',
     ],
     warnings: [

@@ -74,7 +74,7 @@ function read(options: AppOptions): Handler<'GET /v1/webhooks/:id'> {
 }
 
 function update(options: AppOptions): Handler<'PATCH /v1/webhooks/:id'> {
-  const rules = { policy: options.targetPolicy }
+  const rules = { sealer: options.sealer, policy: options.targetPolicy }
   return async (c) => {
     const change = (await readJsonObject(c.req.raw)) as WebhookChange
     assertOwnFields(viewOf(c), change)

@@ -1,6 +1,8 @@
 import type { WebhookInput } from '../../api/webhook.ts'
 import { createDatabaseClock } from '../../db/database-clock.ts'
+import { isMillraceError } from '../../errors/millrace-error.ts'
 import { notifyHost } from '../../http/context.ts'
+import { canonicalJson } from '../../json/canonical-json.ts'
 import { isObject } from '../../json/is-object.ts'
 import { createWebhook } from '../../webhooks/registry/create-webhook.ts'
 import { rotateSecret } from '../../webhooks/registry/rotate-secret.ts'
@@ -14,8 +16,11 @@ import {
   type KnownSubscription,
   type Subscriber,
 } from '../../webhooks/registry/subscriptions.ts'
+import { updateWebhook } from '../../webhooks/registry/update-webhook.ts'
+import { openCredentials } from '../../webhooks/sealing/stored-credentials.ts'
 import { openSecret } from '../../webhooks/sealing/stored-secret.ts'
-import { checkTargetUrl } from '../../webhooks/sending/target-url.ts'
+import { basicHeader } from '../../webhooks/sending/basic-auth.ts'
+import { readTarget, type Target } from '../../webhooks/sending/target-url.ts'
 import { parseSigningSecret } from '../../webhooks/signing/secrets.ts'
 import type { Call } from '../call.ts'
 import { assertOpenStream } from '../open-streams.ts'
@@ -36,12 +41,11 @@ const timeoutMs = 10_000
 const retries = { maxAttempts: 5, scheduleMs: [0, 5_000, 30_000, 120_000, 480_000] }
 
 /** A subscription request, with all defaults filled in. */
-interface Wanted extends WantedEvents {
+interface Wanted extends WantedEvents, Target {
   id: string
   webhookId: string
   owner: string
   tenant: string | null
-  url: string
   secret: string
   ttlMs: number | null
 }
@@ -79,7 +83,7 @@ async function createOrRenew(call: Call, verifier: Verifier): Promise<string> {
 /** Checks a subscription in the order that the protocol asks for. */
 async function readWanted(call: Call): Promise<Wanted> {
   const events = await wantedEvents(call)
-  const { url, secret, mode = 'webhook' } = deliveryOf(call)
+  const { url, auth, secret, mode = 'webhook' } = deliveryOf(call)
   if (typeof secret !== 'string' || !isSecret(secret))
     throw new RpcError('InvalidParams', {
       detail: 'delivery.secret must be whsec_ and 24 to 64 bytes in base64',
@@ -89,14 +93,18 @@ async function readWanted(call: Call): Promise<Wanted> {
   const { owner } = call.caller
   const { tenant } = call.view
   const ids = await subscriptionIds({ owner, tenant, url, event: events.name, arguments: events.arguments })
-  return { ...events, ...ids, owner, tenant, url, secret, ttlMs: ttlOf(call.params.ttlMs) }
+  return { ...events, ...ids, owner, tenant, url, auth, secret, ttlMs: ttlOf(call.params.ttlMs) }
 }
 
-function deliveryOf({ params, options }: Call): { url: string; secret?: unknown; mode?: unknown } {
-  const delivery = isObject(params.delivery) ? params.delivery : {}
-  const check = checkTargetUrl(String(delivery.url ?? ''), options.targetPolicy)
-  if (!check.ok) throw new RpcError('InvalidParams', { detail: `delivery.url ${check.reason}` })
-  return { ...delivery, url: check.url.href }
+function deliveryOf({ params, options }: Call): Target & { secret: unknown; mode: unknown } {
+  const { url, secret, mode } = isObject(params.delivery) ? params.delivery : {}
+  try {
+    return { secret, mode, ...readTarget(String(url ?? ''), options.targetPolicy, 'delivery.url') }
+  } catch (error) {
+    throw isMillraceError(error) && error.status < 500
+      ? new RpcError('InvalidParams', { detail: error.message })
+      : error
+  }
 }
 
 function isSecret(secret: string): boolean {
@@ -117,12 +125,17 @@ function ttlOf(given: unknown): number | null {
 
 /** Null: the subscription has just ended. */
 async function renew(call: Call, wanted: Wanted, was: KnownSubscription): Promise<string | null> {
-  const { db, sealer } = call.options
-  const { id, webhookId, secret, ttlMs } = wanted
+  const { db, sealer, targetPolicy: policy } = call.options
+  const { id, webhookId, secret, auth, ttlMs } = wanted
   const renewed = await renewSubscription(db, webhookId, ttlMs)
   if (renewed === undefined) return null
   const current = await openSecret(sealer, was.secrets[0] ?? '', webhookId)
   if (current !== secret) await rotateSecret(db, webhookId, { secret }, { sealer })
+  if (
+    auth &&
+    canonicalJson(auth) !== canonicalJson(await openCredentials(sealer, was.auth, webhookId, 'auth'))
+  )
+    await updateWebhook(db, webhookId, { auth }, { sealer, policy })
   return resultText({
     id,
     refreshBefore: renewed.expiresAt,
@@ -145,7 +158,7 @@ function statusOf(was: KnownSubscription): object {
 
 async function verify(
   { options, context }: Call,
-  { id, webhookId, owner, url, secret }: Wanted,
+  { id, webhookId, owner, url, auth, secret }: Wanted,
   { installationId }: Subscriber,
   verifier: Verifier,
   at: Date,
@@ -156,7 +169,7 @@ async function verify(
     id: webhookId,
     url,
     timeoutMs,
-    headers: headersOf(id),
+    headers: { ...headersOf(id), ...(auth && { authorization: basicHeader(auth) }) },
     headerPrefix: null,
     secrets: [{ id: crypto.randomUUID(), sealed: secret }],
   }
@@ -181,6 +194,7 @@ async function begin(call: Call, wanted: Wanted): Promise<string> {
   const input: WebhookInput = {
     stream,
     url,
+    auth: wanted.auth,
     secret,
     types,
     filter,

@@ -14,6 +14,8 @@ export interface TargetQueue {
   timeoutMs: number
   /** As stored: see stored-secret.ts. */
   secret: string
+  /** As stored: see target-auth.ts. */
+  auth?: string | null
   /** Increases with each change of the target. */
   version: number
   /** How many messages all processes together can process at once; null: no limit. */
@@ -41,7 +43,7 @@ export async function findTargets(
   const rows = await runQuery<Omit<TargetQueue, 'dueInMs'> & { dueInMs: string | null; now: string }>(
     db,
     sql`select q.id, q.name, q.target_url as url, q.target_timeout_ms as "timeoutMs", q.target_secret as secret,
-        q.target_version as version, q.concurrency, ${sql.raw(databaseMsText)} as now,
+        q.target_auth as auth, q.target_version as version, q.concurrency, ${sql.raw(databaseMsText)} as now,
         ceil(extract(epoch from d.o_due_at - clock_timestamp()) * 1000.0)::bigint::text as "dueInMs"
       from (
         select * from ${queues} q where q.target_url is not null

@@ -1,4 +1,5 @@
 import { describeWithCauses } from '../../errors/describe-error.ts'
+import { answerFields } from '../../webhooks/sending/answer-text.ts'
 import { describeAnswer } from '../../webhooks/sending/failure-text.ts'
 import { parseRetryAfter } from '../../webhooks/sending/retry-after.ts'
 import type { SendAnswer, SendResult } from '../../webhooks/sending/sender.ts'
@@ -33,7 +34,7 @@ function excerpt(body: string): string {
 
 function outcomeIn({ body }: SendAnswer): HandlerOutcome | null {
   if (!body.startsWith('{"outcome":')) return null
-  const { outcome, delayMs, error, reason } = parse(body)
+  const { outcome, delayMs, error, reason } = answerFields(body)
   if (outcome === 'fail') return { outcome, reason: describeWithCauses(reason ?? '') }
   if (outcome !== 'retry') return null
   const isDelay = Number.isSafeInteger(delayMs) && Number(delayMs) >= 0
@@ -41,14 +42,5 @@ function outcomeIn({ body }: SendAnswer): HandlerOutcome | null {
     outcome,
     ...(isDelay && { delayMs: Math.min(Number(delayMs), maxDelayMs) }),
     ...(error !== undefined && { error: describeWithCauses(error) }),
-  }
-}
-
-function parse(body: string): Record<string, unknown> {
-  try {
-    return JSON.parse(body) as Record<string, unknown>
-  } catch {
-    // cut off, because it was longer than the part that we read
-    return {}
   }
 }

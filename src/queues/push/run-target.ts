@@ -10,6 +10,7 @@ import type { Sender, SendResult } from '../../webhooks/sending/sender.ts'
 import type { CreateSigner, Signer } from '../../webhooks/signing/sign.ts'
 import type { ClaimedMessage } from '../message.ts'
 import { secretContext } from '../queue-settings.ts'
+import { withTargetAuth } from '../target-auth.ts'
 import { resolveOptions } from '../work/options.ts'
 import { isTooLate, lateMs } from '../work/start-times.ts'
 import { runWorker, type HandlerOutcome, type WorkerParts } from '../work/work-queue.ts'
@@ -87,6 +88,7 @@ export async function runTarget(
   const { clock } = ports
   const secret = await openSecret(sealer, queue.secret, secretContext(queue.name))
   const signer = await parts.createSigner([secret])
+  const send = await withTargetAuth(parts.sender, sealer, queue)
   const gate = new PlaceGate({
     clock,
     places: parts.bounds.places,
@@ -108,7 +110,7 @@ export async function runTarget(
     const request = await requestOf(queue, message, signer, clock.date())
     // a function can be frozen while it signs, until the lease is over
     if (isTooLate(message, clock) || clock.now() >= lateAt) return { outcome: 'return' }
-    const result = await parts.sender.send({ ...request, cancel })
+    const result = await send({ ...request, cancel })
     activeAt = clock.now()
     // only a stop aborts requests, and that is no failure of the target (Q9)
     if (result.kind === 'error' && result.reason === 'aborted') {

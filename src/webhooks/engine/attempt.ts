@@ -1,6 +1,8 @@
 import type { Ports } from '../../ports/ports.ts'
 import type { StoredEvent } from '../../streams/event.ts'
 import type { Cancel } from '../sending/cancel.ts'
+import type { Allowance } from './allowance.ts'
+import { sendAuthenticated, type AuthParts, type Tokens } from './authenticate.ts'
 import type { AgentDelivery, ClaimedWebhook } from './claim.ts'
 import { formatEvent, genericEvent, type FormattedEvent } from '../sending/format.ts'
 import { agentMessageId, messageIds } from '../signing/message-id.ts'
@@ -8,14 +10,24 @@ import { opaqueNumbers } from '../signing/opaque-numbers.ts'
 import { sendTraced } from './traced-send.ts'
 import { decideOutcome, type Outcome } from './retry-policy.ts'
 import type { Sealer } from '../sealing/seal.ts'
+import { brokenAttempt } from '../sending/send-error.ts'
 import type { Sender, SendFailure, SendRequest, SendResult } from '../sending/sender.ts'
 import type { CreateSigner, Signer } from '../signing/sign.ts'
 import { openSecret } from '../sealing/stored-secret.ts'
 
 /** Makes delivery attempts and decides what follows from them. */
 export interface Delivery {
-  /** Makes one attempt to deliver an event to a webhook. It is signed for the time `at`; default: now. */
-  attempt(webhook: ClaimedWebhook, event: StoredEvent, cancel: Cancel, at?: Date): Promise<SendResult>
+  /**
+   * Makes one attempt to deliver an event to a webhook. It is signed for the time `at`; default: now. Requests beyond the
+   * first count against `allowance`.
+   */
+  attempt(
+    webhook: ClaimedWebhook,
+    event: StoredEvent,
+    cancel: Cancel,
+    at?: Date,
+    allowance?: Pick<Allowance, 'low' | 'spend'>,
+  ): Promise<SendResult>
   /** Sends an agent a message that isn't an event, with the same headers and signature. */
   tell(agent: Addressee, message: AgentMessage, cancel: Cancel, at?: Date): Promise<SendResult>
   /** @param attempt the number of the attempt, from 1 */
@@ -43,6 +55,8 @@ export interface DeliveryOptions {
   createSigner: CreateSigner
   /** Decrypts the secrets; null if there is no master key, and they are stored unencrypted. */
   sealer: Sealer | null
+  /** Where OAuth 2 tokens are kept. Default: a place of its own. */
+  tokens?: Tokens
   ports: Pick<Ports, 'clock' | 'random'>
   /** Called with every attempt and its outcome, for logs and metrics. */
   onAttempt?: (report: AttemptReport) => void
@@ -65,6 +79,7 @@ export interface AttemptReport {
 export function createDelivery(options: DeliveryOptions): (installationId: string) => Delivery {
   const { sender, ports } = options
   const format = createFormat()
+  const authParts = { tokens: new Map(), ...options, clock: ports.clock }
 
   /** On Node, opening secrets and signing are synchronous: promises for thousands a second cost measurable time. */
   function signAndSend(signer: Signer, webhook: Addressee, message: Message): Promise<SendResult> {
@@ -103,7 +118,7 @@ export function createDelivery(options: DeliveryOptions): (installationId: strin
 
   return (installationId) => {
     const idOf = messageIds(installationId)
-    return {
+    return withCredentials(authParts, {
       attempt(webhook, event, cancel, at) {
         try {
           const { agent } = webhook
@@ -135,7 +150,24 @@ export function createDelivery(options: DeliveryOptions): (installationId: strin
         options.onAttempt?.({ webhook, event, attempt, result, outcome })
         return outcome
       },
-    }
+    })
+  }
+}
+
+/** Credentials become headers of the webhook, which the headers of an event can't replace. */
+function withCredentials(parts: AuthParts, delivery: Delivery): Delivery {
+  return {
+    ...delivery,
+    attempt(webhook, event, cancel, at, allowance) {
+      if (webhook.credentials === undefined) return delivery.attempt(webhook, event, cancel, at)
+      const send = (headers: Record<string, string>, timeoutMs: number): Promise<SendResult> => {
+        const to = { ...webhook, headers: { ...webhook.headers, ...headers }, timeoutMs }
+        const result = delivery.attempt(to, event, cancel, at)
+        webhook.signer = to.signer
+        return result
+      }
+      return sendAuthenticated(parts, { webhook, cancel, allowance, send }).catch(brokenAttempt)
+    },
   }
 }
 

@@ -5,6 +5,7 @@ import { toNumber, toNumberOrNull } from '../../db/decode.ts'
 import { fixedStatement } from '../../db/fixed-statement.ts'
 import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
+import { knowsCredentials, type CredentialKind } from '../sealing/stored-credentials.ts'
 import type { WebhookFormat } from '../sending/format.ts'
 import type { SignatureVersion } from '../signing/secrets.ts'
 import type { Signer } from '../signing/sign.ts'
@@ -75,6 +76,8 @@ export interface ClaimedWebhook {
   timeoutMs: number
   rateLimit: number | null
   headers: Record<string, string>
+  /** As they are stored. Undefined: it has none. */
+  credentials?: Record<CredentialKind, string | null> | undefined
   eventHeaders: boolean
   headerPrefix: string | null
   /** Where to continue reading: everything that is left for this webhook comes after it. */
@@ -183,7 +186,7 @@ export async function claimWebhooks(db: Db, request: ClaimRequest): Promise<Clai
       limit,
       tenantLimit,
       environment,
-      arrayLiteral(keyIds),
+      arrayLiteral([...keyIds, knowsCredentials]),
     ]),
   )
   if (row === undefined) throw new Error('the claim returned no row')
@@ -210,6 +213,8 @@ type DescribedColumns = {
 } & {
   /** The same for all of them. */
   format1Through: number
+  /** By id, because few webhooks have any. */
+  credentials: Record<string, ClaimedWebhook['credentials']> | null
   /** Parallel lists; `of` has the position of the webhook. Null: none of them has a secret. */
   secrets: { [Field in 'id' | 'sealed']: string[] | null } & {
     of: number[] | null
@@ -220,6 +225,7 @@ type DescribedColumns = {
 interface DescribedWebhook extends Omit<
   ClaimedWebhook,
   | 'headers'
+  | 'credentials'
   | 'secrets'
   | 'signer'
   | 'secretsForMs'
@@ -256,6 +262,7 @@ export function readWebhooks(json: string): ClaimedWebhook[] {
       timeoutMs: lists.timeoutMs[n]!,
       rateLimit: lists.rateLimit[n]!,
       headers: lists.headers[n] ?? {},
+      credentials: lists.credentials?.[id],
       eventHeaders: lists.eventHeaders[n]!,
       headerPrefix: lists.headerPrefix[n]!,
       offset: lists.offset[n]!,

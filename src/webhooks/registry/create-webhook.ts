@@ -7,6 +7,7 @@ import { qualified } from '../../db/run.ts'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import type { Sealer } from '../sealing/seal.ts'
 import type { SignatureVersion } from '../signing/secrets.ts'
+import { credentialColumns } from './credentials.ts'
 import { signingSecret } from './signing-secret.ts'
 import { sealSecret } from '../sealing/stored-secret.ts'
 import type { TargetPolicy } from '../sending/target-url.ts'
@@ -44,7 +45,15 @@ export async function createWebhook(
   const checked = parseWebhookInput(input, rules.policy)
   const { version, secret, publicKey } = await signingSecret(checked)
   const id = agent?.webhookId ?? (await createWebhookId(checked.tenant))
-  const made = { id, signature: version, sealed: await sealSecret(rules.sealer, secret, id), agent }
+  const { url, auth = null, secretHeaders = null } = checked
+  const credentials = await credentialColumns(rules.sealer, id, { url, auth, secretHeaders })
+  const made = {
+    id,
+    credentials,
+    signature: version,
+    sealed: await sealSecret(rules.sealer, secret, id),
+    agent,
+  }
   const on = executorFor(db, options)
   for (let attempt = 1; attempt <= maxTries; attempt++) {
     const { row, made: shown } = await runOnce<CreateRow, { secret: string }>(
@@ -71,6 +80,7 @@ interface Made {
   signature: SignatureVersion
   /** The secret as it is stored. */
   sealed: string
+  credentials: [column: string, value: SQL][]
   agent: NewSubscription | undefined
 }
 
@@ -137,8 +147,14 @@ function startOffset(from: WebhookInput['from']): SQL {
 function insertWebhook(on: Executor, input: WebhookInput, made: Made): SQL {
   const given = { ...input, signature: made.signature }
   const { owner = null, ttlMs = null, webhookId: _, ...subscription } = made.agent ?? {}
-  const columns = storedFields.map((field) => columnOf(on, field))
-  const values = storedFields.map((field) => storedValue(on, field, given[field]))
+  const columns = [
+    ...storedFields.map((field) => columnOf(on, field)),
+    ...made.credentials.map(([name]) => sql.identifier(name)),
+  ]
+  const values = [
+    ...storedFields.map((field) => storedValue(on, field, given[field])),
+    ...made.credentials.map(([, value]) => value),
+  ]
   return sql`
     insert into ${on.tables.webhooks} (id, stream_id, state, suspended, "offset", owner, subscription, expires_at,
       ${sql.join(columns, sql`, `)})

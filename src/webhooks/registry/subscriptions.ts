@@ -33,6 +33,8 @@ export interface KnownSubscription {
   offset: number
   /** The secrets that sign, as they are stored, the current one first. */
   secrets: string[]
+  /** Its credentials, as they are stored. */
+  auth: string | null
   failingSince: string | null
   lastDeliveryAt: string | null
   /** The status of the last attempt, if an event is being retried. */
@@ -95,7 +97,7 @@ function subscriptionJson(db: Db): SQL {
         where e.stream_id = w.stream_id and (w.tenant is null or e.tenant = w.tenant) and e."offset" <= ${passed}),
       'secrets', (select json_agg(k.sealed order by k.expires_at desc nulls first) from ${webhookSecrets} k
         where k.webhook_id = w.id and (k.expires_at is null or k.expires_at > clock_timestamp())),
-      'failingSince', ${isoText(failingSince())},
+      'auth', w.sealed_auth, 'failingSince', ${isoText(failingSince())},
       'lastDeliveryAt', ${isoText(
         sql`(select s.at from ${successes} s where s.webhook_id = w.id order by s.id desc limit 1)`,
       )},

@@ -3,7 +3,10 @@ import type { Webhook, WebhookChange } from '../../api/webhook.ts'
 import { bigintArray } from '../../db/array-literal.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../db/port.ts'
 import { qualified, runQuery } from '../../db/run.ts'
+import { MillraceError } from '../../errors/millrace-error.ts'
 import { defaultScheduleMs } from '../engine/retry-policy.ts'
+import type { Sealer } from '../sealing/seal.ts'
+import { credentialColumns, exposedField } from './credentials.ts'
 import { forgetSpans } from './forget-spans.ts'
 import { noWebhook } from './get-webhook.ts'
 import type { TargetPolicy } from '../sending/target-url.ts'
@@ -23,16 +26,19 @@ export async function updateWebhook(
   db: Db,
   id: string,
   change: WebhookChange,
-  rules: { policy: TargetPolicy },
+  rules: { policy: TargetPolicy; sealer?: Sealer | null },
   options: TxOption = {},
 ): Promise<Webhook> {
   if (!isWebhookId(id)) throw noWebhook()
   const checked = parseWebhookChange(change, rules.policy)
   const on = executorFor(db, options)
-  const assignments = Object.entries(checked).flatMap(([name, value]) => {
+  const { auth: _, secretHeaders: __, ...settings } = checked
+  const assignments = Object.entries(settings).flatMap(([name, value]) => {
     const field = name as StoredField
     return value === undefined ? [] : [sql`${columnOf(on, field)} = ${storedValue(on, field, value)}`]
   })
+  for (const [name, value] of await credentialColumns(rules.sealer ?? null, id, checked))
+    assignments.push(sql`${sql.identifier(name)} = ${value}`)
   const reschedules = checked.scheduleMs !== undefined
   // a worker then finds out when the next retry is
   if (reschedules) assignments.push(sql`due_at = case when due_at > now() then now() else due_at end`)
@@ -41,7 +47,7 @@ export async function updateWebhook(
     on,
     sql`with updated as (
         update ${webhooks} set ${sql.join([...assignments, ...outdating(on, checked), sql`updated_at = clock_timestamp()`], sql`, `)}
-        where id = ${id}::text returning *
+        where id = ${id}::text and ${exposedField(checked)} is null returning *
       ), taking as (
         insert into ${webhookSpans} (webhook_id, after, types, filter)
         select u.id, u."offset", u.types, u.filter from updated u where ${checked.types !== undefined || checked.filter !== undefined}::boolean
@@ -53,8 +59,19 @@ export async function updateWebhook(
       select v.view, ${qualified(on, 'wake_webhook')}(u.id), ${qualified(on, 'wake_stream')}(u.stream_id)
       from (${viewSelect(on)}) v cross join updated u`,
   )
-  if (row === undefined) throw noWebhook()
+  if (row === undefined) throw await whyUnchanged(on, id, checked)
   return toWebhook(row)
+}
+
+async function whyUnchanged(on: Executor, id: string, change: WebhookChange): Promise<Error> {
+  const [row] = await runQuery<{ field: string | null }>(
+    on,
+    sql`select ${exposedField(change)} as field from ${on.tables.webhooks} where id = ${id}::text`,
+  )
+  if (row === undefined) return noWebhook()
+  const field = row.field ?? 'auth'
+  const message = `${field} must be given again or removed, because the URL has another origin`
+  return new MillraceError('INVALID_INPUT', message, { details: { field, reason: 'origin' } })
 }
 
 /** A part of the statement above, which still sees the webhook as it was. */

@@ -7,7 +7,6 @@ import {
   webhookInput,
   type WebhookChange,
   type WebhookInput,
-  type WebhookSettings,
 } from '../../api/webhook.ts'
 import { invalidInput } from '../../errors/millrace-error.ts'
 import { assertTenant } from '../../schema/labels.ts'
@@ -15,7 +14,8 @@ import { assertReadableName } from '../../schema/names.ts'
 import { assertFilter } from '../../streams/event-filter.ts'
 import { assertTypes } from '../../streams/type-filter.ts'
 import { validateCustomHeaders, validateHeaderPrefix } from '../sending/custom-headers.ts'
-import { storedTargetUrl, type TargetPolicy } from '../sending/target-url.ts'
+import { readTarget, type TargetPolicy } from '../sending/target-url.ts'
+import { checkedCredentials } from './credentials.ts'
 
 /**
  * Checks the fields of a new webhook, and returns them as they will be stored.
@@ -48,7 +48,7 @@ export function parseWebhookChange(value: unknown, policy: TargetPolicy): Webhoo
 }
 
 /** Checks what a schema can't express. Returns the settings that are stored in another form. */
-function checkedSettings(input: WebhookChange, policy: TargetPolicy): Partial<WebhookSettings> {
+function checkedSettings(input: WebhookChange, policy: TargetPolicy): WebhookChange {
   const { url, types, filter, scheduleMs, headers, headerPrefix } = input
   if (types) assertTypeFilter(types)
   if (filter) assertFilter(filter)
@@ -57,11 +57,13 @@ function checkedSettings(input: WebhookChange, policy: TargetPolicy): Partial<We
       'scheduleMs[0]',
       'must be 0, because the first attempt is immediate: [1] is the first delay',
     )
+  const target = url === undefined ? undefined : readTarget(url, policy)
   return {
-    ...(url === undefined ? {} : { url: storedTargetUrl(url, policy) }),
+    ...(target && { url: target.url }),
+    ...checkedCredentials(input, target?.auth, policy),
     ...(headers ? { headers: validateCustomHeaders(headers) } : {}),
     ...(typeof headerPrefix === 'string'
-      ? { headerPrefix: validateHeaderPrefix(headerPrefix, headers ?? {}) }
+      ? { headerPrefix: validateHeaderPrefix(headerPrefix, { ...headers, ...input.secretHeaders }) }
       : {}),
   }
 }

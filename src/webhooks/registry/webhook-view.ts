@@ -34,6 +34,7 @@ export function viewSelect(on: Executor, rows = 1): SQL {
   const stored = storedFields.map((field) => sql`${sql.raw(`'${field}'`)}, p.${columnOf(on, field)}`)
   return sql`select json_build_object(
       'id', p.id, 'stream', p.stream_name, ${sql.join(stored, sql`, `)},
+      'auth', p.auth, 'secretHeaderNames', coalesce(p.secret_header_names, '[]'::json),
       'state', p.state, 'stateReason', p.state_reason, 'suspended', p.suspended,
       'failingSince', ${isoText(failingSince(sql`p`))},
       'agent', case when p.owner is not null then json_build_object('id', p.subscription -> 'id', 'owner', p.owner,

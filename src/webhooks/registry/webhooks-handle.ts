@@ -119,7 +119,10 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
       return listWebhooks(db, range)
     },
     get: (id, given) => getWebhook(db, id, given),
-    update: (id, change, given) => updateWebhook(db, id, change, { policy }, given).catch(explainTarget),
+    async update(id, change, given) {
+      assertJoined(db.drizzle, given)
+      return updateWebhook(db, id, change, { sealer: await sealerOf(), policy }, given).catch(explainTarget)
+    },
     delete: (id, given) => deleteWebhook(db, id, waiting(given)),
     pause: (id, given) => pauseWebhook(db, id, waiting(given)),
     resume: (id, given) => resumeWebhook(db, id, given),

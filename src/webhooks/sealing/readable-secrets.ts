@@ -16,11 +16,11 @@ export async function countUnreadable(db: Db, keyIds: readonly string[]): Promis
     db,
     sql`select ((
         select count(*) from ${db.tables.webhooks} w
-          where w.state <> 'disabled' and exists (
+          where w.state <> 'disabled' and (${isUnreadable(sql`w.sealed_auth`)} or ${isUnreadable(sql`w.sealed_headers`)} or exists (
             select from ${db.tables.webhookSecrets} k
-            where k.webhook_id = w.id and (k.expires_at is null or k.expires_at > now()) and ${isUnreadable(sql`k.sealed`)})
+            where k.webhook_id = w.id and (k.expires_at is null or k.expires_at > now()) and ${isUnreadable(sql`k.sealed`)}))
       ) + (
-        select count(*) from ${db.tables.queues} q where ${isUnreadable(sql`q.target_secret`)}
+        select count(*) from ${db.tables.queues} q where ${isUnreadable(sql`q.target_secret`)} or ${isUnreadable(sql`q.target_auth`)}
       ) + (
         select count(*) from ${db.tables.sources} s where ${isUnreadable(sql`s.sealed`)}
       ))::integer as count`,

@@ -1,8 +1,9 @@
-import { sql } from 'drizzle-orm'
+import { sql, type SQLWrapper } from 'drizzle-orm'
 import { toNumber } from '../../db/decode.ts'
 import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
 import type { Sealer } from './seal.ts'
+import { credentialsContext, type CredentialKind } from './stored-credentials.ts'
 import { openSecret, sealSecret } from './stored-secret.ts'
 
 /** The result of {@link resealSecrets}. */
@@ -19,9 +20,9 @@ export interface ResealReport {
 const stepRows = 200
 
 /**
- * Encrypts all signing secrets of webhooks, queue targets and sources again that use a previous master key or are
- * unencrypted. Two statements per step. You can stop and repeat it, and run it while workers deliver, as long as
- * they know the current key, too.
+ * Encrypts all signing secrets and credentials of webhooks, queue targets and sources again that use a previous master key
+ * or are unencrypted. Two statements per step, and one for each changed credential. You can stop and repeat it, and run
+ * it while workers deliver, as long as they know the current key, too.
  */
 export async function resealSecrets(
   db: Db,
@@ -29,17 +30,74 @@ export async function resealSecrets(
   options: { signal?: AbortSignal } = {},
 ): Promise<ResealReport> {
   const report: ResealReport = { resealed: 0, current: 0, unreadable: [] }
-  let after = ''
-  while (options.signal?.aborted !== true) {
-    const rows = await readSecrets(db, after)
-    const stale = rows.filter(({ sealed }) => sealer.isStale(sealed))
-    report.current += rows.length - stale.length
-    report.resealed += await replaceSecrets(db, await resealed(stale, sealer, report))
-    const last = rows.at(-1)
-    if (last === undefined || rows.length < stepRows) break
-    after = last.id
+  for (const store of storesOf(db)) {
+    let after = ''
+    while (options.signal?.aborted !== true) {
+      const rows = await store.read(after)
+      const stale = rows.filter(({ sealed }) => sealer.isStale(sealed))
+      report.current += rows.length - stale.length
+      report.resealed += await store.replace(await resealed(stale, sealer, report))
+      const last = rows.at(-1)
+      if (last === undefined || rows.length < stepRows) break
+      after = last.id
+    }
   }
   return report
+}
+
+/** A place that holds secrets. */
+interface Store {
+  read(after: string): Promise<StoredSecret[]>
+  /** Returns how many it replaced. */
+  replace(made: readonly Resealed[]): Promise<number>
+}
+
+function storesOf(db: Db): Store[] {
+  const webhooks = { table: db.tables.webhooks, key: sql`id`, prefix: '' }
+  return [
+    { read: (after) => readSecrets(db, after), replace: (made) => replaceSecrets(db, made) },
+    credentialsIn(db, { ...webhooks, column: sql`sealed_auth`, kind: 'auth' }),
+    credentialsIn(db, { ...webhooks, column: sql`sealed_headers`, kind: 'headers' }),
+    credentialsIn(db, {
+      table: db.tables.queues,
+      key: sql`name`,
+      prefix: 'queue ',
+      column: sql`target_auth`,
+      kind: 'auth',
+    }),
+  ]
+}
+
+interface CredentialsColumn extends Record<'table' | 'key' | 'column', SQLWrapper> {
+  /** Comes before the key in the owner's name. */
+  prefix: string
+  kind: CredentialKind
+}
+
+function credentialsIn(db: Db, { table, key, column, prefix, kind }: CredentialsColumn): Store {
+  return {
+    async read(after) {
+      const rows = await runQuery<{ id: string; sealed: string }>(
+        db,
+        sql`select ${key} as id, ${column} as sealed from ${table}
+          where ${key} > ${after}::text and ${column} is not null order by ${key} limit ${stepRows}::integer`,
+      )
+      return rows.map((row) => ({ ...row, owner: credentialsContext(prefix + row.id, kind) }))
+    },
+    // one row at a time, because workers lock several of these rows, and could deadlock with a batch
+    async replace(made) {
+      let count = 0
+      for (const { id, old, sealed } of made) {
+        const rows = await runQuery(
+          db,
+          sql`update ${table} set ${column} = ${sealed}::text
+            where ${key} = ${id}::text and ${column} = ${old}::text returning 1 as replaced`,
+        )
+        count += rows.length
+      }
+      return count
+    },
+  }
 }
 
 interface StoredSecret {

@@ -53,6 +53,15 @@ export function loggedBody(contentEncoding: string | null, text: () => string): 
   return `(an answer with content-encoding ${cleanLine(contentEncoding).slice(0, 40)}, not decoded)`
 }
 
+/** The fields of an answer in JSON. None if it is something else, or was longer than the part that we read. */
+export function answerFields(body: string): Record<string, unknown> {
+  try {
+    return Object(JSON.parse(body)) as Record<string, unknown>
+  } catch {
+    return {}
+  }
+}
+
 /** One line of clean text, at most 300 characters, for messages of errors. */
 export function cleanLine(text: string): string {
   return text

@@ -35,14 +35,17 @@ const forbiddenPrefixes = ['webhook-', 'ce-', 'proxy-']
  *
  * @throws INVALID_INPUT (field `headers`, or `headers.NAME`)
  */
-export function validateCustomHeaders(headers: Readonly<Record<string, unknown>>): Record<string, string> {
+export function validateCustomHeaders(
+  headers: Readonly<Record<string, unknown>>,
+  field = 'headers',
+): Record<string, string> {
   const entries = Object.entries(headers)
-  if (entries.length > limits.count) throw invalidInput('headers', `must be at most ${limits.count}`)
-  const checked = entries.map(([name, value]) => checkHeader(name, value))
+  if (entries.length > limits.count) throw invalidInput(field, `must be at most ${limits.count}`)
+  const checked = entries.map(([name, value]) => checkHeader(name, value, field))
   const bytes = checked.reduce((sum, [name, value]) => sum + name.length + value.length + ': \r\n'.length, 0)
-  if (bytes > limits.bytes) throw invalidInput('headers', `must be at most ${limits.bytes} bytes together`)
+  if (bytes > limits.bytes) throw invalidInput(field, `must be at most ${limits.bytes} bytes together`)
   if (new Set(checked.map(([name]) => asRead(name))).size < checked.length) {
-    throw invalidInput('headers', 'must not name a header twice')
+    throw invalidInput(field, 'must not name a header twice')
   }
   return Object.fromEntries(checked)
 }
@@ -104,11 +107,11 @@ function isOpen(read: string): boolean {
   return !forbidden.has(read) && !forbiddenPrefixes.some((prefix) => read.startsWith(prefix))
 }
 
-function checkHeader(given: string, value: unknown): [string, string] {
+function checkHeader(given: string, value: unknown, parent: string): [string, string] {
   const name = given.toLowerCase()
   // the name itself may be anything, so it stays out of the message until it is known to be a token
-  if (!token.test(name)) throw invalidInput('headers', 'has an entry that is not a valid header name')
-  const field = `headers.${name}`
+  if (!token.test(name)) throw invalidInput(parent, 'has an entry that is not a valid header name')
+  const field = `${parent}.${name}`
   if (!isOpen(asRead(name))) throw invalidInput(field, 'cannot be set')
   if (typeof value !== 'string') throw invalidInput(field, 'must be a string')
   if (!printable.test(value)) throw invalidInput(field, 'must be printable ASCII')

@@ -10,6 +10,9 @@ export function describeAnswer({ status, location }: SendAnswer): string {
   return `answered ${status}; redirects are not followed${place && ` (Location: ${place})`}`
 }
 
+/** Follows the reason in the error of an attempt that got no OAuth 2 token. */
+export const noToken = 'no access token'
+
 const causesByReason: Partial<Record<string, FailureCause>> = {
   dns: 'dns',
   tls: 'tls',
@@ -23,6 +26,7 @@ const causesByReason: Partial<Record<string, FailureCause>> = {
 /** The cause of a request's stored error, which begins with the status, or with the reason why there is none. */
 export function causeOf(error: string): FailureCause {
   const [, status, reason = ''] = /^(?:answered (\d{3})|([a-z]{1,9}): )/.exec(error) ?? []
+  if (error.startsWith(`${reason}: ${noToken}: `)) return 'access-token'
   return status === undefined ? (causesByReason[reason] ?? 'other') : causeOfStatus(Number(status))
 }
 

@@ -1,5 +1,7 @@
 import ipaddr from 'ipaddr.js'
-import { MillraceError } from '../../errors/millrace-error.ts'
+import type { BasicAuth } from '../../api/webhook-auth.ts'
+import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
+import { readUserinfo, splitUserinfo } from './basic-auth.ts'
 import { badPorts, forbiddenIpv4, forbiddenIpv6, forbiddenNames, publicIpv6 } from './forbidden-addresses.ts'
 import { parseUrl } from '../../errors/parse-url.ts'
 
@@ -54,6 +56,23 @@ export function storedTargetUrl(text: string, policy: TargetPolicy, field = 'url
   const check = checkTargetUrl(text.trim(), policy)
   if (check.ok) return check.url.href
   throw new MillraceError(check.code, `${field} ${check.reason}`, { details: { field } })
+}
+
+/** A URL as it is stored, and the credentials that were in it. */
+export interface Target {
+  url: string
+  auth?: BasicAuth
+}
+
+/** Like {@link storedTargetUrl}, for a URL that may have `user:password@`. */
+export function readTarget(text: string, policy: TargetPolicy, field = 'url'): Target {
+  const { url, userinfo } = splitUserinfo(text.trim())
+  if (/^https?:\/\/[^/?#@]*@/i.test(url))
+    throw invalidInput(field, 'has an unclear password: write every other @ as %40')
+  return {
+    url: storedTargetUrl(url, policy, field),
+    ...(userinfo && { auth: readUserinfo(userinfo, field) }),
+  }
 }
 
 /**

@@ -26,6 +26,7 @@ export interface Answer {
   /** Infinity: it hangs. Default: 200. */
   afterMs?: number
   headers?: Record<string, string>
+  body?: string
 }
 
 /** Stands in for the internet: nothing is resolved, and no connection is made. */
@@ -48,17 +49,22 @@ export class DrivenEndpoints {
     const body = Buffer.from(init.body as string).toString()
     const arrival: Arrival = {
       ...{ to: new URL(url).hostname.split('.')[0]!, sender, headers: init.headers as Arrival['headers'] },
-      ...{ body, data: (JSON.parse(body) as { data: number }).data },
+      ...{ body, data: body.startsWith('grant_type=') ? NaN : (JSON.parse(body) as { data: number }).data },
       ...{ begun: this.#clock.now(), ended: Infinity, status: 0, cutAt: null },
     }
     const id = `${arrival.to} ${arrival.headers['webhook-id']}`
     this.#attempts.set(id, (this.#attempts.get(id) ?? 0) + 1)
-    const { status = 200, afterMs = 200, headers = {} } = this.answer(arrival, this.#attempts.get(id)!)
+    const {
+      status = 200,
+      afterMs = 200,
+      headers = {},
+      body: text,
+    } = this.answer(arrival, this.#attempts.get(id)!)
     this.arrivals.push(Object.assign(arrival, { status, ended: arrival.begun + afterMs }))
     await sleep(this.#clock, afterMs, init.signal!)
     if (init.signal!.aborted) arrival.cutAt = this.#clock.now()
     if (init.signal!.aborted || status === 0) throw Object.assign(new Error('reset'), { code: 'ECONNRESET' })
-    return new Response(null, { status, headers })
+    return new Response(text, { status, headers })
   }
 }
 

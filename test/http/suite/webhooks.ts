@@ -69,6 +69,8 @@ export function webhookSuite(api: Api): void {
         headers: {},
         eventHeaders: false,
         headerPrefix: null,
+        auth: null,
+        secretHeaderNames: [],
         description: null,
         metadata: {},
         offset: expect.any(Number),

@@ -50,6 +50,7 @@ export function Settings({ stats }: { stats: QueueStats }) {
       >
         <fieldset disabled={!may('manage', 'read')} style={{ display: 'contents' }}>
           <TextInput
+            key={target?.url}
             name="url"
             label="Target"
             description="Millrace sends each message to this URL. Leave empty if workers claim them"

@@ -2,6 +2,7 @@ import { Button } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import { client, type Webhook } from '../../api.ts'
+import { hasCredentials } from '../../parts/credentials-form.ts'
 import form from '../../parts/form.module.css'
 import { Panel } from '../../parts/page.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
@@ -21,9 +22,11 @@ export function Settings({ webhook }: { webhook: Webhook }) {
   const { id, ordering, format, signature } = webhook
   // what the fields began with: the webhook may have been changed elsewhere since
   const [shown, setShown] = useState(webhook)
+  const [round, setRound] = useState(0)
   const { mutate, isPending, error } = useMutation({
     mutationFn: async (given: FormData) => client.webhooks.update(id, differences(changeOf(given), shown)),
-    onSuccess(next) {
+    onSuccess(next, given) {
+      if (hasCredentials(changeOf(given))) setRound(round + 1)
       setShown(next)
       say('Saved.')
     },
@@ -39,7 +42,7 @@ export function Settings({ webhook }: { webhook: Webhook }) {
         }}
       >
         <fieldset disabled={!may('manage', 'read')} style={{ display: 'contents' }}>
-          <WebhookFields of={webhook} problemAt={problems.at} />
+          <WebhookFields key={round} of={shown} problemAt={problems.at} />
           <p className={form.note}>
             {orders[ordering]} Bodies are in the format <code>{format}</code>, signed with{' '}
             <code>{signature}</code>. To change these, add another webhook.

@@ -1,10 +1,11 @@
 import '@mantine/core/styles/Pill.layer.css'
 import '@mantine/core/styles/PillsInput.layer.css'
 import { Select, TagsInput, Textarea, TextInput } from '@mantine/core'
-import { invalidInput } from 'millrace/errors'
 import type { Webhook } from '../../api.ts'
+import { credentialsIn, headersIn } from '../../parts/credentials-form.ts'
 import form from '../../parts/form.module.css'
 import { formValues } from '../../parts/form-values.ts'
+import { CredentialFields } from './credential-fields.tsx'
 import { FilterField } from './filter-field.tsx'
 
 /** Those that {@link WebhookFields} shows, as the API calls them. */
@@ -17,6 +18,9 @@ export const webhookFields = [
   'rateLimit',
   'headers',
   'headerPrefix',
+  'secretHeaders',
+  'auth.tokenUrl',
+  'auth',
 ] as const
 
 /** What both adding and changing a webhook ask for; `of` is the webhook as it stands. */
@@ -76,13 +80,14 @@ export function WebhookFields({
       <Textarea
         name="headers"
         label="Custom headers"
-        description="One per line"
-        placeholder="authorization: Bearer …"
+        description="One per line. Stored unencrypted"
+        placeholder="x-team: billing"
         defaultValue={headers.join('\n')}
         autosize
         minRows={1}
         error={problemAt('headers')}
       />
+      <CredentialFields of={of} problemAt={problemAt} />
       <TextInput
         name="headerPrefix"
         label="Header prefix"
@@ -124,19 +129,8 @@ export function changeOf(given: FormData) {
     filter: json('filter') as Webhook['filter'],
     maxAttempts: number('maxAttempts') ?? 10,
     rateLimit: number('rateLimit'),
-    headers: headersIn(text('headers')),
+    headers: headersIn(given, 'headers'),
+    ...credentialsIn(given),
     headerPrefix: text('headerPrefix') || null,
   }
-}
-
-function headersIn(text: string): Record<string, string> {
-  const lines = text.split('\n').filter((line) => line.trim() !== '')
-  return Object.fromEntries(
-    lines.map((line) => {
-      const [, name, value] = /^([^:]+):(.*)$/.exec(line) ?? []
-      if (name === undefined || value === undefined)
-        throw invalidInput('headers', 'must have a name, a colon and a value on each line')
-      return [name.trim(), value.trim()]
-    }),
-  )
 }

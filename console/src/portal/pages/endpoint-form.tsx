@@ -1,5 +1,6 @@
 import { useMutation } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
+import { credentialsIn, hasCredentials, type Credentials } from '../../parts/credentials-form.ts'
 import { refresh, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { EndpointFilter } from '../parts/endpoint-types.tsx'
@@ -7,31 +8,38 @@ import { TextField } from '../parts/fields.tsx'
 import fields from '../parts/fields.module.css'
 import { problemText } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
+import { AuthField, HeadersField } from './credential-fields.tsx'
 import css from './endpoint-form.module.css'
 import { TypesField } from './types-field.tsx'
 
 /** What a customer chooses of an endpoint. */
-export type EndpointInput = Pick<Endpoint, 'url' | 'description' | 'types'>
+export type EndpointInput = Pick<Endpoint, 'url' | 'description' | 'types'> & Credentials
 
 /** Adds an endpoint, or changes one. */
 export function EndpointForm(props: {
   of?: Endpoint
   submit: string
-  save: (input: EndpointInput) => Promise<unknown>
+  /** Returns the endpoint if the form stays. */
+  save: (input: EndpointInput) => Promise<Endpoint | void>
   cancel?: ReactNode
 }) {
   const { of, submit, save, cancel } = props
   const t = useTexts()
   const [types, setTypes] = useState(of?.types ?? null)
   const [isEmpty, setEmpty] = useState(false)
-  const { mutate, isPending, error } = useMutation({ mutationFn: save, onSuccess: refresh })
+  const { mutate, isPending, error, shown, round } = useSave(of, save)
   const problem = error === null ? null : problemText(t, error)
   const onSubmit = (given: FormData): void => {
     const text = (name: string): string => String(given.get(name) ?? '').trim()
     const chosen = types === null || !given.has('types') ? types : text('types').split(/\s+/).filter(Boolean)
     setEmpty(chosen?.length === 0)
     if (chosen?.length !== 0)
-      mutate({ url: text('url'), description: text('description') || null, types: chosen })
+      mutate(() => ({
+        url: text('url'),
+        description: text('description') || null,
+        types: chosen,
+        ...credentialsIn(given),
+      }))
   }
   return (
     <form
@@ -42,12 +50,13 @@ export function EndpointForm(props: {
       }}
     >
       <TextField
+        key={round}
         label={t.url}
         name="url"
         type="url"
         inputMode="url"
         placeholder="https://example.com/webhooks"
-        defaultValue={of?.url}
+        defaultValue={shown?.url}
         required
         problem={problem === t.badUrl ? problem : null}
       />
@@ -60,6 +69,8 @@ export function EndpointForm(props: {
       />
       <TypesField value={types} onChange={setTypes} problem={isEmpty ? t.chooseOne : null} />
       {of !== undefined && <EndpointFilter endpoint={of} />}
+      <AuthField key={`auth ${round}`} of={shown} />
+      <HeadersField key={`headers ${round}`} of={shown} />
       {problem !== null && problem !== t.badUrl && (
         <p className={fields.problem} role="alert">
           {problem}
@@ -73,4 +84,18 @@ export function EndpointForm(props: {
       </div>
     </form>
   )
+}
+
+/** Saves what a function reads from the form. `round` changes when the fields have to forget credentials. */
+function useSave(of: Endpoint | undefined, save: (input: EndpointInput) => Promise<Endpoint | void>) {
+  const [{ saved, round }, setSaved] = useState<{ saved?: Endpoint; round: number }>({ round: 0 })
+  const mutation = useMutation({
+    async mutationFn(read: () => EndpointInput) {
+      const input = read()
+      const endpoint = await save(input)
+      if (endpoint && hasCredentials(input)) setSaved({ saved: endpoint, round: round + 1 })
+    },
+    onSuccess: refresh,
+  })
+  return { ...mutation, shown: saved ?? of, round }
 }

@@ -55,8 +55,9 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
         of={endpoint}
         submit={t.save}
         save={async (input) => {
-          await client.webhooks.update(id, input)
+          const saved = await client.webhooks.update(id, input)
           tell({ title: t.saved })
+          return saved
         }}
       />
       <section className={css.part}>

@@ -29,7 +29,14 @@ export function TextField(
       {rows === undefined ? (
         <input {...common} {...input} />
       ) : (
-        <textarea {...common} rows={rows} name={input.name} defaultValue={input.defaultValue} />
+        <textarea
+          {...common}
+          rows={rows}
+          name={input.name}
+          placeholder={input.placeholder}
+          spellCheck={false}
+          defaultValue={input.defaultValue}
+        />
       )}
       {(help !== undefined || problem) && (
         <div id={`${id}-about`}>

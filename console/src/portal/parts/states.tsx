@@ -63,7 +63,12 @@ export function More({
 export function problemText(t: Texts, error: unknown): string {
   if (!isMillraceError(error)) return t.failed
   const { code, details } = error
-  if (code === 'TARGET_FORBIDDEN' || (code === 'INVALID_INPUT' && details.field === 'url')) return t.badUrl
+  const field = String(details.field)
+  if (details.reason === 'origin') return t.credentialsAgain
+  if (field === 'auth.tokenUrl') return `${t.credentials.tokenUrl}: ${t.badUrl}`
+  if (field.startsWith('auth')) return t.badAuth
+  if (/^(?:secretHeaders|headerPrefix)/.test(field)) return t.badHeaders
+  if (code === 'TARGET_FORBIDDEN' || (code === 'INVALID_INPUT' && field === 'url')) return t.badUrl
   if (code === 'NOT_FOUND') return t.gone
   if (code === 'SERVER_UNREACHABLE') return t.noAnswer
   return t.failed

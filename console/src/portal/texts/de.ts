@@ -45,6 +45,30 @@ export const texts: Texts = {
   noCatalogue: 'Noch keine Ereignistypen beschrieben',
   noCatalogueHelp: 'Endpunkte bekommen trotzdem alle Ereignisse.',
 
+  credentials: {
+    auth: 'Authentifizierung',
+    none: 'Keine',
+    keep: 'Unverändert',
+    username: 'Benutzername',
+    password: 'Passwort',
+    tokenUrl: 'Token-URL',
+    clientId: 'Client-ID',
+    clientSecret: 'Client-Secret',
+    scope: 'Scope',
+    audience: 'Audience',
+    inBody: 'ID und Secret im Body statt in einem Header senden',
+    headers: 'Geheime Header',
+    headersHelp: 'Einer pro Zeile. Die Werte werden nie wieder angezeigt.',
+    savedHeaders: (names) => `Gespeichert: ${names}. Ihre Eingabe ersetzt sie alle.`,
+    removeHeaders: 'Gespeicherte Header entfernen',
+  },
+  credentialsAgain:
+    'Die URL zeigt auf einen anderen Server. Geben Sie Authentifizierung und Header erneut ein, oder entfernen Sie sie.',
+  badAuth:
+    'Prüfen Sie die Authentifizierung. Der Benutzername darf keinen Doppelpunkt enthalten. Verwenden Sie nur eines: diese Einstellung, ein Passwort in der URL oder einen Authorization-Header.',
+  badHeaders:
+    'Schreiben Sie jeden Header als Name: Wert, in ASCII. Namen wie Host, Content-Type und webhook-id sind reserviert.',
+
   added: 'Ihr Endpunkt ist bereit',
   secret: 'Signaturschlüssel',
   endpointId: 'Endpunkt-ID zum Prüfen der Signaturen',
@@ -100,7 +124,12 @@ export const texts: Texts = {
     unauthorized: {
       title: 'Der Endpunkt verweigert den Zugriff',
       advice:
-        'Prüfen Sie, ob er das aktuelle Secret und den unveränderten Body verwendet und ob eine Anmeldung oder Firewall im Weg ist.',
+        'Prüfen Sie, ob er das aktuelle Secret und den unveränderten Body verwendet und ob eine Firewall im Weg ist. Verlangt er eine Anmeldung, prüfen Sie die Authentifizierung.',
+    },
+    'access-token': {
+      title: 'Der OAuth-Server stellt kein Zugriffstoken aus',
+      advice:
+        'Prüfen Sie in den Einstellungen Token-URL, Client-ID, Scope und Audience, und ob das Client-Secret abgelaufen ist.',
     },
     'not-found': {
       title: 'Unter dieser URL werden keine Anfragen angenommen',

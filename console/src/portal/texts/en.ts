@@ -1,4 +1,5 @@
 import { causes } from '../../parts/causes.ts'
+import { credentialWords } from '../../parts/credentials-form.ts'
 
 /** What the portal says, in English. The other languages have the same members. */
 export const en = {
@@ -44,6 +45,14 @@ export const en = {
   deprecated: 'Deprecated',
   noCatalogue: 'No event types listed yet',
   noCatalogueHelp: 'Endpoints still receive all events.',
+
+  credentials: credentialWords,
+  credentialsAgain:
+    'The URL points to another server. Enter the authentication and headers again, or remove them.',
+  badAuth:
+    'Check the authentication. A user name can’t contain a colon. Use only one of these: this setting, a password in the URL, an Authorization header.',
+  badHeaders:
+    'Write each header as name: value, in ASCII. Names such as Host, Content-Type and webhook-id are reserved.',
 
   added: 'Your endpoint is ready',
   secret: 'Signing secret',

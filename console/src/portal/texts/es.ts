@@ -44,6 +44,30 @@ export const texts: Texts = {
   noCatalogue: 'Aún no hay tipos de evento descritos',
   noCatalogueHelp: 'Los endpoints reciben todos los eventos de todos modos.',
 
+  credentials: {
+    auth: 'Autenticación',
+    none: 'Ninguna',
+    keep: 'Sin cambios',
+    username: 'Usuario',
+    password: 'Contraseña',
+    tokenUrl: 'URL del token',
+    clientId: 'ID de cliente',
+    clientSecret: 'Secreto de cliente',
+    scope: 'Scope',
+    audience: 'Audience',
+    inBody: 'Enviar el ID y el secreto en el cuerpo, no en una cabecera',
+    headers: 'Cabeceras secretas',
+    headersHelp: 'Una por línea. Sus valores no se vuelven a mostrar.',
+    savedHeaders: (names) => `Guardadas: ${names}. Lo que escribas las sustituye todas.`,
+    removeHeaders: 'Quitar las cabeceras guardadas',
+  },
+  credentialsAgain:
+    'La URL apunta a otro servidor. Vuelve a escribir la autenticación y las cabeceras, o quítalas.',
+  badAuth:
+    'Revisa la autenticación. El usuario no puede contener dos puntos. Usa solo una opción: este ajuste, una contraseña en la URL o una cabecera Authorization.',
+  badHeaders:
+    'Escribe cada cabecera como nombre: valor, en ASCII. Nombres como Host, Content-Type y webhook-id están reservados.',
+
   added: 'Tu endpoint está listo',
   secret: 'Secreto de firma',
   endpointId: 'ID del endpoint para verificar las firmas',
@@ -98,7 +122,12 @@ export const texts: Texts = {
     unauthorized: {
       title: 'El endpoint deniega el acceso',
       advice:
-        'Comprueba que use el secreto actual y el cuerpo sin modificar, y que no lo impida un inicio de sesión o un firewall.',
+        'Comprueba que use el secreto actual y el cuerpo sin modificar, y que no lo impida un firewall. Si exige credenciales, revisa la autenticación.',
+    },
+    'access-token': {
+      title: 'El servidor OAuth no entrega un token de acceso',
+      advice:
+        'Revisa en los ajustes la URL del token, el ID de cliente, el scope y el audience, y que el secreto de cliente no haya caducado.',
     },
     'not-found': {
       title: 'Esta URL no acepta solicitudes',

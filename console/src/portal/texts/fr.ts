@@ -44,6 +44,30 @@ export const texts: Texts = {
   noCatalogue: 'Aucun type d’événement n’est encore décrit',
   noCatalogueHelp: 'Les points de terminaison reçoivent quand même tous les événements.',
 
+  credentials: {
+    auth: 'Authentification',
+    none: 'Aucune',
+    keep: 'Inchangée',
+    username: 'Nom d’utilisateur',
+    password: 'Mot de passe',
+    tokenUrl: 'URL du jeton',
+    clientId: 'ID client',
+    clientSecret: 'Secret client',
+    scope: 'Scope',
+    audience: 'Audience',
+    inBody: 'Envoyer l’ID et le secret dans le corps plutôt que dans un en-tête',
+    headers: 'En-têtes secrets',
+    headersHelp: 'Un par ligne. Leurs valeurs ne seront plus affichées.',
+    savedHeaders: (names) => `Enregistrés : ${names}. Votre saisie les remplace tous.`,
+    removeHeaders: 'Retirer les en-têtes enregistrés',
+  },
+  credentialsAgain:
+    'L’URL désigne un autre serveur. Saisissez à nouveau l’authentification et les en-têtes, ou retirez-les.',
+  badAuth:
+    'Vérifiez l’authentification. Le nom d’utilisateur ne peut pas contenir de deux-points. Utilisez un seul moyen : ce réglage, un mot de passe dans l’URL ou un en-tête Authorization.',
+  badHeaders:
+    'Écrivez chaque en-tête sous la forme nom: valeur, en ASCII. Les noms tels que Host, Content-Type et webhook-id sont réservés.',
+
   added: 'Votre point de terminaison est prêt',
   secret: 'Secret de signature',
   endpointId: 'ID du point de terminaison pour vérifier les signatures',
@@ -99,7 +123,12 @@ export const texts: Texts = {
     unauthorized: {
       title: 'Le serveur refuse l’accès',
       advice:
-        'Vérifiez qu’il utilise le secret actuel et le corps brut, et qu’aucune authentification ni aucun pare-feu ne s’interpose.',
+        'Vérifiez qu’il utilise le secret actuel et le corps brut, et qu’aucun pare-feu ne s’interpose. S’il exige des identifiants, vérifiez l’authentification.',
+    },
+    'access-token': {
+      title: 'Le serveur OAuth ne délivre pas de jeton d’accès',
+      advice:
+        'Vérifiez l’URL du jeton, l’ID client, le scope et l’audience, et que le secret client n’a pas expiré.',
     },
     'not-found': {
       title: 'Cette URL n’accepte pas de requêtes',

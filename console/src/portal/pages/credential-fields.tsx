@@ -1,0 +1,59 @@
+import { useState, type ReactNode } from 'react'
+import { authChoices, authInputs, type AuthChoice } from '../../parts/credentials-form.ts'
+import type { Endpoint } from '../api.ts'
+import { Choices, TextField } from '../parts/fields.tsx'
+import { useTexts } from '../texts/texts.ts'
+import css from './types-field.module.css'
+
+/** How requests log in at the customer's server. */
+export function AuthField({ of }: { of?: Endpoint }): ReactNode {
+  const { credentials: words, optional } = useTexts()
+  const [choice, choose] = useState<AuthChoice>('keep')
+  const stored: Partial<Record<string, string>> = { ...of?.auth }
+  return (
+    <fieldset className={css.field}>
+      <legend>{words.auth}</legend>
+      <Choices label={words.auth} value={choice} onChange={choose} of={authChoices(words, of?.auth?.type)} />
+      <input type="hidden" name="auth" value={choice} />
+      {authInputs[choice]?.map((input) => (
+        <TextField
+          key={input.name}
+          {...input}
+          label={words[input.name]}
+          note={input.required ? undefined : optional}
+          defaultValue={stored[input.name]}
+        />
+      ))}
+      {choice === 'oauth2' && (
+        <label className={css.choice}>
+          <input type="checkbox" name="inBody" defaultChecked={stored.clientAuth === 'body'} />
+          {words.inBody}
+        </label>
+      )}
+    </fieldset>
+  )
+}
+
+/** The customer's own headers. Left empty, it keeps the stored ones. */
+export function HeadersField({ of }: { of?: Endpoint }): ReactNode {
+  const { credentials: words, optional } = useTexts()
+  const names = of?.secretHeaderNames.join(', ')
+  return (
+    <div className={css.field}>
+      <TextField
+        name="secretHeaders"
+        label={words.headers}
+        note={optional}
+        rows={2}
+        placeholder="x-api-key: …"
+        help={names ? words.savedHeaders(names) : words.headersHelp}
+      />
+      {names && (
+        <label className={css.choice}>
+          <input type="checkbox" name="removeHeaders" />
+          {words.removeHeaders}
+        </label>
+      )}
+    </div>
+  )
+}

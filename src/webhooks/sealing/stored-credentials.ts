@@ -1,0 +1,37 @@
+import type { Sealer } from './seal.ts'
+import { openSecret, sealSecret } from './stored-secret.ts'
+
+/** Each kind is encrypted by itself, so that one can change without the other. */
+export type CredentialKind = 'auth' | 'headers'
+
+/**
+ * Workers list this among the ids of their keys. Earlier releases don't, so claims never give them a webhook that they
+ * would call without its credentials.
+ */
+export const knowsCredentials = 'credentials'
+
+/** The encryption context of credentials. @param owner that of the signing secret */
+export function credentialsContext(owner: string, kind: CredentialKind): string {
+  return `${owner} ${kind}`
+}
+
+export async function sealCredentials(
+  sealer: Sealer | null,
+  value: object | null,
+  owner: string,
+  kind: CredentialKind,
+): Promise<string | null> {
+  return value && sealSecret(sealer, JSON.stringify(value), credentialsContext(owner, kind))
+}
+
+/** @throws like {@link openSecret} */
+export async function openCredentials<Value>(
+  sealer: Sealer | null,
+  stored: string | null | undefined,
+  owner: string,
+  kind: CredentialKind,
+): Promise<Value | null> {
+  return stored
+    ? (JSON.parse(await openSecret(sealer, stored, credentialsContext(owner, kind))) as Value)
+    : null
+}

@@ -1,0 +1,41 @@
+import type { BasicAuth } from '../../api/webhook-auth.ts'
+import { invalidInput } from '../../errors/millrace-error.ts'
+import { assertText } from '../../schema/labels.ts'
+import { encodeBase64 } from '../signing/base64.ts'
+
+/** Cuts `user:password@` out of a URL. With a later `@`, it is unclear where the password ends, so the URL stays as it is. */
+export function splitUserinfo(text: string): { url: string; userinfo?: string } {
+  const [start = '', scheme = '', userinfo] = /^(https?:\/\/)([^/?#\\]+)@/i.exec(text) ?? []
+  const url = scheme + text.slice(start.length)
+  return url.includes('@') ? { url: text } : { url, userinfo }
+}
+
+/**
+ * Reads the `user:password` of a URL. A `%` that starts no escape stands for itself.
+ *
+ * @throws INVALID_INPUT
+ */
+export function readUserinfo(userinfo: string, field: string): BasicAuth {
+  assertText(userinfo, field, 2048)
+  const [username = '', ...rest] = userinfo.split(':').map((part) => {
+    try {
+      return decodeURIComponent(part.replace(/%(?![\da-f]{2})/gi, '%25'))
+    } catch {
+      throw invalidInput(field, 'has credentials that are not UTF-8: write % as %25')
+    }
+  })
+  return checkedBasicAuth({ type: 'basic', username, password: rest.join(':') }, field)
+}
+
+/** Source: RFC 7617, section 2. @throws INVALID_INPUT */
+export function checkedBasicAuth(auth: BasicAuth, field: string): BasicAuth {
+  if (auth.username.includes(':')) throw invalidInput(field, 'has a colon in the user name')
+  if (!/^\P{Cc}+$/u.test(auth.username + auth.password))
+    throw invalidInput(field, 'needs a user name or a password, without control characters')
+  return auth
+}
+
+/** The value of the `authorization` header. */
+export function basicHeader({ username, password }: Omit<BasicAuth, 'type'>): string {
+  return `Basic ${encodeBase64(new TextEncoder().encode(`${username}:${password}`))}`
+}
