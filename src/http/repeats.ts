@@ -25,18 +25,22 @@ export function dbOf(c: object, db: Db): Db {
  *
  * @throws INVALID_INPUT, BODY_TOO_LARGE, IDEMPOTENCY_CONFLICT
  */
-export async function handleOnce(
+export async function handleOnce<Result extends Response | { response: Response }>(
   c: Context,
   route: Route,
   options: RepeatOptions,
-  handle: () => Promise<Response>,
-): Promise<Response> {
+  handle: () => Promise<Result>,
+): Promise<Result> {
+  const { raw } = c.req
   const request = await keyedRequestOf(c, route, options)
   await request.findFirst()
   c.set('keyedDb', forRequest(options.db, request))
-  const response = await handle()
+  const result = await handle()
+  // the host's hooks recognize their request by its identity
+  c.req.raw = raw
+  const response = 'response' in result ? result.response : (result as Response)
   if (request.first) response.headers.set('idempotent-replayed', 'true')
-  return response
+  return result
 }
 
 async function keyedRequestOf(c: Context, route: Route, options: RepeatOptions): Promise<KeyedRequest> {

@@ -68,9 +68,10 @@ export function resource<Declared extends Routes>(
       await assertAccess(c, route, path)
       const { searchParams } = new URL(c.req.url)
       if (isStrict) assertKnown(searchParams, parameters)
-      const run = async (): Promise<Response> => respond(c, route, await handle(c, searchParams), host)
+      const run = async (): Promise<AnyResult> => handle(c, searchParams)
       const hasKey = route.repeat === 'replays' && c.req.header('idempotency-key') !== undefined
-      return hasKey ? handleOnce(c, route, host as Host & RepeatOptions, run) : run()
+      const result = await (hasKey ? handleOnce(c, route, host as Host & RepeatOptions, run) : run())
+      return respond(c, route, result, host)
     })
     allowed.set(path, [...(allowed.get(path) ?? []), method === 'GET' ? 'GET, HEAD' : method])
   }

@@ -147,6 +147,16 @@ it('forgets a key after 24 hours, and deletes it with later requests or with ret
   expect(await receipts()).toHaveLength(1)
 })
 
+it('N5: a repeat reports its work again, with the request that the host has passed', async () => {
+  const heard: Request[] = []
+  const passed: Request[] = []
+  const { fetch } = wholeApp({ db, onNewWork: ({ context }) => void heard.push(context.req.raw) })
+  const { webhooks } = clientOf({ fetch: (request) => (passed.push(request), fetch(request)) })
+  const key = freshKey()
+  for (const options of [key, key]) await webhooks.create({ stream: 's', url }, options)
+  expect(heard.map((request) => passed.indexOf(request))).toEqual([0, 1])
+})
+
 it('a send takes one statement without a key, two with one, and one for a repeat', async () => {
   const spy = countStatements(db)
   const [queue, key] = [clientOf(wholeApp({ db: spy.db })).queue('counted'), freshKey()]

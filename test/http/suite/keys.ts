@@ -21,6 +21,18 @@ export function keySuite(api: Api): void {
     })
 
   describe('an API key', () => {
+    it('H1: is created once for an Idempotency-Key', async () => {
+      const name = freshName()
+      const post = async (): Promise<Created> =>
+        expectJson<Created>(
+          await api.call('POST', '/v1/keys', { name, scopes: ['read'] }, { 'idempotency-key': name }),
+          201,
+        )
+      const [first, concurrent] = await Promise.all([post(), post()])
+      expect([concurrent, await post()]).toEqual([first, first])
+      expect((await as(first, 'GET', '/v1/session')).status).toBe(200)
+    })
+
     it('is shown once, stored as a hash, listed without it, and opens nothing once revoked', async () => {
       const made = await create({ scopes: ['read', 'publish'] })
       expect(made).toMatchObject({
