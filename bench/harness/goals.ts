@@ -147,6 +147,13 @@ export const goals: readonly Goal[] = [
   one('P47', 'healthy deliveries to 2,000 HTTPS origins', 'internet', ['bare'], 0.9),
   { ...figure('P48', 'as above, CPU time per delivery', 'internet', 'cpu', 1.2), against: ['bare'] },
   figure('P49', 'as above, memory of the forwarder (MB)', 'internet', 'rss', 200),
+  figure('P50', 'KB from Postgres per delivery of 2 KB, at a steady rate', 'forwarder-reads', 'steady', 4),
+  figure('P50', 'as above, with a backlog', 'forwarder-reads', 'backlog', 4),
+  figure('P51', 'as above, in a drain with 50 subrequests', 'drain-reads', 'free', 4),
+  figure('P51', 'as above, with 2,000 subrequests', 'drain-reads', 'paid', 4),
+  figure('P51', 'as above, without limits', 'drain-reads', 'node', 4),
+  figure('P52', "others' p99 while one customer publishes 200,000 events (ms)", 'flood', 'p99', 500),
+  one('P53', 'one event for each of 2,000 customers, freshly started', 'fresh-start', ['1 webhook'], 0.5),
 ]
 
 function one(

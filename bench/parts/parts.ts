@@ -10,6 +10,7 @@ import { depthPart } from './depth.ts'
 import { drainCost } from './drain-cost.ts'
 import { fanOutPart } from './fan-out.ts'
 import { files } from './files.ts'
+import { freshStart } from './fresh-start.ts'
 import { growth } from './growth.ts'
 import { inbound } from './inbound.ts'
 import { internetPart } from './internet.ts'
@@ -21,6 +22,7 @@ import { publish } from './publish.ts'
 import { push } from './push.ts'
 import { queues } from './queues.ts'
 import { read } from './read.ts'
+import { drainReads, floodPart, forwarderReads } from './reads.ts'
 import { scale } from './scale.ts'
 import { serverless } from './serverless.ts'
 import { sleepingRuns } from './sleeping-runs.ts'
@@ -41,6 +43,10 @@ export const parts: readonly Part[] = [
   latency,
   fanOutPart,
   customers,
+  freshStart,
+  floodPart,
+  forwarderReads,
+  drainReads,
   scale,
   agents,
   queues,

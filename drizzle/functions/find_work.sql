@@ -28,7 +28,7 @@ BEGIN
   SELECT * INTO v_ask FROM json_to_record(p_request) AS r (
     environment text, "keyIds" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
     "cronTimeoutMs" integer, token uuid, "leaseMs" integer, "limit" integer, "timeoutMs" integer, "pageEvents" integer,
-    "pageBytes" integer, "webhookIds" text[], "readyCount" integer, deployment jsonb);
+    "tenantEvents" integer, "pageBytes" integer, "webhookIds" text[], "readyCount" integer, deployment jsonb);
   SELECT i.id AS "installationId", i.environment,
       "millrace"."belongs_to_environment"(i.environment, i.database_identity, v_ask.environment) AS ours
     INTO v_owner FROM "millrace"."installation" i;
@@ -61,7 +61,9 @@ BEGIN
     v_ask.token, v_ask."leaseMs", CASE WHEN v_slot IS NULL THEN 0 ELSE v_ask."limit" END, v_ask."timeoutMs", v_ask."keyIds");
   IF v_claim.o_ids <> '{}' THEN
     o_webhooks := "millrace"."describe_webhooks"(v_claim.o_ids, '{}', v_claim.o_heads);
-    o_pages := "millrace"."first_pages"(v_claim.o_ids, v_ask."pageEvents", v_ask."pageBytes");
+    o_pages := "millrace"."first_pages"(v_claim.o_ids, least(v_ask."pageEvents", (
+        SELECT v_ask."tenantEvents" / nullif(count(w.tenant), 0) FROM "millrace"."webhooks" w WHERE w.id = ANY (v_claim.o_ids)
+      ))::integer, v_ask."pageBytes");
   END IF;
 
   SELECT coalesce(json_agg(json_build_object('id', q.id, 'name', q.name, 'url', q.target_url,

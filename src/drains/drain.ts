@@ -279,6 +279,7 @@ class Drain {
     const { environment, sealer, streams, maxDrains, cause, deployment } = this.#options
     const { time, allowance, settings } = this.#capacity
     const isLast = kind === 'last'
+    const limit = isLast ? 0 : Math.min(this.#webhooks.room, allowance.spare)
     // a handler may have published to any of them
     this.#looksAtAllStreams ||= kind === 'poll' || this.#jobs.attempts > 0
     return {
@@ -296,9 +297,10 @@ class Drain {
         cause === 'cron' && this.#seen === null ? Math.min(time.wholeRunMs, longestTimerMs) : null,
       token: crypto.randomUUID(),
       leaseMs: settings.leaseMs,
-      limit: isLast ? 0 : Math.min(this.#webhooks.room, allowance.spare),
+      limit,
       timeoutMs: isLast ? 0 : Math.min(time.longestTimeoutMs, longestTimerMs),
       pageEvents: Math.min(settings.maxWindow, maxPageEvents),
+      tenantEvents: limit * this.#webhooks.firstEvents,
       pageBytes: this.#webhooks.pageBytes,
       webhookIds: kind === 'poll' ? this.#webhooks.ids : [],
     }

@@ -10,7 +10,7 @@ import type { JobQueue, TargetQueue } from '../queues/push/find-targets.ts'
 import { nextScheduleAt } from '../schedules/next-due.ts'
 import { pageOfRows, type EventRow } from '../streams/read-events.ts'
 import { readWebhooks, type ClaimedWebhook } from '../webhooks/engine/claim.ts'
-import type { FirstPage } from '../webhooks/engine/pages.ts'
+import { pageId, type PagesById, type Source } from '../webhooks/engine/tenant-pages.ts'
 import type { DueChores } from './chores.ts'
 
 /** What a drain asks of drizzle/functions/find_work.sql. */
@@ -36,6 +36,8 @@ export interface WorkRequest {
   /** How many events to read for each webhook, and how many bytes for all of them. */
   pageEvents: number
   pageBytes: number
+  /** How many events to read for all tenants' webhooks together: at least `limit`. Default: no limit. */
+  tenantEvents?: number
   /** Webhooks that the drain holds, and whose last event and version it wants to know. */
   webhookIds: readonly string[]
   /** Up to how many ready messages to count for each queue. */
@@ -120,7 +122,7 @@ export interface KnownTimers {
 /** The result of {@link findWork}. */
 export interface Work extends Facts {
   webhooks: ClaimedWebhook[]
-  pages: FirstPage[]
+  pages: PagesById
   /** The versions of those `webhookIds` that are still active; null: none were asked for. */
   versions: Record<string, number> | null
   /** Milliseconds until the next schedule is due; null: never. */
@@ -184,7 +186,7 @@ function versionsOf(db: Db, ids: readonly string[]): SQL {
     from ${db.tables.webhooks} w where w.id = any(${arrayLiteral(ids)}::text[]))`
 }
 
-function readPages(json: string): FirstPage[] {
-  const pages = JSON.parse(json) as (Omit<FirstPage, 'page'> & { rows: EventRow[] })[]
-  return pages.map(({ rows, ...start }) => ({ ...start, page: pageOfRows(rows, start.after) }))
+function readPages(json: string): PagesById {
+  const pages = JSON.parse(json) as (Source & { after: number; rows: EventRow[] })[]
+  return new Map(pages.map((page) => [pageId(page, page.after), pageOfRows(page.rows, page.after)]))
 }

@@ -1,4 +1,5 @@
 import type { Delivery } from '../webhooks/engine/attempt.ts'
+import { leastEvents } from '../webhooks/engine/demand.ts'
 import { Engine, type EngineOptions } from '../webhooks/engine/engine.ts'
 import type { Lane } from '../webhooks/engine/lane.ts'
 import type { Capacity } from './capacity.ts'
@@ -15,6 +16,9 @@ export interface WebhookWorkOptions extends Pick<EngineOptions, 'db' | 'ports' |
   /** A webhook was released. Events that were published meanwhile were left for this drain. */
   onEnd: () => void
 }
+
+/** What a place sends in a webhook's turn of five seconds, if answers take 200 ms. */
+const eventsPerTurn = 25
 
 /** The webhooks of one drain: the forwarder's engine, held to the time and the places that the drain has. */
 export class WebhookWork {
@@ -42,6 +46,10 @@ export class WebhookWork {
       drain: {
         fits: (timeoutMs) => time.fits(timeoutMs),
         concurrency: (hasAnswered) => (isScarce ? this.#shareOfPlaces(hasAnswered) : Infinity),
+        attemptsLeft: () => (isScarce ? Math.floor(allowance.spare / this.#laneCount) : Infinity),
+        isCrowded: () =>
+          (isScarce ? this.#laneCount : Math.max(this.#expected, this.#engine.active)) >
+          Math.max(1, 0.75 * settings.maxSends),
         page: { events: settings.maxWindow, bytes: this.pageBytes },
         onRoom: (progressed) => {
           this.progressed ||= progressed
@@ -82,6 +90,14 @@ export class WebhookWork {
     return room < maxSends / 4 && working.length > 0 ? 0 : room
   }
 
+  /** How many events a claim reads for each webhook that it has room for. If requests are counted, these should last. */
+  get firstEvents(): number {
+    const { isScarce, allowance, settings } = this.#options.capacity
+    return isScarce
+      ? Math.min(eventsPerTurn, Math.floor(allowance.spare / settings.maxSends) + 1)
+      : leastEvents
+  }
+
   /** Starts on the webhooks of a claim, and tells those it holds of new events and of changes. */
   async start(work: Work, token: string, leasedAt: number): Promise<void> {
     for (const { webhook } of this.#working)
@@ -117,10 +133,14 @@ export class WebhookWork {
     return [...this.#engine.lanes].filter(({ isDone }) => !isDone)
   }
 
+  get #laneCount(): number {
+    return Math.max(1, this.#expected, this.#working.length)
+  }
+
   /** An endpoint that hasn't answered yet may hang, so it never gets the last place (W4). */
   #shareOfPlaces(hasAnswered: boolean): number {
     const places = this.#options.capacity.settings.maxSends - this.#options.takenPlaces()
-    const lanes = Math.max(1, this.#expected, this.#working.length)
+    const lanes = this.#laneCount
     return Math.max(1, hasAnswered ? Math.ceil(places / lanes) : Math.floor((places - 1) / lanes))
   }
 

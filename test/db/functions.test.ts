@@ -263,6 +263,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('route_events', [1], [null], [10], 1, token)
     await call('lease_webhooks', ['(0,1)'], token, '2000-01-01')
     await call('claim_webhooks', true, [1], [0], ['w'], token, 1000, 1, 1, null, ['k'])
+    await call('claim_webhooks_and_events', true, [1], [0], ['w'], token, 1000, 1, 1, null, ['k'], 1, 1, '{}')
+    await call('tenant_pages', [1], ['x'], [0], [10], null, 1000)
     await call('events_after', 1, 'x', 0)
     await call('fill_backlog', null, '1 hour')
     await call('claim_backlog', crypto.randomUUID(), 1000, 0, 1000, ['k'])

@@ -38,7 +38,7 @@ it('W1: a page that ends before an event that a claim has seen is read on, even 
   await reads[0]
   pages.reaches('orders', 100)
   expect(pages.peek('orders', 90)?.next).toBe(100)
-  expect(pages.has('orders', 100)).toBe(true)
+  expect(pages.peek('orders', 100)).not.toBeNull()
 })
 
 it('W1: of all events that a claim has seen, the last one decides whether a page is still up to date', async () => {

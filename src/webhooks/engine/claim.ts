@@ -10,6 +10,7 @@ import type { WebhookFormat } from '../sending/format.ts'
 import type { SignatureVersion } from '../signing/secrets.ts'
 import type { Signer } from '../signing/sign.ts'
 import type { Settled } from './progress.ts'
+import { toTenantPages, type PagesById } from './tenant-pages.ts'
 
 /** Which webhooks a claim looks at, in addition to those with a due retry and those of dead workers. */
 export interface ClaimScope {
@@ -44,6 +45,17 @@ export interface ClaimRequest {
    * others.
    */
   keyIds?: readonly string[]
+  /** Default: it reads no events. */
+  read?: ClaimRead
+}
+
+/** What a claim reads for tenants' webhooks. */
+export interface ClaimRead {
+  /** The maximum number of events for each webhook, and about how many bytes for all. */
+  events: number
+  bytes: number
+  /** Webhooks that this worker holds and that wait for new events, with the offset up to which they have read. */
+  positions: Record<string, number>
 }
 
 /** What is needed to deliver events to an agent. */
@@ -117,6 +129,8 @@ export interface ClaimedWebhook {
 /** The result of {@link claimWebhooks}. */
 export interface Claim {
   webhooks: ClaimedWebhook[]
+  /** The next events of tenants' webhooks, including `busy` ones. Some may be missing. */
+  pages: PagesById
   /**
    * Some of the webhooks that have work but aren't handed out, because their secrets can't be decrypted here.
    */
@@ -160,18 +174,22 @@ export function tokensOfWorker(): () => string {
 }
 
 const claimStatement = fixedStatement(
-  (named) => `select o_webhooks, o_unreadable, o_busy, o_elsewhere, o_routed, o_more, o_held, o_active,
+  (
+    named,
+  ) => `select o_webhooks, o_pages, o_unreadable, o_busy, o_elsewhere, o_routed, o_more, o_held, o_active,
       o_next_due_in_ms::text, o_installation_id, o_environment, o_ours, ${databaseMsText} as now
-    from ${named('claim_webhooks')}($1::boolean, $2::text::integer[], $3::text::bigint[], $4::text::text[], $5::text::uuid,
-      $6::integer, $7::integer, $8::integer, $9::text, $10::text::text[])`,
+    from ${named('claim_webhooks_and_events')}($1::boolean, $2::text::integer[], $3::text::bigint[], $4::text::text[], $5::text::uuid,
+      $6::integer, $7::integer, $8::integer, $9::text, $10::text::text[], $11::integer, $12::integer, $13::text::jsonb)`,
 )
 
 /**
  * Leases active webhooks that have work and that nobody else holds. One statement; see
- * drizzle/functions/claim_webhooks.sql. Events above the horizon count as work here: whoever reads them finds out.
+ * drizzle/functions/claim_webhooks_and_events.sql. Events above the horizon count as work here: whoever reads them
+ * finds out.
  */
 export async function claimWebhooks(db: Db, request: ClaimRequest): Promise<Claim> {
   const { scope, routed, token, leaseMs, limit, tenantLimit = 3 * limit, environment, keyIds = [] } = request
+  const { events = 0, bytes = 0, positions = {} } = request.read ?? {}
   const all = scope.streams === 'all'
   const streams = all ? [...(routed?.keys() ?? [])] : (scope.streams as readonly number[])
   const [row] = await runQuery<ClaimRow>(
@@ -187,11 +205,15 @@ export async function claimWebhooks(db: Db, request: ClaimRequest): Promise<Clai
       tenantLimit,
       environment,
       arrayLiteral([...keyIds, knowsCredentials]),
+      events,
+      bytes,
+      JSON.stringify(positions),
     ]),
   )
   if (row === undefined) throw new Error('the claim returned no row')
   return {
     webhooks: row.o_webhooks === null ? [] : readWebhooks(row.o_webhooks),
+    pages: row.o_pages === null ? new Map() : toTenantPages(row.o_pages),
     unreadable: JSON.parse(row.o_unreadable) as string[],
     busy: JSON.parse(row.o_busy) as [string, number][],
     elsewhere: JSON.parse(row.o_elsewhere) as string[],
@@ -294,6 +316,7 @@ export function readWebhooks(json: string): ClaimedWebhook[] {
 interface ClaimRow {
   /** Null: none. */
   o_webhooks: string | null
+  o_pages: string | null
   o_unreadable: string
   o_busy: string
   o_elsewhere: string

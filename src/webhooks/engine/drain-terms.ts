@@ -4,7 +4,11 @@ export interface DrainTerms {
   fits(timeoutMs: number): boolean
   /** How many requests to one webhook may be under way, depending on whether its endpoint has answered yet. */
   concurrency(hasAnswered: boolean): number
-  /** The most that one read returns. A drain has few customers at a time, so it reads for each of them alone. */
+  /** About how many more attempts the platform allows for each webhook. */
+  attemptsLeft(): number
+  /** There are about as many webhooks as places, so none of them gains by sending several events at once. */
+  isCrowded(): boolean
+  /** The most that one read returns. */
   page: { events: number; bytes: number }
   /** A webhook has sent all that it had. @param progressed it has sent or skipped events */
   onRoom(progressed: boolean): void

@@ -6,16 +6,15 @@ import type { Ports } from '../../ports/ports.ts'
 import { sleep } from '../../ports/sleep.ts'
 import { spendOn, unlimited, type Allowance } from './allowance.ts'
 import type { Delivery } from './attempt.ts'
-import { claimWebhooks, tokensOfWorker, type Claim, type ClaimScope } from './claim.ts'
+import { claimWebhooks, tokensOfWorker, type Claim, type ClaimRead, type ClaimScope } from './claim.ts'
 import { noRoom, type ClaimReport, type LaneEndCallback, type LookAgain } from './claim-report.ts'
 import type { DrainTerms } from './drain-terms.ts'
 import { createErrorPauses, type ErrorPauses } from './error-pauses.ts'
-import { Feed } from './feed.ts'
+import { Feed, tenantPageBytes } from './feed.ts'
 import { Flusher } from './flush.ts'
 import { Lane, type LaneServices } from './lane.ts'
 import { Memory, Places, slowMs } from './limits.ts'
 import { loadDueDeliveries, loadUnits, type LoadedDelivery } from './load-deliveries.ts'
-import type { FirstPage } from './pages.ts'
 import { Routed } from './routed.ts'
 import type { EngineSettings } from './settings.ts'
 import { createTenantLoad, type TenantLoad } from './tenant-load.ts'
@@ -50,7 +49,7 @@ export interface EngineOptions {
 }
 
 /** Webhooks that were leased for an engine, with the events that were read for them. */
-type Leased = Pick<Claim, 'webhooks' | 'installationId' | 'unreadable'> & { pages?: readonly FirstPage[] }
+type Leased = Pick<Claim, 'webhooks' | 'installationId' | 'unreadable' | 'pages'>
 
 /** What a process may have in memory and in flight at once, across all its databases. */
 export interface EngineBounds {
@@ -60,6 +59,8 @@ export interface EngineBounds {
 
 /** Time to write the last outcomes after the deadline. */
 const stopGraceMs = 2_000
+/** With more webhooks at work, their positions would cost each claim more than a separate read. */
+const mostPositions = 256
 
 /**
  * The delivery engine of a process. It claims webhooks, works on each in a lane, and writes the outcomes. The rows
@@ -218,10 +219,15 @@ export class Engine {
     const leasedAt = ports.clock.now()
     const routed = this.#routed.begin()
     this.#givenBack.clear()
-    const request = { scope, routed, token, leaseMs, limit, tenantLimit, environment, keyIds }
+    const read = this.#readWithClaim()
+    const request = { read, scope, routed, token, leaseMs, limit, tenantLimit, environment, keyIds }
     const [claim] = await Promise.all([this.#ask(() => claimWebhooks(db, request)), this.#readAhead(scope)])
     this.#options.onTime?.(claim.databaseMs, leasedAt)
-    for (const [id, head] of claim.busy) if (!this.wakeTo(id, head)) claim.elsewhere.push(id)
+    for (const [id, head] of claim.busy) {
+      if (!this.wakeTo(id, head)) claim.elsewhere.push(id)
+      const lane = this.#lanes.get(id)
+      if (lane !== undefined) this.#feed.offer(lane, claim.pages)
+    }
     const shared = claim.webhooks.filter(({ tenant }) => tenant === null).length
     const tookAll = this.#tenants.claimed(claim.webhooks, tenantLimit) || shared >= limit
     const more = this.#routed.claimed(claim.routed, claim.more || tookAll)
@@ -288,9 +294,16 @@ export class Engine {
 
   /** If the claim looks at a single stream, reads its next page meanwhile. */
   async #readAhead({ streams }: ClaimScope): Promise<void> {
-    const [id, ...others] = streams === 'all' ? this.#routed.offsets.keys() : streams
-    if (id === undefined || others.length > 0) return
-    await this.#feed.readOn(id, this.#routed.offsets.get(id))
+    if (streams !== 'all' && streams.length === 1) await this.#feed.readOn(streams[0]!)
+  }
+
+  #readWithClaim(): ClaimRead {
+    const positions = Object.create(null) as ClaimRead['positions']
+    if (this.#lanes.size <= mostPositions)
+      for (const { webhook, intake } of this.#lanes.values())
+        if (webhook.tenant !== null && intake.atEnd) positions[webhook.id] = intake.position
+    const events = this.#memory.roomFor(1) === 0 ? 1 : this.#options.settings.maxConcurrency
+    return { events, bytes: tenantPageBytes, positions }
   }
 
   #windDown(): void {
@@ -311,11 +324,7 @@ export class Engine {
     const due = webhooks.filter(({ dueInMs }) => dueInMs !== null && dueInMs <= 0).map(({ id }) => id)
     const loaded = due.length === 0 ? [] : await this.#loadDue(due)
     this.#feed.claimed(webhooks)
-    this.#feed.pages.offer(pages ?? [])
-    for (const [index, webhook] of webhooks.entries()) {
-      const reading =
-        webhook.tenant === null || pages !== undefined ? null : this.#feed.readForTenants(webhooks, index)
-      if (reading !== null) await reading
+    for (const webhook of webhooks) {
       // the database has just moved the lease from the old lane to this one
       this.#lanes.get(webhook.id)?.lose()
       const lane = new Lane(webhook, token, leasedAt, services)
@@ -323,9 +332,9 @@ export class Engine {
       if (webhook.tenant === null) this.#shared++
       else this.#tenants.add(lane)
       if (this.#stopping) lane.stop()
+      this.#feed.offer(lane, pages)
       lane.start(loaded.filter(({ webhookId }) => webhookId === webhook.id))
     }
-    this.#feed.pages.offer([])
     // from now on, leases are renewed
     this.#flusher.request(this.#options.settings.leaseMs / 4)
   }
@@ -338,7 +347,7 @@ export class Engine {
   wakeTo(id: string, head: number): boolean {
     const lane = this.#lanes.get(id)
     // the wake for these events may still be on its way
-    if (lane !== undefined) this.#feed.pages.reaches(lane.webhook.stream, head)
+    if (lane?.webhook.tenant === null) this.#feed.pages.reaches(lane.webhook.stream, head)
     if (lane?.wakeTo(head) === true) this.#tenants.resume(lane)
     const isGivenBack = this.#givenBack.has(id)
     if (isGivenBack) this.#laneEnded({ at: 'webhook', webhookId: id }, !this.#tenants.isFull)
@@ -367,7 +376,10 @@ export class Engine {
   #ended(lane: Lane): void {
     const { id, streamId, tenant } = lane.webhook
     if (this.#lanes.get(id) === lane) this.#lanes.delete(id)
-    if (tenant === null) this.#shared--
+    if (tenant === null) {
+      this.#shared--
+      this.#feed.expected.add(streamId)
+    }
     this.#tenantDone(lane)
     this.#whole.delete(streamId)
     this.#laneEnded(this.#afterLane(lane), tenant === null || !this.#tenants.isFull)
@@ -407,7 +419,7 @@ export class Engine {
     return {
       drain,
       clock: ports.clock,
-      pages: this.#feed.pages,
+      reader: this.#feed,
       places: this.#places,
       memory: this.#memory,
       delivery,

@@ -1,32 +1,61 @@
 import { maxPageBytes } from '../../db/page-of.ts'
 import type { Db } from '../../db/port.ts'
 import type { Clock } from '../../ports/ports.ts'
-import { maxPageEvents, readEvents, type EventPage } from '../../streams/read-events.ts'
+import { maxPageEvents, readEvents, type EventPage, type ReadRange } from '../../streams/read-events.ts'
 import type { ClaimedWebhook } from './claim.ts'
+import type { PageReader } from './cursor.ts'
 import type { DrainTerms } from './drain-terms.ts'
 import type { Lane } from './lane.ts'
 import { createPages, type Pages } from './pages.ts'
 import { Reads } from './reads.ts'
+import { gatherReads, pageId, readTenantPages, type PageRequest, type PagesById } from './tenant-pages.ts'
 
 /** The size of a page of a stream that may have large events: few of them can be sent at once. */
 const largePageBytes = 1024 * 1024
+/** The size of the tenants' events that one statement reads. All of these tenants wait for it. */
+export const tenantPageBytes = 1024 * 1024
 
 /** Reads the streams for all lanes of an engine: each page once, and before they ask for it where that saves time. */
-export class Feed {
+export class Feed implements PageReader {
   readonly pages: Pages
   readonly reads = new Reads()
   /** The names of the streams whose webhooks were claimed here. */
   readonly names = new Map<number, string>()
+  /** Streams of which a webhook without a tenant was released here, and will probably come back with the next event. */
+  readonly expected = new Set<number>()
+  readonly #readAlone: (stream: string, range: ReadRange) => Promise<EventPage>
+  readonly #readTogether: (request: PageRequest) => Promise<EventPage>
 
   /** @param ask runs a statement that may safely be repeated */
   constructor(db: Db, clock: Clock, ask: <T>(statement: () => Promise<T>) => Promise<T>, drain?: DrainTerms) {
     const { events = maxPageEvents, bytes = maxPageBytes } = drain?.page ?? {}
-    const read = (stream: string, after: number, tenant?: string): Promise<EventPage> => {
-      const range = { after, limit: events, tenant }
+    this.#readAlone = (stream, range) => {
       const maxBytes = this.reads.isSmall(stream) ? bytes : Math.min(bytes, largePageBytes)
       return this.reads.page(stream, () => ask(() => readEvents(db, stream, range, { maxBytes })))
     }
-    this.pages = createPages(clock, read, drain === undefined)
+    this.#readTogether = gatherReads((requests) =>
+      ask(() => readTenantPages(db, requests, Math.min(bytes, tenantPageBytes))),
+    )
+    this.pages = createPages(clock, (stream, after) => this.#readAlone(stream, { after, limit: events }))
+  }
+
+  readOwn(
+    { stream, streamId, tenant }: ClaimedWebhook,
+    after: number,
+    limit: number,
+    isLarge: boolean,
+  ): Promise<EventPage> {
+    return isLarge
+      ? this.#readAlone(stream, { after, limit, tenant: tenant! })
+      : this.#readTogether({ streamId, tenant, after, limit })
+  }
+
+  /** Gives a lane its next page, if that came with a claim. */
+  offer({ webhook, intake }: Lane, pages: PagesById): void {
+    const page = pages.get(pageId(webhook, intake.position))
+    if (page === undefined) return
+    this.reads.note(webhook.stream, page)
+    intake.offer(page)
   }
 
   /** The claim may have seen newer events than the pages in memory contain, even where no wakes arrive. */
@@ -43,10 +72,11 @@ export class Feed {
    * Reads the next page of a stream while its webhooks are being claimed, so that the first event after a pause is sent
    * one round trip sooner. If several workers serve the stream, the page is sometimes read in vain.
    */
-  async readOn(streamId: number, from?: number): Promise<void> {
+  async readOn(streamId: number): Promise<void> {
     const stream = this.names.get(streamId)
     // a page of large events would delay the claim
-    if (stream !== undefined && this.reads.isSmall(stream)) await this.pages.readOn(stream, from)
+    if (stream === undefined || !this.expected.has(streamId) || !this.reads.isSmall(stream)) return
+    if (await this.pages.readOn(stream)) this.expected.delete(streamId)
   }
 
   /** Reads a page before the lanes that wait for it ask, so that a thousand lanes find it in memory. */
@@ -54,20 +84,5 @@ export class Feed {
     // if this fails, the lanes read the page themselves, and each reports the failure
     await this.pages.read(stream, after).catch(() => {})
     for (const lane of lanes) lane.look()
-  }
-
-  /**
-   * Tenants' webhooks are sorted by their next event. If the one after this needs the same page, it is read once for
-   * both.
-   *
-   * @returns null if nothing has to be read, as for most of them
-   */
-  readForTenants(webhooks: readonly ClaimedWebhook[], index: number): Promise<unknown> | null {
-    const { stream, offset } = webhooks[index]!
-    const next = webhooks[index + 1]
-    const isShared = next?.stream === stream && next.offset - offset < maxPageEvents
-    return isShared && !this.pages.has(stream, offset)
-      ? this.pages.read(stream, offset).catch(() => {})
-      : null
   }
 }

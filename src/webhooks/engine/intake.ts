@@ -1,16 +1,23 @@
 import type { Alarm } from '../../ports/alarm.ts'
+import type { Clock } from '../../ports/ports.ts'
 import type { StoredEvent } from '../../streams/event.ts'
+import type { EventPage } from '../../streams/read-events.ts'
 import type { ClaimedWebhook } from './claim.ts'
+import { Cursor, type PageReader } from './cursor.ts'
+import { demandOf } from './demand.ts'
+import type { DrainTerms } from './drain-terms.ts'
 import { memoryPauseMs, type Memory } from './limits.ts'
 import { itemOf, type Item, type Order } from './order.ts'
 import type { Outbox } from './outbox.ts'
-import { Cursor, type Pages } from './pages.ts'
 import type { Progress } from './progress.ts'
+import { largeChars } from './reads.ts'
 import type { EngineSettings } from './settings.ts'
 
 /** What an {@link Intake} needs from the engine. */
 export interface IntakeServices {
-  pages: Pages
+  clock: Clock
+  reader: PageReader
+  drain?: DrainTerms | undefined
   memory: Memory
   settings: EngineSettings
   /** Requests a flush within this many milliseconds. */
@@ -21,6 +28,8 @@ export interface IntakeServices {
 export interface IntakeOptions {
   webhook: ClaimedWebhook
   services: IntakeServices
+  /** Local time. */
+  leasedAt: number
   progress: Progress
   order: Order
   outbox: Outbox
@@ -40,11 +49,26 @@ export class Intake {
   readonly #cursor: Cursor
   /** Size of the events in memory. */
   #bytes = 0
+  /** When the last page of a tenant was requested. */
+  #readAt: number
+  /** The events that were open then, and those taken since. */
+  #handled = 0
 
   constructor(options: IntakeOptions) {
     const { webhook, services, onLoaded } = options
     this.#options = options
-    this.#cursor = new Cursor(services.pages, webhook, onLoaded)
+    this.#cursor = new Cursor(services.reader, webhook, onLoaded)
+    this.#readAt = options.leasedAt
+  }
+
+  /** The offset up to which the stream was read. */
+  get position(): number {
+    return this.#options.progress.scanned
+  }
+
+  /** A tenant's webhook has more events and room for them: call {@link readMore}. */
+  get needsPage(): boolean {
+    return this.#cursor.needsPage && this.#options.webhook.tenant !== null && this.hasRoom
   }
 
   /** The stream had nothing more when it was last read. */
@@ -77,15 +101,46 @@ export class Intake {
     this.#cursor.wake(head)
   }
 
+  /** Takes the page after {@link position} from a claim. */
+  offer(page: EventPage): void {
+    this.#cursor.offer(page)
+  }
+
   /**
-   * Reads events from the stream until the window is full, the stream ends, or the next page is still loading.
+   * Requests the next page of a tenant, if its events can be sent soon.
+   *
+   * @param seeks it could send more at once, if it had events of other keys
+   */
+  readMore(underway: number, seeks: boolean): void {
+    const { services, progress, alarm } = this.#options
+    const { clock, memory, drain } = services
+    const { open } = progress
+    const demand = demandOf({
+      open,
+      underway,
+      seeks,
+      elapsedMs: clock.now() - this.#readAt,
+      settled: this.#handled - open,
+      readPerTaken: this.#cursor.readPerTaken,
+      // if memory is short, a webhook may only hold one event
+      allowed: memory.roomFor(1) === 0 ? 1 : (drain?.attemptsLeft() ?? Infinity),
+    })
+    if (demand === 0) return
+    if (memory.roomFor(this.#bytes) === 0) return alarm.ring(memoryPauseMs)
+    this.#readAt = clock.now()
+    this.#handled = open
+    this.#cursor.readOwn(progress.scanned, demand)
+  }
+
+  /**
+   * Takes events from the stream until the window is full, the stream ends, or the next page is missing.
    *
    * @throws the error of the last failed read, once; the next call reads again
    */
   fill(): void {
-    const { services, progress, alarm } = this.#options
+    const { progress, alarm } = this.#options
     while (!this.#cursor.atEnd && this.hasRoom) {
-      const next = this.#cursor.next(progress.scanned, services.memory.roomFor(this.#bytes))
+      const next = this.#cursor.next(progress.scanned, this.#maxBytes)
       if (next === null) return
       if (next === 'too large') return alarm.ring(memoryPauseMs)
       if ('readTo' in next) progress.scannedTo(next.readTo)
@@ -126,6 +181,13 @@ export class Intake {
     this.#change(-this.#bytes)
   }
 
+  /** A tenant's page is only requested while there is room. Its small events are taken, so that they aren't read twice. */
+  get #maxBytes(): number {
+    const { webhook, services } = this.#options
+    const room = services.memory.roomFor(this.#bytes)
+    return room === 0 && webhook.tenant !== null && !services.memory.isFull ? largeChars : room
+  }
+
   #change(bytes: number): void {
     this.#bytes += bytes
     this.#options.services.memory.change(bytes)
@@ -134,6 +196,7 @@ export class Intake {
   #take(event: StoredEvent): void {
     const { webhook, progress, order } = this.#options
     const entry = progress.add(event.offset, event.dataText.length)
+    this.#handled++
     const item = itemOf(event, webhook.ordering, entry)
     if (order.place(item) === 'blocked') this.block(item)
     else this.keep(item)

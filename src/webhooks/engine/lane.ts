@@ -4,6 +4,7 @@ import type { ClaimedWebhook } from './claim.ts'
 import type { Writer } from './flush.ts'
 import { Intake, type IntakeServices } from './intake.ts'
 import { Lease } from './lease.ts'
+import { slowMs } from './limits.ts'
 import type { LoadedDelivery } from './load-deliveries.ts'
 import { Order, type Item } from './order.ts'
 import { Outbox } from './outbox.ts'
@@ -273,14 +274,36 @@ export class Lane implements Writer {
     this.#heedChange()
     this.#heedDeadline()
     if (this.#phase === 'working') this.#retries.load()
-    try {
-      if (this.#wantsMore()) this.intake.fill()
-    } catch (error) {
-      this.#alarm.ring(this.#services.pauseAfter(error, this.webhook.id))
-    }
+    const mayRead = this.#wantsMore() && this.#fill()
     this.#spillSlow()
     if (this.#phase === 'stopping' && this.#services.places.spent) this.#finishBelow = 0
     this.#requests.send()
+    if (mayRead && this.intake.needsPage) this.intake.readMore(this.#requests.underway, this.#seeksKeys())
+  }
+
+  /** Returns false if the last read has failed. */
+  #fill(): boolean {
+    try {
+      this.intake.fill()
+      return true
+    } catch (error) {
+      this.#alarm.ring(this.#services.pauseAfter(error, this.webhook.id))
+      return false
+    }
+  }
+
+  /** Whether to read further for events that don't have to wait for those that are being sent (W4). */
+  #seeksKeys(): boolean {
+    const { clock, settings, drain } = this.#services
+    const { underway } = this.#requests
+    if (this.#order.hasReady) return false
+    if (underway === 0) return true
+    if (this.webhook.ordering === 'stream') return false
+    if (underway >= Math.min(settings.maxConcurrency, drain?.concurrency(true) ?? Infinity)) return false
+    if (drain?.isCrowded() !== true) return true
+    // only past a slow key, and before the whole endpoint counts as hanging
+    this.#alarm.ring(slowMs / 8)
+    return this.#requests.begunBy(clock.now() - slowMs / 2).length > 0
   }
 
   /** If another attempt could not have its whole timeout, the remaining events are left for the next drain. */

@@ -4,7 +4,7 @@ import type { EventPage } from '../../streams/read-events.ts'
 /** About half of the connections of a pool. */
 const atOnce = 4
 /** Events are large if they have more characters than this on average. */
-const largeChars = 64 * 1024
+export const largeChars = 64 * 1024
 const maxKnown = 10_000
 
 /**
@@ -24,12 +24,16 @@ export class Reads {
   /** Reads a page of a stream. */
   async page(stream: string, read: () => Promise<EventPage>): Promise<EventPage> {
     const page = await this.of(stream, read)
-    const { events } = page
+    this.note(stream, page)
+    return page
+  }
+
+  /** Learns from a page whether its stream has large events. */
+  note(stream: string, { events }: EventPage): void {
     const chars = events.reduce((sum, { dataText }) => sum + dataText.length, 0)
     if (this.#known.size >= maxKnown) this.#known.clear()
     if (chars > largeChars * events.length) this.#known.delete(stream)
     else if (events.length > 0) this.#known.add(stream)
-    return page
   }
 
   /** Reads something else that has events of a stream. */

@@ -11,7 +11,7 @@ interface Worker {
 /**
  * How much work an engine has taken from tenants' webhooks. Most of them have a single event, so the engine takes more
  * webhooks than it can serve at once, to have enough until the next claim. It takes fewer of those with several events,
- * so that it doesn't hold work for a long time that other workers could do now. Like claim_webhooks, it counts 3 for a
+ * so that it doesn't hold work for a long time that other workers could do now. Like the claim, it counts 3 for a
  * webhook with a single event and 4 for the others.
  */
 export class TenantLoad {

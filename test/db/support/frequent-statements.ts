@@ -26,6 +26,7 @@ import { publishEvents } from '../../../src/streams/publish-events.ts'
 import { readEvents } from '../../../src/streams/read-events.ts'
 import { claimWebhooks } from '../../../src/webhooks/engine/claim.ts'
 import { loadDueDeliveries, loadUnits } from '../../../src/webhooks/engine/load-deliveries.ts'
+import { readTenantPages } from '../../../src/webhooks/engine/tenant-pages.ts'
 
 /** Runs and measures some statements. */
 export type Step = <Result>(name: string, work: (on: Db) => Promise<Result>) => Promise<Result>
@@ -141,13 +142,17 @@ async function webhooks(db: Db, step: Step): Promise<void> {
     db,
     sql`select id from millrace.streams where name = 'orders'`,
   )
+  const page = { streamId: stream!.id, tenant: 'zulu', after: 0, limit: 5 }
+  await step('read several tenants', (on) => readTenantPages(on, [page, { ...page, tenant: 'none' }], 1000))
   const lease = { token: '', leaseMs: 600_000, limit: 5, environment: null, keyIds: [] }
   let version = 0
   const claim = async (name: string, changed: string[]): Promise<void> => {
     lease.token = crypto.randomUUID()
     const scope = { streams: [stream!.id], webhooks: changed }
     const routed = new Map([[stream!.id, first - 1]])
-    version = (await step(name, (on) => claimWebhooks(on, { ...lease, scope, routed }))).webhooks[0]!.version
+    const read = { events: 5, bytes: 1000, positions: {} }
+    version = (await step(name, (on) => claimWebhooks(on, { ...lease, scope, routed, read }))).webhooks[0]!
+      .version
   }
   /** Saves the states of both events, and releases the webhook. */
   const flush = (on: Db, offset: number, states: string[]) => {
