@@ -35,7 +35,8 @@ export function capitalsHint(value: unknown, fields: readonly string[]): string 
  * @throws INVALID_INPUT if a number would lose digits
  */
 export function assertExactNumbers(text: string, what: string): void {
-  const digitsOf = (number: string): string => number.replace(/e.*|\D/gi, '').replace(/^0+|0+$/g, '')
+  const digitsOf = (number: string): string =>
+    /[1-9](?:\d*[1-9])?/.exec(number.replace(/e.*|\D/gi, ''))?.[0] ?? ''
   for (const [number] of text.replace(/"(?:[^"\\]|\\.)*"/g, '').matchAll(/-?\d[\d.e+-]*/gi)) {
     const [given, kept] = [digitsOf(number), digitsOf(String(Number(number)))]
     const isDouble = /[.e]/i.test(number) && given.length <= 17 && kept !== ''
