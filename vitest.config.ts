@@ -20,10 +20,11 @@ function ownName(): { find: RegExp; replacement: string }[] {
 /** Those that take longest, so that none of them is left for the end, when the other processes have nothing to do. */
 const longest = [
   'package/',
+  'orms/versions',
   'fuzz/fuzz',
   'formats/',
   'failover/',
-  'chaos/chaos',
+  'chaos/',
   'console/',
   'node/sleep',
   'embedded/embedded-postgres',
@@ -77,7 +78,7 @@ const onOldestPostgres = {
   include: [
     'test/**/*.contract.test.ts',
     'test/app/jobs.test.ts',
-    'test/db/{migrate,plans,transactions,settings/settings}.test.ts',
+    'test/db/{migrate,plans.slow,transactions,settings/settings}.test.ts',
     'test/queues/old-snapshot.test.ts',
     'test/delivery/{retries,routing}.test.ts',
     'test/event-types/catalogue.test.ts',
