@@ -1,44 +1,13 @@
 import { drizzle } from 'drizzle-orm/pglite'
-import { expect, expectTypeOf, it, onTestFinished } from 'vitest'
+import { expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp, type App } from '../../src/app/node-app.ts'
-import { testApp, type TestApp, type TestOptions } from '../../src/app/testing/test-app.ts'
-import { silentLog } from '../../src/ports/system-ports.ts'
+import { defineApp } from '../../src/app/node-app.ts'
+import { testApp } from '../../src/app/testing/test-app.ts'
 import { parseWebhook } from '../../src/webhooks/signing/receive.ts'
 import { appWith, call } from './support/apps.ts'
+import { openTestApp } from './support/open-test-app.ts'
 
 const [hourMs, dayMs] = [3_600_000, 86_400_000]
-
-async function open(app: App, options?: TestOptions): Promise<TestApp> {
-  const test = await testApp(app, { log: silentLog, ...options })
-  onTestFinished(test.close)
-  return test
-}
-
-it('passes a run that sleeps for three days, and each cron on the way, without waiting', async () => {
-  const app = defineApp()
-  const trial = app.job('trial', {}, async ({ step }) => {
-    await step.sleep('first', dayMs)
-    await step.sleep('second', 2 * dayMs)
-    return (await step.waitFor('paid', { timeoutMs: hourMs })) ?? 'unpaid'
-  })
-  const reports: string[] = []
-  app.job('report', { cron: '0 7 * * *' }, () => reports.push(test.now().toISOString().slice(0, 16)))
-  const test = await open(app, { now: new Date('2030-01-01T00:00Z') })
-  const [paid, unpaid] = await trial.sendMany([{ data: 1 }, { data: 2 }])
-  // work that nobody takes must not make time move in small steps
-  await app.store.queue('unhandled').send({ data: 1 })
-  await app.store.queue('paused').configure({ paused: true })
-  await app.job('paused', {}, () => {}).send()
-  await trial.signal(paid!.id, 'paid', true)
-  await test.advance(3 * dayMs - 1000)
-  expect(await trial.get(paid!.id)).toMatchObject({ state: 'waiting' })
-  await test.advance(1000)
-  expect(await trial.get(paid!.id)).toMatchObject({ state: 'succeeded', result: { value: true } })
-  await test.advance(hourMs)
-  expect(await trial.get(unpaid!.id)).toMatchObject({ result: 'unpaid' })
-  expect(reports).toEqual(['2030-01-01T07:00', '2030-01-02T07:00', '2030-01-03T07:00'])
-})
 
 it('retries, and lets a rate limit pass, only when time moves', async () => {
   const app = defineApp()
@@ -50,7 +19,7 @@ it('retries, and lets a rate limit pass, only when time moves', async () => {
   const job = app.job('job', { maxAttempts: 4, onFailure: () => calls.hook++ }, () => fail('job'))
   const stepped = app.job('step', { maxAttempts: 3 }, ({ step }) => step.run('a', () => fail('step')))
   const limited = app.job('limited', { rateLimit: 2 }, () => calls.limited++)
-  const test = await open(app, { now: new Date('2020-01-01') })
+  const test = await openTestApp(app, { now: new Date('2020-01-01') })
   await app.start()
   await Promise.all([job.send(), stepped.send(), limited.sendMany([1, 2, 3, 4, 5].map((data) => ({ data })))])
   await test.runUntilIdle()
@@ -67,7 +36,7 @@ it("captures signed webhooks and their retries, and lists events from the app's 
     step.transaction('note', (tx) => mails.publish({ type: 'sent', data: env.SENDER }, { tx })),
   )
   const statuses = [500, 500, 204]
-  const test = await open(app, { env: { SENDER: 'shop' }, respond: () => statuses.shift()! })
+  const test = await openTestApp(app, { env: { SENDER: 'shop' }, respond: () => statuses.shift()! })
   const webhook = { stream: 'orders', tenant: 'acme', url: 'https://acme.example/hooks' }
   const { secret } = await app.store.webhooks.create({ ...webhook, scheduleMs: [0, 500, hourMs] })
   await drizzle(test.pglite).transaction((tx) =>
@@ -92,12 +61,12 @@ it("captures signed webhooks and their retries, and lists events from the app's 
 it('starts each test empty, and gives the app its own settings back', async () => {
   const app = appWith({})
   const notes = app.stream('notes')
-  const first = await open(app)
+  const first = await openTestApp(app)
   await notes.publish({ type: 'a', data: 1 })
   await expect(testApp(app)).rejects.toThrow('in another test')
   await expect(first.advance(-1)).rejects.toMatchObject({ code: 'INVALID_INPUT' })
   await first.close()
   await expect(first.runUntilIdle()).rejects.toMatchObject({ code: 'STORE_CLOSED' })
   await expect(notes.read()).rejects.toThrow('DATABASE_URL is not set')
-  expect(await (await open(app)).published()).toEqual([])
+  expect(await (await openTestApp(app)).published()).toEqual([])
 })

@@ -1,0 +1,30 @@
+import { expect, it } from 'vitest'
+import { defineApp } from '../../src/app/node-app.ts'
+import { openTestApp } from './support/open-test-app.ts'
+
+const [hourMs, dayMs] = [3_600_000, 86_400_000]
+
+it('passes a run that sleeps for three days, and each cron on the way, without waiting', async () => {
+  const app = defineApp()
+  const trial = app.job('trial', {}, async ({ step }) => {
+    await step.sleep('first', dayMs)
+    await step.sleep('second', 2 * dayMs)
+    return (await step.waitFor('paid', { timeoutMs: hourMs })) ?? 'unpaid'
+  })
+  const reports: string[] = []
+  app.job('report', { cron: '0 7 * * *' }, () => reports.push(test.now().toISOString().slice(0, 16)))
+  const test = await openTestApp(app, { now: new Date('2030-01-01T00:00Z') })
+  const [paid, unpaid] = await trial.sendMany([{ data: 1 }, { data: 2 }])
+  // work that nobody takes must not make time move in small steps
+  await app.store.queue('unhandled').send({ data: 1 })
+  await app.store.queue('paused').configure({ paused: true })
+  await app.job('paused', {}, () => {}).send()
+  await trial.signal(paid!.id, 'paid', true)
+  await test.advance(3 * dayMs - 1000)
+  expect(await trial.get(paid!.id)).toMatchObject({ state: 'waiting' })
+  await test.advance(1000)
+  expect(await trial.get(paid!.id)).toMatchObject({ state: 'succeeded', result: { value: true } })
+  await test.advance(hourMs)
+  expect(await trial.get(unpaid!.id)).toMatchObject({ result: 'unpaid' })
+  expect(reports).toEqual(['2030-01-01T07:00', '2030-01-02T07:00', '2030-01-03T07:00'])
+})
