@@ -9,7 +9,10 @@ import { together } from './harness/load.ts'
 
 const [count, dataText, ...urls] = process.argv.slice(2) as [string, string, ...string[]]
 const post = await createSignedPost(
-  new Agent({ connect: { secureContext: createSecureContext(), maxCachedSessions: urls.length } }),
+  new Agent({
+    keepAliveTimeout: 60_000,
+    connect: { secureContext: createSecureContext(), maxCachedSessions: urls.length },
+  }),
 )
 
 /** Like a forwarder, it stops waiting for a request that hangs. */

@@ -84,7 +84,7 @@ export const internetPart: Part = {
             },
             {
               name: 'bare',
-              settings: `a new process with undici's Agent, one TLS context, a TLS session for each origin and no heap limit; ${defaultEngineSettings.maxSends} signed requests at once, besides those that hang; no database, no retries`,
+              settings: `a new process with undici's Agent, one TLS context, connections that stay open and no heap limit; ${defaultEngineSettings.maxSends} signed requests at once, besides those that hang; no database, no retries`,
               measure: () => sendBare(internet, events),
             },
           ],

@@ -66,7 +66,7 @@ export function createSharedDelivery(
   // for webhooks and the targets of queues together
   const places = new Places({ clock, total: bounds.maxSends, perHost: bounds.maxSendsPerHost })
   return {
-    sender: openNodeSender({ policy: targetPolicyOf(settings) }),
+    sender: openNodeSender({ policy: targetPolicyOf(settings), waitingHosts: () => places.waitingHosts }),
     bounds: { places, memory: new Memory(bounds.maxBytes) },
     metrics: createMetrics({ databases, clock, sending: () => places.taken }),
   }

@@ -67,7 +67,10 @@ describe('millrace webhooks', () => {
 
   it('sends a test event, and fails when the answer is no success', async () => {
     const { id } = await client.webhooks.create({ stream: 'tested', url: receiver.url })
-    receiver.answerNext({ body: 'thanks' }, { status: 500, body: 'a\nb\u0007' })
+    receiver.answerNext(
+      { body: 'thanks' },
+      { status: 500, body: 'a\nb\u0007', headers: { connection: 'close' } },
+    )
     expect(await webhooks('test', id)).toMatchObject({
       code: 0,
       out: expect.stringMatching(/^✓ delivered: answered 200, in \d+ ms\nthanks\n$/),

@@ -49,7 +49,10 @@ async function selfSigned(): Promise<Broken> {
   const trusting = vi
     .spyOn(tls, 'connect')
     .mockImplementation((options: unknown) =>
-      connect({ ...(options as object), ca: readFileSync(authority.path) }),
+      connect({
+        ...(options as object),
+        secureContext: tls.createSecureContext({ ca: readFileSync(authority.path) }),
+      }),
     )
   onTestFinished(() => {
     trusting.mockRestore()

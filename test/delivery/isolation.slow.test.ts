@@ -35,6 +35,16 @@ describe('trouble stays where it is (W4)', () => {
     ])
   })
 
+  it("a key that hangs in its webhook's only place doesn't keep other keys waiting for its timeout", async () => {
+    const gate = createGate()
+    world.onClose(gate.open)
+    await world.webhook({ timeoutMs: 30_000 })
+    const offsets = await world.publish(['hangs', 'a', 'b'])
+    world.receiver.answerNext({ until: gate.opened })
+    world.start({ engine: { maxSends: 1 } })
+    expect((await world.receiver.waitFor(3, 15_000)).map(offsetOf)).toEqual(offsets)
+  })
+
   it('a webhook that fails and one that hangs delay no other', async () => {
     const gate = createGate()
     world.onClose(gate.open)

@@ -10,6 +10,7 @@ import {
   type PushedMessageHandler,
 } from '../../src/webhooks/signing/queue-handler.ts'
 import { createWorld, type World } from '../delivery/support/world.ts'
+import { startReceiver } from '../support/receiver.ts'
 import { createWaiters } from '../support/waiters.ts'
 import { passTime } from './support.ts'
 
@@ -74,6 +75,17 @@ async function pushTo<Data>(handler: PushedMessageHandler<Data>): Promise<Pushed
 const settled = (queue: QueueHandle<never>) => expect.poll(async () => queue.stats(), { timeout: 10_000 })
 
 describe('a queue with a target', () => {
+  it('loses no attempt when a kept-alive connection is reset', async () => {
+    const queue = store.queue('kept-alive')
+    const receiver = await startReceiver()
+    world.onClose(receiver.close)
+    receiver.answerNext({ headers: { 'keep-alive': 'timeout=60' } }, { reset: true })
+    await queue.configure({ target: { url: receiver.url } })
+    await queue.sendMany([1, 2].map((data) => ({ data, key: 'k', maxAttempts: 1 })))
+    const [, reset, repeated] = await receiver.waitFor(3)
+    expect(repeated!.body).toEqual(reset!.body)
+  })
+
   it('calls a function with each message, typed, in the order of its key, and finishes it', async () => {
     const { queue, received, waitFor } = await pushTo<{ n: number }>(() => {})
     const headers = { a: 'b' }

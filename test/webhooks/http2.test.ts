@@ -309,6 +309,34 @@ describe.runIf(hasOpenssl)('sending over HTTP/2', () => {
     })
   })
 
+  describe('a request on a kept-alive connection', () => {
+    /** Answers the first request, and treats the next `times` as given. */
+    async function afterAnAnswer(treat: (stream: RawStream) => void, times = 1) {
+      let requests = 0
+      const server = await raw((stream) =>
+        ++requests === 1 || requests > times + 1 ? stream.head(0, true) : treat(stream),
+      )
+      const send = sender()
+      await send(server.url)
+      return { ...(await send(server.url)), requests, connections: server.connections() }
+    }
+
+    it.each<[string, (stream: RawStream) => void]>([
+      ['is closed', (stream) => stream.cut()],
+      ['goes away with an error', (stream) => stream.goAway(2, stream.id)],
+    ])('that %s is sent once more, on a new one', async (_how, treat) => {
+      expect(await afterAnAnswer(treat)).toMatchObject({ ...delivered, requests: 3, connections: 2 })
+      expect(await afterAnAnswer(treat, 2)).toMatchObject({ kind: 'error', requests: 3 })
+    })
+
+    it.each<[string, (stream: RawStream) => void]>([
+      ['its answer has begun', (stream) => (stream.head(), stream.cut())],
+      ['only its stream is reset', (stream) => stream.reset(2)],
+    ])('is not sent again if %s', async (_how, treat) => {
+      expect(await afterAnAnswer(treat)).toMatchObject({ kind: 'error', requests: 2 })
+    })
+  })
+
   describe('connections', () => {
     const url = (origin: { url: string }, n: number): string => `${origin.url}${n}`
     const many = (count: number) => Array.from({ length: count }, (_, n) => n)

@@ -288,7 +288,7 @@ describe('the Node sender alone', () => {
     expect(await send('broken')).toMatchObject({ kind: 'error', reason: 'reset' })
     for (let round = 0; round < 3; round++)
       expect(await Promise.all(Array.from({ length: 4 }, () => send()))).toEqual(Array(4).fill(answered))
-    expect(server.connections()).toBeLessThanOrEqual(6)
+    expect(server.connections()).toBeLessThanOrEqual(7)
   })
 
   it('lets no attempt wait behind one that was given up or does not end', async () => {

@@ -19,6 +19,8 @@ export interface Host {
   readonly waiting: LinkedList<UsePlace>
   /** Its position among the hosts that may have another place; null: nobody is waiting, or it has all its places. */
   turn: Link<Host> | null
+  /** The line that `turn` belongs to. */
+  line: LinkedList<Host> | null
 }
 
 /** A place taken by a request. */
@@ -47,7 +49,8 @@ const maxSlow = 4_096
 
 /**
  * Limits how many requests run at once, in total and per host. While somebody is waiting, hosts take turns, and so
- * do the webhooks of a host.
+ * do the webhooks of a host. Hosts that have a place for each of their webhooks come last: their next request can reuse
+ * a connection in a moment, while another place would cost a handshake.
  */
 export class Places {
   readonly #options: PlacesOptions
@@ -55,6 +58,8 @@ export class Places {
   readonly #hosts = new Map<string, Host>()
   /** Hosts for which somebody is waiting, and which may have another place. The first one is next. */
   readonly #inLine = createLinkedList<Host>()
+  /** The same for hosts that have a place for each of their webhooks. */
+  readonly #inLineForMore = createLinkedList<Host>()
   /** Places that count, in the order in which they were taken. */
   readonly #counted = createLinkedList<Place>()
   #slow = 0
@@ -79,7 +84,7 @@ export class Places {
   hold(name: string): Host {
     let host = this.#hosts.get(name)
     if (host === undefined) {
-      host = { name, users: 0, taken: 0, slow: 0, waiting: createLinkedList(), turn: null }
+      host = { name, users: 0, taken: 0, slow: 0, waiting: createLinkedList(), turn: null, line: null }
       this.#hosts.set(name, host)
     }
     host.users++
@@ -93,7 +98,7 @@ export class Places {
 
   /** Takes a place for a request to the host; null if none is free, or if somebody else has been waiting. */
   take(host: Host): Place | null {
-    if (this.#inLine.size > 0 || this.#isFull(host) || this.spent) return null
+    if (this.#inLine.size + this.#inLineForMore.size > 0 || this.#isFull(host) || this.spent) return null
     return this.#allowance.spend() ? this.#enter(host) : null
   }
 
@@ -121,6 +126,11 @@ export class Places {
   /** The number of places taken, including those of slow requests that no longer count. */
   get taken(): number {
     return this.#counted.size + this.#slow
+  }
+
+  /** How many hosts have a webhook that waits for its only place. */
+  get waitingHosts(): number {
+    return this.#inLine.size
   }
 
   /** No more places will become free, because the platform's requests are used up. */
@@ -158,16 +168,23 @@ export class Places {
   }
 
   #lineUp(host: Host): void {
-    if (host.turn !== null || host.waiting.size === 0 || host.taken >= this.#options.perHost) return
-    host.turn = this.#inLine.add(host)
+    if (host.waiting.size === 0 || host.taken >= this.#options.perHost) return
+    const line = host.taken < host.users ? this.#inLine : this.#inLineForMore
+    if (host.turn !== null) {
+      if (host.line === line) return
+      host.line?.remove(host.turn)
+    }
+    host.line = line
+    host.turn = line.add(host)
   }
 
   /** Hands out the free places to those who are waiting, one place per turn. */
   #handOut(): void {
     if (this.#handingOut || this.#waiting === 0) return
     this.#handingOut = true
-    while (this.#inLine.first !== null && this.#counted.size < this.#options.total && !this.spent) {
-      const host = this.#inLine.take()!
+    while (this.#counted.size < this.#options.total && !this.spent) {
+      const host = this.#inLine.take() ?? this.#inLineForMore.take()
+      if (host === undefined) break
       host.turn = null
       this.#waiting--
       const place = this.#enter(host)

@@ -118,8 +118,9 @@ export class Requests {
     this.#options.services.places.release(this.#host)
   }
 
-  #maySend(): boolean {
-    if (!this.#options.hasNext() || this.#underway.size >= this.#pace.concurrency || this.#hangs) return false
+  #maySend(evenIfItHangs = false): boolean {
+    if (!this.#options.hasNext() || this.#underway.size >= this.#pace.concurrency) return false
+    if (!evenIfItHangs && this.#hangs) return false
     const { drain } = this.#options.services
     if (drain !== undefined && this.#underway.size >= drain.concurrency(this.#answers > 0)) return false
     const waitMs = this.#pace.waitMs()
@@ -146,7 +147,8 @@ export class Requests {
   #usePlace(place: Place): boolean {
     this.#awaitsPlace = false
     this.#options.onPlace()
-    const uses = this.#maySend()
+    // if places were too scarce for a second request, it may be just one key that hangs (W4)
+    const uses = this.#maySend(this.#underway.size === 1)
     if (uses) this.#sendNext(place)
     return uses
   }

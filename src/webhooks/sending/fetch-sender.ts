@@ -63,7 +63,11 @@ async function exchange(
   const headers = prepareHeaders(request.headers)
   // the type also allows shared memory, which we never pass
   const sent = request.body as string | Uint8Array<ArrayBuffer>
-  const response = await fetch(url.href, { method: 'POST', headers, body: sent, redirect: 'manual', signal })
+  const post = (): Promise<Response> =>
+    fetch(url.href, { method: 'POST', headers, body: sent, redirect: 'manual', signal })
+  const response = await post().catch((error: unknown) =>
+    lostKeptConnection(error) ? post() : Promise.reject(error),
+  )
   const body = await readBody(response)
   const location = response.headers.get('location') ?? undefined
   const challengeResponse = response.headers.get('webhook-challenge-response') ?? undefined
@@ -74,6 +78,12 @@ async function exchange(
     challengeResponse,
     body,
   }
+}
+
+/** Only undici's `fetch` says whether a connection that was closed had been used before. */
+function lostKeptConnection(error: unknown): boolean {
+  const cause = (error as { cause?: { code?: unknown; socket?: { bytesRead?: number } } } | null)?.cause
+  return cause?.code === 'UND_ERR_SOCKET' && (cause.socket?.bytesRead ?? 0) > 0
 }
 
 /** Runtimes that follow the Fetch standard report a redirect as status 0. */

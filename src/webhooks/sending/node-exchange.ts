@@ -1,9 +1,9 @@
-import type { Client, Dispatcher } from 'undici'
+import type { Dispatcher } from 'undici'
 import { collectAnswer, loggedBody, type AnswerCollector } from './answer-text.ts'
 import type { Link, LinkedList } from './linked-list.ts'
-import type { Connections } from './node-connections.ts'
+import type { Connection, Connections } from './node-connections.ts'
 import type { Deadlines, RunningDeadline } from './node-deadlines.ts'
-import { toSendFailure, type AttemptEnd } from './send-error.ts'
+import { reasonOf, toSendFailure, type AttemptEnd } from './send-error.ts'
 import { prepareHeaders } from './send-request.ts'
 import type { SendRequest, SendResult } from './sender.ts'
 
@@ -41,8 +41,8 @@ export class Exchange implements Dispatcher.DispatchHandler {
   #answer: AnswerCollector | null = null
   #settle: ((result: SendResult) => void) | null = null
   #controller: Dispatcher.DispatchController | null = null
-  #origin = ''
-  #client: Client | null = null
+  #path = ''
+  #connection: Connection | null = null
   #status = 0
   #retryAfter: string | null = null
   #location: string | undefined
@@ -63,11 +63,8 @@ export class Exchange implements Dispatcher.DispatchHandler {
   /** Sends the request, unless it was cancelled already. */
   start({ origin, path }: Destination): Promise<SendResult> {
     if (this.#settle === null) return this.result
-    const { headers, body } = this.#request
-    const client = this.#shared.connections.take(origin)
-    this.#client = client
-    this.#origin = origin
-    client.dispatch({ path, method: 'POST', headers: prepareHeaders(headers), body }, this)
+    this.#path = path
+    this.#sendOn(this.#shared.connections.take(origin))
     return this.result
   }
 
@@ -99,13 +96,32 @@ export class Exchange implements Dispatcher.DispatchHandler {
   }
 
   onResponseEnd(): void {
-    this.#giveBack()
+    if (this.#connection !== null) this.#shared.connections.giveBack(this.#connection)
+    this.#connection = null
     this.#succeed()
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {
-    this.#giveBack()
-    this.#fail(error, null)
+    const connection = this.#connection
+    if (connection === null) return
+    const { connections } = this.#shared
+    connections.discard(connection)
+    this.#connection = null
+    const isUnanswered = this.#settle !== null && this.#status === 0
+    // the receiver may have closed it as idle while the request was on its way, and its other idle ones too
+    if (isUnanswered && connection.keptAlive && reasonOf(error) === 'reset')
+      this.#sendOn(connections.open(connection.origin))
+    else this.#fail(error, null)
+  }
+
+  #sendOn(connection: Connection): void {
+    const { headers, body } = this.#request
+    this.#connection = connection
+    this.#controller = null
+    connection.client.dispatch(
+      { path: this.#path, method: 'POST', headers: prepareHeaders(headers), body },
+      this,
+    )
   }
 
   #succeed(): void {
@@ -120,14 +136,6 @@ export class Exchange implements Dispatcher.DispatchHandler {
       body,
       durationMs,
     })
-  }
-
-  /** Called when undici is done with the request. One that was cancelled may not even have begun. */
-  #giveBack(): void {
-    const client = this.#client
-    if (client === null) return
-    this.#client = null
-    this.#shared.connections.giveBack(this.#origin, client)
   }
 
   /** Aborts what is still open of the exchange. */

@@ -13,6 +13,10 @@ const silentMs = 4_000
 export interface Http2Connection {
   /** Resolves once the peer has sent its settings; rejects, for example, where it does not speak HTTP/2. */
   ready: Promise<ClientHttp2Session>
+  /** It was kept open after an answer, so the peer may have closed it since. */
+  keptAlive: boolean
+  /** Whether the connection has ended, and not just one of its streams. */
+  lost(): boolean
   /** Bytes received since it opened. */
   heardBytes(): number
   /** Requests in progress, and those that wait for the connection. */
@@ -80,6 +84,8 @@ export function createHttp2Connection(
   ready.catch(retire)
   return {
     ready,
+    keptAlive: false,
+    lost: () => session?.destroyed === true || socket?.destroyed === true,
     heardBytes,
     users: () => users,
     limit: () => limit,

@@ -13,6 +13,8 @@ export interface Http2Connections {
   pick(url: URL): Http2Connection
   /** Whether {@link Http2Connections.pick} would return one with room. */
   hasRoom(url: URL): boolean
+  /** Stops using the connections to an origin that were kept alive. */
+  renew(url: URL): void
   /** Ends them all. */
   end(): void
 }
@@ -69,6 +71,9 @@ export function createHttp2Connections(options: TargetGuardOptions): Http2Connec
     hasRoom(url) {
       const some = usable(url)
       return some.length < maxPerOrigin || some.some((connection) => connection.free())
+    },
+    renew({ origin }) {
+      for (const connection of origins.get(origin) ?? []) if (connection.keptAlive) connection.retire()
     },
     end() {
       for (const connection of all) connection.end()

@@ -22,7 +22,7 @@ const maxRefusals = 2
 
 /**
  * Sends a request and reads the start of the answer. A request that the peer has not processed is sent again at
- * once, on another connection.
+ * once, on another connection. So is one whose kept-alive connection breaks before the answer begins, but only once.
  */
 export async function exchange(
   connections: Http2Connections,
@@ -34,11 +34,16 @@ export async function exchange(
   const over = deadline.race(new Promise<never>(() => {}))
   over.catch(() => {})
   const race: Race = (work) => Promise.race([work, over])
-  for (let refusals = 0; ;) {
+  for (let refusals = 0, losses = 0; ;) {
     deadline.signal.throwIfAborted()
     const connection = connections.pick(url)
     const outcome = await visit(connection, connections, url, request, { deadline, race })
     if (outcome === 'elsewhere') continue
+    if (outcome === 'lost') {
+      if (++losses > 1) throw connectionReset('the connection closed before the answer')
+      connections.renew(url)
+      continue
+    }
     if (outcome !== 'refused') return outcome
     if (++refusals > maxRefusals) throw connectionReset('the receiver refused the request')
   }
@@ -50,7 +55,7 @@ async function visit(
   url: URL,
   request: SendRequest,
   { deadline, race }: Limits,
-): Promise<Answer | 'elsewhere' | 'refused'> {
+): Promise<Answer | 'elsewhere' | 'refused' | 'lost'> {
   let heardBytes = connection.heardBytes()
   connection.enter()
   try {
@@ -74,15 +79,21 @@ async function answerOn(
   connection: Http2Connection,
   body: SendRequest['body'],
   { deadline, race }: Limits,
-): Promise<Answer | 'refused'> {
+): Promise<Answer | 'refused' | 'lost'> {
+  let mayBeStale = connection.keptAlive
+  stream.once('response', () => {
+    mayBeStale = false
+    connection.keptAlive = true
+  })
   try {
     const answer = readAnswer(stream)
     stream.end(body)
     return await race(answer)
   } catch (error) {
-    if (deadline.ended() !== null || !connection.refused(stream)) throw error
+    const isRefused = connection.refused(stream)
+    if (deadline.ended() !== null || !(isRefused || (mayBeStale && connection.lost()))) throw error
     connection.retire()
-    return 'refused'
+    return isRefused ? 'refused' : 'lost'
   } finally {
     // a finished stream needs no reset, and peers limit how many they accept
     if (!stream.readableEnded || !stream.writableFinished) stream.close(constants.NGHTTP2_CANCEL)

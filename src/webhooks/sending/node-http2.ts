@@ -6,8 +6,8 @@ import type { TargetGuardOptions } from './node-target-guard.ts'
 import { forbiddenTarget } from './send-request.ts'
 import { toSendFailure } from './send-error.ts'
 import type { Sender, SendRequest, SendResult } from './sender.ts'
-import { createNodeSender } from './node-sender.ts'
-import { checkTargetUrl, type TargetPolicy } from './target-url.ts'
+import { createNodeSender, type NodeSenderOptions } from './node-sender.ts'
+import { checkTargetUrl } from './target-url.ts'
 
 /**
  * A sender for HTTP/2 only, with many requests at once on one connection and the same guard as for HTTP/1.1. It uses
@@ -71,7 +71,7 @@ export function preferHttp1(http1: Sender, http2: Sender): Sender {
 }
 
 /** Opens the sender that Node processes use. */
-export function openNodeSender(options: { policy: TargetPolicy }): Sender {
+export function openNodeSender(options: NodeSenderOptions): Sender {
   return preferHttp1(createNodeSender(options), createHttp2Sender(options))
 }
 

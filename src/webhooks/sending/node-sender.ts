@@ -15,13 +15,23 @@ export interface NodeSenderOptions {
   resolve?: ResolveName
   /** A clock that never goes back, in milliseconds. Defaults to `performance.now`. */
   monotonicMs?: () => number
+  /** How many hosts wait for their turn to get a request. Default: none. */
+  waitingHosts?: () => number
 }
 
 /** The longest time-out a webhook can have: the attempt's own deadline decides. */
 const connectTimeoutMs = 30_000
 
-/** Receivers commonly close idle connections after 5 s; a POST on a closing one would fail. */
+/** Receivers commonly close idle connections after 5 s; a POST on a closing one has to be sent again. */
 const keepAliveMs = 4_000
+
+/**
+ * A TLS connection takes about 150 KB. But if hosts take turns, each has to keep its own, or every request would need a
+ * handshake.
+ */
+function maxIdle({ waitingHosts }: NodeSenderOptions): number {
+  return Math.max(256, (waitingHosts?.() ?? 0) + 64)
+}
 
 /**
  * The sender for Node. It uses undici on its own connections, each checked by the target guard. It
@@ -30,12 +40,15 @@ const keepAliveMs = 4_000
 export function createNodeSender(options: NodeSenderOptions): Sender {
   const nowMs = options.monotonicMs ?? (() => performance.now())
   const shared: Exchanges = {
-    connections: createConnections({
-      connect: createGuardedConnector({ ...options, connectTimeoutMs }),
-      keepAliveTimeout: keepAliveMs,
-      headersTimeout: 0,
-      bodyTimeout: 0,
-    }),
+    connections: createConnections(
+      {
+        connect: createGuardedConnector({ ...options, connectTimeoutMs }),
+        keepAliveTimeout: keepAliveMs,
+        headersTimeout: 0,
+        bodyTimeout: 0,
+      },
+      () => maxIdle(options),
+    ),
     underWay: createLinkedList(),
     deadlines: createDeadlines(nowMs),
     nowMs,
@@ -59,7 +72,7 @@ export function createNodeSender(options: NodeSenderOptions): Sender {
 }
 
 /** How many URLs are kept parsed. The check is by spelling, so its result stays valid. */
-const keptChecks = 1_000
+const keptChecks = 4_096
 
 function createTargetCheck(policy: TargetPolicy): (url: string) => Destination | { reason: string } {
   const known = new Map<string, Destination | { reason: string }>()

@@ -1,6 +1,6 @@
 import type { LookupFunction } from 'node:net'
-// with its path, because Bun replaces plain 'undici' with a module that can't connect
-import { buildConnector } from 'undici/index.js'
+import type { buildConnector } from 'undici'
+import { createConnector } from './node-connector.ts'
 import { throughProxy } from './node-proxy.ts'
 import { createDnsResolver, resolveBySystem, type ResolvedAddress, type ResolveName } from './node-resolve.ts'
 import { addressOfHost, isPublicAddress, type TargetPolicy } from './target-url.ts'
@@ -46,7 +46,7 @@ export function createGuardedConnector(
 ): buildConnector.connector {
   const lookup = createGuardedLookup(options)
   const { connectTimeoutMs: timeout, http2: allowH2 = false } = options
-  const direct = buildConnector({ lookup, timeout, allowH2 })
+  const direct = createConnector({ lookup, timeout, allowH2 })
   const url = options.policy.egressProxy
   const connect = url ? throughProxy(direct, { url, lookup, timeoutMs: timeout }) : direct
   return (target, callback) => {
