@@ -136,35 +136,31 @@ describe('a process with several databases', () => {
     expect(await command.done).toBe(0)
   }, 180_000)
 
-  it.skipIf(!hasBrowser)(
-    'shows each of them in the console',
-    async () => {
-      await run(['migrate'], { env })
-      const { command, call, url } = await serve()
-      await call('PUT', '/v1/tenants/acme?database=eu')
-      await call('POST', '/v1/streams/here/events', { type: 'made', data: 1 })
-      await call('POST', '/v1/streams/there/events', { type: 'made', data: 1, tenant: 'acme' })
-      const browser = await startBrowser()
-      try {
-        const page = await openPage(await openProfile(browser))
-        await page.goto(`${url}/streams`)
-        await page.getByLabel('API key').fill(rootKey)
-        await page.keyboard.press('Enter')
-        await page.getByRole('link', { name: 'here', exact: true }).waitFor()
-        await page.getByLabel('Database').selectOption('eu')
-        await page.waitForURL(`${url}/`)
-        await page.goto(`${url}/streams`)
-        await page.getByRole('link', { name: 'there', exact: true }).waitFor()
-        expect(await page.getByRole('link', { name: 'here', exact: true }).count()).toBe(0)
-        expectClean(page)
-      } finally {
-        await browser.close()
-      }
-      command.interrupt()
-      expect(await command.done).toBe(0)
-    },
-    60_000,
-  )
+  it.skipIf(!hasBrowser)('shows each of them in the console', async () => {
+    await run(['migrate'], { env })
+    const { command, call, url } = await serve()
+    await call('PUT', '/v1/tenants/acme?database=eu')
+    await call('POST', '/v1/streams/here/events', { type: 'made', data: 1 })
+    await call('POST', '/v1/streams/there/events', { type: 'made', data: 1, tenant: 'acme' })
+    const browser = await startBrowser()
+    try {
+      const page = await openPage(await openProfile(browser))
+      await page.goto(`${url}/streams`)
+      await page.getByLabel('API key').fill(rootKey)
+      await page.keyboard.press('Enter')
+      await page.getByRole('link', { name: 'here', exact: true }).waitFor()
+      await page.getByLabel('Database').selectOption('eu')
+      await page.waitForURL(`${url}/`)
+      await page.goto(`${url}/streams`)
+      await page.getByRole('link', { name: 'there', exact: true }).waitFor()
+      expect(await page.getByRole('link', { name: 'here', exact: true }).count()).toBe(0)
+      expectClean(page)
+    } finally {
+      await browser.close()
+    }
+    command.interrupt()
+    expect(await command.done).toBe(0)
+  })
 
   it('works with those that answer, and refuses what was never joined', async () => {
     const list = `home=${created[0]!.url}, eu=${created[1]!.url}`

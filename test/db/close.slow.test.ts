@@ -39,7 +39,7 @@ it('closing in an open transaction ends in time: it fails with STORE_CLOSED and 
   const again = createNodePostgresDb({ url: database.url })
   onTestFinished(() => again.close())
   expect(await rows(again)).toEqual([])
-}, 60_000)
+})
 
 it('so does closing a PGlite, whose folder opens again', async ({ onTestFinished }) => {
   const dataDir = await mkdtemp(join(tmpdir(), 'millrace-close-'))

@@ -38,7 +38,7 @@ describe('forwarders', () => {
     await world.publish(['c'])
     await world.receiver.waitFor(3, 20_000)
     expect(delivery.notifier.mode).toBe('listening')
-  }, 90_000)
+  })
 
   it('lose no outcome when the connection breaks in the midst of a flush, and send nothing again (W1)', async () => {
     const { hostname, port } = new URL(world.url)

@@ -205,7 +205,7 @@ describe('limits', () => {
       expect(sizes.filter((size) => size > mebibyte).length / 16).toBeLessThan(2 * seconds)
       await member.stop()
     }
-  }, 90_000)
+  })
 
   it('an engine whose customers all hang makes no claims until one of them answers', async () => {
     const tenants = Array.from({ length: 12 }, (_, n) => `t${n}`)

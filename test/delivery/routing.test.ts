@@ -41,12 +41,17 @@ describe('events of many tenants', () => {
     const tenants = tenantsOf(300)
     for (const tenant of tenants) await world.webhook({ tenant })
     await publish(...tenants, ...tenants)
-    const { db, statements } = countStatements(world.db)
-    world.start({ db })
-    await world.receiver.waitFor(600, 20_000)
+    const { db, statements, underWay } = countStatements(world.db)
+    const clock = world.drivenClock()
+    world.start({ db, ports: { ...createSystemPorts(), clock } })
+    await expect
+      .poll(async () => {
+        if (underWay() === 0) await clock.advance(20)
+        return world.receiver.requests.length
+      })
+      .toBe(600)
     const kinds = statements.map(kindOf)
     expect(kinds.filter((kind) => kind === 'read').length).toBeLessThanOrEqual(3)
-    // on a slow machine, some of them come every second
     expect(kinds.filter((kind) => kind === 'claim').length).toBeLessThanOrEqual(15)
   })
 

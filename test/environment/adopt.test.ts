@@ -34,7 +34,7 @@ let original: Original
 beforeAll(async () => {
   receiver = await startReceiver()
   original = await createOriginal(receiver)
-}, 60_000)
+})
 afterAll(async () => {
   await original.database.drop()
   await receiver.close()
@@ -85,7 +85,7 @@ describe.each(await waysToCopy())('%s, and a worker with its own environment', (
     millrace = createMillrace({ db, ports: { ...ports, log } })
     millrace.queue('jobs').work(async ({ data }) => void worked.push(data))
     await allIsDue(db)
-  }, 60_000)
+  })
   afterAll(async () => {
     await millrace.close()
     await database.drop()

@@ -32,4 +32,4 @@ it('W7: a server that delivers says once that it does not, and once that it goes
   await adoptEnvironment(db, { environment: 'preview-12' })
   await vi.waitFor(() => expect(about('delivery resumes')).toBe(1), within)
   expect(about('nothing is delivered')).toBe(1)
-}, 60_000)
+})

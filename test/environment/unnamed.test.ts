@@ -23,7 +23,7 @@ let original: Original
 beforeAll(async () => {
   receiver = await startReceiver()
   original = await createOriginal(receiver, null)
-}, 60_000)
+})
 afterAll(async () => {
   await original.database.drop()
   await receiver.close()
@@ -35,7 +35,7 @@ describe.each(await waysToCopy())('%s, where nobody has named an environment', (
   beforeAll(async () => {
     database = await copy(original.database.url)
     db = openFor(database, null)
-  }, 60_000)
+  })
   afterAll(async () => {
     await db.close()
     await database.drop()

@@ -82,33 +82,29 @@ describe('beside the package as npm would install it, without its sources', () =
     expect(built).toContain('<div id="root">')
   })
 
-  it.each(examples)(
-    'builds examples/%s',
-    async (file) => {
-      const { metafile } = await build({
-        entryPoints: [join(folder, 'examples', file)],
-        bundle: true,
-        write: false,
-        metafile: true,
-        format: 'esm',
-        platform: 'node',
-        packages: 'external',
-        // as a Next.js app has it
-        alias: { '@': join(folder, 'examples/next') },
-        logLevel: 'silent',
-      })
-      const names = Object.values(metafile.outputs).flatMap(({ imports }) => imports.map(({ path }) => path))
-      const own = names.filter((name) => name.startsWith('millrace'))
-      // types alone leave no import behind
-      expect(
-        own.length > 0 ||
-          /import type .* from 'millrace/.test(readFileSync(join(root, 'examples', file), 'utf8')),
-      ).toBe(true)
-      const script = own.map((name) => `await import(${JSON.stringify(name)})`).join('\n')
-      await run(process.execPath, ['--input-type=module', '-e', script], { cwd: join(folder, 'examples') })
-    },
-    60_000,
-  )
+  it.each(examples)('builds examples/%s', async (file) => {
+    const { metafile } = await build({
+      entryPoints: [join(folder, 'examples', file)],
+      bundle: true,
+      write: false,
+      metafile: true,
+      format: 'esm',
+      platform: 'node',
+      packages: 'external',
+      // as a Next.js app has it
+      alias: { '@': join(folder, 'examples/next') },
+      logLevel: 'silent',
+    })
+    const names = Object.values(metafile.outputs).flatMap(({ imports }) => imports.map(({ path }) => path))
+    const own = names.filter((name) => name.startsWith('millrace'))
+    // types alone leave no import behind
+    expect(
+      own.length > 0 ||
+        /import type .* from 'millrace/.test(readFileSync(join(root, 'examples', file), 'utf8')),
+    ).toBe(true)
+    const script = own.map((name) => `await import(${JSON.stringify(name)})`).join('\n')
+    await run(process.execPath, ['--input-type=module', '-e', script], { cwd: join(folder, 'examples') })
+  })
 
   it('gives every module that it names', async () => {
     const names = Object.entries(exported).flatMap(([name, target]) =>
@@ -117,7 +113,7 @@ describe('beside the package as npm would install it, without its sources', () =
     const script = names.map((name) => `await import(${JSON.stringify(name)})`).join('\n')
     await run(process.execPath, ['--input-type=module', '-e', script], { cwd: join(folder, 'examples') })
     expect(names).toContain('millrace/gateway')
-  }, 60_000)
+  })
 
   it('has the customer portal as a module, for apps that serve it themselves', async () => {
     const script = `
@@ -138,7 +134,7 @@ describe('beside the package as npm would install it, without its sources', () =
       policy: expect.stringContaining("frame-ancestors 'self'") as string,
       other: null,
     })
-  }, 60_000)
+  })
 
   it('gives them to `require`, too: one copy on Node, and CommonJS to whoever cannot load ES modules', async () => {
     const modules = Object.entries(exported).filter(([, target]) => typeof target !== 'string')
@@ -155,7 +151,7 @@ describe('beside the package as npm would install it, without its sources', () =
       readMigrationFiles().then((found) => console.log(found.length > 0))`
     const { stdout } = await run(process.execPath, ['-e', script], { cwd: join(folder, 'examples') })
     expect(stdout.trim()).toBe('true')
-  }, 60_000)
+  })
 
   it.each([
     ['src/cli/main.js', 'forward'],
@@ -185,7 +181,6 @@ describe('beside the package as npm would install it, without its sources', () =
         .finally(() => child.kill())
       expect(await ended).toEqual([0, null])
     },
-    60_000,
   )
 
   it('checks the addresses of webhooks on Node, and leaves that code out elsewhere', async () => {

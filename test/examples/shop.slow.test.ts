@@ -37,7 +37,7 @@ beforeAll(async () => {
     if (port === undefined) throw new Error(`it does not listen: ${said}`)
     return `http://127.0.0.1:${port}`
   }, within)
-}, 90_000)
+})
 afterAll(async () => {
   stop()
   await receiver.close()

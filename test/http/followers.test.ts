@@ -69,7 +69,7 @@ describe('many who follow a stream', () => {
     const ended = await reading
     expect(calls('read_events') - before).toBeLessThan(15)
     await Promise.all(ended.map((reader) => reader.cancel()))
-  }, 60_000)
+  })
 })
 
 describe('requests that wait', () => {

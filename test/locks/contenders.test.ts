@@ -58,7 +58,7 @@ describeOnEveryDriver('contenders for a lock', (given, binding) => {
       }),
       { numRuns: binding.name === 'node-postgres' ? 40 : 8 },
     )
-  }, 60_000)
+  })
 })
 
 describeOnEveryDriver(
@@ -94,7 +94,7 @@ describeOnEveryDriver(
             as disorder`,
       )
       expect(overlap).toEqual({ overlaps: '0', disorder: '0' })
-    }, 60_000)
+    })
   },
   { needs: ['sessions'] },
 )

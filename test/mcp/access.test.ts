@@ -48,7 +48,7 @@ beforeAll(async () => {
   await call('PUT', '/v1/streams/orders/agents')
   for (const tenant of ['acme', 'globex'])
     await call('POST', '/v1/streams/orders/events', { type: 'made', tenant, data: tenant })
-}, 60_000)
+})
 afterAll(async () => {
   await server.close()
   provider.close()

@@ -11,7 +11,7 @@ describe.each(Object.keys(hosts) as (keyof typeof hosts)[])('on %s', (where) => 
   let host: McpHost
   beforeAll(async () => {
     host = await hosts[where]()
-  }, 60_000)
+  })
   afterAll(() => host.close())
 
   const publish = (stream: string, n: number) =>

@@ -13,7 +13,7 @@ beforeAll(async () => {
   host = await hosts.Node()
   await host.call('PUT', '/v1/streams/orders/agents')
   await host.call('POST', '/v1/streams/private/events', { type: 'made', data: 1 })
-}, 60_000)
+})
 afterAll(async () => {
   await host.close()
   await receiver.close()
@@ -44,7 +44,7 @@ describe.each(['Node', 'workerd'] as const)('the protocol on %s', (where) => {
   beforeAll(async () => {
     there = where === 'Node' ? host : await hosts[where]()
     await there.call('PUT', '/v1/streams/orders/agents')
-  }, 60_000)
+  })
   afterAll(async () => {
     if (there !== host) await there.close()
   })

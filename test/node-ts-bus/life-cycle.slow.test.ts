@@ -124,7 +124,7 @@ describe('the life of a bus transport', () => {
     const message = await read(transport)
     expect(message.raw.failedAttempts).toBe(0)
     await transport.deleteMessage(message)
-  }, 60_000)
+  })
 
   it('makes one query a poll while idle, however many loops wait', async () => {
     const spied = spyOn(server.db)

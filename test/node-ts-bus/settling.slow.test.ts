@@ -279,7 +279,7 @@ describe('a long handler', () => {
     expect(await second).toBeUndefined()
     expect(seen).toEqual([1])
     expect(log.warnings).toEqual([])
-  }, 60_000)
+  })
 })
 
 describe('what a message is sent with', () => {

@@ -34,7 +34,7 @@ it('ends open streams and answers long polls when it stops, instead of cutting t
   expect(stream.status).toBe(200)
   expect(await body).not.toContain('event: error')
   expect(await (await poll).json()).toMatchObject({ events: [], next: 0 })
-}, 60_000)
+})
 
 it("lets apps use its database with Neon's driver, and stops while they are connected", async () => {
   const env = { DATABASE_URL: world.url, MILLRACE_ROOT_KEY: rootKey }
@@ -50,4 +50,4 @@ it("lets apps use its database with Neon's driver, and stops while they are conn
   expect(foreign.status).toBe(403)
   await dev.stop()
   await Promise.all([http!.close(), ws!.close()])
-}, 60_000)
+})

@@ -205,7 +205,7 @@ describe('many workers on few keys', () => {
     await Promise.all([...keys.map(producer), worker(), worker(), worker(), worker()])
     expect(await messageStates(open, queue)).toEqual([])
     for (const seen of order.values()) expect(seen).toEqual(seen.toSorted((a, b) => a - b))
-  }, 60_000)
+  })
 
   it('see one that was committed late only when the one that overtook it is settled', async () => {
     const queue = 'late'

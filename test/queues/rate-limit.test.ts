@@ -133,4 +133,4 @@ it('Q7: a rate is never exceeded by more than 50 ms allow, however late answers 
   expect(busiestSecond(starts)).toBeLessThanOrEqual(rate * 1.054 + 1)
   // what comes too late loses its time, and nothing else does
   expect(starts.length).toBeGreaterThan(rate * 2.5 * 0.75)
-}, 60_000)
+})

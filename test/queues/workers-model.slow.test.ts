@@ -193,5 +193,4 @@ it.each(cases)(
     expect(unexplained).toEqual([])
     expect(crew.started.length).toBeGreaterThan(10)
   },
-  60_000,
 )

@@ -22,7 +22,7 @@ let edge: Site
 beforeAll(async () => {
   receiver = await startReceiver()
   edge = await startSite()
-}, 60_000)
+})
 afterAll(async () => {
   await edge.close()
   await receiver.close()
@@ -114,7 +114,7 @@ describe('a cron run at the edge', () => {
     for (const run of runs) expect(run).toMatchObject({ refused: 0 })
     expect(Math.max(...runs.map(({ total }) => total))).toBeLessThanOrEqual(50)
     await every(async () => expect(await cron()).toMatchObject({ total: 1 }))
-  }, 90_000)
+  })
 })
 
 it('Q1: a function at the edge claims, works and settles in two round trips', async () => {

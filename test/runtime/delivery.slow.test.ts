@@ -132,7 +132,7 @@ it('W7: an edge of another environment publishes and reads, but delivers nothing
   const ready = await edge.workerd.fetch(new Request('http://edge/readyz'))
   expect(ready.status).toBe(503)
   expect(await ready.json()).toMatchObject({ ready: false, database: 'ok', delivery: 'foreign_environment' })
-}, 90_000)
+})
 
 it('publishes with one round trip, and drains ten events of a webhook with three', async () => {
   receiver.answer({})
@@ -155,4 +155,4 @@ it('publishes with one round trip, and drains ten events of a webhook with three
     const [webhook] = (await edge.call('GET', '/v1/webhooks')).webhooks as { lag: number }[]
     expect(webhook).toMatchObject({ lag: 0 })
   }, 20_000)
-}, 90_000)
+})

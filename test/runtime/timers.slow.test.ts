@@ -16,7 +16,7 @@ beforeAll(async () => {
       queueConsumers: { wakes: { maxBatchSize: 100, maxBatchTimeout: 1 } },
     },
   })
-}, 60_000)
+})
 afterAll(async () => {
   await edge.close()
   await receiver.close()

@@ -93,5 +93,5 @@ describe('three schedulers with one host name, one of them killed again and agai
     await fallBehind(db, 'next', 1)
     await tick(db)
     expect(await dueTimes(db, 'next')).toHaveLength(1)
-  }, 60_000)
+  })
 })
