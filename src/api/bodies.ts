@@ -12,6 +12,7 @@ import {
   textMap,
   time,
 } from './json-schema.ts'
+import { maxRedriveLimit } from './redrive.ts'
 
 // All request bodies except those of webhooks: the handlers check them, and the OpenAPI document shows them.
 
@@ -25,7 +26,11 @@ export const retentionBody = body({
 
 export const rotationBody = body({ 'secret?': text, 'overlapMs?': integer })
 export const seekBody = body({ 'offset?': integer, 'time?': time })
-export const sinceBody = body({ 'since?': time })
+export const webhookRedriveBody = body({
+  'since?': time,
+  'until?': time,
+  'limit?': { ...integer, minimum: 0, maximum: maxRedriveLimit },
+})
 
 export const notificationBody = body({ payload: text })
 
@@ -67,7 +72,7 @@ export const heldBody = body(held)
 export const retryBody = body({ ...held, 'delayMs?': integer, 'error?': text })
 export const failBody = body({ ...held, reason: text })
 
-export const redriveBody = body({ 'ids?': list(integer), 'limit?': integer })
+export const redriveBody = body({ 'ids?': list(integer), 'limit?': integer, 'after?': integer })
 
 export const acquireBody = body({ ttlMs: integer, 'waitMs?': integer })
 export const renewBody = body({ token: text, ttlMs: integer })

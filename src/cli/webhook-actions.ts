@@ -5,11 +5,13 @@ import {
   type WebhookAttempt,
   type WebhookDelivery,
 } from '../api/delivery.ts'
+import type { RedriveProgress, RedriveRange } from '../api/redrive.ts'
 import type { Webhook } from '../api/webhook.ts'
 import { commandText } from './command-text.ts'
 import type { Cli } from './io.ts'
 import { list, oneOf, wholeNumber } from './options.ts'
 import { printable } from './printable.ts'
+import { createProgress, type Progress } from './publish/progress.ts'
 import { cell, counted, serverCommand, type Call } from './server-command.ts'
 import type { Style } from './style.ts'
 import { timeOf } from '../http/time-of.ts'
@@ -64,11 +66,9 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     'Move a webhook to another place in its stream. It sends every event after that place, even if it was sent before.',
     seek,
   ).argument('<place>', 'start, an offset to continue after, or a time such as 2026-01-15T12:00:00Z', place)
-  action('redrive', 'Send dead letters again, with a new set of attempts.', redrive).option(
-    '--since <time>',
-    'only events that became dead letters at or after this time',
-    time,
-  )
+  action('redrive', 'Send dead letters again, with a new set of attempts.', redrive)
+    .option('--since <time>', 'only events that became dead letters at or after this time', time)
+    .option('--until <time>', 'only those that became dead letters before this time (default: now)', time)
   action('retry', 'Send one event again now.', async (call, id, offset: number) => {
     await call.client.webhooks.retry(id, offset, call.options)
     call.done({ offset }, `offset ${offset} will be sent again${await readHoldLines(call, id)}`)
@@ -152,8 +152,22 @@ async function seek(call: Call, id: string, to: Place): Promise<void> {
   call.done({ offset }, `${id} continues after offset ${offset}${await readHoldLines(call, id)}`)
 }
 
-async function redrive(call: Call<{ since?: Date }>, id: string): Promise<void> {
-  const redriven = await call.client.webhooks.redrive(id, { ...call.options, ...call.flags })
+async function redrive(call: Call<RedriveRange>, id: string): Promise<void> {
+  const { io } = call.cli
+  let bar: Progress | undefined
+  let until: string | undefined
+  const onProgress = (step: RedriveProgress): void => {
+    until = step.until
+    bar ??= createProgress(io, { name: id, total: step.remaining, unit: 'dead letters' })
+    bar.update({ done: step.redriven, events: step.redriven })
+  }
+  const redriven = await call.client.webhooks
+    .redrive(id, { ...call.options, ...call.flags, onProgress })
+    .finally(() => bar?.clear())
+    .catch((error: unknown) => {
+      if (until !== undefined) io.stderr.write(`To continue, run the command again with --until ${until}\n`)
+      throw error
+    })
   const line = `${counted(redriven, 'dead letter')} will be sent again`
   call.done({ redriven }, `${line}${await readHoldLines(call, id)}`)
 }

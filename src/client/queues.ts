@@ -153,8 +153,10 @@ export interface QueueClient {
   /** Changes some settings: limits, a pause, or the target that messages are sent to. */
   configure(change: QueueChange, options?: CreateOptions): Promise<ConfiguredQueue>
   deadLetters(options?: PageOptions<number>): Promise<{ dead: DeadLetter[]; next: number | null }>
-  /** Sends dead letters again, and returns their ids. */
-  redrive(options?: { ids?: readonly number[]; limit?: number } & CallOptions): Promise<number[]>
+  /** Sends up to 10,000 dead letters again, and returns their ids. To continue, pass the last one as `after`. */
+  redrive(
+    options?: { ids?: readonly number[]; limit?: number; after?: number } & CallOptions,
+  ): Promise<number[]>
   /** Deletes dead letters, all by default, and returns how many. */
   purge(options?: { ids?: readonly number[] } & CallOptions): Promise<number>
 }

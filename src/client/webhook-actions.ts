@@ -12,6 +12,7 @@ import type { CurrentFailure } from '../api/failure.ts'
 import { bodyOf, withDataText } from './data.ts'
 import { typeList } from './events.ts'
 import { getFailure } from './overview.ts'
+import { redriveInSteps, type WebhookRedriveOptions } from './redrive.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, Webhook } from './types.ts'
 
@@ -75,8 +76,8 @@ export interface WebhookActions {
    * @throws INVALID_INPUT, OFFSET_AHEAD
    */
   seek(id: string, place: { offset: number } | { time: Date }, options?: CallOptions): Promise<number>
-  /** Sends dead letters again, with a new set of attempts: all, or those since a time. Returns how many. */
-  redrive(id: string, options?: CallOptions & { since?: Date | undefined }): Promise<number>
+  /** Sends dead letters again, with a new set of attempts: all, or those of a period, 5,000 in each request. Returns how many. */
+  redrive(id: string, options?: WebhookRedriveOptions): Promise<number>
   /**
    * Sends one event again now, even if it was delivered.
    *
@@ -148,9 +149,11 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       const body = 'time' in place ? { time: place.time.toISOString() } : place
       return jsonOf<{ offset: number }>(await post(id, 'seek', options, body)).offset
     },
-    async redrive(id, { signal, since } = {}) {
-      const body = since === undefined ? {} : { since: since.toISOString() }
-      return jsonOf<{ redriven: number }>(await post(id, 'redrive', { signal }, body)).redriven
+    async redrive(id, { signal, onProgress, ...range } = {}) {
+      return redriveInSteps(
+        async (step) => jsonOf(await post(id, 'redrive', { signal }, { ...timesOf(range), ...step })),
+        onProgress,
+      )
     },
     async retry(id, offset, { signal } = {}) {
       const path = `${item(id)}/deliveries/${segment('offset', String(offset))}/retry`

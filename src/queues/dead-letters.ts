@@ -1,5 +1,6 @@
 import { assertInteger } from '../errors/assert-integer.ts'
 import { and, asc, eq, inArray, sql } from 'drizzle-orm'
+import { maxRedriveLimit } from '../api/redrive.ts'
 import { bigintArray } from '../db/array-literal.ts'
 import { toNumber, toNumbers } from '../db/decode.ts'
 import { fittingRows, pageOf } from '../db/page-of.ts'
@@ -102,6 +103,8 @@ export interface DeadLetterChoice extends TxOption {
 export interface RedriveOptions extends DeadLetterChoice {
   /** The maximum number in this call. 10000 is the default and the highest value. */
   limit?: number
+  /** Only higher ids. To continue, pass the last id of the previous call: what has died again is then left out. */
+  after?: number
 }
 
 /**
@@ -117,8 +120,20 @@ export async function redriveDeadLetters(
 ): Promise<number[]> {
   assertReadableName('queue', queue)
   const on = executorFor(db, options)
-  const ids = options.ids === undefined ? sql`null::bigint[]` : bigintArray(checkedIds(options.ids))
-  const limit = assertInteger(Math.min(options.limit ?? 10_000, 10_000), 'limit', 0, 10_000)
+  const { queues, deadLetters } = on.tables
+  const limit = assertInteger(
+    Math.min(options.limit ?? Infinity, maxRedriveLimit),
+    'limit',
+    0,
+    maxRedriveLimit,
+  )
+  const after = assertInteger(options.after ?? 0, 'after', 0, Number.MAX_SAFE_INTEGER)
+  const later = sql`array(select d.id from ${deadLetters} d
+    where d.queue_id = (select q.id from ${queues} q where q.name = ${queue}::text) and d.id > ${after}::bigint
+    order by d.id limit ${limit}::integer for update skip locked)`
+  const unnamed = after === 0 ? sql`null::bigint[]` : later
+  const ids =
+    options.ids === undefined ? unnamed : bigintArray(checkedIds(options.ids).filter((id) => id > after))
   const [row] = await runQuery<{ sent: unknown }>(
     on,
     sql`select ${qualified(on, 'redrive_dead_letters')}(${queue}::text, ${ids}, ${limit}::integer) as sent`,

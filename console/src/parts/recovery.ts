@@ -1,6 +1,7 @@
 import { useQuery } from '@tanstack/react-query'
 import type { Client } from 'millrace/client'
 import type { Failure, Webhook } from '../api.ts'
+import type { Redrive } from './redrive.tsx'
 
 /** Why a webhook fails; null: it doesn't, or somebody has stopped it on purpose. */
 export function useFailure(client: Client, webhook: Webhook): Failure | null {
@@ -16,8 +17,12 @@ export function useFailure(client: Client, webhook: Webhook): Failure | null {
 }
 
 /** After a fix: sends all that has failed, and turns a disabled webhook on again. */
-export async function recover({ webhooks }: Client, { id, state, dead }: Webhook): Promise<void> {
+export async function recover(
+  { webhooks }: Client,
+  { id, state, dead }: Webhook,
+  redrive: Redrive,
+): Promise<void> {
   await webhooks.retryAll(id)
-  if (dead > 0) await webhooks.redrive(id)
+  if (dead > 0) await redrive.run()
   if (state === 'disabled') await webhooks.resume(id)
 }

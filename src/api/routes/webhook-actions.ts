@@ -1,4 +1,4 @@
-import { nothing, rotationBody, seekBody, sinceBody } from '../bodies.ts'
+import { nothing, rotationBody, seekBody, webhookRedriveBody } from '../bodies.ts'
 import { boolean, integer, named, object, orNull, text, time } from '../json-schema.ts'
 import { none, ok, type Routes } from './route.ts'
 
@@ -75,9 +75,9 @@ export const webhookActionRoutes = {
     database: 'tenant',
     wakes: 'all work',
     repeat: 'acts again',
-    body: sinceBody,
+    body: webhookRedriveBody,
     optional: true,
-    answers: ok(object({ redriven: integer })),
+    answers: ok(object({ redriven: integer, 'remaining?': integer, 'until?': time })),
   },
   'POST /v1/webhooks/:id/retry': {
     summary: 'Make waiting retries due now',

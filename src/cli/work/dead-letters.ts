@@ -1,7 +1,9 @@
 import type { Command } from 'commander'
+import { maxRedriveLimit } from '../../api/redrive.ts'
 import type { Cli } from '../io.ts'
 import { wholeNumber } from '../options.ts'
 import { jsonLine, shortError } from '../printable.ts'
+import { createProgress } from '../publish/progress.ts'
 import { cell, counted, serverCommand, type Call } from '../server-command.ts'
 import { usageError } from '../usage-error.ts'
 
@@ -24,10 +26,7 @@ export function addDeadLetters(queues: Command, cli: Cli): void {
       none: `There are no dead letters in ${queue}.`,
     }),
   ).description('List the dead letters of a queue, oldest first.')
-  serverCommand(queues, cli, 'redrive <queue>', async (call: Chosen, queue: string) => {
-    const redriven = await call.client.queue(queue).redrive({ ids: call.flags.id, ...call.options })
-    call.done({ redriven }, `sent ${counted(redriven.length, 'dead letter')} again`)
-  })
+  serverCommand(queues, cli, 'redrive <queue>', redrive)
     .description('Send all dead letters again, or only some.')
     .option('--id <id>', 'only this one; may be repeated', ids)
   serverCommand(
@@ -44,4 +43,20 @@ export function addDeadLetters(queues: Command, cli: Cli): void {
     .description('Delete dead letters for good.')
     .option('--id <id>', 'only this one; may be repeated', ids)
     .option('--all', 'all of the queue')
+}
+
+async function redrive({ cli, client, options, flags, done }: Chosen, queue: string): Promise<void> {
+  const progress = createProgress(cli.io, { name: cell(queue), total: null, unit: 'dead letters' })
+  const redriven: number[] = []
+  try {
+    for (let isFull = true; isFull;) {
+      const step = await client.queue(queue).redrive({ ids: flags.id, after: redriven.at(-1), ...options })
+      redriven.push(...step)
+      progress.update({ done: redriven.length, events: redriven.length })
+      isFull = step.length === maxRedriveLimit
+    }
+  } finally {
+    progress.clear()
+  }
+  done({ redriven }, `sent ${counted(redriven.length, 'dead letter')} again`)
 }

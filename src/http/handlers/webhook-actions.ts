@@ -1,4 +1,4 @@
-import { nothing, rotationBody, seekBody, sinceBody } from '../../api/bodies.ts'
+import { nothing, rotationBody, seekBody, webhookRedriveBody } from '../../api/bodies.ts'
 import type { Described, Schema } from '../../api/json-schema.ts'
 import { parseBody } from '../../api/parse-body.ts'
 import type { webhookActionRoutes } from '../../api/routes/webhook-actions.ts'
@@ -6,7 +6,7 @@ import type { Db } from '../../db/port.ts'
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
 import { challengeWebhook } from '../../webhooks/registry/challenge-webhook.ts'
 import { getWebhook } from '../../webhooks/registry/get-webhook.ts'
-import { redriveWebhook, retryDelivery, retryWebhook } from '../../webhooks/registry/redrive.ts'
+import { redriveStep, redriveWebhook, retryDelivery, retryWebhook } from '../../webhooks/registry/redrive.ts'
 import { rotateSecret } from '../../webhooks/registry/rotate-secret.ts'
 import { seekWebhook, type SeekTarget } from '../../webhooks/registry/seek-webhook.ts'
 import { pauseWebhook, resumeWebhook } from '../../webhooks/registry/set-state.ts'
@@ -44,9 +44,13 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
       // a customer must not see the offsets of others, so return the last of its own before that place
       return { offset: shownWebhook(view, await getWebhook(db, id)).offset }
     }),
-    'POST /v1/webhooks/:id/redrive': act(options, sinceBody, async (id, { since }) => {
-      const from = since === undefined ? undefined : timeOf('since', since)
-      return { redriven: await redriveWebhook(db, id, { since: from }) }
+    'POST /v1/webhooks/:id/redrive': act(options, webhookRedriveBody, async (id, { since, until, limit }) => {
+      const range = {
+        since: since === undefined ? undefined : timeOf('since', since),
+        until: until === undefined ? undefined : timeOf('until', until),
+      }
+      if (limit !== undefined) return redriveStep(db, id, { ...range, limit })
+      return { redriven: await redriveWebhook(db, id, range) }
     }),
     'POST /v1/webhooks/:id/retry': act(options, nothing, async (id) => ({
       retried: await retryWebhook(db, id),

@@ -1,4 +1,4 @@
-import { anyJson, body, text } from '../../api/json-schema.ts'
+import { anyJson, body, integer, text } from '../../api/json-schema.ts'
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
 import { executionOf } from '../../http/execution-of.ts'
 import { objectSlices } from '../../json/slices.ts'
@@ -35,17 +35,20 @@ export const changingTools: Record<string, Tool> = {
   }),
   redrive: tool({
     description:
-      'Send the dead letters of a webhook or a queue again. While a webhook or queue is paused, they wait.',
+      'Send the dead letters of a webhook or a queue again. While a webhook or queue is paused, they wait. A queue sends up to 10,000 in one call, and returns their ids.',
     arguments: body({
       'webhook?': { ...text, description: 'wh_…' },
       'queue?': { ...text, description: 'the name of the queue' },
+      'limit?': { ...integer, description: 'at most 10000; a webhook then also returns how many remain' },
+      'until?': { ...text, description: 'to continue with a webhook: the until of the previous call' },
+      'after?': { ...integer, description: 'to continue with a queue: the last id of the previous call' },
     }),
     changes: { setting: 'redrive', scopes: ['manage', 'read', 'publish'] },
-    run(call, { webhook, queue }) {
+    run(call, { webhook, queue, ...step }) {
       if ((webhook === undefined) === (queue === undefined))
         throw invalidInput('webhook', 'or queue is required, not both')
       const [kind, name] = webhook === undefined ? ['queues', queue] : ['webhooks', webhook]
-      return ask(call, `/v1/${kind}/${encodeURIComponent(name ?? '')}/redrive`, '{}')
+      return ask(call, `/v1/${kind}/${encodeURIComponent(name ?? '')}/redrive`, JSON.stringify(step))
     },
   }),
 }

@@ -1,6 +1,7 @@
 import { sql, type SQL } from 'drizzle-orm'
-import { toNumber } from '../../db/decode.ts'
+import { maxRedriveLimit, type RedriveProgress, type RedriveRange } from '../../api/redrive.ts'
 import { assertNoBatch } from '../../db/batch.ts'
+import { isoText } from '../../db/iso-text.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../db/port.ts'
 import { qualified, runQuery } from '../../db/run.ts'
 import { dateText } from '../../errors/date-text.ts'
@@ -9,32 +10,73 @@ import { noWebhook } from './get-webhook.ts'
 import { getDelivery } from './list-deliveries.ts'
 import { isWebhookId } from './webhook-id.ts'
 
-/** How many rows a statement changes. */
-const stepRows = 5_000
+const maxRetried = 5_000
+/** Limits the time that a step spends on counting. */
+const maxCounted = 1_000_000
 
 /**
  * Sends the dead letters of a webhook again, with a new set of attempts. Later events were sent long ago, so the
  * order no longer applies to them. Dead letters whose event was trimmed stay as they are. Returns how many it sends.
  *
- * @param options.since only events that became dead letters at or after this time; default: all
  * @throws NOT_FOUND
  */
 export async function redriveWebhook(
   db: Db,
   id: string,
-  { since, ...options }: TxOption & { since?: Date | undefined } = {},
+  { since, until, ...options }: TxOption & RedriveRange = {},
 ): Promise<number> {
   const on = executorFor(db, options)
   assertNoBatch(on, 'a redrive')
-  const wanted =
-    since === undefined ? sql`true` : sql`d.updated_at >= ${dateText(since, 'since')}::timestamptz`
-  let total = 0
-  for (;;) {
-    const moved = await revive(on, id, sql`d.state = 'dead' and ${wanted}`)
-    if (moved === null) throw noWebhook()
+  const { which } = await findDead(on, id, { since, until }, 0)
+  for (let total = 0; ;) {
+    const { moved, isFull } = await revive(on, id, which, maxRedriveLimit)
     total += moved
-    if (moved < stepRows) return total
+    if (!isFull) return total
   }
+}
+
+/** Like {@link redriveWebhook}, for the first `limit` dead letters. Two statements. */
+export async function redriveStep(
+  db: Db,
+  id: string,
+  { limit, ...range }: RedriveRange & { limit: number },
+): Promise<RedriveProgress> {
+  const { which, count, until } = await findDead(db, id, range, maxCounted + limit)
+  if (limit === 0) return { redriven: 0, remaining: count, until }
+  const { moved, isFull } = await revive(db, id, which, limit)
+  return { redriven: moved, remaining: isFull ? Math.max(0, count - limit) : 0, until }
+}
+
+/**
+ * Ends the range at the database's present time, at the latest, and counts up to `most` of its dead letters. One that dies
+ * again gets a later time, so it no longer meets the condition `which`.
+ */
+async function findDead(
+  on: Executor,
+  id: string,
+  { since, until }: RedriveRange,
+  most: number,
+): Promise<{ which: SQL; count: number; until: string }> {
+  const { webhooks, deliveries, events } = on.tables
+  const from = since === undefined ? '-infinity' : dateText(since, 'since')
+  const to = until === undefined ? 'infinity' : dateText(until, 'until')
+  if (!isWebhookId(id)) throw noWebhook()
+  const diedBefore = (time: SQL): SQL => sql`d.state = 'dead' and d.updated_at >= ${from}::timestamptz
+    and d.updated_at < ${time} and d."offset" >= (
+      select e."offset" from ${events} e where e.stream_id = (select t.stream_id from t) order by e."offset" limit 1)`
+  const [row] = await runQuery<{ count: number; until: string }>(
+    on,
+    // rounded up, because callers only keep milliseconds
+    sql`with t as materialized (
+        select w.stream_id, least(${to}::timestamptz,
+          date_trunc('milliseconds', clock_timestamp()) + interval '1 millisecond') as until
+        from ${webhooks} w where w.id = ${id}::text)
+      select ${isoText(sql`t.until`)} as until, (select count(*)::integer from (
+        select from ${deliveries} d where d.webhook_id = ${id}::text and ${diedBefore(sql`t.until`)}
+        limit ${most}::integer) c) as count from t`,
+  )
+  if (row === undefined) throw noWebhook()
+  return { ...row, which: diedBefore(sql`${row.until}::timestamptz`) }
 }
 
 /**
@@ -46,9 +88,7 @@ export async function redriveWebhook(
 export async function retryWebhook(db: Db, id: string, options: TxOption = {}): Promise<number> {
   const on = executorFor(db, options)
   assertNoBatch(on, 'a retry')
-  const moved = await revive(on, id, sql`d.state = 'retrying' and d.due_at > now()`)
-  if (moved === null) throw noWebhook()
-  return moved
+  return (await revive(on, id, sql`d.state = 'retrying' and d.due_at > now()`, maxRetried)).moved
 }
 
 /**
@@ -64,8 +104,7 @@ export async function retryDelivery(
 ): Promise<void> {
   const on = executorFor(db, options)
   assertNoBatch(on, 'a retry')
-  const moved = await revive(on, id, sql`d.state <> 'blocked' and d."offset" = ${offset}::bigint`)
-  if (moved === null) throw noWebhook()
+  const { moved } = await revive(on, id, sql`d.state <> 'blocked' and d."offset" = ${offset}::bigint`, 1)
   if (moved > 0) return
   const { deliveries } = on.tables
   const [blocked] = await runQuery<{ head: string }>(
@@ -105,29 +144,43 @@ async function sendAgain(
   )
 }
 
-async function revive(on: Executor, id: string, which: SQL): Promise<number | null> {
-  if (!isWebhookId(id)) return null
+/**
+ * Makes the first `limit` deliveries `d` that meet a condition due now. They are updated as a range of offsets, because
+ * with outdated statistics, a join can take quadratic time.
+ */
+async function revive(
+  on: Executor,
+  id: string,
+  which: SQL,
+  limit: number,
+): Promise<{ moved: number; isFull: boolean }> {
+  if (!isWebhookId(id)) throw noWebhook()
   const { webhooks, deliveries, events } = on.tables
+  const wanted = sql`d.webhook_id = (select t.id from t) and ${which}`
   // a dead letter whose event was trimmed keeps saying what went wrong
-  const isThere = sql`(d.state <> 'dead' or exists (
-    select 1 from ${events} e where e.stream_id = t.stream_id and e."offset" = d."offset"))`
-  const [row] = await runQuery<{ moved: string }>(
+  const isThere = sql`(d.state <> 'dead' or (
+    select true from ${events} e where e.stream_id = (select t.stream_id from t) and e."offset" = d."offset"))`
+  const [row] = await runQuery<{ moved: number; found: number }>(
     on,
-    sql`with target as (select w.id, w.stream_id from ${webhooks} w where w.id = ${id}::text for update),
+    sql`with t as (select w.id, w.stream_id from ${webhooks} w where w.id = ${id}::text for update),
       chosen as (
-        select d.webhook_id, d."offset" from ${deliveries} d join target t on t.id = d.webhook_id
-        where ${which} and ${isThere} order by d."offset" limit ${stepRows}::integer for update of d
+        select min(c."offset") as first, max(c."offset") as last, count(*)::integer as found from (
+          select d."offset" from (
+            select d."offset", d.state from ${deliveries} d where ${wanted} order by d."offset" offset 0) d
+          where ${isThere} limit ${limit}::integer) c
       ), moved as (
         update ${deliveries} d set
           unit = case when d.state = 'dead' then null else d.unit end,
           attempts = case when d.state = 'dead' then 0 else d.attempts end,
           state = 'retrying', due_at = clock_timestamp(), updated_at = clock_timestamp()
-        from chosen c where d.webhook_id = c.webhook_id and d."offset" = c."offset" returning 1
+        where ${wanted} and d."offset" between (select c.first from chosen c) and (select c.last from chosen c)
+          and ${isThere} returning 1
       ), due as (
-        update ${webhooks} w set due_at = clock_timestamp() from target t
-        where w.id = t.id and exists (select 1 from chosen)
+        update ${webhooks} w set due_at = clock_timestamp() from chosen c where w.id = ${id}::text and c.found > 0
       )
-      select (select count(*) from moved)::text as moved, ${qualified(on, 'wake_webhook')}(t.id) from target t`,
+      select (select count(*)::integer from moved) as moved, c.found, ${qualified(on, 'wake_webhook')}(t.id)
+      from t, chosen c`,
   )
-  return row === undefined ? null : toNumber(row.moved)
+  if (row === undefined) throw noWebhook()
+  return { moved: row.moved, isFull: row.found === limit }
 }

@@ -1,5 +1,6 @@
 import type { ChallengeOutcome, DeliveredEvent, RotatedSecret, TestOutcome } from '../../api/delivery.ts'
 import type { CurrentFailure } from '../../api/failure.ts'
+import type { RedriveRange } from '../../api/redrive.ts'
 import type { CreatedWebhook, Webhook, WebhookChange, WebhookInput, WebhookPage } from '../../api/webhook.ts'
 import { assertJoined } from '../../db/open-transaction.ts'
 import type { Db, TxOption } from '../../db/port.ts'
@@ -67,8 +68,8 @@ export interface Webhooks {
   rotateSecret(id: string, rotation?: Rotation & TxOption): Promise<RotatedSecret>
   /** Moves the webhook to an offset, or to the first event at or after a time. Returns the offset. */
   seek(id: string, target: SeekTarget, options?: TxOption): Promise<number>
-  /** Sends dead letters again, with a new set of attempts: all, or those since a time. Returns how many. */
-  redrive(id: string, options?: TxOption & { since?: Date }): Promise<number>
+  /** Sends dead letters again, with a new set of attempts: all, or those of a period. Returns how many. */
+  redrive(id: string, options?: TxOption & RedriveRange): Promise<number>
   /** Sends one event again now, even if it was delivered. */
   retry(id: string, offset: number, options?: TxOption): Promise<void>
   /** Makes up to 5,000 waiting retries due now. Each counts as an attempt. Returns how many. */

@@ -7,9 +7,10 @@ import { Action } from '../../parts/action.tsx'
 import { Bulk } from '../../parts/bulk.tsx'
 import { DeliveryState, deliveryStates } from '../../parts/delivery-state.tsx'
 import { findDeliveries, restOf, seenAtOnce } from '../../parts/find-deliveries.ts'
-import { count, firstLine, fullTime, shortTime } from '../../parts/format.ts'
+import { capped, count, firstLine, fullTime, shortTime } from '../../parts/format.ts'
 import { More } from '../../parts/more.tsx'
 import { Panel } from '../../parts/page.tsx'
+import { useRedrive } from '../../parts/redrive.tsx'
 import { useSelection } from '../../parts/selection.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
@@ -28,6 +29,7 @@ const states = ['delivered', 'waiting', 'retrying', 'dead', 'skipped'] as const
 export function Deliveries({ webhook }: { webhook: Webhook }) {
   const { id, dead } = webhook
   const isSending = useStandstill(webhook) === null
+  const redrive = useRedrive(client, id)
   const { event, ...search } = route.useSearch()
   const navigate = route.useNavigate()
   const state = states.find((known) => known === search.state)
@@ -59,11 +61,11 @@ export function Deliveries({ webhook }: { webhook: Webhook }) {
         {dead > 0 && isSending && (
           <Action
             ml="auto"
-            run={() => redriveAll(id)}
+            run={redrive.run}
             done="Sending all dead letters again."
             ask={{
               title: 'Send all dead letters again?',
-              body: `Each of the ${count(dead)} gets a new set of attempts.`,
+              body: redrive.progress ?? `Each of the ${capped(dead)} gets a new set of attempts.`,
               confirm: 'Send again',
             }}
           >
@@ -129,11 +131,6 @@ function Nothing(props: {
       Events of the stream show up here, with the state of their delivery.
     </Empty>
   )
-}
-
-/** Each call takes a bounded number. */
-async function redriveAll(id: string): Promise<void> {
-  while ((await client.webhooks.redrive(id)) > 0);
 }
 
 function canRetry({ state }: Pick<Delivery, 'state'>): boolean {

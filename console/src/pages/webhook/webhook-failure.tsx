@@ -4,20 +4,25 @@ import { Action } from '../../parts/action.tsx'
 import { FailureNotice } from '../../parts/failure-notice.tsx'
 import { capped } from '../../parts/format.ts'
 import { recover, useFailure } from '../../parts/recovery.ts'
+import { useRedrive } from '../../parts/redrive.tsx'
 
 /** Why a webhook fails, and one button for after the fix. */
 export function WebhookFailure({ webhook }: { webhook: Webhook }): ReactNode {
   const failure = useFailure(client, webhook)
-  if (failure === null) return null
+  const redrive = useRedrive(client, webhook.id)
+  // the first successes end the failure, while more dead letters may be left
+  if (failure === null) return redrive.progress
   const ask = {
     title: 'Retry all failed events?',
-    body: `This includes the dead letters (${capped(webhook.dead)}), which get a new set of attempts.`,
+    body:
+      redrive.progress ??
+      `This includes the dead letters (${capped(webhook.dead)}), which get a new set of attempts.`,
     confirm: 'Retry',
   }
   return (
     <FailureNotice failure={failure}>
       <Action
-        run={() => recover(client, webhook)}
+        run={() => recover(client, webhook, redrive)}
         scopes={['manage', 'read']}
         done="The events are on their way."
         ask={webhook.dead > 0 ? ask : undefined}

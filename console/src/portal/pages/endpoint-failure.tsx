@@ -2,6 +2,7 @@ import { useMutation } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import { LastAnswer } from '../../parts/last-answer.tsx'
 import { recover, useFailure } from '../../parts/recovery.ts'
+import { useRedrive } from '../../parts/redrive.tsx'
 import { refresh, useAccess, type Endpoint } from '../api.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Button } from '../parts/button.tsx'
@@ -20,13 +21,14 @@ export function EndpointFailure({
   const t = useTexts()
   const { client, readOnly } = useAccess()
   const failure = useFailure(client, endpoint)
+  const redrive = useRedrive(client, endpoint.id, t)
   const retry = useMutation({
-    mutationFn: () => recover(client, endpoint),
+    mutationFn: () => recover(client, endpoint, redrive),
     onSuccess: () => tell({ title: t.resent }),
     onError: (error) => tell({ tone: 'bad', title: problemText(t, error) }),
     onSettled: refresh,
   })
-  if (failure === null) return null
+  if (failure === null) return redrive.progress
   const { title, advice } = t.causes[failure.cause]
   const action = !readOnly && (
     <Button disabled={retry.isPending} onClick={() => retry.mutate()}>
@@ -42,6 +44,7 @@ export function EndpointFailure({
           {t.nextAttempt}: <Ago at={failure.nextAttemptAt} expected />
         </p>
       )}
+      {redrive.progress}
     </Notice>
   )
 }

@@ -1,5 +1,6 @@
 import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
+import { useRedrive } from '../../parts/redrive.tsx'
 import { refresh, useAccess } from '../api.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import { Choices, TextField } from '../parts/fields.tsx'
@@ -18,9 +19,10 @@ export function ResendDialog(props: {
   const t = useTexts()
   const { client } = useAccess()
   const [which, setWhich] = useState<'failed' | 'since'>('failed')
+  const redrive = useRedrive(client, id, t)
   const { mutateAsync, isPending, error } = useMutation({
-    mutationFn: (since: string) =>
-      which === 'failed' ? client.webhooks.redrive(id) : client.webhooks.seek(id, { time: new Date(since) }),
+    mutationFn: (since: string): Promise<unknown> =>
+      which === 'failed' ? redrive.run() : client.webhooks.seek(id, { time: new Date(since) }),
     onSuccess() {
       tell({ title: t.resent })
       refresh()
@@ -46,6 +48,7 @@ export function ResendDialog(props: {
       {which === 'since' && (
         <TextField label={t.since} name="since" type="datetime-local" required help={t.resendHelp} />
       )}
+      {redrive.progress}
       {error !== null && (
         <p className={fields.problem} role="alert">
           {problemText(t, error)}

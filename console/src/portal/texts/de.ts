@@ -191,6 +191,7 @@ export const texts: Texts = {
   resendSince: 'Alles seit einem Zeitpunkt',
   resendHelp: 'Auch schon zugestellte Ereignisse kommen noch einmal, mit derselben webhook-id.',
   since: 'Seit',
+  queued: (done, total) => `${done} von ${total} eingereiht. Bitte diese Seite geöffnet lassen.`,
   resent: 'Die Ereignisse sind unterwegs.',
 
   settings: 'Einstellungen',

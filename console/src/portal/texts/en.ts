@@ -1,5 +1,6 @@
 import { causes } from '../../parts/causes.ts'
 import { credentialWords } from '../../parts/credentials-form.ts'
+import { english } from '../../parts/redrive.tsx'
 
 /** What the portal says, in English. The other languages have the same members. */
 export const en = {
@@ -113,6 +114,7 @@ export const en = {
   resendSince: 'All events since a certain time',
   resendHelp: 'Events that already arrived are sent again, with the same webhook-id.',
   since: 'Since',
+  queued: english.queued,
   resent: 'The events are on their way.',
 
   settings: 'Settings',

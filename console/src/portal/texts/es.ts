@@ -187,6 +187,7 @@ export const texts: Texts = {
   resendSince: 'Todo desde un momento',
   resendHelp: 'Los eventos que ya llegaron se envían otra vez, con el mismo webhook-id.',
   since: 'Desde',
+  queued: (done, total) => `${done} de ${total} en cola. Esta página debe seguir abierta.`,
   resent: 'Los eventos están en camino.',
 
   settings: 'Ajustes',

@@ -186,6 +186,7 @@ export const texts: Texts = {
   resendSince: 'Tout depuis un moment donné',
   resendHelp: 'Les événements déjà reçus arrivent à nouveau, avec le même webhook-id.',
   since: 'Depuis',
+  queued: (done, total) => `${done} sur ${total} en file d’attente. Gardez cette page ouverte.`,
   resent: 'Les événements sont en route.',
 
   settings: 'Paramètres',

@@ -1,0 +1,20 @@
+/** The most dead letters that one statement sends again. */
+export const maxRedriveLimit = 10_000
+
+/** Which dead letters of a webhook to send again. */
+export interface RedriveRange {
+  /** Only those that died at or after this time. */
+  since?: Date | undefined
+  /** Only those that died before this time. Default: now. To continue a redrive that was cut off, pass its `until`. */
+  until?: Date | undefined
+}
+
+/** How far a redrive has come. */
+export interface RedriveProgress {
+  /** How many dead letters were queued for delivery. */
+  redriven: number
+  /** How many are left. Up to a million are counted. */
+  remaining: number
+  /** What dies from this time on isn't part of the redrive. */
+  until: string
+}
