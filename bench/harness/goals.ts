@@ -154,6 +154,18 @@ export const goals: readonly Goal[] = [
   figure('P51', 'as above, without limits', 'drain-reads', 'node', 4),
   figure('P52', "others' p99 while one customer publishes 200,000 events (ms)", 'flood', 'p99', 500),
   one('P53', 'one event for each of 2,000 customers, freshly started', 'fresh-start', ['1 webhook'], 0.5),
+  one('P55', 'redriven deliveries, with a forwarder', 'redrive-forwarder', ['new events'], 0.5, 'redriven'),
+  one('P55', 'as above, with a drain', 'redrive-drain', ['new events'], 0.5, 'redriven'),
+  one(
+    'P56',
+    'ordered keys after an outage, with a forwarder',
+    'redrive-forwarder',
+    ['new events'],
+    0.5,
+    'ordered',
+  ),
+  one('P56', 'as above, with a drain', 'redrive-drain', ['new events'], 0.5, 'ordered'),
+  figure('P57', 'longest step of a redrive of 100,000 (ms)', 'redrive-steps', 'longest', 1_000),
 ]
 
 function one(

@@ -23,6 +23,7 @@ import { push } from './push.ts'
 import { queues } from './queues.ts'
 import { read } from './read.ts'
 import { drainReads, floodPart, forwarderReads } from './reads.ts'
+import { redrive } from './redrive.ts'
 import { scale } from './scale.ts'
 import { serverless } from './serverless.ts'
 import { sleepingRuns } from './sleeping-runs.ts'
@@ -47,6 +48,7 @@ export const parts: readonly Part[] = [
   floodPart,
   forwarderReads,
   drainReads,
+  redrive,
   scale,
   agents,
   queues,

@@ -14,9 +14,10 @@ CREATE OR REPLACE FUNCTION "millrace"."write_deliveries"(
   OUT o_data text[]
 )
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-SET enable_seqscan = off SET plan_cache_mode = force_custom_plan SET jit = off AS $$
+SET enable_seqscan = off SET enable_sort = on SET plan_cache_mode = force_custom_plan SET jit = off AS $$
 DECLARE
-  v_steps json;
+  v_gone_ids text[];
+  v_gone_offsets bigint[];
   v_step record;
 BEGIN
   WITH logged AS (
@@ -32,27 +33,11 @@ BEGIN
       ORDER BY l.webhook_id, l."offset", l.id DESC
   ), held AS MATERIALIZED (
     SELECT w.id, w.stream_id FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
-  ), wanted AS MATERIALIZED (
+  ), changed AS MATERIALIZED (
     SELECT r.* FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
       id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
       status integer, error text, answer text, refers boolean)
       JOIN held h ON h.id = r.id
-  ), head AS MATERIALIZED (
-    -- The first delivery left in the unit, either in the table or among the rows of this call. If it isn't blocked,
-    -- an earlier call has already handled it.
-    SELECT p.id, least(
-        (SELECT d."offset" FROM "millrace"."deliveries" d
-          WHERE d.webhook_id = p.id AND d.unit BETWEEN p.unit AND p.unit AND d.state <> 'dead'
-            AND NOT EXISTS (SELECT 1 FROM wanted r WHERE r.id = d.webhook_id AND r."offset" = d."offset")
-          ORDER BY d.unit, d."offset" LIMIT 1),
-        (SELECT min(r."offset") FROM wanted r
-          WHERE r.id = p.id AND r.unit = p.unit AND r.state IN ('retrying', 'blocked'))) AS "offset"
-      FROM json_to_recordset(coalesce(p_promote, '[]')) AS p (id text, unit text)
-      JOIN held h ON h.id = p.id
-  ), changed AS MATERIALIZED (
-    SELECT r.id, r."offset", r.unit, r.attempts, r.status, r.error, r.answer, r.refers,
-        CASE WHEN r.state = 'blocked' AND h.id IS NOT NULL THEN 'retrying' ELSE r.state END AS state, r.delay
-      FROM wanted r LEFT JOIN head h ON h.id = r.id AND h."offset" = r."offset"
   ), written AS (
     INSERT INTO "millrace"."deliveries" AS d (
         webhook_id, "offset", unit, state, attempts, due_at, last_status, last_error, last_answer, answer_attempt_id)
@@ -68,36 +53,36 @@ BEGIN
         last_status = excluded.last_status, last_error = excluded.last_error,
         last_answer = excluded.last_answer, answer_attempt_id = excluded.answer_attempt_id,
         updated_at = clock_timestamp()
-  ), promotion AS MATERIALIZED (
-    -- the heads that are already in the table
-    SELECT h.id, h."offset" FROM head h
-      WHERE h."offset" IS NOT NULL AND NOT EXISTS (SELECT 1 FROM changed r WHERE r.id = h.id AND r."offset" = h."offset")
-  ), step AS (
-    SELECT r.id, r."offset", true AS gone FROM changed r WHERE r.state = 'gone'
-    UNION ALL
-    SELECT p.id, p."offset", false FROM promotion p
   )
   -- No events for webhooks on the operational stream itself: each would be one more delivery that may fail.
   SELECT array_agg(r.id ORDER BY r.id, r."offset"),
       array_agg(json_build_object('webhookId', r.id, 'stream', s.name, 'offset', r."offset", 'type', e.type,
         'key', e.key, 'attempts', r.attempts, 'status', r.status, 'error', r.error)::text ORDER BY r.id, r."offset"),
-      (SELECT json_agg(t) FROM step t)
-    INTO o_keys, o_data, v_steps
+      ARRAY(SELECT g.id FROM changed g WHERE g.state = 'gone'), ARRAY(SELECT g."offset" FROM changed g WHERE g.state = 'gone')
+    INTO o_keys, o_data, v_gone_ids, v_gone_offsets
     FROM changed r JOIN held h ON h.id = r.id
     JOIN "millrace"."streams" s ON s.id = h.stream_id AND s.name <> 'millrace.webhooks'
     LEFT JOIN LATERAL (
       SELECT e.type, e.key FROM "millrace"."events" e WHERE e.stream_id = h.stream_id AND e."offset" = r."offset" OFFSET 0) e ON true
     WHERE r.state = 'dead' AND 'dead' IS DISTINCT FROM (
       SELECT d.state FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset");
-  -- One by one, because a join reads the whole table if the statistics say that it is empty. The setting ends with this call.
+  -- One by one, because a join reads the whole table if the statistics say that it is empty. The settings end with this call.
   SET LOCAL plan_cache_mode = force_generic_plan;
-  FOR v_step IN SELECT * FROM json_to_recordset(v_steps) AS s (id text, "offset" bigint, gone boolean) LOOP
-    IF v_step.gone THEN
-      DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset";
-    ELSE
-      UPDATE "millrace"."deliveries" d SET state = 'retrying', due_at = clock_timestamp(), updated_at = clock_timestamp()
-        WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset" AND d.state || '' = 'blocked';
-    END IF;
+  SET LOCAL enable_sort = off;
+  FOR v_step IN SELECT * FROM unnest(v_gone_ids, v_gone_offsets) AS g (id, "offset") LOOP
+    DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset";
+  END LOOP;
+  -- If the first delivery left in a unit isn't blocked, the unit has a head already.
+  FOR v_step IN
+    SELECT p.id, head."offset" FROM json_to_recordset(p_promote) AS p (id text, unit text)
+      CROSS JOIN LATERAL (
+        SELECT d."offset", d.state FROM "millrace"."deliveries" d
+          WHERE d.webhook_id = p.id AND d.unit BETWEEN p.unit AND p.unit AND d.state <> 'dead'
+          ORDER BY d.unit, d."offset" LIMIT 1) head
+      WHERE p.id = ANY (p_ids) AND head.state = 'blocked'
+  LOOP
+    UPDATE "millrace"."deliveries" d SET state = 'retrying', due_at = clock_timestamp(), updated_at = clock_timestamp()
+      WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset";
   END LOOP;
 END
 $$;

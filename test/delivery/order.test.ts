@@ -56,38 +56,36 @@ describe('the order of the events of a webhook', () => {
   it('are out of trouble only when a reload finds nothing and nothing was added meanwhile (W1)', () => {
     const units = new Order(['a'])
     units.reloadSoon('a')
-    expect(units.takeReloads(() => true)).toEqual(['a'])
+    expect(units.takeReloads()).toEqual(['a'])
     expect(units.place(itemAt(7, 'a'))).toBe('blocked')
     units.loaded('a', [])
     expect(units.place(itemAt(8, 'a'))).toBe('blocked')
-    expect(units.takeReloads(() => true)).toEqual(['a'])
+    expect(units.takeReloads()).toEqual(['a'])
     units.loaded('a', [])
     expect(units.place(itemAt(9, 'a'))).toBe('accepted')
     expect(units.troubledCount).toBe(0)
   })
 
-  it('reload at once or after a flush, as asked, and only those that are ready', () => {
+  it('reload at once or after a flush, as asked', () => {
     const units = new Order(['a', 'b'])
     units.reloadSoon('a')
     units.reloadAfterFlush('b')
-    expect(units.takeReloads(() => false)).toEqual([])
     expect(units.isHeadless('b')).toBe(true)
-    expect(units.takeReloads(() => true)).toEqual(['a'])
+    expect(units.takeReloads()).toEqual(['a'])
     expect(units.reloadsWanted).toBe(true)
     units.flushed()
-    expect(units.takeReloads(() => true)).toEqual(['b'])
+    expect(units.takeReloads()).toEqual(['b'])
     units.waits('b')
     expect(units.isHeadless('b')).toBe(false)
   })
 
-  it('forget what was accepted, but not what is in trouble', () => {
-    const units = new Order(['t'])
-    units.place(itemAt(1, 'a'))
-    units.place(itemAt(2, 'a'))
-    units.clear()
-    expect(units.hasReady).toBe(false)
-    expect(units.place(itemAt(1, 'a'))).toBe('accepted')
-    expect(units.place(itemAt(3, 't'))).toBe('blocked')
+  it('keep their turn if a load did not get to them (W4)', () => {
+    const units = new Order(['a', 'b'])
+    units.reloadSoon('a')
+    const taken = units.takeReloads()
+    units.reloadSoon('b')
+    units.reloadFirst(taken)
+    expect(units.takeReloads()).toEqual(['a', 'b'])
   })
 
   const script = fc.record({
@@ -118,7 +116,7 @@ describe('the order of the events of a webhook', () => {
           if (units.place(item) === 'blocked') recorded.push(item)
         }
         const reload = (): void => {
-          for (const unit of units.takeReloads(() => true)) {
+          for (const unit of units.takeReloads()) {
             const rest = recorded.filter((item) => item.unit === unit)
             recorded.splice(0, recorded.length, ...recorded.filter((item) => item.unit !== unit))
             units.loaded(unit, rest)

@@ -310,35 +310,35 @@ describe('races at the database', () => {
   it('what is written while the rest of its key is being loaded, which misses it, still goes before later events (W3)', async () => {
     const endpoint = createScriptedEndpoint(ports.clock, (_id, offset) => (offset === 1 ? ['bad'] : []))
     await world.webhook({ scheduleMs: [0, 0] })
-    const settings = { flushMs: 10 }
-    const member = startMember({ name: 'one', db: world.db, delivery: endpoint.deliveryFor('one'), settings })
+    const [read, loaded] = [createGate(), createGate()]
+    const scripted = endpoint.deliveryFor('one')('')
+    let [attempts, loads] = [0, 0]
+    // the second event is taken during the retry of the first, and its row is written after the next load has looked
+    const attempt: typeof scripted.attempt = async (...given) => {
+      if (++attempts === 2) await publish().then(() => read.opened)
+      return scripted.attempt(...given)
+    }
+    const delivery = (): typeof scripted => ({ ...scripted, attempt })
+    const member = startMember({ name: 'one', db: world.db, delivery, settings: { flushMs: 10 } })
     world.onClose(() => member.stop())
     const published: number[] = []
     const publish = async (): Promise<void> => {
       published.push(...(await world.publish(['k'])))
       member.wake('all')
     }
-    const [read, loaded, written] = [createGate(), createGate(), createGate()]
-    // counted once the retry of the first event has succeeded
-    let [flushes, loads] = [0, 0]
-    member.counting.before(async (text) => {
-      if (kindOf(text) !== 'flush' || !endpoint.history.some(({ verdict }) => verdict === 'ok')) return
-      flushes++
-      // the second event is taken while the first one's row goes, and its own is written after the load has looked
-      if (flushes === 1) await publish().then(() => read.opened)
-      if (flushes === 2) await loaded.opened
-    })
+    member.counting.before((text) => (kindOf(text) === 'flush' && attempts >= 2 ? loaded.opened : undefined))
     member.counting.after(async (text) => {
       if (kindOf(text) === 'read' && published.length === 2) read.open()
-      if (kindOf(text) === 'flush' && flushes === 2) written.open()
-      if (kindOf(text) !== 'load' || flushes === 0) return
-      loads++
-      if (loads === 1) {
+      if (kindOf(text) !== 'load' || !endpoint.history.some(({ verdict }) => verdict === 'ok')) return
+      const load = ++loads
+      if (load === 1) {
         loaded.open()
-        await written.opened
-        await sleep(ports.clock, 1)
+        await world.until(
+          'select from millrace.deliveries where "offset" > 1',
+          (rows) => (rows.length > 0 && member.counting.underWay() === 0) || endpoint.history.length > 2,
+        )
       }
-      if (loads === 2) {
+      if (load === 2) {
         await publish()
         await world.until(
           'select from millrace.deliveries',

@@ -424,10 +424,10 @@ export class Engine {
       memory: this.#memory,
       delivery,
       settings,
-      loadDue: ({ id, stream }) =>
-        this.#feed.reads.of(stream, () => this.#load(() => loadDueDeliveries(db, [id]))),
-      loadUnits: ({ id, stream }, units) =>
-        this.#feed.reads.of(stream, () => this.#load(() => loadUnits(db, id, units))),
+      loadDue: ({ id, stream }, limits) =>
+        this.#feed.reads.of(stream, () => this.#load(() => loadDueDeliveries(db, [id], limits))),
+      loadUnits: ({ id, stream }, units, limits) =>
+        this.#feed.reads.of(stream, () => this.#load(() => loadUnits(db, id, units, limits))),
       requestFlush: (withinMs) => this.#flusher.request(withinMs),
       onAllSent: (lane) => this.#tenantDone(lane),
       requestRelease: (lane, atOnce) => this.#requestRelease(lane, atOnce),

@@ -160,10 +160,7 @@ export class Intake {
 
   /** Forgets all events after this one: they are read again. */
   rewindTo({ offset }: StoredEvent): void {
-    const { progress, order } = this.#options
-    order.clear()
-    this.dropAll()
-    progress.rewind(offset)
+    this.#options.progress.rewind(offset)
     this.#cursor.rewind()
   }
 

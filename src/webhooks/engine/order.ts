@@ -117,8 +117,8 @@ export class Order {
    * Takes the units whose rest has to be loaded. Report the result with `loaded`, `waits` or one of the `reload…`
    * methods.
    */
-  takeReloads(isReady: (unit: string) => boolean, limit = Infinity): string[] {
-    const names = [...(this.#reloads?.wanted ?? [])].filter(isReady).slice(0, limit)
+  takeReloads(limit = Infinity): string[] {
+    const names = [...(this.#reloads?.wanted ?? [])].slice(0, limit)
     for (const name of names) {
       this.#setReload(name, 'underway')
       this.#units.get(name)!.grew = false
@@ -137,6 +137,12 @@ export class Order {
   /** Load the rest of the unit as soon as possible. */
   reloadSoon(name: string): void {
     this.#setReload(name, 'wanted')
+  }
+
+  /** A load didn't get to these units: they keep their turn (W4). */
+  reloadFirst(names: readonly string[]): void {
+    for (const name of names) this.#setReload(name, 'wanted')
+    if (this.#reloads !== null) this.#reloads.wanted = new Set([...names, ...this.#reloads.wanted])
   }
 
   /** Load the rest of the unit after the next flush has written its rows. */
@@ -185,16 +191,6 @@ export class Order {
     unit.queue = createLinkedList()
     for (const item of items) unit.queue.add(item)
     this.#schedule(unit)
-  }
-
-  /** Forgets all accepted items that haven't been sent. */
-  clear(): void {
-    while (this.#ready.take() !== undefined);
-    for (const [name, unit] of this.#units) {
-      unit.queue = null
-      unit.active = false
-      if (!unit.troubled) this.#end(name)
-    }
   }
 
   get hasReady(): boolean {

@@ -105,19 +105,17 @@ export class Outbox {
     })
   }
 
-  /** Whether the unit has rows that aren't in the database yet. */
-  hasRowsOf(unit: string): boolean {
-    return this.#some(unit, () => true)
-  }
-
-  /** Whether the unit has rows that aren't in the database yet, other than blocked ones. */
-  hasOutcomesOf(unit: string): boolean {
-    return this.#some(unit, (row) => row.state !== 'blocked')
+  /** The units with blocked rows that aren't in the database yet. */
+  growingUnits(): Set<string | null> {
+    const units = new Set<string | null>()
+    for (const rows of this.#rowsOf())
+      for (const { unit, state } of rows.values()) if (state === 'blocked') units.add(unit)
+    return units
   }
 
   /** Whether the delivery has a change that isn't in the database yet. */
   has(offset: number): boolean {
-    return this.#rowsOf().some((rows) => rows.has(offset))
+    return this.#pending?.rows.has(offset) === true || this.#flying?.changes?.rows.has(offset) === true
   }
 
   /** The number of rows to write. */
@@ -215,12 +213,6 @@ export class Outbox {
   /** The rows that may not be in the database yet. */
   #rowsOf(): Map<number, DeliveryRow>[] {
     return [this.#pending, this.#flying?.changes].flatMap((changes) => (changes ? [changes.rows] : []))
-  }
-
-  #some(unit: string, test: (row: DeliveryRow) => boolean): boolean {
-    for (const rows of this.#rowsOf())
-      for (const row of rows.values()) if (row.unit === unit && test(row)) return true
-    return false
   }
 }
 

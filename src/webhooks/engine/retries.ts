@@ -1,18 +1,26 @@
 import type { Alarm } from '../../ports/alarm.ts'
 import type { Clock } from '../../ports/ports.ts'
 import type { ClaimedWebhook } from './claim.ts'
-import { memoryPauseMs } from './limits.ts'
-import type { LoadedDelivery } from './load-deliveries.ts'
+import { memoryPauseMs, type Memory } from './limits.ts'
+import { firstLoadRows, type LoadedDelivery, type LoadLimits } from './load-deliveries.ts'
 import type { Item, Order } from './order.ts'
 import type { Outbox } from './outbox.ts'
+import { RetryWindow } from './retry-window.ts'
+import type { EngineSettings } from './settings.ts'
 
 /** What {@link Retries} needs from the engine. */
 export interface RetriesServices {
   clock: Clock
+  memory: Memory
+  settings: EngineSettings
   /** Returns null if there is no memory for them right now. */
-  loadDue(webhook: ClaimedWebhook): Promise<LoadedDelivery[] | null>
+  loadDue(webhook: ClaimedWebhook, limits: LoadLimits): Promise<LoadedDelivery[] | null>
   /** Returns null if there is no memory for them right now. */
-  loadUnits(webhook: ClaimedWebhook, units: readonly string[]): Promise<LoadedDelivery[] | null>
+  loadUnits(
+    webhook: ClaimedWebhook,
+    units: readonly string[],
+    limits: LoadLimits,
+  ): Promise<LoadedDelivery[] | null>
   /** Requests a flush within this many milliseconds. */
   requestFlush(withinMs: number): void
   /** A database call failed. Returns how many milliseconds the lane pauses. */
@@ -38,20 +46,22 @@ export interface RetriesOptions {
 const lateMs = 2
 /** While due retries are in memory, asking again sooner than this finds nothing new. */
 const pauseMs = 1_000
-/** With up to 64 events per unit, this is as much as one answer should contain. */
-const maxUnitsPerLoad = 32
+const maxUnitsPerLoad = 256
 const trimmed = 'the event was trimmed from the stream before it could be delivered'
 
 /**
  * Tracks a webhook's rows in `deliveries`, and decides when to load those that may be sent (W1). While a delivery
- * is in memory, it is also due in the database, until its outcome is written.
+ * is in memory, it is also due in the database, until its outcome is written. Loads skip those, so a backlog is
+ * loaded, sent and written at the same time.
  */
 export class Retries {
-  /** The number of retrying deliveries without a unit. */
+  /** The number of retrying deliveries without a unit, or fewer: a claim stops counting at a limit. */
   unordered: number
   readonly #options: RetriesOptions
-  /** Deliveries in memory that have a row. Null: there never were any, as for most of the thousands of webhooks. */
-  #inHand: Set<number> | null = null
+  /** Null: no delivery ever had a row, as for most of the thousands of webhooks. */
+  #usedWindow: RetryWindow | null = null
+  /** The last load of due retries reached its limit. */
+  #hasMore = false
   /** When the next retry is due, as the database last reported. */
   #dueAt = Infinity
   #loadedAt = 0
@@ -59,7 +69,7 @@ export class Retries {
    * While due retries are loading: the deliveries that changed in the meantime, for which the result may be wrong.
    */
   #touched: Set<number> | null = null
-  #loading = 0
+  #loadsUnits = false
   #pausedUntil = 0
 
   constructor(options: RetriesOptions) {
@@ -72,29 +82,30 @@ export class Retries {
   /** Takes the retries that were due at the claim. They were loaded for all webhooks at once. */
   begin(dueNow: readonly LoadedDelivery[]): void {
     this.#beginLoad(this.#options.leasedAt)
-    this.#takeDue(dueNow)
+    this.#takeDue(dueNow, dueNow.length >= firstLoadRows)
     this.#touched = null
   }
 
   /** Loads due retries and units whose head is gone, while other events are being sent. */
   load(): void {
     const { services, order, alarm } = this.#options
-    const idle = this.#touched !== null || this.#dueAt === Infinity
+    const wantsDue = this.#touched === null && (this.#hasMore || this.#dueAt !== Infinity)
+    const wantsUnits = !this.#loadsUnits && order.reloadsWanted
     // this runs for nearly every event, and almost no webhook is in trouble
-    if (idle && !order.reloadsWanted) return
+    if (!wantsDue && !wantsUnits) return
     const now = services.clock.now()
     if (now < this.#pausedUntil) return alarm.ring(this.#pausedUntil - now)
-    this.#reloadUnits()
-    if (idle) return
-    const waitMs = Math.max(this.#dueAt, (this.#inHand?.size ?? 0) > 0 ? this.#loadedAt + pauseMs : 0) - now
-    if (waitMs > 0) return alarm.ring(waitMs)
-    this.#beginLoad(now)
-    void this.#fetch(() => this.#fetchDue())
+    if (!this.#makeRoom()) return
+    if (wantsUnits) this.#reloadUnits()
+    if (wantsDue) this.#loadDue(now)
   }
 
   /** These rows were written, so a load that started earlier may show outdated values for them. */
   written(rows: readonly { offset: number }[]): void {
-    if (this.#touched !== null) for (const { offset } of rows) this.#touched.add(offset)
+    for (const { offset } of rows) {
+      this.#touched?.add(offset)
+      if (!this.#options.outbox.has(offset)) this.#usedWindow?.unwritten.delete(offset)
+    }
   }
 
   get dueAt(): number {
@@ -109,65 +120,93 @@ export class Retries {
   /** The item gets a row, or another attempt failed. */
   enter(item: Item): void {
     if (item.unit === null && !item.hasRow) this.unordered++
-    if (item.unit !== null) this.#options.outbox.keepHead(item.unit)
     item.hasRow = true
+    this.#window.unwritten.add(item.event.offset)
+    if (item.unit === null) return
+    this.#options.outbox.keepHead(item.unit)
+    this.#window.failed(item.unit)
   }
 
   /** The item's row is no longer needed. */
-  leave({ unit }: Item): void {
-    if (unit === null) this.unordered--
-    else this.#options.outbox.promote(unit)
+  leave({ event, unit }: Item): void {
+    this.#finish(event.offset, unit)
   }
 
   /** The item is in memory. If someone makes it due in the meantime, it isn't sent a second time. */
-  took({ event }: Item): void {
-    this.#hold(event.offset)
+  took(item: Item): void {
+    this.#window.add(item)
   }
 
   /** The item was sent, or dropped so that it is loaded again. */
-  gaveUp({ event }: Item): void {
-    this.#inHand?.delete(event.offset)
-    this.#touched?.add(event.offset)
+  gaveUp(item: Item): void {
+    this.#usedWindow?.delete(item)
+    this.#touched?.add(item.event.offset)
   }
 
-  #hold(offset: number): void {
-    this.#inHand ??= new Set()
-    this.#inHand.add(offset)
-  }
-
+  /** A load is under way, or follows as soon as there is room. */
   get isLoading(): boolean {
-    return this.#loading > 0
+    return this.#touched !== null || this.#loadsUnits || this.#hasMore
   }
 
-  /** From now on, only a newer `dueIn` counts: the load returns everything that was due before. */
+  get #window(): RetryWindow {
+    return (this.#usedWindow ??= new RetryWindow(this.#options.services))
+  }
+
+  /** The delivery has succeeded or is dead. */
+  #finish(offset: number, unit: string | null): void {
+    this.#window.unwritten.add(offset)
+    if (unit === null) this.unordered = Math.max(0, this.unordered - 1)
+    else this.#options.outbox.promote(unit)
+  }
+
+  /**
+   * Returns whether more may be loaded. If not, an answer or a flush will change that. A crash repeats what isn't written,
+   * so that has a limit too.
+   */
+  #makeRoom(): boolean {
+    if (this.#usedWindow === null) return true
+    const { services, outbox } = this.#options
+    const { maxWindow } = services.settings
+    const { runsLow, unwritten } = this.#usedWindow
+    if (runsLow && unwritten.size >= maxWindow / 2 && !outbox.flying) services.requestFlush(0)
+    return runsLow && unwritten.size < 2 * maxWindow
+  }
+
+  #loadDue(now: number): void {
+    const notBefore = this.#usedWindow?.isEmpty === false ? this.#loadedAt + pauseMs : 0
+    const waitMs = this.#hasMore ? 0 : Math.max(this.#dueAt, notBefore) - now
+    if (waitMs > 0) return this.#options.alarm.ring(waitMs)
+    this.#beginLoad(now)
+    void this.#fetch(() => this.#fetchDue())
+  }
+
+  /** From now on, only a newer `dueIn` counts: the load returns what was due before, or says that there is more. */
   #beginLoad(now: number): void {
     this.#loadedAt = now
     this.#dueAt = Infinity
-    this.#touched = new Set(this.#inHand)
+    this.#hasMore = false
+    this.#touched = new Set()
   }
 
-  /** Returns false if it failed. Loading then pauses for a moment. */
-  async #fetch(work: () => Promise<void>): Promise<boolean> {
+  /** If it fails, loading pauses for a moment. */
+  async #fetch(work: () => Promise<void>): Promise<void> {
     const { services, webhook, onLoaded } = this.#options
-    this.#loading++
     try {
       await work()
-      return true
     } catch (error) {
       this.#pausedUntil = services.clock.now() + services.pauseAfter(error, webhook.id)
-      return false
-    } finally {
-      this.#loading--
-      onLoaded()
     }
+    onLoaded()
   }
 
   async #fetchDue(): Promise<void> {
     const { services, webhook } = this.#options
+    const { loadRows: rows, offsets: skip } = this.#window
     try {
-      const due = await services.loadDue(webhook)
-      if (due === null) this.#dueAt = this.#pause()
-      else this.#takeDue(due)
+      const due = await services.loadDue(webhook, { each: rows, rows, skip })
+      if (due === null) return void (this.#dueAt = this.#pause())
+      this.#window.loaded(due.length)
+      this.#takeDue(due)
     } catch (error) {
       this.#dueAt = services.clock.now()
       throw error
@@ -181,13 +220,17 @@ export class Retries {
     return (this.#pausedUntil = this.#options.services.clock.now() + memoryPauseMs)
   }
 
-  #takeDue(due: readonly LoadedDelivery[]): void {
+  #takeDue(due: readonly LoadedDelivery[], isFull = false): void {
     const { order } = this.#options
-    for (const delivery of due.filter((one) => this.#isFresh(one))) {
+    const fresh = due.filter((one) => this.#isFresh(one)).toSorted((a, b) => a.offset - b.offset)
+    // if none was of use, the next load would return the same
+    this.#hasMore = fresh.length > 0 && (isFull || due.at(-1)!.cut)
+    for (const delivery of fresh) {
+      // if several deliveries of a unit are due, only the first may be sent
+      if (delivery.unit !== null && !order.isAtRest(delivery.unit)) continue
       const item = this.#toItem(delivery)
       if (delivery.unit === null) {
         if (item !== null) order.place(item)
-        else this.unordered--
       } else if (item !== null) order.loaded(delivery.unit, [item])
       else order.reloadSoon(delivery.unit)
     }
@@ -196,8 +239,7 @@ export class Retries {
   /** Whether the loaded row is still correct: nothing has happened to the delivery since the load started. */
   #isFresh({ offset, unit }: LoadedDelivery): boolean {
     const { outbox, order } = this.#options
-    if (this.#inHand?.has(offset) === true || this.#touched?.has(offset) === true || outbox.has(offset))
-      return false
+    if (this.#window.has(offset) || this.#touched?.has(offset) === true || outbox.has(offset)) return false
     return unit === null || order.isAtRest(unit)
   }
 
@@ -207,49 +249,57 @@ export class Retries {
    */
   #toItem({ event, offset, unit, attempts }: LoadedDelivery): Item | null {
     if (event !== null) {
-      this.#hold(offset)
       const item: Item = { event, unit, attempts, entry: null, hasRow: true }
+      this.#window.add(item)
       this.#options.onHeld(item)
       return item
     }
     const { outbox, services } = this.#options
     outbox.put({ offset, unit, state: 'dead', attempts, error: trimmed })
-    if (unit !== null) outbox.promote(unit)
+    this.#finish(offset, unit)
     services.requestFlush(0)
     return null
   }
 
-  /**
-   * Only once the outcome that removed a unit's head is written. Until then, the same head would be loaded again.
-   */
   #reloadUnits(): void {
-    const { order, outbox, services } = this.#options
-    if (!order.reloadsWanted) return
-    const names = order.takeReloads((name) => !outbox.hasOutcomesOf(name), maxUnitsPerLoad)
+    const { order, outbox } = this.#options
+    const names = order.takeReloads(maxUnitsPerLoad)
+    if (names.length === 0) return
     // by the time the load is answered, these rows may be in the database and no longer in the outbox
-    for (const name of names) if (outbox.hasRowsOf(name)) order.mayMiss(name)
-    if (names.length > 0) void this.#loadUnits(names)
-    if (order.reloadsWanted) services.requestFlush(0)
+    const growing = outbox.growingUnits()
+    for (const name of names) if (growing.has(name)) order.mayMiss(name)
+    void this.#fetch(() => this.#fetchUnits(names))
   }
 
-  async #loadUnits(names: readonly string[]): Promise<void> {
+  async #fetchUnits(names: readonly string[]): Promise<void> {
     const { services, webhook, order } = this.#options
-    const done = await this.#fetch(async () => {
-      const found = await services.loadUnits(webhook, names)
-      if (found === null) this.#pause()
-      for (const name of names)
-        if (found === null) order.reloadSoon(name)
-        else
-          this.#takeUnit(
-            name,
-            found.filter(({ unit }) => unit === name),
-          )
-    })
-    if (!done) for (const name of names) order.reloadSoon(name)
+    const window = this.#window
+    const limits = { each: window.shareOf(names.length), rows: window.loadRows, skip: [...window.unwritten] }
+    let reached = 0
+    this.#loadsUnits = true
+    try {
+      const found = await services.loadUnits(webhook, names, limits)
+      if (found === null) return void this.#pause()
+      const last = found.at(-1)
+      reached = last?.cut === true ? names.indexOf(last.unit!) + 1 : names.length
+      window.loaded(found.length)
+      this.#takeUnits(names.slice(0, reached), found)
+    } finally {
+      this.#loadsUnits = false
+      order.reloadFirst(names.slice(reached))
+    }
   }
 
-  #takeUnit(unit: string, found: readonly LoadedDelivery[]): void {
-    const { outbox, services, order } = this.#options
+  #takeUnits(names: readonly string[], found: readonly LoadedDelivery[]): void {
+    const growing = this.#options.outbox.growingUnits()
+    const units = new Map<string, LoadedDelivery[]>(names.map((name) => [name, []]))
+    for (const delivery of found) units.get(delivery.unit!)!.push(delivery)
+    for (const [name, deliveries] of units) this.#takeUnit(name, deliveries, growing.has(name))
+  }
+
+  /** @param grows the unit has blocked rows that aren't written yet */
+  #takeUnit(unit: string, found: readonly LoadedDelivery[], grows: boolean): void {
+    const { services, order } = this.#options
     const head = found.find(({ event }) => event !== null)
     // the head is due later, so nothing else in the unit may be sent before that
     const waits = (head?.dueInMs ?? 0) > 0
@@ -258,7 +308,9 @@ export class Retries {
       return this.#toItem(delivery) ?? []
     })
     if (waits) return order.waits(unit)
-    if (items.length > 0 || !outbox.hasRowsOf(unit)) return order.loaded(unit, items)
+    // all of these were trimmed, but more may follow
+    if (items.length === 0 && found.length > 0) return order.reloadSoon(unit)
+    if (items.length > 0 || !grows) return order.loaded(unit, items)
     services.requestFlush(0)
     order.reloadAfterFlush(unit)
   }

@@ -181,13 +181,11 @@ function byIdJson(
 
 function rowJson(all: readonly WebhookOutcomes[]): string | null {
   return jsonOf(all, ({ webhookId, rows }) =>
-    rows.map(({ delayMs, ...row }) => ({
-      id: webhookId,
-      delay: Math.round(delayMs),
-      ...row,
-      ...cleanTexts(row),
-      refers: true,
-    })),
+    rows.map((row) => {
+      if (row.state === 'gone') return { id: webhookId, offset: row.offset, state: row.state }
+      const { delayMs, ...rest } = row
+      return { id: webhookId, delay: Math.round(delayMs), ...rest, ...cleanTexts(row), refers: true }
+    }),
   )
 }
 
