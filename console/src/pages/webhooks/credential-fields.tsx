@@ -1,4 +1,4 @@
-import { Checkbox, Select, Textarea, TextInput } from '@mantine/core'
+import { Checkbox, NativeSelect, Textarea, TextInput } from '@mantine/core'
 import { useState, type ReactNode } from 'react'
 import type { Webhook } from '../../api.ts'
 import {
@@ -30,12 +30,11 @@ export function CredentialFields(props: {
         error={problemAt('secretHeaders')}
       />
       {names && <Checkbox name="removeHeaders" label={words.removeHeaders} />}
-      <Select
+      <NativeSelect
         name="auth"
         label={words.auth}
         value={choice}
-        onChange={(value) => choose(value as AuthChoice)}
-        allowDeselect={false}
+        onChange={(event) => choose(event.currentTarget.value as AuthChoice)}
         data={authChoices(words, of?.auth?.type).map(([value, label]) => ({ value, label }))}
         error={problemAt('auth')}
       />
