@@ -95,10 +95,13 @@ async function forwarderBytes(site: Site, internet: Internet, quick: boolean): P
 }
 
 async function besideFlood(site: Site, internet: Internet, quick: boolean): Promise<Sample> {
+  let longestCall = 0
   async function flood(): Promise<void> {
     for (let from = 0; from < (quick ? 2_000 : 200_000); from += 1_000) {
       const events = Array.from({ length: 1_000 }, (_, n) => eventOf(1_000_000 + from + n, 0))
+      const start = performance.now()
       await publishEvents(site.base.db, stream, events)
+      longestCall = Math.max(longestCall, performance.now() - start)
     }
   }
   const times = await forwarding(site, internet, async () => {
@@ -106,7 +109,7 @@ async function besideFlood(site: Site, internet: Internet, quick: boolean): Prom
     internet.arrivals.clear()
     return steadily(site, internet, flood())
   })
-  return { p50: percentile(times, 0.5), p99: percentile(times, 0.99) }
+  return { p50: percentile(times, 0.5), p99: percentile(times, 0.99), longestCall }
 }
 
 /** One drain for each kind of platform. None of them gets through the backlog. */
@@ -169,7 +172,7 @@ export const floodPart: Part = onInternet(
     id: 'flood',
     title:
       'publish to receipt at 50 events a second, while one of 2,000 customers publishes 200,000 in calls of 1,000',
-    units: { p50: 'ms', p99: 'ms' },
+    units: { p50: 'ms', p99: 'ms', longestCall: 'ms' },
   },
   besideFlood,
 )

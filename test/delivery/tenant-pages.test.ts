@@ -116,20 +116,22 @@ describe("a forwarder with tenants' webhooks", () => {
 
   it('gets new events with the claim, even for a webhook that it holds, and only loads the event of a retry', async () => {
     const { streamId, publish } = await openStream(2)
-    const [failing] = await publish([{ tenant: 't1' }, ...times(100, () => ({ tenant: 'other' })), {}])
-    // its lease is only released by a flush
-    const { attempted, counting, wake } = forward((offset) => (offset === failing ? ['bad'] : []), {
-      flushMs: 200,
-    })
-    await attempted(2)
+    const [failing, hanging] = await publish([
+      { tenant: 't1' },
+      {},
+      ...times(100, () => ({ tenant: 'other' })),
+      {},
+    ])
+    const acts: Record<number, Act[]> = { [failing!]: ['bad'], [hanging!]: ['hangs'] }
+    const { attempted, counting, wake } = forward((offset) => acts[offset] ?? [])
+    await attempted(4)
     for (let n = 1; n <= 5; n++) {
       await publish([{}])
       wake(`s${streamId}`)
-      await attempted(2 + n)
+      await attempted(4 + n)
     }
-    await attempted(8)
     expect(counting.statements.map(kindOf)).not.toContain('read')
-    expect(bytesOf(counting) / 8).toBeLessThan(4_000)
+    expect(bytesOf(counting) / 9).toBeLessThan(4_000)
   })
 
   it('W3: sends large and small events in order', async () => {
@@ -154,6 +156,29 @@ describe("a forwarder with tenants' webhooks", () => {
 })
 
 describe("a drain with tenants' webhooks", () => {
+  it('W4: reads past a key only once it is slow, if the other webhooks need its places', async () => {
+    const { publish } = await openStream(4)
+    const others = times(3, (n) => ({ tenant: `t${n + 1}` }))
+    const offsets = await publish([...others, ...times(20, () => ({ key: 'a' })), { key: 'b' }])
+    const clock = world.drivenClock()
+    const { db, statements, underWay } = countStatements(world.db)
+    const { history, deliveryFor } = createScriptedEndpoint(clock, () => ['hangs'])
+    const given = {
+      db,
+      ports: { ...createSystemPorts(), clock },
+      environment: null,
+      settings: { maxSends: 5 },
+    }
+    const draining = drain({ ...given, delivery: deliveryFor('one'), budgetMs: 25_000 })
+    await world.until('select 1', () => history.length === 4)
+    await clock.advance(400)
+    expect(statements.map(kindOf)).toEqual(['claim'])
+    await clock.advance(300)
+    await world.until('select 1', () => history.length === 5 && underWay() === 0)
+    expect(history.at(-1)!.offset).toBe(offsets.at(-1))
+    await Promise.allSettled([draining, clock.advance(60_000)])
+  })
+
   it.each([
     ['50 requests', 60, { maxRequests: 50, maxConnections: 6 }],
     ['200 requests', 100, { maxRequests: 200, maxConnections: 6 }],
@@ -164,7 +189,8 @@ describe("a drain with tenants' webhooks", () => {
       await publish(times(6 * each, (n) => ({ tenant: `t${n % 6}` })))
       const counting = countStatements(world.db)
       const { history, deliveryFor } = createScriptedEndpoint(systemClock, () => [])
-      const ports = createSystemPorts()
+      // no turn ends, however slow the machine is
+      const ports = { ...createSystemPorts(), clock: { ...systemClock, now: () => 0 } }
       await drain({
         db: counting.db,
         ports,

@@ -30,8 +30,10 @@ export class Feed implements PageReader {
   constructor(db: Db, clock: Clock, ask: <T>(statement: () => Promise<T>) => Promise<T>, drain?: DrainTerms) {
     const { events = maxPageEvents, bytes = maxPageBytes } = drain?.page ?? {}
     this.#readAlone = (stream, range) => {
-      const maxBytes = this.reads.isSmall(stream) ? bytes : Math.min(bytes, largePageBytes)
-      return this.reads.page(stream, () => ask(() => readEvents(db, stream, range, { maxBytes })))
+      // a tenant only reads alone for its large events
+      const isSmall = range.tenant === undefined && this.reads.isSmall(stream)
+      const maxBytes = isSmall ? bytes : Math.min(bytes, largePageBytes)
+      return this.reads.page(stream, () => ask(() => readEvents(db, stream, range, { maxBytes })), isSmall)
     }
     this.#readTogether = gatherReads((requests) =>
       ask(() => readTenantPages(db, requests, Math.min(bytes, tenantPageBytes))),

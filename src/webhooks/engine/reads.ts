@@ -22,8 +22,12 @@ export class Reads {
   }
 
   /** Reads a page of a stream. */
-  async page(stream: string, read: () => Promise<EventPage>): Promise<EventPage> {
-    const page = await this.of(stream, read)
+  async page(
+    stream: string,
+    read: () => Promise<EventPage>,
+    isSmall = this.isSmall(stream),
+  ): Promise<EventPage> {
+    const page = await (isSmall ? this.#small(read) : this.#others(read))
     this.note(stream, page)
     return page
   }
