@@ -15,7 +15,9 @@ RUN npm ci --omit=dev --ignore-scripts && npm cache clean --force
 COPY --from=build /app/dist ./dist
 COPY drizzle ./drizzle
 USER node
-# The process runs as PID 1 and handles SIGTERM. The options save 80 MB at full load: by default, Node collects garbage
+# Each TLS connection has a buffer of 64 KB. With this, only the part that is used takes memory.
+ENV MALLOC_MMAP_THRESHOLD_=65536
+# The process runs as PID 1 and handles SIGTERM. The options save memory at full load: by default, Node collects garbage
 # late on a machine with much memory.
-ENTRYPOINT ["node", "--max-semi-space-size=16", "--max-old-space-size=256", "dist/src/cli/main.js"]
+ENTRYPOINT ["node", "--max-semi-space-size=8", "--max-old-space-size=256", "dist/src/cli/main.js"]
 CMD ["forward"]

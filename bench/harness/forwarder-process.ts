@@ -36,7 +36,9 @@ export async function startForwarderProcess(
     .exec(unit)![0]
     .split(' ')
     .filter((word) => word.startsWith('--'))
+  const variables = [...unit.matchAll(/^Environment=(\w+)=(.*)/gm)].map(([, name, value]) => [name, value])
   return startSendingProcess([...options, 'dist/workers/forwarder.js'], {
+    ...Object.fromEntries(variables),
     DATABASE_URL: url,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
     ...env,

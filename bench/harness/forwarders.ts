@@ -23,7 +23,7 @@ export function openForwarders(url: string, count: number, requestsAtOnce: numbe
     fork(
       new URL('../forwarders.ts', import.meta.url),
       [url, String(each), String(requestsAtOnce)],
-      // they share a heap: for each, as much as deploy/ gives to one
+      // they share a heap
       { execArgv: [`--max-semi-space-size=${16 * each}`] },
     ),
   )

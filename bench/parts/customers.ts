@@ -3,7 +3,7 @@
 import { publishEvents } from '../../src/streams/publish-events.ts'
 import type { Case, Part } from '../harness/case.ts'
 import { addWebhooks, customer, removeWebhooks, startEngine } from '../harness/deliveries.ts'
-import { buildForwarder } from '../harness/forwarder-process.ts'
+import { bundleForwarder } from '../harness/forwarder-process.ts'
 import type { Base, Lab } from '../harness/lab.ts'
 import { deliverBacklog } from './delivery.ts'
 import { dataOf, measureAt } from './latency.ts'
@@ -53,7 +53,7 @@ export const customers: Part = {
   name: 'customers',
   async open(lab, { quick }) {
     const base = await lab.openBase('customers')
-    buildForwarder()
+    await bundleForwarder()
     const [many, idleOnes, count] = quick ? [100, 100, 50] : [10_000, 100_000, 900]
     return {
       cases: [

@@ -2,7 +2,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Contestant, OpenPart, Part, Sample } from '../harness/case.ts'
 import { addWebhooks, publishKeyed, removeWebhooks } from '../harness/deliveries.ts'
-import { buildForwarder, startForwarderProcess } from '../harness/forwarder-process.ts'
+import { bundleForwarder, startForwarderProcess } from '../harness/forwarder-process.ts'
 import type { Base, Lab } from '../harness/lab.ts'
 
 /** How long it is left alone before its memory is read: what its start left behind has gone, or has come to stay. */
@@ -44,7 +44,7 @@ export const memory: Part = {
   name: 'memory',
   async open(lab, { quick }): Promise<OpenPart> {
     if (process.platform !== 'linux') return notHere
-    buildForwarder()
+    await bundleForwarder()
     const base = await lab.openBase('memory')
     const [webhooks, busy, events] = quick ? [100, 10, 50] : [10_000, 200, 200]
     return {

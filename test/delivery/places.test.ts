@@ -12,7 +12,7 @@ function start() {
   function wait(...hosts: Host[]): void {
     for (const host of hosts) places.await(host, () => served.push(host.name) > 0)
   }
-  return { places, busy, own, other, served, wait }
+  return { clock, places, busy, own, other, served, wait }
 }
 
 describe('a place that becomes free', () => {
@@ -46,5 +46,36 @@ describe('a place that becomes free', () => {
     wait(places.hold('later'))
     places.leave(other)
     expect(served).toEqual(['earlier', 'busy'])
+  })
+})
+
+describe('while more webhooks are expected, a second place', () => {
+  function inBacklog() {
+    const started = start()
+    started.places.expectMore()
+    started.places.leave(started.other)
+    expect(started.places.take(started.busy)).toBeNull()
+    return started
+  }
+
+  it('is only for a host that has had eight requests', () => {
+    const { places, busy, own } = inBacklog()
+    places.leave(own)
+    for (let n = 0; n < 6; n++) places.leave(places.take(busy)!)
+    expect([places.take(busy), places.take(busy)]).not.toContain(null)
+  })
+
+  it('is given if the first request is slow (W4)', async () => {
+    const { clock, busy, served, wait } = inBacklog()
+    wait(busy)
+    expect(served).toEqual([])
+    await clock.advance(1_000)
+    expect(served).toEqual(['busy'])
+  })
+
+  it('is given after three seconds', async () => {
+    const { clock, places, busy } = inBacklog()
+    await clock.advance(3_000)
+    expect(places.take(busy)).not.toBeNull()
   })
 })

@@ -230,6 +230,7 @@ export class Engine {
     }
     const shared = claim.webhooks.filter(({ tenant }) => tenant === null).length
     const tookAll = this.#tenants.claimed(claim.webhooks, tenantLimit) || shared >= limit
+    if (tookAll) this.#places.expectMore()
     const more = this.#routed.claimed(claim.routed, claim.more || tookAll)
     await this.start(claim, token, leasedAt)
     this.#passHeldUp()

@@ -15,6 +15,8 @@ export interface Host {
   taken: number
   /** Places of slow requests to this host, which no longer count against the limit. */
   slow: number
+  /** How many places it has had. */
+  served: number
   /** Webhooks waiting for a place. */
   readonly waiting: LinkedList<UsePlace>
   /** Its position among the hosts that may have another place; null: nobody is waiting, or it has all its places. */
@@ -46,6 +48,10 @@ export interface PlacesOptions {
 export const slowMs = 1_000
 /** The maximum number of slow requests that don't count. Beyond it, the limits apply to every request. */
 const maxSlow = 4_096
+/** In a backlog, a second connection isn't worth its handshake for this many requests or fewer. */
+const fewRequests = 8
+/** Longer than the time between two claims in a backlog. */
+const backlogMs = 3_000
 
 /**
  * Limits how many requests run at once, in total and per host. While somebody is waiting, hosts take turns, and so
@@ -64,6 +70,7 @@ export class Places {
   readonly #counted = createLinkedList<Place>()
   #slow = 0
   #waiting = 0
+  #backlogUntil = -Infinity
   #handingOut = false
   /** The alarm is set. */
   #watching = false
@@ -84,7 +91,16 @@ export class Places {
   hold(name: string): Host {
     let host = this.#hosts.get(name)
     if (host === undefined) {
-      host = { name, users: 0, taken: 0, slow: 0, waiting: createLinkedList(), turn: null, line: null }
+      host = {
+        name,
+        users: 0,
+        taken: 0,
+        slow: 0,
+        served: 0,
+        waiting: createLinkedList(),
+        turn: null,
+        line: null,
+      }
       this.#hosts.set(name, host)
     }
     host.users++
@@ -118,6 +134,11 @@ export class Places {
     this.#watch()
   }
 
+  /** More webhooks wait in the database, and will soon need the places that are free now. */
+  expectMore(): void {
+    this.#backlogUntil = this.#options.clock.now() + backlogMs
+  }
+
   /** Whether the host has so many slow requests that a webhook waits a long time for a place there. */
   hangs(host: Host): boolean {
     return host.slow >= this.#options.perHost
@@ -139,13 +160,21 @@ export class Places {
   }
 
   #isFull(host: Host): boolean {
-    return this.#counted.size >= this.#options.total || host.taken >= this.#options.perHost
+    return this.#counted.size >= this.#options.total || this.#hasEnough(host)
+  }
+
+  #hasEnough({ taken, users, served }: Host): boolean {
+    if (taken >= this.#options.perHost) return true
+    return (
+      served < fewRequests && taken > 0 && taken >= users && this.#options.clock.now() < this.#backlogUntil
+    )
   }
 
   #enter(host: Host): Place {
     const place: Place = { host, since: this.#options.clock.now(), link: null }
     place.link = this.#counted.add(place)
     host.taken++
+    host.served++
     return place
   }
 
@@ -168,7 +197,7 @@ export class Places {
   }
 
   #lineUp(host: Host): void {
-    if (host.waiting.size === 0 || host.taken >= this.#options.perHost) return
+    if (host.waiting.size === 0 || this.#hasEnough(host)) return
     const line = host.taken < host.users ? this.#inLine : this.#inLineForMore
     if (host.turn !== null) {
       if (host.line === line) return

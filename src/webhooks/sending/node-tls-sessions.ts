@@ -12,22 +12,23 @@ const maxSessions = 4_096
 const checkAgainMs = 600_000
 
 export function createTlsSessions(nowMs: () => number): TlsSessions {
-  /** The oldest first. */
-  const sessions = new Map<string, { session: Buffer; checkedAt: number }>()
+  /** The oldest first. As text, because buffers that outlive their connections fragment the memory that these free. */
+  const sessions = new Map<string, { session: string; checkedAt: number }>()
   return {
     resume(peer, connect) {
       const last = sessions.get(peer)
       const offered = last !== undefined && nowMs() - last.checkedAt < checkAgainMs ? last : undefined
-      const socket = connect(offered?.session)
+      const socket = connect(offered && Buffer.from(offered.session, 'latin1'))
       // if the handshake fails or hangs because of the session, the next one goes without
       sessions.delete(peer)
       let checkedAt = nowMs()
-      const keep = (session: Buffer): void => {
+      const keep = (session: string): void => {
         if (!socket.authorized) return
         sessions.set(peer, { session, checkedAt })
         if (sessions.size > maxSessions) sessions.delete(sessions.keys().next().value!)
       }
-      return socket.once('session', keep).once('secureConnect', () => {
+      socket.once('session', (session) => keep(session.toString('latin1')))
+      return socket.once('secureConnect', () => {
         if (offered === undefined || !socket.isSessionReused()) return
         checkedAt = offered.checkedAt
         // with TLS 1.2, there may be no new one
