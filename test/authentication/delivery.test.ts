@@ -73,15 +73,20 @@ it('does not fetch a token for each event that an endpoint refuses', async () =>
   })
 })
 
-it("counts token requests against a drain's subrequests, and loses no attempt when they run out", async () => {
-  const platform = await start(withQueue)
-  provideTokens(platform)
-  const names = numbered(24).map(({ data }) => `hook-${data}`)
-  for (const name of names) await platform.webhook(name, { auth: oauth, maxAttempts: 1 })
-  await platform.publish(numbered(1))
-  await platform.advance(20_000)
-  for (const name of names) expectEachOnce(platform.endpoints.at(name), 1)
-})
+// with one of the two limits, the last request goes to an attempt that still needs its token
+it.for([30, 31])(
+  "counts tokens against a drain's %i subrequests, at no cost in attempts",
+  async (subrequests) => {
+    const platform = await start({ ...withQueue, subrequests })
+    // each delivery needs a token of its own
+    platform.endpoints.answer = () => ({ afterMs: 10, body: '{"access_token":"a","expires_in":0.001}' })
+    await platform.webhook('hook', { auth: oauth, ordering: 'stream', maxAttempts: 1 })
+    await platform.publish(numbered(15))
+    await platform.advance(20_000)
+    expect(platform.excesses).toEqual([])
+    expectEachOnce(platform.endpoints.at('hook'), 15)
+  },
+)
 
 it('says why there is no token, and calls no token URL that is forbidden (W6)', async () => {
   const platform = await start(forwarder)
