@@ -73,20 +73,35 @@ it('does not fetch a token for each event that an endpoint refuses', async () =>
   })
 })
 
-// with one of the two limits, the last request goes to an attempt that still needs its token
-it.for([30, 31])(
-  "counts tokens against a drain's %i subrequests, at no cost in attempts",
-  async (subrequests) => {
-    const platform = await start({ ...withQueue, subrequests })
-    // each delivery needs a token of its own
-    platform.endpoints.answer = () => ({ afterMs: 10, body: '{"access_token":"a","expires_in":0.001}' })
-    await platform.webhook('hook', { auth: oauth, ordering: 'stream', maxAttempts: 1 })
-    await platform.publish(numbered(15))
-    await platform.advance(20_000)
-    expect(platform.excesses).toEqual([])
-    expectEachOnce(platform.endpoints.at('hook'), 15)
-  },
-)
+it("counts token requests against a drain's subrequests", async () => {
+  const platform = await start({ ...withQueue, subrequests: 30 })
+  // each delivery needs a token of its own
+  platform.endpoints.answer = () => ({ afterMs: 10, body: '{"access_token":"a","expires_in":0.001}' })
+  await platform.webhook('hook', { auth: oauth, ordering: 'stream', maxAttempts: 1 })
+  await platform.publish(numbered(15))
+  await platform.advance(20_000)
+  expect(platform.excesses).toEqual([])
+  expectEachOnce(platform.endpoints.at('hook'), 15)
+})
+
+it('leaves an attempt to the next drain if no subrequest is left to renew its token', async () => {
+  const platform = await start({ ...withQueue, subrequests: 30 })
+  const { endpoints } = platform
+  // while the second request to `hook` waits for its 401, `busy` uses up the subrequests
+  endpoints.answer = ({ to, data }, attempt) => {
+    if (to === 'login') return { body: '{"access_token":"a"}' }
+    if (data === 0) return { afterMs: to === 'hook' ? 5_100 : 6_000 }
+    return to === 'hook' && data === 1 && attempt === 1 ? { status: 401, afterMs: 3_000 } : { afterMs: 10 }
+  }
+  const { id } = await platform.webhook('hook', { auth: oauth, ordering: 'stream', maxAttempts: 1 })
+  await platform.webhook('busy', { ordering: 'stream' })
+  await platform.publish(numbered(20))
+  await platform.advance(25_000)
+  const [, refused, repeated] = endpoints.at('hook')
+  expect([refused, repeated]).toMatchObject([{ status: 401 }, { data: 1, status: 200 }])
+  expect(repeated!.sender).not.toBe(refused!.sender)
+  expect(await platform.store.webhooks.get(id)).toMatchObject({ lag: 0, dead: 0 })
+})
 
 it('says why there is no token, and calls no token URL that is forbidden (W6)', async () => {
   const platform = await start(forwarder)
