@@ -5,7 +5,10 @@ import { bundleDeployed } from './bundle-deployed.mjs'
 
 /** @import { DeployedWorker } from './bundle-deployed.d.mts' */
 
-const limitKb = 300
+/** For the Worker that wrangler.toml deploys. */
+const shippedLimitKb = 300
+/** What the optional endpoint for AI agents may add to it. */
+const agentsLimitKb = 20
 const starts = 3
 const emptyWorker = 'export default { fetch: () => new Response() }'
 /** /healthz needs settings, but sends no statement. */
@@ -14,7 +17,14 @@ const bindings = {
   MILLRACE_ROOT_KEY: crypto.randomUUID(),
 }
 
-for (const entry of ['workers/edge.ts', 'workers/edge-with-agents.ts']) {
+const shippedKb = await check('workers/edge.ts', shippedLimitKb)
+await check('workers/edge-with-agents.ts', Math.ceil(shippedKb) + agentsLimitKb)
+
+/**
+ * @param {string} entry
+ * @param {number} limitKb
+ */
+async function check(entry, limitKb) {
   const worker = await bundleDeployed(entry)
   console.log(`${entry}: ${worker.gzippedKb.toFixed(1)} of ${limitKb} KB, minified and gzipped`)
   console.log(`  largest parts, in KB before gzip: ${largestParts(worker)}`)
@@ -25,6 +35,7 @@ for (const entry of ['workers/edge.ts', 'workers/edge-with-agents.ts']) {
     console.error(`${entry} is too large.`)
     process.exitCode = 1
   }
+  return worker.gzippedKb
 }
 
 /**
