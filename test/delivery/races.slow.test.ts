@@ -310,7 +310,7 @@ describe('races at the database', () => {
   it('what is written while the rest of its key is being loaded, which misses it, still goes before later events (W3)', async () => {
     const endpoint = createScriptedEndpoint(ports.clock, (_id, offset) => (offset === 1 ? ['bad'] : []))
     await world.webhook({ scheduleMs: [0, 0] })
-    const [read, loaded] = [createGate(), createGate()]
+    const [read, loaded, missed] = [createGate(), createGate(), createGate()]
     const scripted = endpoint.deliveryFor('one')('')
     let [attempts, loads] = [0, 0]
     // the second event is taken during the retry of the first, and its row is written after the next load has looked
@@ -337,8 +337,10 @@ describe('races at the database', () => {
           'select from millrace.deliveries where "offset" > 1',
           (rows) => (rows.length > 0 && member.counting.underWay() === 0) || endpoint.history.length > 2,
         )
+        missed.open()
       }
       if (load === 2) {
+        await missed.opened
         await publish()
         await world.until(
           'select from millrace.deliveries',
