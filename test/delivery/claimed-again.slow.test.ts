@@ -139,8 +139,9 @@ describe("a customer's webhook is claimed again", () => {
 
   it('after a publisher that was slow to take its lock moved the horizon back (W1)', async () => {
     await world.webhook({ tenant: 'a' })
-    await world.publishFor(['a'])
-    const member = start()
+    await world.publishFor(['a', 'a'])
+    // the claim only brings the first event
+    const member = start({ maxConcurrency: 1 })
     let publisher: Awaited<ReturnType<World['transaction']>> | undefined
     member.counting.after(async (text) => {
       if (kindOf(text) !== 'claim' || publisher !== undefined) return
@@ -148,9 +149,9 @@ describe("a customer's webhook is claimed again", () => {
         select pg_advisory_xact_lock_shared(millrace.stream_lock_key(id), 0) from millrace.streams where name = 'orders'`)
     })
     await until(() => publisher !== undefined && member.engine.active === 0 && flushesOf(member) > 0)
-    expect(arrived()).toEqual([])
+    expect(arrived()).toEqual([1])
     await publisher!.query('rollback')
-    await until(() => arrived().length === 1)
+    await until(() => arrived().length === 2)
   })
 
   it('after the answer to the release of its lease was lost: nothing is sent without a lease (W5)', async () => {
