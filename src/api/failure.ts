@@ -6,6 +6,7 @@ const causes = [
   'timeout',
   'connection',
   'forbidden-address',
+  'proxy',
   'redirect',
   'unauthorized',
   'access-token',

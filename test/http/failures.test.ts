@@ -58,6 +58,8 @@ it('a queue needs attention while a message waits for a retry, and for a day aft
 it.each([
   ['reset: other side closed', 'connection'],
   ['forbidden: not public', 'forbidden-address'],
+  ['proxy: cannot be reached', 'proxy'],
+  ['proxy: no access token: cannot be reached', 'proxy'],
   ['answered 403: no', 'unauthorized'],
   ['answered 410 Gone', 'not-found'],
   ['answered 422', 'rejected'],

@@ -22,6 +22,11 @@ export const causes: Record<Failure['cause'], { title: string; advice: string }>
     title: 'The address isn’t allowed',
     advice: 'Use an https URL whose name points to a public address.',
   },
+  proxy: {
+    title: 'The sender’s proxy fails',
+    advice:
+      'The endpoint isn’t at fault. The sender has to check that its proxy is running and allows this address and port.',
+  },
   redirect: {
     title: 'The endpoint redirects',
     advice:

@@ -26,6 +26,8 @@ const causesByReason: Partial<Record<string, FailureCause>> = {
 /** The cause of a request's stored error, which begins with the status, or with the reason why there is none. */
 export function causeOf(error: string): FailureCause {
   const [, status, reason = ''] = /^(?:answered (\d{3})|([a-z]{1,9}): )/.exec(error) ?? []
+  // also if it was the request for a token that the proxy didn't pass on
+  if (reason === 'proxy') return 'proxy'
   if (error.startsWith(`${reason}: ${noToken}: `)) return 'access-token'
   return status === undefined ? (causesByReason[reason] ?? 'other') : causeOfStatus(Number(status))
 }

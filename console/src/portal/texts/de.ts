@@ -116,6 +116,11 @@ export const texts: Texts = {
       title: 'Die Adresse ist nicht erlaubt',
       advice: 'Verwenden Sie eine https-URL, deren Name auf eine öffentliche Adresse zeigt.',
     },
+    proxy: {
+      title: 'Der Proxy des Absenders funktioniert nicht',
+      advice:
+        'Es liegt nicht am Endpunkt. Der Absender muss prüfen, ob sein Proxy läuft und diese Adresse und diesen Port zulässt.',
+    },
     redirect: {
       title: 'Der Endpunkt leitet weiter',
       advice:

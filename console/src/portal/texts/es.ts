@@ -114,6 +114,11 @@ export const texts: Texts = {
       title: 'La dirección no está permitida',
       advice: 'Usa una URL https cuyo nombre apunte a una dirección pública.',
     },
+    proxy: {
+      title: 'El proxy del remitente falla',
+      advice:
+        'El problema no está en el endpoint. El remitente debe comprobar que su proxy funciona y permite esta dirección y este puerto.',
+    },
     redirect: {
       title: 'El endpoint redirige',
       advice:

@@ -115,6 +115,11 @@ export const texts: Texts = {
       title: 'L’adresse n’est pas autorisée',
       advice: 'Utilisez une URL https dont le nom pointe vers une adresse publique.',
     },
+    proxy: {
+      title: 'Le proxy de l’expéditeur ne fonctionne pas',
+      advice:
+        'Votre serveur n’est pas en cause. L’expéditeur doit vérifier que son proxy est en service et autorise cette adresse et ce port.',
+    },
     redirect: {
       title: 'Le serveur redirige',
       advice:
