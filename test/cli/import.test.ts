@@ -272,6 +272,14 @@ it('turns the credentials of a URL into Basic authentication', async () => {
   })
 })
 
+it('keeps the headers secret that Svix hides', async () => {
+  const headers = { 'x-team': 'billing', AUTHORIZATION: 'Bearer hush' }
+  const entry = { ...svix, id: 'sensitive', headers, sensitive: ['Authorization'] }
+  const { lines } = await runImport(save('sensitive', [entry]))
+  const webhook = await client.webhooks.get(lines[0]!.id!)
+  expect([webhook.headers, webhook.secretHeaderNames]).toEqual([{ 'x-team': 'billing' }, ['authorization']])
+})
+
 it('imports an endpoint with OAuth once its line has the credentials', async () => {
   const auth = { type: 'oauth2', tokenUrl: 'https://a.example/token', clientId: 'a' }
   const entry = { ...svix, id: 'oauth', oauth: true, auth: { ...auth, clientSecret: 'b' } }

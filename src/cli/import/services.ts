@@ -119,7 +119,8 @@ export function readSvix(entry: object): Translation {
   const hidden = sensitive.filter((name) => !given.has(name.toLowerCase()))
   return {
     input: {
-      ...{ url, headers, description, metadata, secret, auth },
+      ...{ url, description, metadata, secret, auth },
+      ...splitHeaders(headers, sensitive),
       types: types?.length ? types : null,
       rateLimit: endpoint.throttleRate ?? endpoint.rateLimit ?? null,
       headerPrefix: 'svix',
@@ -147,6 +148,18 @@ export function readSvix(entry: object): Translation {
       ignored,
     ],
   }
+}
+
+/** What Svix hides stays hidden. Without such headers, the request also suits a server that has no `secretHeaders`. */
+function splitHeaders(
+  all: Record<string, string>,
+  sensitive: readonly string[],
+): Pick<WebhookInput, 'headers' | 'secretHeaders'> {
+  if (sensitive.length === 0) return { headers: all }
+  const names = new Set(sensitive.map((name) => name.toLowerCase()))
+  const pick = (isSecret: boolean): Record<string, string> =>
+    Object.fromEntries(Object.entries(all).filter(([name]) => names.has(name.toLowerCase()) === isSecret))
+  return { headers: pick(false), secretHeaders: pick(true) }
 }
 
 /** Reads a flag, or the configuration itself. */
