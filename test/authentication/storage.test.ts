@@ -51,6 +51,11 @@ it.each([
   })
 })
 
+it.each(['@', ':@'])('takes a URL with only %s as one without credentials', (empty) => {
+  expect(readTarget(`https://${empty}a.example/@me`, {})).toEqual({ url: 'https://a.example/@me' })
+  expect(readTarget(`https://${empty}a.example`, {})).toEqual({ url: guarded.url })
+})
+
 it.each<[string, object]>([
   ['url has an unclear password', { url: 'https://a:§@b.example/§@a.example' }],
   ['url has a colon', { url: 'https://a%3A:§@a.example' }],

@@ -66,7 +66,8 @@ export interface Target {
 
 /** Like {@link storedTargetUrl}, for a URL that may have `user:password@`. */
 export function readTarget(text: string, policy: TargetPolicy, field = 'url'): Target {
-  const { url, userinfo } = splitUserinfo(text.trim())
+  // a template whose user and password are empty leaves `:@`
+  const { url, userinfo } = splitUserinfo(text.trim().replace(/^(https?:\/\/):?@(?![^/?#]*@)/i, '$1'))
   if (/^https?:\/\/[^/?#@]*@/i.test(url))
     throw invalidInput(field, 'has an unclear password: write every other @ as %40')
   return {
