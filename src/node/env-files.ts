@@ -105,7 +105,7 @@ function readEnvFile(folder: string, name: string, warn: (line: string) => void)
   for (const cause of new Set([text.includes('\0') && mixed, ...Object.values(unreadable)]))
     if (cause) warn(cause)
   // Without quotes, # starts a comment. Half a password must not pass for a host, so let the address be refused.
-  for (const setting of addressSettings) {
+  for (const setting of [...addressSettings, 'MILLRACE_EGRESS_PROXY']) {
     const value = values[setting]
     if (value && /^\S*@/.test(text.split(`${value}#`)[1] ?? '')) values[setting] = `${value}#@`
   }

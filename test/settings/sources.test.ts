@@ -78,6 +78,8 @@ describe('.env files', () => {
   it('do not cut a password at #', () => {
     const io = inFolder({ '.env': 'DATABASE_URL=postgres://app:4711#x@a.test/shop' })
     expect(() => settingsIn(io)).toThrow('# is %23')
+    const withProxy = inFolder({ '.env': 'MILLRACE_EGRESS_PROXY=http://app:4711#x@a.test:3128' })
+    expect(() => settingsIn(withProxy)).toThrow('Percent-encode')
   })
 
   it('are reported if a setting in them is unreadable', () => {
