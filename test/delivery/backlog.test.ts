@@ -2,9 +2,12 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import type { WebhookInput } from '../../src/api/webhook.ts'
 import { createSystemPorts } from '../../src/ports/system-ports.ts'
 import { publishEvents } from '../../src/streams/publish-events.ts'
+import { createAllowance } from '../../src/webhooks/engine/allowance.ts'
+import { Engine } from '../../src/webhooks/engine/engine.ts'
 import { loadUnits } from '../../src/webhooks/engine/load-deliveries.ts'
-import type { EngineSettings } from '../../src/webhooks/engine/settings.ts'
+import { defaultEngineSettings, type EngineSettings } from '../../src/webhooks/engine/settings.ts'
 import { createGate } from '../support/receiver.ts'
+import { stoppedClock } from '../support/stopped-clock.ts'
 import { countStatements, kindOf } from './support/counting-db.ts'
 import { drain } from './support/drain.ts'
 import { startMember, type Member } from './support/fleet.ts'
@@ -39,9 +42,19 @@ async function backlog(
   return { id, offsets }
 }
 
-function start(endpoint: ScriptedEndpoint, settings: Partial<EngineSettings> = {}): Member {
+function start(
+  endpoint: ScriptedEndpoint,
+  settings: Partial<EngineSettings> = {},
+  clock = ports.clock,
+): Member {
   const delivery = endpoint.deliveryFor('one')
-  const member = startMember({ name: 'one', db: world.db, delivery, settings: { flushMs: 10, ...settings } })
+  const member = startMember({
+    name: 'one',
+    db: world.db,
+    delivery,
+    clock,
+    settings: { flushMs: 10, ...settings },
+  })
   onTestFinished(() => member.stop(0))
   return member
 }
@@ -105,9 +118,57 @@ describe('a backlog of stored deliveries', () => {
     const endpoint = createScriptedEndpoint(ports.clock, (_, offset) =>
       offset === offsets[1] ? ['hangs'] : [],
     )
-    start(endpoint)
+    // after a second without an answer, the whole endpoint would count as hanging
+    start(endpoint, {}, stoppedClock(ports.clock))
     await untilLeft(99)
     expect(delivered(endpoint, 'other')).toEqual(offsets.slice(100))
+  })
+
+  it('takes no memory if it arrives after its webhook was released', async () => {
+    const { id, offsets } = await backlog(keysOf(20, 1))
+    const endpoint = createScriptedEndpoint(ports.clock, () => [])
+    const { counting, engine, wake } = start(endpoint, { maxBytes: 10 })
+    const [asked, answer] = [createGate(), createGate()]
+    counting.after((text) => {
+      if (kindOf(text) !== 'load' || endpoint.history.length === 0) return
+      asked.open()
+      return answer.opened
+    })
+    await asked.opened
+    await world.sql(`update millrace.webhooks set state = 'paused'`)
+    engine.recheck(id)
+    await world.until('select', () => engine.active + counting.underWay() === 0)
+    answer.open()
+    await world.sql(`update millrace.webhooks set state = 'active'`)
+    wake('all')
+    await untilLeft(0)
+    expect(delivered(endpoint)).toEqual(offsets)
+  })
+
+  it('and new events are not read with the requests that a drain keeps for its outcomes', async () => {
+    await backlog(keysOf(2, 1))
+    // four reads run at once, so the others and the load wait for their turn
+    for (const stream of 'abcde') {
+      await world.webhook({ stream })
+      await world.publish([null], stream)
+    }
+    const { history, deliveryFor } = createScriptedEndpoint(ports.clock, () => [])
+    const counting = countStatements(world.db)
+    const allowance = createAllowance(100, 20)
+    const engine = new Engine({
+      ...{ db: counting.db, ports: { ...ports, clock: stoppedClock(ports.clock) }, allowance },
+      ...{ delivery: deliveryFor('drain'), settings: defaultEngineSettings, environment: null },
+    })
+    onTestFinished(() => engine.close())
+    const reads = createGate()
+    counting.before((text) => (kindOf(text) === 'read' ? reads.opened : undefined))
+    await engine.claim({ streams: 'all' })
+    await world.until('select', () => history.length === 1 && engine.sending === 0)
+    const before = counting.statements.length
+    allowance.spend(allowance.spare)
+    reads.open()
+    await world.until('select', () => engine.active + counting.underWay() === 0)
+    expect(counting.statements.slice(before).map(kindOf)).toEqual(['flush'])
   })
 
   it('goes on after more trimmed events than one load returns (W1)', async () => {

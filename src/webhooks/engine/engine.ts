@@ -104,7 +104,7 @@ export class Engine {
     this.#errorPauses = createErrorPauses(ports)
     this.#tellUnreadable = createUnreadableLog(log)
     this.#patience = createPatience(clock, 'a statement of the delivery engine')
-    this.#feed = new Feed(db, clock, (statement) => this.#askAgain(statement), options.drain)
+    this.#feed = new Feed(db, clock, (statement) => this.#read(statement), options.drain)
     this.#memory = options.bounds?.memory ?? new Memory(settings.maxBytes)
     this.#places = options.bounds?.places ?? new Places({ clock, total: maxSends, perHost: maxSendsPerHost })
     this.#flusher = new Flusher({
@@ -283,9 +283,14 @@ export class Engine {
     return this.#patience(this.#ask(statement))
   }
 
-  /** Returns null if there is no memory for it right now. */
+  /** A read may have waited for its turn. Once the engine stops, a drain needs its last requests for the outcomes. */
+  #read<T>(statement: () => Promise<T>): Promise<T> {
+    return this.#stopping ? Promise.reject(new Error('the engine has stopped')) : this.#askAgain(statement)
+  }
+
+  /** Returns null if there is no memory for it right now, or if the engine stops. */
   async #load(statement: () => Promise<LoadedDelivery[]>): Promise<LoadedDelivery[] | null> {
-    return this.#memory.isFull ? null : this.#askAgain(statement)
+    return this.#memory.isFull || this.#stopping ? null : this.#askAgain(statement)
   }
 
   /** How many more tenants' webhooks can be worked on. */

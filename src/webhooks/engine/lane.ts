@@ -69,7 +69,10 @@ export class Lane implements Writer {
     const progress = (this.#progress = new Progress(webhook.offset))
     const order = (this.#order = new Order(webhook.units))
     const outbox = (this.#outbox = new Outbox(webhook, token, clock))
-    const onHeld = (item: Item): void => this.intake.keep(item)
+    const onHeld = (item: Item): void => {
+      // a load may be answered after the lane has given its memory back
+      if (this.#phase !== 'ended') this.intake.keep(item)
+    }
     // one object for both, because there are thousands of lanes
     const parts = { webhook, services, leasedAt, progress, order, outbox, alarm, onLoaded: look, onHeld }
     this.intake = new Intake(parts)
