@@ -3,6 +3,7 @@ import type { Run, RunAddress } from '../api/run.ts'
 import type { CreatedToken } from '../api/token.ts'
 import { tellOfWork } from '../db/after-commit.ts'
 import type { Db, TxOption } from '../db/port.ts'
+import { assertNoIdempotencyKey } from '../errors/no-idempotency-key.ts'
 import { cancelRun, retryRun, signalRun } from '../steps/control-runs.ts'
 import { getRun } from '../steps/get-run.ts'
 import { savedText } from '../steps/limits.ts'
@@ -55,6 +56,7 @@ export function createRuns<Result>(runtime: Runtime, job: string): Runs<Result> 
     signal: (run, name, value, options) =>
       change(options, async (db) => {
         assertNoTx(value, 'value', 'signal(run, name, ')
+        assertNoIdempotencyKey(options)
         return (await signalRun(db, job, run, name, savedText(value, 'value'), options)) === 'accepted'
       }),
     token: (run, options) => runToken(runtime, job, run, options),

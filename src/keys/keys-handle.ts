@@ -1,6 +1,7 @@
 import type { CreatedKey, NewKey } from '../api/key.ts'
 import type { Db, TxOption } from '../db/port.ts'
 import { assertTenantSpelling } from '../errors/misspelled-tenant.ts'
+import { assertNoIdempotencyKey } from '../errors/no-idempotency-key.ts'
 import { createKey } from './create-key.ts'
 import { listKeys, type KeyPage, type KeyRange } from './list-keys.ts'
 import { revokeKey } from './revoke-key.ts'
@@ -20,6 +21,7 @@ export function createKeys(db: Db): Keys {
   return {
     async create(input, options) {
       assertTenantSpelling(input, options)
+      assertNoIdempotencyKey(options)
       return createKey(db, input, options)
     },
     async list({ limit = 100, ...range } = {}) {

@@ -1,4 +1,5 @@
 import type { Db, TxOption } from '../db/port.ts'
+import { assertNoIdempotencyKey } from '../errors/no-idempotency-key.ts'
 import { assertSharedName } from '../schema/names.ts'
 import { encodeMessages, type MessageOf } from './queue-handle.ts'
 import type { SendOptions } from './send-arguments.ts'
@@ -26,7 +27,10 @@ export function createTopicHandle<Data>(topic: string, db: Db): TopicHandle<Data
   assertSharedName('topic', topic)
   return {
     name: topic,
-    publish: async (messages, options) => publishToTopic(db, topic, encodeMessages(messages), options),
+    async publish(messages, options) {
+      assertNoIdempotencyKey(options)
+      return publishToTopic(db, topic, encodeMessages(messages), options)
+    },
     bind: (queue, options) => bindQueue(db, { topic, queue }, options),
     unbind: (queue, options) => unbindQueue(db, { topic, queue }, options),
     queues: async (options) => (await listBindings(db, { topic }, options)).map(({ queue }) => queue),

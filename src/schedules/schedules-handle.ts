@@ -1,5 +1,6 @@
 import type { Db, TxOption } from '../db/port.ts'
 import { assertFields } from '../errors/assert-fields.ts'
+import { assertNoIdempotencyKey } from '../errors/no-idempotency-key.ts'
 import { jsonTextOf } from '../json/json-text-of.ts'
 import { deleteSchedule, pauseSchedule, resumeSchedule } from './change-schedule.ts'
 import { putSchedule } from './put-schedule.ts'
@@ -64,6 +65,9 @@ export function createSchedules(db: Db): Schedules {
     delete: (name, options) => deleteSchedule(db, name, options),
     pause: (name, options) => pauseSchedule(db, name, options),
     resume: (name, options) => resumeSchedule(db, name, options),
-    runNow: (name, options) => runNow(db, name, options),
+    async runNow(name, options) {
+      assertNoIdempotencyKey(options)
+      return runNow(db, name, options)
+    },
   }
 }

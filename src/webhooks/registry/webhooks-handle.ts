@@ -6,6 +6,7 @@ import { assertJoined } from '../../db/open-transaction.ts'
 import type { Db, TxOption } from '../../db/port.ts'
 import { isMillraceError, MillraceError } from '../../errors/millrace-error.ts'
 import { assertTenantSpelling } from '../../errors/misspelled-tenant.ts'
+import { assertNoIdempotencyKey } from '../../errors/no-idempotency-key.ts'
 import type { Ports } from '../../ports/ports.ts'
 import { assertTenant } from '../../schema/labels.ts'
 import { createDelivery } from '../engine/attempt.ts'
@@ -113,6 +114,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     async create(input, given) {
       assertJoined(db.drizzle, given)
       assertTenantSpelling(input, given)
+      assertNoIdempotencyKey(given)
       return createWebhook(db, input, { sealer: await sealerOf(), policy }, given).catch(explainTarget)
     },
     async list(range) {
@@ -131,6 +133,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     challenge: async (id, given) => challengeWebhook(db, id, await probeParts(given)),
     async rotateSecret(id, { tx, ...rotation } = {}) {
       assertJoined(db.drizzle, { tx })
+      assertNoIdempotencyKey(rotation)
       return rotateSecret(db, id, rotation, { sealer: await sealerOf(), ...waiting({ tx }) })
     },
     seek: (id, target, given) => seekWebhook(db, id, target, given),
