@@ -29,7 +29,7 @@ export const defaultEngineSettings: EngineSettings = {
   leaseMs: 30_000,
   // enough to send 1,000 events a second to a receiver on the same continent (about 30 ms per request)
   maxConcurrency: 32,
-  // the most that a crash may send again; more than any concurrency needs
+  // the most new events that a crash may send again, and the largest load of retries; more than any concurrency needs
   maxWindow: 1024,
   maxWindowBytes: 8 * 1024 * 1024,
   // each event exists three or four times in memory while it is sent, and Node has more memory than that
