@@ -1,7 +1,6 @@
 // The entry point of `millrace/edge` on Node. There, `fetch` could reach private addresses behind public names, so
 // the address of each connection has to be checked.
-import { warnOfIgnoredProxy } from '../webhooks/sending/ignored-proxy.ts'
-import { openNodeSender } from '../webhooks/sending/node-http2.ts'
+import { openWarningSender } from '../webhooks/sending/node-warning-sender.ts'
 import type { GivenPorts } from '../ports/given-ports.ts'
 import { createEdgeApp, type EdgeApp } from './choose-driver.ts'
 import type { EdgeOptions } from './create-edge.ts'
@@ -12,9 +11,6 @@ export type { EdgeApp }
 
 /** Millrace for serverless platforms that run Node, such as AWS Lambda and Vercel. */
 export function createEdge(ports: GivenPorts, options: EdgeOptions = {}): EdgeApp {
-  const openSender: EdgeOptions['openSender'] = (given) => {
-    warnOfIgnoredProxy(process.env, given.policy, ports.log)
-    return openNodeSender(given)
-  }
+  const openSender: EdgeOptions['openSender'] = (given) => openWarningSender(given, ports)
   return createEdgeApp(ports, { ...options, openSender: options.openSender ?? openSender }, openProcessPool)
 }

@@ -17,8 +17,7 @@ import { defaultEngineSettings, type EngineSettings } from '../webhooks/engine/s
 import { Memory, Places } from '../webhooks/engine/limits.ts'
 import { claimInLoop } from '../webhooks/engine/loop.ts'
 import type { Sender } from '../webhooks/sending/sender.ts'
-import { warnOfIgnoredProxy } from '../webhooks/sending/ignored-proxy.ts'
-import { openNodeSender } from '../webhooks/sending/node-http2.ts'
+import { openWarningSender } from '../webhooks/sending/node-warning-sender.ts'
 import { createNodeSigner } from '../webhooks/signing/node-sign.ts'
 import type { Sealer } from '../webhooks/sealing/seal.ts'
 import { notifierOf } from './start-notifier.ts'
@@ -61,12 +60,14 @@ export function createSharedDelivery(
   { settings, ports: { clock, log }, engine }: Pick<DeliverySetup, 'settings' | 'ports' | 'engine'>,
   databases: () => Iterable<MeasuredDatabase>,
 ): SharedDelivery {
-  warnOfIgnoredProxy(process.env, settings, log)
   const bounds = { ...defaultEngineSettings, maxBytes: memoryBytes() / 8, ...engine }
   // for webhooks and the targets of queues together
   const places = new Places({ clock, total: bounds.maxSends, perHost: bounds.maxSendsPerHost })
   return {
-    sender: openNodeSender({ policy: targetPolicyOf(settings), waitingHosts: () => places.waitingHosts }),
+    sender: openWarningSender(
+      { policy: targetPolicyOf(settings), waitingHosts: () => places.waitingHosts },
+      { clock, log },
+    ),
     bounds: { places, memory: new Memory(bounds.maxBytes) },
     metrics: createMetrics({ databases, clock, sending: () => places.taken }),
   }

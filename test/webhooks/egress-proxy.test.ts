@@ -4,12 +4,14 @@ import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { egressProxy } from '../../src/cli/doctor/proxy-findings.ts'
 import { createEdge as createFetchEdge } from '../../src/edge/create-edge.ts'
 import { createEdge } from '../../src/edge/node-edge.ts'
+import { readOverview } from '../../src/http/handlers/read-overview.ts'
 import { createSharedDelivery } from '../../src/node/start-delivery.ts'
 import { createSystemPorts, silentLog } from '../../src/ports/system-ports.ts'
 import { readSettings } from '../../src/settings/settings.ts'
 import { createNodeSender } from '../../src/webhooks/sending/node-sender.ts'
 import type { TargetPolicy } from '../../src/webhooks/sending/target-url.ts'
 import { createWorld } from '../delivery/support/world.ts'
+import { createDrivenClock } from '../support/clock.ts'
 import { freePort } from '../support/free-port.ts'
 import { startReceiver } from '../support/receiver.ts'
 import { startTunnelProxy } from './support/tunnel-proxy.ts'
@@ -98,6 +100,31 @@ describe('an egress proxy', () => {
     expect(receiver.requests).toEqual([])
   })
 
+  it('is named in the log once a minute while it fails, and not if the endpoint does', async () => {
+    const [proxy, clock] = [await startTunnelProxy(), createDrivenClock()]
+    const warn = vi.fn<typeof silentLog.warn>()
+    const ports = { ...createSystemPorts({ ...silentLog, warn }), clock }
+    const settings = readSettings({
+      MILLRACE_EGRESS_PROXY: proxyAt(proxy.port),
+      MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+    })
+    const { sender } = createSharedDelivery({ settings, ports }, () => [])
+    onTestFinished(() => sender.close())
+    const origin = `http://127.0.0.1:${proxy.port}`
+    const counts = []
+    for (const status of [503, 407, 407, 407]) {
+      proxy.next.push(status)
+      await sender.send({ url: origin, headers: {}, body: '{}', timeoutMs: 60_000 })
+      counts.push(warn.mock.calls.length)
+      await clock.advance(30_000)
+    }
+    expect(counts).toEqual([0, 1, 1, 2])
+    expect(warn).toHaveBeenLastCalledWith(
+      { proxy: origin },
+      expect.stringContaining('refused the connection (407)'),
+    )
+  })
+
   it('is used by drains on Node, while drains that only have fetch refuse to run', async () => {
     const [proxy, world] = [await startTunnelProxy(), await createWorld()]
     onTestFinished(world.close)
@@ -106,7 +133,7 @@ describe('an egress proxy', () => {
     const direct = { DATABASE_URL: world.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
     const env = { ...direct, MILLRACE_EGRESS_PROXY: proxyAt(proxy.port) }
     const options = { openDb: () => world.db }
-    await world.webhook()
+    await world.webhook({ maxAttempts: 1 })
     await world.publish(['k'])
     await expect(createFetchEdge(ports, options).drainAll(env, 60_000)).rejects.toMatchObject({
       code: 'INVALID_SETTING',
@@ -117,6 +144,11 @@ describe('an egress proxy', () => {
     expect(warnings.join()).not.toContain('HTTPS_PROXY')
     await createEdge(ports, options).drainAll(direct, 60_000)
     expect(warnings.join()).toContain('HTTPS_PROXY is set')
+    await world.publish(['k'])
+    proxy.next.push(403)
+    await createEdge(ports, options).drainAll(env, 60_000)
+    expect(warnings.join()).toContain('egress proxy refused')
+    expect((await readOverview(world.db)).failing).toMatchObject([{ cause: 'proxy' }])
   })
 })
 

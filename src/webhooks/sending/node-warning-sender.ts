@@ -1,0 +1,33 @@
+import type { Clock, Log } from '../../ports/ports.ts'
+import { warnOfIgnoredProxy } from './ignored-proxy.ts'
+import { openNodeSender } from './node-http2.ts'
+import type { NodeSenderOptions } from './node-sender.ts'
+import type { Sender } from './sender.ts'
+
+const quietMs = 60_000
+/** Each drain has a new sender, but the same log. */
+const warnedAt = new WeakMap<Log, number>()
+
+/** Opens Node's sender, and logs what only the operator can fix: a proxy that is ignored, or one that fails. */
+export function openWarningSender(
+  options: NodeSenderOptions,
+  { clock, log }: { clock: Pick<Clock, 'now'>; log: Log },
+): Sender {
+  warnOfIgnoredProxy(process.env, options.policy, log)
+  const sender = openNodeSender(options)
+  const { egressProxy } = options.policy
+  if (!egressProxy) return sender
+  const proxy = new URL(egressProxy).origin
+  return {
+    close: () => sender.close(),
+    async send(request) {
+      const result = await sender.send(request)
+      if (result.kind !== 'error' || result.reason !== 'proxy') return result
+      if (clock.now() - (warnedAt.get(log) ?? -Infinity) >= quietMs) {
+        warnedAt.set(log, clock.now())
+        log.warn({ proxy }, `Requests through MILLRACE_EGRESS_PROXY fail, because ${result.message}`)
+      }
+      return result
+    },
+  }
+}
