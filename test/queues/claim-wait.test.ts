@@ -65,10 +65,11 @@ describe('a claim that waits', () => {
   })
 
   it('takes at once what is there, and what falls due while it waits', async () => {
+    // before the store listens: a wake that arrives late would add a timer (N5)
+    const sender = createMillrace({ db: open.db }).queue<string>('due')
+    await sender.sendMany([{ data: 'now' }, { data: 'later', delayMs: 20_000 }])
     const { store, clock } = await setUp()
     const queue = store.queue<string>('due')
-    await queue.send({ data: 'now' })
-    await queue.send({ data: 'later', delayMs: 20_000 })
     const idle = clock.pending()
     const first = await queue.claim({ limit: 5, waitMs: 30_000 })
     expect(first.messages).toMatchObject([{ data: 'now' }])
