@@ -1,4 +1,4 @@
-import { object, oneOf, orNull, text, time, type Fields } from './json-schema.ts'
+import { boolean, object, oneOf, orNull, text, time, type Fields } from './json-schema.ts'
 
 const causes = [
   'dns',
@@ -29,6 +29,8 @@ export interface CurrentFailure {
   answer: string | null
   /** When the next retry is due, ISO 8601; null: none is planned. */
   nextAttemptAt: string | null
+  /** True if an active webhook was changed, resumed or moved after this error, so that a retry may work. */
+  changedSince?: boolean
 }
 
 export const failureFields = {
@@ -36,6 +38,8 @@ export const failureFields = {
   error: text,
   answer: orNull(text),
   nextAttemptAt: orNull(time),
-} satisfies Fields<CurrentFailure>
+} satisfies Fields<Omit<CurrentFailure, 'changedSince'>>
 
-export const failureAnswer = object({ failure: orNull(object(failureFields)) })
+export const failureAnswer = object({
+  failure: orNull(object({ ...failureFields, 'changedSince?': boolean })),
+})

@@ -330,3 +330,9 @@ function shown(fields: Record<string, Schema>): Record<string, Schema> {
     Object.entries(fields).map(([name, schema]) => [name, schema.default === null ? orNull(schema) : schema]),
   )
 }
+
+/** How far to count when one webhook is read. */
+export interface CountOption {
+  /** Where `lag`, `retrying`, `blocked` and `dead` stop: up to 1,000,000. Default: 10,000. Counting more takes longer. */
+  countTo?: number | undefined
+}

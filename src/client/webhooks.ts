@@ -1,3 +1,4 @@
+import type { CountOption } from '../api/webhook.ts'
 import { assertTenantSpelling } from '../errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { createWebhookActions, type WebhookActions } from './webhook-actions.ts'
@@ -24,7 +25,7 @@ export interface WebhooksClient extends WebhookActions {
   /** Lists them by id, one page at a time. */
   list(options?: WebhookListOptions): Promise<WebhookPage>
   /** @throws NOT_FOUND */
-  get(id: string, options?: CallOptions): Promise<Webhook>
+  get(id: string, options?: CallOptions & CountOption): Promise<Webhook>
   /**
    * Changes the given settings. Null restores the default.
    *
@@ -59,8 +60,8 @@ export function createWebhooks(send: Send): WebhooksClient {
         }),
       )
     },
-    async get(id, { signal } = {}) {
-      return jsonOf(await send({ path: item(id), signal }))
+    async get(id, { countTo, signal } = {}) {
+      return jsonOf(await send({ path: item(id), query: { countTo }, signal }))
     },
     async update(id, change, { signal } = {}) {
       return jsonOf(await send({ method: 'PATCH', path: item(id), body: bodyOf(change), signal }))

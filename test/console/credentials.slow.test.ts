@@ -27,7 +27,8 @@ describe.skipIf(!hasBrowser)('credentials of endpoints, in a browser', { timeout
 
   async function saveAndTest(page: Page, id: string): Promise<void> {
     await button(page, 'Save').click()
-    await page.getByLabel('Client secret').waitFor({ state: 'detached' })
+    await expect.poll(() => page.getByLabel('Client secret').inputValue()).toBe('')
+    expect(await page.getByLabel('Client ID').inputValue()).toBe('shop')
     await page.getByText('Stored: x-key.').waitFor()
     expect(await site.client.webhooks.test(id)).toMatchObject({ delivered: true })
   }
@@ -43,19 +44,30 @@ describe.skipIf(!hasBrowser)('credentials of endpoints, in a browser', { timeout
     await fillClient(page, 'wrong')
     await button(page, 'Add endpoint').click()
     await page.getByText('Your endpoint is ready').waitFor()
+    const { id } = (await client.webhooks.list({ tenant })).webhooks[0]!
+    await client.webhooks.update(id, { scheduleMs: [0, 3_600_000] })
     await client.stream(stream).publish({ type: 'made', tenant, data: 1 })
     await world.until('select from millrace.attempts', (rows) => rows.length > 0)
     await page.getByRole('link', { name: 'Go to the endpoint' }).click()
     await page.getByText('The OAuth server gives no access token').waitFor()
+    await page
+      .getByRole('alert')
+      .getByText(/^no access token: the token URL answered 401/)
+      .waitFor()
     await page.getByRole('link', { name: 'Settings' }).click()
     await page.getByLabel('Endpoint URL').fill(world.receiver.url.replace('http:', 'https:'))
     await button(page, 'Save').click()
     await page.getByText('The URL points to another server.').waitFor()
     await page.setViewportSize({ width: 360, height: 900 })
     await page.getByLabel('Endpoint URL').fill(`${world.receiver.url}/in`)
-    await page.getByText('OAuth 2', { exact: true }).click()
+    await page.getByLabel('Client ID').fill('a slip')
+    await page.getByText('Unchanged (OAuth 2)').click()
     await page.getByLabel('Client secret').fill('right')
-    await saveAndTest(page, (await client.webhooks.list({ tenant })).webhooks[0]!.id)
+    await saveAndTest(page, id)
+    await page.getByText('Settings changed after this error.').waitFor()
+    await button(page, 'Retry failed events now').click()
+    await button(page, 'Send test event').waitFor()
+    await expect.poll(() => client.webhooks.get(id)).toMatchObject({ retrying: 0, dead: 0 })
   })
 
   it('lets an operator set and remove them', async () => {

@@ -46,14 +46,12 @@ async function selfSigned(): Promise<Broken> {
   await once(server.listen(0, '127.0.0.1'), 'listening')
   // Node only reads NODE_EXTRA_CA_CERTS when it starts
   const { connect } = tls
-  const trusting = vi
-    .spyOn(tls, 'connect')
-    .mockImplementation((options: unknown) =>
-      connect({
-        ...(options as object),
-        secureContext: tls.createSecureContext({ ca: readFileSync(authority.path) }),
-      }),
-    )
+  const trusting = vi.spyOn(tls, 'connect').mockImplementation((options: unknown) =>
+    connect({
+      ...(options as object),
+      secureContext: tls.createSecureContext({ ca: readFileSync(authority.path) }),
+    }),
+  )
   onTestFinished(() => {
     trusting.mockRestore()
     server.close().closeAllConnections()
@@ -138,6 +136,7 @@ describe.skipIf(!hasBrowser || !hasOpenssl)('a broken endpoint, in a browser', {
         const notice = page.getByRole('alert')
         expect(await notice.innerText()).toMatch(shown)
         expect(await notice.innerText()).toMatch(/Next attempt:? in \d/)
+        expect(await notice.innerText()).toContain('Settings changed after this error.')
         await expectInSight(notice)
         await button(notice, 'Retry failed events now').click()
         expectClean(page)

@@ -69,7 +69,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     const failing = `select from millrace.webhooks where id = '${id}' and failing_since is not null`
     await until(failing, (rows) => rows.length > 0)
     const page = await open({ tenant })
-    await page.getByText('Some events fail').waitFor()
+    await page.getByText('Recent attempts failed').waitFor()
     await sql(
       `update millrace.webhooks set failing_since = failing_since - interval '2 hours',
         disable_after = disable_after - interval '2 hours' where id = $1`,

@@ -58,5 +58,18 @@ describe.skipIf(!hasBrowser)('a large redrive, in a browser', { timeout }, () =>
     await button(dialog, 'Send again').click()
     await dialog.waitFor({ state: 'detached' })
     expect(await site.client.webhooks.get(id)).toMatchObject({ retrying: 1_000, dead: 5_000 })
+
+    const unsent = (count: string) => page.getByRole('progressbar', { name: `still to be sent: ${count}` })
+    await unsent('1,000').waitFor()
+    await addDeadLetters(db, id, 6_000)
+    await site.client.webhooks.redrive(id)
+    await page.reload()
+    await unsent('12,000').waitFor()
+    await sql(
+      `delete from millrace.deliveries where webhook_id = $1 and "offset" < (
+        select "offset" from millrace.deliveries where webhook_id = $1 order by 1 offset 3000 limit 1)`,
+      [id],
+    )
+    expect(await unsent('9,000').evaluate((shown: HTMLProgressElement) => shown.position)).toBe(0.25)
   })
 })

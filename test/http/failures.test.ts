@@ -2,6 +2,8 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { Client } from '../../src/client/client.ts'
 import { causeOf } from '../../src/webhooks/sending/failure-text.ts'
 import { createWorld, type World } from '../delivery/support/world.ts'
+import { addDeadLetters } from '../support/dead-letters.ts'
+import { createGate } from '../support/receiver.ts'
 import { checkedClient } from './support/checked-client.ts'
 
 let world: World
@@ -30,9 +32,45 @@ it('W3: a failing webhook says why and whose it is, and one call delivers its ev
       nextAttemptAt: expect.any(String),
     })
   expect((await client.overview()).failing).toMatchObject([{ id, tenant: 'acme', cause: 'redirect' }])
+  await client.webhooks.update(id, { timeoutMs: 20_000 })
+  expect(await client.webhooks.failure(id)).toMatchObject({ cause: 'redirect', changedSince: true })
   expect(await client.webhooks.retryAll(id)).toBe(1)
   expect((await world.receiver.waitFor(4)).map(({ body }) => String(body))).toEqual(['0', '0', '1', '2'])
   await expect.poll(() => client.webhooks.failure(id)).toBeNull()
+})
+
+it('a failure ends with the first success of a redrive, while other events are still to be sent', async () => {
+  const { id } = await world.webhook({ tenant: 'mended', maxAttempts: 1 })
+  world.receiver.answerNext({ status: 503 }, { status: 503 })
+  await world.publishFor(['mended', 'mended'], 'k')
+  await expect.poll(() => client.webhooks.get(id)).toMatchObject({ dead: 2 })
+  expect(await client.webhooks.failure(id)).toMatchObject({ cause: 'server-error' })
+  const gate = createGate()
+  world.receiver.answerNext({}, { until: gate.opened })
+  await client.webhooks.redrive(id)
+  await expect.poll(() => client.webhooks.get(id)).toMatchObject({ retrying: 1 })
+  const failure = await client.webhooks.failure(id)
+  gate.open()
+  expect(failure).toBeNull()
+  await expect.poll(() => client.webhooks.get(id)).toMatchObject({ retrying: 0 })
+})
+
+it('a failure stays while its event waits for a later retry, although others succeed', async () => {
+  const { id } = await world.webhook({ tenant: 'partly', scheduleMs: [0, hourMs] })
+  world.receiver.answerNext({ status: 422 })
+  await world.publishFor(['partly'], 'bad')
+  await expect.poll(() => client.webhooks.get(id)).toMatchObject({ retrying: 1 })
+  await world.publishFor(['partly'], 'good')
+  await expect.poll(() => client.webhooks.get(id)).toMatchObject({ failingSince: null })
+  expect(await client.webhooks.failure(id)).toMatchObject({ cause: 'rejected' })
+})
+
+it('counts the deliveries of a webhook as far as it is asked to', async () => {
+  const { id } = await world.webhook({ tenant: 'counted' })
+  await addDeadLetters(world.db, id, 3)
+  expect(await client.webhooks.get(id, { countTo: 2 })).toMatchObject({ dead: 2, deliveriesCapped: true })
+  for (const countTo of [0, 1_000_001])
+    await expect(client.webhooks.get(id, { countTo })).rejects.toMatchObject({ code: 'INVALID_INPUT' })
 })
 
 it('a queue needs attention while a message waits for a retry, and for a day after a dead letter', async () => {
@@ -62,6 +100,8 @@ it.each([
   ['proxy: no access token: cannot be reached', 'proxy'],
   ['answered 403: no', 'unauthorized'],
   ['answered 410 Gone', 'not-found'],
+  ['no access token: refused', 'access-token'],
+  ['protocol: no access token: refused', 'access-token'],
   ['answered 422', 'rejected'],
   ['answered 429', 'rate-limit'],
   ['answered 503', 'server-error'],

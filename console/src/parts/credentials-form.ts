@@ -27,7 +27,7 @@ export const credentialWords = {
   removeHeaders: 'Remove the stored headers',
 }
 
-interface AuthInput {
+export interface AuthInput {
   name: 'username' | 'password' | 'tokenUrl' | 'clientId' | 'clientSecret' | 'scope' | 'audience'
   type?: 'url' | 'password'
   required?: boolean

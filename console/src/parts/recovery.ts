@@ -3,6 +3,9 @@ import type { Client } from 'millrace/client'
 import type { Failure, Webhook } from '../api.ts'
 import type { Redrive } from './redrive.tsx'
 
+/** What to do about a failure that is older than the webhook's settings. */
+export const changedHint = 'Settings changed after this error. Retry to test them.'
+
 /** Why a webhook fails; null: it doesn't, or somebody has stopped it on purpose. */
 export function useFailure(client: Client, webhook: Webhook): Failure | null {
   const { id, state, suspended, failingSince, retrying } = webhook

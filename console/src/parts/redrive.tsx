@@ -10,15 +10,17 @@ export interface Redrive {
   progress: ReactNode
 }
 
-/** What the progress bar says. */
-interface Wording {
+/** What the progress bars say. */
+export interface Wording {
   language: string
   queued: (done: string, total: string) => string
+  unsent: (count: string) => string
 }
 
 export const english: Wording = {
   language: 'en',
   queued: (done, total) => `${done} of ${total} queued. Keep this page open.`,
+  unsent: (count) => `Events still to be sent: ${count}`,
 }
 
 export function useRedrive(

@@ -1,9 +1,7 @@
 import { QueryClientProvider, useQuery } from '@tanstack/react-query'
-import { useEffect, useMemo, useState } from 'react'
+import { lazy, Suspense, useEffect, useMemo, useState } from 'react'
 import { AccessContext, isExpired, openClient, queries, type Access, type Settings } from './api.ts'
-import { AddEndpoint } from './pages/add-endpoint.tsx'
 import { EndpointPage } from './pages/endpoint.tsx'
-import { EndpointSettings } from './pages/endpoint-settings.tsx'
 import { EndpointsPage } from './pages/endpoints.tsx'
 import { EventTypesPage } from './pages/event-types.tsx'
 import { Empty, Loading } from './parts/states.tsx'
@@ -12,6 +10,12 @@ import { useRoute } from './route.ts'
 import { en, type Texts } from './texts/en.ts'
 import { loadTexts, TextsContext, useTexts } from './texts/texts.ts'
 import { applyTheme } from './theme.ts'
+
+// most visits need no form
+const AddEndpoint = lazy(async () => ({ default: (await import('./pages/add-endpoint.tsx')).AddEndpoint }))
+const EndpointSettings = lazy(async () => ({
+  default: (await import('./pages/endpoint-settings.tsx')).EndpointSettings,
+}))
 
 /** A customer's own webhooks, opened by the token of a link. */
 export function Portal({ token }: { token: string | undefined }) {
@@ -92,7 +96,9 @@ function Frame({ settings }: { settings: Settings }) {
           </a>
         </nav>
       </div>
-      <View key={[place, ...rest].join('/')} place={place} rest={rest} />
+      <Suspense key={[place, ...rest].join('/')} fallback={<Loading />}>
+        <View place={place} rest={rest} />
+      </Suspense>
     </>
   )
 }

@@ -1,4 +1,4 @@
-import { boolean, named, text } from '../json-schema.ts'
+import { boolean, integer, named, text } from '../json-schema.ts'
 import { none, ok, page, pageOf, type Routes } from './route.ts'
 
 export const webhookRoutes = {
@@ -27,6 +27,7 @@ export const webhookRoutes = {
     callers: ['keys', 'tenant keys', 'portal tokens'],
     database: 'tenant',
     wakes: 'nothing',
+    query: { countTo: integer },
     answers: ok(named('Webhook')),
   },
   'PATCH /v1/webhooks/:id': {

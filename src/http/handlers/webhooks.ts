@@ -68,8 +68,9 @@ function list(options: AppOptions): Handler<'GET /v1/webhooks'> {
 }
 
 function read(options: AppOptions): Handler<'GET /v1/webhooks/:id'> {
-  return async (c) => {
-    return c.json(shownWebhook(viewOf(c), await getWebhook(options.db, c.req.param('id'))))
+  return async (c, query) => {
+    const webhook = await getWebhook(options.db, c.req.param('id'), { countTo: integer(query, 'countTo') })
+    return c.json(shownWebhook(viewOf(c), webhook))
   }
 }
 

@@ -1,6 +1,6 @@
 import { describeWithCauses } from '../../errors/describe-error.ts'
 import { answerFields } from '../../webhooks/sending/answer-text.ts'
-import { describeAnswer } from '../../webhooks/sending/failure-text.ts'
+import { describeAnswer, describeError } from '../../webhooks/sending/failure-text.ts'
 import { parseRetryAfter } from '../../webhooks/sending/retry-after.ts'
 import type { SendAnswer, SendResult } from '../../webhooks/sending/sender.ts'
 import { maxDelayMs } from '../settle-messages.ts'
@@ -12,7 +12,7 @@ import type { HandlerOutcome } from '../work/work-queue.ts'
  * `createQueueHandler`, that decides.
  */
 export function judgeAnswer(result: SendResult, now: Date): HandlerOutcome {
-  if (result.kind === 'error') return { outcome: 'retry', error: `${result.reason}: ${result.message}` }
+  if (result.kind === 'error') return { outcome: 'retry', error: describeError(result) }
   if (result.status >= 200 && result.status < 300) return { outcome: 'ack' }
   const stated = outcomeIn(result)
   if (stated !== null) return stated

@@ -1,4 +1,4 @@
-import { describeAnswer } from '../sending/failure-text.ts'
+import { describeAnswer, describeError } from '../sending/failure-text.ts'
 import { parseRetryAfter } from '../sending/retry-after.ts'
 import type { SendResult } from '../sending/sender.ts'
 
@@ -68,7 +68,7 @@ export function decideOutcome(facts: AttemptFacts): Outcome {
   const { result } = facts
   if (result.kind === 'error') {
     if (result.reason === 'aborted') return { kind: 'abandoned' }
-    return failed(facts, `${result.reason}: ${result.message}`, 0)
+    return failed(facts, describeError(result), 0)
   }
   if (result.status >= 200 && result.status < 300) return { kind: 'delivered' }
   if (facts.agent === true && (result.status === 410 || result.status === 413))

@@ -3,7 +3,7 @@ import type { Db } from '../../db/port.ts'
 import type { ClaimedWebhook } from '../engine/claim.ts'
 import type { Sealer } from '../sealing/seal.ts'
 import { openSecret } from '../sealing/stored-secret.ts'
-import { describeAnswer } from '../sending/failure-text.ts'
+import { describeAnswer, describeError } from '../sending/failure-text.ts'
 import type { SendResult } from '../sending/sender.ts'
 import { encodeBase64 } from '../signing/base64.ts'
 import { challengeResponse } from '../signing/challenge.ts'
@@ -34,7 +34,7 @@ async function problemOf(
   sealer: Sealer | null,
   challenge: string,
 ): Promise<string | null> {
-  if (result.kind === 'error') return `${result.reason}: ${result.message}`
+  if (result.kind === 'error') return describeError(result)
   if (result.status < 200 || result.status >= 300) return describeAnswer(result)
   if (result.challengeResponse === undefined) return 'the answer has no webhook-challenge-response header'
   for (const { sealed } of secrets) {

@@ -11,15 +11,16 @@ import { isWebhookId } from './webhook-id.ts'
 const maxAttempts = 1_000
 
 /**
- * A query for the `error` and `answer` of the latest failure of webhook `w` that still matters: its event waits for a
- * retry, or nothing has succeeded since.
+ * A query for the `error`, `answer` and `at` of the latest failure of webhook `w` that still matters: nothing has
+ * succeeded since, or its event waits for a later retry. An event that is due, as after a redrive, only waits for its turn.
  */
 export function latestFailure({ tables: { attempts, deliveries } }: Db): SQL {
-  return sql`select coalesce(a.error, concat('answered ', a.status)) as error, a.answer from (
+  return sql`select coalesce(a.error, concat('answered ', a.status)) as error, a.answer, a.at from (
       select * from ${attempts} a where a.webhook_id between w.id and w.id
       order by a.webhook_id desc, a.id desc limit ${maxAttempts}::integer) a
     where a.outcome <> 'delivered' and (w.failing_since is not null or
-      (select d.state from ${deliveries} d where d.webhook_id = w.id and d."offset" = a."offset") = 'retrying')
+      (select d.state = 'retrying' and d.due_at > now() from ${deliveries} d
+        where d.webhook_id = w.id and d."offset" = a."offset"))
     order by a.webhook_id desc, a.id desc limit 1`
 }
 
@@ -30,12 +31,19 @@ export function latestFailure({ tables: { attempts, deliveries } }: Db): SQL {
  */
 export async function getWebhookFailure(db: Db, id: string): Promise<CurrentFailure | null> {
   if (!isWebhookId(id)) throw noWebhook()
-  const [row] = await runQuery<{ error: string | null; answer: string | null; next: string | null }>(
+  const [row] = await runQuery<{
+    error: string | null
+    answer: string | null
+    next: string | null
+    changed: boolean | null
+  }>(
     db,
-    sql`select f.error, f.answer, case when w.state = 'active' and not w.suspended then ${isoText(sql`w.due_at`)} end as next
+    sql`select f.error, f.answer, case when w.state = 'active' and not w.suspended then ${isoText(sql`w.due_at`)} end as next,
+        w.state = 'active' and w.updated_at > f.at as changed
       from ${db.tables.webhooks} w left join lateral (${latestFailure(db)}) f on true where w.id = ${id}::text`,
   )
   if (row === undefined) throw noWebhook()
-  const { error, answer, next } = row
-  return error === null ? null : { cause: causeOf(error), error, answer, nextAttemptAt: next }
+  const { error, answer, next, changed } = row
+  if (error === null) return null
+  return { cause: causeOf(error), error, answer, nextAttemptAt: next, ...(changed && { changedSince: true }) }
 }

@@ -1,7 +1,8 @@
 import { sql } from 'drizzle-orm'
-import type { Webhook } from '../../api/webhook.ts'
+import type { CountOption, Webhook } from '../../api/webhook.ts'
 import { executorFor, type Db, type TxOption } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
+import { assertInteger } from '../../errors/assert-integer.ts'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import { isWebhookId } from './webhook-id.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
@@ -9,9 +10,11 @@ import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
 /**
  * Reads one webhook. One statement.
  *
- * @throws NOT_FOUND
+ * @throws NOT_FOUND, INVALID_INPUT
  */
-export async function getWebhook(db: Db, id: string, options: TxOption = {}): Promise<Webhook> {
+export async function getWebhook(db: Db, id: string, options: TxOption & CountOption = {}): Promise<Webhook> {
+  const { countTo } = options
+  if (countTo !== undefined) assertInteger(countTo, 'countTo', 1, 1_000_000)
   if (!isWebhookId(id)) throw noWebhook()
   const on = executorFor(db, options)
   const { webhooks, streams } = on.tables
@@ -21,7 +24,7 @@ export async function getWebhook(db: Db, id: string, options: TxOption = {}): Pr
         select w.*, s.name as stream_name from ${webhooks} w join ${streams} s on s.id = w.stream_id
         where w.id = ${id}::text
       ), ${headsCte(on)}
-      ${viewSelect(on)}`,
+      ${viewSelect(on, countTo)}`,
   )
   if (row === undefined) throw noWebhook()
   return toWebhook(row)

@@ -2,6 +2,7 @@ import { assertInteger } from '../../errors/assert-integer.ts'
 import { pageOf } from '../../db/page-of.ts'
 import { sql } from 'drizzle-orm'
 import type { WebhookPage } from '../../api/webhook.ts'
+import { countLimit } from '../../db/count-limit.ts'
 import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
 import { invalidInput } from '../../errors/millrace-error.ts'
@@ -57,7 +58,7 @@ export async function listWebhooks(db: Db, range: WebhookListRange = {}): Promis
           ${failing === undefined ? sql`` : sql`and ${isFailing} = ${failing}::boolean`}
         order by w.id limit ${limit + 1}::integer
       ), ${headsCte(db)}
-      ${viewSelect(db, limit)}`,
+      ${viewSelect(db, countLimit(limit))}`,
   )
   const { page, next } = pageOf(rows.map(toWebhook), limit, ({ id }) => id)
   return { webhooks: page, next }

@@ -21,11 +21,11 @@ export function headsCte(on: Executor): SQL {
 /**
  * Selects {@link Webhook} rows as JSON text in `view`, from the CTEs `page` (with `stream_name`) and `heads`.
  *
- * @param rows the maximum number of rows: the more, the lower the limit for each count
+ * @param countTo where each count stops
  */
-export function viewSelect(on: Executor, rows = 1): SQL {
+export function viewSelect(on: Executor, countTo: number = countLimit(1)): SQL {
   const { events, deliveries } = on.tables
-  const most = sql`${countLimit(rows)}::bigint`
+  const most = sql`${countTo}::bigint`
   // uses the order of each state's index, because otherwise, with unlucky statistics, Postgres could read the whole
   // table
   const inState = (state: string, order: SQL): SQL => sql`(select count(*) from (

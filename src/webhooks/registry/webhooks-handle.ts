@@ -1,7 +1,14 @@
 import type { ChallengeOutcome, DeliveredEvent, RotatedSecret, TestOutcome } from '../../api/delivery.ts'
 import type { CurrentFailure } from '../../api/failure.ts'
 import type { RedriveRange } from '../../api/redrive.ts'
-import type { CreatedWebhook, Webhook, WebhookChange, WebhookInput, WebhookPage } from '../../api/webhook.ts'
+import type {
+  CountOption,
+  CreatedWebhook,
+  Webhook,
+  WebhookChange,
+  WebhookInput,
+  WebhookPage,
+} from '../../api/webhook.ts'
 import { assertJoined } from '../../db/open-transaction.ts'
 import type { Db, TxOption } from '../../db/port.ts'
 import { isMillraceError, MillraceError } from '../../errors/millrace-error.ts'
@@ -53,7 +60,7 @@ export interface Webhooks {
   create(input: WebhookInput, options?: TxOption): Promise<CreatedWebhook>
   /** Lists them by id, one page at a time. */
   list(range?: WebhookListRange): Promise<WebhookPage>
-  get(id: string, options?: TxOption): Promise<Webhook>
+  get(id: string, options?: TxOption & CountOption): Promise<Webhook>
   /** Changes the given settings. Null restores a default. */
   update(id: string, change: WebhookChange, options?: TxOption): Promise<Webhook>
   delete(id: string, options?: TxOption): Promise<void>

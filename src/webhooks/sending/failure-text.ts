@@ -1,6 +1,6 @@
 import type { FailureCause } from '../../api/failure.ts'
 import { cleanLine } from './answer-text.ts'
-import type { SendAnswer, SendErrorReason } from './sender.ts'
+import type { SendAnswer, SendErrorReason, SendFailure } from './sender.ts'
 
 /** Says what an answer that is no success was, for logs. */
 export function describeAnswer({ status, location }: SendAnswer): string {
@@ -10,8 +10,13 @@ export function describeAnswer({ status, location }: SendAnswer): string {
   return `answered ${status}; redirects are not followed${place && ` (Location: ${place})`}`
 }
 
-/** Follows the reason in the error of an attempt that got no OAuth 2 token. */
+/** Begins the message of an attempt that got no OAuth 2 token. */
 export const noToken = 'no access token'
+
+/** Says why there was no answer, for logs. A token URL that refuses has broken no protocol. */
+export function describeError({ reason, message }: SendFailure): string {
+  return reason === 'protocol' && message.startsWith(noToken) ? message : `${reason}: ${message}`
+}
 
 const causesByReason: Partial<Record<string, FailureCause>> = {
   dns: 'dns',
@@ -28,7 +33,7 @@ export function causeOf(error: string): FailureCause {
   const [, status, reason = ''] = /^(?:answered (\d{3})|([a-z]{1,9}): )/.exec(error) ?? []
   // also if it was the request for a token that the proxy didn't pass on
   if (reason === 'proxy') return 'proxy'
-  if (error.startsWith(`${reason}: ${noToken}: `)) return 'access-token'
+  if (error.startsWith(`${reason && `${reason}: `}${noToken}: `)) return 'access-token'
   return status === undefined ? (causesByReason[reason] ?? 'other') : causeOfStatus(Number(status))
 }
 

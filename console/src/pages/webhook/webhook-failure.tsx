@@ -3,7 +3,7 @@ import { client, type Webhook } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { FailureNotice } from '../../parts/failure-notice.tsx'
 import { capped } from '../../parts/format.ts'
-import { recover, useFailure } from '../../parts/recovery.ts'
+import { changedHint, recover, useFailure } from '../../parts/recovery.ts'
 import { useRedrive } from '../../parts/redrive.tsx'
 
 /** Why a webhook fails, and one button for after the fix. */
@@ -21,10 +21,11 @@ export function WebhookFailure({ webhook }: { webhook: Webhook }): ReactNode {
   }
   return (
     <FailureNotice failure={failure}>
+      {failure.changedSince && <b>{changedHint}</b>}
       <Action
         run={() => recover(client, webhook, redrive)}
         scopes={['manage', 'read']}
-        done="The events are on their way."
+        done="The events were queued for sending."
         ask={webhook.dead > 0 ? ask : undefined}
       >
         {webhook.state === 'disabled' ? 'Resume and retry failed events' : 'Retry failed events now'}

@@ -2,6 +2,7 @@ import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import { client, type Webhook } from '../../api.ts'
+import { DeliveryProgress } from '../../parts/delivery-progress.tsx'
 import { Figure, Figures } from '../../parts/figures.tsx'
 import { capped, splitUrl } from '../../parts/format.ts'
 import { Notice } from '../../parts/notice.tsx'
@@ -63,6 +64,7 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
             </p>
             <WebhookFailure webhook={data} />
             <Standstill webhook={data} />
+            <DeliveryProgress client={client} webhook={data} />
             <Numbers webhook={data} />
             <Views label="Views of the webhook">
               <Link to="/webhooks/$id" params={params} activeOptions={{ exact: true, includeSearch: false }}>
@@ -149,7 +151,7 @@ function Numbers({ webhook }: { webhook: Webhook }) {
   )
   return (
     <Figures>
-      <Figure label="To be delivered">{capped(lag)}</Figure>
+      <Figure label="Not yet tried">{capped(lag)}</Figure>
       <Figure label={leading('retrying', 'Retrying')} tone={retrying > 0 ? 'warn' : undefined}>
         {capped(retrying)}
       </Figure>

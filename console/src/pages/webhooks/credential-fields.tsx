@@ -1,21 +1,16 @@
 import { Checkbox, NativeSelect, Textarea, TextInput } from '@mantine/core'
-import { useState, type ReactNode } from 'react'
+import type { ReactNode } from 'react'
 import type { Webhook } from '../../api.ts'
-import {
-  authChoices,
-  authInputs,
-  credentialWords as words,
-  type AuthChoice,
-} from '../../parts/credentials-form.ts'
+import { authChoices, credentialWords as words, type AuthChoice } from '../../parts/credentials-form.ts'
+import { useAuthFields } from '../../parts/use-auth-fields.ts'
 
-/** A webhook's authentication and secret headers. What is stored is never shown, so empty fields keep it. */
+/** A webhook's authentication and secret headers. Stored secrets are never shown, so empty fields keep them. */
 export function CredentialFields(props: {
   of?: Webhook
   problemAt: (name: string) => string | null
 }): ReactNode {
   const { of, problemAt } = props
-  const [choice, choose] = useState<AuthChoice>('keep')
-  const stored: Partial<Record<string, string>> = { ...of?.auth }
+  const { choice, choose, inputs, inBody } = useAuthFields(of?.auth, words.keep)
   const names = of?.secretHeaderNames.join(', ')
   return (
     <>
@@ -38,18 +33,16 @@ export function CredentialFields(props: {
         data={authChoices(words, of?.auth?.type).map(([value, label]) => ({ value, label }))}
         error={problemAt('auth')}
       />
-      {authInputs[choice]?.map((input) => (
+      {inputs.map(({ isOptional, ...input }) => (
         <TextInput
           key={input.name}
           {...input}
+          withAsterisk={!isOptional}
           label={words[input.name]}
-          defaultValue={stored[input.name]}
           error={problemAt(`auth.${input.name}`)}
         />
       ))}
-      {choice === 'oauth2' && (
-        <Checkbox name="inBody" label={words.inBody} defaultChecked={stored.clientAuth === 'body'} />
-      )}
+      {inBody && <Checkbox label={words.inBody} {...inBody} />}
     </>
   )
 }

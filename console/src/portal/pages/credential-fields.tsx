@@ -1,5 +1,6 @@
-import { useState, type ReactNode } from 'react'
-import { authChoices, authInputs, type AuthChoice } from '../../parts/credentials-form.ts'
+import type { ReactNode } from 'react'
+import { authChoices } from '../../parts/credentials-form.ts'
+import { useAuthFields } from '../../parts/use-auth-fields.ts'
 import type { Endpoint } from '../api.ts'
 import { Choices, TextField } from '../parts/fields.tsx'
 import { useTexts } from '../texts/texts.ts'
@@ -8,25 +9,23 @@ import css from './types-field.module.css'
 /** How requests log in at the customer's server. */
 export function AuthField({ of }: { of?: Endpoint }): ReactNode {
   const { credentials: words, optional } = useTexts()
-  const [choice, choose] = useState<AuthChoice>('keep')
-  const stored: Partial<Record<string, string>> = { ...of?.auth }
+  const { choice, choose, inputs, inBody } = useAuthFields(of?.auth, words.keep)
   return (
     <fieldset className={css.field}>
       <legend>{words.auth}</legend>
       <Choices label={words.auth} value={choice} onChange={choose} of={authChoices(words, of?.auth?.type)} />
       <input type="hidden" name="auth" value={choice} />
-      {authInputs[choice]?.map((input) => (
+      {inputs.map(({ isOptional, ...input }) => (
         <TextField
           key={input.name}
           {...input}
           label={words[input.name]}
-          note={input.required ? undefined : optional}
-          defaultValue={stored[input.name]}
+          note={isOptional ? optional : undefined}
         />
       ))}
-      {choice === 'oauth2' && (
+      {inBody && (
         <label className={css.choice}>
-          <input type="checkbox" name="inBody" defaultChecked={stored.clientAuth === 'body'} />
+          <input type="checkbox" {...inBody} />
           {words.inBody}
         </label>
       )}

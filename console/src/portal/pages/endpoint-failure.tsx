@@ -39,6 +39,11 @@ export function EndpointFailure({
     <Notice tone="bad" title={title} action={action}>
       <p>{advice}</p>
       <LastAnswer failure={failure} />
+      {failure.changedSince && (
+        <p>
+          <b>{t.changedHint}</b>
+        </p>
+      )}
       {failure.nextAttemptAt !== null && (
         <p aria-live="off">
           {t.nextAttempt}: <Ago at={failure.nextAttemptAt} expected />

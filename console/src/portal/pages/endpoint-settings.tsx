@@ -8,6 +8,7 @@ import { Page } from '../parts/page.tsx'
 import { Answer, problemText } from '../parts/states.tsx'
 import { goTo } from '../route.ts'
 import { useTexts } from '../texts/texts.ts'
+import { EndpointFailure } from './endpoint-failure.tsx'
 import { EndpointForm } from './endpoint-form.tsx'
 import { useEndpoint } from './endpoint.tsx'
 import css from './endpoint-settings.module.css'
@@ -60,6 +61,12 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
           return saved
         }}
       />
+      {notice?.title === t.saved && (
+        <EndpointFailure
+          endpoint={endpoint}
+          tell={(told) => (told.tone === 'bad' ? tell(told) : goTo('endpoints', id))}
+        />
+      )}
       <section className={css.part}>
         {rotate.data === undefined ? (
           <>

@@ -1,5 +1,6 @@
 import { useMutation, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
+import { DeliveryProgress } from '../../parts/delivery-progress.tsx'
 import { refresh, useAccess, type Endpoint } from '../api.ts'
 import { Button, ButtonLink } from '../parts/button.tsx'
 import { EndpointState, useIsFailing } from '../parts/endpoint-state.tsx'
@@ -89,6 +90,7 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
       <EndpointFailure endpoint={endpoint} tell={tell} />
       <Trouble endpoint={endpoint} tell={tell} />
       {notice !== undefined && <Notice {...notice} />}
+      <DeliveryProgress client={client} webhook={endpoint} words={t} />
       <EndpointFilter endpoint={endpoint} />
       <Deliveries id={id} isSending={isSending} tell={tell} />
       {isResending && <ResendDialog id={id} tell={tell} onClose={() => setResending(false)} />}

@@ -16,11 +16,13 @@ export function useIsFailing({ failingSince, retrying }: Endpoint): boolean {
 export function EndpointState({ endpoint }: { endpoint: Endpoint }) {
   const t = useTexts()
   const isFailing = useIsFailing(endpoint)
-  const { state, suspended, retrying, dead, lag } = endpoint
+  const { state, suspended, failingSince, retrying, dead, lag } = endpoint
   if (suspended) return <Status tone="off">{t.suspended}</Status>
   if (state === 'disabled') return <Status tone="bad">{t.disabled}</Status>
   if (state === 'paused') return <Status tone="off">{t.paused}</Status>
   if (isFailing) return <Status tone="bad">{t.failing}</Status>
-  if (retrying + dead > 0) return <Status tone="warn">{t.someFail}</Status>
+  if (failingSince !== null && retrying + dead > 0) return <Status tone="warn">{t.lastFailed}</Status>
+  if (retrying > 0) return <Status tone="warn">{t.retrying}</Status>
+  if (dead > 0) return <Status tone="warn">{t.hasFailed}</Status>
   return <Status tone="good">{lag > 100 ? t.catchingUp : t.active}</Status>
 }

@@ -1,5 +1,6 @@
 import { causes } from '../../parts/causes.ts'
 import { credentialWords } from '../../parts/credentials-form.ts'
+import { changedHint } from '../../parts/recovery.ts'
 import { english } from '../../parts/redrive.tsx'
 
 /** What the portal says, in English. The other languages have the same members. */
@@ -9,7 +10,7 @@ export const en = {
   lead: 'We call your server when something happens.',
   endpoints: 'Endpoints',
   eventTypes: 'Event types',
-  allEvents: 'All events',
+  allEvents: 'All event types',
   someTypes: (count: number) => `${count} event types`,
   filtered: 'filtered',
   filterHelp: 'Only events that match this filter are sent:',
@@ -67,7 +68,8 @@ export const en = {
   paused: 'Paused',
   disabled: 'Disabled',
   catchingUp: 'Catching up',
-  someFail: 'Some events fail',
+  lastFailed: 'Recent attempts failed',
+  hasFailed: 'Has failed events',
   failing: 'Failing',
   suspended: 'Suspended',
   suspendedHelp: 'Deliveries are suspended. Your events wait.',
@@ -77,6 +79,7 @@ export const en = {
   failingNow: 'Every attempt has failed for over an hour.',
   failingHelp: 'If this goes on for 5 days, the endpoint is turned off.',
   causes,
+  changedHint,
   retryAll: 'Retry failed events now',
   enable: 'Turn on again',
   pausedHelp: 'Nothing is sent. Your events wait and go out in order when you resume.',
@@ -115,7 +118,8 @@ export const en = {
   resendHelp: 'Events that already arrived are sent again, with the same webhook-id.',
   since: 'Since',
   queued: english.queued,
-  resent: 'The events are on their way.',
+  unsent: english.unsent,
+  resent: 'The events were queued for sending.',
 
   settings: 'Settings',
   newSecret: 'New secret',
