@@ -3,7 +3,6 @@ import { lazy, Suspense, useEffect, useMemo, useState } from 'react'
 import { AccessContext, isExpired, openClient, queries, type Access, type Settings } from './api.ts'
 import { EndpointPage } from './pages/endpoint.tsx'
 import { EndpointsPage } from './pages/endpoints.tsx'
-import { EventTypesPage } from './pages/event-types.tsx'
 import { Empty, Loading } from './parts/states.tsx'
 import css from './portal.module.css'
 import { useRoute } from './route.ts'
@@ -11,7 +10,10 @@ import { en, type Texts } from './texts/en.ts'
 import { loadTexts, TextsContext, useTexts } from './texts/texts.ts'
 import { applyTheme } from './theme.ts'
 
-// most visits need no form
+// most visits only look at endpoints
+const EventTypesPage = lazy(async () => ({
+  default: (await import('./pages/event-types.tsx')).EventTypesPage,
+}))
 const AddEndpoint = lazy(async () => ({ default: (await import('./pages/add-endpoint.tsx')).AddEndpoint }))
 const EndpointSettings = lazy(async () => ({
   default: (await import('./pages/endpoint-settings.tsx')).EndpointSettings,
