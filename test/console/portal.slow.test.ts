@@ -41,7 +41,12 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     return page
   }
   const goTo = async (page: Page, place: string): Promise<void> => {
-    await page.evaluate((hash) => void (location.hash = hash), place)
+    await page.evaluate(async (hash) => {
+      if (location.hash === hash) return
+      location.hash = hash
+      await new Promise((changed) => addEventListener('hashchange', changed, { once: true }))
+    }, place)
+    await page.getByRole('heading', { level: 1 }).waitFor()
     await page.getByRole('status').waitFor({ state: 'detached' })
   }
   it('says why an endpoint was disabled, and lets it go on', async () => {
@@ -92,7 +97,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
       ...{ ...input, filter: { data: { total: [{ numeric: ['>', 100] }] } } },
     })
     const page = await open()
-    await page.getByText('All events, filtered').waitFor()
+    await page.getByText('All event types, filtered').waitFor()
     await page.getByRole('link', { name: /\/big/ }).click()
     await page.getByText('Only events that match this filter are sent:').waitFor()
     await page.getByText('{"data": {"total": [{"numeric": [">", 100]}]}}').waitFor()
