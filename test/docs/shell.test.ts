@@ -12,7 +12,7 @@ import { blocksOf, pagesWithCode, root, type CodeBlock } from './support/code-bl
 /** The calls of `millrace` in pieces of shell. One Bash takes them all apart, and finds no other program. */
 function callsIn(blocks: CodeBlock[]): string[][] {
   // one write for each call, since those of a pipeline run at the same time
-const note = String.raw`npx() { [ "$1" != millrace ] || { shift; printf -v call '%s\037' "$@"; echo "$call"; } >&3; }`
+  const note = String.raw`npx() { [ "$1" != millrace ] || { shift; printf -v call '%s\037' "$@"; echo "$call"; } >&3; }`
   const each = `PATH=\n${note}\nfor code; do (eval "$code"); done`
   const { output, stderr } = spawnSync('/bin/bash', ['-c', each, 'bash', ...blocks.map(({ code }) => code)], {
     cwd: tmpdir(),
