@@ -118,6 +118,8 @@ async function visitPages({ settings }: Shop, origin: string): Promise<void> {
   await page.getByLabel('API key').fill(settings.MILLRACE_ROOT_KEY!)
   await button(page, 'Log in').click()
   await page.getByRole('navigation').getByRole('link', { name: 'Streams' }).click()
+  // the overview has a link with the same name
+  await page.getByRole('heading', { name: 'Streams', level: 1 }).waitFor()
   await page.getByRole('link', { name: 'events', exact: true }).click()
   await page.getByText('order.placed').first().waitFor()
   expectClean(page)
