@@ -34,6 +34,8 @@ interface Fleet extends Starting {
   sealer: Sealer | null
   /** The running parts of each database. */
   running: Map<string, RunningDatabase>
+  /** For each database whose start has begun: resolves when it runs, or after `promptMs`. */
+  starts: Map<string, Promise<void>>
   shared: SharedDelivery | undefined
 }
 
@@ -60,7 +62,7 @@ export async function startDatabases(
     : undefined
   if (shared !== undefined) starting.stops.push(() => shared.sender.close())
   const sealer = await openSealer(settings, ports.log)
-  const fleet: Fleet = { ...starting, options, databases, sealer, running, shared }
+  const fleet: Fleet = { ...starting, options, databases, sealer, running, starts: new Map(), shared }
   const tend = createTending(fleet)
   const [homeName] = homeOf(databases)
   if (migrate === true) {
@@ -83,7 +85,7 @@ function partsOf({ options, databases, sealer }: Fleet, name: string) {
 
 /** Starts all databases except the home database, without waiting for them. */
 function startOthers(fleet: Fleet, tend: Tend): void {
-  const { options, databases, running, shared, signal, stops } = fleet
+  const { options, databases, running, starts, shared, signal, stops } = fleet
   const { clock, log } = options.ports
   const slots = createSlots(startsAtOnce)
   async function keepStarting(name: string, mine: Stops): Promise<void> {
@@ -108,7 +110,9 @@ function startOthers(fleet: Fleet, tend: Tend): void {
     const begun = slots(async () => {
       working = keepStarting(name, mine)
       const asleep = working.then(() => running.get(name)?.notifier.waitFor('sleeping')).catch(() => {})
-      await Promise.race([asleep, sleep(clock, promptMs, signal)])
+      const late = sleep(clock, promptMs, signal)
+      starts.set(name, Promise.race([working, late]))
+      await Promise.race([asleep, late])
     })
     return async () => {
       await begun
@@ -163,8 +167,9 @@ async function createApi(fleet: Fleet): Promise<Omit<StartedProcess, 'database'>
     more: { gate, home, databases: states },
   })
   const apps = new Map<string, ReturnType<typeof createApiApp>>()
-  const appOf = (name: string, ofHome: DatabaseApp): DatabaseApp => {
+  const appOf = async (name: string, ofHome: DatabaseApp): Promise<DatabaseApp> => {
     if (name === homeName) return ofHome
+    await fleet.starts.get(name)
     const one = apps.get(name) ?? createApiApp(setupOf(name))
     apps.set(name, one)
     return one.app

@@ -1,6 +1,7 @@
 import { mkdtemp, rm, writeFile } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import pg from 'pg'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { run, start } from '../cli/support/run.ts'
 import { createTestDatabase, type TestDatabase } from '../support/database.ts'
@@ -162,6 +163,20 @@ describe('a process with several databases', () => {
     expect(await command.done).toBe(0)
   })
 
+  it('lets a request wait for a database that starts later than the home database', async () => {
+    await run(['migrate'], { env })
+    const holder = new pg.Client(created[1]!.url)
+    await holder.connect()
+    await holder.query('begin; lock table millrace.migrations')
+    const { command, call } = await serve()
+    const answer = call('GET', '/v1/streams?database=eu')
+    expect((await call('GET', '/v1/streams')).status).toBe(200)
+    await holder.end()
+    const { status } = await answer
+    command.interrupt()
+    expect([status, await command.done]).toEqual([200, 0])
+  })
+
   it('works with those that answer, and refuses what was never joined', async () => {
     const list = `home=${created[0]!.url}, eu=${created[1]!.url}`
     expect((await run(['serve', '--port', '0'], { env })).err).toContain(
@@ -169,10 +184,7 @@ describe('a process with several databases', () => {
     )
     await run(['migrate'], { env })
     const { command, call } = await serve({ MILLRACE_DATABASES: `${list}, us=postgres://127.0.0.1:1/x` })
-    await vi.waitFor(
-      async () => expect((await call('GET', '/v1/streams?database=eu')).status).toBe(200),
-      patience,
-    )
+    expect((await call('GET', '/v1/streams?database=eu')).status).toBe(200)
     const refused = await call('GET', '/v1/streams?database=us')
     expect([refused.status, refused.headers.get('retry-after')]).toEqual([503, '1'])
     command.interrupt()
