@@ -46,6 +46,14 @@ describe('the progress of a webhook', () => {
     expect([progress.lowWater(), progress.open, progress.bytes]).toEqual([3, 0, 0])
   })
 
+  it('keeps an event settled that one worker left open and the next one finished (W1)', () => {
+    const progress = new Progress(0)
+    progress.add(1, 1)
+    progress.settle(progress.add(2, 1))
+    const known = { to: 9, open: [1, 2, 5, 7], done: [5] }
+    expect(progress.settledBeyond(known, true)).toEqual({ to: 9, open: [1, 7] })
+  })
+
   it('never stores beyond an event that is not settled, whatever the order (W1)', () => {
     fc.assert(
       fc.property(
@@ -127,6 +135,77 @@ describe('the progress of a webhook', () => {
         }
       }),
       { numRuns: 300 },
+    )
+  })
+
+  it('leaves no worker a retry whose success was saved, and all that was never sent, whoever dies (W1)', () => {
+    const kinds = ['read', 'read', 'succeed', 'fail', 'fail', 'retry', 'retry', 'flush', 'flush'] as const
+    const step = fc.tuple(fc.constantFrom(...kinds, 'change', 'release', 'die'), fc.nat(20))
+    fc.assert(
+      fc.property(fc.array(step, { size: 'max', maxLength: 100 }), (steps) => {
+        const stored = { offset: 0, settled: null as Settled | null, version: 0 }
+        const [rows, sent, saved] = [new Set<number>(), new Set<number>(), new Set<number>()]
+        /** After a change, the database only takes what is settled with the release. */
+        const savedWithRelease = new Set<number>()
+        const isLeft = (offset: number): boolean =>
+          offset > stored.offset && !isSettledBy(stored.settled)(offset) && !rows.has(offset)
+        const claim = () => ({
+          version: (stored.version += 1),
+          progress: new Progress(stored.offset),
+          outbox: new Outbox({ ...stored, saturated: false } as ClaimedWebhook, 'token', { now: () => 0 }),
+          unsent: [] as Entry[],
+          due: [...rows],
+          skips: new Set(Array.from({ length: 500 }, (_, n) => n).filter((n) => !isLeft(n))),
+        })
+        let lane = claim()
+        /** As flush_outcomes does. Returns whether the lease is released. */
+        const flush = (release: boolean): boolean => {
+          const { progress, outbox, version } = lane
+          const outcomes = outbox.take(progress, { saturated: false, renew: true, release })!
+          const isCurrent = version === stored.version
+          if (isCurrent) stored.offset = Math.max(stored.offset, outcomes.offset)
+          if (isCurrent || outcomes.changed) stored.settled = outcomes.settled ?? stored.settled
+          for (const { offset, state } of outcomes.rows) {
+            if (state === 'gone') rows.delete(offset)
+            else rows.add(offset)
+            if (state === 'gone') (isCurrent ? saved : savedWithRelease).add(offset)
+          }
+          outbox.written(!isCurrent)
+          if (isCurrent) progress.stored(outcomes.offset)
+          return release && (isCurrent || outcomes.changed)
+        }
+        for (const [what, number] of steps) {
+          const { progress, outbox, unsent, due, skips } = lane
+          for (let more = what === 'read' ? number % 5 : 0; more > 0; more--) {
+            const next = progress.scanned + 1
+            if (skips.has(next)) progress.scannedTo(next)
+            else unsent.push(progress.add(next, 1))
+          }
+          if (what === 'succeed' || what === 'fail')
+            for (const entry of unsent.splice(number % Math.max(1, unsent.length), 1)) {
+              if (what === 'fail') outbox.put({ offset: entry.offset, unit: null, state: 'retrying' })
+              if (what === 'fail') due.push(entry.offset)
+              progress.settle(entry)
+              sent.add(entry.offset)
+            }
+          if (what === 'retry')
+            for (const offset of due.splice(number % Math.max(1, due.length), 1)) {
+              outbox.put({ offset, unit: null, state: 'gone' })
+              progress.finishRow(offset)
+            }
+          if (what === 'change') stored.version += 1
+          if (what === 'flush') flush(false)
+          if (what === 'release') while (!flush(true));
+          if (what !== 'release' && what !== 'die') continue
+          if (what === 'release') for (const offset of savedWithRelease) saved.add(offset)
+          savedWithRelease.clear()
+          expect([...saved].filter(isLeft)).toEqual([])
+          for (let offset = 1; offset <= progress.scanned; offset++)
+            if (!sent.has(offset)) expect([offset, isLeft(offset)]).toEqual([offset, true])
+          lane = claim()
+        }
+      }),
+      { numRuns: 500 },
     )
   })
 })

@@ -58,6 +58,24 @@ export function testWebhooks(start: () => Promise<DrivenPlatform>): void {
     expect(new Set(platform.endpoints.arrivals.slice(0, 3).map(({ body }) => body)).size).toBe(1)
   })
 
+  it('W1: a retry whose success is saved is not repeated, though the offset is still before it', async () => {
+    const platform = await start()
+    await platform.webhook('acme', { scheduleMs: [0, 10_000] })
+    platform.endpoints.answer = ({ data }, attempt) => {
+      if (data === 1 && attempt < 3) return { afterMs: 5_000 }
+      return data === 2 && attempt === 1 ? { status: 500 } : {}
+    }
+    await platform.publish(numbered(3))
+    // two workers die while they wait for event 1: the first has saved that event 2 failed, the second that it succeeded
+    for (const arrived of [3, 5]) {
+      await platform.untilArrived(arrived)
+      await platform.advance(2_000)
+      platform.senderOf(arrived - 1).kill()
+    }
+    await platform.advance(3 * minute)
+    expect(dataOf(platform.endpoints.arrivals).toSorted((a, b) => a - b)).toEqual([0, 1, 1, 1, 2, 2])
+  })
+
   it('W3: an event waits until the one before it has succeeded or died', async () => {
     const platform = await start()
     for (const ordering of ['key', 'stream'] as const)

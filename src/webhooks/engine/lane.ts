@@ -397,7 +397,10 @@ export class Lane implements Writer {
 
   /** The item is delivered or dead: the next one in its unit may be sent. */
   #pass(item: Item): void {
-    if (item.hasRow) this.#retries.leave(item)
+    if (item.hasRow) {
+      this.#retries.leave(item)
+      this.#progress.finishRow(item.event.offset)
+    }
     this.#order.left(item)
   }
 

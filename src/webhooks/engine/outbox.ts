@@ -173,7 +173,9 @@ export class Outbox {
 
   #settledOf(progress: Progress, offset: number, release: boolean): Settled | null {
     if (this.#changed) return release ? progress.settledOnes(this.#settled) : null
-    return offset === this.#offset || release ? progress.settledBeyond(this.#settled, release) : null
+    const news = offset === this.#offset || release ? progress.settledBeyond(this.#settled, release) : null
+    // in the same statement that deletes their rows
+    return progress.withFinishedRows(news ?? this.#settled) ?? news
   }
 
   /**

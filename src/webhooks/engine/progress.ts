@@ -21,6 +21,11 @@ export function isSettledBy(settled: Settled | null): (offset: number) => boolea
   return (offset) => (offset <= to && !left.has(offset)) || more.has(offset)
 }
 
+function withDone(known: Settled | null, more: readonly number[]): Settled {
+  const done = new Set([...(known?.done ?? []), ...more])
+  return { to: 0, open: [], ...known, done: Array.from(done).sort((a, b) => a - b) }
+}
+
 /** The progress of a webhook: the events between its stored offset and the last one that was read (W1). */
 export class Progress {
   /** The offset up to which the stream was read. */
@@ -34,10 +39,13 @@ export class Progress {
   #first = 0
   /** Index of the first event that isn't settled. */
   #head = 0
+  #storedOffset: number
+  /** Deliveries beyond the stored offset that had a row, and are finished. Null: none. */
+  #finishedRows: number[] | null = null
 
   /** @param offset the stored offset to start from */
   constructor(offset: number) {
-    this.scanned = offset
+    this.scanned = this.#storedOffset = offset
   }
 
   add(offset: number, bytes: number): Entry {
@@ -56,6 +64,11 @@ export class Progress {
     this.#passSettled()
   }
 
+  /** A delivery that has a row is finished. Beyond the stored offset, only that row may have kept it from being read again. */
+  finishRow(offset: number): void {
+    if (offset > this.#storedOffset) (this.#finishedRows ??= []).push(offset)
+  }
+
   /** The stream was read up to this offset. */
   scannedTo(offset: number): void {
     this.scanned = Math.max(this.scanned, offset)
@@ -64,6 +77,8 @@ export class Progress {
   /** The offset is in the database: events up to it are never sent again. */
   stored(offset: number): void {
     while (this.#first < this.#head && this.#entries[this.#first]!.offset <= offset) this.#first++
+    this.#storedOffset = offset
+    this.#finishedRows &&= this.#finishedRows.filter((finished) => finished > offset)
     this.#compact()
   }
 
@@ -103,9 +118,18 @@ export class Progress {
     const to = Math.max(reached, knownTo)
     const left = this.#entries.slice(this.#head).filter(({ settled, offset }) => !settled && offset <= to)
     // an earlier worker had read further, and had left these open
-    const unread = known?.open.filter((offset) => offset > this.scanned) ?? []
+    const isSettled = isSettledBy(known)
+    const unread = known?.open.filter((offset) => offset > this.scanned && !isSettled(offset)) ?? []
     const done = known?.done?.filter((offset) => offset > to) ?? []
     return { to, open: [...left.map(({ offset }) => offset), ...unread], ...(done.length > 0 && { done }) }
+  }
+
+  /** Adds the finished deliveries beyond the low-water mark that `known` lacks. Returns null if there are none. */
+  withFinishedRows(known: Settled | null): Settled | null {
+    if (this.#finishedRows === null) return null
+    const [isSettled, lowWater] = [isSettledBy(known), this.lowWater()]
+    const missing = this.#finishedRows.filter((offset) => offset > lowWater && !isSettled(offset))
+    return missing.length === 0 ? null : withDone(known, missing)
   }
 
   /**
@@ -114,8 +138,7 @@ export class Progress {
    */
   settledOnes(known: Settled | null): Settled {
     const own = this.#entries.slice(this.#first).filter(({ settled }) => settled)
-    const done = new Set([...(known?.done ?? []), ...own.map(({ offset }) => offset)])
-    return { to: 0, open: [], ...known, done: Array.from(done).sort((a, b) => a - b) }
+    return withDone(known, [...own.map(({ offset }) => offset), ...(this.#finishedRows ?? [])])
   }
 
   /** The number of events above the stored offset: they would be sent again if this process died now. */
