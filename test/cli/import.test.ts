@@ -31,6 +31,7 @@ interface Line {
   tenant: string | null
   id?: string
   problem?: string
+  warnings?: string[]
 }
 
 async function runImport(...args: string[]): Promise<{ code: number; lines: Line[] }> {
@@ -170,10 +171,10 @@ it('says when there is no such file', async () => {
   ])
 })
 
-it("reads Outpost's own field for the tenant, unless the line names another", async () => {
+it("reads the service's own field for the tenant, or ours", async () => {
   const file = save('tenant-id.ndjson', [
     { ...outpost, id: 'des_own', tenant: undefined, tenant_id: 'initech' },
-    { ...outpost, id: 'des_renamed', tenant_id: 'initech' },
+    { ...outpost, id: 'des_both', tenant_id: 'globex' },
     { ...svix, id: 'ep_named', app: undefined, tenant: 'initech' },
   ])
   const webhooks = await Promise.all((await runImport(file)).lines.map(({ id }) => client.webhooks.get(id!)))
@@ -189,12 +190,50 @@ it('creates webhooks for all tenants only when asked, and never from an empty or
     { ...outpost, id: 'des_misspelled', tenant: undefined, tenantId: 'acme' },
   ])
   const failed = (text: string): object => ({ result: 'failed', problem: expect.stringContaining(text) })
-  const wrong = [failed('tenant must not be empty'), failed('appId'), failed('tenantId')]
+  const wrong = [failed('app must not be empty'), failed('appId'), failed('tenantId')]
   const refused = { code: 1, lines: [failed('--allow-no-tenant'), failed('--allow-no-tenant'), ...wrong] }
   expect(await runImport(file, '--dry-run')).toMatchObject(refused)
   expect(await runImport(file)).toMatchObject(refused)
   const created = { result: 'created', tenant: null }
   expect((await runImport(file, '--allow-no-tenant')).lines).toMatchObject([created, created, ...wrong])
+})
+
+it('warns of each webhook for all tenants, and of signs that it was meant for one', async () => {
+  const file = save('for-all', [
+    { ...svix, id: 'all_1', app: undefined, metadata: null },
+    { ...svix, id: 'all_2', app: null, metadata: { tenant: 'acme' } },
+    { ...outpost, id: 'all_3', tenant: undefined, tenant_id: null, metadata: { customerId: 'acme' } },
+  ])
+  const forAll = expect.stringContaining('the events of all tenants')
+  expect((await runImport(file, '--allow-no-tenant', '--dry-run')).lines).toMatchObject([
+    { warnings: [forAll] },
+    { warnings: [forAll, '"app" is null', expect.stringContaining('"metadata.tenant"')] },
+    { warnings: [forAll, '"tenant_id" is null', expect.stringContaining('"metadata.customerId"')] },
+  ])
+})
+
+it.each([[[]], [['--dry-run']]])('calls an invalid field what the file calls it (%j)', async (flags) => {
+  const config = (custom_headers: object): object => ({ url: svix.url, custom_headers })
+  const cases: [string, object][] = [
+    ['topics', { ...outpost, topics: [] }],
+    ['topics', { ...outpost, topics: ['a\n'] }],
+    ['tenant_id', { ...outpost, tenant: undefined, tenant_id: '' }],
+    ['config.url', { ...outpost, config: { url: 'nowhere' } }],
+    ['config.url', { ...outpost, config: { url: 1 } }],
+    ['config.custom_headers', { ...outpost, config: config({ host: 'a' }) }],
+    ['credentials.secret', { ...outpost, credentials: { secret: 'whsec_!' } }],
+    ['eventTypes', { ...svix, filterTypes: null, eventTypes: [''] }],
+    ['filter_types', { ...svix, filterTypes: null, filter_types: 'a' }],
+    ['throttleRate', { ...svix, throttleRate: -1 }],
+    ['headers', { ...svix, headers: { host: 'a' }, sensitive: ['host'] }],
+  ]
+  const file = save(
+    'names',
+    cases.map(([, entry], index) => ({ ...entry, id: `name_${index}` })),
+  )
+  expect((await runImport(file, ...flags)).lines.map(({ problem }) => problem)).toEqual(
+    cases.map(([name]) => expect.stringMatching(`^${name}\\b`)),
+  )
 })
 
 it("names the webhook through which an earlier import sends everybody's events to an endpoint", async () => {
@@ -207,6 +246,31 @@ it("names the webhook through which an earlier import sends everybody's events t
   expect((await runImport(file, '--allow-no-tenant')).lines).toMatchObject([named, { result: 'exists' }])
   await client.webhooks.delete(id)
   expect((await runImport(file)).lines[0]).toMatchObject({ result: 'created', tenant: 'acme' })
+})
+
+it('refuses an endpoint of Svix that an earlier import gave to another tenant', async () => {
+  const line = { ...svix, id: 'ep_corrected', url: 'https://ada:pw@ACME.example' }
+  const [wrong] = (await runImport(save('wrong', [{ ...line, app: 'globex' }]))).lines
+  const file = save('corrected', [line])
+  const problem = expect.stringMatching(`"globex".*webhooks delete ${wrong!.id}`)
+  for (const flags of [['--dry-run'], []])
+    expect(await runImport(file, ...flags)).toMatchObject({ code: 1, lines: [{ result: 'failed', problem }] })
+  await client.webhooks.delete(wrong!.id!)
+  expect((await runImport(file)).lines).toMatchObject([{ result: 'created', tenant: 'acme' }])
+})
+
+it('only warns where an endpoint may serve two tenants, and not of an id that is just repeated', async () => {
+  const shared = { ...svix, id: 'shared' }
+  const lines = [{ ...outpost, id: 'shared' }, { ...shared, id: undefined }, shared]
+  const before = (await runImport(save('one', lines))).lines
+  const others = lines.map((line) => ({ ...line, app: undefined, tenant: 'initech' }))
+  const file = save('other', [shared, ...others, { ...shared, app: 'hooli', url: 'https://hooli.example/' }])
+  const warned = before.map(({ id }) => [expect.stringContaining(`webhooks delete ${id}`)])
+  const { code, lines: after } = await runImport(file)
+  expect([code, after.map(({ warnings }) => warnings)]).toEqual([0, [undefined, ...warned, undefined]])
+  expect((await runImport(save('again', [shared]))).lines).toMatchObject([
+    { result: 'exists', warnings: [expect.stringContaining('"initech"')] },
+  ])
 })
 
 it('tells endpoints without ids apart by their URLs, also one that an earlier release imported', async () => {
@@ -238,6 +302,9 @@ it('reads null as missing, and reports each line, whatever its fields hold', asy
 })
 
 it.each([
+  ['"app" and "tenant" name different', { ...svix, tenant: 'other' }],
+  ['"app" and "tenant_id" name different', { ...svix, tenant_id: 'other' }],
+  ['"tenant_id" and "tenant" name different', { ...outpost, tenant_id: 'other' }],
   ['uses mTLS', { ...svix, mtls: true }],
   ['secret', { ...svix, secret: 'whsec_!' }],
   ['filterTypes must be a list', { ...svix, filterTypes: {} }],
@@ -253,7 +320,7 @@ it.each([
   ['no secret', { ...svix, secret: undefined }],
   ['no secret', { ...outpost, credentials: null }],
   ['ignored: labels', { ...svix, labels: ['a'] }],
-  ['differ', { ...svix, tenant: 'other' }],
+  ['whitespace', { ...svix, app: 'acme ' }],
   ['not a Standard Webhooks key', { ...outpost, credentials: { secret: 'ab'.repeat(32) } }],
   ['default mode', { ...outpost, credentials: { secret: `whsec_${'ab'.repeat(32)}` } }],
   ['previous secret', { ...outpost, credentials: { secret, previous_secret: secret } }],

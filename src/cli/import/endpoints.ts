@@ -1,17 +1,20 @@
 import { createHash } from 'node:crypto'
 import type { WebhookInput } from '../../api/webhook.ts'
 import { isMillraceError } from '../../errors/millrace-error.ts'
-import { findMisspelledTenant } from '../../errors/misspelled-tenant.ts'
 import { parseUrl } from '../../errors/parse-url.ts'
 import { isObject } from '../../json/is-object.ts'
 import { splitUserinfo } from '../../webhooks/sending/basic-auth.ts'
 import { shownUrl } from './credentials.ts'
+import type { FieldNames } from './field-names.ts'
 import { readOutpost, readSvix } from './services.ts'
+import { tenantProblem, tenantWarnings } from './tenant.ts'
 
 /** An endpoint of another service, as a webhook. */
 export interface ForeignEndpoint {
   /** Its id in the other service: `svix:ep_…`, `outpost:des_…`. */
   origin: string
+  /** Whether the service gives this id to no other tenant's endpoint. Outpost's are only unique within a tenant. */
+  hasUniqueId: boolean
   /** For printing: it has no credentials. */
   url: string
   tenant: string | null
@@ -21,6 +24,8 @@ export interface ForeignEndpoint {
   problem: string | null
   /** What the customer could notice, although it is imported. */
   warnings: string[]
+  /** What its line calls the fields of `input`. */
+  names: FieldNames
 }
 
 /**
@@ -33,19 +38,23 @@ export function readEndpoint(value: unknown, allowNoTenant: boolean): ForeignEnd
   const entry = isObject(value) ? value : {}
   const isOutpost = 'topics' in entry || ('config' in entry && !('url' in entry))
   const url = textOf(isOutpost && isObject(entry.config) ? entry.config.url : entry.url) ?? ''
-  const tenant = textOf(isOutpost ? (entry.tenant ?? entry.tenant_id) : (entry.app ?? entry.tenant))
-  const origin = originOf(isOutpost ? 'outpost' : 'svix', textOf(entry.id), url)
-  const failed = { origin, url: shownUrl(url), tenant, input: null, warnings: [] }
+  const tenantField = (entry.tenant ?? null) !== null ? 'tenant' : isOutpost ? 'tenant_id' : 'app'
+  const [id, tenant] = [textOf(entry.id), textOf(entry[tenantField])]
+  const origin = originOf(isOutpost ? 'outpost' : 'svix', id, url)
+  const hasUniqueId = !isOutpost && Boolean(id)
+  const failed = { origin, hasUniqueId, url: shownUrl(url), tenant, input: null, warnings: [], names: {} }
   try {
-    const { input, problems, warnings } = isOutpost ? readOutpost(entry) : readSvix(entry)
-    const problem =
-      problems.filter(Boolean).join('; ') || (tenant === null && withoutTenant(entry, allowNoTenant))
+    const { input, problems, warnings, names } = isOutpost ? readOutpost(entry) : readSvix(entry)
+    const problem = problems.filter(Boolean).join('; ') || tenantProblem(entry, tenant, allowNoTenant)
     if (problem) return { ...failed, problem }
     return {
       ...failed,
       input: { ...input, tenant, format: 'raw', metadata: { ...input.metadata, importedFrom: origin } },
       problem: null,
-      warnings: warnings.filter((one) => one !== false),
+      warnings: [...tenantWarnings(entry, tenant, input.metadata), ...warnings].filter(
+        (one) => one !== false,
+      ),
+      names: { ...names, tenant: tenantField },
     }
   } catch (error) {
     if (!isMillraceError(error)) throw error
@@ -55,9 +64,13 @@ export function readEndpoint(value: unknown, allowNoTenant: boolean): ForeignEnd
 
 /** The origin is stored with the webhook, so that a repeated import finds it. Without an id, the URL identifies it. */
 export function originOf(service: string, id: string | null, url: string): string {
-  if (id) return `${service}:${id}`
+  return id ? `${service}:${id}` : `${service}:url:${digest(plainUrl(url))}`
+}
+
+/** One spelling of a URL, without credentials. */
+export function plainUrl(url: string): string {
   const plain = splitUserinfo(url).url
-  return `${service}:url:${digest(parseUrl(plain)?.href ?? plain)}`
+  return parseUrl(plain)?.href ?? plain
 }
 
 /** Stands for a text of any length in 16 characters. */
@@ -67,14 +80,4 @@ export function digest(text: string): string {
 
 function textOf(value: unknown): string | null {
   return typeof value === 'string' || typeof value === 'number' ? String(value) : null
-}
-
-function withoutTenant(entry: object, isAllowed: boolean): string | false {
-  const misspelled = findMisspelledTenant(entry)
-  if (misspelled === undefined && isAllowed) return false
-  const advice =
-    misspelled === undefined
-      ? 'add "tenant" to its line, or pass --allow-no-tenant'
-      : `rename "${misspelled}" to "tenant"`
-  return `it has no tenant, so it would receive the events of all: ${advice}`
 }

@@ -24,7 +24,7 @@ Examples:
   $ millrace import events endpoints.ndjson --paused`
 
 /** A row of the report. */
-interface Outcome extends Result {
+interface Outcome extends Omit<Result, 'warning'> {
   line: number
   origin: string
   tenant: string | null
@@ -96,11 +96,14 @@ async function* outcomesOf(
         `is over the limit of ${maxEndpoints} endpoints: split the file there`,
       )
     const endpoint = readEndpoint(valueOf(entry), call.flags.allowNoTenant ?? false)
-    const { origin, tenant, url, warnings } = endpoint
-    return importOne(endpoint).then((result) => ({
-      ...{ line: entry.line, end: entry.end, origin, tenant, url, ...result },
-      ...(result.result !== 'failed' && warnings.length > 0 && { warnings }),
-    }))
+    const { origin, tenant, url } = endpoint
+    return importOne(endpoint).then(({ warning, ...result }) => {
+      const warnings = warning === undefined ? endpoint.warnings : [warning, ...endpoint.warnings]
+      return {
+        ...{ line: entry.line, end: entry.end, origin, tenant, url, ...result },
+        ...(result.result !== 'failed' && warnings.length > 0 && { warnings }),
+      }
+    })
   })
 }
 

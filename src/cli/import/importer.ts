@@ -3,6 +3,8 @@ import { isMillraceError } from '../../errors/millrace-error.ts'
 import { canonicalJson } from '../../json/canonical-json.ts'
 import type { Call } from '../server-command.ts'
 import { digest, originOf, type ForeignEndpoint } from './endpoints.ts'
+import { withFileName } from './field-names.ts'
+import { createTwins, type Twin, type Twins } from './twins.ts'
 
 /** The options of `millrace import`. */
 export interface ImportFlags {
@@ -17,6 +19,8 @@ export interface Result {
   /** The webhook's id. */
   id?: string
   problem?: string
+  /** What is wrong with it in view of other webhooks, although it is imported. */
+  warning?: string
 }
 
 /** Returns a function that creates the webhook of an endpoint, unless an earlier line or import has done so. */
@@ -24,18 +28,27 @@ export async function createImporter(
   call: Call<ImportFlags>,
   stream: string,
 ): Promise<(endpoint: ForeignEndpoint) => Promise<Result>> {
-  const known = await importedInto(call, stream)
+  const { known, twins } = await importedInto(call, stream)
   const settingsInFile = new Map<string, string>()
   async function importOne(endpoint: ForeignEndpoint): Promise<Result> {
-    const place = placeOf(endpoint.tenant, endpoint.origin)
-    const [before, settings] = [settingsInFile.get(place), digest(canonicalJson(endpoint.input))]
+    const { origin, tenant, input } = endpoint
+    const place = placeOf(tenant, origin)
+    const [before, settings] = [settingsInFile.get(place), digest(canonicalJson(input))]
     if (before === settings) return { result: 'exists', id: known.get(place) }
     if (before !== undefined) return { result: 'failed', problem: endpoint.problem ?? conflict }
+    const webhook = { origin, tenant, url: input?.url ?? '' }
+    const twin = twins.find(webhook)
+    // a file that lists it for both tenants may mean it
+    const isCorrection =
+      twin !== undefined && endpoint.hasUniqueId && !settingsInFile.has(placeOf(twin.tenant, origin))
     const outcome =
-      earlier(known, endpoint, call.flags.allowNoTenant ?? false) ?? (await create(call, stream, endpoint))
+      earlier(known, endpoint, call.flags.allowNoTenant ?? false) ??
+      (isCorrection ? refusalFor(twin) : await create(call, stream, endpoint))
+    if (outcome.result === 'failed') return outcome
     if (outcome.id !== undefined) known.set(place, outcome.id)
-    if (outcome.result !== 'failed') settingsInFile.set(place, settings)
-    return outcome
+    settingsInFile.set(place, settings)
+    twins.add({ ...webhook, id: outcome.id })
+    return twin === undefined ? outcome : { ...outcome, warning: warningOf(twin) }
   }
   // lines with the same origin take turns, so that each sees what became of the one before
   const latest = new Map<string, Promise<Result>>()
@@ -49,6 +62,21 @@ export async function createImporter(
 
 const conflict =
   'an earlier line has the same id (or no id and the same URL), but other settings: give each its own "id"'
+
+function refusalFor(twin: Twin): Result {
+  const problem = `it was imported for ${whose(twin)}, so its URL would get the events of both: run \`millrace webhooks delete ${twin.id}\` and import it again, or give it its own "id" if it serves both`
+  return { result: 'failed', problem }
+}
+
+function warningOf(twin: Twin): string {
+  const advice =
+    twin.id === undefined ? '' : `: if that is wrong, run \`millrace webhooks delete ${twin.id}\``
+  return `it is also imported for ${whose(twin)}, so its URL gets the events of both${advice}`
+}
+
+function whose({ tenant }: Twin): string {
+  return tenant === null ? 'all tenants' : `the tenant "${tenant}"`
+}
 
 /** What earlier imports made of an endpoint; undefined: nothing. */
 function earlier(
@@ -74,27 +102,29 @@ function placeOf(tenant: string | null, origin: string): string {
 async function importedInto(
   { client, options }: Call<ImportFlags>,
   stream: string,
-): Promise<Map<string, string>> {
-  const known = new Map<string, string>()
+): Promise<{ known: Map<string, string>; twins: Twins }> {
+  const [known, twins] = [new Map<string, string>(), createTwins()]
   for (let cursor: string | null | undefined; cursor !== null;) {
     const page = await client.webhooks.list({ stream, cursor, limit: 100, ...options })
     for (const { id, tenant, url, metadata } of page.webhooks) {
-      const origin = metadata.importedFrom
-      if (origin === undefined) continue
+      const stored = metadata.importedFrom
+      if (stored === undefined) continue
       // what earlier releases stored for an endpoint without an id
-      const service = /^(svix|outpost):(?:undefined|null)?$/.exec(origin)?.[1]
-      known.set(placeOf(tenant, service === undefined ? origin : originOf(service, null, url)), id)
+      const service = /^(svix|outpost):(?:undefined|null)?$/.exec(stored)?.[1]
+      const origin = service === undefined ? stored : originOf(service, null, url)
+      known.set(placeOf(tenant, origin), id)
+      twins.add({ origin, url, tenant, id })
     }
     cursor = page.next
   }
-  return known
+  return { known, twins }
 }
 
 /** If one is refused, the others are still created. */
 async function create(
   { client, options, flags }: Call<ImportFlags>,
   stream: string,
-  { input, problem }: ForeignEndpoint,
+  { input, problem, names }: ForeignEndpoint,
 ): Promise<Result> {
   if (input === null) return { result: 'failed', problem: problem ?? '' }
   const paused = flags.paused || input.paused
@@ -108,7 +138,7 @@ async function create(
   } catch (error) {
     if (options.signal.aborted || !isMillraceError(error) || error.status >= 500 || error.status === 401)
       throw error
-    return { result: 'failed', problem: error.message }
+    return { result: 'failed', problem: withFileName(error, names).message }
   }
 }
 

@@ -2,24 +2,25 @@
 import type { Schema } from '../../api/json-schema.ts'
 import { parseBody } from '../../api/parse-body.ts'
 import type { WebhookInput } from '../../api/webhook.ts'
-import { invalidInput } from '../../errors/millrace-error.ts'
+import { invalidInput, isMillraceError } from '../../errors/millrace-error.ts'
 import { canonicalJson } from '../../json/canonical-json.ts'
 import { isObject } from '../../json/is-object.ts'
+import { withFileName, type FieldNames } from './field-names.ts'
+import { tenantFields } from './tenant.ts'
 
 /** An endpoint in our terms. In the lists, `false` stands for what doesn't apply. */
 export interface Translation {
   input: Omit<WebhookInput, 'stream'>
   problems: (string | false)[]
   warnings: (string | false)[]
+  /** What the line calls the fields of `input`. */
+  names: FieldNames
 }
 
 /** An endpoint as Svix's API lists it, with its application, secret and headers beside it. */
 interface SvixEndpoint {
   /** Missing if the line is something else, such as a whole page of Svix's list. */
   url?: string
-  app?: string
-  /** Another name for `app`. */
-  tenant?: string
   secret?: string
   headers?: Record<string, string>
   /** The names of headers whose values Svix hides. */
@@ -83,36 +84,47 @@ function fieldOf(name: string, properties: object, entry: object): string | unde
   if (Object.hasOwn(properties, name)) return name
   const plain = (one: string): string => one.toLowerCase().replace(/[-_\s]/g, '')
   const field = Object.keys(properties).find((one) => plain(one) === plain(name))
-  if (field === undefined || ['id', 'app', 'tenant', 'tenant_id'].includes(field)) return undefined
+  if (field === undefined || field === 'id' || tenantFields.includes(field)) return undefined
   if (['url', 'config'].includes(field) && !Reflect.get(entry, field))
     throw invalidInput(name, `must be spelled "${field}"`)
   return field
 }
 
-/** Checks the known fields, and warns of the others. Null counts as missing. */
-function readFields<Fields>(entry: object, properties: Record<string, Schema>): [Fields, string | false] {
+/**
+ * Checks the known fields, and warns of the others. Null counts as missing. Also returns what the file calls each.
+ *
+ * @param path where `entry` is in its line, such as `config.`
+ */
+function readFields<Fields>(
+  entry: object,
+  properties: Record<string, Schema>,
+  path = '',
+): [Fields, string | false, FieldNames] {
   const given = Object.entries(entry).filter(([, value]) => value !== null)
   const known: Record<string, unknown> = {}
+  const names: FieldNames = {}
   const others: string[] = []
   for (const [name, value] of given) {
     const field = fieldOf(name, properties, entry)
     if (field === undefined) others.push(name)
     else if (field in known && canonicalJson(known[field]) !== canonicalJson(value))
       throw invalidInput(field, 'is given in two spellings, with different values: remove one')
-    else known[field] = value
+    else [known[field], names[field]] = [value, `${path}${name}`]
   }
-  return [
-    parseBody({ type: 'object', properties }, known) as Fields,
-    others.length > 0 && `unknown fields are ignored: ${others.join(', ')}`,
-  ]
+  try {
+    const fields = parseBody({ type: 'object', properties }, known) as Fields
+    return [fields, others.length > 0 && `unknown fields are ignored: ${others.join(', ')}`, names]
+  } catch (error) {
+    throw isMillraceError(error) ? withFileName(error, names) : error
+  }
 }
 
 const noSecret = 'it has no secret, so the customer needs a new one: see `millrace webhooks rotate-secret`'
 
 /** @throws INVALID_INPUT if a field has the wrong type */
 export function readSvix(entry: object): Translation {
-  const [endpoint, ignored] = readFields<SvixEndpoint>(entry, svixFields)
-  const { url = '', app, tenant = app, secret, headers = {}, description, metadata, auth } = endpoint
+  const [endpoint, ignored, names] = readFields<SvixEndpoint>(entry, svixFields)
+  const { url = '', secret, headers = {}, description, metadata, auth } = endpoint
   const { channels = [], sensitive = [], unchecked = [] } = endpoint
   const types = endpoint.filterTypes ?? endpoint.eventTypes
   const given = new Set(Object.keys(headers).map((name) => name.toLowerCase()))
@@ -142,11 +154,16 @@ export function readSvix(entry: object): Translation {
     ],
     warnings: [
       secret === undefined && noSecret,
-      app !== undefined && app !== tenant && '"app" and "tenant" differ: "app" is used',
       isOn(endpoint.appRateLimit) && "its application's rate limit is not imported",
       unchecked.length > 0 && `check in Svix whether it uses ${unchecked.join(', ')}`,
       ignored,
     ],
+    names: {
+      ...names,
+      types: names.filterTypes ?? names.eventTypes,
+      rateLimit: names.throttleRate ?? names.rateLimit,
+      secretHeaders: names.headers,
+    },
   }
 }
 
@@ -171,17 +188,19 @@ function isOn(setting: unknown): boolean {
 
 /** @throws INVALID_INPUT if a field has the wrong type */
 export function readOutpost(entry: object): Translation {
-  const [destination, ignored] = readFields<OutpostDestination>(entry, outpostFields)
+  const [destination, ignored, names] = readFields<OutpostDestination>(entry, outpostFields)
   const { type, topics, filter = {}, config = {}, credentials = {}, metadata } = destination
   if (type === undefined) throw invalidInput('type', 'is missing')
   if (topics === undefined) throw invalidInput('topics', 'is missing')
-  const [{ url = '', custom_headers }] = readFields<{ url?: string; custom_headers?: unknown }>(config, {
-    url: text,
-    custom_headers: {},
-  })
+  const [{ url = '', custom_headers }] = readFields<{ url?: string; custom_headers?: unknown }>(
+    config,
+    { url: text, custom_headers: {} },
+    'config.',
+  )
   const [{ secret = '', previous_secret }] = readFields<{ secret?: string; previous_secret?: unknown }>(
     credentials,
     { secret: text, previous_secret: {} },
+    'credentials.',
   )
   const isKept = secret.startsWith('whsec_')
   return {
@@ -195,6 +214,7 @@ export function readOutpost(entry: object): Translation {
     },
     problems: [
       type !== 'webhook' && `it is of type ${type}, not a webhook`,
+      topics.length === 0 && `${names.topics} must not be empty: list some, or "*" for all`,
       Object.keys(filter).length > 0 && 'its filter has a different syntax: create it by hand',
       Object.keys(destination.delivery_metadata ?? {}).length > 0 &&
         'Outpost sends its delivery_metadata as headers: create it by hand, with these headers',
@@ -210,6 +230,10 @@ export function readOutpost(entry: object): Translation {
       Boolean(previous_secret) && 'its previous secret is not imported',
       ignored,
     ],
+    names: {
+      ...{ metadata: names.metadata, types: names.topics, url: 'config.url' },
+      ...{ headers: 'config.custom_headers', secret: 'credentials.secret' },
+    },
   }
 }
 

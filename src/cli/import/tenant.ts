@@ -1,0 +1,39 @@
+// Whose events an endpoint gets. A mistake here sends one customer's events to another.
+import { findMisspelledTenant } from '../../errors/misspelled-tenant.ts'
+import { isObject } from '../../json/is-object.ts'
+
+/** The fields that name the tenant in Svix, in Outpost, and here. */
+export const tenantFields = ['app', 'tenant_id', 'tenant']
+
+type Line = Record<string, unknown>
+
+/** Why a line can't be imported with this tenant; false: it can. */
+export function tenantProblem(line: Line, tenant: string | null, allowNoTenant: boolean): string | false {
+  const given = tenantFields.filter((name) => (line[name] ?? null) !== null)
+  if (new Set(given.map((name) => String(line[name]))).size > 1)
+    return `${given.map((name) => `"${name}"`).join(' and ')} name different tenants: keep only the right one`
+  if (tenant !== null) return false
+  const misspelled = findMisspelledTenant(line)
+  if (misspelled === undefined && allowNoTenant) return false
+  const advice =
+    misspelled === undefined
+      ? 'add "tenant" to its line, or pass --allow-no-tenant'
+      : `rename "${misspelled}" to "tenant"`
+  return `it has no tenant, so it would receive the events of all: ${advice}`
+}
+
+/** Signs that a line's webhook gets other events than it should. `false` stands for what doesn't apply. */
+export function tenantWarnings(line: Line, tenant: string | null, metadata: unknown): (string | false)[] {
+  if (tenant !== null)
+    return [
+      tenant !== tenant.trim() &&
+        `its tenant begins or ends with whitespace, so it gets no events of "${tenant.trim()}"`,
+    ]
+  const labels = isObject(metadata) ? metadata : {}
+  const label = 'tenant' in labels ? 'tenant' : findMisspelledTenant(labels)
+  return [
+    'it has no tenant, so it receives the events of all tenants',
+    ...tenantFields.map((name) => line[name] === null && `"${name}" is null`),
+    label !== undefined && `"metadata.${label}" does not set the tenant`,
+  ]
+}
