@@ -9,6 +9,7 @@ import { createSources, type Sources } from './inbound/sources-handle.ts'
 import { createKeys, type Keys } from './keys/keys-handle.ts'
 import { createLockHandle, type LockHandle } from './locks/lock-handle.ts'
 import { listLocks, type LockState } from './locks/read-lock.ts'
+import { errorLog } from './ports/console-log.ts'
 import { completePorts, type GivenPorts } from './ports/given-ports.ts'
 import type { Ports } from './ports/ports.ts'
 import { pollsOf, type AttachWaker, type PollOptions } from './ports/waker.ts'
@@ -52,7 +53,7 @@ export interface MillraceOptions extends PollOptions {
    * Default: what the driver supports.
    */
   listen?: boolean
-  /** Clock, random and log. Default: the system's, without a log. */
+  /** Clock, random and log. Default: the system's, with a log that only prints errors. */
   ports?: GivenPorts
   /**
    * For serverless platforms: pass `edge.deliver(env, waitUntil)` from `millrace/edge` to deliver what this library
@@ -151,7 +152,7 @@ export interface Millrace {
 export function createMillrace(options: MillraceOptions): Millrace {
   assertDriver(options.db)
   const { db, deliver } = options
-  const ports = completePorts(options.ports ?? createSystemPorts())
+  const ports = completePorts(options.ports ?? createSystemPorts(errorLog))
   if (deliver === undefined) return createStore(options, ports)
   const telling = tellAfterCommit(db, deliver, ports)
   return tellOf(createStore({ ...options, db: telling.db }, ports, telling.tell), libraryCalls, telling.tell)

@@ -2,7 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 import { MillraceError } from '../errors/millrace-error.ts'
 import type { Executor } from './port.ts'
 import { qualified, runQuery } from './run.ts'
-import { foreignDatabase } from './translate-error.ts'
+import { notOurDatabase } from './translate-error.ts'
 
 /**
  * An SQL condition: whether the database belongs to the environment of this process (W7). It is part of the
@@ -70,7 +70,7 @@ interface Names {
 function problemOf({ database, process, copied }: Names): string {
   if (database === null && copied)
     return 'the database is a copy, or was moved to another server: nothing is delivered, fired or claimed. Run `millrace adopt`, with --keep-identity if it is the original, or with --restored if it is a backup that replaces the original'
-  return `${foreignDatabase}: the database's is ${quoted(database)}, MILLRACE_ENVIRONMENT is ${quoted(process)}`
+  return `${notOurDatabase} (see \`millrace adopt\`): the database's is ${quoted(database)}, MILLRACE_ENVIRONMENT is ${quoted(process)}`
 }
 
 function quoted(name: string | null): string {

@@ -4,9 +4,12 @@ import { isMillraceError, MillraceError, type JsonSafe } from '../errors/millrac
 import { connectionAdvice } from './address/connection-advice.ts'
 import { readNeonError } from './neon-error.ts'
 
-/** The message for a database that this process may not work on (W7). */
-export const foreignDatabase =
-  'the database belongs to another environment, or is a copy: nothing is delivered, fired or claimed (see `millrace adopt`)'
+/** What it means that this process may not work on a database (W7). */
+export const notOurDatabase =
+  'the database belongs to another environment, or is a copy: nothing is delivered, fired or claimed'
+
+/** The same with advice, for callers that don't know which of the two it is. */
+export const foreignDatabase: string = `${notOurDatabase}. If it is meant for this process, set MILLRACE_ENVIRONMENT to its name. The library doesn't read that variable: pass the name to the driver as \`environment\`. For a copy, see \`millrace adopt\``
 
 /** A read-only server: a standby, or one with a full disk. */
 export const readOnlyState = '25006'

@@ -1,6 +1,8 @@
+import { format } from 'node:util'
 import { sql } from 'drizzle-orm'
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { adoptEnvironment } from '../../src/db/adopt-environment.ts'
+import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
 import type { Db } from '../../src/db/port.ts'
 import { runQuery } from '../../src/db/run.ts'
 import { createApp } from '../../src/http/app.ts'
@@ -68,6 +70,20 @@ const allIsDue = (db: Db) => {
 }
 
 const foreign = expect.objectContaining({ code: 'WRONG_ENVIRONMENT' })
+
+it.each([
+  ['W7: in a named database', 'millrace', /pass the name to the driver as `environment`/],
+  ['without tables', 'missing', /run `millrace migrate`/],
+])('%s, a worker without a log prints once why it stands still', async (_where, schema, advice) => {
+  const printed = vi.spyOn(console, 'error').mockImplementation(() => {})
+  onTestFinished(() => printed.mockRestore())
+  const store = createMillrace({ db: createNodePostgresDb({ url: original.database.url, schema }) })
+  onTestFinished(() => store.close())
+  store.queue('jobs').work(() => {}, { pollMs: 1 })
+  await expect.poll(() => printed.mock.calls.length).toBeGreaterThan(0)
+  await expect(store.queue('jobs').claim()).rejects.toThrow(advice)
+  expect(printed.mock.calls.map((line) => format(...line))).toEqual([expect.stringMatching(advice)])
+})
 
 describe.each(await waysToCopy())('%s, and a worker with its own environment', (_way, copy) => {
   let database: TestDatabase

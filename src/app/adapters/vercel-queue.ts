@@ -1,5 +1,5 @@
 import type { QueueClient } from '@vercel/queue'
-import { consoleLog } from '../console-log.ts'
+import { consoleLog } from '../../ports/console-log.ts'
 import { nextServer } from './next-server.ts'
 
 /** The trigger in vercel.json names it, too. */

@@ -23,7 +23,7 @@ export interface NeonFetchOptions {
   url?: string | undefined
   /** The Postgres schema for Millrace. Default: `millrace`. */
   schema?: string
-  /** The environment of this process (`MILLRACE_ENVIRONMENT`): see `millrace adopt`. Default: none. */
+  /** The environment of this process, which has to match a named database. Default: none, even if `MILLRACE_ENVIRONMENT` is set. */
   environment?: string | null
   /**
    * The address of a gateway to an ordinary Postgres, which replaces Neon's proxy. Can be a text, `host:port`.

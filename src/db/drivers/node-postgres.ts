@@ -16,7 +16,7 @@ import { storeClosed } from './store-closed.ts'
 export interface NodePostgresOptions extends PoolOptions<pg.Pool> {
   /** The Postgres schema for Millrace. Default: `millrace`. */
   schema?: string
-  /** The environment of this process (`MILLRACE_ENVIRONMENT`): see `millrace adopt`. Default: none. */
+  /** The environment of this process, which has to match a named database. Default: none, even if `MILLRACE_ENVIRONMENT` is set. */
   environment?: string | null
   /** The maximum number of connections in the pool, at least 1. Default: 10. */
   maxConnections?: number

@@ -27,7 +27,7 @@ export interface PgliteOptions {
   drizzle?: DrizzlePg & { $client: PGlite }
   /** The Postgres schema for Millrace. Default: `millrace`. */
   schema?: string
-  /** The environment of this process (`MILLRACE_ENVIRONMENT`): see `millrace adopt`. Default: none. */
+  /** The environment of this process, which has to match a named database. Default: none, even if `MILLRACE_ENVIRONMENT` is set. */
   environment?: string | null
 }
 

@@ -3,6 +3,7 @@ import { isMillraceError } from '../../errors/millrace-error.ts'
 import { createBackoff } from '../../ports/backoff.ts'
 import { sleep } from '../../ports/sleep.ts'
 import { leaseMessages } from '../claim-messages.ts'
+import { createFailureLog } from './failure-log.ts'
 import { afterError } from './options.ts'
 import { obey, receive } from './receive-claim.ts'
 import { demandOf, type ReceiverState } from './receiver-state.ts'
@@ -13,6 +14,7 @@ const checkMs = 50
 export async function runClaimLoop(state: ReceiverState): Promise<void> {
   const { options, stopping } = state
   const backoff = createBackoff({ ...afterError, random: options.ports.random })
+  const logFailure = createFailureLog(options.ports.log, state.queue, 'Could not claim messages')
   let foreign = false
   // the first claim is for everybody who starts to wait in this tick
   await Promise.resolve()
@@ -39,7 +41,7 @@ export async function runClaimLoop(state: ReceiverState): Promise<void> {
         await forReason(state, null)
         continue
       }
-      options.ports.log.warn({ queue: state.queue, err: error }, 'Could not claim messages')
+      logFailure(error)
       await sleep(options.ports.clock, backoff.next(), stopping.signal)
     }
   }

@@ -7,6 +7,7 @@ import { ensureQueue } from '../queue-settings.ts'
 import { assertDelay } from '../settle-messages.ts'
 import { createBackoff } from '../../ports/backoff.ts'
 import { createLeaseKeeper, type InHand, type LeaseKeeper } from './lease-keeper.ts'
+import { createFailureLog } from './failure-log.ts'
 import {
   afterError,
   assertHandler,
@@ -210,6 +211,7 @@ async function attach(
 ): Promise<Waker | undefined> {
   const { ports } = options
   const backoff = createBackoff({ ...afterError, random: ports.random })
+  const logFailure = createFailureLog(ports.log, queue, 'Could not open the queue')
   const stopped = aborted(signal)
   while (!signal.aborted) {
     try {
@@ -217,7 +219,7 @@ async function attach(
       if (id === undefined) return undefined
       return options.attach?.(`q${id}`) ?? createWaker({ ports })
     } catch (error) {
-      ports.log.warn({ queue, err: error }, 'Could not open the queue')
+      logFailure(error)
       await sleep(ports.clock, backoff.next(), signal)
     }
   }

@@ -1,6 +1,6 @@
 /* oxlint-disable eslint/no-console -- every platform collects the console */
 import { loggable } from '../errors/describe-error.ts'
-import type { Log } from '../ports/ports.ts'
+import type { Log } from './ports.ts'
 
 /** The log of an app that passes none: warnings and errors. */
 export const consoleLog: Log = {
@@ -9,6 +9,9 @@ export const consoleLog: Log = {
   warn: (facts, message) => console.warn(...lineOf(facts, message)),
   error: (facts, message) => console.error(...lineOf(facts, message)),
 }
+
+/** The log of a library that is given none: only errors, such as a worker that can't work. */
+export const errorLog: Log = { ...consoleLog, warn() {} }
 
 /** An error is an argument of its own, because some platforms show it as empty inside an object. */
 function lineOf({ err, ...facts }: { err?: unknown }, message: string): unknown[] {
