@@ -1,5 +1,6 @@
 import { joinDatabases } from '../databases/join-databases.ts'
 import type { GrantedRole } from '../db/grants/extend-grants.ts'
+import { connectedProcesses } from '../db/migrate/format-1/sessions.ts'
 import { migrate, type Migrated } from '../db/migrate/migrate.ts'
 import type { MigrationFile } from '../db/migrate/migration-file.ts'
 import { readMigrationFiles } from '../db/migrate/node-files.ts'
@@ -47,8 +48,22 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
     for (const granted of done.roles ?? [])
       if (granted.name !== role) io.stdout.write(`${printable(roleText(granted))}\n`)
     if (grants !== undefined && !dryRun) io.stdout.write(`${ok}${role} has all grants that Millrace needs\n`)
+    if (done.fromFormat === 1)
+      for (const warning of conversionWarnings(await connectedProcesses(db)))
+        io.stdout.write(`${style.yellow('warning')} ${warning}\n`)
   })
   if (!dryRun && settingsIn(io).databases.length > 1) await join(io)
+}
+
+function conversionWarnings(connected: readonly string[]): string[] {
+  const copy =
+    "format 1 can't tell a copy from the original. If this is a copy, run `millrace adopt --again` after the conversion and before you start anything, or it sends real webhooks"
+  if (connected.length === 0) return [copy]
+  const names = connected.map((name) => `"${name}"`).join(', ')
+  return [
+    copy,
+    `still connected to this database: ${names}. Stop every process of the first release that uses this schema: after the conversion it can't work, even if it reports that it is ready`,
+  ]
 }
 
 function roleText({ name, kind }: GrantedRole): string {

@@ -1,4 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
 import { createPgliteDb } from '../../src/db/drivers/pglite.ts'
 import { missingGrants } from '../../src/db/grants/check-grants.ts'
 import { heldGrants } from '../../src/db/grants/held-grants.ts'
@@ -12,6 +13,7 @@ import { runProcess } from '../../src/node/run-process.ts'
 import { createSystemPorts, silentLog } from '../../src/ports/system-ports.ts'
 import { readSettings } from '../../src/settings/settings.ts'
 import { run } from '../cli/support/run.ts'
+import { drainOnce } from '../environment/support/original.ts'
 import { emptyPglite, pgliteStartMs } from '../support/pglite.ts'
 import { startReceiver } from '../support/receiver.ts'
 import { apiAt, serverEnv, type Api } from './support/api.ts'
@@ -187,6 +189,35 @@ describe('a database in format 1', () => {
       /^converted format 1\n[^]*role reader_\w+ keeps its custom grants/,
     )
     await assertMigrated(db, files)
+  })
+
+  it('W7: sends nothing as a copy, after the command that `migrate` names', async () => {
+    const receiver = await startReceiver()
+    onTestFinished(receiver.close)
+    const { db, url } = await createPlace()
+    await restore(db, 1, receiver.url)
+    const options = { env: { DATABASE_URL: url } }
+    const { out } = await run(['migrate'], options)
+    const advised = /If this is a copy, run `millrace (.*?)`/.exec(out)![1]!
+    expect(await run(advised.split(' '), options)).toMatchObject({ code: 0 })
+    await createMillrace({ db }).stream('orders').publish({ type: 'order.new', data: 1 })
+    expect(await drainOnce(db)).toMatchObject({ webhooks: 0, foreignEnvironment: null })
+    expect(receiver.requests).toEqual([])
+  })
+
+  it('is converted with a warning while a process of the first release is connected', async () => {
+    const { url } = await createPlace()
+    const db = createNodePostgresDb({ url, applicationName: 'psql' })
+    onTestFinished(() => db.close())
+    await restore(db, 1)
+    const options = { env: { DATABASE_URL: url } }
+    expect((await run(['migrate', '--dry-run'], options)).out).not.toContain('still connected')
+    await openSession(db, `set application_name = 'millrace forwarder'`)
+    expect(await run(['migrate'], options)).toMatchObject({
+      code: 0,
+      out: expect.stringContaining('still connected to this database: "millrace forwarder".'),
+    })
+    expect((await run(['migrate'], options)).out).not.toContain('warning')
   })
 
   it('stays in format 1 if any later migration fails', async () => {
