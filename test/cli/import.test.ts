@@ -171,10 +171,10 @@ it('says when there is no such file', async () => {
   ])
 })
 
-it("reads the service's own field for the tenant, or ours", async () => {
+it("reads Outpost's own field for the tenant, unless the line names another", async () => {
   const file = save('tenant-id.ndjson', [
     { ...outpost, id: 'des_own', tenant: undefined, tenant_id: 'initech' },
-    { ...outpost, id: 'des_both', tenant_id: 'globex' },
+    { ...outpost, id: 'des_renamed', tenant_id: 'initech' },
     { ...svix, id: 'ep_named', app: undefined, tenant: 'initech' },
   ])
   const webhooks = await Promise.all((await runImport(file)).lines.map(({ id }) => client.webhooks.get(id!)))
@@ -302,9 +302,6 @@ it('reads null as missing, and reports each line, whatever its fields hold', asy
 })
 
 it.each([
-  ['"app" and "tenant" name different', { ...svix, tenant: 'other' }],
-  ['"app" and "tenant_id" name different', { ...svix, tenant_id: 'other' }],
-  ['"tenant_id" and "tenant" name different', { ...outpost, tenant_id: 'other' }],
   ['uses mTLS', { ...svix, mtls: true }],
   ['secret', { ...svix, secret: 'whsec_!' }],
   ['filterTypes must be a list', { ...svix, filterTypes: {} }],
@@ -320,6 +317,8 @@ it.each([
   ['no secret', { ...svix, secret: undefined }],
   ['no secret', { ...outpost, credentials: null }],
   ['ignored: labels', { ...svix, labels: ['a'] }],
+  ['"tenant" names another tenant', { ...svix, tenant: 'other' }],
+  ['"tenant_id" names another tenant', { ...outpost, tenant_id: 'other' }],
   ['whitespace', { ...svix, app: 'acme ' }],
   ['not a Standard Webhooks key', { ...outpost, credentials: { secret: 'ab'.repeat(32) } }],
   ['default mode', { ...outpost, credentials: { secret: `whsec_${'ab'.repeat(32)}` } }],

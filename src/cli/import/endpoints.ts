@@ -7,7 +7,7 @@ import { splitUserinfo } from '../../webhooks/sending/basic-auth.ts'
 import { shownUrl } from './credentials.ts'
 import type { FieldNames } from './field-names.ts'
 import { readOutpost, readSvix } from './services.ts'
-import { tenantProblem, tenantWarnings } from './tenant.ts'
+import { tenantFieldOf, tenantProblem, tenantWarnings } from './tenant.ts'
 
 /** An endpoint of another service, as a webhook. */
 export interface ForeignEndpoint {
@@ -38,7 +38,7 @@ export function readEndpoint(value: unknown, allowNoTenant: boolean): ForeignEnd
   const entry = isObject(value) ? value : {}
   const isOutpost = 'topics' in entry || ('config' in entry && !('url' in entry))
   const url = textOf(isOutpost && isObject(entry.config) ? entry.config.url : entry.url) ?? ''
-  const tenantField = (entry.tenant ?? null) !== null ? 'tenant' : isOutpost ? 'tenant_id' : 'app'
+  const tenantField = tenantFieldOf(entry, isOutpost)
   const [id, tenant] = [textOf(entry.id), textOf(entry[tenantField])]
   const origin = originOf(isOutpost ? 'outpost' : 'svix', id, url)
   const hasUniqueId = !isOutpost && Boolean(id)

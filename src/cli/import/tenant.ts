@@ -7,11 +7,18 @@ export const tenantFields = ['app', 'tenant_id', 'tenant']
 
 type Line = Record<string, unknown>
 
+function has(line: Line, name: string): boolean {
+  return (line[name] ?? null) !== null
+}
+
+/** The field that decides. Outpost's destinations can be given another tenant than their own. */
+export function tenantFieldOf(line: Line, isOutpost: boolean): string {
+  const [first, second] = isOutpost ? ['tenant', 'tenant_id'] : ['app', 'tenant']
+  return has(line, first) ? first : second
+}
+
 /** Why a line can't be imported with this tenant; false: it can. */
 export function tenantProblem(line: Line, tenant: string | null, allowNoTenant: boolean): string | false {
-  const given = tenantFields.filter((name) => (line[name] ?? null) !== null)
-  if (new Set(given.map((name) => String(line[name]))).size > 1)
-    return `${given.map((name) => `"${name}"`).join(' and ')} name different tenants: keep only the right one`
   if (tenant !== null) return false
   const misspelled = findMisspelledTenant(line)
   if (misspelled === undefined && allowNoTenant) return false
@@ -26,6 +33,9 @@ export function tenantProblem(line: Line, tenant: string | null, allowNoTenant: 
 export function tenantWarnings(line: Line, tenant: string | null, metadata: unknown): (string | false)[] {
   if (tenant !== null)
     return [
+      ...tenantFields
+        .filter((name) => has(line, name) && String(line[name]) !== tenant)
+        .map((name) => `"${name}" names another tenant, and is ignored: it gets the events of "${tenant}"`),
       tenant !== tenant.trim() &&
         `its tenant begins or ends with whitespace, so it gets no events of "${tenant.trim()}"`,
     ]
