@@ -17,7 +17,8 @@ export type DeliveryState = (typeof deliveryStates)[number]
 export interface WebhookDelivery {
   offset: number
   state: DeliveryState
-  /** Null if the event was trimmed, as for the next two fields. */
+  /** The `webhook-id` header of its requests. Null if the event was trimmed, as for the next three fields. */
+  messageId: string | null
   type: string | null
   key: string | null
   /** ISO 8601, UTC. */
@@ -94,7 +95,7 @@ export interface TestOutcome {
   /** Absent if there was no response. */
   status?: number
   answer?: string
-  /** Why there was no response. */
+  /** Why there was no response. For a redirect, it has the `Location`. */
   error?: string
 }
 
@@ -108,6 +109,7 @@ export interface ChallengeOutcome {
 
 /** A new signing secret. It is returned only once. */
 export interface RotatedSecret {
+  /** `whsec_…` for v1, otherwise `whsk_…`. A portal's token gets the public key instead of a private one. */
   secret: string
   /** For v1a and v2a: the key that receivers verify with. */
   publicKey?: string
@@ -119,6 +121,7 @@ export interface RotatedSecret {
 export const webhookDelivery = {
   offset: integer,
   state: oneOf(...deliveryStates),
+  messageId: orNull(text),
   type: orNull(text),
   key: orNull(text),
   publishedAt: orNull(time),

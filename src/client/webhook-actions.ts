@@ -38,6 +38,8 @@ export interface DeliveryListOptions extends RangeOptions<number> {
   types?: readonly string[] | undefined
   /** Only events with this key. */
   key?: string | undefined
+  /** Only the delivery with this `webhook-id` header, however old it is. */
+  messageId?: string | undefined
 }
 
 /** Which attempts to list. */

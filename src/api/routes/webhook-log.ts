@@ -18,7 +18,7 @@ export const webhookLogRoutes = {
     callers: ['keys', 'tenant keys', 'portal tokens'],
     database: 'tenant',
     wakes: 'nothing',
-    query: { ...page, state: text, type: text, key: text, since: time, until: time },
+    query: { ...page, state: text, type: text, key: text, messageId: text, since: time, until: time },
     answers: ok(pageOf('deliveries', named('Delivery'), integer)),
   },
   'GET /v1/webhooks/:id/deliveries/:offset': {

@@ -33,6 +33,7 @@ function deliveries({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/deliverie
       state,
       types: list(query, 'type'),
       key: single(query, 'key'),
+      messageId: single(query, 'messageId'),
     })
     return c.json({
       deliveries: page.deliveries.map((one) => shown(view, one)),

@@ -6,6 +6,8 @@ import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
 import { assertInteger } from '../../errors/assert-integer.ts'
 import { invalidInput } from '../../errors/millrace-error.ts'
+import type { IdentifiedEvent } from '../signing/message-id.ts'
+import { deliveryIds, eventIdentity, idScheme, type IdScheme } from './delivery-id.ts'
 import { deliveryRow, fieldsOfRow, type DeliveryRow } from './delivery-row.ts'
 import { noWebhook } from './get-webhook.ts'
 import type { DeliveryListRange } from './list-deliveries.ts'
@@ -29,27 +31,33 @@ export async function listBlocked(
     throw invalidInput('state', 'cannot be blocked together with other filters: use waiting')
   if (!isWebhookId(id)) throw noWebhook()
   const { webhooks, deliveries, events } = db.tables
-  const [found] = await runQuery<{ lines: string }>(
+  const [found] = await runQuery<{ lines: string; scheme: string }>(
     db,
     sql`select (
         select coalesce(json_agg(l.line order by l."offset"), '[]') from (
           select d."offset", json_build_object(
               'offset', d."offset", 'type', e.type, 'key', coalesce(e.key, nullif(d.unit, '')),
-              'publishedAt', ${isoText(sql`e.published_at`)}, 'row', ${deliveryRow(db)}) as line
+              'publishedAt', ${isoText(sql`e.published_at`)}, 'row', ${deliveryRow(db)},
+              'identity', ${eventIdentity()}) as line
           from ${deliveries} d left join ${events} e on e.stream_id = w.stream_id and e."offset" = d."offset"
           where d.webhook_id = w.id and d.state = 'blocked' and d."offset" > ${cursor}::bigint
-          order by d."offset" limit ${limit + 1}::integer) l)::text as lines
+          order by d."offset" limit ${limit + 1}::integer) l)::text as lines,
+        ${idScheme(db)}::text as scheme
       from ${webhooks} w where w.id = ${id}::text`,
   )
   if (found === undefined) throw noWebhook()
   const { page, next } = pageOf(JSON.parse(found.lines) as Line[], limit, ({ offset }) => offset)
-  return { deliveries: page.map(toBlocked), next }
+  const idOf = deliveryIds(JSON.parse(found.scheme) as IdScheme)
+  const blocked = page.map(({ row, identity, ...event }): BlockedDelivery => ({
+    ...event,
+    state: 'blocked',
+    messageId: idOf(identity),
+    ...fieldsOfRow(row, event.publishedAt),
+  }))
+  return { deliveries: blocked, next }
 }
 
-interface Line extends Omit<Fate, 'state'> {
+interface Line extends Omit<Fate, 'state' | 'messageId'> {
+  identity: IdentifiedEvent | null
   row: DeliveryRow
-}
-
-function toBlocked({ row, ...event }: Line): BlockedDelivery {
-  return { ...event, state: 'blocked', ...fieldsOfRow(row, event.publishedAt) }
 }

@@ -6,6 +6,7 @@ import { runQuery } from '../../db/run.ts'
 import { assertInteger } from '../../errors/assert-integer.ts'
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
 import { assertTypes, typeMatcher } from '../../streams/type-filter.ts'
+import { offsetsIn } from '../signing/message-id.ts'
 import { deliveryRow, fieldsOfRow, type DeliveryRow } from './delivery-row.ts'
 import { readData, readFates, type Fate, type FateRange } from './read-fates.ts'
 
@@ -17,11 +18,14 @@ export interface DeliveryListRange extends FateRange {
   types?: readonly string[] | undefined
   /** Only events with this key. */
   key?: string | undefined
+  /** Only the delivery with this `webhook-id` header, however old it is. */
+  messageId?: string | undefined
 }
 
 /**
  * The states of a stream's events at one of its webhooks, newest first. With a filter, a page can be short or empty
- * and still have a `next`. Two statements; the second one is for failed deliveries.
+ * and still have a `next`. Two statements; the second one is for failed deliveries. A `messageId` takes up to
+ * two more.
  *
  * @throws NOT_FOUND, INVALID_INPUT
  */
@@ -30,12 +34,13 @@ export async function listDeliveries(
   id: string,
   range: DeliveryListRange = {},
 ): Promise<{ deliveries: WebhookDelivery[]; next: number | null }> {
-  const { limit = 20, state, types, key } = range
+  const { limit = 20, state, types, key, messageId } = range
   assertInteger(limit, 'limit', 1, 100)
   if (state !== undefined && !(deliveryStates as readonly string[]).includes(state))
     throw invalidInput('state', `must be one of ${deliveryStates.join(', ')}`)
   if (types !== undefined) assertTypes(types)
-  const { seen, more } = await readFates(db, id, range)
+  const { seen, more } =
+    messageId === undefined ? await readFates(db, id, range) : await findFate(db, id, messageId, range)
   const isOfType = typeMatcher(types)
   const found = seen.filter(
     (one) =>
@@ -68,6 +73,27 @@ export async function getDelivery(db: Db, id: string, offset: number): Promise<D
 /** The error for an event that doesn't exist, or that the caller may not see. */
 export function noEvent(offset: number): MillraceError {
   return new MillraceError('NOT_FOUND', `there is no event with offset ${offset}`)
+}
+
+/** Only the whole id matches, so that a tenant can't try out which real offset one of its events has. */
+async function findFate(
+  db: Db,
+  id: string,
+  messageId: string,
+  range: FateRange,
+): ReturnType<typeof readFates> {
+  const [installation] = await runQuery<{ id: string }>(
+    db,
+    sql`select i.id::text from ${db.tables.installation} i`,
+  )
+  const offsets = offsetsIn(String(messageId), installation!.id)
+  // no event has the offset 0, but reading it reports an unknown webhook
+  for (const offset of offsets.length === 0 ? [0] : offsets) {
+    const cursor = Math.min(offset + 1, range.cursor ?? Infinity)
+    const { seen } = await readFates(db, id, { ...range, cursor }, 1)
+    if (seen[0]?.messageId === messageId) return { seen, more: false }
+  }
+  return { seen: [], more: false }
 }
 
 async function withTrouble(db: Db, id: string, chosen: readonly Fate[]): Promise<WebhookDelivery[]> {

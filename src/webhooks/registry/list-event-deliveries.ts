@@ -6,7 +6,9 @@ import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
 import { assertInteger } from '../../errors/assert-integer.ts'
 import { invalidInput } from '../../errors/millrace-error.ts'
+import type { IdentifiedEvent } from '../signing/message-id.ts'
 import { createFates, type Standing } from './delivery-fate.ts'
+import { deliveryIds, eventIdentity, idScheme, type IdScheme } from './delivery-id.ts'
 import { deliveryRow, fieldsOfRow, type DeliveryRow } from './delivery-row.ts'
 import { noEvent } from './list-deliveries.ts'
 import type { Fate } from './read-fates.ts'
@@ -50,6 +52,7 @@ export async function listEventDeliveries(
           select json_build_object(
               'webhookId', w.id, 'url', w.url, 'offset', e."offset", 'type', e.type, 'key', e.key,
               'publishedAt', ${isoText(sql`e.published_at`)}, 'row', ${deliveryRow(db)},
+              'identity', ${eventIdentity()}, 'scheme', ${idScheme(db)},
               'standing', json_build_object('offset', w."offset", 'settled', w.settled, 'spans', (
                 select coalesce(json_agg(s.span), '[]') from (
                   select json_build_object('after', s.after, 'skipped', s.skipped, 'types', s.types,
@@ -72,12 +75,14 @@ export async function listEventDeliveries(
   return { deliveries: page.map((line) => toDelivery(line, row.data)), next }
 }
 
-interface Line extends Omit<Fate, 'state'>, Pick<EventDelivery, 'webhookId' | 'url'> {
+interface Line extends Omit<Fate, 'state' | 'messageId'>, Pick<EventDelivery, 'webhookId' | 'url'> {
+  identity: IdentifiedEvent
+  scheme: IdScheme
   standing: Standing
   row: DeliveryRow | null
 }
 
-function toDelivery({ standing, row, ...line }: Line, dataText: string): EventDelivery {
+function toDelivery({ identity, scheme, standing, row, ...line }: Line, dataText: string): EventDelivery {
   const state = createFates(standing).of({ ...line, row: row?.state ?? null }, dataText)
-  return { ...line, state, ...fieldsOfRow(row, line.publishedAt) }
+  return { ...line, state, messageId: deliveryIds(scheme)(identity), ...fieldsOfRow(row, line.publishedAt) }
 }

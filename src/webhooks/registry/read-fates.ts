@@ -7,7 +7,9 @@ import { isoText } from '../../db/iso-text.ts'
 import { fittingRows } from '../../db/page-of.ts'
 import type { Db } from '../../db/port.ts'
 import { qualified, runQuery } from '../../db/run.ts'
+import type { IdentifiedEvent } from '../signing/message-id.ts'
 import { createFates, type SeenEvent, type Standing } from './delivery-fate.ts'
+import { deliveryIds, eventIdentity, idScheme, type IdScheme } from './delivery-id.ts'
 import { noWebhook } from './get-webhook.ts'
 import { isWebhookId } from './webhook-id.ts'
 
@@ -23,7 +25,11 @@ export interface FateRange {
 }
 
 /** An event, and its state at a webhook. */
-export type Fate = Pick<WebhookDelivery, 'offset' | 'state' | 'type' | 'key' | 'publishedAt'>
+export type Fate = Pick<WebhookDelivery, 'offset' | 'state' | 'messageId' | 'type' | 'key' | 'publishedAt'>
+
+interface Line extends SeenEvent, Pick<Fate, 'publishedAt'> {
+  identity: IdentifiedEvent | null
+}
 
 /** How many events are checked for a page, whatever the filter. */
 const seenPerPage = 1_000
@@ -43,7 +49,7 @@ export async function readFates(
 ): Promise<{ seen: Fate[]; more: boolean }> {
   if (!isWebhookId(id)) throw noWebhook()
   const { webhooks, webhookSpans, deliveries, events } = db.tables
-  const [row] = await runQuery<{ standing: string; seen: string }>(
+  const [row] = await runQuery<{ standing: string; scheme: string; seen: string }>(
     db,
     sql`with webhook as materialized (
         select w.*, ${placeOf(db, 'since', range.since, 0)} as low,
@@ -56,8 +62,10 @@ export async function readFates(
             'filter', s.filter)
             order by s.after desc), '[]')
           from ${webhookSpans} s where s.webhook_id = w.id))::text as standing,
+        ${idScheme(db)}::text as scheme,
         (select coalesce(json_agg(json_build_object('offset', o."offset", 'type', e.type, 'row', d.state,
-            'key', coalesce(e.key, nullif(d.unit, '')), 'publishedAt', ${isoText(sql`e.published_at`)})
+            'key', coalesce(e.key, nullif(d.unit, '')), 'publishedAt', ${isoText(sql`e.published_at`)},
+            'identity', ${eventIdentity()})
             order by o."offset" desc), '[]')
           from seen o
           left join ${events} e on e.stream_id = w.stream_id and e."offset" = o."offset"
@@ -66,15 +74,18 @@ export async function readFates(
   )
   if (row === undefined) throw noWebhook()
   const fates = createFates(JSON.parse(row.standing) as Standing)
-  const found = JSON.parse(row.seen) as (SeenEvent & Pick<WebhookDelivery, 'publishedAt'>)[]
+  const found = JSON.parse(row.seen) as Line[]
+  const idOf = deliveryIds(JSON.parse(row.scheme) as IdScheme)
   const asked = found.filter(fates.needsData).map(({ offset }) => offset)
   const data = asked.length === 0 ? new Map<number, string>() : await readData(db, id, asked)
   // events that didn't fit are left for the next page
   const lowest = data.size < asked.length ? Math.min(...data.keys()) : 0
   const seen = found.flatMap((event): Fate[] => {
-    const { offset, type, key, publishedAt } = event
+    const { offset, type, key, publishedAt, identity } = event
     if (offset < lowest) return []
-    return [{ offset, state: fates.of(event, data.get(offset)), type, key, publishedAt }]
+    return [
+      { offset, state: fates.of(event, data.get(offset)), messageId: idOf(identity), type, key, publishedAt },
+    ]
   })
   return { seen, more: found.length === count || seen.length < found.length }
 }

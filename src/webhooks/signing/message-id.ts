@@ -4,7 +4,7 @@ import { opaqueNumbers } from './opaque-numbers.ts'
  * The fields that identify an event. Its offset alone isn't enough, because a restored database can use offsets
  * again.
  */
-interface IdentifiedEvent {
+export interface IdentifiedEvent {
   offset: number
   publishedUs: number
   tenant: string | null

@@ -239,6 +239,7 @@ export function webhookActionSuite(api: Api): void {
       const retrying = {
         offset: offsets[1],
         state: 'retrying',
+        messageId: expect.stringMatching(/^evt_/),
         type: 'order.created',
         key: 'k',
         publishedAt: expect.stringMatching(/Z$/),
