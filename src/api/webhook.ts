@@ -140,7 +140,13 @@ export interface WebhookStatus {
 }
 
 /** A webhook as the server returns it, without its secrets. */
-export interface Webhook extends WebhookStatus, WebhookChoices, WebhookSettings, ShownCredentials {}
+export interface Webhook extends WebhookStatus, WebhookChoices, WebhookSettings, ShownCredentials {
+  /**
+   * For v1a and v2a: the `whpk_…` key that receivers verify with. Only `create` and `get` return it, and `get` only if
+   * it can decrypt the secret.
+   */
+  publicKey?: string
+}
 
 /** Absent and null both mean the default. */
 type OrDefault<Fields> = { [Name in keyof Fields]?: Fields[Name] | null }
@@ -167,8 +173,6 @@ export interface WebhookChange extends OrDefault<Omit<WebhookSettings, 'url'>>, 
 export interface CreatedWebhook extends Webhook {
   /** `whsec_…` for v1, otherwise `whsk_…`. */
   secret: string
-  /** For v1a and v2a: the `whpk_…` key that receivers verify with. */
-  publicKey?: string
 }
 
 /** A page of webhooks. */
@@ -313,6 +317,7 @@ export const shownWebhook = {
   ...shown(webhookChoices),
   ...shown(webhookSettings),
   ...shownCredentials,
+  'publicKey?': text,
 }
 
 /** Fields with a default are optional, and can be null. */

@@ -35,9 +35,11 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
     'POST /v1/webhooks/:id/challenge': act(options, nothing, (id, _, { signal }) =>
       challengeWebhook(db, id, { ...probeParts(options, signal), sealer }),
     ),
-    'POST /v1/webhooks/:id/rotate-secret': act(options, rotationBody, (id, rotation, request) =>
-      rotateSecret(request.db, id, rotation, { sealer, clock }),
-    ),
+    'POST /v1/webhooks/:id/rotate-secret': act(options, rotationBody, async (id, rotation, request) => {
+      const rotated = await rotateSecret(request.db, id, rotation, { sealer, clock })
+      // a customer only verifies, so a private key stays out of its browser
+      return request.view.isPortal ? { ...rotated, secret: rotated.publicKey ?? rotated.secret } : rotated
+    }),
     'POST /v1/webhooks/:id/seek': act(options, seekBody, async (id, place, { view }) => {
       const offset = await seekWebhook(db, id, targetOf(place, view))
       if (view.tenant === null) return { offset }

@@ -6,6 +6,7 @@ import { createWebhook } from '../../webhooks/registry/create-webhook.ts'
 import { deleteWebhook } from '../../webhooks/registry/delete-webhook.ts'
 import { getWebhook } from '../../webhooks/registry/get-webhook.ts'
 import { listWebhooks } from '../../webhooks/registry/list-webhooks.ts'
+import { withPublicKey } from '../../webhooks/registry/public-key.ts'
 import { updateWebhook } from '../../webhooks/registry/update-webhook.ts'
 import { usualHeaderPrefix } from '../../webhooks/registry/usual-header-prefix.ts'
 import { readJsonObject } from '../body.ts'
@@ -70,7 +71,7 @@ function list(options: AppOptions): Handler<'GET /v1/webhooks'> {
 function read(options: AppOptions): Handler<'GET /v1/webhooks/:id'> {
   return async (c, query) => {
     const webhook = await getWebhook(options.db, c.req.param('id'), { countTo: integer(query, 'countTo') })
-    return c.json(shownWebhook(viewOf(c), webhook))
+    return c.json(shownWebhook(viewOf(c), await withPublicKey(options.db, webhook, () => options.sealer)))
   }
 }
 

@@ -85,7 +85,7 @@ export const components: Record<string, Schema> = {
   RetentionBody: retentionBody,
   Retention: object({ retention: object(retention) }),
   Webhook: object(shownWebhook),
-  CreatedWebhook: object({ ...shownWebhook, secret: text, 'publicKey?': text }),
+  CreatedWebhook: object({ ...shownWebhook, secret: text }),
   WebhookInput: webhookInput,
   WebhookChange: webhookChange,
   Tenant: object(shownTenant),

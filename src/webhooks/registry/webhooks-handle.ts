@@ -30,6 +30,7 @@ import { listAttempts, type AttemptListRange } from './list-attempts.ts'
 import { getDelivery, listDeliveries, type DeliveryListRange } from './list-deliveries.ts'
 import { listEventDeliveries, type EventDeliveryRange } from './list-event-deliveries.ts'
 import { listWebhooks, type WebhookListRange } from './list-webhooks.ts'
+import { withPublicKey } from './public-key.ts'
 import { redriveWebhook, retryDelivery, retryWebhook } from './redrive.ts'
 import { rotateSecret, type Rotation } from './rotate-secret.ts'
 import { seekWebhook, type SeekTarget } from './seek-webhook.ts'
@@ -128,7 +129,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
       assertTenantSpelling(range)
       return listWebhooks(db, range)
     },
-    get: (id, given) => getWebhook(db, id, given),
+    get: async (id, given) => withPublicKey(db, await getWebhook(db, id, given), sealerOf, given),
     async update(id, change, given) {
       assertJoined(db.drizzle, given)
       return updateWebhook(db, id, change, { sealer: await sealerOf(), policy }, given).catch(explainTarget)
