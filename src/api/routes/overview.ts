@@ -13,7 +13,8 @@ export const overviewRoutes = {
     answers: ok(named('Overview')),
   },
   'GET /v1/search': {
-    summary: 'Find a tenant by its name, an event by its webhook-id, or a webhook or run by its id',
+    summary:
+      'Find a tenant by its name, an event or a message by its webhook-id, or a webhook or run by its id',
     scopes: ['manage', 'read'],
     callers: ['keys'],
     database: 'home',

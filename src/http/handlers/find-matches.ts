@@ -17,12 +17,13 @@ const maxTenants = 20
  * @throws INVALID_INPUT
  */
 export async function findMatches(db: Db, text: string): Promise<Matches> {
-  if (text === '') return { tenants: [], events: [], webhooks: [], runs: [] }
+  if (text === '') return { tenants: [], events: [], messages: [], webhooks: [], runs: [] }
   assertLabel(text, 'q', 256)
   const [row] = await runQuery<{ installation: string; found: string }>(
     db,
     sql`select i.id::text as installation, json_build_object(
         'tenants', (select coalesce(json_agg(t), '[]') from (${tenantsLike(db, text)}) t),
+        'messages', (${messagesWithId(db, text)}),
         'runs', (${runsWith(db, text)}),
         'webhooks', (select coalesce(json_agg(w), '[]') from (
           select w.id, w.url, w.tenant from ${db.tables.webhooks} w where w.id = ${text}::text) w))::text as found
@@ -53,6 +54,16 @@ function runsWith(db: Db, text: string): SQL {
           select r.id from ${runs} r where r.queue_id = j.queue_id and r.dedupe_key between ${text}::text and ${text}::text
           order by r.dedupe_key desc, r.id desc limit 1) from ${jobs} j) c offset 0) f
     where f.run is not null`
+}
+
+/** The `webhook-id` of a message has the time when it was sent, and its id. */
+function messagesWithId({ tables: { queues, messages, deadLetters } }: Db, text: string): SQL {
+  const [, sentMs = null, id = null] = /^msg_(\d{1,15})_(\d{1,15})$/.exec(text) ?? []
+  return sql`select coalesce(json_agg(json_build_object('queue', q.name, 'id', m.id, 'state', m.state)), '[]') from (
+      select m.id, m.queue_id, m.sent_at, m.state from ${messages} m where m.id = ${id}::bigint
+      union all select l.id, l.queue_id, l.sent_at, 'dead' from ${deadLetters} l where l.id = ${id}::bigint
+    ) m join ${queues} q on q.id = m.queue_id
+    where floor(extract(epoch from m.sent_at) * 1000::numeric)::bigint = ${sentMs}::bigint`
 }
 
 async function eventsWithId(db: Db, id: string, installation: string): Promise<Matches['events']> {
