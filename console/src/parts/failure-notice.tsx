@@ -7,11 +7,22 @@ import { Notice } from './notice.tsx'
 import { When } from './when.tsx'
 
 /** The cause, what to do, the last answer and the next attempt. Its children are what can be done here. */
-export function FailureNotice({ failure, children }: { failure: Failure; children: ReactNode }): ReactNode {
+export function FailureNotice(props: {
+  failure: Failure
+  /** Where the requests go, if the page doesn't say so. */
+  url?: string | undefined
+  children: ReactNode
+}): ReactNode {
+  const { failure, url, children } = props
   const { cause, nextAttemptAt } = failure
   return (
     <Notice title={causes[cause].title} tone="bad">
       <p>{causes[cause].advice}</p>
+      {url !== undefined && (
+        <p style={{ overflowWrap: 'anywhere' }}>
+          Target: <code>{url}</code>
+        </p>
+      )}
       <LastAnswer failure={failure} />
       <Group gap="sm" aria-live="off">
         {children}

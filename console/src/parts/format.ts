@@ -21,10 +21,20 @@ const units = [
 export function firstLine(text: string | null | undefined): string {
   return (text ?? '')
     .slice(0, 2_000)
-    .replace(/<(style|script|title)\b[^]*?<\/\1>|<[^>]*>/gi, ' ')
+    .replace(/<(style|script|title)\b[^]*?(?:<\/\1>|$)|<[^>]*>/gi, ' ')
     .replace(/\s+/g, ' ')
     .trim()
     .slice(0, 200)
+}
+
+/** The error of a queue's message. It includes a target's response, which may be HTML; a handler's error stays as it is. */
+export function errorLine(error: string): string {
+  return /^answered \d{3}.*</.test(error) && !locationIn(error) ? firstLine(error).replace(/:$/, '') : error
+}
+
+/** `Location: …` from the error of a redirect; otherwise undefined. */
+export function locationIn(error: string | null | undefined): string | undefined {
+  return /^answered 3\d\d.*?\((Location: .*)\)$/.exec(error ?? '')?.[1]
 }
 
 /** How long something takes, in its largest unit: `3 h`, `250 ms`. */

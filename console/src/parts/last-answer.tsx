@@ -1,6 +1,6 @@
 import type { ReactNode } from 'react'
 import type { Failure } from '../api.ts'
-import { firstLine } from './format.ts'
+import { errorLine, firstLine } from './format.ts'
 import css from './last-answer.module.css'
 
 /** An error and the start of its response, short enough to leave the buttons in sight. */
@@ -8,7 +8,7 @@ export function LastAnswer({ failure: { error, answer } }: { failure: Failure })
   const text = firstLine(answer)
   return (
     <code className={css.answer} aria-live="off">
-      {text === '' ? error : `${error}: ${text}`}
+      {text === '' ? errorLine(error) : `${error}: ${text}`}
     </code>
   )
 }

@@ -11,7 +11,7 @@ import type { Ports } from '../../ports/ports.ts'
 import { readWebhooks, type ClaimedWebhook } from '../engine/claim.ts'
 import type { Delivery } from '../engine/attempt.ts'
 import { cancelOn } from '../sending/cancel.ts'
-import { describeError } from '../sending/failure-text.ts'
+import { describeAnswer, describeError } from '../sending/failure-text.ts'
 import { noWebhook } from './get-webhook.ts'
 import type { SendResult } from '../sending/sender.ts'
 import { isWebhookId } from './webhook-id.ts'
@@ -93,5 +93,6 @@ function outcomeOf(result: SendResult): TestOutcome {
   const durationMs = Math.round(result.durationMs)
   if (result.kind === 'error') return { delivered: false, error: describeError(result), durationMs }
   const { status, body } = result
-  return { delivered: status >= 200 && status < 300, status, answer: body, durationMs }
+  const redirect = status >= 300 && status < 400 && { error: describeAnswer(result) }
+  return { delivered: status >= 200 && status < 300, status, answer: body, ...redirect, durationMs }
 }

@@ -4,6 +4,7 @@ import IconCircleCheck from '@tabler/icons-react/icons/IconCircleCheck'
 import { useState } from 'react'
 import { client, type DeadLetter } from '../../api.ts'
 import { Bulk, type BulkAction } from '../../parts/bulk.tsx'
+import { errorLine } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
 import { More } from '../../parts/more.tsx'
 import { Panel } from '../../parts/page.tsx'
@@ -117,7 +118,7 @@ function List({ queue, letters }: { queue: string; letters: DeadLetter[] }) {
                   {letter.type ?? letter.id}
                 </button>
               </td>
-              <td className={table.cut}>{letter.reason}</td>
+              <td className={table.cut}>{errorLine(letter.reason)}</td>
               <td className={table.wide}>{letter.key}</td>
               <td className={`${table.number} ${table.wide}`}>{letter.attempts}</td>
               <td className={table.narrow}>

@@ -4,6 +4,7 @@ import { getRouteApi } from '@tanstack/react-router'
 import { useState } from 'react'
 import { client, type QueueStats, type WaitingMessage } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
+import { errorLine } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
 import { Panel } from '../../parts/page.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
@@ -109,7 +110,9 @@ function List({ queue, messages, due }: { queue: string; messages: WaitingMessag
               <td className={table.wide}>{message.key}</td>
               <td className={`${table.cut} ${table.mono} ${table.quiet}`}>
                 {message.dataText.slice(0, 200)}
-                {message.lastError !== null && <div className={table.error}>{message.lastError}</div>}
+                {message.lastError !== null && (
+                  <div className={table.error}>{errorLine(message.lastError)}</div>
+                )}
               </td>
               <td className={`${table.number} ${table.wide}`}>
                 {message.attempts} of {message.maxAttempts}

@@ -1,5 +1,5 @@
 import type { Attempt } from '../../api.ts'
-import { fullTime, span } from '../../parts/format.ts'
+import { fullTime, locationIn, span } from '../../parts/format.ts'
 import { sentence } from '../../parts/states.tsx'
 import { Status, type Tone } from '../../parts/status.tsx'
 import table from '../../parts/table.module.css'
@@ -26,7 +26,7 @@ export function AttemptDetails({ attempt }: { attempt: Attempt }) {
           Attempt {number}, {fullTime(new Date(at))}
         </span>
       </p>
-      {status === null && error !== null && <p>{sentence(error)}</p>}
+      {error !== null && (status === null || locationIn(error)) && <p>{sentence(error)}</p>}
       {answer === null && status !== null && (
         <p className={table.quiet}>The text of the response is kept only for failures and retries.</p>
       )}

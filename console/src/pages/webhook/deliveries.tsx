@@ -7,7 +7,7 @@ import { Action } from '../../parts/action.tsx'
 import { Bulk } from '../../parts/bulk.tsx'
 import { DeliveryState, deliveryStates } from '../../parts/delivery-state.tsx'
 import { findDeliveries, restOf, seenAtOnce } from '../../parts/find-deliveries.ts'
-import { capped, count, firstLine, fullTime, shortTime } from '../../parts/format.ts'
+import { capped, count, firstLine, fullTime, locationIn, shortTime } from '../../parts/format.ts'
 import { More } from '../../parts/more.tsx'
 import { Panel } from '../../parts/page.tsx'
 import { useRedrive } from '../../parts/redrive.tsx'
@@ -217,7 +217,9 @@ function List(props: { id: string; isSending: boolean; deliveries: Delivery[] })
               </td>
               <td className={`${table.cut} ${table.wide}`}>
                 {trouble?.status ?? trouble?.error}{' '}
-                <span className={table.quiet}>{firstLine(trouble?.answer)}</span>
+                <span className={table.quiet}>
+                  {locationIn(trouble?.error) ?? firstLine(trouble?.answer)}
+                </span>
               </td>
               <td className={`${table.number} ${table.wide}`}>{trouble?.attempts}</td>
               <td className={table.narrow}>
