@@ -2,6 +2,7 @@ import { keepPreviousData, MutationCache, QueryCache, QueryClient } from '@tanst
 import { createClient } from 'millrace/client'
 import { isMillraceError } from 'millrace/errors'
 import { baseUrl } from './base.ts'
+import { refreshQueries } from './parts/refresh-queries.ts'
 
 const databaseItem = 'database'
 
@@ -68,9 +69,7 @@ export const queries = new QueryClient({
     onError: (error, _variables, _result, mutation) => {
       if (mutation.meta?.ownErrors !== true) onError(error)
     },
-    // whatever was changed, what is on the page may show it
-    onSuccess: () =>
-      void queries.invalidateQueries({ predicate: ({ queryKey }) => queryKey[0] !== 'session' }),
+    onSuccess: (): void => refreshQueries(queries),
   }),
   defaultOptions: {
     queries: {

@@ -2,6 +2,7 @@ import { keepPreviousData, QueryCache, QueryClient } from '@tanstack/react-query
 import { createClient, type Client } from 'millrace/client'
 import { isMillraceError } from 'millrace/errors'
 import { createContext, useContext } from 'react'
+import { refreshQueries } from '../parts/refresh-queries.ts'
 
 type Answer<Call extends (...given: never[]) => Promise<unknown>> = Awaited<ReturnType<Call>>
 
@@ -56,5 +57,5 @@ export const queries = new QueryClient({
 
 /** Whatever was changed, what is on the page may show it. */
 export function refresh(): void {
-  void queries.invalidateQueries({ predicate: ({ queryKey }) => queryKey[0] !== 'session' })
+  refreshQueries(queries)
 }
