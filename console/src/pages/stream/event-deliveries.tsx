@@ -31,8 +31,10 @@ export function EventDeliveries({ stream, offset }: { stream: string; offset: nu
                     {splitUrl(url).host}
                     <span>{splitUrl(url).path}</span>
                   </Link>
-                  {trouble !== null && <small>{trouble.status ?? trouble.error}</small>}
                   <DeliveryState state={state} />
+                  {trouble !== null && (
+                    <small>{trouble.status === null ? trouble.error : `Response ${trouble.status}`}</small>
+                  )}
                 </li>
               ))}
             </ul>
