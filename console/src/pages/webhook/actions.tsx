@@ -178,7 +178,7 @@ function Rotation({ id }: { id: string }) {
   if (data !== undefined) {
     return (
       <Stack gap="md">
-        <NewSecret made={data}>
+        <NewSecret made={data} isKeyKept>
           The old one also signs until {fullTime(new Date(data.overlapUntil))}.
         </NewSecret>
       </Stack>

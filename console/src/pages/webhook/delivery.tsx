@@ -3,6 +3,7 @@ import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import { client, type Delivery, type Webhook } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
+import { Snippet } from '../../parts/copy.tsx'
 import { DeliveryState } from '../../parts/delivery-state.tsx'
 import { fullTime } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
@@ -54,7 +55,7 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
   })
   return (
     <Answer query={delivery}>
-      {({ type, key, state, publishedAt, trouble, dataText }) => (
+      {({ messageId, type, key, state, publishedAt, trouble, dataText }) => (
         <div className={css.delivery}>
           <p className={css.facts}>
             <strong>{type ?? 'The event was deleted'}</strong>
@@ -74,6 +75,12 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
             )}
             {publishedAt !== null && <span>{fullTime(new Date(publishedAt))}</span>}
           </p>
+          {messageId !== null && state !== 'skipped' && (
+            <section>
+              <h3>webhook-id</h3>
+              <Snippet text={messageId} label="the webhook-id" />
+            </section>
+          )}
           <section>
             <h3>Attempts</h3>
             <Answer query={attempts} rows={2}>

@@ -2,6 +2,7 @@ import { Button } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { useState } from 'react'
 import { client, type Webhook } from '../../api.ts'
+import { Snippet } from '../../parts/copy.tsx'
 import { hasCredentials } from '../../parts/credentials-form.ts'
 import form from '../../parts/form.module.css'
 import { Panel } from '../../parts/page.tsx'
@@ -19,7 +20,7 @@ const orders = {
 /** What of a webhook can be changed. */
 export function Settings({ webhook }: { webhook: Webhook }) {
   const may = useMay()
-  const { id, ordering, format, signature } = webhook
+  const { id, ordering, format, signature, publicKey } = webhook
   // what the fields began with: the webhook may have been changed elsewhere since
   const [shown, setShown] = useState(webhook)
   const [round, setRound] = useState(0)
@@ -59,6 +60,16 @@ export function Settings({ webhook }: { webhook: Webhook }) {
           </div>
         </fieldset>
       </form>
+      {publicKey !== undefined && (
+        <div className={form.form}>
+          <p>
+            Receivers verify signatures with this public key
+            {signature === 'v2a' && ' and the endpoint id below it'}.
+          </p>
+          <Snippet text={publicKey} label="the public key" />
+          {signature === 'v2a' && <Snippet text={id} label="the endpoint id" />}
+        </div>
+      )}
     </Panel>
   )
 }

@@ -38,7 +38,7 @@ export function AddWebhook(props: {
     return (
       <Modal opened={opened} onClose={leave} title="The webhook is ready" size="lg">
         <Stack gap="md">
-          <NewSecret made={data} />
+          <NewSecret made={data} isKeyKept />
           <Group justify="flex-end">
             <Button onClick={leave}>Go to the webhook</Button>
           </Group>
