@@ -5,6 +5,7 @@ import { causes } from '../../parts/causes.ts'
 import { firstLine, splitUrl } from '../../parts/format.ts'
 import { Panel } from '../../parts/page.tsx'
 import { Status } from '../../parts/status.tsx'
+import { TenantName } from '../../parts/tenant-link.tsx'
 import { Since } from '../../parts/when.tsx'
 import css from './overview.module.css'
 
@@ -17,11 +18,17 @@ export function Attention({ overview: { failing, failingQueues } }: { overview: 
           <li key={id}>
             <div>
               <Link to="/webhooks/$id" params={{ id }}>
-                {tenant !== null && `${tenant} · `}
                 {splitUrl(url).host}
                 {splitUrl(url).path}
               </Link>
-              <small>{causes[cause].title}</small>
+              <small>
+                {tenant !== null && (
+                  <>
+                    <TenantName tenant={tenant} /> ·{' '}
+                  </>
+                )}
+                {causes[cause].title}
+              </small>
             </div>
             <Status tone="bad">
               {state === 'disabled' || failingSince === null ? (

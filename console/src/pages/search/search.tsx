@@ -4,6 +4,7 @@ import type { ReactNode } from 'react'
 import { client, type Matches } from '../../api.ts'
 import { Page, Panel } from '../../parts/page.tsx'
 import { linkToRun } from '../../parts/link-to-run.ts'
+import { pastedId } from '../../parts/pasted-id.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
 import css from '../overview/overview.module.css'
 
@@ -13,11 +14,22 @@ interface Result {
   name: string
   about: string
   link: Pick<LinkProps, 'to' | 'params' | 'search'>
+  /** The link leads to a list, so the result has to be read first. */
+  isInList?: boolean
+}
+
+const messageStates: Record<Matches['messages'][number]['state'], string> = {
+  ready: 'Ready',
+  delayed: 'Delayed',
+  leased: 'In progress',
+  blocked: 'Blocked',
+  done: 'Finished',
+  dead: 'Dead letter',
 }
 
 /** What the search box has found. A single match opens at once. */
 export function SearchPage(): ReactNode {
-  const { q = '' } = route.useSearch()
+  const q = pastedId(route.useSearch().q ?? '')
   const results = useQuery({
     queryKey: ['search', q],
     queryFn: async ({ signal }) => resultsOf(await client.search(q, { signal })),
@@ -29,14 +41,22 @@ export function SearchPage(): ReactNode {
   return (
     <Page title={`Search for “${q}”`}>
       <Panel>
-        <Answer query={results}>{(found) => <Results results={found} />}</Answer>
+        <Answer query={results}>{(found) => <Results q={q} results={found} />}</Answer>
       </Panel>
     </Page>
   )
 }
 
-function Results({ results }: { results: Result[] }): ReactNode {
+function Results({ q, results }: { q: string; results: Result[] }): ReactNode {
   const [first, second] = results
+  const message = /^msg_\d+_(\d+)$/.exec(q)?.[1]
+  if (first === undefined && message !== undefined)
+    return (
+      <Empty title={`Message ${message} is not in this database`}>
+        This is the <code>webhook-id</code> of a request to a queue’s target. A message is deleted when it
+        succeeds or is cancelled, so look for this id in the target’s log.
+      </Empty>
+    )
   if (first === undefined)
     return (
       <Empty title="Nothing found in this database">
@@ -44,7 +64,7 @@ function Results({ results }: { results: Result[] }): ReactNode {
         <code>webhook-id</code> header of a delivery. Test events and deleted events can’t be found.
       </Empty>
     )
-  if (second === undefined) return <Navigate {...first.link} replace />
+  if (second === undefined && !first.isInList) return <Navigate {...first.link} replace />
   return (
     <ul className={css.rows}>
       {results.map(({ name, about, link }) => (
@@ -60,7 +80,7 @@ function Results({ results }: { results: Result[] }): ReactNode {
   )
 }
 
-function resultsOf({ tenants, events, webhooks, runs }: Matches): Result[] {
+function resultsOf({ tenants, events, messages, webhooks, runs }: Matches): Result[] {
   return [
     ...events.map(({ stream, offset, type, tenant }): Result => ({
       name: type,
@@ -70,6 +90,19 @@ function resultsOf({ tenants, events, webhooks, runs }: Matches): Result[] {
         params: { stream },
         search: { tenant: tenant ?? undefined, event: String(offset) },
       },
+    })),
+    ...messages.map(({ queue, id, state }): Result => ({
+      name: `Message ${id}`,
+      about: `${messageStates[state]} in the queue ${queue}`,
+      link:
+        state === 'dead'
+          ? { to: '/queues/$queue/dead', params: { queue } }
+          : {
+              to: '/queues/$queue',
+              params: { queue },
+              search: { state: state === 'done' ? undefined : state },
+            },
+      isInList: true,
     })),
     ...webhooks.map(({ id, url }): Result => ({
       name: url,
