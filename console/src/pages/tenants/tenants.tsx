@@ -91,8 +91,9 @@ function List({ tenants }: { tenants: Tenant[] }) {
   )
 }
 
-export function TenantState({ tenant: { suspendedAt, erasingSince, failing } }: { tenant: Tenant }) {
+export function TenantState({ tenant: { suspendedAt, erasingSince, failing, dead } }: { tenant: Tenant }) {
   if (erasingSince !== null) return <Status tone="off">Being erased</Status>
   if (suspendedAt !== null) return <Status tone="off">Suspended</Status>
-  return failing > 0 ? <Status tone="warn">{failing} failing</Status> : <Status tone="good">Fine</Status>
+  if (failing > 0) return <Status tone="warn">{failing} failing</Status>
+  return dead > 0 ? <Status tone="warn">Has dead letters</Status> : <Status tone="good">Fine</Status>
 }

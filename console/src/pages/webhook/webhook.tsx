@@ -155,7 +155,7 @@ function Numbers({ webhook }: { webhook: Webhook }) {
       <Figure label={leading('retrying', 'Retrying')} tone={retrying > 0 ? 'warn' : undefined}>
         {capped(retrying)}
       </Figure>
-      <Figure label={leading('waiting', 'Waiting for those')}>{capped(blocked)}</Figure>
+      <Figure label={leading('waiting', 'Blocked by a retry')}>{capped(blocked)}</Figure>
       <Figure label={leading('dead', 'Dead letters')} tone={dead > 0 ? 'bad' : undefined}>
         {capped(dead)}
       </Figure>
