@@ -1,7 +1,6 @@
 import { QueryClientProvider, useQuery } from '@tanstack/react-query'
 import { lazy, Suspense, useEffect, useMemo, useState } from 'react'
 import { AccessContext, isExpired, openClient, queries, type Access, type Settings } from './api.ts'
-import { EndpointPage } from './pages/endpoint.tsx'
 import { EndpointsPage } from './pages/endpoints.tsx'
 import { Empty, Loading } from './parts/states.tsx'
 import css from './portal.module.css'
@@ -10,7 +9,8 @@ import { en, type Texts } from './texts/en.ts'
 import { loadTexts, TextsContext, useTexts } from './texts/texts.ts'
 import { applyTheme } from './theme.ts'
 
-// most visits only look at endpoints
+// a visit begins with the list of endpoints
+const EndpointPage = lazy(async () => ({ default: (await import('./pages/endpoint.tsx')).EndpointPage }))
 const EventTypesPage = lazy(async () => ({
   default: (await import('./pages/event-types.tsx')).EventTypesPage,
 }))

@@ -1,5 +1,5 @@
 import { useState } from 'react'
-import { useAccess } from '../api.ts'
+import { useAccess, type Endpoint } from '../api.ts'
 import { ButtonLink } from '../parts/button.tsx'
 import { Page } from '../parts/page.tsx'
 import { useTexts } from '../texts/texts.ts'
@@ -10,7 +10,7 @@ import { SecretPanel } from './secret-panel.tsx'
 export function AddEndpoint() {
   const t = useTexts()
   const { client, stream } = useAccess()
-  const [made, setMade] = useState<{ id: string; secret: string; publicKey?: string }>()
+  const [made, setMade] = useState<Endpoint & { secret: string }>()
   const back = { to: '#/', label: t.endpoints }
   if (made === undefined) {
     return (
@@ -25,7 +25,7 @@ export function AddEndpoint() {
   }
   return (
     <Page key="made" title={t.added} back={back}>
-      <SecretPanel made={made} />
+      <SecretPanel endpoint={made} secret={made.secret} />
       <div>
         <ButtonLink look="main" href={`#/endpoints/${made.id}`}>
           {t.toEndpoint}

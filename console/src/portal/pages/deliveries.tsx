@@ -1,12 +1,14 @@
 import { useInfiniteQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { findDeliveries, restOf } from '../../parts/find-deliveries.ts'
+import { pastedId } from '../../parts/pasted-id.ts'
 import { Status, type Tone } from '../../parts/status.tsx'
 import { useAccess, type Delivery } from '../api.ts'
 import { Ago } from '../parts/ago.tsx'
+import { Button } from '../parts/button.tsx'
 import { Choices } from '../parts/fields.tsx'
+import fields from '../parts/fields.module.css'
 import list from '../parts/list.module.css'
-import type { NoticeProps } from '../parts/notice.tsx'
 import { Answer, Empty, More } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import { DeliveryDetails } from './delivery-details.tsx'
@@ -19,23 +21,30 @@ function isWanted(delivery: Delivery): delivery is Delivery & { state: State } {
   return delivery.state !== 'skipped'
 }
 
+/** A key can begin with `evt_`, too, but hardly goes on like a `webhook-id`. */
+function filterOf(search: string): { messageId?: string; key?: string } {
+  if (search === '') return {}
+  return /^evt_[0-9a-f]{32,36}_\d/.test(search) ? { messageId: search } : { key: search }
+}
+
 /** What became of the newest events, each to be opened. */
 export function Deliveries(props: {
   id: string
   /** False: nothing is sent, neither by itself nor by hand. */
   isSending: boolean
-  tell: (notice: NoticeProps) => void
 }) {
-  const { id, ...shared } = props
+  const { id, isSending } = props
   const t = useTexts()
   const { client } = useAccess()
   const [state, setState] = useState<'' | 'delivered' | 'retrying' | 'dead'>('')
+  const [search, setSearch] = useState('')
   const deliveries = useInfiniteQuery({
-    queryKey: ['endpoint', id, 'deliveries', state],
+    queryKey: ['endpoint', id, 'deliveries', state, search],
     queryFn: ({ pageParam, signal }) =>
       findDeliveries(async (cursor) => {
         const page = await client.webhooks.deliveries(id, {
           ...{ state: state || undefined, cursor, limit: 100, signal },
+          ...filterOf(search),
         })
         // what the endpoint did not ask for is no news to its owner
         return { ...page, deliveries: page.deliveries.filter(isWanted) }
@@ -61,13 +70,16 @@ export function Deliveries(props: {
           ]}
         />
       </div>
+      <Search onSearch={setSearch} />
       <div className={list.list}>
         <Answer query={deliveries}>
           {() =>
             found.length > 0 ? (
               found.map((delivery) => (
-                <Row key={delivery.offset} endpoint={id} delivery={delivery} {...shared} />
+                <Row key={delivery.offset} endpoint={id} delivery={delivery} isSending={isSending} />
               ))
+            ) : search !== '' ? (
+              <Empty title={t.noneFound}>{deliveries.hasNextPage ? t.olderLeft : t.noneFoundHelp}</Empty>
             ) : state === '' ? (
               <Empty title={t.noDeliveries}>{t.noDeliveriesHelp}</Empty>
             ) : (
@@ -81,20 +93,43 @@ export function Deliveries(props: {
   )
 }
 
-function Row(props: {
-  endpoint: string
-  delivery: Delivery & { state: State }
-  isSending: boolean
-  tell: (notice: NoticeProps) => void
-}) {
+function Search({ onSearch }: { onSearch: (text: string) => void }) {
+  const t = useTexts()
+  return (
+    <form
+      className={css.search}
+      role="search"
+      onSubmit={(event) => {
+        event.preventDefault()
+        onSearch(pastedId(String(new FormData(event.currentTarget).get('q'))))
+      }}
+    >
+      <input
+        className={fields.input}
+        type="search"
+        name="q"
+        aria-label={t.idOrKey}
+        placeholder={t.idOrKey}
+        maxLength={1024}
+        autoComplete="off"
+        onChange={({ target }) => target.value === '' && onSearch('')}
+      />
+      <Button type="submit">{t.search}</Button>
+    </form>
+  )
+}
+
+function Row(props: { endpoint: string; delivery: Delivery & { state: State }; isSending: boolean }) {
   const { delivery } = props
-  const { state, type, publishedAt, trouble } = delivery
+  const { state, type, key, publishedAt, trouble } = delivery
   const t = useTexts()
   const [isOpen, setOpen] = useState(false)
   return (
     <details onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary className={list.row}>
-        <span className={`${list.name} ${list.mono}`}>{type ?? '…'}</span>
+        <span className={`${list.name} ${list.mono}`}>
+          {type ?? '…'} {key !== null && <span>{key}</span>}
+        </span>
         <span className={list.quiet}>{publishedAt !== null && <Ago at={publishedAt} />}</span>
         <span className={list.quiet}>
           <Status tone={tones[state]}>{t[state]}</Status>

@@ -1,11 +1,13 @@
 import { useMutation, useQuery } from '@tanstack/react-query'
+import { locationIn } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
 import { Status, type Tone } from '../../parts/status.tsx'
 import { refresh, useAccess, type Attempt, type Delivery } from '../api.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Button } from '../parts/button.tsx'
 import list from '../parts/list.module.css'
-import type { NoticeProps } from '../parts/notice.tsx'
+import { Notice } from '../parts/notice.tsx'
+import { Snippet } from '../parts/snippet.tsx'
 import { Loading, problemText } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import css from './endpoint.module.css'
@@ -18,14 +20,9 @@ const tones: Record<Attempt['outcome'], Tone> = {
 }
 
 /** What was sent, what came back each time, and a button to send it again. */
-export function DeliveryDetails(props: {
-  endpoint: string
-  delivery: Delivery
-  isSending: boolean
-  tell: (notice: NoticeProps) => void
-}) {
-  const { endpoint, delivery, isSending, tell } = props
-  const { offset, state, trouble } = delivery
+export function DeliveryDetails(props: { endpoint: string; delivery: Delivery; isSending: boolean }) {
+  const { endpoint, delivery, isSending } = props
+  const { offset, messageId, state, trouble } = delivery
   const t = useTexts()
   const { client, readOnly } = useAccess()
   const { data } = useQuery({
@@ -40,15 +37,17 @@ export function DeliveryDetails(props: {
   })
   const again = useMutation({
     mutationFn: () => client.webhooks.retry(endpoint, offset),
-    onSuccess() {
-      tell({ title: t.onItsWay })
-      refresh()
-    },
-    onError: (error) => tell({ tone: 'bad', title: problemText(t, error) }),
+    onSuccess: refresh,
   })
   if (data === undefined) return <Loading />
   return (
     <div className={list.open}>
+      {messageId !== null && (
+        <section>
+          <h3>webhook-id</h3>
+          <Snippet text={messageId} label="webhook-id" />
+        </section>
+      )}
       <section>
         <h3>{t.data}</h3>
         {data.isThere ? <Json text={data.dataText ?? 'null'} /> : <p>{t.trimmed}</p>}
@@ -60,6 +59,7 @@ export function DeliveryDetails(props: {
           {data.attempts.map((attempt) => (
             <li key={attempt.id}>
               <AttemptLine attempt={attempt} />
+              {locationIn(attempt.error) && <code>{locationIn(attempt.error)}</code>}
               {attempt.answer && <pre tabIndex={0}>{attempt.answer}</pre>}
             </li>
           ))}
@@ -77,6 +77,8 @@ export function DeliveryDetails(props: {
           </Button>
         </div>
       )}
+      {again.isSuccess && <Notice title={t.onItsWay} />}
+      {again.isError && <Notice tone="bad" title={problemText(t, again.error)} />}
     </div>
   )
 }

@@ -3,7 +3,7 @@ import { useState } from 'react'
 import { refresh, useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { Dialog } from '../parts/dialog.tsx'
-import { Notice, type NoticeProps } from '../parts/notice.tsx'
+import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
 import { Answer, problemText } from '../parts/states.tsx'
 import { goTo } from '../route.ts'
@@ -12,7 +12,7 @@ import { EndpointFailure } from './endpoint-failure.tsx'
 import { EndpointForm } from './endpoint-form.tsx'
 import { useEndpoint } from './endpoint.tsx'
 import css from './endpoint-settings.module.css'
-import { SecretPanel, VerifyCode } from './secret-panel.tsx'
+import { SecretPanel } from './secret-panel.tsx'
 
 /** Changes an endpoint, its secret and whether it is there at all. */
 export function EndpointSettings({ id }: { id: string }) {
@@ -26,13 +26,12 @@ export function EndpointSettings({ id }: { id: string }) {
 }
 
 function Settings({ endpoint }: { endpoint: Endpoint }) {
-  const { id, state, signature } = endpoint
+  const { id, state } = endpoint
   const t = useTexts()
   const { client } = useAccess()
   const [notice, tell] = useState<NoticeProps>()
   const [isDeleting, setDeleting] = useState(false)
   const onError = (error: Error): void => tell({ tone: 'bad', title: problemText(t, error) })
-  const rotate = useMutation({ mutationFn: () => client.webhooks.rotateSecret(id), onError })
   const pause = useMutation({
     mutationFn: () => client.webhooks.pause(id),
     onSuccess() {
@@ -51,7 +50,6 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
   })
   return (
     <>
-      {notice !== undefined && <Notice {...notice} />}
       <EndpointForm
         of={endpoint}
         submit={t.save}
@@ -61,34 +59,14 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
           return saved
         }}
       />
+      <Outcome notice={notice} />
       {notice?.title === t.saved && (
         <EndpointFailure
           endpoint={endpoint}
           tell={(told) => (told.tone === 'bad' ? tell(told) : goTo('endpoints', id))}
         />
       )}
-      <section className={css.part}>
-        {rotate.data === undefined ? (
-          <>
-            <div>
-              <h2>{t.secret}</h2>
-              <p>{t.newSecretHelp}</p>
-            </div>
-            <Button disabled={rotate.isPending} onClick={() => rotate.mutate()}>
-              {t.newSecret}
-            </Button>
-          </>
-        ) : (
-          <SecretPanel made={rotate.data} />
-        )}
-      </section>
-      {rotate.data === undefined && signature === 'v1' && <VerifyCode />}
-      {signature === 'v2a' && (
-        <section className={css.part}>
-          <h2>{t.endpointId}</h2>
-          <code>{id}</code>
-        </section>
-      )}
+      <Signing endpoint={endpoint} />
       {state === 'active' && (
         <section className={css.part}>
           <div>
@@ -119,6 +97,49 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
           onClose={() => setDeleting(false)}
         >
           <p>{t.deleteHelp}</p>
+        </Dialog>
+      )}
+    </>
+  )
+}
+
+/** How requests are signed, and a way to replace the secret. */
+function Signing({ endpoint }: { endpoint: Endpoint }) {
+  const t = useTexts()
+  const { client } = useAccess()
+  const [isAsking, setAsking] = useState(false)
+  const rotate = useMutation({
+    mutationFn: () => client.webhooks.rotateSecret(endpoint.id),
+    onSuccess: refresh,
+  })
+  const [title, action, help] =
+    endpoint.signature === 'v1'
+      ? [t.secret, t.newSecret, t.newSecretHelp]
+      : [t.newKeys, t.newKeys, t.newKeysHelp]
+  return (
+    <>
+      {rotate.data === undefined && (
+        <section className={css.part}>
+          <div>
+            <h2>{title}</h2>
+            <p>{help}</p>
+          </div>
+          <Button onClick={() => setAsking(true)}>{action}</Button>
+        </section>
+      )}
+      <SecretPanel endpoint={{ ...endpoint, ...rotate.data }} secret={rotate.data?.secret} />
+      {isAsking && (
+        <Dialog
+          title={`${action}?`}
+          confirm={action}
+          isBusy={rotate.isPending}
+          onSubmit={() => rotate.mutateAsync()}
+          onClose={() => setAsking(false)}
+        >
+          <p>
+            {help} {t.switchInTime}
+          </p>
+          {rotate.isError && <Notice tone="bad" title={problemText(t, rotate.error)} />}
         </Dialog>
       )}
     </>

@@ -1,11 +1,12 @@
 import { useMutation, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { DeliveryProgress } from '../../parts/delivery-progress.tsx'
+import { locationIn } from '../../parts/format.ts'
 import { refresh, useAccess, type Endpoint } from '../api.ts'
 import { Button, ButtonLink } from '../parts/button.tsx'
 import { EndpointState, useIsFailing } from '../parts/endpoint-state.tsx'
 import { EndpointFilter, EndpointTypes } from '../parts/endpoint-types.tsx'
-import { Notice, type NoticeProps } from '../parts/notice.tsx'
+import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
 import { Answer, problemText } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
@@ -57,6 +58,7 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
     children: (
       <>
         <p>{status === undefined ? (error ?? t.noResponse) : t.answered(status)}</p>
+        {locationIn(error) && <p>{locationIn(error)}</p>}
         {!delivered && answer && <pre tabIndex={0}>{answer}</pre>}
       </>
     ),
@@ -89,10 +91,10 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
     >
       <EndpointFailure endpoint={endpoint} tell={tell} />
       <Trouble endpoint={endpoint} tell={tell} />
-      {notice !== undefined && <Notice {...notice} />}
+      <Outcome notice={notice} />
       <DeliveryProgress client={client} webhook={endpoint} words={t} />
       <EndpointFilter endpoint={endpoint} />
-      <Deliveries id={id} isSending={isSending} tell={tell} />
+      <Deliveries id={id} isSending={isSending} />
       {isResending && <ResendDialog id={id} tell={tell} onClose={() => setResending(false)} />}
     </Page>
   )

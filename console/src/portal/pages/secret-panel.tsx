@@ -1,38 +1,58 @@
 import { useState } from 'react'
+import type { Endpoint } from '../api.ts'
 import { Choices } from '../parts/fields.tsx'
 import { Snippet } from '../parts/snippet.tsx'
 import { useTexts } from '../texts/texts.ts'
 import css from './secret-panel.module.css'
-import { verifyCode } from './verify-code.ts'
+import { publicKeyCode, secretCode } from './verify-code.ts'
 
-type Language = keyof typeof verifyCode
-const languages = (Object.keys(verifyCode) as Language[]).map((one) => [one, one] as const)
-
-/** A new secret, and what to do with it. For v1a, the customer needs its public key instead. */
-export function SecretPanel({ made }: { made: { secret: string; publicKey?: string } }) {
+/** What a server needs to check signatures. A secret is only known while it is new. */
+export function SecretPanel(props: {
+  endpoint: Pick<Endpoint, 'id' | 'signature' | 'publicKey'>
+  secret: string | undefined
+}) {
+  const { endpoint, secret } = props
+  const { id, signature, publicKey } = endpoint
   const t = useTexts()
-  const title = made.publicKey === undefined ? t.secret : t.publicKey
+  if (signature === 'v1') {
+    return (
+      <>
+        {secret !== undefined && <Value title={t.secret} help={t.secretHelp} text={secret} />}
+        <VerifyCode code={secretCode} />
+      </>
+    )
+  }
   return (
     <>
-      <section className={css.part}>
-        <h2>{title}</h2>
-        <p>{t.secretHelp}</p>
-        <Snippet text={made.publicKey ?? made.secret} label={title} />
-      </section>
-      {made.publicKey === undefined && <VerifyCode />}
+      {publicKey !== undefined && <Value title={t.publicKey} help={t.publicKeyHelp} text={publicKey} />}
+      {signature === 'v2a' && <Value title={t.endpointId} text={id} />}
+      <VerifyCode code={publicKeyCode(id, signature)} />
     </>
   )
 }
 
-/** How a server makes sure that a request is genuine. */
-export function VerifyCode() {
+function Value({ title, help, text }: { title: string; help?: string; text: string }) {
+  return (
+    <section className={css.part}>
+      <h2>{title}</h2>
+      {help !== undefined && <p>{help}</p>}
+      <Snippet text={text} label={title} />
+    </section>
+  )
+}
+
+/** How a server makes sure that a request is genuine, by language. */
+function VerifyCode({ code }: { code: Record<string, string> }) {
   const t = useTexts()
-  const [language, setLanguage] = useState<Language>('JavaScript')
+  const [language, setLanguage] = useState('JavaScript')
+  const languages = Object.keys(code).map((one) => [one, one] as const)
   return (
     <section className={css.part}>
       <h2>{t.verify}</h2>
-      <Choices label={t.verify} value={language} onChange={setLanguage} of={languages} />
-      <Snippet key={language} text={verifyCode[language]} label={language} isCode />
+      {languages.length > 1 && (
+        <Choices label={t.verify} value={language} onChange={setLanguage} of={languages} />
+      )}
+      <Snippet key={language} text={code[language] ?? ''} label={language} isCode />
     </section>
   )
 }

@@ -1,5 +1,5 @@
 /** With the libraries of Standard Webhooks, which take the secret as it is shown. */
-export const verifyCode = {
+export const secretCode = {
   JavaScript: `// npm install standardwebhooks
 import { Webhook } from 'standardwebhooks'
 
@@ -61,4 +61,30 @@ $headers = array_change_key_case(getallheaders());
 $event = $webhook->verify(file_get_contents('php://input'), $headers);
 error_log($event['type']);
 http_response_code(204);`,
+}
+
+/** For an endpoint that verifies with a public key. The library of Standard Webhooks doesn't verify v1a. */
+export function publicKeyCode(id: string, signature: 'v1a' | 'v2a'): { JavaScript: string } {
+  const v2a = `// npm install standardwebhooks
+import { WebhookAsymmetric } from 'standardwebhooks'
+
+export async function POST(request) {
+  const webhook = new WebhookAsymmetric('${id}', [process.env.WEBHOOK_PUBLIC_KEY])
+  const body = await request.text()
+  // throws if the signature is wrong
+  const event = webhook.verify(body, Object.fromEntries(request.headers))
+  console.log(event.type, event.data)
+  return new Response(null, { status: 204 })
+}`
+  const v1a = `// npm install millrace
+import { parseWebhook } from 'millrace/webhooks'
+
+export async function POST(request) {
+  const secret = process.env.WEBHOOK_PUBLIC_KEY
+  // throws if the signature is wrong
+  const { payload } = await parseWebhook({ secret, headers: request.headers, body: await request.text() })
+  console.log(payload.type, payload.data)
+  return new Response(null, { status: 204 })
+}`
+  return { JavaScript: { v1a, v2a }[signature] }
 }

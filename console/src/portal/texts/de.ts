@@ -73,6 +73,7 @@ export const texts: Texts = {
   secret: 'Signaturschlüssel',
   endpointId: 'Endpunkt-ID zum Prüfen der Signaturen',
   publicKey: 'Öffentlicher Schlüssel',
+  publicKeyHelp: 'Ihr Server prüft damit, dass Anfragen von uns stammen. Sie müssen ihn nicht geheim halten.',
   secretHelp:
     'Kopieren Sie ihn jetzt, er wird nur einmal angezeigt. Ihr Server prüft damit, dass Anfragen von uns stammen.',
   verify: 'Signatur prüfen',
@@ -183,6 +184,12 @@ export const texts: Texts = {
   noDeliveries: 'Noch keine Ereignisse',
   noDeliveriesHelp:
     'Ereignisse erscheinen hier, sobald sie eintreten. Mit einem Testereignis sehen Sie, ob Ihr Server antwortet.',
+  idOrKey: 'webhook-id oder Ereignisschlüssel',
+  search: 'Suchen',
+  noneFound: 'Keine Ereignisse gefunden',
+  noneFoundHelp:
+    'Geben Sie den ganzen Header webhook-id oder den ganzen Schlüssel ein. Testereignisse und gelöschte Ereignisse lassen sich nicht finden.',
+  olderLeft: 'Ältere Ereignisse wurden noch nicht durchsucht.',
   noneInState: 'Keine Ereignisse in diesem Zustand',
   data: 'Daten des Ereignisses',
   attempts: 'Versuche',
@@ -206,6 +213,10 @@ export const texts: Texts = {
   newSecret: 'Neuer Schlüssel',
   newSecretHelp:
     'Anfragen sind 24 Stunden lang mit dem alten und dem neuen Schlüssel signiert, damit Sie in Ruhe wechseln können.',
+  newKeys: 'Neues Schlüsselpaar',
+  newKeysHelp:
+    'Anfragen sind 24 Stunden lang mit dem alten und dem neuen Schlüssel signiert, damit Sie in Ruhe wechseln können.',
+  switchInTime: 'Danach lehnt Ihr Server unsere Anfragen ab, wenn Sie nicht gewechselt haben.',
   delete: 'Endpunkt löschen',
   deleteHelp:
     'Er bekommt ab sofort nichts mehr. Fehlgeschlagene Ereignisse lassen sich dann nicht mehr senden.',

@@ -60,6 +60,8 @@ export const en = {
   secret: 'Signing secret',
   endpointId: 'Endpoint ID for verifying signatures',
   publicKey: 'Public key',
+  publicKeyHelp:
+    'Your server uses it to check that requests come from us. It doesn’t have to be kept secret.',
   secretHelp: 'Copy it now: it is shown only once. Your server uses it to check that requests come from us.',
   verify: 'Check the signature',
   toEndpoint: 'Go to the endpoint',
@@ -102,6 +104,12 @@ export const en = {
   noDeliveries: 'No events yet',
   noDeliveriesHelp:
     'Events show up here as they happen. Send a test event to see whether your server answers.',
+  idOrKey: 'webhook-id or event key',
+  search: 'Search',
+  noneFound: 'No events found',
+  noneFoundHelp:
+    'Enter the whole webhook-id header or the whole key. Test events and deleted events can’t be found.',
+  olderLeft: 'Older events have not been searched yet.',
   noneInState: 'No events in this state',
   data: 'Event data',
   attempts: 'Attempts',
@@ -125,6 +133,10 @@ export const en = {
   newSecret: 'New secret',
   newSecretHelp:
     'Requests are signed with the old and the new secret for 24 hours, so that you have time to switch.',
+  newKeys: 'New key pair',
+  newKeysHelp:
+    'Requests are signed with the old and the new key for 24 hours, so that you have time to switch.',
+  switchInTime: 'After that, your server rejects our requests unless you have switched.',
   delete: 'Delete endpoint',
   deleteHelp: 'It receives nothing from now on. Events that failed can no longer be sent again.',
 }

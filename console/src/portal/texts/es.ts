@@ -72,6 +72,8 @@ export const texts: Texts = {
   secret: 'Secreto de firma',
   endpointId: 'ID del endpoint para verificar las firmas',
   publicKey: 'Clave pública',
+  publicKeyHelp:
+    'Tu servidor la necesita para comprobar que las peticiones son nuestras. No hace falta mantenerla en secreto.',
   secretHelp:
     'Cópialo ahora: solo se muestra una vez. Tu servidor lo necesita para comprobar que las peticiones son nuestras.',
   verify: 'Comprobar la firma',
@@ -179,6 +181,12 @@ export const texts: Texts = {
   noDeliveries: 'Aún no hay eventos',
   noDeliveriesHelp:
     'Los eventos aparecen aquí cuando ocurren. Envía uno de prueba para ver si tu servidor responde.',
+  idOrKey: 'webhook-id o clave del evento',
+  search: 'Buscar',
+  noneFound: 'No se encontraron eventos',
+  noneFoundHelp:
+    'Escribe la cabecera webhook-id completa o la clave completa. Los eventos de prueba y los eliminados no se pueden encontrar.',
+  olderLeft: 'Aún no se ha buscado en los eventos más antiguos.',
   noneInState: 'No hay eventos en este estado',
   data: 'Datos del evento',
   attempts: 'Intentos',
@@ -202,6 +210,10 @@ export const texts: Texts = {
   newSecret: 'Nuevo secreto',
   newSecretHelp:
     'Las peticiones se firman con el secreto antiguo y el nuevo durante 24 horas, para que puedas cambiarlo con calma.',
+  newKeys: 'Nuevo par de claves',
+  newKeysHelp:
+    'Las peticiones se firman con la clave antigua y la nueva durante 24 horas, para que puedas cambiarla con calma.',
+  switchInTime: 'Después, tu servidor rechazará nuestras peticiones si no has hecho el cambio.',
   delete: 'Eliminar endpoint',
   deleteHelp: 'Dejará de recibir eventos. Los que fallaron ya no se podrán reenviar.',
 }

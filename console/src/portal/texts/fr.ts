@@ -72,6 +72,8 @@ export const texts: Texts = {
   secret: 'Secret de signature',
   endpointId: 'ID du point de terminaison pour vérifier les signatures',
   publicKey: 'Clé publique',
+  publicKeyHelp:
+    'Votre serveur en a besoin pour vérifier que les requêtes viennent de nous. Elle n’a pas à rester secrète.',
   secretHelp:
     'Copiez-le maintenant : il n’est affiché qu’une fois. Votre serveur en a besoin pour vérifier que les requêtes viennent de nous.',
   verify: 'Vérifier la signature',
@@ -178,6 +180,12 @@ export const texts: Texts = {
   noDeliveries: 'Aucun événement',
   noDeliveriesHelp:
     'Les événements apparaissent ici dès qu’ils se produisent. Envoyez un test pour voir si votre serveur répond.',
+  idOrKey: 'webhook-id ou clé de l’événement',
+  search: 'Chercher',
+  noneFound: 'Aucun événement trouvé',
+  noneFoundHelp:
+    'Saisissez l’en-tête webhook-id en entier ou la clé en entier. Les événements de test et les événements supprimés sont introuvables.',
+  olderLeft: 'Les événements plus anciens n’ont pas encore été parcourus.',
   noneInState: 'Aucun événement dans cet état',
   data: 'Données de l’événement',
   attempts: 'Tentatives',
@@ -201,6 +209,10 @@ export const texts: Texts = {
   newSecret: 'Nouveau secret',
   newSecretHelp:
     'Les requêtes sont signées avec l’ancien et le nouveau secret pendant 24 heures, le temps de faire le changement.',
+  newKeys: 'Nouvelle paire de clés',
+  newKeysHelp:
+    'Les requêtes sont signées avec l’ancienne et la nouvelle clé pendant 24 heures, le temps de faire le changement.',
+  switchInTime: 'Ensuite, votre serveur refusera nos requêtes si vous n’avez pas fait le changement.',
   delete: 'Supprimer le point de terminaison',
   deleteHelp: 'Il ne recevra plus rien. Les événements qui ont échoué ne pourront plus être renvoyés.',
 }
