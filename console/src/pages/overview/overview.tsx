@@ -112,7 +112,7 @@ function Numbers({ overview }: { overview: Overview }) {
               ? undefined
               : deliveries.dead === 0
                 ? 'in queues'
-                : `${capped(deliveries.dead)} in webhooks, ${capped(deadLetters)} in queues`
+                : `including ${capped(deadLetters)} in queues`
           }
           tone={dead > 0 ? 'bad' : undefined}
         >
