@@ -1,3 +1,4 @@
+import { createPublicKey, verify } from 'node:crypto'
 import type { Locator, Page } from 'playwright-core'
 import { WebhookAsymmetric } from 'standardwebhooks'
 import { describe, expect, it } from 'vitest'
@@ -102,22 +103,35 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     expectClean(page)
   })
 
-  it('shows the public key in both settings, with code that verifies, and asks before it replaces the key', async () => {
+  it.each(['v1a', 'v2a'] as const)('gives a customer code that verifies %s', async (signature) => {
+    const { id, publicKey } = await tried(signature, '/verified', ['k'], { signature })
+    const page = await openPortal(signature, `endpoints/${id}/settings`)
+    const code = await page.locator('pre[aria-label=JavaScript]').innerText()
+    const given = {
+      ...{ WebhookAsymmetric, createPublicKey, verify },
+      ...{ process: { env: { WEBHOOK_PUBLIC_KEY: publicKey } }, console: { log() {} } },
+    }
+    const body = code.replace(/^import .*/m, '').replace('export ', 'return ')
+    const post = new Function(...Object.keys(given), body)(...Object.values(given))
+    const sent = site.world.receiver.requests.at(-1)!
+    const postWith = (text: string) =>
+      post(
+        new Request(site.url, {
+          method: 'POST',
+          headers: sent.headers as Record<string, string>,
+          body: text,
+        }),
+      )
+    expect(await postWith(String(sent.body))).toMatchObject({ status: 204 })
+    await expect(postWith(`${String(sent.body)} `)).rejects.toThrow(/signature/i)
+  })
+
+  it('shows the public key in both settings, and asks before it replaces the key', async () => {
     const { id, publicKey } = await tried('signed', '/signed', ['k'], { signature: 'v2a' })
     const settings = await site.open(`/webhooks/${id}/settings`)
     await settings.getByText(publicKey!).waitFor()
     const page = await openPortal('signed', `endpoints/${id}/settings`)
     await page.getByText(publicKey!).waitFor()
-    const code = await page.locator('pre[aria-label=JavaScript]').innerText()
-    const body = code.replace(/^import .*/m, '').replace('export ', 'return ')
-    const process = { env: { WEBHOOK_PUBLIC_KEY: publicKey } }
-    const post = new Function('WebhookAsymmetric', 'process', 'console', body)(WebhookAsymmetric, process, {
-      log() {},
-    })
-    const sent = site.world.receiver.requests.at(-1)!
-    const init = { method: 'POST', headers: sent.headers as Record<string, string>, body: String(sent.body) }
-    expect(await post(new Request(site.url, init))).toMatchObject({ status: 204 })
-
     await button(page, 'New key pair').click()
     await button(page.getByRole('dialog'), 'Cancel').click()
     expect(await site.client.webhooks.get(id)).toMatchObject({ publicKey })

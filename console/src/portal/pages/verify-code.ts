@@ -76,14 +76,21 @@ export async function POST(request) {
   console.log(event.type, event.data)
   return new Response(null, { status: 204 })
 }`
-  const v1a = `// npm install millrace
-import { parseWebhook } from 'millrace/webhooks'
+  const v1a = `import { createPublicKey, verify } from 'node:crypto'
 
 export async function POST(request) {
-  const secret = process.env.WEBHOOK_PUBLIC_KEY
-  // throws if the signature is wrong
-  const { payload } = await parseWebhook({ secret, headers: request.headers, body: await request.text() })
-  console.log(payload.type, payload.data)
+  const x = Buffer.from(process.env.WEBHOOK_PUBLIC_KEY.replace('whpk_', ''), 'base64').toString('base64url')
+  const key = createPublicKey({ format: 'jwk', key: { kty: 'OKP', crv: 'Ed25519', x } })
+  const header = (name) => request.headers.get('webhook-' + name) ?? ''
+  const body = await request.text()
+  const signed = Buffer.from([header('id'), header('timestamp'), body].join('.'))
+  const isRecent = Math.abs(Date.now() / 1000 - Number(header('timestamp'))) <= 300
+  const isSigned = header('signature')
+    .split(' ')
+    .some((one) => one.startsWith('v1a,') && verify(null, signed, key, Buffer.from(one.slice(4), 'base64')))
+  if (!isRecent || !isSigned) throw new Error('The signature is wrong')
+  const event = JSON.parse(body)
+  console.log(event.type, event.data)
   return new Response(null, { status: 204 })
 }`
   return { JavaScript: { v1a, v2a }[signature] }
