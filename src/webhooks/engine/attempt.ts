@@ -5,7 +5,7 @@ import type { Allowance } from './allowance.ts'
 import { sendAuthenticated, type AuthParts, type Tokens } from './authenticate.ts'
 import type { AgentDelivery, ClaimedWebhook } from './claim.ts'
 import { formatEvent, genericEvent, type FormattedEvent } from '../sending/format.ts'
-import { agentMessageId, messageIds } from '../signing/message-id.ts'
+import { sentIds } from '../signing/message-id.ts'
 import { opaqueNumbers } from '../signing/opaque-numbers.ts'
 import { sendTraced } from './traced-send.ts'
 import { decideOutcome, type Outcome } from './retry-policy.ts'
@@ -117,13 +117,12 @@ export function createDelivery(options: DeliveryOptions): (installationId: strin
   }
 
   return (installationId) => {
-    const idOf = messageIds(installationId)
+    const idOf = sentIds(installationId)
     return withCredentials(authParts, {
       attempt(webhook, event, cancel, at) {
         try {
           const { agent } = webhook
-          const id =
-            agent === null ? idOf(event, webhook.format1Through) : agentMessageId(idOf(event), webhook.id)
+          const id = idOf(event, webhook.format1Through, agent === null ? null : webhook.id)
           const formatted = format(webhook, event, id)
           const deliver = (): Promise<SendResult> =>
             sendTraced(webhook, event, formatted, (made) => send(webhook, id, made, cancel, at))

@@ -1,6 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { Db } from '../../db/port.ts'
-import { agentMessageId, messageIds, type IdentifiedEvent } from '../signing/message-id.ts'
+import { sentIds, type IdentifiedEvent } from '../signing/message-id.ts'
 
 /** What the `webhook-id` of a delivery depends on, besides its event. */
 export interface IdScheme {
@@ -25,7 +25,6 @@ export function eventIdentity(): SQL {
 /** Gives the `webhook-id` that a webhook sends with an event; null for a trimmed event. */
 export function deliveryIds(scheme: IdScheme): (event: IdentifiedEvent | null) => string | null {
   const { installation, format1Through, agent } = scheme
-  const idOf = messageIds(installation)
-  return (event) =>
-    event && (agent === null ? idOf(event, format1Through) : agentMessageId(idOf(event), agent))
+  const idOf = sentIds(installation)
+  return (event) => event && idOf(event, format1Through, agent)
 }

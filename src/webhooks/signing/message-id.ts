@@ -42,9 +42,13 @@ export function offsetsIn(messageId: string, installationId: string): number[] {
 }
 
 /**
- * The id of an event for one agent, derived from the event's id and the webhook's. Each agent has to get different
- * ids.
+ * Creates the `webhook-id` that a webhook sends with an event. Each agent has to get different ids, so for an agent, pass
+ * the id of its webhook as `agent`.
  */
-export function agentMessageId(eventId: string, webhookId: string): string {
-  return `${eventId}_${webhookId.replace('wh_', '')}`
+export function sentIds(
+  installationId: string,
+): (event: IdentifiedEvent, format1Through: number | undefined, agent: string | null) => string {
+  const idOf = messageIds(installationId)
+  return (event, format1Through, agent) =>
+    agent === null ? idOf(event, format1Through) : `${idOf(event)}_${agent.replace('wh_', '')}`
 }
