@@ -175,7 +175,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     const page = await open()
     await goTo(page, `#/endpoints/${id}/settings`)
     await page.getByText(/^whpk_/).waitFor()
-    await page.getByText('await parseWebhook(').waitFor()
+    await page.getByText('createPublicKey({').waitFor()
     expect(await page.getByText('whsk_').count()).toBe(0)
     await site.client.webhooks.delete(id)
     expectClean(page)
