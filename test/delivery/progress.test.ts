@@ -51,7 +51,39 @@ describe('the progress of a webhook', () => {
     progress.add(1, 1)
     progress.settle(progress.add(2, 1))
     const known = { to: 9, open: [1, 2, 5, 7], done: [5] }
-    expect(progress.settledBeyond(known, true)).toEqual({ to: 9, open: [1, 7] })
+    expect(progress.settledBeyond(known)).toEqual({ to: 9, open: [1, 7] })
+  })
+
+  it('saves every success with the second flush after it, whatever the order (W1)', () => {
+    const step = fc.tuple(fc.constantFrom('read', 'settle', 'settle', 'flush'), fc.nat(20))
+    fc.assert(
+      fc.property(fc.array(step, { size: 'max', maxLength: 100 }), (steps) => {
+        const stored = { offset: 0, settled: null as Settled | null }
+        const progress = new Progress(0)
+        const outbox = new Outbox({ ...stored, saturated: false } as ClaimedWebhook, 'token', {
+          now: () => 0,
+        })
+        const entries: Entry[] = []
+        let atLastFlush: Entry[] = []
+        const isLeft = ({ offset }: Entry) => offset > stored.offset && !isSettledBy(stored.settled)(offset)
+        for (const [what, number] of steps) {
+          for (let more = what === 'read' ? number % 5 : 0; more > 0; more--)
+            entries.push(progress.add(progress.scanned + 1, 1))
+          const open = entries.filter(({ settled }) => !settled)
+          if (what === 'settle' && open.length > 0) progress.settle(open[number % open.length]!)
+          if (what !== 'flush') continue
+          const outcomes = outbox.take(progress, { saturated: false, renew: true, release: false })!
+          Object.assign(stored, { offset: outcomes.offset, settled: outcomes.settled ?? stored.settled })
+          outbox.written(false)
+          progress.stored(outcomes.offset)
+          expect(atLastFlush.filter(isLeft)).toEqual([])
+          expect(open.filter(isLeft)).toEqual(open)
+          atLastFlush = entries.filter(({ settled }) => settled)
+          expect(outbox.hasPutOff).toBe(atLastFlush.some(isLeft))
+        }
+      }),
+      { numRuns: 300 },
+    )
   })
 
   it('never stores beyond an event that is not settled, whatever the order (W1)', () => {

@@ -76,6 +76,22 @@ export function testWebhooks(start: () => Promise<DrivenPlatform>): void {
     expect(dataOf(platform.endpoints.arrivals).toSorted((a, b) => a - b)).toEqual([0, 1, 1, 1, 2, 2])
   })
 
+  it.for<[string, Record<number, number>]>([
+    ['the offset has just moved up to it', { 1: 9_000 }],
+    ['they were slow themselves', { 0: 9_000, 1: 3_500, 2: 1_500 }],
+  ])('W1: successes behind a slow event are saved, though %s', async ([, delays]) => {
+    const platform = await start()
+    await platform.webhook('acme')
+    platform.endpoints.answer = ({ data }, attempt) => ({ afterMs: (attempt === 1 && delays[data]) || 10 })
+    await platform.publish(numbered(4))
+    await platform.untilArrived(4)
+    await platform.advance(6_000)
+    platform.senderOf(0).kill()
+    await platform.advance(3 * minute)
+    const slowest = Number(Object.keys(delays)[0])
+    expect(dataOf(platform.endpoints.arrivals.slice(4))).toEqual([slowest])
+  })
+
   it('W3: an event waits until the one before it has succeeded or died', async () => {
     const platform = await start()
     for (const ordering of ['key', 'stream'] as const)

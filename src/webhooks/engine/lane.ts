@@ -221,6 +221,7 @@ export class Lane implements Writer {
     if (outcomes.renew) this.lease.renewedAt(sentAt)
     this.lease.lastVersion(version)
     if (released) return this.#end()
+    if (this.#outbox.hasPutOff) this.#services.requestFlush(this.#services.settings.flushMs)
     if (outcomes.release || (state !== 'active' && this.#phase === 'working')) this.#phase = 'stopping'
     // a thousand idle lanes need not check each time
     const isNews = this.#phase !== 'working' || dueInMs !== null || this.lease.outdatedForMs > -Infinity

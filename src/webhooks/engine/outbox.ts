@@ -46,6 +46,8 @@ export class Outbox {
   /** What the database knows is settled beyond the offset, and what it will know after the flush in progress. */
   #settled: Settled | null
   #flyingSettled: Settled | null
+  /** The last flush left settled events up to this one for the next flush; 0: none. */
+  #putOffTo = 0
   /** The webhook was changed: the database doesn't accept the offset any more. */
   #changed = false
 
@@ -128,6 +130,11 @@ export class Outbox {
     return this.#flying !== null
   }
 
+  /** The last flush left something for the next one. */
+  get hasPutOff(): boolean {
+    return this.#putOffTo > 0
+  }
+
   /** Returns what to write now; null if there is nothing, and neither `renew` nor `release` is set. */
   take(
     progress: Progress,
@@ -135,7 +142,6 @@ export class Outbox {
   ): WebhookOutcomes | null {
     const { saturated, renew, release } = flags
     const offset = progress.lowWater()
-    // while the offset advances, a crash repeats little; if it is stuck, a crash would repeat everything sent since
     const settled = this.#settledOf(progress, offset, release)
     const { rows, promote, log, disable } = this.#pending ?? nothing
     const dirty = rows.size > 0 || promote.size > 0 || log.length > 0 || disable !== null
@@ -172,8 +178,14 @@ export class Outbox {
   }
 
   #settledOf(progress: Progress, offset: number, release: boolean): Settled | null {
+    const putOffTo = this.#putOffTo
+    this.#putOffTo = 0
     if (this.#changed) return release ? progress.settledOnes(this.#settled) : null
-    const news = offset === this.#offset || release ? progress.settledBeyond(this.#settled, release) : null
+    const unsaved = progress.lastUnsaved(this.#settled)
+    // an offset that advances has usually passed them by the next flush, which is cheaper than a list
+    const putsOff = !release && offset !== this.#offset && offset >= putOffTo
+    if (putsOff) this.#putOffTo = unsaved
+    const news = putsOff || unsaved === 0 ? null : progress.settledBeyond(this.#settled)
     // in the same statement that deletes their rows
     return progress.withFinishedRows(news ?? this.#settled) ?? news
   }

@@ -106,16 +106,18 @@ export class Progress {
     return this.#entries.findLast((entry, index) => index > this.#head && entry.settled)?.offset ?? 0
   }
 
-  /**
-   * Returns what is settled beyond the low-water mark, or null if the database can keep `known`, what it has of that. While the
-   * webhook is being worked on, only events beyond `known` count as news. With `last`, the answer is complete: the next worker
-   * sends again whatever is missing from it.
-   */
-  settledBeyond(known: Settled | null, last: boolean): Settled | null {
-    const reached = this.open === 0 ? 0 : this.settledTo()
-    const knownTo = known?.to ?? 0
-    if (reached === 0 || (reached <= knownTo && !last)) return null
-    const to = Math.max(reached, knownTo)
+  /** The highest settled event beyond the low-water mark that `known` lacks; 0: there is none. */
+  lastUnsaved(known: Settled | null): number {
+    if (this.open === 0) return 0
+    const isSaved = isSettledBy(known)
+    const isUnsaved = ({ settled, offset }: Entry, index: number): boolean =>
+      index > this.#head && settled && !isSaved(offset)
+    return this.#entries.findLast(isUnsaved)?.offset ?? 0
+  }
+
+  /** All that is settled beyond the low-water mark, with `known`, which is what the database has of that. */
+  settledBeyond(known: Settled | null): Settled {
+    const to = Math.max(this.settledTo(), known?.to ?? 0)
     const left = this.#entries.slice(this.#head).filter(({ settled, offset }) => !settled && offset <= to)
     // an earlier worker had read further, and had left these open
     const isSettled = isSettledBy(known)
