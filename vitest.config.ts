@@ -69,7 +69,9 @@ function filesForEveryDriver(): string[] {
   const folder = new URL('test/', import.meta.url)
   return readdirSync(folder, { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.test.ts') && !name.endsWith('.slow.test.ts'))
-    .filter((name) => readFileSync(new URL(name, folder), 'utf8').includes('describeOnEveryDriver('))
+    .filter((name) =>
+      /describeOnEveryDriver\(|inject\('drivers'\)/.test(readFileSync(new URL(name, folder), 'utf8')),
+    )
     .map((name) => `test/${name}`)
 }
 
@@ -83,7 +85,7 @@ const onOldestPostgres = {
     'test/delivery/{retries,routing}.test.ts',
     'test/event-types/catalogue.test.ts',
     'test/formats/formats.test.ts',
-    'test/http/node.test.ts',
+    'test/http/{node,node.slow}.test.ts',
     'test/inbound/sources.test.ts',
     'test/locks/try-acquire.test.ts',
     'test/schedules/{schedules,tick}.test.ts',

@@ -3,7 +3,6 @@ import { neonConfig, types } from '@neondatabase/serverless'
 import { sql } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { pgSchema, text } from 'drizzle-orm/pg-core'
-import { drizzle as drizzlePglite } from 'drizzle-orm/pglite'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { createNeonFetchDb } from '../../src/db/drivers/neon-fetch.ts'
@@ -12,15 +11,11 @@ import { createNodeNeonWsDb } from '../../src/db/drivers/neon-ws-node.ts'
 import { directNeonUrl } from '../../src/db/drivers/neon-url.ts'
 import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
 import { openDb } from '../../src/db/drivers/open.ts'
-import { createPgliteDb } from '../../src/db/drivers/pglite.ts'
 import { watchWebSocket } from '../../src/db/drivers/watch-web-socket.ts'
-import { migrate } from '../../src/db/migrate/migrate.ts'
-import { readMigrationFiles } from '../../src/db/migrate/node-files.ts'
 import { runQuery } from '../../src/db/run.ts'
 import { createMillrace } from '../../src/millrace.ts'
 import { createTestDatabase, type TestDatabase } from '../support/database.ts'
 import { createMigratedDatabase } from '../support/migrated.ts'
-import { emptyPglite, pgliteStartMs } from '../support/pglite.ts'
 import { eventually } from '../contract/support/eventually.ts'
 
 describe('a connection string', () => {
@@ -259,37 +254,4 @@ describe('neon-http', () => {
     expect(endpoint('127.0.0.1', '9999')).toBe('http://127.0.0.1:9999/sql')
     expect(endpoint('ep-x.eu.neon.tech', '')).toBe('https://api.eu.neon.tech/sql')
   })
-})
-
-describe('PGlite', () => {
-  it(
-    "of the caller's stays open after close, and hears nothing any more",
-    async () => {
-      const pglite = await emptyPglite()
-      const db = createPgliteDb({ pglite })
-      const connection = await db.connectDirect()
-      await connection.execute('LISTEN here')
-      await db.close()
-      expect(pglite.closed).toBe(false)
-      expect((await pglite.query('select pg_listening_channels()')).rows).toEqual([])
-    },
-    pgliteStartMs,
-  )
-
-  it(
-    'refuses what would wait for ever for the transaction that it is in',
-    async () => {
-      const store = createMillrace({ db: createPgliteDb({ drizzle: drizzlePglite(await emptyPglite()) }) })
-      await migrate(store.db, { files: await readMigrationFiles() })
-      const refused = { code: 'TRANSACTION_UNSUPPORTED' }
-      await store.transaction(async (tx) => {
-        await expect(store.queue('q').claim()).rejects.toMatchObject(refused)
-        await expect(store.webhooks.list()).rejects.toMatchObject(refused)
-        await store.stream('s').publish({ type: 'a', data: 1 }, { tx })
-      })
-      expect((await store.stream('s').read()).events).toHaveLength(1)
-      await store.close()
-    },
-    pgliteStartMs,
-  )
 })

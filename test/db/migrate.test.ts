@@ -1,5 +1,5 @@
 import { sql } from 'drizzle-orm'
-import { afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { afterEach, describe, expect, inject, it } from 'vitest'
 import hashes from '../../drizzle/meta/_hashes.json' with { type: 'json' }
 import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
 import { createPgliteDb } from '../../src/db/drivers/pglite.ts'
@@ -33,13 +33,16 @@ function open(url: string, schema?: string): Db {
   return db
 }
 
-beforeAll(() => emptyPglite(), pgliteStartMs)
-
 /** How to get an empty database: on a server, and inside the process. */
-const places: { name: string; create: (schema?: string) => Promise<Db> }[] = [
-  { name: 'a server', create: async (schema) => open(await emptyDatabase(), schema) },
+const places: { name: string; driver: string; create: (schema?: string) => Promise<Db> }[] = [
+  {
+    name: 'a server',
+    driver: 'node-postgres',
+    create: async (schema) => open(await emptyDatabase(), schema),
+  },
   {
     name: 'PGlite',
+    driver: 'pglite',
     create: async (schema) => {
       const pglite = await emptyPglite()
       const db = createPgliteDb({ pglite, schema })
@@ -68,7 +71,9 @@ async function installations(db: Db): Promise<{ id: string; environment: string 
   return runQuery(db, sql`select id::text, environment from ${qualified(db, 'installation')}`)
 }
 
-describe.each(places)('migrating $name', ({ create }) => {
+const placesOfRun = places.filter(({ driver }) => inject('drivers').includes(driver))
+
+describe.each(placesOfRun)('migrating $name', { timeout: pgliteStartMs }, ({ create }) => {
   it('applies all files in order, and the next time nothing', async () => {
     const db = await create()
     expect(await migrate(db, { files, environment: 'staging' })).toEqual({ applied: names, already: [] })

@@ -1,3 +1,4 @@
+import { setTimeout as delay } from 'node:timers/promises'
 import pg from 'pg'
 import { Webhook } from 'standardwebhooks'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
@@ -74,7 +75,7 @@ describe('rotation of a secret', () => {
     if (Date.parse(overlapUntil) > Date.now()) {
       expect(await signers(first, [old, secret])).toEqual([old, secret])
     }
-    while (Date.now() <= Date.parse(overlapUntil) + 1) await sent()
+    while (Date.now() <= Date.parse(overlapUntil) + 1) await Promise.all([sent(), delay(100)])
     expect(await signers(await sent(), [old, secret])).toEqual([secret])
   })
 

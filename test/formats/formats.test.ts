@@ -1,6 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
-import { createPgliteDb } from '../../src/db/drivers/pglite.ts'
 import { missingGrants } from '../../src/db/grants/check-grants.ts'
 import { heldGrants } from '../../src/db/grants/held-grants.ts'
 import { assertMigrated } from '../../src/db/migrate/check-migrations.ts'
@@ -14,10 +13,9 @@ import { createSystemPorts, silentLog } from '../../src/ports/system-ports.ts'
 import { readSettings } from '../../src/settings/settings.ts'
 import { run } from '../cli/support/run.ts'
 import { drainOnce } from '../environment/support/original.ts'
-import { emptyPglite, pgliteStartMs } from '../support/pglite.ts'
 import { startReceiver } from '../support/receiver.ts'
 import { apiAt, serverEnv, type Api } from './support/api.ts'
-import { createPlace, describeSchema, select, type Login } from './support/database.ts'
+import { createPlace, describeSchema, expectLikeNew, select, type Login } from './support/database.ts'
 import { grantAsIn, restore, runScript } from './support/fixture.ts'
 import { expectToGoOn } from './support/goes-on.ts'
 import { formats } from './support/releases.ts'
@@ -40,14 +38,6 @@ function serve({ url, db }: Login): Promise<Api> {
       return running
     })
   })
-}
-
-/** Replaces the schema with a new one, and expects no difference. */
-async function expectLikeNew(db: Db, grantTo?: string): Promise<void> {
-  const upgraded = await describeSchema(db)
-  await runScript(db, 'drop schema "millrace" cascade')
-  await migrate(db, { files, grantTo })
-  expect(upgraded).toEqual(await describeSchema(db))
 }
 
 async function openSession(db: Db, script: string): Promise<DirectConnection> {
@@ -85,18 +75,6 @@ describe.each(formats)('a database that was filled in format %i', (format) => {
     const results = await Promise.all(admins.map((admin) => migrate(admin.db, { files })))
     expect(results.filter(({ applied }) => applied.length > 0)).toHaveLength(1)
     await expectLikeNew(owner.db, app.name)
-  })
-
-  it('migrates in PGlite', { timeout: pgliteStartMs }, async () => {
-    const db = createPgliteDb({ pglite: await emptyPglite() })
-    onTestFinished(() => db.close())
-    const { offsets } = await restore(db, format)
-    await migrate(db, { files })
-    const { events } = await createMillrace({ db })
-      .stream('orders')
-      .read({ after: offsets[0]! - 1 })
-    expect(events.map(({ offset }) => offset)).toEqual(offsets)
-    await expectLikeNew(db)
   })
 
   it('is unchanged if the migration is killed before its end, and migrates afterwards', async () => {

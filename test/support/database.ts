@@ -50,7 +50,7 @@ export function urlOf(database: string): string {
   return url.href
 }
 
-async function ensureTemplate(admin: pg.Client, prefix: string, template: TestTemplate): Promise<string> {
+async function ensureTemplate(admin: pg.PoolClient, prefix: string, template: TestTemplate): Promise<string> {
   const name = `${prefix}t_${template.name}`
   if (await exists(admin, name)) return name
   await admin.query('select pg_catalog.pg_advisory_lock($1)', [TEMPLATE_LOCK])
@@ -63,7 +63,7 @@ async function ensureTemplate(admin: pg.Client, prefix: string, template: TestTe
 }
 
 /** Fills it under another name, so that nobody copies a half-filled one. */
-async function makeTemplate(admin: pg.Client, name: string, template: TestTemplate): Promise<void> {
+async function makeTemplate(admin: pg.PoolClient, name: string, template: TestTemplate): Promise<void> {
   const draft = `${name}_draft`
   await dropDatabase(admin, draft)
   await createDatabase(admin, draft, 'template0')
@@ -71,25 +71,34 @@ async function makeTemplate(admin: pg.Client, name: string, template: TestTempla
   await admin.query(`alter database ${draft} rename to ${name}`)
 }
 
-async function exists(admin: pg.Client, name: string): Promise<boolean> {
+async function exists(admin: pg.PoolClient, name: string): Promise<boolean> {
   return (await admin.query('select 1 from pg_catalog.pg_database where datname = $1', [name])).rowCount === 1
 }
 
-async function createDatabase(admin: pg.Client, name: string, source: string): Promise<void> {
+async function createDatabase(admin: pg.PoolClient, name: string, source: string): Promise<void> {
   await admin.query(`create database ${name} template ${source} ${inject('copyStrategy')}`)
   await admin.query(`alter database ${name} set search_path to ''`)
 }
 
-async function dropDatabase(admin: pg.Client, name: string): Promise<void> {
+async function dropDatabase(admin: pg.PoolClient, name: string): Promise<void> {
   await admin.query(`drop database if exists ${name} with (force)`)
 }
 
-async function withAdmin<T>(action: (admin: pg.Client) => Promise<T>): Promise<T> {
-  const admin = new pg.Client({ connectionString: inject('adminUrl') })
-  await admin.connect()
+/** By server. They stay open, because two logins for each database cost nearly as much as the database. */
+const admins = new Map<string, pg.Pool>()
+
+async function withAdmin<T>(action: (admin: pg.PoolClient) => Promise<T>): Promise<T> {
+  const url = inject('adminUrl')
+  if (!admins.has(url)) {
+    const pool = new pg.Pool({ connectionString: url, max: 4, idleTimeoutMillis: 0, allowExitOnIdle: true })
+    // the server stops before this process ends
+    pool.on('error', () => {})
+    admins.set(url, pool)
+  }
+  const admin = await admins.get(url)!.connect()
   try {
     return await action(admin)
   } finally {
-    await admin.end()
+    admin.release()
   }
 }

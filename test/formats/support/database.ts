@@ -1,6 +1,8 @@
 import { randomBytes } from 'node:crypto'
-import { inject, onTestFinished } from 'vitest'
+import { expect, inject, onTestFinished } from 'vitest'
 import { createNodePostgresDb } from '../../../src/db/drivers/node-postgres.ts'
+import { migrate } from '../../../src/db/migrate/migrate.ts'
+import { readMigrationFiles } from '../../../src/db/migrate/node-files.ts'
 import type { Db } from '../../../src/db/port.ts'
 import { quotedName } from '../../../src/db/quoted-name.ts'
 import { createTestDatabase } from '../../support/database.ts'
@@ -72,4 +74,12 @@ export function describeSchema(db: Db): Promise<unknown[]> {
     union all select (to_jsonb(m) - 'applied_at')::text from "${db.schema}".migrations m
     order by 1`,
   )
+}
+
+/** Replaces the schema with a new one, and expects no difference. */
+export async function expectLikeNew(db: Db, grantTo?: string): Promise<void> {
+  const upgraded = await describeSchema(db)
+  await runScript(db, 'drop schema "millrace" cascade')
+  await migrate(db, { files: await readMigrationFiles(), grantTo })
+  expect(upgraded).toEqual(await describeSchema(db))
 }
