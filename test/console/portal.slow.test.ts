@@ -169,6 +169,13 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     expectClean(page)
   })
 
+  it('asks before it deletes, with the question marks of the language', async () => {
+    const page = await open({ language: 'es' })
+    await goTo(page, `#/endpoints/${endpoints.good}/settings`)
+    await button(page, 'Eliminar endpoint').click()
+    expect(await page.getByRole('dialog').getByRole('heading').innerText()).toBe('¿Eliminar endpoint?')
+  })
+
   it('gives a customer the public key if its endpoint verifies with one', async () => {
     const input = { stream: 'events', tenant: 'acme', url: `${site.world.receiver.url}/public` }
     const { id } = await site.client.webhooks.create({ ...input, signature: 'v1a' })

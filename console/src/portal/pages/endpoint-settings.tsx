@@ -89,7 +89,7 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
       </section>
       {isDeleting && (
         <Dialog
-          title={`${t.delete}?`}
+          title={t.ask(t.delete)}
           confirm={t.delete}
           danger
           isBusy={remove.isPending}
@@ -130,7 +130,7 @@ function Signing({ endpoint }: { endpoint: Endpoint }) {
       <SecretPanel endpoint={{ ...endpoint, ...rotate.data }} secret={rotate.data?.secret} />
       {isAsking && (
         <Dialog
-          title={`${action}?`}
+          title={t.ask(action)}
           confirm={action}
           isBusy={rotate.isPending}
           onSubmit={() => rotate.mutateAsync()}

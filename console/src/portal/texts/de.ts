@@ -13,6 +13,7 @@ export const texts: Texts = {
   loading: 'Wird geladen',
   showMore: 'Mehr anzeigen',
   cancel: 'Abbrechen',
+  ask: (action) => `${action}?`,
   save: 'Speichern',
   saved: 'Gespeichert.',
   copy: 'Kopieren',
@@ -184,7 +185,7 @@ export const texts: Texts = {
   noDeliveries: 'Noch keine Ereignisse',
   noDeliveriesHelp:
     'Ereignisse erscheinen hier, sobald sie eintreten. Mit einem Testereignis sehen Sie, ob Ihr Server antwortet.',
-  idOrKey: 'webhook-id oder Ereignisschlüssel',
+  idOrKey: 'webhook-id oder Schlüssel',
   search: 'Suchen',
   noneFound: 'Keine Ereignisse gefunden',
   noneFoundHelp:

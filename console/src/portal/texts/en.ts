@@ -17,6 +17,7 @@ export const en = {
   loading: 'Loading',
   showMore: 'Show more',
   cancel: 'Cancel',
+  ask: (action: string) => `${action}?`,
   save: 'Save',
   saved: 'Saved.',
   copy: 'Copy',

@@ -13,6 +13,7 @@ export const texts: Texts = {
   loading: 'Cargando',
   showMore: 'Mostrar más',
   cancel: 'Cancelar',
+  ask: (action) => `¿${action}?`,
   save: 'Guardar',
   saved: 'Guardado.',
   copy: 'Copiar',

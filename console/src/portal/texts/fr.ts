@@ -13,6 +13,7 @@ export const texts: Texts = {
   loading: 'Chargement',
   showMore: 'Afficher plus',
   cancel: 'Annuler',
+  ask: (action) => `${action}\u00a0?`,
   save: 'Enregistrer',
   saved: 'Enregistré.',
   copy: 'Copier',
@@ -180,7 +181,7 @@ export const texts: Texts = {
   noDeliveries: 'Aucun événement',
   noDeliveriesHelp:
     'Les événements apparaissent ici dès qu’ils se produisent. Envoyez un test pour voir si votre serveur répond.',
-  idOrKey: 'webhook-id ou clé de l’événement',
+  idOrKey: 'webhook-id ou clé',
   search: 'Chercher',
   noneFound: 'Aucun événement trouvé',
   noneFoundHelp:
