@@ -119,3 +119,17 @@ describe('a drain that waits for a slow answer', () => {
     ])
   })
 })
+
+it('W1: saves a success behind an event that hangs with its first flush', async () => {
+  const platform = await start({ ...withCron, subrequests: 50 })
+  await platform.webhook('acme')
+  platform.endpoints.answer = ({ data }, attempt) => ({
+    afterMs: data === 1 && attempt === 1 ? Infinity : 10,
+  })
+  await platform.publish(numbered(3))
+  await platform.untilArrived(3)
+  await platform.advance(1_500)
+  platform.senderOf(0).kill()
+  await platform.advance(180_000)
+  expect(platform.endpoints.arrivals.slice(3)).toMatchObject([{ data: 1 }])
+})

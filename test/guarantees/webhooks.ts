@@ -77,9 +77,9 @@ export function testWebhooks(start: () => Promise<DrivenPlatform>): void {
   })
 
   it.for<[string, Record<number, number>]>([
-    ['the offset has just moved up to it', { 1: 9_000 }],
-    ['they were slow themselves', { 0: 9_000, 1: 3_500, 2: 1_500 }],
-  ])('W1: successes behind a slow event are saved, though %s', async ([, delays]) => {
+    ['the offset has just moved up to it', { 1: Infinity }],
+    ['they were slow themselves', { 0: Infinity, 1: 3_500, 2: 1_500 }],
+  ])('W1: successes behind an event that hangs are saved, though %s', async ([, delays]) => {
     const platform = await start()
     await platform.webhook('acme')
     platform.endpoints.answer = ({ data }, attempt) => ({ afterMs: (attempt === 1 && delays[data]) || 10 })
@@ -88,8 +88,8 @@ export function testWebhooks(start: () => Promise<DrivenPlatform>): void {
     await platform.advance(6_000)
     platform.senderOf(0).kill()
     await platform.advance(3 * minute)
-    const slowest = Number(Object.keys(delays)[0])
-    expect(dataOf(platform.endpoints.arrivals.slice(4))).toEqual([slowest])
+    const hanging = Number(Object.keys(delays)[0])
+    expect(dataOf(platform.endpoints.arrivals.slice(4))).toEqual([hanging])
   })
 
   it('W3: an event waits until the one before it has succeeded or died', async () => {

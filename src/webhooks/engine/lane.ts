@@ -202,11 +202,9 @@ export class Lane implements Writer {
   takeOutcomes(): WebhookOutcomes | null {
     if (this.#phase === 'ended') return null
     this.#leaving = this.#phase === 'releasing'
-    return this.#outbox.take(this.#progress, {
-      saturated: this.#isSaturated,
-      renew: this.lease.isToRenew,
-      release: this.#phase === 'releasing',
-    })
+    const flags = { saturated: this.#isSaturated, renew: this.lease.isToRenew, release: this.#leaving }
+    // a drain may have no request left for another flush
+    return this.#outbox.take(this.#progress, flags, this.#services.drain !== undefined)
   }
 
   written(outcomes: WebhookOutcomes, { state, dueInMs, version }: FlushedWebhook, sentAt: number): void {

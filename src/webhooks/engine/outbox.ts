@@ -135,14 +135,19 @@ export class Outbox {
     return this.#putOffTo > 0
   }
 
-  /** Returns what to write now; null if there is nothing, and neither `renew` nor `release` is set. */
+  /**
+   * Returns what to write now; null if there is nothing, and neither `renew` nor `release` is set.
+   *
+   * @param savesAll leaves nothing for the next flush
+   */
   take(
     progress: Progress,
     flags: Pick<WebhookOutcomes, 'saturated' | 'renew' | 'release'>,
+    savesAll: boolean = false,
   ): WebhookOutcomes | null {
     const { saturated, renew, release } = flags
     const offset = progress.lowWater()
-    const settled = this.#settledOf(progress, offset, release)
+    const settled = this.#settledOf(progress, offset, release, savesAll)
     const { rows, promote, log, disable } = this.#pending ?? nothing
     const dirty = rows.size > 0 || promote.size > 0 || log.length > 0 || disable !== null
     const moved = offset !== this.#offset || saturated !== this.#saturated
@@ -177,13 +182,13 @@ export class Outbox {
     }
   }
 
-  #settledOf(progress: Progress, offset: number, release: boolean): Settled | null {
+  #settledOf(progress: Progress, offset: number, release: boolean, savesAll: boolean): Settled | null {
     const putOffTo = this.#putOffTo
     this.#putOffTo = 0
     if (this.#changed) return release ? progress.settledOnes(this.#settled) : null
     const unsaved = progress.lastUnsaved(this.#settled)
     // an offset that advances has usually passed them by the next flush, which is cheaper than a list
-    const putsOff = !release && offset !== this.#offset && offset >= putOffTo
+    const putsOff = !release && !savesAll && offset !== this.#offset && offset >= putOffTo
     if (putsOff) this.#putOffTo = unsaved
     const news = putsOff || unsaved === 0 ? null : progress.settledBeyond(this.#settled)
     // in the same statement that deletes their rows
