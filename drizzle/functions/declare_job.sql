@@ -31,6 +31,7 @@ BEGIN
     ON CONFLICT (id) DO NOTHING;
   UPDATE "millrace"."queues" q SET is_job = true, has_failure_hook = (p_job ->> 'hasFailureHook')::boolean IS TRUE WHERE q.id = v_id;
 
+  PERFORM "millrace"."hold_schedules"(v_name, false);
   IF p_cron_at IS NOT NULL THEN
     INSERT INTO "millrace"."schedules" AS s (name, target_kind, target, cron, time_zone, catch_up, data, next_at)
       VALUES (v_name, 'queue', v_name, p_job #>> '{schedule,cron}', p_job #>> '{schedule,timeZone}',

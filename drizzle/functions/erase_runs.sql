@@ -1,5 +1,5 @@
--- Cancels and deletes up to p_limit runs of a tenant (R9). Returns whether any are left, including those that the others
--- have started meanwhile.
+-- Cancels and deletes up to p_limit runs of a tenant (R9), and its schedules. Returns whether any runs are left, including
+-- those that the others have started meanwhile.
 CREATE OR REPLACE FUNCTION "millrace"."erase_runs"(p_tenant text, p_limit integer) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
@@ -9,6 +9,8 @@ DECLARE
   v_ids bigint[];
   v_run record;
 BEGIN
+  -- first, to wait for one that is firing
+  DELETE FROM "millrace"."schedules" s WHERE s.tenant = p_tenant;
   -- the latest first, because a run that ends locks its caller after itself
   FOR v_run IN
     SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.tenant BETWEEN p_tenant AND p_tenant

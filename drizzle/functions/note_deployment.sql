@@ -18,6 +18,7 @@ BEGIN
       FOR v_job IN SELECT * FROM "millrace"."jobs" j WHERE j.deployment_id = v_own.id AND j.retired_at IS NOT NULL LOOP
         UPDATE "millrace"."schedules" s SET next_at = v_job.cron_at, revision = gen_random_uuid()
           WHERE s.name = v_job.declaration ->> 'name' AND s.next_at IS NULL;
+        PERFORM "millrace"."hold_schedules"(v_job.declaration ->> 'name', false);
         UPDATE "millrace"."jobs" j SET retired_at = NULL, cron_at = NULL WHERE j.queue_id = v_job.queue_id;
         UPDATE "millrace"."job_triggers" t SET retired_at = NULL
           WHERE t.queue_id = v_job.queue_id AND t.retired_at = v_job.retired_at;

@@ -21,6 +21,7 @@ BEGIN
   LOOP
     SELECT s.next_at INTO v_cron_at FROM "millrace"."schedules" s WHERE s.name = v_job.name AND v_job.has_cron FOR UPDATE;
     UPDATE "millrace"."schedules" s SET next_at = NULL, revision = gen_random_uuid() WHERE s.name = v_job.name AND v_job.has_cron;
+    PERFORM "millrace"."hold_schedules"(v_job.name, true);
     UPDATE "millrace"."jobs" j SET retired_at = v_now, cron_at = v_cron_at WHERE j.queue_id = v_job.queue_id;
     UPDATE "millrace"."job_triggers" t SET retired_at = v_now WHERE t.queue_id = v_job.queue_id AND t.retired_at IS NULL;
   END LOOP;

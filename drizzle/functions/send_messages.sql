@@ -40,6 +40,10 @@ DECLARE
   v_has_front boolean;
 BEGIN
   o_queue_id := "millrace"."ensure_queue"(p_queue);
+  IF starts_with(p_headers[1], '{"millrace-schedule"') AND p_dedupe_keys IS NULL THEN
+    SELECT * INTO p_headers, p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes
+      FROM "millrace"."scheduled_options"(p_queue, o_queue_id, p_headers);
+  END IF;
   -- before the ids are taken: see move_front
   LOCK TABLE "millrace"."messages" IN ROW EXCLUSIVE MODE;
   v_ids := ARRAY(SELECT nextval(v_sequence) FROM generate_series(1, cardinality(p_data)));

@@ -86,6 +86,7 @@ export const scheduleBody = body({
   'catchUp?': oneOf('all', 'last', 'none'),
   'type?': orNull(text),
   'key?': orNull(text),
+  'tenant?': orNull(text),
   data: anyJson,
   'paused?': boolean,
 })

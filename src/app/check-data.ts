@@ -1,5 +1,6 @@
 // A schema runs once for each event or run: when the app writes it, or else when a handler gets it. The app stores the
 // schema's output, which a second run could reject or change again, and notes that in a header.
+import { MillraceError } from '../errors/millrace-error.ts'
 import { isObject } from '../json/is-object.ts'
 import { jsonTextOf } from '../json/json-text-of.ts'
 import { mistakeOf } from '../json/schema-mistake.ts'
@@ -45,6 +46,17 @@ export async function checkArrived(schema: StandardSchema, { data, headers }: Wi
 
 export function describeMistake({ path, problem }: Mistake): string {
   return path === '' ? `data ${problem}` : `data at ${path} ${problem}`
+}
+
+/**
+ * The error for data that a job's schema rejects.
+ *
+ * @param at the prefix for names in errors
+ */
+export function rejectedData(job: string, mistake: Mistake, at = ''): MillraceError {
+  return new MillraceError('INVALID_INPUT', `job "${job}": ${at}${describeMistake(mistake)}`, {
+    details: { field: `${at}data`, path: mistake.path },
+  })
 }
 
 async function validate(schema: StandardSchema, data: unknown): Promise<Checked> {

@@ -82,3 +82,8 @@ export function unknownType({ name, types: known = [] }: DeclaredStream, field: 
   const shown = known.length > 20 ? [...known.slice(0, 20), '…'] : known
   return invalidInput(field, `names "${type}", but the stream "${name}" only declares: ${shown.join(', ')}`)
 }
+
+/** The error for a run that somebody wants to start without an event. */
+export function onlyOnEvents(job: string): Error {
+  return invalidInput('job', `"${job}" only runs on events: publish one, or give the job an input`)
+}

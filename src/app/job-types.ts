@@ -7,6 +7,7 @@ import type { SendOptions } from '../queues/send-arguments.ts'
 import type { SentMessage } from '../queues/send-messages.ts'
 import type { RunContext } from '../steps/job-code.ts'
 import type { Callable } from '../steps/step.ts'
+import type { JobSchedules } from './job-schedules.ts'
 import type { Runs } from './runs.ts'
 import type { EventSelection } from './stream-types.ts'
 
@@ -53,7 +54,8 @@ export interface RunOptions extends Omit<NewMessage, 'dataText' | 'type'> {
 }
 
 /** A job that you can send. */
-export interface Job<Input = unknown, Result = unknown> extends Runs<Result>, Callable<Input, Result> {
+export interface Job<Input = unknown, Result = unknown>
+  extends Runs<Result>, Callable<Input, Result>, JobSchedules<Input> {
   /**
    * Starts a run. With `{ tx }`, it exists if and only if your transaction commits.
    *

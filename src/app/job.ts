@@ -1,5 +1,5 @@
 import { assertFields } from '../errors/assert-fields.ts'
-import { invalidInput, MillraceError } from '../errors/millrace-error.ts'
+import { invalidInput } from '../errors/millrace-error.ts'
 import { checkJob } from '../jobs/declarations.ts'
 import { isObject } from '../json/is-object.ts'
 import { isStandardSchema } from '../json/standard-schema.ts'
@@ -10,8 +10,9 @@ import type { SentMessage } from '../queues/send-messages.ts'
 import { assertHandler } from '../queues/work/options.ts'
 import { assertTenant } from '../schema/labels.ts'
 import { callable } from '../steps/step.ts'
-import { checkWritten, describeMistake } from './check-data.ts'
-import type { DeclaredJob } from './declared.ts'
+import { checkWritten, rejectedData } from './check-data.ts'
+import { onlyOnEvents, type DeclaredJob } from './declared.ts'
+import { createJobSchedules } from './job-schedules.ts'
 import type { Job, JobOptions, RunOptions } from './job-types.ts'
 import { assertNoTx } from './misplaced-tx.ts'
 import { createRuns } from './runs.ts'
@@ -28,6 +29,7 @@ const optionFields = {
     retainFinishedMs: true,
   },
   ...{ concurrency: true, keyConcurrency: true, rateLimit: true, keyRateLimit: true },
+  ...{ overlap: true },
   ...{ localConcurrency: true, subrequests: true },
 } as const satisfies Record<keyof JobOptions, true>
 
@@ -50,6 +52,11 @@ export function declareJob(
   const declaration = { ...settings, name, on: [on].flat(), hasFailureHook: onFailure !== undefined }
   checkJob(declaration)
   const needsEvent = declaration.on.length > 0 && input === undefined && settings.cron === undefined
+  if (needsEvent && settings.overlap !== undefined)
+    throw invalidInput(
+      'overlap',
+      'is for crons and schedules. For events, give their runs a key or a dedupe key',
+    )
   const job = { declaration, input, run, onFailure, needsEvent }
   runtime.declared.jobs.add(name, job)
   return createJob(runtime, job)
@@ -79,6 +86,7 @@ function createJob(runtime: Runtime, job: DeclaredJob): Job {
   }
   return {
     ...createRuns(runtime, name),
+    ...createJobSchedules(runtime, job),
     name,
     sendMany,
     async send(data, options = {}) {
@@ -100,11 +108,7 @@ async function messageOf(
   { tenant, ...run }: NewRun,
   at: string,
 ): Promise<MessageOf<unknown>> {
-  if (needsEvent)
-    throw invalidInput(
-      'job',
-      `"${declaration.name}" only runs on events: publish one, or give the job an input`,
-    )
+  if (needsEvent) throw onlyOnEvents(declaration.name)
   const {
     priority = declaration.priority,
     maxAttempts = declaration.maxAttempts,
@@ -119,12 +123,5 @@ async function messageOf(
     message.headers = { ...run.headers, [tenantHeader]: tenant }
   }
   if (input === undefined) return { ...message, data: run.data ?? null }
-  return checkWritten(
-    input,
-    message,
-    (mistake) =>
-      new MillraceError('INVALID_INPUT', `job "${declaration.name}": ${at}${describeMistake(mistake)}`, {
-        details: { field: `${at}data`, path: mistake.path },
-      }),
-  )
+  return checkWritten(input, message, (mistake) => rejectedData(declaration.name, mistake, at))
 }

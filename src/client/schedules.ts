@@ -15,6 +15,8 @@ export type ScheduleInput = DataInput & {
   catchUp?: 'all' | 'last' | 'none'
   type?: string | null
   key?: string | null
+  /** For a queue or job: the customer of its messages, with whom it is erased. Default: none, or unchanged. */
+  tenant?: string | null
   paused?: boolean
 }
 
@@ -28,6 +30,7 @@ export interface Schedule {
   catchUp: 'all' | 'last' | 'none'
   type: string | null
   key: string | null
+  tenant: string | null
   data: unknown
   /** The data, byte for byte as it was put. */
   dataText?: string

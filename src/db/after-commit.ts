@@ -100,17 +100,22 @@ export function tellAfterCommit(db: Db, deliver: Deliver, ports: Ports): Telling
 
 const tellers = new WeakMap<Db, TellingDb>()
 
-/** Runs a call that has a store's database, but isn't one of the store's own, and reports that messages have changed. */
+/**
+ * Runs a call that has a store's database, but isn't one of the store's own, and reports that messages have changed.
+ *
+ * @param written what to report if more than messages can have become due
+ */
 export async function changeMessages<T>(
   db: Db,
   options: TxOption | undefined,
   write: () => Promise<T>,
+  written: Told = 'queues',
 ): Promise<T> {
   const told = tellers.get(db)
   if (told === undefined) return write()
   return told.writing(options, async () => {
     const result = await write()
-    await told.tell('queues', options)
+    await told.tell(written, options)
     return result
   })
 }

@@ -24,6 +24,8 @@ export interface JobSettings extends QueueLimits, Pick<NewMessage, MessageDefaul
   timeZone?: string
   /** What happens to the times that `cron` has missed. Default: `last`. */
   catchUp?: CatchUp
+  /** `skip`: its cron, or a schedule of it, starts no run until its previous one has ended (J8). Default: they overlap. */
+  overlap?: 'skip'
   /**
    * How long the handler may take, or each of its steps: 1 to 86400000. Default: as long as the function lives, and no
    * limit in a long-lived process.
@@ -76,6 +78,8 @@ export interface StoredJob extends Pick<ReadyMessage, MessageDefault> {
   /** This release can show a run that has no copy of its event's data: see drizzle/functions/route_to_job.sql. */
   sharesEventData?: true
   schedule: { cron: string; timeZone: string; catchUp: CatchUp } | null
+  /** See drizzle/functions/scheduled_options.sql. */
+  overlap?: 'skip'
   /** One for each stream. `from` narrows it, if a trigger has an origin: see drizzle/functions/is_from.sql. */
   on: ({ stream: string; from?: (Pick<JobTrigger, 'origin'> & SplitTypes)[] } & SplitTypes)[]
 }
@@ -107,6 +111,7 @@ export function checkJob(job: JobDeclaration): StoredJob {
     hasFailureHook,
     ...messageDefaults(job),
     schedule: scheduleOf(job),
+    ...overlapOf(job),
     on: byStream(on),
     ...(on.length > 0 && { sharesEventData: true }),
   }
@@ -130,6 +135,12 @@ function scheduleOf({ cron, timeZone, catchUp }: JobDeclaration): StoredJob['sch
   for (const [field, value] of Object.entries({ timeZone, catchUp }))
     if (value !== undefined) throw invalidInput(field, 'can only be used with cron')
   return null
+}
+
+function overlapOf({ overlap }: JobDeclaration): Pick<StoredJob, 'overlap'> {
+  if (overlap === undefined) return {}
+  if (overlap !== 'skip') throw invalidInput('overlap', 'must be "skip", or left out')
+  return { overlap }
 }
 
 /** An event that matches several triggers still starts one run. */

@@ -21,14 +21,15 @@ export interface Firing {
  * driver. Each change of a schedule renews its revision, and this statement only works with the current one. So
  * each due time fires at most once (Q5), no matter how many schedulers there are, or when they crash.
  *
- * @returns the offsets or message ids; null if another scheduler was first, or a transaction is changing the schedule
+ * @returns the offsets or message ids, or none if it would overlap (J8); null if another scheduler was first, or a transaction is changing the schedule
  */
 export async function fireSchedule(on: Executor, firing: Firing): Promise<number[] | null> {
-  const [row] = await runQuery<{ numbers: unknown }>(
+  const [row] = await runQuery<{ numbers: unknown; is_skipped?: boolean | null }>(
     on,
     firing.due.fire.length === 0 ? skipStatement(on, firing) : fireStatement(on, firing),
   )
-  return row === undefined ? null : toNumbers(row.numbers)
+  if (row === undefined) return null
+  return row.is_skipped === true ? [] : toNumbers(row.numbers)
 }
 
 function skipStatement(on: Executor, firing: Firing): SQL {

@@ -1,9 +1,10 @@
-import { eq, sql } from 'drizzle-orm'
+import { eq, sql, type SQL } from 'drizzle-orm'
 import { assertNoBatch } from '../db/batch.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../db/port.ts'
 import { translated } from '../db/run.ts'
-import { invalidInput } from '../errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../errors/millrace-error.ts'
 import { validateMessage } from '../queues/validate-message.ts'
+import { assertTenant } from '../schema/labels.ts'
 import { assertSharedName } from '../schema/names.ts'
 import { validateEvent } from '../streams/validate-event.ts'
 import { databaseNow } from './database-now.ts'
@@ -16,20 +17,23 @@ import { loadCalendar, nextBoundary, validateTiming, type ValidTiming } from './
  * `timeZone` and `everyMs`, the schedule keeps its position, and missed times are still caught up on. So an app can
  * put its schedules at every start. Setting `paused` to false works like `resumeSchedule`.
  *
- * @throws INVALID_NAME, INVALID_INPUT, INVALID_JSON, JSON_TOO_DEEP; `details.field` names the field
+ * @param isOfJob for `job.schedule`, which never takes the schedule of another target or tenant
+ * @throws INVALID_NAME, INVALID_INPUT, INVALID_JSON, JSON_TOO_DEEP; `details.field` names the field; CONFLICT
  */
 export async function putSchedule(
   db: Db,
   name: string,
   schedule: NewSchedule,
   options: TxOption = {},
+  isOfJob = false,
 ): Promise<Schedule> {
   assertSharedName('schedule', name)
   const on = executorFor(db, options)
   assertNoBatch(on, 'putting a schedule')
   await loadCalendar()
   const now = await databaseNow(on)
-  const columns = { name, ...validate(schedule, await timingFor(on, name, schedule, now), now) }
+  const timing = await timingFor(on, name, schedule, now)
+  const columns = { name, ...validate(schedule, timing, now), ...(isOfJob && { isOfJob }) }
   const { schedules } = on.tables
   const [row] = await translated(
     on.drizzle
@@ -47,12 +51,21 @@ export async function putSchedule(
           retryAt: null,
           updatedAt: sql`clock_timestamp()`,
         },
+        ...(isOfJob && { setWhere: hasSameOwner(on) }),
       })
       .returning({ ...scheduleColumns(on), woken: wakeTimers(on) }),
   )
-  if (row === undefined) throw new Error('the upsert returned no row')
+  if (row === undefined)
+    throw new MillraceError('CONFLICT', `the schedule "${name}" belongs to another tenant or target`, {
+      details: { schedule: name },
+    })
   const { woken: _, ...stored } = row
   return toSchedule(stored)
+}
+
+function hasSameOwner({ tables: { schedules: s } }: Executor): SQL {
+  return sql`${s.targetKind} = excluded.target_kind and ${s.target} = excluded.target
+    and (${s.tenant} is null or excluded.tenant is null or ${s.tenant} = excluded.tenant)`
 }
 
 function keepsItsPlace(on: Executor, paused: boolean | undefined) {
@@ -89,10 +102,20 @@ function validate(schedule: NewSchedule, timing: ValidTiming, now: Date) {
     catchUp: assertCatchUp(schedule.catchUp ?? 'last'),
     type: message.type,
     key: message.key ?? null,
+    ...tenantOf(schedule),
     data: message.dataText,
     paused: schedule.paused ?? false,
     nextAt: nextBoundary(timing, now),
   }
+}
+
+function tenantOf({ tenant, target }: NewSchedule): Pick<NewSchedule, 'tenant'> {
+  if (tenant === undefined) return {}
+  if (tenant === null) return { tenant }
+  assertTenant(tenant)
+  if (target.kind !== 'queue')
+    throw invalidInput('tenant', 'can only be used if the target is a queue or job')
+  return { tenant }
 }
 
 /** Uses the rules of the target, so that the message can also be sent. */

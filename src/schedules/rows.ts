@@ -19,6 +19,7 @@ export function scheduleColumns(on: Executor) {
     catchUp: s.catchUp,
     type: s.type,
     key: s.key,
+    tenant: s.tenant,
     dataText: sql<string>`${s.data}::text`,
     paused: s.paused,
     nextAt: isoDate(s.nextAt),

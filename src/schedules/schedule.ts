@@ -43,6 +43,8 @@ export interface NewSchedule extends Timing {
   type?: string | null
   /** The key of each message: 1 to 512 characters; absent or null: none. */
   key?: string | null
+  /** For a queue or job: the customer of its messages, with whom it is erased. Default: none, or unchanged. */
+  tenant?: string | null
   /** One JSON document, the data of each message byte for byte (outer white space is trimmed). */
   dataText: string
   /** Default: false for a new schedule, otherwise unchanged. */
@@ -59,6 +61,7 @@ export interface Schedule {
   catchUp: CatchUp
   type: string | null
   key: string | null
+  tenant: string | null
   dataText: string
   paused: boolean
   /** When it fires next; null: never again. */

@@ -24,6 +24,7 @@ const scheduleFields = {
     catchUp: true,
     type: true,
     key: true,
+    tenant: true,
     data: true,
   },
   ...{

@@ -12,8 +12,8 @@ export const scheduleHeader = 'millrace-schedule'
 /**
  * The SQL that sends a schedule's messages, one query for each kind of target. It reads the rows of `source` (a CTE
  * with target, type, key and data), sends one message for each element of `headers`, wakes the readers at commit,
- * and returns `numbers`: the offsets or message ids. It is part of the statement that also sets the next due time,
- * so that both happen or neither does.
+ * and returns `numbers`: the offsets or message ids. If `is_skipped`, they name the run that hasn't ended (J8). It is
+ * part of the statement that also sets the next due time, so that both happen or neither does.
  *
  * @param source the name of the CTE
  * @param headers a `text[]` of JSON objects
@@ -30,7 +30,7 @@ const senders: Record<ScheduleTarget['kind'], (on: Executor, source: SQL, header
 function appendTo(on: Executor, source: SQL, headers: SQL): SQL {
   const each = (value: SQL): SQL => repeated(value, headers)
   return sql`
-    select a.o_offsets as numbers, ${qualified(on, 'wake_stream')}(a.o_stream_id)
+    select a.o_offsets as numbers, false as is_skipped, ${qualified(on, 'wake_stream')}(a.o_stream_id)
     from ${source} s, lateral ${qualified(on, 'append')}(s.target, ${each(sql`s.type`)}, ${each(sql`s.key`)},
       ${each(sql`s.data`)}, ${headers}, null, null) a`
 }
@@ -42,7 +42,7 @@ function sendTo(on: Executor, source: SQL, headers: SQL): SQL {
   const option = (path: string, byDefault: number, type = sql`bigint`): SQL =>
     each(sql`coalesce(j.declaration #>> ${`{${path}}`}::text::text[], ${String(byDefault)}::text)::${type}`)
   return sql`
-    select m.o_ids as numbers, ${qualified(on, 'wake_queue')}(m.o_queue_id)
+    select m.o_ids as numbers, cardinality(m.o_sent) = 0 as is_skipped, ${qualified(on, 'wake_queue')}(m.o_queue_id)
     from ${source} s
     left join ${on.tables.jobs} j on j.queue_id = (select q.id from ${on.tables.queues} q where q.name = s.target),
     lateral ${qualified(on, 'send_messages')}(s.target, ${each(sql`s.data`)}, ${each(sql`s.type`)},

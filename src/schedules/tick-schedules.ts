@@ -156,6 +156,11 @@ async function fireOne(ticking: Ticking, row: DueSchedule): Promise<void> {
       revision: row.revision,
       due,
     })
+    if (sent?.length === 0 && due.fire.length > 0)
+      ticking.ports.log.warn(
+        { schedule: row.name },
+        'A schedule was skipped, because its previous run has not ended',
+      )
     ticking.progressed ||= sent !== null
     ticking.counts.fired += sent?.length ?? 0
   } catch (error) {

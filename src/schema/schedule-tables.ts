@@ -21,6 +21,12 @@ export function scheduleTables(schema: PgSchema) {
       type: text('type'),
       key: text('key'),
       data: verbatimJson('data').notNull(),
+      /** The customer of its runs. It is erased with that tenant. */
+      tenant: text('tenant'),
+      /** `job.schedule` has made it, so it only fires while its job is declared. */
+      isOfJob: boolean('is_of_job').notNull().default(false),
+      /** What `next_at` was when its job was retired: see hold_schedules.sql. */
+      heldAt: timestamptz('held_at'),
       paused: boolean('paused').notNull().default(false),
       /** The next time to fire; null: never again. In whole milliseconds. */
       nextAt: timestamptz('next_at'),
@@ -47,6 +53,12 @@ export function scheduleTables(schema: PgSchema) {
       index('schedules_due')
         .on(sql`greatest(${t.nextAt}, ${t.retryAt})`)
         .where(sql`not ${t.paused} and ${t.nextAt} is not null`),
+      index('schedules_of_tenant')
+        .on(t.tenant)
+        .where(sql`${t.tenant} is not null`),
+      index('schedules_held')
+        .on(t.target)
+        .where(sql`${t.heldAt} is not null`),
       check('schedules_timing', sql`(${t.cron} is null) <> (${t.everyMs} is null)`),
       check('schedules_type', sql`${t.type} is not null or ${t.targetKind} = 'queue'`),
       check('schedules_time_zone', sql`(${t.cron} is null) = (${t.timeZone} is null)`),

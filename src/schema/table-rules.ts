@@ -91,7 +91,7 @@ export const tableRules: Record<TableKey, TableRule> = {
   topicBindings: { adopt: 'keep', erase: 'none', move: 'stay' },
   locks: { adopt: 'change', erase: 'none', move: 'track' },
   // they only write to streams and queues of their own database
-  schedules: { adopt: 'keep', erase: 'none', move: 'stay' },
+  schedules: { adopt: 'keep', erase: 'delete', move: 'stay' },
 }
 
 /** The tables whose rule passes a test. */

@@ -32,6 +32,7 @@ describeOnEveryDriver('a schedule', (given) => {
       catchUp: 'all',
       type: 'report.due',
       key: 'reports',
+      tenant: null,
       dataText,
       paused: false,
       nextAt: expect.any(Date),

@@ -35,4 +35,5 @@ export const migrationNames: readonly string[] = [
   '0030_guard_callers_and_limits',
   '0031_ordered_table_changes',
   '0032_runs_share_event_data',
+  '0033_schedules_of_jobs',
 ]

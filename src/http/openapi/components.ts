@@ -166,6 +166,7 @@ export const components: Record<string, Schema> = {
     catchUp: oneOf('all', 'last', 'none'),
     type: orNull(text),
     key: orNull(text),
+    tenant: orNull(text),
     paused: boolean,
     nextAt: orNull(time),
     'nextTimes?': list(time),

@@ -75,29 +75,37 @@ const messages: Scene = async (writer) => {
   ])
 }
 
-const schedule: Scene = async (writer) => {
-  const { schedules } = writer.store
-  const { attempt, commit } = writer
-  // within a second, and then not for a year
-  const at = new Date(writer.date().getTime() + 1_000)
-  const cron = [
-    at.getUTCSeconds(),
-    at.getUTCMinutes(),
-    at.getUTCHours(),
-    at.getUTCDate(),
-    at.getUTCMonth() + 1,
-    '*',
-  ].join(' ')
-  const name = 'once'
-  await schedules.put(name, { cron, timeZone: 'UTC', target: { kind: 'queue', name: queue }, data: 0 })
-  return some(writer, [
-    () => attempt((options) => schedules.runNow(name, options)),
-    () =>
-      attempt((options) => schedules.pause(name, options)).then(() =>
-        commit((options) => schedules.resume(name, options)),
-      ),
-  ])
-}
+const scheduleOf =
+  (target: string, tenant: string | null): Scene =>
+  async (writer) => {
+    const { schedules } = writer.store
+    const { attempt, commit } = writer
+    // within a second, and then not for a year
+    const at = new Date(writer.date().getTime() + 1_000)
+    const cron = [
+      at.getUTCSeconds(),
+      at.getUTCMinutes(),
+      at.getUTCHours(),
+      at.getUTCDate(),
+      at.getUTCMonth() + 1,
+      '*',
+    ].join(' ')
+    const name = `once-${target}`
+    await schedules.put(name, {
+      cron,
+      timeZone: 'UTC',
+      target: { kind: 'queue', name: target },
+      data: 0,
+      tenant,
+    })
+    return some(writer, [
+      () => attempt((options) => schedules.runNow(name, options)),
+      () =>
+        attempt((options) => schedules.pause(name, options)).then(() =>
+          commit((options) => schedules.resume(name, options)),
+        ),
+    ])
+  }
 
 const signals: Scene = async ({ store, random, sleep, attempt, commit }) => {
   const { id } = await store.queue('waits').send({ data: 0 })
@@ -119,14 +127,15 @@ const fanOut: Scene = ({ store, random, commit }) => {
 export function scenesFor(can: { runJobs: boolean; keepTime: boolean }): Scene[] {
   return [
     events,
-    ...(can.keepTime ? [messages, schedule] : []),
+    ...(can.keepTime ? [messages, scheduleOf(queue, null)] : []),
     ...(can.runJobs ? [signals] : []),
-    ...(can.runJobs && can.keepTime ? [fanOut] : []),
+    ...(can.runJobs && can.keepTime ? [fanOut, scheduleOf('alone', 'acme')] : []),
   ]
 }
 
 export const declareJobs: Declare = (app) => {
   const child = app.job<number>('child', {}, ({ data, step }) => data % 3 === 0 && step.sleep('rest', 100))
+  app.job('alone', { overlap: 'skip' }, ({ step }) => step.sleep('rest', 100))
   app.job('waits', {}, ({ step }) => Promise.all([step.waitFor('one'), step.waitFor('other')]))
   app.job<number>('calls', {}, ({ data, step }) =>
     Promise.all(Array.from({ length: data }, (_, n) => step.call(`child ${n}`, child, n))),

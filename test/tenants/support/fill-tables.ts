@@ -56,6 +56,8 @@ async function fillRuns(store: Millrace, tenant: string): Promise<void> {
   const job = store.queue('job')
   const run = { data: 1, headers: { [tenantHeader]: tenant } }
   await job.sendMany([run, { ...run, dedupeKey: tenant, delayMs: 600_000 }])
+  const target = { kind: 'queue', name: 'job' } as const
+  await store.schedules.put(`job:${await tenantTag(tenant)}`, { target, cron: '0 3 * * *', data: 1, tenant })
   await job.fail([{ ...(await job.claim()).messages[0]!, reason: 'broken' }])
   // the next tenant's claim would replace this row
   await runQuery(store.db, sql`delete from ${store.db.tables.queueTurns} where queue_id > 0`)

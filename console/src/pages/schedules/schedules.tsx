@@ -86,6 +86,7 @@ function List({ schedules }: { schedules: Schedule[] }) {
             <td className={`${table.wide} ${table.narrow}`}>{timing(schedule)}</td>
             <td className={table.wide}>
               <span className={table.quiet}>{schedule.target.kind}</span> {schedule.target.name}
+              {schedule.tenant !== null && <span className={table.quiet}> for {schedule.tenant}</span>}
             </td>
             {may('manage') && (
               <td className={`${table.above} ${table.narrow}`}>

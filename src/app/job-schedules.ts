@@ -1,0 +1,80 @@
+import { sql } from 'drizzle-orm'
+import { changeMessages } from '../db/after-commit.ts'
+import { executorFor, type TxOption } from '../db/port.ts'
+import { translated } from '../db/run.ts'
+import { sha256Hex } from '../db/sha256-hex.ts'
+import { assertFields } from '../errors/assert-fields.ts'
+import { invalidInput } from '../errors/millrace-error.ts'
+import { isObject } from '../json/is-object.ts'
+import { jsonTextOf } from '../json/json-text-of.ts'
+import { putSchedule } from '../schedules/put-schedule.ts'
+import type { NewSchedule, Schedule, Timing } from '../schedules/schedule.ts'
+import { assertLabel } from '../schema/labels.ts'
+import { checkArrived, rejectedData } from './check-data.ts'
+import { onlyOnEvents, type DeclaredJob } from './declared.ts'
+import type { Runtime } from './runtime.ts'
+
+/** When a schedule of a job fires, and what its runs get. */
+export type JobSchedule<Input = unknown> = Timing &
+  Pick<NewSchedule, 'catchUp' | 'key' | 'tenant' | 'paused'> &
+  (undefined extends Input ? { data?: Input } : { data: Input })
+
+/** The schedules of a job, such as one for each customer. Their names are yours: 1 to 256 characters. */
+export interface JobSchedules<Input = unknown> {
+  /**
+   * Creates or changes a schedule that starts a run at each due time (J9). It keeps its next time unless its timing changes.
+   *
+   * @throws INVALID_INPUT, also if the job's schema rejects the data; CONFLICT if another tenant has this name
+   */
+  schedule(name: string, schedule: JobSchedule<Input>, options?: TxOption): Promise<Schedule>
+  /** Deletes a schedule, but not its runs. Returns whether it existed. */
+  unschedule(name: string, options?: TxOption): Promise<boolean>
+}
+
+const scheduleFields = {
+  ...{ cron: true, timeZone: true, everyMs: true, catchUp: true },
+  ...{ data: true, key: true, tenant: true, paused: true },
+} as const satisfies Record<keyof JobSchedule, true>
+
+export function createJobSchedules(runtime: Runtime, job: DeclaredJob): JobSchedules {
+  const target = { kind: 'queue', name: job.declaration.name } as const
+  return {
+    async schedule(name, schedule, options) {
+      const { db } = runtime.storeFor(options)
+      if (job.needsEvent) throw onlyOnEvents(target.name)
+      if (!isObject(schedule as unknown))
+        throw invalidInput('schedule', 'must be an object: `{ cron, data }`')
+      assertFields(schedule, scheduleFields)
+      const { data, ...rest } = schedule
+      const stored = { ...rest, target, dataText: await checkedText(job, data) }
+      const storedName = await storedNameOf(target.name, name)
+      return changeMessages(db, options, () => putSchedule(db, storedName, stored, options, true), {
+        streamIds: 'all',
+      })
+    },
+    async unschedule(name, options = {}) {
+      const on = executorFor(runtime.storeFor(options).db, options)
+      const { schedules: s } = on.tables
+      const isOwn = sql`${s.name} = ${await storedNameOf(target.name, name)}::text
+        and ${s.targetKind} = 'queue' and ${s.target} = ${target.name}::text`
+      return (await translated(on.drizzle.delete(s).where(isOwn).returning({ name: s.name }))).length === 1
+    },
+  }
+}
+
+/** A schedule outlives versions of the schema, so its data is stored as given, and checked again for each run. */
+async function checkedText({ input, declaration }: DeclaredJob, data: unknown): Promise<string> {
+  const text = jsonTextOf(data ?? null, 'data')
+  const checked = input && (await checkArrived(input, { data: JSON.parse(text) }))
+  if (checked === undefined || !('problem' in checked)) return text
+  throw rejectedData(declaration.name, checked)
+}
+
+/** `JOB:NAME`. If that is no valid name of a schedule, as with an e-mail address, a hash keeps it apart from others. */
+async function storedNameOf(job: string, name: string): Promise<string> {
+  assertLabel(name, 'name', 256)
+  const whole = `${job}:${name}`
+  const valid = whole.replace(/[^\w.:-]/g, '_')
+  if (valid === whole && whole.length <= 128) return whole
+  return `${valid.slice(0, 100)}.${(await sha256Hex(whole)).slice(0, 24)}`
+}
