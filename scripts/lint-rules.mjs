@@ -72,7 +72,7 @@ const mayImport = {
   // builds apps for Node, used by workers/ and the command line
   node: [...outer, 'host', 'mcp', 'embedded', 'gateway', 'client', 'edge'],
   // an app that is declared in one file, and its adapters
-  app: [...outer, 'host', 'edge', 'node', 'embedded'],
+  app: [...outer, 'host', 'edge', 'node', 'embedded', 'client'],
   cli: [...outer, 'embedded', 'gateway', 'client', 'node'],
 }
 /** The folders that connect to a database, and so may import a driver. */

@@ -1,5 +1,5 @@
--- Deletes runs that have ended, with their steps and dead letters. Returns how many. It skips those that are just being
--- retried, or get a copy of their event's data.
+-- Deletes runs that have ended, with their steps, entries and dead letters. Returns how many. It skips those that are
+-- just being retried, or get a copy of their event's data.
 CREATE OR REPLACE FUNCTION "millrace"."remove_runs"(p_ids bigint[]) RETURNS integer
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
@@ -19,6 +19,7 @@ BEGIN
       FOR UPDATE SKIP LOCKED);
   DELETE FROM "millrace"."runs" r WHERE r.id = ANY (v_ids);
   DELETE FROM "millrace"."steps" s WHERE s.run_id = ANY (v_ids);
+  DELETE FROM "millrace"."run_entries" e WHERE e.run_id = ANY (v_ids);
   IF v_sharing <> '{}' THEN
     DELETE FROM "millrace"."run_events" e WHERE e.run_id = ANY (v_ids);
   END IF;

@@ -12,6 +12,7 @@ import {
   type Fields,
   type Schema,
 } from './json-schema.ts'
+import { outputPage, type OutputPage } from './output.ts'
 import { runStates, type RunState, type StepKind, type StepState } from './run.ts'
 import { expiresInSeconds } from './token.ts'
 
@@ -209,12 +210,13 @@ export const runStep: Schema<RunStep> = object({
   endedAt: someTime,
 })
 
-export const liveRun: Schema<LiveRun> = object({
+export const liveRun: Schema<LiveRun & { output?: OutputPage }> = object({
   state: runState,
   result: anyJson,
   progress: anyJson,
   error: someText,
   endedAt: someTime,
+  'output?': outputPage,
 })
 
 export const signalBody = body({ name: text, 'value?': anyJson })

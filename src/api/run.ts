@@ -8,7 +8,7 @@ export type RunState = (typeof runStates)[number]
 export type RunAddress = number | { dedupeKey: string }
 
 /** A run of a job. */
-export interface Run<Result = unknown, Time = Date> {
+export interface Run<Result = unknown, Time = Date, Progress = unknown> {
   id: number
   state: RunState
   /** What the job has returned; undefined until it has succeeded. */
@@ -16,7 +16,7 @@ export interface Run<Result = unknown, Time = Date> {
   /** Why it has failed, or why the last attempt did; null once it has succeeded. */
   error: string | null
   /** The last value that the job has reported; null: none. */
-  progress: unknown
+  progress: Progress | null
   tenant: string | null
   sentAt: Time
   endedAt: Time | null

@@ -22,7 +22,7 @@ export interface DeclaredStream extends StreamForm {
   events: ReadonlyMap<string, DescribedEvent> | undefined
 }
 
-export interface DeclaredJob extends Pick<JobOptions, 'input' | 'onFailure'> {
+export interface DeclaredJob extends Pick<JobOptions, 'input' | 'output' | 'progress' | 'onFailure'> {
   declaration: JobDeclaration
   run: (run: JobRun) => unknown
   /** Its handler's type promises an event. */

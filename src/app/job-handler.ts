@@ -2,6 +2,7 @@ import { eventOf } from '../jobs/event-of.ts'
 import type { LocalJob } from '../jobs/local-job.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import type { Around } from '../steps/around.ts'
+import { checkerOf } from '../steps/check-now.ts'
 import { giveUp } from '../steps/give-up.ts'
 import type { RunContext } from '../steps/job-code.ts'
 import { createRunHandler } from '../steps/run-handler.ts'
@@ -29,6 +30,8 @@ export function handlerOf(
     name: job.declaration.name,
     ports,
     around,
+    checkChunk: job.output && checkerOf(job.output, 'chunk'),
+    checkProgress: job.progress && checkerOf(job.progress, 'progress'),
     transaction: (work) => store.transaction(work),
     batch: (work) => store.batch(work),
     pool: store.db.pool,
@@ -47,7 +50,7 @@ export function handlerOf(
   })
 }
 
-/** With getters, because most handlers use none of the three, and making them takes time. */
+/** With getters, because most handlers use none of them, and making them takes time. */
 function runOf(context: RunContext, { data, event }: Arrived, env: Variables): JobRun {
   const { message, tenant } = context
   return {
@@ -65,6 +68,9 @@ function runOf(context: RunContext, { data, event }: Arrived, env: Variables): J
     },
     get progress() {
       return context.progress
+    },
+    get emit() {
+      return context.emit
     },
   }
 }

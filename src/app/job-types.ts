@@ -23,10 +23,13 @@ export type RunEvent<Event = { type: string; data: unknown }> = Event extends {
   : never
 
 /** What a job's handler gets. */
-export interface JobRun<Data = unknown, Env = Variables, Event = RunEvent | undefined> extends Omit<
-  RunContext,
-  'message'
-> {
+export interface JobRun<
+  Data = unknown,
+  Env = Variables,
+  Event = RunEvent | undefined,
+  Chunk = unknown,
+  Progress = unknown,
+> extends Omit<RunContext<Chunk, Progress>, 'message'> {
   /** The input, or the data of the event. */
   readonly data: Data
   readonly event: Event
@@ -41,6 +44,10 @@ export interface JobRun<Data = unknown, Env = Variables, Event = RunEvent | unde
 export interface JobOptions<Run = JobRun> extends JobSettings {
   /** Checks the data of each run. The handler gets its output, as JSON. */
   input?: StandardSchema
+  /** Checks and types each chunk of `emit`. It has to be synchronous. Readers get its output, as JSON. */
+  output?: StandardSchema
+  /** The same for the values of `progress`. */
+  progress?: StandardSchema
   /** Starts one run for each of these events, in order for each key. */
   on?: EventSelection | readonly EventSelection[]
   /** Called when a run has failed for good, unless its data was invalid. It is retried, and can have steps. */
@@ -54,8 +61,8 @@ export interface RunOptions extends Omit<NewMessage, 'dataText' | 'type'> {
 }
 
 /** A job that you can send. */
-export interface Job<Input = unknown, Result = unknown>
-  extends Runs<Result>, Callable<Input, Result>, JobSchedules<Input> {
+export interface Job<Input = unknown, Result = unknown, Chunk = unknown, Progress = unknown>
+  extends Runs<Result, Chunk, Progress>, Callable<Input, Result>, JobSchedules<Input> {
   /**
    * Starts a run. With `{ tx }`, it exists if and only if your transaction commits.
    *
@@ -71,7 +78,11 @@ export interface Job<Input = unknown, Result = unknown>
 }
 
 /** A job that only events start. */
-export interface EventJob<Result = unknown> extends Runs<Result> {
+export interface EventJob<Result = unknown, Chunk = unknown, Progress = unknown> extends Runs<
+  Result,
+  Chunk,
+  Progress
+> {
   readonly name: string
 }
 
@@ -81,30 +92,70 @@ type Selected<On> = On extends readonly (infer One)[]
     ? RunEvent<Event>
     : never
 
-type EventRun<On, Env> = JobRun<
+/** The schemas of a job's options `output` and `progress`. */
+interface Reports<Chunk extends StandardSchema, Progress extends StandardSchema> {
+  output?: Chunk
+  progress?: Progress
+}
+
+type Read<Schema extends StandardSchema> = AsJson<OutputOf<Schema>>
+
+type SentRun<Data, Env, Chunk extends StandardSchema, Progress extends StandardSchema> = JobRun<
+  AsJson<Data>,
+  Env,
+  RunEvent | undefined,
+  InputOf<Chunk>,
+  InputOf<Progress>
+>
+
+type EventRun<
+  On,
+  Env,
+  Chunk extends StandardSchema = StandardSchema,
+  Progress extends StandardSchema = StandardSchema,
+> = JobRun<
   Selected<On> extends { data: unknown } ? Selected<On>['data'] : never,
   Env,
-  Selected<On>
+  Selected<On>,
+  InputOf<Chunk>,
+  InputOf<Progress>
 >
 
 /** `app.job`. A handler that returns has succeeded, with that result. One that throws is retried. */
 export interface DeclareJob<Env> {
   /** Declares a job whose input a schema checks. */
-  <Schema extends StandardSchema, Result>(
+  <
+    Schema extends StandardSchema,
+    Result,
+    Chunk extends StandardSchema = StandardSchema,
+    Progress extends StandardSchema = StandardSchema,
+  >(
     name: string,
-    options: JobOptions<JobRun<AsJson<OutputOf<Schema>>, Env>> & { input: Schema },
-    handler: (run: JobRun<AsJson<OutputOf<Schema>>, Env>) => Result,
-  ): Job<InputOf<Schema>, Awaited<Result>>
+    options: JobOptions<SentRun<OutputOf<Schema>, Env, Chunk, Progress>> &
+      Reports<Chunk, Progress> & { input: Schema },
+    handler: (run: SentRun<OutputOf<Schema>, Env, Chunk, Progress>) => Result,
+  ): Job<InputOf<Schema>, Awaited<Result>, Read<Chunk>, Read<Progress>>
   /** Declares a job that events start. */
-  <On extends EventSelection | readonly EventSelection[], Result>(
+  <
+    On extends EventSelection | readonly EventSelection[],
+    Result,
+    Chunk extends StandardSchema = StandardSchema,
+    Progress extends StandardSchema = StandardSchema,
+  >(
     name: string,
-    options: Omit<JobOptions<EventRun<On, Env>>, 'on'> & { on: On; input?: never; cron?: never },
-    handler: (run: EventRun<On, Env>) => Result,
-  ): EventJob<Awaited<Result>>
+    options: Omit<JobOptions<EventRun<On, Env, Chunk, Progress>>, 'on'> &
+      Reports<Chunk, Progress> & { on: On; input?: never; cron?: never },
+    handler: (run: EventRun<On, Env, Chunk, Progress>) => Result,
+  ): EventJob<Awaited<Result>, Read<Chunk>, Read<Progress>>
   /** Declares a job without a schema, such as one with a `cron`. */
-  <Data = unknown, Result = unknown>(
+  <
+    Data = unknown,
+    Result = unknown,
+    Chunk extends StandardSchema = StandardSchema,
+    Progress extends StandardSchema = StandardSchema,
+  >(
     name: string,
-    options: JobOptions<JobRun<AsJson<Data>, Env>> & { input?: never },
-    handler: (run: JobRun<AsJson<Data>, Env>) => Result,
-  ): Job<Data, Awaited<Result>>
+    options: JobOptions<SentRun<Data, Env, Chunk, Progress>> & Reports<Chunk, Progress> & { input?: never },
+    handler: (run: SentRun<Data, Env, Chunk, Progress>) => Result,
+  ): Job<Data, Awaited<Result>, Read<Chunk>, Read<Progress>>
 }

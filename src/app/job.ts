@@ -30,6 +30,7 @@ const optionFields = {
   },
   ...{ concurrency: true, keyConcurrency: true, rateLimit: true, keyRateLimit: true },
   ...{ overlap: true },
+  ...{ output: true, progress: true },
   ...{ localConcurrency: true, subrequests: true },
 } as const satisfies Record<keyof JobOptions, true>
 
@@ -48,7 +49,7 @@ export function declareJob(
 ): Job {
   assertOptions(options)
   assertHandler(run)
-  const { input, onFailure, on = [], ...settings } = options
+  const { input, output, progress, onFailure, on = [], ...settings } = options
   const declaration = { ...settings, name, on: [on].flat(), hasFailureHook: onFailure !== undefined }
   checkJob(declaration)
   const needsEvent = declaration.on.length > 0 && input === undefined && settings.cron === undefined
@@ -57,7 +58,7 @@ export function declareJob(
       'overlap',
       'is for crons and schedules. For events, give their runs a key or a dedupe key',
     )
-  const job = { declaration, input, run, onFailure, needsEvent }
+  const job = { declaration, input, output, progress, run, onFailure, needsEvent }
   runtime.declared.jobs.add(name, job)
   return createJob(runtime, job)
 }
@@ -66,9 +67,10 @@ function assertOptions(options: JobOptions): void {
   if (!isObject(options as unknown))
     throw invalidInput('options', 'must be an object: `app.job(name, {}, handler)`')
   assertFields(options, optionFields)
-  const { input, onFailure, on = [] } = options
-  if (input !== undefined && !isStandardSchema(input))
-    throw invalidInput('input', 'must be a Standard Schema, such as one of Zod, Valibot or ArkType')
+  const { onFailure, on = [] } = options
+  for (const field of ['input', 'output', 'progress'] as const)
+    if (options[field] !== undefined && !isStandardSchema(options[field]))
+      throw invalidInput(field, 'must be a Standard Schema, such as one of Zod, Valibot or ArkType')
   if (onFailure !== undefined && typeof onFailure !== 'function')
     throw invalidInput('onFailure', 'must be a function')
   if ([on].flat().some((selection) => typeof selection?.stream !== 'string'))

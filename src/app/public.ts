@@ -1,4 +1,6 @@
 // What every entry point of `millrace/app` exports beside `defineApp`.
+export type { OutputChunk, OutputPage, OutputPart, OutputRestart } from '../api/output.ts'
+export { applyOutput } from '../client/apply-output.ts'
 export type { Authorize } from '../http/app-login.ts'
 export type { AsJson } from '../json/as-json.ts'
 export type { StandardSchema } from '../json/standard-schema.ts'

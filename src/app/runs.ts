@@ -9,13 +9,14 @@ import { getRun } from '../steps/get-run.ts'
 import { savedText } from '../steps/limits.ts'
 import type { Saved } from '../steps/step.ts'
 import { assertNoTx } from './misplaced-tx.ts'
+import { createOutputs, type Outputs } from './run-outputs.ts'
 import { runToken } from './run-token.ts'
 import type { Runtime } from './runtime.ts'
 
 /** The runs of a job, by id or `{ dedupeKey }`. With `{ tx }`, a change takes effect when that transaction commits. */
-export interface Runs<Result = unknown> {
+export interface Runs<Result = unknown, Chunk = unknown, Progress = unknown> extends Outputs<Chunk> {
   /** Undefined if the job has no such run, or no longer keeps it. */
-  get(run: RunAddress, options?: TxOption): Promise<Run<Saved<Result>> | undefined>
+  get(run: RunAddress, options?: TxOption): Promise<Run<Saved<Result>, Date, Progress> | undefined>
   /**
    * Gives a value of up to 1 MiB to `step.waitFor` of this name, now or when the run gets there (R3). Returns false if the
    * run is unknown or has ended, if it already has this signal, or if the wait has timed out.
@@ -49,6 +50,7 @@ export function createRuns<Result>(runtime: Runtime, job: string): Runs<Result> 
     return changeMessages(db, options, () => write(db))
   }
   return {
+    ...createOutputs(runtime, job),
     get: async (run, options) =>
       (await getRun(runtime.open().db, job, run, options)) as Run<Saved<Result>> | undefined,
     signal: (run, name, value, options) =>

@@ -6,6 +6,7 @@ import type { Overview } from '../api/overview.ts'
 import { assertNoTenant } from '../errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { createEventTypes, type EventTypesClient } from './event-types.ts'
+import type { AnyJob, ChunkOf } from './job-types.ts'
 import { createJob, type JobClient } from './jobs.ts'
 import { createKeys, type KeysClient } from './keys.ts'
 import { createLock, listLocks, type LockClient } from './locks.ts'
@@ -38,6 +39,9 @@ import type {
 } from './types.ts'
 import { createWebhooks, type WebhooksClient } from './webhooks.ts'
 
+export type { OutputChunk, OutputPage, OutputPart, OutputRestart } from '../api/output.ts'
+export { applyOutput } from './apply-output.ts'
+
 /** A Millrace server, over HTTP. */
 export interface Client {
   /**
@@ -57,7 +61,7 @@ export interface Client {
   readonly sources: SourcesClient
   readonly tenants: TenantsClient
   /** A job by name. To start a run, send a message to the queue of that name. @throws INVALID_NAME */
-  job(name: string): JobClient
+  job<Job extends AnyJob = AnyJob>(name: string): JobClient<ChunkOf<Job>>
   /** Lists jobs by name, with their rate, failures and duration. */
   jobs(options?: PageOptions): Promise<{ jobs: JobStats[]; next: string | null }>
   /** Lists the runs of a job or a tenant, the latest first. @throws INVALID_INPUT, NOT_FOUND */

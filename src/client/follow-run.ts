@@ -1,50 +1,106 @@
 import type { LiveRun } from '../api/job.ts'
+import type { OutputChunk, OutputPage } from '../api/output.ts'
+import { applyOutput } from './apply-output.ts'
+import type { AnyJob, ChunkOf, ProgressOf, ResultOf } from './job-types.ts'
 import { isHidden } from './visibility.ts'
 
 /** The options of {@link followRun}. */
-export interface LiveRunOptions<Result = unknown, Progress = unknown> {
+export interface LiveRunOptions<Result = unknown, Progress = unknown, Chunk = unknown> {
   /** The address of Millrace, such as `/millrace`. If the page has another origin, MILLRACE_ALLOWED_ORIGINS must list it. */
   url: string
   /** From `job.token(id)` on your server. A function is called again when its token has expired. */
   token: string | (() => Promise<string>)
   /** Called with the first state and with each change. Changes in quick succession may arrive as one. */
-  onChange: (run: LiveRun<Result, Progress>) => void
+  onChange?: (run: LiveRun<Result, Progress>) => void
+  /** Called with all chunks that count, in a new array, whenever they change. A page can simply show them. */
+  onOutput?: (chunks: Chunk[]) => void
+  /** Called with each value that the run has emitted, in order and from the start. Use it together with `onRestart`. */
+  onChunk?: (chunk: Chunk) => void
+  /** A step (null: the handler) has started again, which withdraws chunks that `onChunk` has got. `chunks` are left. */
+  onRestart?: (restart: { step: string | null; chunks: Chunk[] }) => void
   /** Called if following has to stop: the run is gone, or the token is refused. Default: `reportError`. */
   onError?: (error: Error) => void
 }
 
-const shortestPauseMs = 500
+type Answer = LiveRun & { output?: OutputPage }
+
+const usualPauseMs = 500
 const timeoutMs = 30_000
 
 /**
  * Follows a run in a web page until it ends, or until the function that it returns is called. It polls, so that no
  * serverless function stays open: twice a second after a change, slowing to every 2 seconds while the run is working, and
- * to every 10 while it waits or the server is down. A hidden tab sends nothing.
+ * to every 10 while it waits or the server is down. It polls faster while chunks come. A hidden tab sends nothing.
  *
  * @example
- * useEffect(() => followRun({ url: '/millrace', token, onChange: setRun }), [token])
+ * useEffect(() => followRun<typeof answer>({ url: '/millrace', token, onChange: setRun, onOutput: setChunks }), [token])
  */
-export function followRun<Result = unknown, Progress = unknown>(
-  options: LiveRunOptions<Result, Progress>,
-): () => void {
-  const { onChange, onError = (error) => reportError(error) } = options
+export function followRun<Job extends AnyJob>(
+  options: LiveRunOptions<ResultOf<Job>, ProgressOf<Job>, ChunkOf<Job>>,
+): () => void
+/** The same with types of your own. */
+export function followRun<Result = unknown, Progress = unknown, Chunk = unknown>(
+  options: LiveRunOptions<Result, Progress, Chunk>,
+): () => void
+export function followRun(options: LiveRunOptions): () => void {
+  const { onChange, onChunk, onRestart, onOutput, onError = (error) => reportError(error) } = options
   const read = createReader(options)
+  const chunks: OutputChunk[] = []
+  const values = (): unknown[] => chunks.map(({ value }) => value)
+  let after = (onChunk ?? onRestart ?? onOutput) && 0
   let timer: ReturnType<typeof setTimeout> | undefined
   let stopped = false
-  let pauseMs = shortestPauseMs
-  let last: string | undefined
+  let pauseMs = usualPauseMs
+  let last = ''
+  let lastState: LiveRun['state'] | undefined
 
   async function poll(): Promise<void> {
-    if (isHidden()) return again(shortestPauseMs)
-    const run = await read().catch(() => undefined)
+    if (isHidden()) return again(usualPauseMs)
+    const answer = await read(after).catch(() => undefined)
     if (stopped) return
-    if (run instanceof Error) return onError(run)
-    const text = run && JSON.stringify(run)
-    if (run === undefined || text === last)
-      return again(Math.min(pauseMs * 1.25, run?.state === 'running' ? 2_000 : 10_000))
+    if (answer instanceof Error) return onError(answer)
+    if (answer === undefined) return again(Math.min(Math.max(pauseMs * 1.25, usualPauseMs), 10_000))
+    const { output, ...run } = answer
+    if (output !== undefined) show(output)
+    if (stopped) return
+    // the end comes after the last chunk
+    if (output?.hasMore && run.endedAt !== null) return again(0)
+    const text = JSON.stringify(run)
+    const isNew = text !== last
+    if (run.endedAt === null) again(pauseAfter(answer, isNew))
     last = text
-    if (run.endedAt === null) again(shortestPauseMs)
-    onChange(run as LiveRun<Result, Progress>)
+    lastState = run.state
+    if (isNew) call(onChange, run)
+  }
+
+  function pauseAfter({ state, output }: Answer, isNew: boolean): number {
+    if (output?.hasMore) return 0
+    // the first chunk often comes soon after the start
+    if (output && (output.parts.length > 0 || (state !== 'waiting' && state !== lastState)))
+      return output.pauseMs
+    const slowerMs = Math.max(pauseMs * 1.25, output?.pauseMs ?? 0)
+    return Math.min(slowerMs, isNew ? usualPauseMs : state === 'running' ? 2_000 : 10_000)
+  }
+
+  function show({ parts, next }: OutputPage): void {
+    let hasChanged = false
+    for (const part of parts) {
+      if (!applyOutput(chunks, part)) continue
+      hasChanged = true
+      if (part.type === 'chunk') call(onChunk, part.value)
+      else call(onRestart, { step: part.step, chunks: values() })
+    }
+    after = next
+    if (hasChanged && onOutput) call(onOutput, values())
+  }
+
+  /** An error in the page's code costs no chunk. */
+  function call<Value>(callback: ((value: Value) => void) | undefined, value: Value): void {
+    try {
+      if (!stopped) callback?.(value)
+    } catch (error) {
+      void Promise.reject(error)
+    }
   }
 
   function again(ms: number): void {
@@ -63,18 +119,20 @@ export function followRun<Result = unknown, Progress = unknown>(
 function createReader({
   url,
   token,
-}: Pick<LiveRunOptions, 'url' | 'token'>): () => Promise<LiveRun | Error | undefined> {
+}: Pick<LiveRunOptions, 'url' | 'token'>): (
+  after: number | undefined,
+) => Promise<Answer | Error | undefined> {
   let known: string | undefined
-  return async () => {
+  return async (after) => {
     const isNew = known === undefined
     known ??= typeof token === 'function' ? await token() : token
-    const response = await fetch(`${url}/v1/run`, {
+    const response = await fetch(`${url}/v1/run${after === undefined ? '' : `?after=${after}`}`, {
       headers: { authorization: `Bearer ${known}` },
       signal: AbortSignal.timeout(timeoutMs),
     })
     const { ok, status } = response
     const text = await response.text()
-    if (ok) return JSON.parse(text) as LiveRun
+    if (ok) return JSON.parse(text) as Answer
     if (status === 401 && !isNew) known = undefined
     else if ([401, 403, 404].includes(status))
       return new Error(

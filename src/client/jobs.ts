@@ -1,9 +1,12 @@
 import type { JobStats, NewRunToken, RunDetails, RunStep } from '../api/job.ts'
+import type { OutputPage, OutputPart } from '../api/output.ts'
 import type { RunAddress, SignalOutcome } from '../api/run.ts'
 import type { CreatedToken } from '../api/token.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
+import { systemClock } from '../ports/system-ports.ts'
 import type { Answer } from './answer-error.ts'
 import { bodyOf, objectWithData } from './data.ts'
+import { followOutput, type OutputOptions } from './follow-output.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions } from './types.ts'
 
@@ -14,12 +17,16 @@ export interface RunOptions extends CallOptions {
 }
 
 /** A job that an app has declared. Each call throws NOT_FOUND if the job or the run is unknown. */
-export interface JobClient {
+export interface JobClient<Chunk = unknown> {
   stats(options?: CallOptions): Promise<JobStats>
   /** A run, by its id or by `{ dedupeKey }`. `dataText` is its input as it was sent. */
   get(run: RunAddress, options?: RunOptions): Promise<RunDetails & { dataText: string }>
   /** The steps in the order in which they began, or only the one with a `name`, in full. */
   steps(run: RunAddress, options?: RunOptions & { name?: string }): Promise<RunStep[]>
+  /** Yields what the run emits, until it has ended or the signal aborts. It continues after an outage. */
+  output(run: RunAddress, options?: RunOptions & OutputOptions): AsyncIterable<OutputPart<Chunk>>
+  /** One page of what the run has emitted so far. */
+  readOutput(run: RunAddress, options?: RunOptions & OutputOptions): Promise<OutputPage<Chunk>>
   /** Sends a signal, which is kept until the run waits for it. The default value is null. */
   signal(
     run: RunAddress,
@@ -35,7 +42,7 @@ export interface JobClient {
   token(run: RunAddress, options?: RunOptions & NewRunToken & CreateOptions): Promise<CreatedToken>
 }
 
-export function createJob(send: Send, name: string): JobClient {
+export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
   const path = `/v1/jobs/${segment('job', name)}`
   /** All options go into the query, so that the server refuses a misspelled tenant. */
   function call(
@@ -55,7 +62,16 @@ export function createJob(send: Send, name: string): JobClient {
       ...(body && { method: 'POST', body: bodyOf(body) }),
     })
   }
+  const readOutput: JobClient<Chunk>['readOutput'] = async (run, options) =>
+    jsonOf(await call(run, '/output', options))
   return {
+    readOutput,
+    async *output(run, options = {}) {
+      const { after: _, ...rest } = options
+      // a dedupe key may move on to another run
+      const id = typeof run === 'object' ? memberOf<number>(await call(run, '', rest), 'id') : run
+      yield* followOutput((after) => readOutput(id, { ...rest, after }), systemClock, options)
+    },
     stats: async ({ signal } = {}) => jsonOf(await send({ path, signal })),
     get: async (run, options) => objectWithData(await call(run, '', options)),
     steps: async (run, options) => memberOf(await call(run, '/steps', options), 'steps'),

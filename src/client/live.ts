@@ -3,6 +3,7 @@ import { createBackoff } from '../ports/backoff.ts'
 import { isHidden, onVisibility } from './visibility.ts'
 
 export type { LiveRun } from '../api/job.ts'
+export type { ChunkOf, ProgressOf, ResultOf } from './job-types.ts'
 export { followRun, type LiveRunOptions } from './follow-run.ts'
 
 /** An event, as plain JSON. */

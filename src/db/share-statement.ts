@@ -25,6 +25,8 @@ export interface ShareOptions {
    * calls that share a failed statement fail.
    */
   isOnesFault?(error: unknown): boolean
+  /** Even the first call waits for those that follow in the same turn of the event loop. Default: false. */
+  gathers?: boolean
   /** Called when no calls are left. */
   onIdle?(): void
 }
@@ -53,7 +55,7 @@ export const soon: (run: () => void) => void = globalThis.setImmediate ?? ((run)
  */
 export function shareStatement<Item, Result>(
   run: (items: readonly Item[]) => Promise<readonly Result[]>,
-  { maxItems, isOnesFault = () => false, onIdle = () => {} }: ShareOptions,
+  { maxItems, gathers = false, isOnesFault = () => false, onIdle = () => {} }: ShareOptions,
 ): (items: readonly Item[]) => Promise<Result[]> {
   const waiting: Call<Item, Result>[] = []
   let underWay = 0
@@ -85,7 +87,8 @@ export function shareStatement<Item, Result>(
   return (items) =>
     new Promise((resolve, reject) => {
       waiting.push({ items, resolve, reject })
-      next()
+      if (!gathers) next()
+      else if (waiting.length === 1) soon(next)
     })
 }
 

@@ -9,6 +9,9 @@ export const streamHeader = 'millrace-stream'
 /** `save_steps` adds it, so a run without it has nothing to load. */
 export const stepsHeader = 'millrace-steps'
 
+/** `append_entries` adds it, so a run without it has emitted nothing. */
+export const outputHeader = 'millrace-output'
+
 /** `fail_runs` gives these to the message of a failure hook. */
 export const failureHeaders = {
   id: 'millrace-failed-run',

@@ -5,7 +5,7 @@ import { assertInteger } from '../errors/assert-integer.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
 import { assertReadableName } from '../schema/names.ts'
 import type { NewMessage } from './message.ts'
-import { stepsHeader, streamHeader } from './run-headers.ts'
+import { outputHeader, stepsHeader, streamHeader } from './run-headers.ts'
 import { validateMessage } from './validate-message.ts'
 
 /** The fields of a waiting message that can be changed. Absent fields stay as they are. */
@@ -40,7 +40,8 @@ export async function updateMessage(
         from ${queues} q
         where q.name = ${queue}::text and m.id = ${id}::bigint and m.queue_id = q.id
           and m.state in ('ready', 'delayed', 'blocked')
-          and (${keepsInput}::boolean or m.headers ->> ${stepsHeader}::text is null and not exists (
+          and (${keepsInput}::boolean or m.headers ->> ${stepsHeader}::text is null
+            and m.headers ->> ${outputHeader}::text is null and not exists (
             select from ${jobs} j, jsonb_array_elements(j.declaration -> 'on') o
             where j.queue_id = q.id and o ->> 'stream' = m.headers ->> ${streamHeader}::text and o -> 'from' is not null))
         returning m.queue_id, m.key, m.state, q.key_concurrency

@@ -49,6 +49,7 @@ export const {
   runs,
   runEvents,
   steps,
+  runEntries,
   dedupeKeys,
   topicBindings,
   backlog,

@@ -1,5 +1,5 @@
 import { sql } from 'drizzle-orm'
-import { bigint, boolean, index, integer, primaryKey, text, uniqueIndex } from 'drizzle-orm/pg-core'
+import { bigint, boolean, index, integer, primaryKey, text, uniqueIndex, uuid } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz, verbatimJson } from './column-types.ts'
 
@@ -107,5 +107,30 @@ export function runTables(schema: PgSchema) {
     ],
   )
 
-  return { runs, runEvents, steps }
+  /** A run's output, logs and errors. Only `append_entries` writes them, with the lock of the run's message. */
+  const runEntries = schema.table(
+    'run_entries',
+    {
+      runId: bigint('run_id', { mode: 'number' }).notNull(),
+      at: timestamptz('at').notNull(),
+      /** The size of `data`, and of all that were stored before it of its kind. */
+      bytes: bigint('bytes', { mode: 'number' }).notNull(),
+      /** With `number`, it shows a statement that is sent again what is stored already. */
+      lease: uuid('lease').notNull(),
+      number: integer('number').notNull(),
+      /** From 1 for each kind. Deleted entries leave gaps. */
+      position: integer('position').notNull(),
+      /** Of the step, or of the handler. */
+      attempt: integer('attempt').notNull(),
+      kind: text('kind', { enum: ['output', 'log', 'error'] }).notNull(),
+      /** Each kind has its own. */
+      type: text('type').notNull(),
+      /** Null: the handler. */
+      step: text('step'),
+      data: verbatimJson('data').notNull(),
+    },
+    (t) => [primaryKey({ columns: [t.runId, t.kind, t.position] })],
+  )
+
+  return { runs, runEvents, steps, runEntries }
 }

@@ -85,6 +85,7 @@ export const tableRules: Record<TableKey, TableRule> = {
   runs: { adopt: 'keep', erase: 'delete', move: 'stay' },
   runEvents: { adopt: 'keep', erase: 'delete', move: 'stay' },
   steps: { adopt: 'keep', erase: 'delete', move: 'stay' },
+  runEntries: { adopt: 'keep', erase: 'delete', move: 'stay' },
   messages: { adopt: 'change', erase: 'delete', move: 'stay' },
   deadLetters: { adopt: 'keep', erase: 'delete', move: 'stay' },
   dedupeKeys: { adopt: 'keep', erase: 'delete', move: 'stay' },

@@ -26,7 +26,9 @@ export type Ending =
 
 /** What an {@link Execution} needs. */
 export interface ExecutionParts
-  extends Omit<JournalParts, 'signal' | 'onChange'>, Pick<Stage, 'job' | 'host' | 'around' | 'traps'> {
+  extends
+    Omit<JournalParts, 'signal' | 'onChange'>,
+    Pick<Stage, 'job' | 'host' | 'around' | 'traps' | 'record' | 'onAttempt'> {
   /** The worker's context. Turns and statements run in it, because they are shared between branches and runs. */
   inOwnContext: InContext
   /** A statement has shown that the run was cancelled, or that another worker has it. */
@@ -102,6 +104,8 @@ export class Execution {
       journal,
       around,
       traps,
+      record: parts.record,
+      onAttempt: parts.onAttempt,
       refuse: (step, error) => this.#refuse(step, error),
     }
     this.#alarm = new Alarm(ports.clock, this.#takeTurn)
@@ -168,6 +172,21 @@ export class Execution {
   /** Whether a step has given the run all its attempts again. */
   get hasAdvanced(): boolean {
     return this.#journal.hasAdvanced
+  }
+
+  /** How often the code has reached a step or got an outcome. A replay passes the same moments (R1). */
+  get moment(): number {
+    return 2 * this.#names.size - this.#open.size
+  }
+
+  get hasOpenSteps(): boolean {
+    return this.#open.size > 0
+  }
+
+  /** Asks the database whether the lease is still held. */
+  recheck(): void {
+    this.#journal.reload()
+    this.#takeTurn()
   }
 
   /** A number that changes with each step; undefined while one is under way. */

@@ -1,5 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { RunReference } from '../api/job.ts'
+import type { OutputPage } from '../api/output.ts'
 import type { Run, RunAddress } from '../api/run.ts'
 import { bigintArray, textArray } from '../db/array-literal.ts'
 import { toDate, toDateOrNull, toNumber } from '../db/decode.ts'
@@ -40,14 +41,31 @@ export async function getRun(
   return row && toRun(row)
 }
 
+/** A run to read. With `after`, also its output after that position. */
+export type WantedRun = RunReference & { after?: number | undefined }
+
+/** A run, and its output at the same instant. */
+export type RunWithOutput = Run & { output?: Pick<OutputPage, 'parts' | 'next' | 'hasMore'> }
+
+/** Of all pages of output in one statement, besides the first part of each. */
+const outputBytes = 2 * 1024 * 1024
+
 /** Like {@link getRun} for several runs, in their order, but without their results. One statement. */
-export async function getRunStates(db: Db, wanted: readonly RunReference[]): Promise<(Run | undefined)[]> {
+export async function getRunStates(
+  db: Db,
+  wanted: readonly WantedRun[],
+): Promise<(RunWithOutput | undefined)[]> {
   const [jobs, ids] = [textArray(wanted.map(({ job }) => job)), bigintArray(wanted.map(({ id }) => id))]
-  const found = sql`(select distinct * from rows from (unnest(${jobs}), unnest(${ids}))) as u (job, id)
+  const positions = bigintArray(wanted.map(({ after = -1 }) => after))
+  const found = sql`(select distinct * from rows from (unnest(${jobs}), unnest(${ids}), unnest(${positions}))) as u (job, id, after)
     cross join lateral ${qualified(db, 'find_run')}(u.job, u.id, null::text) f (id)`
-  const rows = await selectRuns<{ job: string }>(db, found, sql`null::text as result, u.job`)
-  const runs = new Map(rows.map(({ job, ...row }) => [`${row.id} ${job}`, toRun(row)]))
-  return wanted.map(({ job, id }) => runs.get(`${id} ${job}`))
+  const columns = sql`null::text as result, u.job, u.after::text, case when u.after >= 0::bigint then
+    ${qualified(db, 'read_output')}(f.id, u.after::integer, ${Math.floor(outputBytes / wanted.length)}::integer) end as output`
+  const rows = await selectRuns<{ job: string; after: string; output: string | null }>(db, found, columns)
+  const runs = new Map<string, RunWithOutput>()
+  for (const { job, after, output, ...row } of rows)
+    runs.set(`${row.id} ${after} ${job}`, { ...toRun(row), ...(output && { output: JSON.parse(output) }) })
+  return wanted.map(({ job, id, after = -1 }) => runs.get(`${id} ${after} ${job}`))
 }
 
 /** @param found has the ids in `f.id` */

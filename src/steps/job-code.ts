@@ -4,14 +4,21 @@ import type { ClaimedMessage } from '../queues/message.ts'
 import type { Around } from './around.ts'
 import type { Step } from './step.ts'
 
-/** What a job's function knows of its run. `step`, `signal` and `progress` are created when they are first read. */
-export interface RunContext {
+/** What a job's function knows of its run. Its functions and its signal are created when they are first read. */
+export interface RunContext<Chunk = unknown, Progress = unknown> {
   readonly message: ClaimedMessage
   readonly tenant: string | null
   readonly step: Step
   readonly signal: AbortSignal
   /** Reports any JSON value of up to 64 KiB. It is saved in the background, about once a second. */
-  readonly progress: (value: unknown) => void
+  readonly progress: (value: Progress) => void
+  /**
+   * Appends any JSON value of up to 256 KiB to the run's output (R19). It is stored in the background: the promise only
+   * waits if the database falls behind, and never rejects. After the end of the step or the run, it does nothing.
+   *
+   * @throws GIVEN_UP if the chunk is invalid, or beyond the run's 100,000 chunks or 16 MiB
+   */
+  readonly emit: (chunk: Chunk) => Promise<void>
 }
 
 /** The run that a failure hook is called for. */
@@ -30,6 +37,9 @@ export interface JobCode {
   /** Has a run of its own, with the data, type, headers and tenant of the one that failed. */
   onFailure?: ((context: RunContext, failure: RunFailure) => unknown) | undefined
   around?: Around | undefined
+  /** These two return the value to store, or throw. */
+  checkChunk?: ((chunk: unknown) => unknown) | undefined
+  checkProgress?: ((progress: unknown) => unknown) | undefined
   /** Opens the transaction of `step.transaction`, unless the step names a client. */
   transaction: <Result>(work: (tx: DrizzlePg) => Promise<Result>) => Promise<Result>
   /** The pool of `transaction` and `batch`. Default: that of the worker. */
@@ -44,7 +54,7 @@ export interface RunHost {
   readonly signal: AbortSignal
   /** Whether another step, with this timeout of its own, may start. If not, the run continues elsewhere. */
   mayContinue(timeoutMs: number | undefined, mayBeCutOff: boolean): boolean
-  /** Without spare ones, progress waits for the next step or the end. */
+  /** Without spare ones, progress, output and logs wait for the next step or the end. */
   readonly requests?: { readonly spare: number } | undefined
   /** Called after a step has started the run of another job. */
   onWork?(): void

@@ -1,11 +1,8 @@
 import type { StepKind } from '../api/run.ts'
 import type { Executor } from '../db/port.ts'
-import { invalidInput, isMillraceError, tooLarge } from '../errors/millrace-error.ts'
-import { createBackoff } from '../ports/backoff.ts'
+import { invalidInput, tooLarge } from '../errors/millrace-error.ts'
 import type { Ports } from '../ports/ports.ts'
-import { sleep } from '../ports/sleep.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
-import { afterError } from '../queues/work/options.ts'
 import { stepFailed } from './give-up.ts'
 import { InputBudget } from './input-budget.ts'
 import { isSameStep, keepSteps, takeSteps } from './kept-steps.ts'
@@ -20,6 +17,7 @@ import {
   type SaveRequest,
   type StepWrite,
 } from './save-steps.ts'
+import { whileLeased } from './while-leased.ts'
 
 /** What a {@link Journal} needs. */
 export interface JournalParts {
@@ -191,7 +189,9 @@ export class Journal {
     }
     this.isSending = true
     try {
-      const answer = await this.#send(request)
+      const answer = await whileLeased(this.#parts, 'Could not save the steps of a run', () =>
+        this.#parts.save(request),
+      )
       if (this.error === undefined) this.state = answer.lease
       this.learn(this.#withKept(answer))
     } catch (error) {
@@ -279,22 +279,5 @@ export class Journal {
     const advances = steps.some(({ state }) => state !== 'pending')
     this.hasAdvanced ||= advances
     return { run: { id, lease, leaseMs, known: this.#known, ageMs, advances, waits: this.#hasWaits }, steps }
-  }
-
-  /** Tries for as long as a lease lasts, so that a short outage doesn't make a step run again. */
-  async #send(request: SaveRequest): Promise<SaveAnswer> {
-    const { save, message, ports, signal } = this.#parts
-    const until = ports.clock.now() + message.leaseMs
-    for (let backoff; ;) {
-      try {
-        return await save(request)
-      } catch (error) {
-        if (!isMillraceError(error) || !error.retryable || signal.aborted || ports.clock.now() >= until)
-          throw error
-        ports.log.warn({ run: message.id, err: error }, 'Could not save the steps of a run')
-        backoff ??= createBackoff({ ...afterError, random: ports.random })
-        await sleep(ports.clock, backoff.next(), signal)
-      }
-    }
   }
 }

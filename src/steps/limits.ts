@@ -10,6 +10,9 @@ export const runLimits = {
   resultBytes: 1024 * 1024,
   errorBytes: 8 * 1024,
   progressBytes: 64 * 1024,
+  chunkBytes: 256 * 1024,
+  chunks: 100_000,
+  outputBytes: 16 * 1024 * 1024,
   nameLength: 256,
   waitMs: 3660 * 86_400_000,
 } as const

@@ -9,6 +9,7 @@ import { isFinal, originalOf, reasonOf } from './give-up.ts'
 import type { RunHost } from './job-code.ts'
 import type { Journal, JournalParts } from './journal.ts'
 import { resultText } from './limits.ts'
+import type { RunRecord } from './run-record.ts'
 import { saveInTransaction } from './save-in-transaction.ts'
 import type { SaveAnswer, StepWrite } from './save-steps.ts'
 import { errorText } from './saved-error.ts'
@@ -34,6 +35,10 @@ export interface Stage extends Pick<JournalParts, 'message' | 'ports'> {
   journal: Journal
   around: Around | undefined
   traps: Traps
+  /** What is added to it is stored no later than the next write to the journal. */
+  record(): RunRecord
+  /** Called before a step's function. */
+  onAttempt(attempt: StepAttempt): void
   /** Fails the run because of this step (R10). */
   refuse(step: Reached, error: unknown): void
 }
@@ -80,12 +85,18 @@ export async function performStep(
     const write = outcome(textOf(stage, step, result))
     const parts = { db: host.db, clock: ports.clock, journal, message: stage.message, attempt }
     if (kind === 'batch') committed = await journal.saveIn(on, write)
-    else await saveInTransaction(on, write, parts)
+    else await saveInTransaction(on, write, { ...parts, record: stage.record() })
   }
+  const saveEntries: Checkpoint = (tx) => stage.record().saveIn(executorFor(host.db, { tx } as TxOption))
+  stage.onAttempt(attempt)
   try {
     const result = await inStepSpan(stage, step, attempt.attempt, () =>
       inAround(stage, plan, attempt, () =>
-        attempt.run(async () => plan.work(attempt, checkpoint), ports.clock, plan.options.timeoutMs),
+        attempt.run(
+          async () => plan.work(attempt, checkpoint, saveEntries),
+          ports.clock,
+          plan.options.timeoutMs,
+        ),
       ),
     )
     if (kind === 'transaction') journal.write({ ...outcome(null), state: 'failed', error: notCommitted })

@@ -1,9 +1,9 @@
 import type { Db } from '../db/port.ts'
 import { loggable } from '../errors/describe-error.ts'
-import { isMillraceError } from '../errors/millrace-error.ts'
+import { isMillraceError, MillraceError } from '../errors/millrace-error.ts'
 import { keepContext } from '../ports/keep-context.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
-import { failureHeaders, stepsHeader, tenantHeader } from '../queues/run-headers.ts'
+import { failureHeaders, outputHeader, stepsHeader, tenantHeader } from '../queues/run-headers.ts'
 import { attachCause, attachResult } from '../queues/run-result.ts'
 import { returnMessages } from '../queues/settle-messages.ts'
 import type { HandlerOutcome } from '../queues/work/work-queue.ts'
@@ -13,16 +13,23 @@ import { isFinal, originalOf, reasonOf } from './give-up.ts'
 import type { JobCode, RunContext, RunHost } from './job-code.ts'
 import { resultText, runLimits, savedText } from './limits.ts'
 import { isCutOff } from './perform-step.ts'
+import { RunOutput } from './run-output.ts'
+import { RunRecord } from './run-record.ts'
 import { createSave, type Save } from './save-steps.ts'
 import { errorText } from './saved-error.ts'
 import { createStep } from './step-plans.ts'
 import type { Step } from './step.ts'
+import { loadOutput } from './stored-output.ts'
 import { Traps } from './traps.ts'
+import { whileLeased } from './while-leased.ts'
 
 /** Processes the message of a run. Its result is saved when that same object is acknowledged. */
 export type RunHandler = (message: ClaimedMessage, host: RunHost) => Promise<HandlerOutcome | undefined>
 
-/** Creates the handler of a job's queue. It sends no statement for a run without steps or progress. */
+/** `refused`: the function has returned something that can't be saved. */
+type Checked = Ending | { how: 'refused'; error: unknown }
+
+/** Creates the handler of a job's queue. It sends no statement for a run without steps, progress or entries. */
 export function createRunHandler(code: JobCode): RunHandler {
   const traps = new Traps(code)
   const saves = new WeakMap<Db, Save>()
@@ -34,20 +41,27 @@ export function createRunHandler(code: JobCode): RunHandler {
     return { outcome: 'fail', reason: reasonOf(error) }
   }
 
+  /** Attaches the result. If that can't be saved, the run fails. */
+  function checkResult(message: ClaimedMessage, ending: Ending, startedAt: number): Checked {
+    if (ending.how !== 'returned') return ending
+    try {
+      const text = resultText(ending.value, 'the result of the job')
+      traps.checkResult(ending.value, message.id)
+      attachResult(message, { text, durationMs: code.ports.clock.now() - startedAt })
+      return ending
+    } catch (error) {
+      return { how: 'refused', error }
+    }
+  }
+
   return async (message, host) => {
     const startedAt = code.ports.clock.now()
-    const ending = await new Delivery(message, { code, host, traps, saveFor, startedAt }).run()
-    if (ending.how === 'returned') {
-      try {
-        const text = resultText(ending.value, 'the result of the job')
-        traps.checkResult(ending.value, message.id)
-        return void attachResult(message, { text, durationMs: code.ports.clock.now() - startedAt })
-      } catch (error) {
-        return fail(message, error)
-      }
-    }
-    if (ending.how === 'threw') {
-      if (isFinal(ending.error)) return fail(message, ending.error)
+    const delivery = new Delivery(message, { code, host, traps, saveFor, startedAt })
+    const checked = checkResult(message, await delivery.run(), startedAt)
+    const ending = await delivery.close(checked)
+    if (ending.how === 'returned') return undefined
+    if (ending.how === 'threw' || ending.how === 'refused') {
+      if (ending.how === 'refused' || isFinal(ending.error)) return fail(message, ending.error)
       if (message.attempt >= message.maxAttempts) attachCause(message, causeText(ending.error))
       throw ending.error
     }
@@ -90,7 +104,10 @@ class Delivery implements RunContext {
   #execution: Execution | undefined
   #step: Step | undefined
   #controller: AbortController | undefined
+  #record: RunRecord | undefined
+  #output: RunOutput | undefined
   #isOver = false
+  #isClosed = false
 
   constructor(message: ClaimedMessage, parts: DeliveryParts) {
     this.message = message
@@ -104,7 +121,11 @@ class Delivery implements RunContext {
     this.#watch()
     return (this.#step ??= createStep({
       ...{ code, host, tenant: this.tenant },
-      reach: (name, plan) => this.#execute()?.reach(name, plan) ?? new Promise(() => {}),
+      reach: (name, plan) => {
+        const outcome = this.#execute()?.reach(name, plan) ?? new Promise(() => {})
+        this.#output?.mark()
+        return outcome
+      },
     }))
   }
 
@@ -113,11 +134,41 @@ class Delivery implements RunContext {
   }
 
   get progress(): (value: unknown) => void {
-    return (value) => this.#execute()?.report(savedText(value, 'progress', runLimits.progressBytes) ?? 'null')
+    const { checkProgress = (value) => value } = this.#parts.code
+    return (value) =>
+      this.#execute()?.report(savedText(checkProgress(value), 'progress', runLimits.progressBytes) ?? 'null')
+  }
+
+  get emit(): (chunk: unknown) => Promise<void> {
+    return this.#openOutput().connect()
+  }
+
+  get record(): RunRecord {
+    const { code, host } = this.#parts
+    this.#record ??= new RunRecord({
+      ...{ message: this.message, ports: code.ports, host, inOwnContext: this.#inOwnContext },
+      onLost: () => this.#loseLease(),
+    })
+    if (this.#isClosed) this.#record.close().catch(() => {})
+    return this.#record
+  }
+
+  /** Stores the rest of the record. A run only succeeds with all of its output. */
+  async close(ending: Checked): Promise<Checked> {
+    this.#isClosed = true
+    if (this.#record === undefined) return ending
+    if (ending.how !== 'returned' && ending.how !== 'released') this.#output?.mark()
+    try {
+      await this.#record.close()
+      return ending
+    } catch (error) {
+      return ending.how === 'returned' ? { how: 'threw', error } : ending
+    }
   }
 
   async run(): Promise<Ending> {
     const { around } = this.#parts.code
+    if (this.message.headers?.[outputHeader] !== undefined) await this.#resumeOutput()
     if (this.message.headers?.[stepsHeader] !== undefined && !(await this.#execute()?.load()))
       return this.#ended
     if (around !== undefined) return this.#runAround(around)
@@ -173,6 +224,35 @@ class Delivery implements RunContext {
     this.#resolve(ending)
   }
 
+  #openOutput(): RunOutput {
+    return (this.#output ??= new RunOutput({
+      ...{ message: this.message, record: this.record, check: this.#parts.code.checkChunk },
+      steps: () => this.#execution,
+      ended: this.#ended,
+    }))
+  }
+
+  async #resumeOutput(): Promise<void> {
+    const { code, host } = this.#parts
+    const parts = { message: this.message, ports: code.ports, signal: host.signal }
+    const load = (): ReturnType<typeof loadOutput> => loadOutput(host.db, this.message.id)
+    this.#openOutput().resume(await whileLeased(parts, 'Could not read the output of a run', load))
+  }
+
+  /** So a model stops writing as soon as its run is cancelled. */
+  #loseLease(): void {
+    if (this.#execution !== undefined) return this.#execution.recheck()
+    const text = `run ${this.message.id} was cancelled, or continues elsewhere`
+    if (!this.#isOver) this.#control().abort(new MillraceError('LEASE_LOST', text))
+  }
+
+  #afterRecord(save: Save): Save {
+    return (request) => {
+      if (request.run.park !== undefined) this.#output?.mark(true)
+      return this.#record?.isStored === false ? this.#record.flush().then(() => save(request)) : save(request)
+    }
+  }
+
   #watch(): void {
     const { traps, host } = this.#parts
     if (this.#isOver) return
@@ -206,7 +286,9 @@ class Delivery implements RunContext {
       ports,
       host,
       message: this.message,
-      save: tellingOfCalls(saveFor(host.db), host),
+      save: this.#afterRecord(tellingOfCalls(saveFor(host.db), host)),
+      record: () => this.record,
+      onAttempt: (attempt) => this.#output?.begin(attempt),
       startedAt,
       onLost,
       around,

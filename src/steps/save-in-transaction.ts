@@ -10,6 +10,7 @@ import type { Clock } from '../ports/ports.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { giveUp } from './give-up.ts'
 import type { Journal } from './journal.ts'
+import type { RunRecord } from './run-record.ts'
 import type { StepWrite } from './save-steps.ts'
 import type { StepAttempt } from './step-attempt.ts'
 
@@ -18,6 +19,7 @@ export interface SaveParts {
   db: Db
   clock: Clock
   journal: Journal
+  record: RunRecord
   message: ClaimedMessage
   attempt: StepAttempt
 }
@@ -37,7 +39,7 @@ const confirmMs = 10_000
 
 /**
  * Saves a step as the last write of its transaction, whatever the step's function has done to that (R2). Two statements;
- * one more above READ COMMITTED, and one more after a change of role or `lock_timeout`.
+ * one more each above READ COMMITTED, after a change of role or `lock_timeout`, and for output and logs.
  *
  * @throws GIVEN_UP if another attempt would fail in the same way
  */
@@ -51,7 +53,7 @@ export async function saveInTransaction(tx: Executor, step: StepWrite, parts: Sa
   // with one session, nothing changes after the snapshot, and nobody could confirm the lease
   const isCurrent = isolation.startsWith('read ') || parts.db.pool?.hasOneSession === true
   const saving: Promise<unknown> = isCurrent
-    ? parts.journal.saveIn(tx, step)
+    ? parts.record.saveIn(tx).then(() => parts.journal.saveIn(tx, step))
     : saveUnderSnapshot(tx, step, parts)
   await saving.catch(explainRefusal)
   // deferred triggers run at the commit
@@ -62,8 +64,11 @@ export async function saveInTransaction(tx: Executor, step: StepWrite, parts: Sa
 async function saveUnderSnapshot(
   tx: Executor,
   { result = null, ...step }: StepWrite,
-  { db, clock, journal, message: { id, lease }, attempt }: SaveParts,
+  { db, clock, journal, record, message: { id, lease }, attempt }: SaveParts,
 ): Promise<void> {
+  const outside = <Result>(what: string, statement: (on: Db) => Promise<Result>): Promise<Result> =>
+    attempt.unlessCutOff(() => within(clock, { ms: confirmMs, what }, pastThePool(db, clock, statement)))
+  if (!record.isStored) await outside('storing output and logs', (on) => record.saveIn(on))
   // from now on, saves look for steps without a position, also if the answer to the commit is lost
   journal.reload()
   await runQuery(
@@ -71,13 +76,7 @@ async function saveUnderSnapshot(
     sql`select ${qualified(tx, 'commit_step')}(${id}::bigint, ${JSON.stringify(step)}::text::json, ${result}::text) is null`,
   )
   const confirm = sql`select ${qualified(db, 'confirm_lease')}(${id}::bigint, ${lease}::uuid) as held`
-  const [row] = await attempt.unlessCutOff(() =>
-    within(
-      clock,
-      { ms: confirmMs, what: 'checking the lease' },
-      pastThePool(db, clock, (on) => runQuery<{ held: boolean }>(on, confirm)),
-    ),
-  )
+  const [row] = await outside('checking the lease', (on) => runQuery<{ held: boolean }>(on, confirm))
   if (!row!.held) throw new MillraceError('CONFLICT', 'the run was cancelled, or continues elsewhere')
 }
 

@@ -3,14 +3,30 @@ import type { Clock } from '../ports/ports.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import type { StepContext } from './step.ts'
 
-const context = createAsyncContext<StepAttempt>()
+const context = createAsyncContext<StepAttempt | null>()
 /** For runtimes without asynchronous contexts: the attempt whose function hasn't reached its first `await`. */
 let starting: StepAttempt | undefined
 
 /** The attempt of this run from whose function the caller was called, if any. */
 export function enclosingAttempt(message: ClaimedMessage): StepAttempt | undefined {
+  const attempt = originalAttempt(message)
+  return attempt?.isOver ? undefined : attempt
+}
+
+/** The same, also if that attempt is over. To find those reliably, call {@link trackAttempts} first. */
+export function originalAttempt(message: ClaimedMessage): StepAttempt | undefined {
   const attempt = starting ?? context.get()
-  return attempt?.message === message && !attempt.isOver ? attempt : undefined
+  return attempt?.message === message ? attempt : undefined
+}
+
+/** Keeps contexts switched on between attempts, for code that those leave behind. Returns whether the runtime has any. */
+export function trackAttempts(until: Promise<unknown>): boolean {
+  let hasContexts = false
+  void context.run(null, () => {
+    hasContexts = context.get() === null
+    return until
+  })
+  return hasContexts
 }
 
 /** One call of a step's function. */

@@ -33,7 +33,8 @@ export interface WorkPlan {
   options: StepOptions
   /** An attempt only starts with one of them. */
   slots?: Slots | undefined
-  work(context: StepAttempt, checkpoint: Checkpoint): unknown
+  /** @param saveEntries for a batch, in which `checkpoint` can only send one statement: stores output and logs */
+  work(context: StepAttempt, checkpoint: Checkpoint, saveEntries: Checkpoint): unknown
 }
 
 /** A step that waits. `wait` is only called if it isn't saved yet. */

@@ -57,8 +57,11 @@ export function planBatch(parts: Parts, work: Parameters<Step['batch']>[1]): Wor
   return {
     kind: 'batch',
     slots: slotsFor(parts, undefined),
-    work: (attempt, checkpoint) =>
-      code.batch((tx) => withLast(work(tx, attempt), () => checkpoint(tx).catch(explainRefusal), host)),
+    work: (attempt, checkpoint, saveEntries) =>
+      code.batch((tx) => {
+        const writes = withLast(work(tx, attempt), () => saveEntries(tx).catch(explainRefusal), host)
+        return withLast(writes, () => checkpoint(tx).catch(explainRefusal), host)
+      }),
   }
 }
 

@@ -58,3 +58,45 @@ it('sends nothing while the tab is hidden, slows down while the run waits, and c
   stop()
   expect(vi.getTimerCount()).toBe(0)
 })
+
+const chunk = (position: number, value: string) => ({ type: 'chunk', position, step: 's', value })
+const withOutput = (run: object, next: number, parts: object[] = [], hasMore = false) => ({
+  ...run,
+  output: { parts, next, hasMore, pauseMs: 50 },
+})
+const running = { state: 'running', endedAt: null }
+
+it('R19: continues the output where a connection broke, and reports the end after the last chunk', async () => {
+  const restart = { type: 'restart', position: 1, step: 's', from: 0 }
+  answer(
+    withOutput(running, 2, [restart, chunk(2, 'a')]),
+    new Error('offline'),
+    withOutput(ended, 3, [chunk(3, 'b')], true),
+    withOutput(ended, 4, [chunk(4, 'c')]),
+  )
+  const calls: unknown[] = []
+  const note = (value: unknown): void => void calls.push(value)
+  followRun({ ...options, onChange: note, onChunk: note, onRestart: note })
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(calls).toEqual(['a', running, 'b', 'c', ended])
+  expect(fetch.mock.calls.map(([url]) => String(url).split('=')[1])).toEqual(['0', '2', '2', '3'])
+})
+
+it.each([
+  [running, 30],
+  [waiting, 6],
+])(
+  'polls as fast as the server says while chunks come, and as slowly as ever without them: %o',
+  async (run, idle) => {
+    answer(withOutput(run, 1, [chunk(1, 'a')]))
+    const stop = followRun({ ...options, onOutput() {} })
+    await vi.advanceTimersByTimeAsync(1_000)
+    expect(fetch).toHaveBeenCalledTimes(21)
+    answer(withOutput(run, 1))
+    await vi.advanceTimersByTimeAsync(60_000)
+    fetch.mockClear()
+    await vi.advanceTimersByTimeAsync(60_000)
+    expect(fetch).toHaveBeenCalledTimes(idle)
+    stop()
+  },
+)

@@ -128,6 +128,29 @@ describe('the runs of many pages', () => {
     expect(unknown).toEqual([undefined, undefined])
   })
 
+  it('are read more often while output flows, and only then', async () => {
+    const { job, ids, read, pass, counting } = await setUpRuns()
+    job.run = ({ emit, step }) => emit('a').then(() => step.waitFor('go'))
+    const { id } = await job.start()
+    /** The statements for a page that asks again as soon as it has its answer. */
+    async function countFor(run: { id: number; after: number }): Promise<number> {
+      let isOver = false
+      const polling = (async () => {
+        for (; !isOver;) await read({ job: job.name, ...run })
+      })()
+      await pass(3_000, 100)
+      counting.statements.length = 0
+      await pass(1_000, 100)
+      const { length } = counting.statements
+      isOver = true
+      await pass(1_000, 100).then(() => polling)
+      return length
+    }
+    expect(await countFor({ id, after: 0 })).toBeGreaterThanOrEqual(5)
+    expect(await countFor({ id: ids[0]!, after: 0 })).toBeLessThanOrEqual(24)
+    expect(await countFor({ id: ids[0]!, after: 0 })).toBeLessThanOrEqual(3)
+  })
+
   it('are read by another request if the one that reads for them never returns', async () => {
     const { job, ids, read, readAll, pass, counting } = await setUpRuns()
     void readAll()

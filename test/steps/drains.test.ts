@@ -50,6 +50,18 @@ it.each([
   },
 )
 
+it('R19: a step that emits for longer than its subrequests would last keeps within them, and loses no chunk', async () => {
+  const { platform, after } = await send(withQueue, ({ step, emit }, take) =>
+    step.run('write', async () => {
+      for (let n = 0; n < 100; n++) await emit(n).then(() => take(200))
+    }),
+  )
+  const countChunks = (): Promise<number> => db.drizzle.$count(db.tables.runEntries)
+  const { db } = platform.quietStore
+  expect([(await after(10_000))?.state, (await countChunks()) > 0]).toEqual(['running', true])
+  expect([(await after(20_000))?.state, await countChunks()]).toEqual(['succeeded', 100])
+})
+
 it('R6: the last attempt of a step is not risked at the end of an invocation', async () => {
   const { after } = await send(
     { cronMs: 60_000 },

@@ -9,7 +9,8 @@ import {
   runTokenBody,
   signalBody,
 } from '../job.ts'
-import { boolean, list, object, oneOf, text } from '../json-schema.ts'
+import { boolean, integer, list, object, oneOf, text } from '../json-schema.ts'
+import { outputPage } from '../output.ts'
 import { createdToken } from '../token.ts'
 import { ok, page, pageOf, type Routes } from './route.ts'
 
@@ -19,6 +20,7 @@ const ofRun = {
   ...reading,
   query: { tenant: { ...text, description: 'Only if the run belongs to this tenant.' } },
 }
+const after = { ...integer, description: 'The `next` of the last page of output; 0: from the start.' }
 const changing = { ...ofRun, wakes: 'all work' } as const
 
 export const jobRoutes = {
@@ -45,6 +47,12 @@ export const jobRoutes = {
     summary: 'List the steps of a run, or show one in full',
     query: { ...ofRun.query, name: text },
     answers: ok(object({ steps: list(runStep) })),
+  },
+  'GET /v1/jobs/:job/runs/:run/output': {
+    ...ofRun,
+    summary: 'Read what a run has emitted',
+    query: { ...ofRun.query, after },
+    answers: ok(outputPage),
   },
   'POST /v1/jobs/:job/runs/:run/signal': {
     ...changing,
@@ -82,7 +90,8 @@ export const jobRoutes = {
   },
   'GET /v1/run': {
     ...reading,
-    summary: "Show the state, progress and result of a token's run",
+    summary: "Show the state, progress and result of a token's run, and with `after` its output",
+    query: { after },
     callers: ['run tokens'],
     answers: ok(liveRun),
   },

@@ -54,6 +54,7 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   runs: all,
   runEvents: all,
   steps: all,
+  runEntries: ['SELECT', 'INSERT', 'DELETE'],
   dedupeKeys: all,
   topicBindings: ['SELECT', 'INSERT', 'DELETE'],
   locks: all,

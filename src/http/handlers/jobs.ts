@@ -2,6 +2,7 @@ import type { Context } from 'hono'
 import { nothing } from '../../api/bodies.ts'
 import { signalBody, type LiveRun, type RunReference } from '../../api/job.ts'
 import { parseBody } from '../../api/parse-body.ts'
+import type { OutputPage } from '../../api/output.ts'
 import type { jobRoutes } from '../../api/routes/jobs.ts'
 import type { RunState } from '../../api/run.ts'
 import type { Db } from '../../db/port.ts'
@@ -16,7 +17,7 @@ import { issueRunToken } from '../issue-token.ts'
 import { getJobStats, listJobs } from '../job-lists/job-stats.ts'
 import { listRuns } from '../job-lists/list-runs.ts'
 import { locateRun, readRunText, readStepsText } from '../job-lists/run-details.ts'
-import { createLiveRuns } from '../live-runs.ts'
+import { createLiveRuns, maxPosition } from '../live-runs.ts'
 import { integer, pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
@@ -24,7 +25,7 @@ import { jsonText } from '../verbatim.ts'
 
 export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
   const { db, rootKey, ports } = options
-  const readLive = createLiveRuns(db, ports.clock)
+  const readLive = createLiveRuns(db, ports.clock, options.attach === undefined ? 'function' : 'process')
   return {
     'GET /v1/jobs': async (c, query) =>
       c.json(await listJobs(db, single(query, 'cursor') ?? '', pageLimit(query))),
@@ -41,6 +42,11 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
     async 'GET /v1/jobs/:job/runs/:run/steps'(c, query) {
       const { id } = await findRun(db, c, query)
       return jsonText(c, `{"steps":${await readStepsText(db, id, single(query, 'name'))}}`)
+    },
+    async 'GET /v1/jobs/:job/runs/:run/output'(c, query) {
+      const after = integer(query, 'after', 0, maxPosition) ?? 0
+      const run = await readLive({ ...(await findRun(db, c, query)), after, withResult: false })
+      return c.json(run?.output ?? noRun())
     },
     async 'POST /v1/jobs/:job/runs/:run/signal'(c, query) {
       const { text } = await readBody(c.req.raw, dataLimits({}))
@@ -67,15 +73,18 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
       }
       return c.json(await issueRunToken(issuer, await findRun(db, c, query), settings), 201)
     },
-    async 'GET /v1/run'(c) {
+    async 'GET /v1/run'(c, query) {
       const { job, id, showError } = grantOf(c)!.token!.run!
-      const { state, result = null, progress, error, endedAt } = (await readLive({ job, id })) ?? noRun()
-      const run: LiveRun = {
+      const after = integer(query, 'after', 0, maxPosition)
+      const found = (await readLive({ job, id, after })) ?? noRun()
+      const { state, result = null, progress, error, endedAt, output } = found
+      const run: LiveRun & { output?: OutputPage | undefined } = {
         state,
         result,
         progress,
         error: showError ? error : null,
         endedAt: endedAt && endedAt.toISOString(),
+        output,
       }
       return c.json(run)
     },

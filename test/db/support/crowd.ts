@@ -40,6 +40,8 @@ export function crowd(count: number): string {
     insert into millrace.run_events (run_id, stream_id, "offset") select -n, millrace.ensure_stream('large'), -n from ${many};
     insert into millrace.steps (run_id, name, kind, state, position, child_id, attempts, bytes, started_at, due_at)
       select -n, p, 'call', 'waiting', nullif(p, 0), -n, 0, 0, now(), now() from ${many}, generate_series(0, 1) p;
+    insert into millrace.run_entries (run_id, kind, position, at, bytes, lease, number, attempt, type, data)
+      select -n, 'output', 1, now(), 1, gen_random_uuid(), 1, 1, 'chunk', '1' from ${many};
     insert into millrace.dead_letters (id, queue_id, priority, attempts, max_attempts, lease_ms, backoff_base_ms,
         backoff_max_ms, backoff_factor, sent_at, data, died_at, reason)
       select -n, millrace.ensure_queue('steps'), 0, 1, 1, 1, 1, 1, 2, now(), '1', now(), 'no' from ${many};
@@ -62,7 +64,7 @@ export function crowd(count: number): string {
 
 /** Deletes everything that `setUp` and `crowd` have added. */
 export const clear =
-  'messages runs run_events steps dead_letters dedupe_keys paces queue_turns queues locks schedules events publish_keys successes webhooks tenants'
+  'messages runs run_events run_entries steps dead_letters dedupe_keys paces queue_turns queues locks schedules events publish_keys successes webhooks tenants'
     .split(' ')
     .map((table) => `delete from millrace.${table};`)
     .join('')

@@ -19,9 +19,11 @@ import { updateMessage } from '../../../src/queues/update-message.ts'
 import { validateMessage } from '../../../src/queues/validate-message.ts'
 import { putSchedule } from '../../../src/schedules/put-schedule.ts'
 import { tickSchedules } from '../../../src/schedules/tick-schedules.ts'
+import { appendEntries } from '../../../src/steps/append-entries.ts'
 import { cancelRun, signalRun } from '../../../src/steps/control-runs.ts'
-import { getRun } from '../../../src/steps/get-run.ts'
+import { getRun, getRunStates } from '../../../src/steps/get-run.ts'
 import { saveSteps, type StepWrite, type Wait } from '../../../src/steps/save-steps.ts'
+import { loadOutput } from '../../../src/steps/stored-output.ts'
 import { readTails } from '../../../src/streams/live/read-tails.ts'
 import { publishEvents } from '../../../src/streams/publish-events.ts'
 import { readEvents } from '../../../src/streams/read-events.ts'
@@ -111,6 +113,18 @@ async function runs(db: Db, step: Step): Promise<void> {
       ),
     )
   }
+  const entries = ['chunk', 'restart'].map((type, n) => {
+    return { kind: 'output', type, step: null, attempt: 1, data: '1', number: n + 1, addedAt: 0 } as const
+  })
+  await step('runs: emit', (on) =>
+    appendEntries(
+      on,
+      claimed.map((message) => ({ message, entries })),
+      0,
+    ),
+  )
+  await step('runs: load output', (on) => loadOutput(on, claimed[0]!.id))
+  await step('runs: read output', (on) => getRunStates(on, [{ job: 'steps', id: claimed[0]!.id, after: 0 }]))
   await save('save', 4, { kind: 'run', state: 'succeeded' })
   const message = validateMessage({ dataText: '1', priority: -2 })
   expect(

@@ -1,0 +1,48 @@
+import type { OutputPage, OutputPart } from '../api/output.ts'
+import type { RunAddress } from '../api/run.ts'
+import { followOutput, type OutputOptions } from '../client/follow-output.ts'
+import type { Db } from '../db/port.ts'
+import { assertFields } from '../errors/assert-fields.ts'
+import { assertInteger } from '../errors/assert-integer.ts'
+import { MillraceError } from '../errors/millrace-error.ts'
+import { createLiveRuns, maxPosition, type ReadLiveRun } from '../http/live-runs.ts'
+import { getRun } from '../steps/get-run.ts'
+import type { Runtime } from './runtime.ts'
+
+/** What the runs of a job have emitted (R19). Both calls throw NOT_FOUND if the job has no such run. */
+export interface Outputs<Chunk = unknown> {
+  /** Yields what a run emits, until it has ended or the signal aborts. It continues after an outage. */
+  output(run: RunAddress, options?: OutputOptions): AsyncIterable<OutputPart<Chunk>>
+  /** One page of what a run has emitted so far. */
+  readOutput(run: RunAddress, options?: Pick<OutputOptions, 'after'>): Promise<OutputPage<Chunk>>
+}
+
+/** So the readers of all jobs share their statements. */
+const readers = new WeakMap<Db, ReadLiveRun>()
+
+export function createOutputs(runtime: Runtime, job: string): Outputs {
+  function noRun(): never {
+    throw new MillraceError('NOT_FOUND', `the job "${job}" has no such run`)
+  }
+  async function idOf(run: RunAddress): Promise<number> {
+    if (typeof run === 'number') return assertInteger(run, 'id', 0)
+    return (await getRun(runtime.open().db, job, run))?.id ?? noRun()
+  }
+  async function read(id: number, after: number): Promise<OutputPage> {
+    assertInteger(after, 'after', 0, maxPosition)
+    const { db, ports } = runtime.open()
+    const reader = readers.get(db) ?? readers.set(db, createLiveRuns(db, ports.clock, 'process')).get(db)!
+    return (await reader({ job, id, after, withResult: false }))?.output ?? noRun()
+  }
+  return {
+    async *output(run, options = {}) {
+      assertFields(options, { after: true, signal: true })
+      const id = await idOf(run)
+      yield* followOutput((after) => read(id, after), runtime.open().ports.clock, options)
+    },
+    async readOutput(run, options = {}) {
+      assertFields(options, { after: true })
+      return read(await idOf(run), options.after ?? 0)
+    },
+  }
+}
