@@ -36,4 +36,5 @@ export const migrationNames: readonly string[] = [
   '0031_ordered_table_changes',
   '0032_runs_share_event_data',
   '0033_schedules_of_jobs',
+  '0034_output_of_runs',
 ]
