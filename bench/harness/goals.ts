@@ -229,6 +229,11 @@ export const goals: readonly Goal[] = [
     1,
   ),
   figure('P71', 'round trips that a write with `{ tx }` adds', 'app-transaction', 'most', 1),
+  {
+    ...figure('P74', 'time for a `callMany` of 100,000 inputs', 'call-many', 'time', 12),
+    against: ['a tenth of the inputs'],
+  },
+  figure('P75', 'memory of its worker meanwhile (MB)', 'call-many', 'rss', 200),
 ]
 
 function one(

@@ -5,6 +5,7 @@ import { appPart } from './app.ts'
 import { appStart } from './app-start.ts'
 import { bundle } from './bundle.ts'
 import { bursts } from './bursts.ts'
+import { callMany } from './call-many.ts'
 import { costs } from './costs.ts'
 import { customers } from './customers.ts'
 import { delivery } from './delivery.ts'
@@ -76,6 +77,7 @@ export const parts: readonly Part[] = [
   steps,
   sleepingRuns,
   longRuns,
+  callMany,
   pagesPart,
   bundle,
   appStart,

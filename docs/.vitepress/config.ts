@@ -19,6 +19,7 @@ const sidebar = [
       { text: "Verify Millrace's webhooks", link: '/guides/receive-webhooks' },
       { text: 'Background jobs', link: '/guides/background-jobs' },
       { text: 'Jobs with steps', link: '/guides/steps' },
+      { text: 'Fan out to many runs', link: '/guides/fan-out' },
       { text: 'Live updates', link: '/guides/live-updates' },
       { text: 'The transactional outbox', link: '/guides/outbox' },
       { text: 'Webhooks from providers', link: '/guides/inbound-webhooks' },

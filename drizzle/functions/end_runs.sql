@@ -38,7 +38,8 @@ BEGIN
   )
   SELECT array_agg(g.position), array_agg(g.id), array_agg(g.key) FILTER (WHERE g.key IS NOT NULL), bool_or(g.counted)
     INTO v_positions, v_ids, v_keys, v_counted FROM gone g;
-  IF EXISTS (SELECT FROM "millrace"."steps" s WHERE s.child_id = ANY (v_ids)) THEN
+  IF EXISTS (SELECT FROM "millrace"."steps" s WHERE s.child_id = ANY (v_ids))
+    OR EXISTS (SELECT FROM "millrace"."fan_out_children" c WHERE c.child_id = ANY (v_ids)) THEN
     PERFORM "millrace"."answer_callers"(v_ids);
   END IF;
   IF v_keys IS NOT NULL THEN

@@ -12,6 +12,7 @@ BEGIN
     FROM unnest(p_ids, p_causes) AS u (id, cause)
     WHERE s.child_id = u.id AND u.cause IS NOT NULL AND s.state = 'failed' AND s.xmin = pg_current_xact_id()::xid;
   GET DIAGNOSTICS v_count = ROW_COUNT;
+  PERFORM "millrace"."pass_child_causes"(p_ids, p_causes);
   RETURN v_count;
 END
 $$;

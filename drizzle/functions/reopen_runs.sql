@@ -17,13 +17,17 @@ BEGIN
     ON CONFLICT DO NOTHING;
   FOR v_step IN
     SELECT s.* FROM (
-      SELECT s.ctid AS row, s.child_id, s.state, s.position, max(s.seen) OVER (PARTITION BY s.run_id) AS seen
+      SELECT s.ctid AS row, s.run_id, s.name, s.kind, s.child_id, s.state, s.position, max(s.seen) OVER (PARTITION BY s.run_id) AS seen
         FROM "millrace"."steps" s WHERE s.run_id = ANY (p_ids)) s
       WHERE s.state = 'failed' AND s.position > s.seen
   LOOP
     UPDATE "millrace"."steps" s
-      SET state = CASE s.kind WHEN 'call' THEN 'waiting' ELSE 'pending' END, position = NULL, attempts = 0, ended_at = NULL
+      SET state = CASE WHEN s.kind IN ('call', 'callMany') THEN 'waiting' ELSE 'pending' END, position = NULL, attempts = 0,
+          ended_at = NULL
       WHERE s.ctid = v_step.row;
+    IF v_step.kind = 'callMany' THEN
+      PERFORM "millrace"."resume_fan_out"(v_step.run_id, v_step.name);
+    END IF;
     CONTINUE WHEN v_step.child_id IS NULL;
     -- the called run continues too, unless somebody has already retried it
     PERFORM FROM "millrace"."dead_letters" d WHERE d.id = v_step.child_id FOR UPDATE;

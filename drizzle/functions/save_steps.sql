@@ -1,6 +1,7 @@
 -- The one statement of runs that are being processed, for any number of runs of a job. It checks their leases, saves steps
 -- and progress, parks those that only wait, and returns what their workers don't know yet. Repeating it has no effect.
 -- src/steps/save-steps.ts describes the request. p_results is parallel to p_steps, and `run` is a position in p_runs.
+-- The inputs of fan-outs follow in p_results, at the position that `inputs` gives.
 --
 -- Each run gets a row without a name: o_state is `held`, `parked`, `lost` or `busy`, and o_position is that of its last
 -- step. The steps that ended after `known` follow, up to 3 MiB. An empty o_result stands for the one that was just sent.
@@ -112,8 +113,9 @@ BEGIN
   END IF;
   -- a run that saves a wait also loads it
   IF v_loading IS NOT NULL THEN
-    PERFORM "millrace"."start_call"(v_ids[s.run], s.name, s.job, s.message)
-      FROM json_to_recordset(p_steps) AS s (run integer, name text, job text, message json)
+    PERFORM CASE WHEN s."fanOut" IS NULL THEN "millrace"."start_call"(v_ids[s.run], s.name, s.job, s.message)
+        ELSE "millrace"."start_fan_out"(v_ids[s.run], s.name, s.job, s.message, s."fanOut", p_results[s.inputs]) END
+      FROM json_to_recordset(p_steps) AS s (run integer, name text, job text, message json, "fanOut" json, inputs integer)
       WHERE s.job IS NOT NULL AND v_ids[s.run] IS NOT NULL;
   END IF;
 

@@ -56,7 +56,8 @@ BEGIN
     CONTINUE WHEN v_ids = '{}';
     v_count := "millrace"."remove_runs"(v_ids);
     o_removed := o_removed + v_count;
-    o_more := o_more OR v_count >= p_limit;
+    -- large fan-outs go one by one
+    o_more := o_more OR v_count >= p_limit OR v_count BETWEEN 1 AND cardinality(v_ids) - 1;
   END LOOP;
   -- claims do this too, but a queue may have gone quiet
   PERFORM "millrace"."move_front"(f.queue_id) FROM "millrace"."queue_fronts" f

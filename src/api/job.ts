@@ -1,3 +1,4 @@
+import { childCounts } from './children.ts'
 import {
   anyJson,
   body,
@@ -13,7 +14,7 @@ import {
   type Schema,
 } from './json-schema.ts'
 import { outputPage, type OutputPage } from './output.ts'
-import { runStates, type RunState, type StepKind, type StepState } from './run.ts'
+import { runStates, type ChildCounts, type RunState, type StepKind, type StepState } from './run.ts'
 import { expiresInSeconds } from './token.ts'
 
 /** A job that an app has declared, and how its runs do. */
@@ -70,7 +71,9 @@ export interface RunDetails extends ListedRun {
   /** Null until it has succeeded. */
   result: unknown
   progress: unknown
-  /** The run whose `step.call` has started this one. */
+  /** The sum of its `callMany` steps; missing until one has children. */
+  children?: ChildCounts
+  /** The run whose `step.call` or `step.callMany` has started this one. */
   parent: RunReference | null
 }
 
@@ -114,6 +117,8 @@ export interface RunStep {
   shortened: boolean
   /** The run that a `call` has started, while it is kept. */
   child: RunReference | null
+  /** For a `callMany` with inputs. Its `result` is always null: list the children instead. */
+  children?: ChildCounts
   startedAt: string
   /** When its sleep, its timeout or the pause before its next attempt ends. */
   dueAt: string | null
@@ -135,6 +140,8 @@ export interface LiveRun<Result = unknown, Progress = unknown> {
   result: Result | null
   /** The last value that the job has reported; null: none. */
   progress: Progress | null
+  /** The sum of its `callMany` steps; missing until one has children. */
+  children?: ChildCounts
   /** Null unless the token has `showError`. */
   error: string | null
   /** ISO 8601, UTC; null: it hasn't ended. */
@@ -193,18 +200,20 @@ export const runDetails: Schema<RunDetails> = object({
   data: anyJson,
   result: anyJson,
   progress: anyJson,
+  'children?': childCounts,
   parent: orNull(runReference),
 })
 
 export const runStep: Schema<RunStep> = object({
   name: text,
-  kind: oneOf('run', 'transaction', 'batch', 'sleep', 'signal', 'call'),
+  kind: oneOf('run', 'transaction', 'batch', 'sleep', 'signal', 'call', 'callMany'),
   state: oneOf('pending', 'waiting', 'succeeded', 'failed', 'timedOut'),
   attempts: integer,
   result: anyJson,
   error: someText,
   shortened: boolean,
   child: orNull(runReference),
+  'children?': childCounts,
   startedAt: time,
   dueAt: someTime,
   endedAt: someTime,
@@ -214,6 +223,7 @@ export const liveRun: Schema<LiveRun & { output?: OutputPage }> = object({
   state: runState,
   result: anyJson,
   progress: anyJson,
+  'children?': childCounts,
   error: someText,
   endedAt: someTime,
   'output?': outputPage,

@@ -17,13 +17,26 @@ export interface Run<Result = unknown, Time = Date, Progress = unknown> {
   error: string | null
   /** The last value that the job has reported; null: none. */
   progress: Progress | null
+  /** The sum of its `callMany` steps; missing until one has children. */
+  children?: ChildCounts
   tenant: string | null
   sentAt: Time
   endedAt: Time | null
 }
 
+/** How far `step.callMany` has got. A child counts in the transaction in which it ends. */
+export interface ChildCounts {
+  /** The number of inputs. */
+  total: number
+  /** Those that have a run, including the ones that have ended. */
+  started: number
+  succeeded: number
+  failed: number
+  cancelled: number
+}
+
 /** The method of `step` that made a step. `signal` stands for `waitFor`, and `sleep` also for `sleepUntil`. */
-export type StepKind = 'run' | 'transaction' | 'batch' | 'sleep' | 'signal' | 'call'
+export type StepKind = 'run' | 'transaction' | 'batch' | 'sleep' | 'signal' | 'call' | 'callMany'
 
 /** `pending`: its function has to run, or run again. `waiting`: for a time, a signal or another run. */
 export type StepState = 'pending' | 'waiting' | 'succeeded' | 'failed' | 'timedOut'

@@ -1,3 +1,4 @@
+import type { ChildPage } from '../api/children.ts'
 import type { JobStats, NewRunToken, RunDetails, RunStep } from '../api/job.ts'
 import type { OutputPage, OutputPart } from '../api/output.ts'
 import type { RunAddress, SignalOutcome } from '../api/run.ts'
@@ -27,6 +28,12 @@ export interface JobClient<Chunk = unknown> {
   output(run: RunAddress, options?: RunOptions & OutputOptions): AsyncIterable<OutputPart<Chunk>>
   /** One page of what the run has emitted so far. */
   readOutput(run: RunAddress, options?: RunOptions & OutputOptions): Promise<OutputPage<Chunk>>
+  /** The runs that the `callMany` of this name has started, the failed ones first. `limit`: 1 to 100, default 20. */
+  children(
+    run: RunAddress,
+    step: string,
+    options?: RunOptions & { cursor?: string | undefined; limit?: number | undefined },
+  ): Promise<ChildPage>
   /** Sends a signal, which is kept until the run waits for it. The default value is null. */
   signal(
     run: RunAddress,
@@ -75,6 +82,8 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
     stats: async ({ signal } = {}) => jsonOf(await send({ path, signal })),
     get: async (run, options) => objectWithData(await call(run, '', options)),
     steps: async (run, options) => memberOf(await call(run, '/steps', options), 'steps'),
+    children: async (run, step, options) =>
+      jsonOf(await call(run, '/children', { ...options, step } as RunOptions)),
     signal: async (run, name, value, options) =>
       memberOf(await call(run, '/signal', options, { name, value }), 'outcome'),
     cancel: async (run, options) => memberOf(await call(run, '/cancel', options, {}), 'cancelled'),

@@ -51,6 +51,8 @@ export const {
   steps,
   runEntries,
   dedupeKeys,
+  fanOuts,
+  fanOutChildren,
   topicBindings,
   backlog,
   routedStreams,

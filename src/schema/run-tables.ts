@@ -85,7 +85,9 @@ export function runTables(schema: PgSchema) {
       bytes: integer('bytes').notNull(),
       name: text('name').notNull(),
       /** Part of the key, so that a signal can't take the place of another kind of step. */
-      kind: text('kind', { enum: ['run', 'transaction', 'batch', 'sleep', 'signal', 'call'] }).notNull(),
+      kind: text('kind', {
+        enum: ['run', 'transaction', 'batch', 'sleep', 'signal', 'call', 'callMany'],
+      }).notNull(),
       /** `pending`: its function has to run, or run again. */
       state: text('state', { enum: ['pending', 'waiting', 'succeeded', 'failed', 'timedOut'] }).notNull(),
       /** Null: undefined. Unless the step has succeeded, it is what was thrown: see src/steps/saved-error.ts. */

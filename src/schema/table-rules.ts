@@ -86,6 +86,8 @@ export const tableRules: Record<TableKey, TableRule> = {
   runEvents: { adopt: 'keep', erase: 'delete', move: 'stay' },
   steps: { adopt: 'keep', erase: 'delete', move: 'stay' },
   runEntries: { adopt: 'keep', erase: 'delete', move: 'stay' },
+  fanOuts: { adopt: 'keep', erase: 'delete', move: 'stay' },
+  fanOutChildren: { adopt: 'keep', erase: 'delete', move: 'stay' },
   messages: { adopt: 'change', erase: 'delete', move: 'stay' },
   deadLetters: { adopt: 'keep', erase: 'delete', move: 'stay' },
   dedupeKeys: { adopt: 'keep', erase: 'delete', move: 'stay' },

@@ -1,5 +1,6 @@
 import { pgSchema } from 'drizzle-orm/pg-core'
 import { drainTables } from './drain-tables.ts'
+import { fanOutTables } from './fan-out-tables.ts'
 import { installationTables } from './installation-tables.ts'
 import { jobTables } from './job-tables.ts'
 import { lockTables } from './lock-tables.ts'
@@ -51,6 +52,7 @@ function makeTables(schemaName: string) {
     ...jobTables(schema),
     ...queueTables(schema),
     ...runTables(schema),
+    ...fanOutTables(schema),
     ...drainTables(schema),
   }
 }

@@ -208,7 +208,8 @@ export class Execution {
       throw error
     }
     assertLabel(name, 'name', runLimits.nameLength)
-    if (this.#names.has(name)) throw invalidInput('name', 'is used twice in this run')
+    if (this.#names.has(name))
+      throw invalidInput('name', 'is used twice in this run: in a loop, add a counter or an id to it')
     this.#names.add(name)
   }
 
@@ -251,7 +252,7 @@ export class Execution {
     if (entry.state === 'failed') {
       this.#seenFailure = Math.max(this.#seenFailure, position)
       this.#failures.push(`step "${step.name}": ${entry.error}`.slice(0, quotedLength))
-    }
+    } else if (step.kind === 'callMany') this.#failures.push(`step "${step.name}": `)
     try {
       settle(step, entry)
     } catch (error) {
@@ -452,7 +453,9 @@ export class Execution {
   }
 }
 
-function settle({ promise, plan }: Open, { name, kind, state, result, error }: Entry): void {
+function settle({ promise, plan }: Open, entry: Entry): void {
+  const { name, kind, state, result, error } = entry
+  if ('wait' in plan && plan.settle) return plan.settle(promise, entry)
   if (state === 'failed') return promise.fail(stepFailed(name, error, result))
   const value = savedValue(result)
   if (kind !== 'signal' || state !== 'succeeded') return promise.fulfil(value)

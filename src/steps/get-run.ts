@@ -1,12 +1,13 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { RunReference } from '../api/job.ts'
 import type { OutputPage } from '../api/output.ts'
-import type { Run, RunAddress } from '../api/run.ts'
+import type { ChildCounts, Run, RunAddress } from '../api/run.ts'
 import { bigintArray, textArray } from '../db/array-literal.ts'
 import { toDate, toDateOrNull, toNumber } from '../db/decode.ts'
 import { isoText } from '../db/iso-text.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../db/port.ts'
 import { qualified, runQuery } from '../db/run.ts'
+import { childCounts } from './child-counts.ts'
 import { savedValue } from './limits.ts'
 import { runIdOf } from './run-address.ts'
 
@@ -23,7 +24,7 @@ export function runError({ tables: { steps } }: Executor): SQL {
 }
 
 type Row = Pick<Run, 'state' | 'error' | 'tenant'> &
-  Record<'id' | 'result' | 'progress' | 'sentAt' | 'endedAt', string | null>
+  Record<'id' | 'result' | 'progress' | 'children' | 'sentAt' | 'endedAt', string | null>
 
 /**
  * Returns a run; undefined if the job has none at this address, or no longer. One statement.
@@ -74,7 +75,7 @@ function selectRuns<More>(on: Executor, found: SQL, columns: SQL): Promise<(Row 
   return runQuery<Row & More>(
     on,
     sql`select f.id::text, ${runState} as state, ${columns}, r.progress::text, r.tenant,
-        ${runError(on)} as error,
+        ${runError(on)} as error, ${childCounts(on, sql`r.id`)}::text as children,
         ${isoText(sql`coalesce(m.sent_at, r.sent_at)`)} as "sentAt", ${isoText(sql`r.ended_at`)} as "endedAt"
       from ${found}
       left join lateral (select * from ${messages} m where m.id between f.id and f.id order by m.id limit 1) m on true
@@ -83,9 +84,10 @@ function selectRuns<More>(on: Executor, found: SQL, columns: SQL): Promise<(Row 
   )
 }
 
-function toRun(row: Row): Run {
+function toRun({ children, ...row }: Row): Run {
   return {
     ...row,
+    ...(children !== null && { children: JSON.parse(children) as ChildCounts }),
     id: toNumber(row.id),
     result: savedValue(row.result),
     progress: savedValue(row.progress) ?? null,

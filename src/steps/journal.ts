@@ -38,6 +38,7 @@ export type Entry = SavedStep & { dueAt: number; index: number }
 type Named = Pick<SavedStep, 'name' | 'kind'>
 
 const maxRequestSize = 3 * 1024 * 1024
+const manyCalls = `: use step.callMany, which is one step for up to ${runLimits.inputs} inputs`
 const encoder = new TextEncoder()
 
 /** The steps of a run as its worker knows them, and the writes that are on their way. One statement at a time. */
@@ -130,7 +131,10 @@ export class Journal {
     if (before !== kind)
       throw invalidInput('kind', `was ${before} and is now ${kind}: give the step another name`)
     if (this.#kinds.set(name, kind).size > runLimits.steps)
-      throw invalidInput('steps', `are limited to ${runLimits.steps} in a run`)
+      throw invalidInput(
+        'steps',
+        `are limited to ${runLimits.steps} in a run${kind === 'call' ? manyCalls : ''}`,
+      )
   }
 
   /** Adds the result of a step to the size of the run. @throws BODY_TOO_LARGE */

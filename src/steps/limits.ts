@@ -3,10 +3,14 @@ import { MillraceError, tooLarge } from '../errors/millrace-error.ts'
 import { jsonTextOf } from '../json/json-text-of.ts'
 import { assertJsonText, maxJsonDepth } from '../json/scan.ts'
 
-/** The limits of a run (R10). `signal_run.sql` has the first two as well. */
+/** The limits of a run (R10). `signal_run.sql` has the first two as well, and the functions for fan-outs have `bytes`. */
 export const runLimits = {
   steps: 1000,
   bytes: 16 * 1024 * 1024,
+  /** These three are for one `callMany`. */
+  inputs: 100_000,
+  inputBytes: 16 * 1024 * 1024,
+  concurrency: 1000,
   resultBytes: 1024 * 1024,
   errorBytes: 8 * 1024,
   progressBytes: 64 * 1024,

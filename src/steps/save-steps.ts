@@ -24,13 +24,18 @@ export interface Wait {
   /** ISO 8601. */
   at?: string
   job?: string
-  message?: ReadyMessage
+  message?: ReadyMessage | undefined
+  fanOut?: { concurrency: number; allSettled: boolean; total: number }
+  /** Those of a fan-out: see call-many.ts. */
+  inputs?: string | undefined
+  /** It has nothing to wait for. */
+  state?: StepState
+  /** JSON text. For a step that has failed, that of its error. */
+  result?: string | null
 }
 
 /** A step to save. It only replaces a pending one with fewer attempts. */
-export interface StepWrite extends StepFields, Wait {
-  /** JSON text. For a step that has failed, that of its error. */
-  result?: string | null
+export interface StepWrite extends StepFields, Omit<Wait, 'state'> {
   error?: string
   tookMs?: number
   /** It is due again after this backoff, with the run's for missing fields. */
@@ -98,8 +103,8 @@ export function createSave(db: Db): Save {
 }
 
 /** Roughly how much a step adds to a request. */
-export function sizeOf({ result, message }: StepWrite): number {
-  return 100 + ((result ?? message?.dataText)?.length ?? 0)
+export function sizeOf({ result, inputs, message }: StepWrite): number {
+  return 100 + ((result ?? inputs ?? message?.dataText)?.length ?? 0)
 }
 
 /** Whether the step is saved with its outcome. */
@@ -117,15 +122,18 @@ export async function saveSteps(
   requests: readonly SaveRequest[],
   isStrict = false,
 ): Promise<SaveAnswer[]> {
-  const written: object[] = []
+  const written: { inputs?: string | number | undefined }[] = []
   const results: (string | null)[] = []
   requests.forEach(({ steps }, index) => {
     let rank = 0
     for (const step of steps) {
-      written.push({ run: index + 1, rank: isEnding(step) ? ++rank : undefined, ...step, result: undefined })
+      const row = { run: index + 1, rank: isEnding(step) ? ++rank : undefined, ...step, result: undefined }
+      written.push(row)
       results.push(step.result ?? null)
     }
   })
+  // inputs follow the results, because the JSON of the steps is parsed several times
+  for (const row of written) if (typeof row.inputs === 'string') row.inputs = results.push(row.inputs)
   const values = [
     JSON.stringify(requests.map(({ run }) => run)),
     JSON.stringify(written),

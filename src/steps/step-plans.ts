@@ -9,14 +9,17 @@ import { isObject } from '../json/is-object.ts'
 import { isStandardSchema, type StandardSchema } from '../json/standard-schema.ts'
 import { tenantHeader } from '../queues/run-headers.ts'
 import { validateBackoff, validateMessage } from '../queues/validate-message.ts'
+import { planCallMany, type MessageFor } from './call-many.ts'
 import type { JobCode, RunHost } from './job-code.ts'
 import { runLimits } from './limits.ts'
-import type { Wait } from './save-steps.ts'
+import type { SavedStep, Wait } from './save-steps.ts'
 import type { Slots } from './slots.ts'
 import type { StepAttempt } from './step-attempt.ts'
+import type { StepPromise } from './step-promise.ts'
 import {
   callable,
   type Callable,
+  type CallManyOptions,
   type CallOptions,
   type Step,
   type StepContext,
@@ -45,6 +48,8 @@ export interface WaitPlan {
   /** Roughly how many bytes of input `wait` copies. */
   inputSize?: () => number
   wait(traceparent: string | undefined): Wait | Promise<Wait>
+  /** For a step whose saved result isn't what the code gets. If it throws, the run fails. */
+  settle?: (promise: StepPromise, step: SavedStep) => void
 }
 
 /** What a call of `step` asks for. */
@@ -82,6 +87,17 @@ export function createStep(parts: StepParts): Step {
         return { kind: 'signal', schema, wait: () => ({ waitMs }) }
       }),
     call: (name, job, input, options = {}) => reach(name, () => planCall(job, input, options, tenant)),
+    callMany: <Input>(
+      name: string,
+      job: Callable<Input, unknown>,
+      inputs: readonly Input[],
+      options: CallManyOptions<Input> = {},
+    ) =>
+      reach(name, () => {
+        const messageFor = messagesOf(job, tenant)
+        assertOptions(options, { ...callFields, concurrency: true, allSettled: true })
+        return planCallMany(job.name, inputs, options, messageFor)
+      }),
   }
 }
 
@@ -134,19 +150,28 @@ function planCall<Input>(
   options: CallOptions,
   tenant: string | null,
 ): WaitPlan {
-  if (!isObject(job) || !(callable in job)) throw invalidInput('job', 'must be a job from `app.job`')
+  const messageFor = messagesOf(job, tenant)
   assertOptions(options, callFields)
   return {
     kind: 'call',
     inputSize: () => describeSafely(() => JSON.stringify(input) ?? '').length,
-    async wait(traceparent) {
-      const message = await job[callable].message(input, options)
-      const headers = {
-        ...message.headers,
-        ...(tenant && { [tenantHeader]: tenant }),
-        ...(traceparent && { traceparent }),
-      }
-      return { job: job.name, message: validateMessage({ ...message, headers }) }
-    },
+    wait: async (traceparent) => ({
+      job: job.name,
+      message: validateMessage(await messageFor(input, options, traceparent)),
+    }),
+  }
+}
+
+/** Called runs belong to the caller's tenant and trace. */
+function messagesOf<Input>(job: Callable<Input, unknown>, tenant: string | null): MessageFor<Input> {
+  if (!isObject(job) || !(callable in job)) throw invalidInput('job', 'must be a job from `app.job`')
+  return async (input, options, traceparent) => {
+    const message = await job[callable].message(input, options)
+    const headers = {
+      ...message.headers,
+      ...(tenant && { [tenantHeader]: tenant }),
+      ...(traceparent && { traceparent }),
+    }
+    return { ...message, headers }
   }
 }

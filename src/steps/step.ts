@@ -1,5 +1,6 @@
 import type { TransactionOf, TransactionSource } from '../db/adapters/in-transaction-of.ts'
 import type { DrizzlePg } from '../db/port.ts'
+import type { MillraceError } from '../errors/millrace-error.ts'
 import type { AsJson } from '../json/as-json.ts'
 import type { StandardSchema } from '../json/standard-schema.ts'
 import type { Backoff, NewMessage } from '../queues/message.ts'
@@ -29,6 +30,21 @@ export type CallOptions = Pick<
   NewMessage,
   'key' | 'priority' | 'delayMs' | 'maxAttempts' | 'leaseMs' | 'backoff'
 >
+
+/** The options of `step.callMany`. Those of `step.call` apply to each run. */
+export interface CallManyOptions<Input = unknown> extends Omit<CallOptions, 'key'> {
+  /** How many of its runs may be unfinished at once: 1 to 1000. Default: 100. */
+  concurrency?: number
+  /** Wait for every run, and return outcomes like those of `Promise.allSettled`. Default: false. */
+  allSettled?: boolean
+  /** The key of all runs, or a function that gives the key for an input. */
+  key?: CallOptions['key'] | ((input: Input, index: number) => string | null | undefined)
+}
+
+/** How one run of a `step.callMany` has ended. The `reason` is STEP_FAILED, as `step.call` would throw it. */
+export type CallOutcome<Value = unknown> =
+  | { status: 'fulfilled'; value: Value }
+  | { status: 'rejected'; reason: MillraceError }
 
 /** Where a job keeps what `step.call` needs. */
 export const callable: unique symbol = Symbol.for('millrace.callable')
@@ -100,4 +116,21 @@ export interface Step {
     input: NoInfer<Input>,
     options?: CallOptions,
   ): Promise<Saved<Result>>
+  /**
+   * Starts exactly one run of a job for each of up to 100,000 inputs, and returns their results in that order (R17). It
+   * fails as soon as one fails or is cancelled. Then no more start, and those that have started go on.
+   */
+  callMany<Input, Result>(
+    name: string,
+    job: Callable<Input, Result>,
+    inputs: readonly NoInfer<Input>[],
+    options?: CallManyOptions<NoInfer<Input>> & { allSettled?: false },
+  ): Promise<Saved<Result>[]>
+  /** Runs them all, whichever fail, and returns the outcome of each. */
+  callMany<Input, Result>(
+    name: string,
+    job: Callable<Input, Result>,
+    inputs: readonly NoInfer<Input>[],
+    options: CallManyOptions<NoInfer<Input>> & { allSettled: true },
+  ): Promise<CallOutcome<Saved<Result>>[]>
 }

@@ -272,7 +272,9 @@ describeBothWays((open) => {
     )
     await start()
     const { id, error } = await until(job, await job.send())
-    expect(error).toBe('step "c1001": steps are limited to 1000 in a run')
+    expect(error).toBe(
+      'step "c1001": steps are limited to 1000 in a run: use step.callMany, which is one step for up to 100000 inputs',
+    )
     expect(await readStepsText(app.store.db, id)).toBe('[]')
   })
 

@@ -344,7 +344,10 @@ describe('the rules', () => {
     Promise.all(Array.from({ length: count }, (_, n) => step.run(`s${n + 1}`, () => result)))
 
   it.each<[string, (step: Step) => Promise<unknown>]>([
-    ['step "a": name is used twice', (step) => step.run('a', () => 1).then(() => step.run('a', () => 1))],
+    [
+      'step "a": name is used twice in this run: in a loop, add a counter',
+      (step) => step.run('a', () => 1).then(() => step.run('a', () => 1)),
+    ],
     [
       'step "b": steps cannot be nested, and this one is inside "a"',
       (step) => step.run('a', () => step.sleep('b', day)),

@@ -1,4 +1,5 @@
 import { nothing } from '../bodies.ts'
+import { childPage } from '../children.ts'
 import {
   jobStats,
   liveRun,
@@ -53,6 +54,12 @@ export const jobRoutes = {
     summary: 'Read what a run has emitted',
     query: { ...ofRun.query, after },
     answers: ok(outputPage),
+  },
+  'GET /v1/jobs/:job/runs/:run/children': {
+    ...ofRun,
+    summary: 'List the runs that a callMany has started, the failed ones first',
+    query: { ...ofRun.query, step: { ...text, description: 'The name of the step. Required.' }, ...page },
+    answers: ok(childPage),
   },
   'POST /v1/jobs/:job/runs/:run/signal': {
     ...changing,

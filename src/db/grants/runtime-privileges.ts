@@ -56,6 +56,8 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   steps: all,
   runEntries: ['SELECT', 'INSERT', 'DELETE'],
   dedupeKeys: all,
+  fanOuts: all,
+  fanOutChildren: all,
   topicBindings: ['SELECT', 'INSERT', 'DELETE'],
   locks: all,
   schedules: all,

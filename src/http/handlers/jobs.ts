@@ -15,6 +15,7 @@ import { dataLimits, readBody, readOptionalObject, toObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { issueRunToken } from '../issue-token.ts'
 import { getJobStats, listJobs } from '../job-lists/job-stats.ts'
+import { listChildren } from '../job-lists/list-children.ts'
 import { listRuns } from '../job-lists/list-runs.ts'
 import { locateRun, readRunText, readStepsText } from '../job-lists/run-details.ts'
 import { createLiveRuns, maxPosition } from '../live-runs.ts'
@@ -48,6 +49,11 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
       const run = await readLive({ ...(await findRun(db, c, query)), after, withResult: false })
       return c.json(run?.output ?? noRun())
     },
+    async 'GET /v1/jobs/:job/runs/:run/children'(c, query) {
+      const { id } = await findRun(db, c, query)
+      const [step, cursor] = [single(query, 'step'), single(query, 'cursor')]
+      return c.json(await listChildren(db, id, { step, cursor, limit: integer(query, 'limit') }))
+    },
     async 'POST /v1/jobs/:job/runs/:run/signal'(c, query) {
       const { text } = await readBody(c.req.raw, dataLimits({}))
       const { name } = parseBody(signalBody, toObject(text))
@@ -77,11 +83,12 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
       const { job, id, showError } = grantOf(c)!.token!.run!
       const after = integer(query, 'after', 0, maxPosition)
       const found = (await readLive({ job, id, after })) ?? noRun()
-      const { state, result = null, progress, error, endedAt, output } = found
+      const { state, result = null, progress, children, error, endedAt, output } = found
       const run: LiveRun & { output?: OutputPage | undefined } = {
         state,
         result,
         progress,
+        ...(children && { children }),
         error: showError ? error : null,
         endedAt: endedAt && endedAt.toISOString(),
         output,

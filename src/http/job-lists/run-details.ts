@@ -4,6 +4,7 @@ import { isoText } from '../../db/iso-text.ts'
 import type { Db } from '../../db/port.ts'
 import { qualified, runQuery } from '../../db/run.ts'
 import { assertLabel } from '../../schema/labels.ts'
+import { childCounts } from '../../steps/child-counts.ts'
 import { runIdOf } from '../../steps/run-address.ts'
 import { jobOfRun, joinRun, listedRun } from './run-rows.ts'
 
@@ -26,11 +27,14 @@ export async function locateRun(
 
 /** A run's `RunDetails` as JSON text, with its input as it was sent; undefined: it is gone. One statement. */
 export async function readRunText(db: Db, id: number): Promise<string | undefined> {
-  const parent = sql`(select s.run_id from ${db.tables.steps} s where s.child_id = ${id}::bigint limit 1)`
+  const { steps, fanOuts, fanOutChildren } = db.tables
+  const parent = sql`coalesce((select s.run_id from ${steps} s where s.child_id = ${id}::bigint limit 1),
+    (select o.run_id from ${fanOuts} o
+      where o.id = (select c.fan_out_id from ${fanOutChildren} c where c.child_id = ${id}::bigint limit 1)))`
   const data = sql`${qualified(db, 'data_of')}(${id}::bigint, coalesce(m.data, r.data))`
   const [row] = await runQuery<{ run: string }>(
     db,
-    sql`select to_json(l)::text as run from (
+    sql`select ${withChildren(childCounts(db, sql`l.id`))}::text as run from (
         select ${listedRun(db)}, ${data} as data, r.result, r.progress, ${reference(db, parent)} as parent
         from (select) one ${joinRun(db, sql`${id}::bigint`)}) l
       where l.id is not null`,
@@ -47,17 +51,25 @@ export async function readRunText(db: Db, id: number): Promise<string | undefine
 export async function readStepsText(db: Db, id: number, name?: string): Promise<string> {
   if (name !== undefined) assertLabel(name, 'name', 256)
   const size = sql`${name === undefined ? listedSize : 2 ** 30}::integer`
+  const hasResult = sql`s.state = 'succeeded' and s.kind <> 'callMany'`
+  const children = sql`case when s.kind = 'callMany' then ${childCounts(db, sql`s.run_id`, sql`s.name`)} end`
   const [row] = await runQuery<{ steps: string }>(
     db,
-    sql`select coalesce(json_agg(l order by s.started_at, s.position, s.name), '[]')::text as steps
+    sql`select coalesce(json_agg(${withChildren(children)}
+        order by s.started_at, s.position, s.name), '[]')::text as steps
       from ${db.tables.steps} s, lateral (
-        select s.name, s.kind, s.state, s.attempts, case when s.state = 'succeeded' and s.bytes <= ${size} then s.result end as result,
-          left(s.error, ${size}) as error, greatest(case when s.state = 'succeeded' then s.bytes else 0 end, length(s.error)) > ${size} as shortened,
+        select s.name, s.kind, s.state, s.attempts, case when ${hasResult} and s.bytes <= ${size} then s.result end as result,
+          left(s.error, ${size}) as error, greatest(case when ${hasResult} then s.bytes else 0 end, length(s.error)) > ${size} as shortened,
           ${reference(db, sql`s.child_id`)} as child, ${isoText(sql`s.started_at`)} as "startedAt",
           ${isoText(sql`s.due_at`)} as "dueAt", ${isoText(sql`s.ended_at`)} as "endedAt") l
       where s.run_id = ${id}::bigint ${name === undefined ? sql`` : sql`and s.name = ${name}::text`}`,
   )
   return row!.steps
+}
+
+/** The row `l` as JSON, with the member `children` unless that is null. `jsonb` would rewrite users' JSON. */
+function withChildren(counts: SQL): SQL {
+  return sql`concat(left(to_json(l)::text, -1), ',"children":'::text || (${counts})::text, '}')::json`
 }
 
 /** An SQL expression for the `RunReference` of an id; null if there is no such run. */

@@ -137,8 +137,10 @@ export const declareJobs: Declare = (app) => {
   const child = app.job<number>('child', {}, ({ data, step }) => data % 3 === 0 && step.sleep('rest', 100))
   app.job('alone', { overlap: 'skip' }, ({ step }) => step.sleep('rest', 100))
   app.job('waits', {}, ({ step }) => Promise.all([step.waitFor('one'), step.waitFor('other')]))
-  app.job<number>('calls', {}, ({ data, step }) =>
-    Promise.all(Array.from({ length: data }, (_, n) => step.call(`child ${n}`, child, n))),
-  )
+  app.job<number>('calls', {}, ({ data, step }) => {
+    const inputs = Array.from({ length: data }, (_, n) => n)
+    if (data % 2 === 0) return step.callMany('children', child, inputs, { concurrency: data / 2 })
+    return Promise.all(inputs.map((n) => step.call(`child ${n}`, child, n)))
+  })
   app.job('on-event', { on: app.stream(stream).on('made') }, ({ step }) => step.call('child', child, 1))
 }

@@ -57,14 +57,13 @@ async function runParts(step: Step, parts: Part[], start: number): Promise<numbe
   for (const part of parts)
     value =
       part.kind === 'call'
-        ? await step.call(part.name, job, {
-            name: part.name,
-            parts: part.parts,
-            start: value,
-            end: 'succeeded',
-          })
+        ? await step.call(part.name, job, called(part.name, part.parts, value))
         : mix(value, await currentPart.run(part.name, runPart, step, part, value))
   return value
+}
+
+function called(name: string, parts: Part[], start: number): Program {
+  return { name, parts, start, end: 'succeeded' }
 }
 
 async function runPart(step: Step, part: Exclude<Part, { kind: 'call' }>, value: number): Promise<unknown> {
@@ -115,6 +114,10 @@ async function runPart(step: Step, part: Exclude<Part, { kind: 'call' }>, value:
       return (await step.waitFor(name, { timeoutMs: part.ms }))?.value
     case 'parallel':
       return Promise.all(part.branches.map((parts) => runParts(step, parts, value)))
+    case 'callMany': {
+      const programs = part.branches.map((parts) => called(name, parts, value))
+      return step.callMany(name, job, programs, { concurrency: 1 + (value % 2) })
+    }
   }
 }
 

@@ -29,7 +29,7 @@ export type Part = { name: string; isolation?: string } & (
   | { kind: 'signal' }
   | { kind: 'compensated'; shape: Shape }
   | { kind: 'call'; parts: Part[] }
-  | { kind: 'parallel'; branches: Part[][] }
+  | { kind: 'parallel' | 'callMany'; branches: Part[][] }
 )
 
 /** What a run does. Each part changes a number, and the last one is its result. */
@@ -55,14 +55,16 @@ export function randomProgram(name: string, random: Random): Program & { signals
         ...(['run', 'run', 'run', 'transaction', 'own transaction', 'batch', 'compensated'] as const),
         ...(['sleep', 'sleepUntil', 'timeout', 'race'] as const),
         ...(isCalled ? [] : (['signal', 'signal or timeout'] as const)),
-        ...(depth < 2 ? (['call', 'parallel'] as const) : []),
+        ...(depth < 2 ? (['call', 'parallel', 'callMany'] as const) : []),
       ])
       if (kind === 'call') return { ...own, kind, parts: partsOf(own.name, depth + 1, true) }
-      if (kind === 'parallel')
+      if (kind === 'parallel' || kind === 'callMany')
         return {
           ...own,
           kind,
-          branches: ['a', 'b'].map((side) => partsOf(own.name + side, depth + 1, isCalled)),
+          branches: ['a', 'b'].map((side) =>
+            partsOf(own.name + side, depth + 1, isCalled || kind === 'callMany'),
+          ),
         }
       if (kind === 'compensated') return { ...own, kind, shape: random.pick(Object.keys(shapes) as Shape[]) }
       if (kind.startsWith('signal')) signals.push(own.name)
@@ -106,7 +108,7 @@ export function model(program: Program, accepted: ReadonlySet<string>): { result
   function after(value: number, part: Part): number {
     const { kind, name } = part
     if (kind === 'call') return part.parts.reduce(after, value)
-    if (kind === 'parallel')
+    if (kind === 'parallel' || kind === 'callMany')
       return mix(
         value,
         part.branches.map((parts) => parts.reduce(after, value)),

@@ -20,6 +20,7 @@ const jobs: Jobs = {
   job: {
     run({ data, step }) {
       if (data === 'waits') return step.waitFor('go')
+      if (data === 'calls many') return step.callMany('children', child, []).catch(() => {})
       return data === 'calls' ? step.call('child', child, null).catch(() => {}) : null
     },
   },
@@ -177,6 +178,23 @@ export const messageScenes: Scene<Subject>[] = [
     },
     operations: pick('lockOther', 'signalOther', 'ack', 'fail', 'cancelRun'),
   }),
+  ...[1, 2].map((total) =>
+    ofJob({
+      name: `the first of ${total} children of a callMany`,
+      async arrange(stage) {
+        const caller = await claim(stage, await send(stage, 'job', [{ data: 'calls many' }]))
+        const saved = firstStep(caller, {
+          ...{ name: 'children', kind: 'callMany', state: 'waiting' },
+          ...{ job: 'child', message: validateMessage({ dataText: 'null', leaseMs }) },
+          fanOut: { concurrency: 1, allSettled: false, total },
+          inputs: Array(total).fill('\u001F\u001Fnull').join('\u001D'),
+        })
+        await saveSteps(stage.platform.quietStore.db, saved)
+        return claim(stage, { ...caller, queue: 'child', other: caller })
+      },
+      operations: total === 1 ? pick('lockOther', 'ack') : pick('ack', 'fail', 'cancelOther'),
+    }),
+  ),
   ofJob({
     name: 'a run that has the only place of its job',
     arrange: async (stage) => claim(stage, await send(stage, 'job', [{}, {}], { concurrency: 1 })),

@@ -82,6 +82,9 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
     sql`${db.tables.runEvents} (run_id, stream_id, "offset", data) select min(id), 0, 0, '1' from ${db.tables.runs} where tenant = ${tenant}`,
     sql`${db.tables.runEntries} (run_id, kind, position, at, bytes, lease, number, attempt, type, data)
       select min(id), 'log', 1, now(), 0, gen_random_uuid(), 1, 1, 'info', '1' from ${db.tables.runs} where tenant = ${tenant}`,
+    sql`${db.tables.fanOuts} (run_id, name, job, message, concurrency, total, all_settled, bytes)
+      select min(id), 'all', 'job', '{}', 1, 1, false, 0 from ${db.tables.runs} where tenant = ${tenant}`,
+    sql`${db.tables.fanOutChildren} (fan_out_id, index, data) select max(id), 0, '1' from ${db.tables.fanOuts}`,
     sql`${db.tables.receipts} values (${tenant}, '{}', '', ${tenant}, true, 'infinity')`,
     sql`${db.tables.sourceRejections} values (${tenant}, 'no_match', 'wrong', 1, now())`,
     sql`${deliveries} (webhook_id, "offset", state) values (${id}, ${offset}, 'dead')`,

@@ -1,0 +1,50 @@
+// P74 and P75: how the time of a `callMany` grows with its inputs, and the memory of its worker.
+import { fork } from 'node:child_process'
+import { once } from 'node:events'
+import { compiled } from '../../test/support/compiled.ts'
+import type { Part, Sample } from '../harness/case.ts'
+import { addDistance } from '../harness/distance.ts'
+import type { Lab } from '../harness/lab.ts'
+
+async function fanOut(lab: Lab, count: number): Promise<Sample> {
+  const base = await lab.openBase('call-many')
+  const url = new URL(base.url)
+  const distance = await addDistance(Number(url.port), 20)
+  url.port = String(distance.port)
+  const env = { DATABASE_URL: url.href, MILLRACE_ROOT_KEY: crypto.randomUUID() }
+  const worker = fork(compiled('bench/fanning-app.ts'), { env, execArgv: [] })
+  try {
+    await once(worker, 'message')
+    const start = performance.now()
+    worker.send(count)
+    const [{ isRight, peakMb }] = (await once(worker, 'message')) as [{ isRight: boolean; peakMb: number }]
+    if (!isRight) throw new Error('the results differ from the inputs')
+    return { time: performance.now() - start, rss: peakMb }
+  } finally {
+    if (worker.kill()) await once(worker, 'exit')
+    distance.close()
+    await base.close()
+  }
+}
+
+export const callMany: Part = {
+  name: 'call-many',
+  async open(lab, { quick }) {
+    const count = quick ? 10_000 : 100_000
+    return {
+      cases: [
+        {
+          id: 'call-many',
+          title: `a \`callMany\` of ${count.toLocaleString('en')} inputs`,
+          units: { time: 'ms', rss: 'MB' },
+          once: true,
+          contestants: [
+            { name: 'Millrace', measure: () => fanOut(lab, count) },
+            { name: 'a tenth of the inputs', measure: () => fanOut(lab, count / 10) },
+          ],
+        },
+      ],
+      close: async () => {},
+    }
+  },
+}

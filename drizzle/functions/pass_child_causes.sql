@@ -1,0 +1,27 @@
+-- Like pass_causes, for the children of fan-outs. A step that this statement has ended gets its outcome again, with the causes.
+CREATE OR REPLACE FUNCTION "millrace"."pass_child_causes"(p_ids bigint[], p_causes text[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_ids bigint[];
+  v_step record;
+BEGIN
+  WITH passed AS (
+    UPDATE "millrace"."fan_out_children" c SET result = u.cause::json
+      FROM unnest(p_ids, p_causes) AS u (id, cause)
+      WHERE c.child_id = u.id AND u.cause IS NOT NULL AND c.state || '' = 'failed' AND c.xmin = pg_current_xact_id()::xid
+      RETURNING c.fan_out_id
+  )
+  SELECT array_agg(p.fan_out_id) INTO v_ids FROM passed p;
+  FOR v_step IN
+    SELECT s.ctid AS row, f.id FROM "millrace"."fan_outs" f CROSS JOIN LATERAL (
+        SELECT s.ctid, s.xmin FROM "millrace"."steps" s WHERE s.run_id = f.run_id AND s.name = f.name AND s.kind = 'callMany' OFFSET 0) s
+      WHERE f.id = ANY (v_ids) AND NOT f.is_open AND s.xmin = pg_current_xact_id()::xid
+  LOOP
+    UPDATE "millrace"."steps" s SET result = o.o_result, bytes = coalesce(octet_length(o.o_result::text), 0)
+      FROM "millrace"."fan_out_outcome"(v_step.id) o WHERE s.ctid = v_step.row;
+  END LOOP;
+END
+$$;

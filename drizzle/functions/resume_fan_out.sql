@@ -1,0 +1,36 @@
+-- Continues a `callMany` that has failed, for a retry of its run (R7). Children that have succeeded stay, those that have
+-- failed continue, and those that were cancelled or removed are sent again.
+CREATE OR REPLACE FUNCTION "millrace"."resume_fan_out"(p_id bigint, p_name text) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_fan_out record;
+  v_ids bigint[];
+  v_gone integer[];
+BEGIN
+  UPDATE "millrace"."fan_outs" f SET is_open = true WHERE f.run_id = p_id AND f.name = p_name RETURNING f.* INTO v_fan_out;
+  -- over its limit, it only fails again
+  IF v_fan_out.bytes <= 16777216 THEN
+    v_ids := ARRAY(
+      SELECT c.child_id FROM "millrace"."fan_out_children" c WHERE c.state IN ('failed', 'cancelled') AND c.fan_out_id = v_fan_out.id);
+    PERFORM FROM "millrace"."dead_letters" d WHERE d.id = ANY (v_ids) FOR UPDATE;
+    PERFORM "millrace"."redrive_dead_letters"(v_fan_out.job, v_ids, cardinality(v_ids));
+    -- Their messages aren't locked. One that is ending now waits for the fan-out, and is recorded after this.
+    WITH resumed AS (
+      UPDATE "millrace"."fan_out_children" c SET state = 'running', result = NULL, error = NULL WHERE c.child_id = ANY (v_ids)
+        RETURNING c.index, c.child_id
+    )
+    SELECT array_agg(r.index ORDER BY r.index) INTO v_gone FROM resumed r
+      WHERE (SELECT m.id FROM "millrace"."messages" m WHERE m.id = r.child_id) IS NULL;
+    IF v_gone IS NOT NULL THEN
+      PERFORM "millrace"."start_children"(v_fan_out.id, v_fan_out.job, v_fan_out.message, v_gone);
+    END IF;
+    UPDATE "millrace"."fan_outs" f SET failed = 0, cancelled = 0 WHERE f.id = v_fan_out.id;
+  END IF;
+  IF "millrace"."advance_fan_out"(v_fan_out.id, 0, 0, 0, 0) THEN
+    PERFORM "millrace"."answer_step"(p_id, p_name, 'callMany', o.o_result, o.o_error) FROM "millrace"."fan_out_outcome"(v_fan_out.id) o;
+  END IF;
+END
+$$;

@@ -1,0 +1,59 @@
+import { expect, expectTypeOf, it } from 'vitest'
+import { z } from 'zod'
+import { giveUp, type CallOutcome } from '../../src/app/node-app.ts'
+import { createClient } from '../../src/client/client.ts'
+import { rootKey } from '../app/support/apps.ts'
+import { uniqueName } from './support/app-hosts.ts'
+import { describeBothWays } from './support/both-ways.ts'
+
+describeBothWays((open) => {
+  it('R17: callMany checks each input once, and shows its counts and children over HTTP', async () => {
+    const { app, start, until } = open()
+    const input = z.number().transform((n) => n + 1)
+    const child = app.job(uniqueName(), { input }, async ({ data, step }) => {
+      if (data === 3) throw giveUp('three')
+      if (data % 7 === 0) await step.sleep('rest', 1)
+      return { data, at: new Date(0) }
+    })
+    const parent = app.job(uniqueName(), {}, async ({ step }) => {
+      const inputs = Array.from({ length: 30 }, (_, n) => n)
+      const [some, all] = await Promise.all([
+        step.callMany('some', child, [10, 20], { concurrency: 1, key: (n) => n.toFixed() }),
+        step.callMany('all', child, inputs, { concurrency: 8, allSettled: true }),
+      ])
+      expectTypeOf(some).toEqualTypeOf<{ data: number; at: string }[]>()
+      expectTypeOf(all).toEqualTypeOf<CallOutcome<{ data: number; at: string }>[]>()
+      return [...some, ...all.map((each) => (each.status === 'fulfilled' ? each.value : { data: 0 }))].map(
+        ({ data }) => data,
+      )
+    })
+    const wrong = app.job(uniqueName(), {}, ({ step }) =>
+      // @ts-expect-error the inputs are typed
+      step.callMany('all', child, [1, 'two']),
+    )
+    await start()
+    const { id, result, children } = await until(parent, await parent.send())
+    expect(result).toEqual([11, 21, ...Array.from({ length: 30 }, (_, n) => (n === 2 ? 0 : n + 1))])
+    expect(children).toEqual({ total: 32, started: 32, succeeded: 31, failed: 1, cancelled: 0 })
+    expect((await until(wrong, await wrong.send())).error).toContain(`inputs[1]: job "${child.name}": data`)
+
+    const fetch = async (to: RequestInfo | URL, init?: RequestInit): Promise<Response> =>
+      app.fetch(new Request(to, init))
+    const client = createClient({ url: 'https://shop.example/millrace', key: rootKey, fetch })
+    const job = client.job(parent.name)
+    expect((await job.get(id)).children).toEqual(children)
+    expect(await job.steps(id, { name: 'some' })).toMatchObject([
+      { kind: 'callMany', result: null, shortened: false, children: { total: 2, succeeded: 2 } },
+    ])
+    const page = await job.children(id, 'all', { limit: 1 })
+    expect(page.children).toMatchObject([
+      { index: 2, job: child.name, state: 'failed', error: 'three', isKept: true },
+    ])
+    expect((await client.job(child.name).get(page.children[0]!.id)).parent).toEqual({ job: parent.name, id })
+    await expect(job.children(id, 'all', { cursor: 'x' })).rejects.toMatchObject({ code: 'INVALID_INPUT' })
+    const headers = { authorization: `Bearer ${(await parent.token(id)).token}` }
+    expect(await (await fetch('https://shop.example/millrace/v1/run', { headers })).json()).toMatchObject({
+      children,
+    })
+  })
+})
