@@ -37,4 +37,5 @@ export const migrationNames: readonly string[] = [
   '0032_runs_share_event_data',
   '0033_schedules_of_jobs',
   '0034_output_of_runs',
+  '0035_fan_outs',
 ]
