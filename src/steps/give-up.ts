@@ -1,12 +1,11 @@
 import { describeWithCauses, loggable } from '../errors/describe-error.ts'
-import { isMillraceError, MillraceError } from '../errors/millrace-error.ts'
+import { isMillraceError, MillraceError, type MillraceErrorOptions } from '../errors/millrace-error.ts'
+import { someWrapped } from '../errors/wrapped-errors.ts'
 import { savedError } from './saved-error.ts'
 
 /** The causes of steps that have failed for good. */
 const finalCauses = new WeakSet<object>()
 const standsForCause = Symbol.for('millrace.standsForCause')
-/** How many objects {@link isFinal} looks at: enough for the outcomes of all steps of a run. */
-const maxLinks = 5000
 
 /**
  * An error that isn't retried. Throw it in a step to fail that step, or outside of steps to fail the run.
@@ -15,13 +14,41 @@ const maxLinks = 5000
  * @param options `cause`: the error that has led to a text
  */
 export function giveUp(reason: string | Error, options?: { cause?: unknown }): MillraceError {
-  if (typeof reason !== 'object' || reason === null)
-    return new MillraceError('GIVEN_UP', reason, { cause: options?.cause })
-  const error = new MillraceError('GIVEN_UP', reasonOf(reason), { cause: reason })
+  return errorFor('GIVEN_UP', reason, { cause: options?.cause })
+}
+
+/**
+ * An error that says when to try again, instead of the backoff. Throw it in a step or outside of steps. It counts as an
+ * attempt, so after the last one, the step or the run fails (R18).
+ *
+ * @param when milliseconds from now, or a time. It may come straight from a header: unless it is in the next 366 days, the
+ *   usual backoff applies. That includes 0, NaN and an invalid date.
+ * @param reason as for {@link giveUp}
+ * @param options `cause`: the error that has led to a text
+ */
+export function retryAfter(
+  when: number | Date,
+  reason: string | Error = 'asked for a later attempt',
+  options?: { cause?: unknown },
+): MillraceError {
+  const isDate = Object.prototype.toString.call(when) === '[object Date]'
+  const details: MillraceErrorOptions['details'] = isDate
+    ? { at: (when as Date).toJSON() }
+    : { delayMs: Number.isFinite(when) ? (when as number) : null }
+  return errorFor('RETRY_AFTER', reason, { cause: options?.cause, details })
+}
+
+function errorFor(
+  code: 'GIVEN_UP' | 'RETRY_AFTER',
+  reason: string | Error,
+  options: MillraceErrorOptions,
+): MillraceError {
+  if (typeof reason !== 'object' || reason === null) return new MillraceError(code, reason, options)
+  const error = new MillraceError(code, reasonOf(reason), { ...options, cause: reason })
   return Object.defineProperty(error, standsForCause, { value: true })
 }
 
-/** The error that was passed to {@link giveUp}; otherwise, this one. */
+/** The error that was passed to {@link giveUp} or {@link retryAfter}; otherwise, this one. */
 export function originalOf(error: unknown): unknown {
   return isMillraceError(error) && standsForCause in error ? originalOf(error.cause) : error
 }
@@ -53,25 +80,10 @@ export function asFinal(error: unknown): unknown {
  * its causes or fields. It never throws.
  */
 export function isFinal(error: unknown): boolean {
-  const links = new Set([error])
-  for (const link of links) {
-    try {
-      if (typeof link !== 'object' || link === null || ArrayBuffer.isView(link)) continue
-      if (finalCauses.has(link)) return true
-      if (isMillraceError(link) && (link.code === 'GIVEN_UP' || link.code === 'STEP_FAILED')) return true
-      for (const part of partsOf(link)) if (typeof part === 'object' && links.size < maxLinks) links.add(part)
-    } catch {
-      // what can't be read wraps nothing
-    }
-  }
-  return false
-}
-
-/** Not of other classes: a socket or a client leads to the errors of other work. */
-function partsOf(link: object): unknown[] {
-  if (Array.isArray(link)) return link.slice(0, maxLinks)
-  const isPlain = Object.getPrototypeOf(Object.getPrototypeOf(link) ?? Object.prototype) === null
-  if (!isPlain && !('message' in link)) return []
-  const own = Object.values(Object.getOwnPropertyDescriptors(link)).map(({ value }): unknown => value)
-  return [...own, (link as Error).cause]
+  return someWrapped(
+    error,
+    (link) =>
+      finalCauses.has(link) ||
+      (isMillraceError(link) && (link.code === 'GIVEN_UP' || link.code === 'STEP_FAILED')),
+  )
 }

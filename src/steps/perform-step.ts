@@ -3,6 +3,7 @@ import { executorFor, type TxOption } from '../db/port.ts'
 import { loggable } from '../errors/describe-error.ts'
 import { isMillraceError } from '../errors/millrace-error.ts'
 import { inSpan } from '../ports/tracing.ts'
+import { askedDelayMs } from '../queues/asked-delay.ts'
 import { cleanText } from '../queues/settle-messages.ts'
 import { runAround, type Around } from './around.ts'
 import { isFinal, originalOf, reasonOf } from './give-up.ts'
@@ -151,7 +152,8 @@ function failureOf(
   const error = cleanText(reasonOf(err))
   if (write.attempts >= maxAttempts || isFinal(err))
     return { ...write, state: 'failed', error, result: errorText(originalOf(err)) }
-  return { ...write, state: 'pending', error, backoff }
+  const waitMs = askedDelayMs(err, ports.clock)
+  return { ...write, state: 'pending', error, ...(waitMs === undefined ? { backoff } : { waitMs }) }
 }
 
 function inAround(

@@ -31,7 +31,7 @@ export class Traps {
     else if (outcomes.has(value.outcome) && Object.keys(value).every((key) => outcomeFields.has(key)))
       this.#warn(
         { run, step, outcome: value.outcome },
-        "A job returned the outcome of a queue's worker, which counts as a success: throw an error to retry, or giveUp(reason) to fail",
+        "A job returned the outcome of a queue's worker, which counts as a success: throw an error to retry, retryAfter(ms, reason) to choose the time, or giveUp(reason) to fail",
       )
   }
 

@@ -2,6 +2,7 @@ import type { Db } from '../../db/port.ts'
 import { describeError, describeWithCauses, loggable } from '../../errors/describe-error.ts'
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
 import { assertSharedName } from '../../schema/names.ts'
+import { askedDelayMs } from '../asked-delay.ts'
 import type { ClaimedMessage } from '../message.ts'
 import { ensureQueue } from '../queue-settings.ts'
 import { hasLargeResult } from '../run-result.ts'
@@ -330,7 +331,7 @@ async function handle(
     const { queue, options } = parts
     const facts = { queue, message: message.id, err: loggable(error) }
     if (!parts.isInterrupted) options.ports.log.warn(facts, 'The handler of a message failed')
-    return { kind: 'retry', error: describeWithCauses(error) }
+    return { kind: 'retry', error: describeWithCauses(error), delayMs: askedDelayMs(error, options.ports.clock) }
   }
 }
 

@@ -1,0 +1,27 @@
+import { isMillraceError } from '../errors/millrace-error.ts'
+import { someWrapped } from '../errors/wrapped-errors.ts'
+import type { Clock } from '../ports/ports.ts'
+import { maxDelayMs } from './settle-messages.ts'
+
+/**
+ * The delay that an error from `retryAfter` asks for, also if another error wraps it (R18). Of several, it is the longest,
+ * but an outer one overrides those that it wraps. Undefined: the usual backoff applies. It never throws.
+ */
+export function askedDelayMs(error: unknown, clock: Clock): number | undefined {
+  let longestMs: number | undefined
+  const note = (link: object): boolean => {
+    const delayMs = ownDelayMs(link, clock)
+    if (delayMs !== undefined) longestMs = Math.max(longestMs ?? 0, delayMs)
+    return false
+  }
+  someWrapped(error, note, (link) => ownDelayMs(link, clock) === undefined)
+  return longestMs
+}
+
+/** A missing header becomes 0 or NaN, and a timestamp that is taken for a duration becomes decades. */
+function ownDelayMs(link: object, clock: Clock): number | undefined {
+  if (!isMillraceError(link) || link.code !== 'RETRY_AFTER') return undefined
+  const { delayMs, at } = link.details
+  const ms = typeof at === 'string' ? Date.parse(at) - clock.date().getTime() : delayMs
+  return typeof ms === 'number' && ms > 0 && ms <= maxDelayMs ? Math.ceil(ms) : undefined
+}
