@@ -26,6 +26,7 @@ BEGIN
       RETURNING m.id
   )
   SELECT array_agg(g.id) INTO v_cancelled FROM gone g;
+  PERFORM "millrace"."free_dedupe_keys"(v_cancelled, true);
   IF v_keys IS NOT NULL THEN
     PERFORM "millrace"."release_keys"(v_queue_id, v_keys);
   END IF;

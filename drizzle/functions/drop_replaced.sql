@@ -1,4 +1,4 @@
--- Of the messages that a claim can take, deletes those that were replaced during an earlier attempt (see take_dedupe_keys),
+-- Of the messages that a claim can take, deletes those that were replaced during an earlier attempt (see replace_messages),
 -- and returns the others. The caller has the locks of their keys.
 CREATE OR REPLACE FUNCTION "millrace"."drop_replaced"(p_queue text, p_queue_id integer, p_ids bigint[]) RETURNS bigint[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp

@@ -29,7 +29,7 @@ BEGIN
   )
   SELECT array_agg(s.id ORDER BY s.id) INTO v_ids FROM sent s;
   IF v_ids IS NOT NULL THEN
-    -- they run even if they were replaced: see take_dedupe_keys
+    -- they run even if they were replaced: see replace_messages
     DELETE FROM "millrace"."dedupe_keys" k
       WHERE k.queue_id = v_queue_id AND k.key = ANY (ARRAY(SELECT E'\n' || unnest(v_ids)));
     IF v_is_job THEN

@@ -39,9 +39,10 @@ BEGIN
       (lease_ms BETWEEN 1 AND 86400000, 'lease_ms must be from 1 to 86400000'),
       ("millrace"."is_label"(dedupe_key, 256), 'dedupe_key must be 1 to 256 characters, without control characters'),
       (dedupe_window_ms BETWEEN 1 AND 2592000000, 'dedupe_window_ms must be from 1 to 2592000000'),
-      (dedupe_mode IN ('window', 'untilDone', 'replace'), 'dedupe_mode must be one of window, untilDone, replace'),
+      (dedupe_mode IN ('window', 'untilDone', 'replace', 'debounce', 'unlessFailed'),
+        'dedupe_mode must be one of window, untilDone, replace, debounce, unlessFailed'),
       (dedupe_key IS NOT NULL OR (dedupe_mode, dedupe_window_ms) IS NULL, 'dedupe_mode and dedupe_window_ms need a dedupe_key'),
-      (dedupe_window_ms IS NULL OR dedupe_mode = 'window', 'dedupe_window_ms can only be used with the dedupe_mode window')
+      (dedupe_window_ms IS NULL OR dedupe_mode <> 'untilDone', 'dedupe_window_ms cannot be used with the dedupe_mode untilDone')
     ) r (holds, problem)
     WHERE NOT r.holds;
   v_sent := "millrace"."send_messages"(queue COLLATE "default", ARRAY[v_data], ARRAY[type],
@@ -49,7 +50,9 @@ BEGIN
     ARRAY[delay_ms], ARRAY[to_json(at) #>> '{}'], ARRAY[coalesce(max_attempts, (v_job ->> 'maxAttempts')::bigint, 25)],
     ARRAY[coalesce(lease_ms, (v_job ->> 'leaseMs')::bigint, 30000)], ARRAY[coalesce((v_job #>> '{backoff,baseMs}')::bigint, 1000)],
     ARRAY[coalesce((v_job #>> '{backoff,maxMs}')::bigint, 10800000)], ARRAY[coalesce((v_job #>> '{backoff,factor}')::double precision, 2)],
-    CASE WHEN dedupe_key IS NOT NULL THEN ARRAY[dedupe_key] END, ARRAY[coalesce(dedupe_window_ms, 86400000)], ARRAY[dedupe_mode]);
+    CASE WHEN dedupe_key IS NOT NULL THEN ARRAY[dedupe_key] END,
+    ARRAY[coalesce(CASE WHEN dedupe_mode IN ('replace', 'debounce') THEN -dedupe_window_ms ELSE dedupe_window_ms END, 86400000)],
+    ARRAY[dedupe_mode]);
   PERFORM "millrace"."wake_queue"(v_sent.o_queue_id);
   RETURN v_sent.o_ids[1];
 END

@@ -5,6 +5,8 @@
 -- isn't sent: o_ids has the id of the one with the key, and o_sent doesn't contain its position. o_sent has the
 -- positions (from 1) of the messages that were sent; null: all.
 --
+-- In the modes `replace` and `debounce`, a negative dedupe window is the longest wait, from the first of the replaced sends.
+--
 -- The setting keeps the planner from making a new plan for each call, depending on the lengths of the arrays.
 CREATE OR REPLACE FUNCTION "millrace"."send_messages"(
   p_queue text,
@@ -38,6 +40,8 @@ DECLARE
   v_is_job boolean;
   v_tenants text[];
   v_has_front boolean;
+  v_offsets bigint[];
+  v_reused bigint[];
 BEGIN
   o_queue_id := "millrace"."ensure_queue"(p_queue);
   IF starts_with(p_headers[1], '{"millrace-schedule"') AND p_dedupe_keys IS NULL THEN
@@ -50,17 +54,36 @@ BEGIN
   o_ids := v_ids;
 
   IF p_dedupe_keys IS NOT NULL THEN
-    INSERT INTO "millrace"."dedupe_keys" AS k (queue_id, key, message_id, expires_at, until_done)
-      SELECT o_queue_id, d.key, v_ids[d.position], v_now + d.window_ms * interval '1 ms', d.mode <> 'window'
+    IF p_dedupe_modes && '{replace,debounce}' AND strpos(array_to_string(p_headers, ''), '"millrace-stream"') > 0 THEN
+      v_offsets := ARRAY(
+        SELECT CASE WHEN h.header ->> 'millrace-stream' IS NULL THEN 0 ELSE (h.header ->> 'millrace-offset')::bigint END
+          FROM unnest(p_headers::json[]) AS h (header));
+    END IF;
+    INSERT INTO "millrace"."dedupe_keys" AS k (queue_id, key, message_id, expires_at, until_done, unless_failed, first_sent_at, event_offset)
+      SELECT o_queue_id, d.key, v_ids[d.position], v_now + CASE WHEN d.window_ms < 0 THEN 86400000 ELSE d.window_ms END * interval '1 ms',
+          d.mode NOT IN ('window', 'unlessFailed'), d.mode = 'unlessFailed',
+          CASE WHEN d.mode IN ('replace', 'debounce') THEN v_now END, nullif(v_offsets[d.position], 0)
         FROM "millrace"."first_of_dedupe_keys"(p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes) d
       ON CONFLICT (queue_id, key) DO UPDATE
-        SET message_id = excluded.message_id, expires_at = excluded.expires_at, until_done = excluded.until_done
+        SET message_id = excluded.message_id, expires_at = excluded.expires_at, until_done = excluded.until_done,
+            unless_failed = excluded.unless_failed, first_sent_at = excluded.first_sent_at, event_offset = excluded.event_offset
         -- a run keeps its key past the window until it has ended: take_dedupe_keys looks at that
         WHERE k.expires_at <= v_now AND NOT k.until_done
           AND NOT (SELECT q.is_job FROM "millrace"."queues" q WHERE q.id = o_queue_id);
     GET DIAGNOSTICS v_taken = ROW_COUNT;
     IF v_taken < (SELECT count(DISTINCT u.key) FROM unnest(p_dedupe_keys) AS u (key)) THEN
       PERFORM "millrace"."take_dedupe_keys"(o_queue_id, v_ids, p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes);
+      IF p_dedupe_modes && '{replace,debounce}' THEN
+        v_ids := "millrace"."replace_messages"(p_queue, o_queue_id, v_now, v_ids, p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes, v_offsets);
+        v_reused := ARRAY(SELECT u.id FROM unnest(v_ids, o_ids) AS u (id, drawn) WHERE u.id <> u.drawn);
+      END IF;
+    END IF;
+    IF 0 > ANY (p_dedupe_windows_ms) THEN
+      p_times := ARRAY(
+        SELECT CASE WHEN u.window_ms < 0 THEN to_json(least(coalesce(u.at::timestamptz, v_now + u.delay_ms * interval '1 ms', v_now),
+            (SELECT k.first_sent_at FROM "millrace"."dedupe_keys" k WHERE k.queue_id = o_queue_id AND k.key = u.key) - u.window_ms * interval '1 ms'
+          )) #>> '{}' ELSE u.at END
+          FROM unnest(p_dedupe_keys, p_dedupe_windows_ms, p_delays_ms, p_times) AS u (key, window_ms, delay_ms, at));
     END IF;
     o_ids := ARRAY(
       SELECT coalesce(k.message_id, v_ids[u.position])
@@ -118,6 +141,10 @@ BEGIN
           FROM (SELECT coalesce(u.at::timestamptz, v_now + u.delay_ms * interval '1 ms') AS at) d
       ) w
       WHERE o_ids[u.position] = v_ids[u.position];
+  IF v_reused <> '{}' THEN
+    -- each may be the first of its key, and this stamps them: see move_front
+    UPDATE "millrace"."messages" m SET state = 'ready' WHERE m.id = ANY (v_reused);
+  END IF;
 
   -- runs are found by their tenant and their dedupe key, which messages have no index for
   IF v_tenants IS NULL AND p_dedupe_keys IS NULL THEN

@@ -12,6 +12,7 @@ import {
   textMap,
   time,
 } from './json-schema.ts'
+import { dedupeModes } from './message.ts'
 import { maxRedriveLimit } from './redrive.ts'
 
 // All request bodies except those of webhooks: the handlers check them, and the OpenAPI document shows them.
@@ -47,7 +48,8 @@ export const messageBody = body({
   'backoff?': body({ 'baseMs?': integer, 'factor?': number, 'maxMs?': integer }),
   'dedupeKey?': orNull(text),
   'dedupeWindowMs?': integer,
-  'dedupeMode?': oneOf('window', 'untilDone', 'replace'),
+  'dedupeMode?': oneOf(...dedupeModes),
+  'maxDelayMs?': integer,
 })
 
 /** The fields of a waiting message that can be changed. */

@@ -21,3 +21,17 @@ export interface ClaimedFields extends Held {
   /** Why an earlier attempt failed, if the worker reported it. */
   lastError: string | null
 }
+
+/** All values of {@link DedupeMode}. */
+export const dedupeModes = ['window', 'untilDone', 'replace', 'debounce', 'unlessFailed'] as const
+
+/**
+ * What happens to a message if another one has the same dedupe key:
+ * - `window`: it isn't sent until `dedupeWindowMs` after the other one was sent;
+ * - `unlessFailed`: the same, but a message that was sent in this mode frees its key if it fails for good or is cancelled;
+ * - `untilDone`: it isn't sent while the other one is waiting or being processed;
+ * - `debounce`: it is sent, and replaces the other one unless that has started;
+ * - `replace`: it is sent, and replaces the other one if that is waiting, even for a retry or in a step. If it is running, it
+ *   isn't retried.
+ */
+export type DedupeMode = (typeof dedupeModes)[number]

@@ -1,5 +1,5 @@
 import type { CurrentFailure } from '../api/failure.ts'
-import type { ClaimedFields, Held } from '../api/message.ts'
+import type { ClaimedFields, DedupeMode, Held } from '../api/message.ts'
 import type { ConfiguredQueue, QueueChange, QueueCounts, QueueSettings } from '../api/queue.ts'
 import { bodyOf, bodyWithData, listWithData, objectWithData, type DataInput } from './data.ts'
 import { getFailure } from './overview.ts'
@@ -24,12 +24,10 @@ export type NewMessage = DataInput & {
   backoff?: { baseMs?: number; factor?: number; maxMs?: number }
   dedupeKey?: string | null
   dedupeWindowMs?: number
-  /**
-   * What happens if another message has the same dedupe key. `window` (default): this one isn't sent for
-   * `dedupeWindowMs`; `untilDone`: it isn't sent while the other one is waiting or being processed; `replace`: it
-   * replaces the other one if that is still waiting.
-   */
-  dedupeMode?: 'window' | 'untilDone' | 'replace'
+  /** What happens if another message has the same dedupe key. Default: `window`. */
+  dedupeMode?: DedupeMode
+  /** With `debounce` or `replace`: the longest wait, from the first of the sends that have replaced each other. */
+  maxDelayMs?: number
 }
 
 /** The fields to change in a waiting message. Absent fields stay as they are. */

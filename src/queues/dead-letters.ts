@@ -163,7 +163,8 @@ export async function purgeDeadLetters(
   )
   const [row] = await runQuery<{ count: string }>(
     on,
-    sql`with gone as (delete from ${deadLetters} where ${doomed} returning 1) select count(*)::text as count from gone`,
+    sql`with gone as (delete from ${deadLetters} where ${doomed} returning id)
+      select count(*)::text as count, ${qualified(on, 'free_dedupe_keys')}(array_agg(g.id), true)::text from gone g`,
   )
   return toNumber(row?.count)
 }

@@ -1,4 +1,4 @@
-import type { ClaimedFields } from '../api/message.ts'
+import type { ClaimedFields, DedupeMode } from '../api/message.ts'
 
 /** The delays between attempts. */
 export interface Backoff {
@@ -44,23 +44,20 @@ export interface NewMessage {
    */
   dedupeKey?: string | null
   /**
-   * How long `dedupeKey` is valid in the mode `window`: 1 to 2592000000 ms (30 days), default 86400000 (a day).
+   * How long `dedupeKey` is valid in the modes `window` and `unlessFailed`: 1 to 2592000000 ms (30 days), default
+   * 86400000 (a day).
    */
   dedupeWindowMs?: number
   /** What `dedupeKey` does; default `window`. */
   dedupeMode?: DedupeMode
+  /**
+   * In the modes `debounce` and `replace`: it is due at most this long after the first of the sends that have replaced
+   * each other. 1 to 31622400000 ms; default: no limit.
+   */
+  maxDelayMs?: number
 }
 
-/**
- * What happens to a message if another one has the same dedupe key:
- * - `window`: it isn't sent until `dedupeWindowMs` after the other one was sent;
- * - `untilDone`: it isn't sent while the other one is waiting or being processed;
- * - `replace`: it is sent, and replaces the other one if that is still waiting. If it is running, it isn't retried.
- *   With `delayMs`, this is a debounce.
- */
-export type DedupeMode = 'window' | 'untilDone' | 'replace'
-
-export type { Held } from '../api/message.ts'
+export type { DedupeMode, Held } from '../api/message.ts'
 
 /** A claimed message. */
 export interface ClaimedMessage extends ClaimedFields {

@@ -80,6 +80,7 @@ const messageFields = {
     dedupeKey: true,
     dedupeWindowMs: true,
     dedupeMode: true,
+    maxDelayMs: true,
   },
   ...{
     id: true,

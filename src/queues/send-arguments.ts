@@ -56,10 +56,15 @@ export function sendArguments(messages: readonly NewMessage[], traceparent?: str
     bigintArray(settings((message) => message.backoff.maxMs)),
     sql`${textArray(settings((message) => message.backoff.factor).map(String))}::double precision[]`,
     texts((message) => message.dedupeKey),
-    numbers((message) => (message.dedupeKey === null ? null : message.dedupeWindowMs)),
+    numbers((message) => (message.dedupeKey === null ? null : dedupeWindowOf(message))),
     texts((message) => (message.dedupeMode === 'window' ? null : message.dedupeMode)),
   ]
   return sql.join(columns, sql`, `)
+}
+
+/** What `send_messages` takes as the dedupe window of a message. */
+export function dedupeWindowOf({ dedupeWindowMs, maxDelayMs }: ReadyMessage): number {
+  return maxDelayMs === null ? dedupeWindowMs : -maxDelayMs
 }
 
 /** The tenant of all these messages; undefined: they have none, or several. */

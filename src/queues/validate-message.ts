@@ -1,3 +1,4 @@
+import { dedupeModes } from '../api/message.ts'
 import { assertInteger } from '../errors/assert-integer.ts'
 import { dateText } from '../errors/date-text.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
@@ -19,9 +20,14 @@ const numbers = {
   maxAttempts: { min: 1, max: 1000, default: defaultMaxAttempts },
   leaseMs: { min: 1, max: day, default: 30_000 },
   dedupeWindowMs: { min: 1, max: 30 * day, default: day },
+  maxDelayMs: { min: 1, max: maxDelayMs, default: 0 },
 } as const
 
-const dedupeModes: readonly DedupeMode[] = ['window', 'untilDone', 'replace']
+/** The options that only some dedupe modes have. */
+const modesOf: Record<'dedupeWindowMs' | 'maxDelayMs', readonly DedupeMode[]> = {
+  dedupeWindowMs: ['window', 'unlessFailed'],
+  maxDelayMs: ['debounce', 'replace'],
+}
 
 /**
  * A message survives an outage of some hours, and a bug that was deployed in the evening can be fixed the next morning.
@@ -45,6 +51,7 @@ export interface ReadyMessage {
   dedupeKey: string | null
   dedupeWindowMs: number
   dedupeMode: DedupeMode
+  maxDelayMs: number | null
 }
 
 /**
@@ -80,18 +87,20 @@ export function validateMessage(message: NewMessage, at = ''): ReadyMessage {
     dedupeKey: label(message.dedupeKey, `${at}dedupeKey`, 256),
     dedupeWindowMs: number('dedupeWindowMs'),
     dedupeMode,
+    maxDelayMs: number('maxDelayMs') || null,
   }
 }
 
-function dedupeModeOf({ dedupeKey, dedupeWindowMs, dedupeMode }: NewMessage, at: string): DedupeMode {
-  for (const [name, value] of Object.entries({ dedupeWindowMs, dedupeMode }))
-    if ((value ?? null) !== null && (dedupeKey ?? null) === null)
+function dedupeModeOf(message: NewMessage, at: string): DedupeMode {
+  const mode = message.dedupeMode ?? 'window'
+  for (const name of ['dedupeWindowMs', 'dedupeMode', 'maxDelayMs'] as const)
+    if ((message[name] ?? null) !== null && (message.dedupeKey ?? null) === null)
       throw invalidInput(`${at}${name}`, 'needs a dedupeKey')
-  const mode = dedupeMode ?? 'window'
   if (!dedupeModes.includes(mode))
     throw invalidInput(`${at}dedupeMode`, `must be one of ${dedupeModes.join(', ')}`)
-  if (mode !== 'window' && (dedupeWindowMs ?? null) !== null)
-    throw invalidInput(`${at}dedupeWindowMs`, 'can only be used with the dedupeMode window')
+  for (const name of ['dedupeWindowMs', 'maxDelayMs'] as const)
+    if ((message[name] ?? null) !== null && !modesOf[name].includes(mode))
+      throw invalidInput(`${at}${name}`, `can only be used with the dedupeMode ${modesOf[name].join(' or ')}`)
   return mode
 }
 

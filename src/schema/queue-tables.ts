@@ -224,14 +224,21 @@ export function queueTables(schema: PgSchema) {
     'dedupe_keys',
     {
       queueId: integer('queue_id').notNull(),
-      /** A line break and an id stand for a message that was replaced while it ran: see `take_dedupe_keys.sql`. */
+      /** A line break and an id stand for a message that was replaced while it ran: see `replace_messages.sql`. */
       key: text('key').notNull(),
       messageId: bigint('message_id', { mode: 'number' }).notNull(),
       expiresAt: timestamptz('expires_at').notNull(),
       /** The key holds until its message is done; `expires_at` only says when to check that. */
       untilDone: boolean('until_done').notNull().default(false),
+      /** The key is free once its message has failed or was cancelled. */
+      unlessFailed: boolean('unless_failed').notNull().default(false),
+      /** When the first of the messages was sent that have replaced each other without a start. */
+      firstSentAt: timestamptz('first_sent_at'),
+      /** The latest event that has had the key. */
+      eventOffset: bigint('event_offset', { mode: 'number' }),
     },
-    (t) => [primaryKey({ columns: [t.queueId, t.key] }), index('dedupe_keys_expiry').on(t.expiresAt)],
+    (t) => [primaryKey({ columns: [t.queueId, t.key] }), index('dedupe_keys_expiry').on(t.expiresAt),
+ index('dedupe_keys_unless_failed').on(t.messageId).where(sql`${t.unlessFailed}`)],
   )
 
   const topicBindings = schema.table(

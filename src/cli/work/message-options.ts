@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { dedupeModes, type DedupeMode } from '../../api/message.ts'
 import type { NewMessage } from '../../client/queues.ts'
 import { checkJson } from '../check-json.ts'
 import type { Io } from '../io.ts'
@@ -23,7 +24,8 @@ export interface MessageFlags {
   backoffMaxMs?: number
   dedupeKey?: string
   dedupeWindowMs?: number
-  dedupeMode?: 'window' | 'untilDone' | 'replace'
+  dedupeMode?: DedupeMode
+  maxDelayMs?: number
 }
 
 /** Adds the argument for a message's data, and options for everything else. */
@@ -64,8 +66,13 @@ export function withMessageOptions(command: Command): Command {
     .option('--dedupe-window-ms <ms>', 'how long the window is (default: a day)', wholeNumber(1, 30 * day))
     .option(
       '--dedupe-mode <mode>',
-      'window; untilDone: no duplicate until this one is done; replace: replaces a waiting one',
-      oneOf('window', 'untilDone', 'replace'),
+      'window; unlessFailed: a failure frees the key; untilDone: no duplicate until this one is done; debounce: replaces one that has not started; replace: replaces a waiting one',
+      oneOf(...dedupeModes),
+    )
+    .option(
+      '--max-delay-ms <ms>',
+      'with debounce or replace: the longest wait, from the first of the replaced messages',
+      wholeNumber(1, 366 * day),
     )
 }
 

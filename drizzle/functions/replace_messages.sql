@@ -1,0 +1,93 @@
+-- For messages in the modes `replace` and `debounce`: takes over their dedupe keys, and cancels the messages that had them. The
+-- arrays are those of send_messages, which has locked the rows of the keys. Returns the ids for the new messages.
+--
+-- `debounce` spares a message that has started (Q13). In the mode `replace`, one that is running gets a key of its own, which no
+-- sender can use, so that drop_replaced deletes it before another attempt. Writing to its row would make its worker wait for the
+-- sender's transaction.
+--
+-- If the longest wait is over, the new message gets the id of the old one, and with it its place. Otherwise, steady sends would
+-- keep it at the end of a backlog.
+--
+-- "millrace"."param" p_offsets of the events that the messages are for; 0: none. An event never replaces a later one.
+CREATE OR REPLACE FUNCTION "millrace"."replace_messages"(
+  p_queue text,
+  p_queue_id integer,
+  p_now timestamptz,
+  p_ids bigint[],
+  p_keys text[],
+  p_windows_ms bigint[],
+  p_modes text[],
+  p_offsets bigint[]
+)
+RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  -- parallel, with an element for each key that is taken over
+  v_positions bigint[];
+  v_keys text[];
+  v_old bigint[];
+  v_firsts timestamptz[];
+  v_offsets bigint[];
+  -- the old messages, by what happens to them
+  v_replaced bigint[];
+  v_watched bigint[];
+  v_overdue bigint[];
+  v_unstarted bigint[];
+BEGIN
+  SELECT array_agg(d.position), array_agg(d.key), array_agg(k.message_id), array_agg(k.first_sent_at),
+      array_agg(greatest(nullif(p_offsets[d.position], 0), k.event_offset)),
+      array_agg(k.message_id) FILTER (WHERE d.mode = 'replace'),
+      array_agg(k.message_id) FILTER (WHERE d.mode = 'debounce' OR d.window_ms < 0),
+      array_agg(k.message_id) FILTER (WHERE d.window_ms < 0 AND k.first_sent_at - d.window_ms * interval '1 ms' <= p_now)
+    INTO v_positions, v_keys, v_old, v_firsts, v_offsets, v_replaced, v_watched, v_overdue
+    FROM "millrace"."first_of_dedupe_keys"(p_keys, p_windows_ms, p_modes) d
+    CROSS JOIN LATERAL (SELECT * FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_queue_id AND k.key = d.key OFFSET 0) k
+    WHERE d.mode IN ('replace', 'debounce') AND k.message_id <> p_ids[d.position]
+      AND (nullif(p_offsets[d.position], 0) < k.event_offset) IS NOT TRUE;
+  IF v_positions IS NULL THEN
+    RETURN p_ids;
+  END IF;
+
+  IF v_watched IS NOT NULL THEN
+    -- locked, so that none starts before it is cancelled
+    PERFORM "millrace"."lock_keys"(p_queue_id, ARRAY(
+      SELECT m.key FROM "millrace"."messages" m
+        WHERE m.id = ANY (v_watched) AND m.key IS NOT NULL AND m.state || '' IN ('ready', 'delayed', 'blocked')
+          AND NOT "millrace"."has_started"(m.attempts, m.lapses, m.last_error, m.headers)));
+    v_unstarted := ARRAY(
+      SELECT m.id FROM "millrace"."messages" m
+        WHERE m.id = ANY (v_watched) AND m.state || '' IN ('ready', 'delayed', 'blocked')
+          AND NOT "millrace"."has_started"(m.attempts, m.lapses, m.last_error, m.headers)
+        FOR UPDATE);
+  END IF;
+  PERFORM "millrace"."cancel_messages"(p_queue, v_replaced || v_unstarted) WHERE v_replaced || v_unstarted <> '{}';
+  INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done)
+    SELECT p_queue_id, E'\n' || m.id, m.id, p_now + interval '24 hours', true
+      FROM "millrace"."messages" m WHERE m.id = ANY (v_replaced) AND m.state <> 'done'
+    ON CONFLICT DO NOTHING;
+
+  IF v_overdue && v_unstarted THEN
+    v_overdue := ARRAY(SELECT unnest(v_overdue) INTERSECT SELECT unnest(v_unstarted));
+    PERFORM "millrace"."remove_runs"(v_overdue);
+    FOR i IN 1..cardinality(v_old) LOOP
+      CONTINUE WHEN v_old[i] <> ALL (v_overdue);
+      -- remove_runs skips what is locked
+      CONTINUE WHEN EXISTS (SELECT FROM "millrace"."runs" r WHERE r.id = v_old[i]);
+      p_ids[v_positions[i]] := v_old[i];
+    END LOOP;
+  END IF;
+
+  -- an insert, because a cancellation can delete a key
+  INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done, first_sent_at, event_offset)
+    SELECT p_queue_id, u.key, p_ids[u.position], p_now + interval '24 hours', true,
+        least(p_now, CASE WHEN u.id IN (SELECT unnest(v_unstarted)) THEN u.first_sent_at END), u.event_offset
+      FROM unnest(v_positions, v_keys, v_old, v_firsts, v_offsets) AS u (position, key, id, first_sent_at, event_offset)
+    ON CONFLICT (queue_id, key) DO UPDATE
+      SET message_id = excluded.message_id, expires_at = excluded.expires_at, until_done = true, unless_failed = false,
+          first_sent_at = excluded.first_sent_at, event_offset = excluded.event_offset;
+  RETURN p_ids;
+END
+$$;
