@@ -42,7 +42,7 @@ DECLARE
   v_ordered boolean;
   v_concurrency integer;
 BEGIN
-  SELECT q.id, coalesce(q.key_concurrency, 1) = 1, q.concurrency INTO v_queue_id, v_ordered, v_concurrency
+  SELECT q.id, "millrace"."key_places"(q.key_concurrency, q.key_order) IS NULL, q.concurrency INTO v_queue_id, v_ordered, v_concurrency
     FROM "millrace"."queues" q WHERE q.name = p_queue;
   PERFORM set_config('millrace.claims_next', CASE WHEN v_ordered THEN 'on' ELSE 'off' END, true);
   o_held := "millrace"."ack_messages"(p_queue, p_ids, p_leases);

@@ -16,7 +16,8 @@ DECLARE
   v_ordered boolean;
   v_positions bigint[];
 BEGIN
-  SELECT q.id, coalesce(q.key_concurrency, 1) = 1 INTO v_queue_id, v_ordered FROM "millrace"."queues" q WHERE q.name = p_queue;
+  SELECT q.id, "millrace"."key_places"(q.key_concurrency, q.key_order) IS NULL INTO v_queue_id, v_ordered
+    FROM "millrace"."queues" q WHERE q.name = p_queue;
   IF p_claims_next AND v_ordered THEN
     PERFORM set_config('millrace.claims_next', 'on', true);
   END IF;

@@ -14,6 +14,7 @@ SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
   v_locked text[];
+  v_is_changing boolean;
 BEGIN
   WITH tried AS MATERIALIZED (
     SELECT d.key, pg_try_advisory_xact_lock("millrace"."key_lock"(p_queue_id, d.key)) AS got
@@ -34,6 +35,13 @@ BEGIN
         FROM "millrace"."messages" m WHERE m.id = ANY (p_ids) OFFSET 0
     ) c;
   IF NOT o_parked THEN
+    RETURN;
+  END IF;
+  -- If the order is just being dropped, apply_key_rules wouldn't see what we block, and the first message may sleep for days.
+  v_is_changing := NOT pg_try_advisory_xact_lock_shared("millrace"."key_lock"(p_queue_id, E'\nrates'));
+  IF v_is_changing OR (SELECT q.key_order FROM "millrace"."queues" q WHERE q.id = p_queue_id) IS FALSE THEN
+    o_contended := o_contended || v_locked;
+    o_parked := false;
     RETURN;
   END IF;
   PERFORM "millrace"."block_keys"(p_queue_id, v_locked, p_ids, o_admitted);

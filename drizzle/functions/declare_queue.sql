@@ -13,6 +13,13 @@ BEGIN
         key_concurrency = "millrace"."declared_value"('keyConcurrency', p_new, p_old, to_jsonb(q.key_concurrency))::integer,
         rate_limit = "millrace"."declared_value"('rateLimit', p_new, p_old, to_jsonb(q.rate_limit))::double precision,
         key_rate_limit = "millrace"."declared_value"('keyRateLimit', p_new, p_old, to_jsonb(q.key_rate_limit))::double precision,
+        key_order = "millrace"."declared_value"('keyOrder', p_new, p_old, to_jsonb(q.key_order))::boolean,
+        (start_limit, start_period_ms) = (
+          SELECT * FROM json_to_record(coalesce("millrace"."declared_value"('startLimit', p_new, p_old,
+            jsonb_build_object('starts', q.start_limit, 'perMs', q.start_period_ms)), '{}')::json) AS l (starts integer, "perMs" bigint)),
+        (key_start_limit, key_start_period_ms) = (
+          SELECT * FROM json_to_record(coalesce("millrace"."declared_value"('keyStartLimit', p_new, p_old,
+            jsonb_build_object('starts', q.key_start_limit, 'perMs', q.key_start_period_ms)), '{}')::json) AS l (starts integer, "perMs" bigint)),
         target_url = NULL, target_timeout_ms = NULL, target_secret = NULL, target_auth = NULL,
         target_version = q.target_version + (q.target_url IS NOT NULL)::integer
     WHERE q.id = p_id RETURNING * INTO v_is;

@@ -29,6 +29,9 @@ BEGIN
       ARRAY[v_dead.backoff_base_ms], ARRAY[v_dead.backoff_max_ms], ARRAY[v_dead.backoff_factor], NULL, NULL, NULL);
     INSERT INTO "millrace"."runs" (id, queue_id, hook_of) VALUES (v_hook.o_ids[1], v_dead.queue_id, v_dead.id)
       ON CONFLICT (id) DO UPDATE SET hook_of = excluded.hook_of;
+    -- no start limit holds it back
+    UPDATE "millrace"."messages" m SET started = true WHERE m.id = v_hook.o_ids[1]
+      AND (SELECT q.start_limit FROM "millrace"."queues" q WHERE q.id = v_dead.queue_id) IS NOT NULL;
     PERFORM "millrace"."wake_queue"(v_dead.queue_id);
   END LOOP;
 END

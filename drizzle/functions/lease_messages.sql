@@ -15,6 +15,10 @@
 -- limit, o_next_ms of a message is the time until it can start, counted from o_sent_at of the last row, and only a claim
 -- with p_ahead_ms gets messages that have to wait. A sender for the queue's target passes the p_target_version it knows.
 --
+-- A queue with a start limit (Q11) always has a last row, whose o_type is `starts` unless another limit applies. A claim counts
+-- as the start, so this tells workers not to claim ahead. When the limit is used up, messages stay ready, and the claim only
+-- reads those that have started before, which have an index of their own.
+--
 -- A worker that holds several messages passes p_can_start: whether it can start one at once. Its attempts are then
 -- provisional (see release_due), except for a single message that starts at once and has more attempts left. o_suspect
 -- says that the worker has to call start_message before it starts the message.
@@ -92,11 +96,22 @@ DECLARE
   v_met_tenant boolean;
   v_order bigint[];
   v_heads integer;
+  v_starts integer;
+  v_period_ms bigint;
+  v_has_key_starts boolean;
+  v_counts_starts boolean;
+  -- how many first starts are left for this claim; null: any number
+  v_start_room integer;
+  v_is_cut boolean;
+  v_started record;
+  v_held_until timestamptz;
 BEGIN
   SELECT q.id, "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment),
       q.paused OR coalesce(q.concurrency, q.rate_limit, q.key_rate_limit) IS NOT NULL OR q.target_version <> p_target_version,
-      nullif(q.key_concurrency, 1), q.claimed_at, q.has_tenants, q.has_tenants AND p_types IS NULL
-    INTO v_queue_id, v_ours, v_limited, v_key_places, v_noted_at, v_has_tenants, v_in_turns
+      "millrace"."key_places"(q.key_concurrency, q.key_order), q.claimed_at, q.has_tenants, q.has_tenants AND p_types IS NULL,
+      q.start_limit, q.start_period_ms, q.key_start_limit IS NOT NULL, coalesce(q.start_limit, q.key_start_limit) IS NOT NULL
+    INTO v_queue_id, v_ours, v_limited, v_key_places, v_noted_at, v_has_tenants, v_in_turns,
+      v_starts, v_period_ms, v_has_key_starts, v_counts_starts
     FROM "millrace"."installation" i LEFT JOIN "millrace"."queues" q ON q.name = p_queue
     WHERE i.singleton = 1;
   IF v_ours IS NOT TRUE THEN
@@ -137,10 +152,28 @@ BEGIN
       FROM "millrace"."limit_claim"(v_queue_id, p_limit, p_ahead_ms, p_target_version) l;
     v_now := clock_timestamp();
   END IF;
+  IF v_starts IS NOT NULL AND v_left > 0 THEN
+    -- the lock of limit_claim
+    PERFORM pg_advisory_xact_lock("millrace"."key_lock"(v_queue_id, ''));
+    v_now := clock_timestamp();
+    SELECT r.o_room INTO v_start_room
+      FROM "millrace"."room_for_starts"("millrace"."key_lock"(v_queue_id, ''), v_starts, v_period_ms, v_now, v_left) r;
+  END IF;
 
   WHILE v_left > 0 LOOP
     v_rounds := v_rounds + 1;
-    IF v_front_at IS NOT NULL OR v_in_turns THEN
+    IF v_start_room = 0 THEN
+      SELECT array_agg(c.id), bool_or(c.key IS NOT NULL), true, false, sum(c.bytes)
+        INTO v_ids, v_keyed, v_moved, v_met_tenant, v_bytes
+        FROM (
+          SELECT m.id, m.key, "millrace"."most_bytes"(m.data, m.headers) AS bytes FROM "millrace"."messages" m
+            WHERE m.queue_id = v_queue_id AND m.state = 'ready' AND m.started AND (p_types IS NULL OR m.type = ANY (p_types))
+              AND (m.key IS NULL OR m.key <> ALL (v_busy))
+            ORDER BY m.priority, m.id
+            LIMIT v_left
+            FOR UPDATE SKIP LOCKED
+        ) c;
+    ELSIF v_front_at IS NOT NULL OR v_in_turns THEN
       SELECT l.o_ids, l.o_keyed, l.o_moved, l.o_tenants, l.o_bytes INTO v_ids, v_keyed, v_moved, v_met_tenant, v_bytes
         FROM "millrace"."lock_next"(v_queue_id, p_types, v_busy, v_left, v_in_turns) l;
     ELSIF p_types IS NULL THEN
@@ -179,6 +212,10 @@ BEGIN
     END IF;
     v_order := v_ids;
     v_parked := false;
+    IF v_start_room > 0 AND cardinality(v_ids) > v_start_room THEN
+      v_ids := "millrace"."fit_starts"(v_ids, v_start_room);
+    END IF;
+    v_is_cut := v_ids <> v_order;
     IF v_keyed THEN
       IF v_key_places IS NULL THEN
         SELECT a.o_admitted, a.o_contended, a.o_parked INTO v_ids, v_contended, v_parked
@@ -191,6 +228,11 @@ BEGIN
     END IF;
     IF v_moved THEN
       v_fitting := "millrace"."drop_replaced"(p_queue, v_queue_id, v_ids);
+      v_parked := v_parked OR v_fitting IS DISTINCT FROM v_ids;
+      v_ids := v_fitting;
+    END IF;
+    IF v_keyed AND v_has_key_starts AND v_ids IS NOT NULL THEN
+      v_fitting := "millrace"."hold_starts"(v_queue_id, v_ids, v_now);
       v_parked := v_parked OR v_fitting IS DISTINCT FROM v_ids;
       v_ids := v_fitting;
     END IF;
@@ -208,7 +250,8 @@ BEGIN
       v_ids := v_fitting;
     END IF;
     IF v_ids IS NOT NULL THEN
-      IF v_in_turns THEN
+      -- messages that pass those that are held back must not move the turn past them
+      IF v_in_turns AND v_start_room IS DISTINCT FROM 0 THEN
         PERFORM "millrace"."pass_turn"(v_queue_id, v_ids);
       END IF;
       v_unsure := NOT p_can_start OR v_taken > 0 OR cardinality(v_ids) > 1 OR v_gap IS NOT NULL;
@@ -228,12 +271,17 @@ BEGIN
       IF v_gap IS NOT NULL THEN
         v_next_at := v_next_at + cardinality(v_ids) * v_gap;
       END IF;
+      IF v_counts_starts THEN
+        v_started := "millrace"."count_starts"(v_queue_id, v_ids, v_now, v_starts IS NOT NULL, v_has_key_starts);
+        v_start_room := v_start_room - v_started.o_count;
+        v_parked := v_parked OR v_started.o_released;
+      END IF;
       v_left := v_left - cardinality(v_ids);
       v_taken := v_taken + cardinality(v_ids);
     END IF;
     EXIT WHEN v_left <= 0 OR v_full;
     v_room := v_room - coalesce(v_bytes, 0);
-    EXIT WHEN NOT v_parked AND v_contended IS NULL;
+    EXIT WHEN NOT v_parked AND v_contended IS NULL AND v_is_cut IS NOT TRUE;
     -- Enough messages were blocked for one call.
     IF v_rounds >= 20 THEN
       v_more := true;
@@ -254,6 +302,7 @@ BEGIN
   END IF;
 
   o_sent_at := CASE WHEN v_gap IS NOT NULL THEN v_now END;
+  o_type := CASE WHEN v_counts_starts THEN 'starts' END;
   IF v_left <= 0 AND v_why IS NOT NULL THEN
     o_type := v_why;
     o_next_ms := CASE v_why
@@ -266,19 +315,23 @@ BEGIN
     RETURN NEXT;
   ELSIF v_left > 0 THEN
     -- One snapshot for both, or a message that another claim moves from one state to the other would be in neither.
-    SELECT "millrace"."next_due_at"(v_queue_id), "millrace"."ready_messages"(v_queue_id, p_types, 1) <> '{}'
-      INTO v_due_at, v_skipped;
+    SELECT "millrace"."next_due_at"(v_queue_id), "millrace"."ready_messages"(v_queue_id, p_types, 1) <> '{}',
+        CASE WHEN v_start_room = 0 THEN "millrace"."held_until"(v_queue_id, p_types) END
+      INTO v_due_at, v_skipped, v_held_until;
     IF v_due_at IS NOT NULL THEN
       o_next_ms := greatest(0, ceil(extract(epoch FROM v_due_at - clock_timestamp()) * 1000));
     END IF;
     IF v_more OR v_full THEN
       o_next_ms := 0;
-    ELSIF o_next_ms = 0 OR v_skipped THEN
+    ELSIF o_next_ms = 0 OR v_skipped AND v_held_until IS NULL THEN
       o_suspect := true;
       o_next_ms := least(1000, nullif(o_next_ms, 0));
     END IF;
+    IF v_skipped AND v_held_until IS NOT NULL THEN
+      o_next_ms := least(o_next_ms, greatest(1, ceil(extract(epoch FROM v_held_until - clock_timestamp()) * 1000)));
+    END IF;
     RETURN NEXT;
-  ELSIF v_gap IS NOT NULL THEN
+  ELSIF v_gap IS NOT NULL OR v_counts_starts THEN
     o_next_ms := 0;
     RETURN NEXT;
   END IF;

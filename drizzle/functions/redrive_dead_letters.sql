@@ -19,11 +19,11 @@ BEGIN
     DELETE FROM "millrace"."dead_letters" d WHERE d.id = ANY (ARRAY(SELECT c.id FROM chosen c)) RETURNING d.*
   ), sent AS (
     INSERT INTO "millrace"."messages" (id, queue_id, state, priority, attempts, max_attempts, lease_ms,
-        backoff_base_ms, backoff_max_ms, backoff_factor, sent_at, type, key, data, headers, last_error, stamp, tenant)
+        backoff_base_ms, backoff_max_ms, backoff_factor, sent_at, type, key, data, headers, last_error, stamp, tenant, started)
       SELECT g.id, g.queue_id, 'ready', g.priority, 0, g.max_attempts, g.lease_ms,
           g.backoff_base_ms, g.backoff_max_ms, g.backoff_factor, g.sent_at, g.type, g.key, g.data, g.headers, g.reason,
           pg_sequence_last_value('"millrace"."messages_id_seq"'),
-          coalesce((SELECT r.tenant FROM "millrace"."runs" r WHERE r.id = g.id), '')
+          coalesce((SELECT r.tenant FROM "millrace"."runs" r WHERE r.id = g.id), ''), true
         FROM gone g
       RETURNING id
   )

@@ -100,9 +100,9 @@ BEGIN
   END IF;
 
   -- All messages after the first one with the same key are blocked immediately. They are committed together, so
-  -- whoever settles the first one finds them. With a key_concurrency above 1, claims decide instead.
+  -- whoever settles the first one finds them. Where keys have no order, claims decide instead.
   IF p_keys IS NOT NULL AND NOT EXISTS (
-    SELECT FROM "millrace"."queues" q WHERE q.id = o_queue_id AND q.key_concurrency > 1
+    SELECT FROM "millrace"."queues" q WHERE q.id = o_queue_id AND "millrace"."key_places"(q.key_concurrency, q.key_order) IS NOT NULL
   ) THEN
     v_behind := ARRAY(
       SELECT k.key IS NOT NULL AND row_number() OVER (PARTITION BY k.key, k.sent ORDER BY k.position) > 1

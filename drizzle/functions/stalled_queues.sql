@@ -17,7 +17,7 @@ BEGIN
         ORDER BY m.queue_id, m.due_at LIMIT 1));
     EXIT WHEN v_id IS NULL;
     v_due_at := least(
-      (SELECT m.sent_at FROM "millrace"."messages" m WHERE m.queue_id = v_id AND m.state = 'ready'
+      (SELECT greatest(m.sent_at, "millrace"."held_until"(v_id, NULL)) FROM "millrace"."messages" m WHERE m.queue_id = v_id AND m.state = 'ready'
         ORDER BY m.priority, m.tenant DESC, m.id LIMIT 1),
       (SELECT m.due_at FROM "millrace"."messages" m WHERE m.queue_id = v_id AND m.state IN ('delayed', 'leased')
         ORDER BY m.due_at LIMIT 1));

@@ -81,5 +81,6 @@ BEGIN
   )
   SELECT count(*) FILTER (WHERE NOT e.held), o_more OR count(*) >= p_limit INTO o_forgotten, o_more FROM expired e;
   DELETE FROM "millrace"."paces" p WHERE p.next_at < v_now - interval '1 minute';
+  o_more := "millrace"."forget_starts"(p_limit) OR o_more;
 END
 $$;

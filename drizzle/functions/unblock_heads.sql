@@ -1,5 +1,5 @@
--- Releases the first message of each key that has no leased message. With a key_concurrency above 1, it releases as many
--- as can still be leased. The caller holds the locks of the keys.
+-- Releases the first message of each key that has no leased message. Where keys have no order, it releases as many
+-- as can still be leased; with a key's start limit, at most one for each time that the key is given. The caller holds the locks of the keys.
 CREATE OR REPLACE FUNCTION "millrace"."unblock_heads"(p_queue_id integer, p_keys text[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
@@ -9,22 +9,26 @@ DECLARE
   v_now timestamptz := clock_timestamp();
   v_places integer;
   v_most integer;
+  v_has_starts boolean;
+  v_has_key_starts boolean;
   v_ids bigint[];
   v_keys text[] := p_keys;
 BEGIN
-  SELECT q.key_concurrency, CASE WHEN q.key_rate_limit IS NULL THEN q.key_concurrency ELSE 1 END INTO v_places, v_most
+  SELECT "millrace"."key_places"(q.key_concurrency, q.key_order), CASE WHEN q.key_rate_limit IS NOT NULL THEN 1 END,
+      coalesce(q.start_limit, q.key_start_limit) IS NOT NULL, q.key_start_limit IS NOT NULL
+    INTO v_places, v_most, v_has_starts, v_has_key_starts
     FROM "millrace"."queues" q WHERE q.id = p_queue_id;
   LOOP
-    IF v_places > 1 THEN
+    IF v_places IS NOT NULL THEN
       -- With a rate limit, one for each that is settled. Otherwise, more and more messages would wait for their start times.
       v_ids := ARRAY(
-        SELECT b.id FROM (SELECT DISTINCT u.key FROM unnest(v_keys) AS u (key)) k
+        SELECT b.id FROM (SELECT u.key, count(*) AS times FROM unnest(v_keys) AS u (key) GROUP BY u.key) k
           CROSS JOIN LATERAL "millrace"."leased_of_key"(p_queue_id, k.key) l
           CROSS JOIN LATERAL (
             SELECT b.id FROM "millrace"."messages" b
               WHERE b.queue_id = p_queue_id AND b.key BETWEEN k.key AND k.key AND b.state = 'blocked'
               ORDER BY b.key DESC, b.id
-              LIMIT least(v_most, greatest(0, v_places - l.o_count))
+              LIMIT least(v_most, CASE WHEN v_has_key_starts THEN k.times END, greatest(0, v_places - l.o_count))
           ) b);
     ELSE
       v_ids := ARRAY(
@@ -39,8 +43,11 @@ BEGIN
         RETURNING m.key, m.state
     )
     -- Where a key has no order, a message that isn't due yet takes no place from those behind it.
-    SELECT array_agg(r.key) INTO v_keys FROM released r WHERE r.state = 'delayed' AND v_places > 1;
+    SELECT array_agg(r.key) INTO v_keys FROM released r WHERE r.state = 'delayed' AND v_places IS NOT NULL;
     EXIT WHEN v_keys IS NULL;
   END LOOP;
+  IF v_has_starts AND v_places IS NOT NULL THEN
+    PERFORM "millrace"."unblock_started"(p_queue_id, p_keys);
+  END IF;
 END
 $$;

@@ -21,6 +21,17 @@ export interface QueueTarget {
   timeoutMs: number
 }
 
+/**
+ * At most `starts` messages start in any period of `perMs`, and they may start all at once. Retries and runs that continue
+ * after a wait neither count nor wait for it.
+ */
+export interface StartLimit {
+  /** 1 to 1,000,000. */
+  starts: number
+  /** 1 to 31622400000 (366 days). */
+  perMs: number
+}
+
 /** The settings of a queue. */
 export interface QueueSettings {
   /** How long finished messages are kept, in milliseconds; null, the default: they are deleted at once. */
@@ -37,12 +48,21 @@ export interface QueueSettings {
    */
   keyConcurrency: number | null
   /**
+   * Whether the messages of a key keep their order, if only one is processed at a time. Default: true. With false, a message
+   * that waits for its time, a retry or a step lets the next one go.
+   */
+  keyOrder: boolean
+  /**
    * How many messages start per second, in total: 0.001 to 100,000; null, the default: no limit. 0.1 is one every
-   * 10 seconds.
+   * 10 seconds. Every attempt counts. A limit that was given as `{ starts, perMs }` is in `startLimit` instead.
    */
   rateLimit: number | null
   /** Like `rateLimit`, but for each key separately. */
   keyRateLimit: number | null
+  /** How many messages have their first start in a period; null, the default: no limit. */
+  startLimit: StartLimit | null
+  /** Like `startLimit`, but for each key separately. */
+  keyStartLimit: StartLimit | null
   /** Send each message to this URL; null, the default: workers claim them. */
   target: QueueTarget | null
 }
@@ -64,8 +84,19 @@ export interface QueueCounts {
 }
 
 /** The settings to change. Absent ones stay as they are, and null restores the default. */
-export interface QueueChange extends Partial<Omit<QueueSettings, 'target' | 'paused'>> {
+export interface QueueChange extends Partial<
+  Omit<QueueSettings, 'target' | 'paused' | 'keyOrder' | 'rateLimit' | 'keyRateLimit'>
+> {
   paused?: boolean
+  /** False: a key only limits, so a message that waits lets the next one go. Default: true. */
+  keyOrder?: boolean | null
+  /**
+   * How many attempts start per second (0.001 to 100,000), or how many messages have their first start in a period. Each
+   * form replaces the other, unless you also give `startLimit`.
+   */
+  rateLimit?: number | StartLimit | null
+  /** Like `rateLimit`, but for each key separately. */
+  keyRateLimit?: number | StartLimit | null
   target?: {
     url: string
     timeoutMs?: number
@@ -87,6 +118,11 @@ export interface ConfiguredQueue extends QueueSettings {
 
 const decadeMs = 10 * 366 * 86_400_000
 const rate = { ...number, minimum: 0.001, maximum: 100_000 }
+const startFields = {
+  starts: { ...integer, minimum: 1, maximum: 1_000_000 },
+  perMs: { ...integer, minimum: 1, maximum: 366 * 86_400_000 },
+}
+const anyRate: Schema<number | StartLimit | null> = orNull({ oneOf: [rate, body(startFields)] })
 const places = { ...integer, minimum: 1, maximum: 100_000 }
 const timeoutMs = { ...integer, minimum: 1000, maximum: 900_000 }
 
@@ -104,14 +140,20 @@ export const queueChange: Schema<QueueChange> = body({
   'paused?': boolean,
   'concurrency?': limits.concurrency,
   'keyConcurrency?': limits.keyConcurrency,
-  'rateLimit?': limits.rateLimit,
-  'keyRateLimit?': limits.keyRateLimit,
+  'keyOrder?': orNull(boolean),
+  'rateLimit?': anyRate,
+  'keyRateLimit?': anyRate,
+  'startLimit?': orNull(body(startFields)),
+  'keyStartLimit?': orNull(body(startFields)),
   'target?': orNull(body({ url: text, 'timeoutMs?': timeoutMs, 'secret?': text })),
 })
 
 /** The settings as the server returns them. */
 export const queueSettings = {
   ...limits,
+  keyOrder: boolean,
+  startLimit: orNull(object(startFields)),
+  keyStartLimit: orNull(object(startFields)),
   paused: boolean,
   target: orNull(object({ url: text, timeoutMs: integer })),
 } satisfies Fields<QueueSettings>

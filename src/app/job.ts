@@ -28,7 +28,7 @@ const optionFields = {
     timeoutMs: true,
     retainFinishedMs: true,
   },
-  ...{ concurrency: true, keyConcurrency: true, rateLimit: true, keyRateLimit: true },
+  ...{ concurrency: true, keyConcurrency: true, keyOrder: true, rateLimit: true, keyRateLimit: true },
   ...{ overlap: true },
   ...{ output: true, progress: true },
   ...{ localConcurrency: true, subrequests: true },

@@ -260,8 +260,9 @@ export class TargetWork {
     const { queue } = worker
     worker.claimed += messages.length
     const hasMore = queue.ready === readyCount || worker.claimed < queue.ready
-    worker.isBehind = hasMore && nextDueMs === 0 && limitedBy === undefined
-    const isPaced = hasMore && limitedBy === 'rate' && (nextDueMs ?? Infinity) <= paceMs
+    worker.isBehind = hasMore && nextDueMs === 0 && (limitedBy === undefined || limitedBy === 'starts')
+    const isPaced =
+      hasMore && (limitedBy === 'rate' || limitedBy === 'starts') && (nextDueMs ?? Infinity) <= paceMs
     worker.claims &&= worker.isBehind || (isPaced && !this.#options.isTimeStopped)
     const lastMs = this.#rests.get(queue.id)?.ms ?? 0
     this.#rest(queue, worker.claimed > 0 ? 0 : Math.min(maxRestMs, Math.max(firstRestMs, 2 * lastMs)))

@@ -104,7 +104,8 @@ export const errorCodes = {
   RETRY_AFTER: {
     status: 503,
     retryable: true,
-    title: 'A job or a step has thrown `retryAfter`. `details.delayMs` or `details.at` says when it is retried.',
+    title:
+      'A job or a step has thrown `retryAfter`. `details.delayMs` or `details.at` says when it is retried.',
   },
   STORE_CLOSED: { status: 503, retryable: false, title: 'The store was closed.' },
   ABORTED: { status: 499, retryable: false, title: 'The caller aborted the call.' },

@@ -1,6 +1,4 @@
 import type { EventTypeFields } from '../api/event-type.ts'
-import { parseBody } from '../api/parse-body.ts'
-import { queueChange, type QueueSettings } from '../api/queue.ts'
 import type { SourceDefinition } from '../api/source.ts'
 import { assertInteger } from '../errors/assert-integer.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
@@ -12,12 +10,12 @@ import { readCron } from '../schedules/read-cron.ts'
 import { assertReadableName, assertSharedName } from '../schema/names.ts'
 import type { Retention } from '../streams/stream-info.ts'
 import { splitTypes, type SplitTypes } from '../streams/type-filter.ts'
+import { checkLimits, type JobLimits, type StoredLimits } from './limits.ts'
 
-type QueueLimits = Partial<Omit<QueueSettings, 'paused' | 'target'>>
 type MessageDefault = 'priority' | 'maxAttempts' | 'leaseMs' | 'backoff'
 
 /** The options of a job: those of its queue, the defaults of its messages, and how its handler runs. */
-export interface JobSettings extends QueueLimits, Pick<NewMessage, MessageDefault> {
+export interface JobSettings extends JobLimits, Pick<NewMessage, MessageDefault> {
   /** Starts a run at these times: five fields, or six with the seconds first. */
   cron?: string
   /** The IANA time zone of `cron`. Default: UTC. */
@@ -73,7 +71,7 @@ export interface StreamDeclaration {
 /** What the database needs to know of a job: see drizzle/functions/declare_job.sql. */
 export interface StoredJob extends Pick<ReadyMessage, MessageDefault> {
   name: string
-  limits: QueueLimits
+  limits: StoredLimits
   hasFailureHook: boolean
   /** This release can show a run that has no copy of its event's data: see drizzle/functions/route_to_job.sql. */
   sharesEventData?: true
@@ -97,13 +95,12 @@ export interface Declarations {
  * @throws INVALID_NAME, INVALID_INPUT
  */
 export function checkJob(job: JobDeclaration): StoredJob {
-  const { name, retainFinishedMs, concurrency, keyConcurrency, rateLimit, keyRateLimit } = job
+  const { name } = job
   assertSharedName('job', name)
   if (job.timeoutMs !== undefined) assertInteger(job.timeoutMs, 'timeoutMs', 1, 86_400_000)
   if (job.localConcurrency !== undefined) assertInteger(job.localConcurrency, 'localConcurrency', 1, 1000)
   if (job.subrequests !== undefined) assertInteger(job.subrequests, 'subrequests', 0, 10_000)
-  const limits = { retainFinishedMs, concurrency, keyConcurrency, rateLimit, keyRateLimit }
-  parseBody(queueChange, limits)
+  const limits = checkLimits(job)
   const { hasFailureHook = false, on = [] } = job
   return {
     name,

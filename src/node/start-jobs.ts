@@ -3,6 +3,7 @@ import { belongsToEnvironment } from '../db/environment.ts'
 import type { Db } from '../db/port.ts'
 import { qualified, runQuery } from '../db/run.ts'
 import type { Deployment, DeploymentState } from '../jobs/deployment.ts'
+import { countsStarts } from '../jobs/limits.ts'
 import { AttemptContext, handlersOf, type LocalJob } from '../jobs/local-job.ts'
 import { answerDueProbes, probeDueInMs } from '../jobs/probes.ts'
 import type { Ports } from '../ports/ports.ts'
@@ -166,7 +167,7 @@ async function work(setup: JobsSetup, job: LocalJob, waker: Waker, stopping: Abo
     ports,
     concurrency: handlersOf(job),
     // Larger claims and acknowledgements make up for saving results. Runs that are claimed ahead count towards a limit.
-    prefetch: Math.min(1000, handlersOf(job) * (job.concurrency ? 1 : 3)),
+    prefetch: countsStarts(job) ? 0 : Math.min(1000, handlersOf(job) * (job.concurrency ? 1 : 3)),
     leaseMs,
     timeoutMs,
     stopGraceMs,

@@ -65,8 +65,8 @@ export interface PacedClaim extends Claimed {
   suspects?: Set<number>
 }
 
-/** `target`: the target was changed. */
-export type ClaimLimit = 'paused' | 'concurrency' | 'rate' | 'target'
+/** `target`: the target was changed. `starts`: the queue has a start limit, even if that has held nothing back. */
+export type ClaimLimit = 'paused' | 'concurrency' | 'rate' | 'target' | 'starts'
 
 /**
  * Claims messages. Each gets a lease, and one attempt is counted. One statement, which also takes back messages

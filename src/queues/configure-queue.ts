@@ -1,6 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { parseBody } from '../api/parse-body.ts'
-import { queueChange, type ConfiguredQueue, type QueueChange } from '../api/queue.ts'
+import { queueChange, type ConfiguredQueue, type QueueChange, type StartLimit } from '../api/queue.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../db/port.ts'
 import { runOnce } from '../db/run-once.ts'
 import { qualified } from '../db/run.ts'
@@ -89,13 +89,20 @@ function hasAuthFor(on: Executor, queue: string, url: string): SQL {
 }
 
 function limitValues(limits: Omit<QueueChange, 'target'>): Record<string, SQL> {
+  const [rate, starts] = splitRate('rateLimit', limits.rateLimit, limits.startLimit)
+  const [keyRate, keyStarts] = splitRate('keyRateLimit', limits.keyRateLimit, limits.keyStartLimit)
   const given = {
     retain_finished_ms: [limits.retainFinishedMs, sql`bigint`],
     paused: [limits.paused, sql`boolean`],
     concurrency: [limits.concurrency, sql`integer`],
     key_concurrency: [limits.keyConcurrency, sql`integer`],
-    rate_limit: [limits.rateLimit, sql`double precision`],
-    key_rate_limit: [limits.keyRateLimit, sql`double precision`],
+    key_order: [limits.keyOrder, sql`boolean`],
+    rate_limit: [rate, sql`double precision`],
+    key_rate_limit: [keyRate, sql`double precision`],
+    start_limit: [starts && starts.starts, sql`integer`],
+    start_period_ms: [starts && starts.perMs, sql`bigint`],
+    key_start_limit: [keyStarts && keyStarts.starts, sql`integer`],
+    key_start_period_ms: [keyStarts && keyStarts.perMs, sql`bigint`],
   } as const
   const named = Object.entries(given).filter(([, [value]]) => value !== undefined)
   return Object.fromEntries(
@@ -104,6 +111,22 @@ function limitValues(limits: Omit<QueueChange, 'target'>): Record<string, SQL> {
       sql`${value === null ? null : String(value)}::text::${type}`,
     ]),
   )
+}
+
+/**
+ * The two forms of a rate limit, as they are stored; undefined: it stays as it is.
+ *
+ * @throws INVALID_INPUT
+ */
+function splitRate(
+  field: string,
+  rate: QueueChange['rateLimit'],
+  starts: StartLimit | null | undefined,
+): [perSecond: number | null | undefined, starts: StartLimit | null | undefined] {
+  if (rate === undefined) return [undefined, starts]
+  if (typeof rate === 'number' || rate === null) return [rate, starts ?? null]
+  if (starts) throw invalidInput(field, 'must be a number or null, because a start limit is given too')
+  return [null, rate]
 }
 
 function targetValues(

@@ -1,5 +1,5 @@
 import { sql } from 'drizzle-orm'
-import type { QueueSettings } from '../api/queue.ts'
+import type { QueueSettings, StartLimit } from '../api/queue.ts'
 import { toNumber, toNumberOrNull } from '../db/decode.ts'
 import { floatText } from '../db/float-text.ts'
 import { executorFor, type Db, type TxOption } from '../db/port.ts'
@@ -38,7 +38,9 @@ export function secretContext(queue: string): string {
 /** The settings of a queue `q`. */
 export const settingsColumns = sql`q.retain_finished_ms::text as "retainFinishedMs", q.paused, q.concurrency,
   q.key_concurrency as "keyConcurrency", ${floatText(sql`q.rate_limit`)} as "rateLimit",
-  ${floatText(sql`q.key_rate_limit`)} as "keyRateLimit",
+  ${floatText(sql`q.key_rate_limit`)} as "keyRateLimit", q.key_order is not false as "keyOrder",
+  q.start_limit as "starts", q.start_period_ms::text as "perMs",
+  q.key_start_limit as "keyStarts", q.key_start_period_ms::text as "keyPerMs",
   case when q.target_auth is null then q.target_url
     else regexp_replace(q.target_url, '//'::text, '//***@'::text) end as "targetUrl",
   q.target_timeout_ms as "targetTimeoutMs"`
@@ -51,6 +53,11 @@ export interface SettingsRow {
   keyConcurrency: number | null
   rateLimit: string | null
   keyRateLimit: string | null
+  keyOrder: boolean
+  starts: number | null
+  perMs: string | null
+  keyStarts: number | null
+  keyPerMs: string | null
   targetUrl: string | null
   targetTimeoutMs: number | null
 }
@@ -62,8 +69,15 @@ export function toSettings(row: SettingsRow): QueueSettings {
     paused,
     concurrency,
     keyConcurrency,
+    keyOrder: row.keyOrder,
     rateLimit: row.rateLimit === null ? null : Number(row.rateLimit),
     keyRateLimit: row.keyRateLimit === null ? null : Number(row.keyRateLimit),
+    startLimit: toStartLimit(row.starts, row.perMs),
+    keyStartLimit: toStartLimit(row.keyStarts, row.keyPerMs),
     target: url === null || timeoutMs === null ? null : { url, timeoutMs },
   }
+}
+
+function toStartLimit(starts: number | null, perMs: string | null): StartLimit | null {
+  return starts === null ? null : { starts, perMs: toNumber(perMs) }
 }

@@ -44,18 +44,18 @@ export async function updateMessage(
             and m.headers ->> ${outputHeader}::text is null and not exists (
             select from ${jobs} j, jsonb_array_elements(j.declaration -> 'on') o
             where j.queue_id = q.id and o ->> 'stream' = m.headers ->> ${streamHeader}::text and o -> 'from' is not null))
-        returning m.queue_id, m.key, m.state, q.key_concurrency
+        returning m.queue_id, m.key, m.state, ${qualified(on, 'key_places')}(q.key_concurrency, q.key_order) as places
       ) select ${qualified(on, 'wake_queue')}(c.queue_id), ${passOnPlace(on)} from changed c`,
   )
   return rows.length > 0
 }
 
 /**
- * With a `keyConcurrency`, blocked messages may be waiting for this one to run. If it is put off, the next one takes its
+ * Where keys have no order, blocked messages may be waiting for this one to run. If it is put off, the next one takes its
  * place (N6).
  */
 function passOnPlace(on: Executor): SQL {
-  return sql`case when c.key_concurrency > 1 and c.key is not null and c.state = 'delayed'
+  return sql`case when c.places is not null and c.key is not null and c.state = 'delayed'
     then ${qualified(on, 'unblock_heads')}(c.queue_id, array[c.key]) end`
 }
 

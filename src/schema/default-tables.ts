@@ -42,6 +42,7 @@ export const {
   deploymentTimers,
   queues,
   paces,
+  starts,
   queueFronts,
   queueTurns,
   messages,

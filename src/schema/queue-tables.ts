@@ -56,6 +56,14 @@ export function queueTables(schema: PgSchema) {
       rateLimit: doublePrecision('rate_limit'),
       /** Like `rate_limit`, but for the messages of each key. */
       keyRateLimit: doublePrecision('key_rate_limit'),
+      /** How many messages may have their first start in any period of `start_period_ms`; null: any number. */
+      startLimit: integer('start_limit'),
+      startPeriodMs: bigint('start_period_ms', { mode: 'number' }),
+      /** The same, for the messages of each key. */
+      keyStartLimit: integer('key_start_limit'),
+      keyStartPeriodMs: bigint('key_start_period_ms', { mode: 'number' }),
+      /** False: a key has no order, even if only one of its messages may be leased. */
+      keyOrder: boolean('key_order'),
       /** The URL that each message is sent to; null: workers claim them. */
       targetUrl: text('target_url'),
       targetTimeoutMs: integer('target_timeout_ms'),
@@ -94,6 +102,20 @@ export function queueTables(schema: PgSchema) {
     (t) => [primaryKey({ columns: [t.queueId, t.key] }), index('paces_next').on(t.nextAt)],
   )
 
+  /** The first starts that start limits count: see `room_for_starts.sql`. */
+  const starts = schema.table(
+    'starts',
+    {
+      /** The `key_lock` of the queue or of a key. It is a hash, so no customer's name outlives its erasure here. */
+      subject: bigint('subject', { mode: 'bigint' }).notNull(),
+      /** Without gaps, for each subject. */
+      number: bigint('number', { mode: 'number' }).notNull(),
+      at: timestamptz('at').notNull(),
+      queueId: integer('queue_id').notNull(),
+    },
+    (t) => [primaryKey({ columns: [t.subject, t.number] }), index('starts_at').on(t.queueId, t.at)],
+  )
+
   /**
    * No foreign key to queues, because all senders would then lock the same row.
    *
@@ -126,6 +148,8 @@ export function queueTables(schema: PgSchema) {
       lapses: integer('lapses'),
       /** Whose turns it uses (Q10); '': it has no tenant. */
       tenant: text('tenant').notNull().default(''),
+      /** Start limits neither count it again nor hold it back. Claims only set it in queues that have one. */
+      started: boolean('started'),
     },
     (t) => [
       // without tenants, exactly the order of a claim, which would otherwise sort all waiting messages; tenants come
@@ -157,6 +181,14 @@ export function queueTables(schema: PgSchema) {
       index('messages_key_blocked')
         .on(t.queueId, t.key.desc().nullsFirst(), t.id)
         .where(sql`${t.state} = 'blocked'`),
+      // these two find messages that have started among those that a start limit holds back; their orders differ from
+      // those of the other indexes, so that a query can choose them
+      index('messages_started')
+        .on(t.queueId, t.priority, t.id)
+        .where(sql`${t.started} and ${t.state} = 'ready'`),
+      index('messages_started_blocked')
+        .on(t.queueId, t.key.asc().nullsFirst(), t.id)
+        .where(sql`${t.started} and ${t.state} = 'blocked'`),
       index('messages_counted')
         .on(t.queueId, t.dueAt, t.id)
         .where(sql`${t.counted} and ${t.state} = 'leased'`),
@@ -237,8 +269,13 @@ export function queueTables(schema: PgSchema) {
       /** The latest event that has had the key. */
       eventOffset: bigint('event_offset', { mode: 'number' }),
     },
-    (t) => [primaryKey({ columns: [t.queueId, t.key] }), index('dedupe_keys_expiry').on(t.expiresAt),
- index('dedupe_keys_unless_failed').on(t.messageId).where(sql`${t.unlessFailed}`)],
+    (t) => [
+      primaryKey({ columns: [t.queueId, t.key] }),
+      index('dedupe_keys_expiry').on(t.expiresAt),
+      index('dedupe_keys_unless_failed')
+        .on(t.messageId)
+        .where(sql`${t.unlessFailed}`),
+    ],
   )
 
   const topicBindings = schema.table(
@@ -255,5 +292,5 @@ export function queueTables(schema: PgSchema) {
     (t) => [primaryKey({ columns: [t.topic, t.queueId] }), index('topic_bindings_queue').on(t.queueId)],
   )
 
-  return { queues, paces, messages, queueFronts, queueTurns, deadLetters, dedupeKeys, topicBindings }
+  return { queues, paces, starts, messages, queueFronts, queueTurns, deadLetters, dedupeKeys, topicBindings }
 }

@@ -81,6 +81,7 @@ export const tableRules: Record<TableKey, TableRule> = {
   queueFronts: { adopt: 'clear', erase: 'none', move: 'stay' },
   queueTurns: { adopt: 'keep', erase: 'delete', move: 'stay' },
   paces: { adopt: 'keep', erase: 'none', move: 'stay' },
+  starts: { adopt: 'keep', erase: 'none', move: 'stay' },
   // the runs of all tenants are in the home database
   runs: { adopt: 'keep', erase: 'delete', move: 'stay' },
   runEvents: { adopt: 'keep', erase: 'delete', move: 'stay' },

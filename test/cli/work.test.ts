@@ -113,6 +113,24 @@ describe('millrace queues', () => {
     expect(await configure('0')).toMatchObject({ code: 2 })
   })
 
+  it('sets limits for a period and the order of keys, and debounces', async () => {
+    const configure = (...flags: string[]) => cli(['queues', 'configure', 'quota', ...flags])
+    expect(await configure('--rate-limit', '100/3600000', '--key-order', 'false')).toMatchObject({
+      out: '✓ changed quota: startLimit {"starts":100,"perMs":3600000}, keyOrder no\n',
+    })
+    expect(await json('queues', 'show', 'quota')).toMatchObject({
+      ...{ rateLimit: null, startLimit: { starts: 100, perMs: 3_600_000 }, keyOrder: false },
+    })
+    for (const wrong of ['100/1h', '0/1', '1/0'])
+      expect(await configure('--key-rate-limit', wrong)).toMatchObject({ code: 2 })
+
+    const debounce = '--dedupe-key k --dedupe-mode debounce --delay-ms 3600000 --max-delay-ms 1'.split(' ')
+    await json('queues', 'send', 'quota', '"capped"', ...debounce)
+    expect(await json('queues', 'claim', 'quota', '--wait-ms', '30000')).toMatchObject({
+      dataText: '"capped"',
+    })
+  })
+
   it('waits for a message for as long as it is told', async () => {
     const waiting = json<Claimed>('queues', 'claim', 'later', '--wait-ms', '30000')
     await json('queues', 'send', 'later', '"here"')

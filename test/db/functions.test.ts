@@ -70,6 +70,8 @@ describe.each(['millrace', 'events_of_mine'])('the functions in schema %s', (sch
 /** Why some functions do not fix their search path. What their bodies name is qualified, or was bound when they were made. */
 const withoutSearchPath: Record<string, string> = {
   announce_wake: 'runs for every publish and send, and nearly always finds that there is nothing to do',
+  has_started: 'is inlined',
+  key_places: 'is inlined',
   publish: 'commits, which Postgres forbids where there are settings',
   publish_to_topic: 'commits',
   receive: 'commits',
@@ -246,6 +248,18 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     // the triggers: a returned message has fired the first, and this fires the second
     await client.query('update millrace.queues set key_rate_limit = 2')
     called.add('stamp_message').add('apply_rates')
+    await client.query('update millrace.queues set key_order = false, start_limit = 1, start_period_ms = 1')
+    called.add('apply_key_rules')
+    await call('room_for_starts', 0, 1, 1, 'now', 1)
+    for (const name of ['last_start', 'forget_starts']) await call(name, 1)
+    for (const name of ['held_until', 'unblock_started']) await call(name, id, ['k'])
+    await call('fit_starts', [1], 1)
+    await call('hold_starts', id, [1], 'now')
+    await call('count_starts', id, [1], 'now', true, true)
+    await call('key_places', 2, false)
+    await call('has_started', 0, null, null, '{}')
+    await call('replace_messages', 'q', id, 'now', [1], ['k'], [-1], ['debounce'], [0])
+    await call('free_dedupe_keys', [1], false)
     for (const name of ['last_step', 'end_waits', 'lock_run', 'cancel_run']) await call(name, 0)
     for (const name of ['answer_callers', 'reopen_runs', 'remove_runs']) await call(name, [0])
     await call('answer_step', 0, 'a', 'signal', '1', null)

@@ -51,13 +51,18 @@ export async function passTime(open: Pick<OpenDb, 'pool'>, queue: string, ms: nu
   await open.pool.query(
     `with q as (select id from millrace.queues where name = $1),
       keys as (
-        update millrace.dedupe_keys set expires_at = expires_at - $2 * interval '1 ms'
+        update millrace.dedupe_keys set expires_at = expires_at - $2 * interval '1 ms',
+            first_sent_at = first_sent_at - $2 * interval '1 ms'
           where queue_id in (select id from q)
+      ),
+      starts as (
+        update millrace.starts set at = at - $2 * interval '1 ms' where queue_id in (select id from q)
       ),
       rates as (
         update millrace.paces set next_at = next_at - $2 * interval '1 ms' where queue_id in (select id from q)
       )
-    update millrace.messages set due_at = due_at - $2 * interval '1 ms' where queue_id in (select id from q)`,
+    update millrace.messages set due_at = due_at - $2 * interval '1 ms', paced_until = paced_until - $2 * interval '1 ms'
+      where queue_id in (select id from q)`,
     [queue, ms],
   )
 }

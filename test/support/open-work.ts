@@ -18,11 +18,16 @@ const messages = `
         where r.id = m.id and r.parked and s.position is null and s.due_at <= now())))
     and (select count(*) from (${heldMessages}) h) < coalesce(q.concurrency, 2 ^ 31)
     and (select count(*) from (${heldMessages} and o.key = m.key) h) < coalesce(q.key_concurrency, 1)
-    and (coalesce(q.key_concurrency, 1) > 1 or not exists (
+    and (coalesce(q.key_concurrency, 1) > 1 or q.key_order is false or not exists (
       select from millrace.messages o where o.queue_id = m.queue_id and o.key = m.key and o.id < m.id and o.state <> 'done'))
     and not exists (
       select from millrace.paces p where p.queue_id = q.id and p.next_at > now()
         and (p.key = '' and q.rate_limit is not null or p.key = m.key and q.key_rate_limit is not null))
+    and (m.started or not exists (
+      select from (values ('', q.start_limit, q.start_period_ms), (m.key, q.key_start_limit, q.key_start_period_ms)) l (key, starts, ms)
+        where l.starts <= (
+          select count(*) from millrace.starts s
+            where s.subject = hashtextextended('"millrace"' || q.id || ':' || l.key, 0) and s.at > now() - l.ms * interval '1 ms')))
   from millrace.messages m join millrace.queues q on q.id = m.queue_id
   where m.state <> 'done' and not q.paused and (q.is_job or q.target_url is not null or q.name = any ($1))`
 

@@ -5,6 +5,7 @@ const dueTimes = [
   ['messages', 'due_at'],
   ['steps', 'due_at'],
   ['paces', 'next_at'],
+  ['starts', 'at'],
   ['schedules', 'next_at'],
   ['schedules', 'retry_at'],
   ['timers', 'at'],

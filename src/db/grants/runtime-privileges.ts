@@ -47,6 +47,7 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   placements: all,
   queues: ['SELECT', 'INSERT', 'UPDATE'],
   paces: all,
+  starts: all,
   queueFronts: ['SELECT', 'INSERT', 'DELETE'],
   queueTurns: ['SELECT', 'INSERT', 'DELETE'],
   messages: all,

@@ -331,7 +331,11 @@ async function handle(
     const { queue, options } = parts
     const facts = { queue, message: message.id, err: loggable(error) }
     if (!parts.isInterrupted) options.ports.log.warn(facts, 'The handler of a message failed')
-    return { kind: 'retry', error: describeWithCauses(error), delayMs: askedDelayMs(error, options.ports.clock) }
+    return {
+      kind: 'retry',
+      error: describeWithCauses(error),
+      delayMs: askedDelayMs(error, options.ports.clock),
+    }
   }
 }
 

@@ -26,6 +26,13 @@ export type Scene = (writer: Writer) => Promise<unknown>
 export const [stream, queue] = ['quiet-events', 'quiet-messages']
 export const tenants = ['acme', 'globex', null]
 const keys = ['a', 'b', null]
+const debounce = { dedupeKey: 'latest', dedupeMode: 'debounce', maxDelayMs: 50 } as const
+const few = { starts: 2, perMs: 100 }
+const flowLimits = [
+  { keyOrder: true, rateLimit: null, keyRateLimit: null },
+  { keyOrder: false, rateLimit: null, keyRateLimit: few },
+  { keyOrder: true, rateLimit: few, keyRateLimit: few },
+]
 
 /** Makes the first of the writes, and one to three random ones, all at once. */
 function some({ random }: Writer, writes: (() => Promise<unknown>)[]): Promise<unknown> {
@@ -68,6 +75,8 @@ const messages: Scene = async (writer) => {
     () => attempt((options) => target.cancel([id], options)),
     () => attempt((options) => target.update(id, { delayMs: 0 }, options)),
     () => attempt((options) => target.configure({ concurrency: random.pick([1, null]) }, options)),
+    () => attempt((options) => target.send({ ...message(), ...debounce }, options)),
+    () => attempt((options) => target.configure(random.pick(flowLimits), options)),
     () =>
       attempt((options) => target.configure({ paused: true }, options)).then(() =>
         commit((options) => target.configure({ paused: false }, options)),

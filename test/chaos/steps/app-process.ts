@@ -8,7 +8,7 @@ import type { DrizzlePg, TxOption } from '../../../src/db/port.ts'
 import { createEdge } from '../../../src/edge/node-edge.ts'
 import type { WakeQueue } from '../../../src/edge/wake-queue.ts'
 import { createSystemPorts } from '../../../src/ports/system-ports.ts'
-import { giveUp } from '../../../src/steps/give-up.ts'
+import { giveUp, retryAfter } from '../../../src/steps/give-up.ts'
 import type { StepAttempt } from '../../../src/steps/step-attempt.ts'
 import { callable, type Callable, type Step, type StepContext } from '../../../src/steps/step.ts'
 import { hostJob, type HostedJob } from '../../steps/support/host-job.ts'
@@ -70,7 +70,8 @@ async function runPart(step: Step, part: Exclude<Part, { kind: 'call' }>, value:
   const { name } = part
   const line = `${name} ${value}`
   const end = ({ attempt }: StepContext): string => {
-    if ('failures' in part && attempt <= part.failures) throw new Error('not yet')
+    if ('failures' in part && attempt <= part.failures)
+      throw attempt === 1 ? new Error('not yet') : retryAfter(20)
     if (currentPart.getStore() !== name) throw giveUp(`it has the context of ${currentPart.getStore()}`)
     return name
   }

@@ -11,6 +11,8 @@ export const setUp = `
   insert into millrace.queues (name, concurrency, key_concurrency, key_rate_limit, retain_finished_ms) values
     ('plain', null, null, null, null), ('ordered', null, null, null, 3600000), ('limited', 100, 5, null, null),
     ('paced', null, null, 1, null), ('shared', null, null, null, null);
+  insert into millrace.queues (name, key_concurrency, start_limit, start_period_ms, key_start_limit, key_start_period_ms)
+    values ('quota', 5, 1000000, 3600000, 1, 3600000), ('used-up', null, 1, 3600000, null, null);
   insert into millrace.queues (name, is_job, has_failure_hook) values ('steps', true, true);
   update millrace.queues set target_url = 'https://example.com', target_secret = 's', target_timeout_ms = 1000
     where name = 'limited';
@@ -27,7 +29,8 @@ export function crowd(count: number): string {
       select q.id, k.state, replace(k.key, '#', n::text), 'common', case when k.state not in ('ready', 'blocked') then ${later} end,
         case when k.state = 'leased' then gen_random_uuid() end, 0, 0, 10, 30000, 1000, 1000, 2, now(), '1'
       from (values ('plain', 'ready', null), ('ordered', 'leased', 'a#'), ('ordered', 'blocked', 'a1'),
-          ('ordered', 'done', 'hot'), ('limited', 'ready', 'hot'), ('limited', 'delayed', 'hot')) k (queue, state, key)
+          ('ordered', 'done', 'hot'), ('limited', 'ready', 'hot'), ('limited', 'delayed', 'hot'),
+          ('quota', 'blocked', 'cold'), ('used-up', 'ready', null)) k (queue, state, key)
         join millrace.queues q on q.name = k.queue, ${many};
     insert into millrace.messages (queue_id, state, tenant, priority, attempts, max_attempts, lease_ms, backoff_base_ms,
         backoff_max_ms, backoff_factor, sent_at, data)
@@ -46,6 +49,9 @@ export function crowd(count: number): string {
         backoff_max_ms, backoff_factor, sent_at, data, died_at, reason)
       select -n, millrace.ensure_queue('steps'), 0, 1, 1, 1, 1, 1, 2, now(), '1', now(), 'no' from ${many};
     insert into millrace.paces select millrace.ensure_queue('paced'), n, ${later} from ${many};
+    insert into millrace.starts (subject, number, at, queue_id)
+      select millrace.key_lock(q.id, ''), millrace.last_start(millrace.key_lock(q.id, '')) + n, now(), q.id
+      from millrace.queues q, ${many} where q.start_limit is not null;
     insert into millrace.locks (name, fence, until) select n, n, ${later} from ${many};
     insert into millrace.schedules (name, target_kind, target, every_ms, catch_up, data, next_at)
       select n, 'queue', 'plain', 1000, 'last', '1', ${later} from ${many};
@@ -64,7 +70,7 @@ export function crowd(count: number): string {
 
 /** Deletes everything that `setUp` and `crowd` have added. */
 export const clear =
-  'messages runs run_events run_entries steps dead_letters dedupe_keys paces queue_turns queues locks schedules events publish_keys successes webhooks tenants'
+  'messages runs run_events run_entries steps dead_letters dedupe_keys paces starts queue_turns queues locks schedules events publish_keys successes webhooks tenants'
     .split(' ')
     .map((table) => `delete from millrace.${table};`)
     .join('')

@@ -91,6 +91,13 @@ async function specialMessages(db: Db, step: Step): Promise<void> {
   const key = crypto.randomUUID()
   await step('paced: send', (on) => send(on, 'paced', (n) => ({ key: `${key}${n}` })))
   await step('paced: claim', (on) => claimMessages(on, 'paced', { limit: 4 }))
+  await step('quota: send', (on) => send(on, 'quota', (n) => ({ key: `${key}${n % 2}` })))
+  await step('quota: claim', (on) => claimMessages(on, 'quota', { limit: 4 }))
+  await step('used up: claim', (on) => claimMessages(on, 'used-up', { limit: 4 }))
+  const debounce = (n: number) =>
+    ({ dedupeKey: `b${n}`, dedupeMode: 'debounce', delayMs: 3_600_000, maxDelayMs: 86_400_000 }) as const
+  await send(db, 'plain', debounce)
+  await step('debounce', (on) => send(on, 'plain', debounce))
   await runQuery(db, sql`update millrace.dedupe_keys set expires_at = now() where key = 'd0'`)
   await step('sweep', (on) => sweepQueues(on))
   await step('next sweep', (on) => nextSweepInMs(on))

@@ -82,7 +82,7 @@ export const operations = {
   ),
   configure: operation(
     'change the limits',
-    ['queues/configure-queue.ts', 'apply_rates'],
+    ['queues/configure-queue.ts', 'apply_rates', 'apply_key_rules'],
     (_, { tx }, queue) => queue.configure({ concurrency: 2, keyRateLimit: 100 }, { tx }),
   ),
   declare: followed('declare other limits', ['declare_queue'], ({ queue }, { sql }) =>

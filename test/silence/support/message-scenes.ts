@@ -27,7 +27,13 @@ const jobs: Jobs = {
   child: { run: () => null },
 }
 
-const noLimits = { concurrency: null, keyConcurrency: null, rateLimit: null, keyRateLimit: null }
+const noLimits = {
+  concurrency: null,
+  keyConcurrency: null,
+  keyOrder: null,
+  rateLimit: null,
+  keyRateLimit: null,
+}
 
 /** Sends some messages to a queue with these limits. The first one is the subject, and the second the other. */
 async function send(
@@ -214,6 +220,14 @@ export const messageScenes: Scene<Subject>[] = [
     name: 'a ready message for a target with rate limits',
     arrange: (stage) => send(stage, 'mail', [keyed, keyed], { rateLimit: 20, keyRateLimit: 10 }),
     operations: pick('lock', 'claim', 'cancel', 'configure'),
+  }),
+  ofTarget({
+    name: 'a ready message of a key without an order, for a target with start limits',
+    arrange(stage) {
+      const [rateLimit, keyRateLimit] = [50, 100].map((perMs) => ({ starts: 1, perMs }))
+      return send(stage, 'mail', [keyed, keyed, keyed], { rateLimit, keyRateLimit, keyOrder: false })
+    },
+    operations: pick('lock', 'cancel', 'configure'),
   }),
   ofTarget({
     name: 'a message that has the only place of its target',

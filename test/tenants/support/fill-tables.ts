@@ -20,7 +20,7 @@ export async function fillShared(store: Millrace): Promise<void> {
     db,
     sql`insert into ${db.tables.queues} (name, is_job, claimed_at) values ('job', true, 'infinity')`,
   )
-  const { timers, horizonMarks, webhookLeases, deliveryCounts, erasedEvents, paces } = db.tables
+  const { timers, horizonMarks, webhookLeases, deliveryCounts, erasedEvents, paces, starts } = db.tables
   await store.eventTypes.set('orders', 'placed')
   await store.queue('pushed').configure({ target: { url } })
   await store.topic('news').bind('jobs')
@@ -47,6 +47,7 @@ export async function fillShared(store: Millrace): Promise<void> {
     sql`${db.tables.queueFronts} (queue_id, rank, priorities, ids, due_at, counted_at, moved_at)
       values (1, 0, '{-32768}', '{0}', '-infinity', '-infinity', now())`,
     sql`${paces} (queue_id, key, next_at) values (1, '', now())`,
+    sql`${starts} (subject, number, at, queue_id) values (1, 1, now(), 1)`,
   ])
     await runQuery(db, sql`insert into ${row}`)
 }

@@ -1,5 +1,6 @@
-import { Button, Stack, TextInput } from '@mantine/core'
+import { Button, Checkbox, Stack, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
+import { invalidInput } from 'millrace/errors'
 import { client, type QueueStats } from '../../api.ts'
 import { NewSecret } from '../../parts/new-secret.tsx'
 import form from '../../parts/form.module.css'
@@ -10,6 +11,7 @@ import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
 
 const secondMs = 1_000
+type StartField = 'startLimit' | 'keyStartLimit'
 const fields = [
   'target.url',
   'target.timeoutMs',
@@ -17,12 +19,13 @@ const fields = [
   'keyConcurrency',
   'rateLimit',
   'keyRateLimit',
+  ...['startLimit.starts', 'startLimit.perMs', 'keyStartLimit.starts', 'keyStartLimit.perMs'],
 ]
 
 /** Where the messages of a queue are sent, and how many at once. */
 export function Settings({ stats }: { stats: QueueStats }) {
   const may = useMay()
-  const { name, target, concurrency, keyConcurrency, rateLimit, keyRateLimit } = stats
+  const { name, target, concurrency, keyConcurrency, keyOrder, rateLimit, keyRateLimit } = stats
   const { mutate, isPending, error, data } = useMutation({
     mutationFn: async (given: FormData) => client.queue(name).configure(changeOf(given)),
     onSuccess: () => say('Saved.'),
@@ -38,6 +41,17 @@ export function Settings({ stats }: { stats: QueueStats }) {
       defaultValue={value ?? ''}
       error={problems.at(field)}
     />
+  )
+  const starts = (field: StartField, label: string, periodLabel: string, description: string) => (
+    <div className={form.pair}>
+      {limit(`${field}.starts`, label, description, stats[field]?.starts ?? null)}
+      {limit(
+        `${field}.perMs`,
+        periodLabel,
+        'Any period of this length, such as 3600 for an hour',
+        stats[field] && stats[field].perMs / secondMs,
+      )}
+    </div>
   )
   return (
     <Panel title="Target and limits">
@@ -72,19 +86,37 @@ export function Settings({ stats }: { stats: QueueStats }) {
             {limit(
               'keyConcurrency',
               'Concurrency per key',
-              'The same, for each key. Empty: one, in order',
+              'The same, for each key. Empty: one',
               keyConcurrency,
             )}
           </div>
+          <Checkbox
+            name="keyOrder"
+            label="Keep the order of each key"
+            description="Off: a message that waits lets the next one go. With more than one at a time, a key has no order"
+            defaultChecked={keyOrder}
+          />
           <div className={form.pair}>
-            {limit('rateLimit', 'Rate limit', 'Messages started per second. Empty: no limit', rateLimit)}
+            {limit('rateLimit', 'Rate limit', 'Attempts started per second. Empty: no such limit', rateLimit)}
             {limit(
               'keyRateLimit',
               'Rate limit per key',
-              'The same, for each key. Empty: no limit',
+              'The same, for each key. Empty: no such limit',
               keyRateLimit,
             )}
           </div>
+          {starts(
+            'startLimit',
+            'First starts',
+            'Period in seconds',
+            'In any period, without retries and continued runs. Empty: no such limit',
+          )}
+          {starts(
+            'keyStartLimit',
+            'First starts per key',
+            'Period per key in seconds',
+            'The same, for each key. Empty: no such limit',
+          )}
           {data?.secret !== undefined && (
             <Stack gap="xs">
               <NewSecret made={{ ...data, secret: data.secret }} />
@@ -109,6 +141,12 @@ export function Settings({ stats }: { stats: QueueStats }) {
 function changeOf(given: FormData) {
   const { text, number } = formValues(given)
   const seconds = number('timeout')
+  const startLimit = (field: StartField) => {
+    const [starts, period] = [number(`${field}.starts`), number(`${field}.perMs`)]
+    if (starts === null) return null
+    if (period === null) throw invalidInput(`${field}.perMs`, 'is required')
+    return { starts, perMs: Math.round(period * secondMs) }
+  }
   return {
     target:
       text('url') === ''
@@ -118,5 +156,8 @@ function changeOf(given: FormData) {
     keyConcurrency: number('keyConcurrency'),
     rateLimit: number('rateLimit'),
     keyRateLimit: number('keyRateLimit'),
+    keyOrder: given.has('keyOrder'),
+    startLimit: startLimit('startLimit'),
+    keyStartLimit: startLimit('keyStartLimit'),
   }
 }
