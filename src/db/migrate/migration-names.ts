@@ -38,4 +38,5 @@ export const migrationNames: readonly string[] = [
   '0033_schedules_of_jobs',
   '0034_output_of_runs',
   '0035_fan_outs',
+  '0036_flow_control',
 ]
