@@ -25,6 +25,8 @@ export interface ChaosOptions {
 export interface ChaosReport {
   history: History
   violations: Violation[]
+  /** What the jobs of an app have done, in words. Default: there were none. */
+  runs?: string
 }
 
 /** Runs everything under load, kills it at random, and holds what was seen against docs/reference/guarantees.md. */

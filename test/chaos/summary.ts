@@ -4,7 +4,7 @@ import { groupBy } from './check/group-by.ts'
 const shownPerGuarantee = 5
 
 /** A run in a few lines: what happened, and which promises were broken. */
-export function summaryOf({ history, violations }: ChaosReport): string {
+export function summaryOf({ history, violations, runs }: ChaosReport): string {
   const { failures, published, attempts, sent, claims, settles, locks, transactions, deadEvents } = history
   const kinds = groupBy(failures, ({ what, how }) => `${what.replace(/ \d+$/, '')} ${how}`)
   const successes = attempts.filter(({ ok }) => ok)
@@ -17,6 +17,7 @@ export function summaryOf({ history, violations }: ChaosReport): string {
     `events      ${published.length} published, ${delivered} delivered to ${history.webhooks.length} webhooks in ${attempts.length} requests`,
     `            ${successes.length - delivered} repeats after a success, ${deadEvents.length} dead letters`,
     `messages    ${sent.length} sent, ${claims.length + history.jobs.length} claims, ${finished} finished, ${history.deadMessages.length} dead letters`,
+    ...(runs === undefined ? [] : [`runs        ${runs}`]),
     `others      ${transactions.length} transactions, ${locks.length} holders of a lock`,
     `silences    ${history.silences.length}, each after a short round of writes`,
     `violations  ${violations.length}`,

@@ -4,6 +4,7 @@ import type { ChaosReport } from '../chaos.ts'
 import { checkHistory } from '../check/check-history.ts'
 import { emptyHistory, type History } from '../history.ts'
 import { Load } from './load.ts'
+import { OrderLoad } from './order-load.ts'
 
 /** A request may arrive this long after its sender was killed. */
 const onItsWayMs = 2_000
@@ -18,15 +19,20 @@ export async function runInWorkerd(url: string, seed: string, durationMs: number
   const platform = await startObjectsPlatform(url)
   const history = emptyHistory()
   const load = new Load(platform, history, createRandom(seed))
+  const orders = new OrderLoad(platform, createRandom(`${seed} orders`))
   const random = createRandom(`${seed} trouble`)
   try {
     await load.prepare([0, 1_000, 2_000, 5_000, 10_000])
+    await orders.prepare()
     for (const endAt = platform.now + durationMs; platform.now < endAt;) {
+      await orders.write()
       await load.write(600)
       await causeTrouble(platform, history, random)
     }
+    await orders.endSchedule()
     await load.finish(1_000)
-    return { history, violations: checkHistory(history) }
+    const { violations, summary } = await orders.finish()
+    return { history, violations: [...checkHistory(history), ...violations], runs: summary }
   } finally {
     await platform.close()
   }

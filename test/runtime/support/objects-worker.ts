@@ -4,6 +4,7 @@ import { env } from 'cloudflare:workers'
 import { durableObject, withMillrace } from '../../../src/app/adapters/cloudflare.ts'
 import { defineApp } from '../../../src/app/workerd-app.ts'
 import type { ObjectNamespace, ObjectState } from '../../../src/edge/objects/namespace.ts'
+import { declareOrders } from '../../chaos/serverless/order-jobs.ts'
 
 /** What the objects do at the moment. */
 export interface Activity {
@@ -65,6 +66,7 @@ app.job('steps', {}, async ({ data, step }) => {
   await step.sleep('a moment', 1_000)
   await step.run('second', () => tell('second', data))
 })
+const changeOrder = declareOrders(app, tell)
 
 // as in SvelteKit, whose entry can't import the app
 export class MillraceObject extends durableObject(async () => app) {
@@ -125,6 +127,8 @@ async function kill(sender: string): Promise<boolean> {
 export default withMillrace(app, {
   async fetch({ url }: Request): Promise<Response> {
     const { pathname, searchParams } = new URL(url)
+    if (pathname === '/order')
+      return Response.json(await changeOrder(searchParams.get('action')!, Number(searchParams.get('order'))))
     if (pathname === '/wake') return Response.json(app.store.deliver() ?? null)
     return Response.json(await (pathname === '/kill' ? kill(searchParams.get('sender')!) : activity()))
   },
