@@ -103,8 +103,7 @@ const byState: Record<string, { code: ErrorCode; message?: string }> = {
   '53': { code: 'DATABASE_UNAVAILABLE', message: 'the database is out of resources' },
   '53300': {
     code: 'DATABASE_UNAVAILABLE',
-    message:
-      'the database has no connections left: use a pooler, allow more connections, or in serverless functions lower MILLRACE_MAX_DRAINS',
+    message: 'the database has no connections left: use a pooler, or allow more connections',
   },
   '57': { code: 'DATABASE_UNAVAILABLE', message: 'the database is shutting down or starting up' },
   '58': { code: 'DATABASE_UNAVAILABLE', message: "the database server's system or disk failed" },
@@ -148,7 +147,8 @@ interface PostgresError {
   constraint_name?: unknown
 }
 
-function* causes(error: unknown): Generator<Record<string, unknown>> {
+/** The error and its causes, from the outside in. */
+export function* causes(error: unknown): Generator<Record<string, unknown>> {
   let current = error
   // deeper than any driver nests errors, and ends a cycle
   for (let depth = 0; depth < 8 && typeof current === 'object' && current !== null; depth++) {

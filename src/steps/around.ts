@@ -1,3 +1,4 @@
+import { isRefusedConnection } from '../db/refused-connection.ts'
 import { tenantHeader } from '../queues/run-headers.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { asFinal, giveUp, isFinal } from './give-up.ts'
@@ -16,7 +17,7 @@ export interface Attempt {
   readonly attempt: number
   /** Whether it has no attempts left if it fails now. After `next` has rejected, that includes a final error. */
   readonly isLast: boolean
-  /** Whether it was cut off by a stop, a cancellation or a lost lease. Its error then costs no attempt. */
+  /** Whether it was cut off by a stop, a cancellation, a lost lease or a refused connection. Its error then costs no attempt. */
   readonly isInterrupted: boolean
 }
 
@@ -33,9 +34,9 @@ export interface AttemptParts extends Pick<Attempt, 'job' | 'step' | 'attempt'> 
   isInterrupted(hasFailedForGood: boolean): boolean
 }
 
-function attemptOf(parts: AttemptParts, hasFailedForGood: () => boolean): Attempt {
+function attemptOf(parts: AttemptParts, hasFailedForGood: () => boolean, wasRefused: () => boolean): Attempt {
   const { job, message, step, attempt } = parts
-  const isInterrupted = (): boolean => parts.isInterrupted(hasFailedForGood())
+  const isInterrupted = (): boolean => wasRefused() || parts.isInterrupted(hasFailedForGood())
   return {
     ...{ job, id: message.id, tenant: message.headers?.[tenantHeader] ?? null, step, attempt },
     get data() {
@@ -59,13 +60,21 @@ export async function runAround<Result>(
   let working: Promise<Result> | undefined
   let isOver = false
   let hasFailedForGood = false
-  const attempt = attemptOf(parts, () => hasFailedForGood)
+  let refusal: unknown
+  const attempt = attemptOf(
+    parts,
+    () => hasFailedForGood,
+    () => refusal !== undefined,
+  )
   function next(): Promise<Result> {
     if (working !== undefined || isOver)
       throw giveUp('around may call next only once, before it returns. To try again, throw')
     working = work()
     // before `around` sees the error. It may also await it late, or not at all
-    working.catch((error: unknown) => (hasFailedForGood = isFinal(error)))
+    working.catch((error: unknown) => {
+      hasFailedForGood = isFinal(error)
+      if (!hasFailedForGood && isRefusedConnection(error)) refusal = error
+    })
     return working
   }
   try {
@@ -73,7 +82,7 @@ export async function runAround<Result>(
   } catch (error) {
     isOver = true
     await working?.catch(() => {})
-    throw hasFailedForGood ? asFinal(error) : error
+    throw hasFailedForGood ? asFinal(error) : (refusal ?? error)
   }
   isOver = true
   if (working === undefined) throw giveUp('around has returned without calling next')

@@ -136,6 +136,7 @@ export class Execution {
         seen: this.#seen,
         traceparent,
         isRefused: false,
+        lacksConnection: false,
         plan,
         promise,
         inContext: undefined,
@@ -238,7 +239,12 @@ export class Execution {
     }
     if (journal.isUrgent || journal.hasWrites || this.#isProgressDue()) void journal.flush()
     else if (isIdle && this.#ending !== undefined)
-      this.#end(this.#hasMissedTurn && this.#ending.how === 'returned' ? { how: 'yielded' } : this.#ending)
+      this.#end(this.#ending.how === 'returned' && this.#owesStep() ? { how: 'yielded' } : this.#ending)
+  }
+
+  #owesStep(): boolean {
+    if (this.#open.size > 0) for (const step of this.#open.values()) if (step.lacksConnection) return true
+    return this.#hasMissedTurn
   }
 
   /** Gives the code the outcome of the step that ended first. Returns whether there was one. */

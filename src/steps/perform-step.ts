@@ -1,5 +1,6 @@
 import type { StepKind } from '../api/run.ts'
 import { executorFor, type TxOption } from '../db/port.ts'
+import { isRefusedConnection, pauseAfterRefusal } from '../db/refused-connection.ts'
 import { loggable } from '../errors/describe-error.ts'
 import { isMillraceError } from '../errors/millrace-error.ts'
 import { inSpan } from '../ports/tracing.ts'
@@ -27,6 +28,8 @@ export interface Reached {
   traceparent: string | undefined
   /** It has broken a rule, so nothing is saved for it. */
   isRefused: boolean
+  /** The database gave its last try no connection, so that was no attempt, and it has to run again (Q9). */
+  lacksConnection: boolean
 }
 
 /** What the steps of a run share. */
@@ -80,6 +83,7 @@ export async function performStep(
     return { name, kind, seen, state: 'succeeded', attempts: attempt.attempt, tookMs, result }
   }
   let committed: SaveAnswer | undefined
+  step.lacksConnection = false
   const checkpoint: Checkpoint = async (tx, result) => {
     if (attempt.isOver) throw attempt.signal.reason
     const on = executorFor(host.db, { tx } as TxOption)
@@ -107,8 +111,16 @@ export async function performStep(
     const error = loggable(thrown)
     if (kind !== 'run' && isMillraceError(error) && error.code === 'TRANSACTION_UNSUPPORTED')
       stage.refuse(step, kind === 'batch' ? error : 'this driver has no transactions: use step.batch')
+    step.lacksConnection = isRefusedConnection(error) && !isFinal(error)
+    if (step.lacksConnection)
+      await pauseAfterRefusal(
+        ports,
+        { job: stage.job, run: stage.message.id, step: name, err: error },
+        host.signal,
+      )
     // if only the answer to a commit was lost, the database keeps the result, and answers this write with it
-    if (!step.isRefused && !isInterrupted(stage)) journal.write(failureOf(stage, plan, outcome(null), error))
+    else if (!step.isRefused && !isInterrupted(stage))
+      journal.write(failureOf(stage, plan, outcome(null), error))
     // a commit that is still under way can win too, and leave the step without a position
     if (kind === 'transaction' && journal.isUnsaved(step)) journal.reload()
   }

@@ -1,6 +1,7 @@
 import { inTransactionOf, type TransactionSource } from '../db/adapters/in-transaction-of.ts'
 import { poolOf } from '../db/adapters/pool-of.ts'
 import { isPrisma, prismaLimits } from '../db/adapters/prisma-limits.ts'
+import { translateRefusal } from '../db/refused-connection.ts'
 import { isMillraceError } from '../errors/millrace-error.ts'
 import { giveUp } from './give-up.ts'
 import type { JobCode, RunHost } from './job-code.ts'
@@ -26,8 +27,18 @@ export function planTransaction(
   const source = client ?? parts.code
   const slots = slotsFor(parts, client)
   const limits = isPrisma(source) ? prismaLimits(source) : []
-  const begin = (inside: (tx: unknown) => Promise<unknown>): Promise<unknown> =>
-    inTransactionOf(source, inside, ...limits)
+  async function begin(inside: (tx: unknown) => Promise<unknown>): Promise<unknown> {
+    let hasBegun = false
+    const noted = (tx: unknown): Promise<unknown> => {
+      hasBegun = true
+      return inside(tx)
+    }
+    try {
+      return await inTransactionOf(source, noted, ...limits)
+    } catch (error) {
+      throw hasBegun ? error : translateRefusal(error)
+    }
+  }
   // Only these refuse statements after their rollback. With another `tx`, they would commit by themselves (R2).
   const mayLeaveBehind = client === undefined || isPrisma(client)
   return {

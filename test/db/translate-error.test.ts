@@ -79,7 +79,7 @@ describe("an error of Postgres's", () => {
   })
 
   it('says what to do if the connections are used up', () => {
-    expect(translated('53300').message).toMatch(/no connections left.*pooler.*MILLRACE_MAX_DRAINS.*\(words\)/)
+    expect(translated('53300').message).toMatch(/no connections left.*pooler.*\(words\)/)
     expect(translated('53100').message).not.toContain('connections')
   })
 

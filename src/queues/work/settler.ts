@@ -22,7 +22,8 @@ export type Settlement =
   | { kind: 'ack' }
   | { kind: 'retry'; delayMs?: number; atLeastMs?: number; error?: string }
   | { kind: 'fail'; reason: string }
-  | { kind: 'return' }
+  /** `refusal`: the error with which the database has refused the handler a connection. */
+  | { kind: 'return'; refusal?: unknown }
 
 /** Settles messages in batches: one statement for each kind. */
 export interface Settler {

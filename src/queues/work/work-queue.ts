@@ -1,4 +1,5 @@
 import type { Db } from '../../db/port.ts'
+import { isRefusedConnection, pauseAfterRefusal } from '../../db/refused-connection.ts'
 import { describeError, describeWithCauses, loggable } from '../../errors/describe-error.ts'
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
 import { assertSharedName } from '../../schema/names.ts'
@@ -249,6 +250,10 @@ async function handleAll(parts: Parts): Promise<void> {
     const how = await (typeof mayStart === 'boolean'
       ? attempt(parts, message, mayStart)
       : mayStart.then((confirmed) => attempt(parts, message, confirmed)))
+    if (how?.kind === 'return' && how.refusal !== undefined) {
+      const facts = { queue: parts.queue, message: message.id, err: how.refusal }
+      await pauseAfterRefusal(options.ports, facts, parts.stopping.signal)
+    }
     receiver.handled(clock.now() - startedAt, options.concurrency)
     options.gate?.leave(message)
     // otherwise, a stop has given it back
@@ -289,8 +294,9 @@ async function handleWithin(parts: Parts, held: InHand, limit: TimeLimit): Promi
   const error = limit.expire()
   log.warn({ queue: parts.queue, message: held.message.id, error }, 'The handler of a message timed out')
   held.abort(new DOMException(error, 'TimeoutError'))
-  const isSettled = (await endsWithin(clock, lastGraceMs, handling)) && (await handling) === undefined
-  return isSettled ? undefined : { kind: 'retry', error }
+  const timedOut: Settlement = { kind: 'retry', error }
+  const how = (await endsWithin(clock, lastGraceMs, handling)) ? await handling : timedOut
+  return how === undefined || 'refusal' in how ? how : timedOut
 }
 
 function finish(
@@ -328,6 +334,7 @@ async function handle(
       : parts.handler(message, context, limit))
     return hasOutcome(returned) ? toSettlement(returned) : { kind: 'ack' }
   } catch (error) {
+    if (isRefusedConnection(error)) return { kind: 'return', refusal: loggable(error) }
     const { queue, options } = parts
     const facts = { queue, message: message.id, err: loggable(error) }
     if (!parts.isInterrupted) options.ports.log.warn(facts, 'The handler of a message failed')

@@ -1,0 +1,54 @@
+import { expect, it } from 'vitest'
+import { isRefusedConnection, translateRefusal } from '../../src/db/refused-connection.ts'
+import { translateError } from '../../src/db/translate-error.ts'
+import type { ClaimedMessage } from '../../src/queues/message.ts'
+import { runAround, type Around } from '../../src/steps/around.ts'
+import { giveUp, stepFailed } from '../../src/steps/give-up.ts'
+
+const stated = (code: string, message = 'words'): Error => Object.assign(new Error(message), { code })
+const refusal = translateError(stated('53300'))
+
+it.each([
+  stated('53300'),
+  stated('57P03'),
+  stated('08004'),
+  stated('08P01', 'no more connections allowed (max_client_conn)'),
+  stated('XX000', 'Max client connections reached'),
+  stated('P2037'),
+  new Error('of an adapter of Prisma', { cause: { originalCode: '53300' } }),
+])("Q9: $code $message is a refusal, if it is known to be of Millrace's database", (error) => {
+  expect(isRefusedConnection(error)).toBe(false)
+  expect(isRefusedConnection(new Error('outer', { cause: translateRefusal(error) }))).toBe(true)
+})
+
+it.each(['28P01', '3D000', '53100', '57P01', '08P01', 'XX000', 'ECONNREFUSED'])(
+  '%s is no refusal',
+  (code) => {
+    const error = stated(code)
+    expect(translateRefusal(error)).toBe(error)
+    expect(isRefusedConnection(translateError(error))).toBe(false)
+  },
+)
+
+it('a final error stays final, whatever has caused it', () => {
+  expect([refusal, giveUp(refusal), stepFailed('it', 'words')].map(isRefusedConnection)).toEqual([
+    true,
+    false,
+    false,
+  ])
+})
+
+it('Q9: `around` sees a refusal as an interruption, and its own error does not make it count', async () => {
+  const seen: boolean[] = []
+  const around: Around = (attempt, next) =>
+    next().catch(() => {
+      seen.push(attempt.isInterrupted, attempt.isLast)
+      throw new Error('its own')
+    })
+  const parts = {
+    ...{ job: 'sync', step: null, attempt: 1, message: { id: 1 } as ClaimedMessage },
+    ...{ hasAttemptsLeft: () => false, isInterrupted: () => false },
+  }
+  await expect(runAround(around, parts, () => Promise.reject(refusal))).rejects.toBe(refusal)
+  expect(seen).toEqual([true, false])
+})
