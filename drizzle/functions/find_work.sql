@@ -4,7 +4,9 @@
 -- can call the same function.
 --
 -- A drain only gets work while it holds one of `maxDrains` slots. It gives its slot back with the call that finds nothing
--- more to do.
+-- more to do. With `countsConnections`, it only gets a slot if Postgres has four free connections for each drain, which is
+-- the most that one opens. So the app keeps some even if all drains open theirs at once. One drain may always work, and
+-- a cron run beside it, which has more time than some.
 CREATE OR REPLACE FUNCTION "millrace"."find_work"(p_request json, OUT o_facts text, OUT o_webhooks text, OUT o_pages text)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
@@ -15,6 +17,8 @@ DECLARE
   v_filled record;
   v_claim record;
   v_slot integer;
+  v_most integer;
+  v_highest integer;
   v_keeps boolean;
   v_targets json;
   v_targets_due boolean;
@@ -28,7 +32,8 @@ BEGIN
   SELECT * INTO v_ask FROM json_to_record(p_request) AS r (
     environment text, "keyIds" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
     "cronTimeoutMs" integer, token uuid, "leaseMs" integer, "limit" integer, "timeoutMs" integer, "pageEvents" integer,
-    "tenantEvents" integer, "pageBytes" integer, "webhookIds" text[], "readyCount" integer, deployment jsonb);
+    "tenantEvents" integer, "pageBytes" integer, "webhookIds" text[], "readyCount" integer, deployment jsonb,
+    "countsConnections" boolean);
   SELECT i.id AS "installationId", i.environment,
       "millrace"."belongs_to_environment"(i.environment, i.database_identity, v_ask.environment) AS ours
     INTO v_owner FROM "millrace"."installation" i;
@@ -50,8 +55,19 @@ BEGIN
     UPDATE "millrace"."drain_slots" d SET until = now() + interval '150 seconds', timeout_ms = v_ask."cronTimeoutMs"
       WHERE d.slot = (SELECT c.slot FROM "millrace"."drain_slots" c WHERE c.slot = 0 FOR UPDATE SKIP LOCKED);
   END IF;
+  v_most := v_ask."maxDrains";
+  IF v_ask."countsConnections" THEN
+    v_most := greatest(1, least(v_most, "millrace"."free_connections"() / 4));
+  END IF;
+  IF v_most < v_ask."maxDrains" THEN
+    -- The count lacks the drains that take a slot right now, so the slot's number is limited too. The spare number is for
+    -- a cron run, or in case a drain that is about to leave has locked the only other one.
+    SELECT CASE WHEN count(*) < v_most + (v_ask."cronTimeoutMs" IS NOT NULL)::integer THEN v_most + 1 ELSE 0 END INTO v_highest
+      FROM "millrace"."drain_slots" d WHERE d.slot > 0 AND d.until > now() AND d.drain <> v_ask.drain;
+  END IF;
   SELECT d.slot INTO v_slot FROM "millrace"."drain_slots" d
     WHERE d.slot BETWEEN 1 AND v_ask."maxDrains" AND (d.drain = v_ask.drain OR d.until IS NULL OR d.until <= now())
+      AND (d.drain = v_ask.drain OR v_highest IS NULL OR d.slot <= v_highest)
     ORDER BY d.drain IS DISTINCT FROM v_ask.drain, d.slot LIMIT 1 FOR UPDATE SKIP LOCKED;
 
   SELECT * INTO v_filled FROM "millrace"."fill_backlog"(v_ask."streamIds",
@@ -100,6 +116,7 @@ BEGIN
     'waiting', v_claim.o_waiting, 'unreadable', v_claim.o_unreadable,
     'more', v_filled.o_more OR v_claim.o_more OR v_routed.o_more OR v_state IS NOT DISTINCT FROM 'displaced',
     'held', v_filled.o_held OR v_claim.o_held OR v_routed.o_held,
+    'maxDrains', v_most, 'backendId', pg_backend_pid(),
     'drains', (SELECT count(*) FROM "millrace"."drain_slots" d WHERE d.slot > 0 AND d.until > now()),
     'cronTimeoutMs', (SELECT d.timeout_ms FROM "millrace"."drain_slots" d WHERE d.slot = 0 AND d.until > now()),
     'heads', (

@@ -58,6 +58,16 @@ export interface PoolFacts {
   hasOneSession?: boolean
   /** The app can fill it, and its driver can't move a statement that waits to another connection. */
   lacksSpare?: boolean
+  /** Absent: the driver can't tell. */
+  poolerCheck?: PoolerCheck
+}
+
+/** @internal Finds out whether a pooler holds the connections to Postgres, without a statement of its own. */
+export interface PoolerCheck {
+  /** False until an answer has shown otherwise. */
+  isPooled: boolean
+  /** @param backendId the `pg_backend_pid()` in an answer that has just arrived */
+  saw(backendId: number): void
 }
 
 /** The database as the rest of the code uses it. One per process, created by one of the files in db/drivers. */

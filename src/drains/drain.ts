@@ -307,7 +307,7 @@ class Drain {
     this.#seenAt = this.#now
     this.#isStale ||= work.more
     this.#lacksRoom = work.admitted && work.waiting > 0 && webhooks.length >= request.limit
-    this.#help.saw(work.drains, work.waiting > 0 || work.targets.some(({ dueInMs }) => dueInMs <= 0))
+    this.#help.saw(work, work.waiting > 0 || work.targets.some(({ dueInMs }) => dueInMs <= 0))
     if (kind !== 'last') this.#startChores(work, isFirst || kind === 'poll')
     await within(
       ports.clock,

@@ -91,6 +91,9 @@ interface Facts {
   holdsSlot: boolean
   /** How many drains hold a slot. */
   drains: number
+  /** How many may. It is fewer than were asked for if Postgres is short of connections. */
+  maxDrains: number
+  backendId: number
   /** The queue that has waited longest comes first. */
   targets: WaitingQueue[]
   jobs: JobFacts | null
@@ -151,6 +154,8 @@ interface Row {
 
 /** Claims webhooks, and finds out what else is due. One statement, so an idle run makes a single request. */
 export async function findWork(db: Db, request: WorkRequest, chores: SQL | null): Promise<Work | Foreign> {
+  const check = db.pool?.poolerCheck
+  const countsConnections = check?.isPooled === false
   const [row] = await runQuery<Row>(
     db,
     sql`select f.o_facts as facts, f.o_webhooks as webhooks, f.o_pages as pages,
@@ -159,14 +164,18 @@ export async function findWork(db: Db, request: WorkRequest, chores: SQL | null)
         to_json(array(select round(extract(epoch from t.at) * 1000.0) from ${db.tables.timers} t
           where t.at > clock_timestamp() order by t.at limit 10))::text as timers,
         ${versionsOf(db, request.webhookIds)}::text as versions, ${chores ?? sql`null`}::text as chores
-      from ${qualified(db, 'find_work')}(${JSON.stringify(request)}::text::json) f`,
+      from ${qualified(db, 'find_work')}(${JSON.stringify({ ...request, countsConnections })}::text::json) f`,
   )
   if (row === undefined || row.facts === null)
     throw new MillraceError('NOT_MIGRATED', 'the installation row is missing')
   const facts = JSON.parse(row.facts) as Facts | Foreign
   if (!facts.ours) return facts
+  check?.saw(facts.backendId)
+  // a pooler keeps its connections open, and more drains don't make it open more than it may
+  const wasMisjudged = check?.isPooled === true && facts.maxDrains < request.maxDrains
   return {
     ...facts,
+    ...(wasMisjudged && { maxDrains: request.maxDrains, more: facts.more || !facts.admitted }),
     webhooks: row.webhooks === null ? [] : readWebhooks(row.webhooks),
     pages: readPages(row.pages ?? '[]'),
     versions: JSON.parse(row.versions ?? 'null') as Work['versions'],

@@ -1,5 +1,6 @@
 import type { Clock } from '../ports/ports.ts'
 import type { Capacity } from './capacity.ts'
+import type { Work } from './find-work.ts'
 
 /** How many drains it calls at a time. Each of them does the same, so their number doubles quickly. */
 const fanOut = 2
@@ -16,7 +17,6 @@ const longestIdleMs = 16_000
 export interface HelpOptions {
   clock: Clock
   capacity: Capacity
-  maxDrains: number
   /** Starts another drain, with one request. Default: there is no way to. */
   callAnother?: (() => void) | undefined
   /** The platform may keep wakes until this invocation has ended. */
@@ -31,6 +31,8 @@ export class Help {
   readonly #options: HelpOptions
   /** How many drains were working at the last look. */
   #drains = 0
+  /** How many more were allowed then. */
+  #freeSlots = 0
   #calledAt = -Infinity
   /** The first call that has brought nobody so far, and how many drains were working then. */
   #unanswered: { at: number; drains: number } | null = null
@@ -58,9 +60,10 @@ export class Help {
   }
 
   /** Call this after each look. */
-  saw(drains: number, isAnyDue: boolean): void {
+  saw({ drains, maxDrains }: Pick<Work, 'drains' | 'maxDrains'>, isAnyDue: boolean): void {
     this.#drains = drains
-    if (!isAnyDue || drains > (this.#unanswered?.drains ?? 0)) this.#unanswered = null
+    this.#freeSlots = maxDrains - drains
+    if (!isAnyDue || this.#freeSlots <= 0 || drains > (this.#unanswered?.drains ?? 0)) this.#unanswered = null
     const waitedMs = this.#now - (this.#unanswered?.at ?? Infinity)
     this.#isIgnored = this.#options.holdsBackWakes && waitedMs >= answerMs
   }
@@ -72,10 +75,10 @@ export class Help {
 
   /** Calls as many drains as are useful for so many webhooks and messages. */
   call(ready: number): void {
-    const { capacity, maxDrains } = this.#options
+    const { capacity } = this.#options
     if (this.#now - this.#calledAt < (this.#isIgnored ? unansweredCallMs : callMs)) return
     const useful = Math.ceil(ready / capacity.settings.maxSends)
-    for (let left = Math.min(fanOut, useful, maxDrains - this.#drains); left > 0; left--) {
+    for (let left = Math.min(fanOut, useful, this.#freeSlots); left > 0; left--) {
       this.#unanswered ??= { at: this.#now, drains: this.#drains }
       this.#callAnother()
     }

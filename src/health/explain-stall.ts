@@ -62,7 +62,7 @@ function explainDrains({ kind }: FoundStall, { slots, drains, cronIsRecent }: De
   if (drains > 0 || cronIsRecent === true)
     return {
       cause: 'unknown',
-      advice: `Your app runs drains (${drains} now), but they don't get to this work. To run more, set MILLRACE_QUEUE or MILLRACE_PUBLIC_URL, or raise MILLRACE_MAX_DRAINS. Otherwise, ${readLog}.`,
+      advice: `Your app runs drains (${drains} now), but they don't get to this work. To run more, set MILLRACE_QUEUE or MILLRACE_PUBLIC_URL, or raise MILLRACE_MAX_DRAINS. If Postgres is short of connections, use a pooler. Otherwise, ${readLog}.`,
     }
   const cron = cronIsRecent === null ? 'has never run' : "hasn't run in the last two minutes"
   return {

@@ -59,16 +59,16 @@ describe('an app in functions', () => {
     expect([code, await probesOf(app)]).toEqual([0, []])
   })
 
-  it('warns if its drains can use up the connections, and advises a number that fits', async () => {
+  it('says if Postgres has too few connections for all its drains', async () => {
     const { url: DATABASE_URL } = await createMigratedDatabase()
     stubEnvs({ DATABASE_URL })
     const { app, site } = deploy(passDelay)
     await execute(app, `alter database "${new URL(DATABASE_URL).pathname.slice(1)}" connection limit 100`)
     expect(await doctor(site)).toMatchObject({
       code: 0,
-      out: expect.stringMatching(/! connections .*50 drains .* 200 .*allows 100\..*MAX_DRAINS to 12\n/),
+      out: expect.stringMatching(/connections +Postgres allows 100, .* only 20 of its 50 drains.*pooler/),
     })
-    stubEnvs({ MILLRACE_MAX_DRAINS: '12' })
+    stubEnvs({ MILLRACE_MAX_DRAINS: '20' })
     expect((await doctor(deploy(passDelay).site)).out).toMatch(/✓ deployment .* is live\n$/)
   })
 

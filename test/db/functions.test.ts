@@ -230,7 +230,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('unblock_heads', id, ['k'])
     for (const name of ['head_of_key', 'leased_of_key']) await call(name, id, 'k')
     for (const name of ['move_front', 'find_front', 'find_heads', 'next_due_at']) await call(name, id)
-    for (const name of ['has_old_snapshot', 'entries_read']) await call(name)
+    for (const name of ['has_old_snapshot', 'entries_read', 'free_connections']) await call(name)
     await call('ready_messages', id, null, 1)
     await call('lock_ready', id, ['a'], [], 1)
     await call('lock_next', id, ['a'], [], 1, false)

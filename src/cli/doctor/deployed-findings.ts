@@ -131,16 +131,15 @@ function wakeFindings({ wakes }: Diagnosis): Finding[] {
 /** The most that a drain opens, on Cloudflare and on Node. */
 const connectionsPerDrain = 4
 
-/** Nothing shows this before the first backlog, which then locks the app's own requests out, too. */
+/** Nothing else says why a backlog spreads over fewer drains than it may. See drizzle/functions/find_work.sql. */
 function connectionFindings({ connections }: Diagnosis): Finding[] {
   if (connections === undefined) return []
   const { allowed, maxDrains } = connections
-  const needed = maxDrains * connectionsPerDrain
-  // leaves half of them to the app's requests
-  const advised = Math.max(1, Math.floor(allowed / 2 / connectionsPerDrain))
-  if (needed <= allowed || maxDrains <= advised) return []
-  const text = `a backlog can start ${maxDrains} drains with up to ${needed} connections, but Postgres allows ${allowed}. Unless a pooler is in between, set MILLRACE_MAX_DRAINS to ${advised}`
-  return [{ level: 'warn', topic: 'connections', text }]
+  // each has at least one, and needs room for the most that it opens
+  const fitting = Math.max(1, Math.ceil(allowed / (1 + connectionsPerDrain)))
+  if (maxDrains <= fitting) return []
+  const text = `Postgres allows ${allowed}, so a backlog may get only ${fitting} of its ${maxDrains} drains, or fewer, to leave connections to your app. Behind a pooler, it gets all`
+  return [{ level: 'note', topic: 'connections', text }]
 }
 
 /** A started app looks the same on a laptop as on a server. */

@@ -10,6 +10,7 @@ import { cutSocket, guardPool } from './pool.ts'
 import { directSettings, factsOf, openPool, type PoolOptions } from './pool-options.ts'
 import { guardPoolSettings } from './pool-settings.ts'
 import { transactionsOn } from './pool-transaction.ts'
+import { createPoolerCheck } from './pooler-check.ts'
 import { prepareFixed } from './prepare-fixed.ts'
 import { openSession } from './session.ts'
 import { storeClosed } from './store-closed.ts'
@@ -64,6 +65,7 @@ export function createNodePostgresDb(options: NodePostgresOptions): Db {
     keepAlive: true,
     keepAliveInitialDelayMillis: keepAliveMs,
   }
+  const poolerCheck = createPoolerCheck()
   const pool = openPool<pg.Pool, pg.PoolClient>(
     options,
     (url) =>
@@ -75,7 +77,10 @@ export function createNodePostgresDb(options: NodePostgresOptions): Db {
         idleTimeoutMillis: options.idleMs ?? 10_000,
         allowExitOnIdle: options.allowExitOnIdle,
       }),
-    prepareFixed,
+    (client) => {
+      prepareFixed(client)
+      poolerCheck.watch(client)
+    },
   )
   const guarded = guardPool<pg.PoolClient>(pool as never, cutSocket)
   guardPoolSettings(pool, createSettingsGuard(schema, uncheckedRun))
@@ -89,7 +94,7 @@ export function createNodePostgresDb(options: NodePostgresOptions): Db {
     capabilities: { interactiveTx: true, listen: true, sessionLocks: true },
     ...base,
     drizzle: drizzle({ client: pool }),
-    pool: factsOf(pool),
+    pool: { ...factsOf(pool), poolerCheck },
     transaction,
     batch: (work) => batchInTransaction(transaction, work),
     async connectDirect({ signal } = {}): Promise<DirectConnection> {

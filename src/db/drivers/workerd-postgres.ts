@@ -15,6 +15,7 @@ import type { NodePostgresOptions } from './node-postgres.ts'
 import { cutSocket, guardPool } from './pool.ts'
 import { guardPoolSettings } from './pool-settings.ts'
 import { transactionsOn } from './pool-transaction.ts'
+import { createPoolerCheck } from './pooler-check.ts'
 import { withPrivateAuthority } from './private-authority.ts'
 
 type Options = Pick<NodePostgresOptions, 'url' | 'ca' | 'schema' | 'environment' | 'applicationName'>
@@ -41,14 +42,15 @@ const toDrizzle = (client: object): DrizzlePg => drizzle({ client: client as nev
 export function createWorkerdPostgresDb(options: Options): Db {
   const { schema = defaultSchema, environment = null } = options
   const base = { tables: defineTables(schema), schema, environment }
-  const use = connectionsFor(options, base)
+  const poolerCheck = createPoolerCheck()
+  const use = connectionsFor(options, base, poolerCheck.watch)
   const transaction: Db['transaction'] = (work) => use((connections) => connections.transaction(work))
   return {
     ...base,
     driver: 'node-postgres',
     capabilities: { interactiveTx: true, listen: false, sessionLocks: false, sharedStatements: false },
     drizzle: drizzleOver(use),
-    pool: { id: poolSettings, size: poolSettings.max },
+    pool: { id: poolSettings, size: poolSettings.max, poolerCheck },
     transaction,
     batch: (work) => batchInTransaction(transaction, work),
     async connectDirect() {
@@ -77,7 +79,11 @@ function drizzleOver(use: Use): DrizzlePg {
   return database
 }
 
-function connectionsFor({ url, ca, applicationName = 'millrace' }: Options, base: Base): Use {
+function connectionsFor(
+  { url, ca, applicationName = 'millrace' }: Options,
+  base: Base,
+  onConnect: (client: object) => void,
+): Use {
   const isHyperdrive = isHyperdriveUrl(url ?? '')
   const settingsGuard = createSettingsGuard(base.schema)
   let mayBeCached = isHyperdrive
@@ -91,6 +97,7 @@ function connectionsFor({ url, ca, applicationName = 'millrace' }: Options, base
         "can't be used in a Worker, which only trusts public authorities: use Hyperdrive",
       )
     const pool = new PgPool!({ ...poolSettings, connectionString, application_name: applicationName })
+    pool.on('connect', onConnect)
     if (isHyperdrive) pool.on('connect', bypassCache)
     const guarded = guardPool<PoolClient>(pool as never, cutSocket)
     guardPoolSettings(pool, settingsGuard)

@@ -1,0 +1,29 @@
+import type { PoolerCheck } from '../port.ts'
+
+/** The part of a client of `pg` or Neon that is needed here. */
+interface Connected {
+  /** The process id of its backend, as reported by the server or a pooler. */
+  processID?: number | null
+  once(event: 'end', listener: () => void): unknown
+}
+
+/** A {@link PoolerCheck}, for the driver that owns the pool. */
+export interface WatchingPoolerCheck extends PoolerCheck {
+  /** Pass it each connection before its first use. */
+  watch: (client: object) => void
+}
+
+/** A pooler makes up the process ids that it tells its clients, whatever its address is. */
+export function createPoolerCheck(): WatchingPoolerCheck {
+  const open = new Set<Connected['processID']>()
+  const check: WatchingPoolerCheck = {
+    isPooled: false,
+    watch(client) {
+      const { processID } = client as Connected
+      open.add(processID)
+      ;(client as Connected).once('end', () => open.delete(processID))
+    },
+    saw: (backendId) => void (check.isPooled ||= !open.has(backendId)),
+  }
+  return check
+}
