@@ -39,4 +39,5 @@ export const migrationNames: readonly string[] = [
   '0034_output_of_runs',
   '0035_fan_outs',
   '0036_flow_control',
+  '0037_drains_leave_connections',
 ]

@@ -1,0 +1,162 @@
+-- Compatible with processes that know 0000_baseline.
+-- From drizzle/functions/free_connections.sql
+-- How many more connections Postgres would accept like this one, by the limits of the server, the role and the database.
+-- Those that are reserved for administrators don't count. Every role can read these columns. Null: the host hides them.
+CREATE OR REPLACE FUNCTION "millrace"."free_connections"() RETURNS integer
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+DECLARE
+  v_role record;
+  v_database record;
+BEGIN
+  SELECT r.oid, nullif(r.rolconnlimit, -1) AS most INTO v_role FROM pg_roles r WHERE r.rolname = session_user;
+  SELECT d.oid, nullif(d.datconnlimit, -1) AS most INTO v_database FROM pg_database d WHERE d.datname = current_database();
+  RETURN (
+    SELECT least(
+        current_setting('max_connections')::integer - current_setting('superuser_reserved_connections')::integer
+          - coalesce(current_setting('reserved_connections', true)::integer, 0) - count(*),
+        v_role.most - count(*) FILTER (WHERE a.usesysid = v_role.oid),
+        v_database.most - count(*) FILTER (WHERE a.datid = v_database.oid))
+      -- the server's own processes lack one of the two, and parallel workers have a leader
+      FROM pg_stat_get_activity(NULL) a WHERE a.datid IS NOT NULL AND a.usesysid IS NOT NULL AND a.leader_pid IS NULL);
+EXCEPTION WHEN insufficient_privilege THEN
+  RETURN NULL;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/find_work.sql
+-- Everything that a drain needs to go on, in one statement: it claims webhooks with their first events, lists the queues
+-- that have something for their targets or its jobs, and says what is left and when more is due.
+-- src/drains/find-work.ts describes the request and the results. They are JSON, so that deployments of different versions
+-- can call the same function.
+--
+-- A drain only gets work while it holds one of `maxDrains` slots. It gives its slot back with the call that finds nothing
+-- more to do. With `countsConnections`, it only gets a slot if Postgres has four free connections for each drain, which is
+-- the most that one opens. So the app keeps some even if all drains open theirs at once. One drain may always work, and
+-- a cron run beside it, which has more time than some.
+CREATE OR REPLACE FUNCTION "millrace"."find_work"(p_request json, OUT o_facts text, OUT o_webhooks text, OUT o_pages text)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_sort = off SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_ask record;
+  v_owner record;
+  v_filled record;
+  v_claim record;
+  v_slot integer;
+  v_most integer;
+  v_highest integer;
+  v_keeps boolean;
+  v_targets json;
+  v_targets_due boolean;
+  v_now timestamptz;
+  v_commit text := current_setting('synchronous_commit');
+  v_state text;
+  v_routed record;
+  v_job_queues jsonb := '[]';
+  v_job_facts jsonb;
+BEGIN
+  SELECT * INTO v_ask FROM json_to_record(p_request) AS r (
+    environment text, "keyIds" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
+    "cronTimeoutMs" integer, token uuid, "leaseMs" integer, "limit" integer, "timeoutMs" integer, "pageEvents" integer,
+    "tenantEvents" integer, "pageBytes" integer, "webhookIds" text[], "readyCount" integer, deployment jsonb,
+    "countsConnections" boolean);
+  SELECT i.id AS "installationId", i.environment,
+      "millrace"."belongs_to_environment"(i.environment, i.database_identity, v_ask.environment) AS ours
+    INTO v_owner FROM "millrace"."installation" i;
+  IF v_owner.ours IS NOT TRUE THEN
+    o_facts := CASE WHEN FOUND THEN to_json(v_owner) END;
+    RETURN;
+  END IF;
+  IF v_ask.deployment IS NOT NULL THEN
+    v_state := "millrace"."note_deployment"(v_ask.deployment ->> 'hash');
+  END IF;
+  SELECT * INTO v_routed FROM "millrace"."route_to_jobs"();
+  -- if Postgres crashes and forgets this call, the next one finds the same work
+  PERFORM set_config('synchronous_commit', 'off', true);
+
+  IF NOT EXISTS (SELECT FROM "millrace"."drain_slots" d WHERE d.slot = v_ask."maxDrains") THEN
+    INSERT INTO "millrace"."drain_slots" (slot) SELECT generate_series(0, v_ask."maxDrains") ON CONFLICT DO NOTHING;
+  END IF;
+  IF v_ask."cronTimeoutMs" IS NOT NULL THEN
+    UPDATE "millrace"."drain_slots" d SET until = now() + interval '150 seconds', timeout_ms = v_ask."cronTimeoutMs"
+      WHERE d.slot = (SELECT c.slot FROM "millrace"."drain_slots" c WHERE c.slot = 0 FOR UPDATE SKIP LOCKED);
+  END IF;
+  v_most := v_ask."maxDrains";
+  IF v_ask."countsConnections" THEN
+    v_most := greatest(1, least(v_most, "millrace"."free_connections"() / 4));
+  END IF;
+  IF v_most < v_ask."maxDrains" THEN
+    -- The count lacks the drains that take a slot right now, so the slot's number is limited too. The spare number is for
+    -- a cron run, or in case a drain that is about to leave has locked the only other one.
+    SELECT CASE WHEN count(*) < v_most + (v_ask."cronTimeoutMs" IS NOT NULL)::integer THEN v_most + 1 ELSE 0 END INTO v_highest
+      FROM "millrace"."drain_slots" d WHERE d.slot > 0 AND d.until > now() AND d.drain <> v_ask.drain;
+  END IF;
+  SELECT d.slot INTO v_slot FROM "millrace"."drain_slots" d
+    WHERE d.slot BETWEEN 1 AND v_ask."maxDrains" AND (d.drain = v_ask.drain OR d.until IS NULL OR d.until <= now())
+      AND (d.drain = v_ask.drain OR v_highest IS NULL OR d.slot <= v_highest)
+    ORDER BY d.drain IS DISTINCT FROM v_ask.drain, d.slot LIMIT 1 FOR UPDATE SKIP LOCKED;
+
+  SELECT * INTO v_filled FROM "millrace"."fill_backlog"(v_ask."streamIds",
+    CASE WHEN v_ask."cronTimeoutMs" IS NULL THEN interval '36 hours' ELSE interval '1 hour' END);
+  v_now := clock_timestamp();
+  SELECT * INTO v_claim FROM "millrace"."claim_backlog"(
+    v_ask.token, v_ask."leaseMs", CASE WHEN v_slot IS NULL THEN 0 ELSE v_ask."limit" END, v_ask."timeoutMs", v_ask."keyIds");
+  IF v_claim.o_ids <> '{}' THEN
+    o_webhooks := "millrace"."describe_webhooks"(v_claim.o_ids, '{}', v_claim.o_heads);
+    o_pages := "millrace"."first_pages"(v_claim.o_ids, least(v_ask."pageEvents", (
+        SELECT v_ask."tenantEvents" / nullif(count(w.tenant), 0) FROM "millrace"."webhooks" w WHERE w.id = ANY (v_claim.o_ids)
+      ))::integer, v_ask."pageBytes");
+  END IF;
+
+  SELECT coalesce(json_agg(json_build_object('id', q.id, 'name', q.name, 'url', q.target_url,
+        'timeoutMs', q.target_timeout_ms, 'secret', q.target_secret, 'auth', q.target_auth, 'version', q.target_version,
+        'concurrency', q.concurrency, 'ready', t.o_ready,
+        'dueInMs', ceil(extract(epoch FROM t.o_due_at - clock_timestamp()) * 1000)) ORDER BY t.turn), '[]'),
+      coalesce(bool_or(t.o_due_at <= clock_timestamp() AND q.target_timeout_ms <= v_ask."timeoutMs"), false)
+    INTO v_targets, v_targets_due
+    FROM (
+      -- queues take turns, however old their backlogs are
+      SELECT t.*, greatest(t.o_due_at, (SELECT q.claimed_at FROM "millrace"."queues" q WHERE q.id = t.o_queue_id)) AS turn
+        FROM "millrace"."waiting_queues"(v_ask."readyCount", false) t ORDER BY turn LIMIT 256
+    ) t
+    CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.o_queue_id OFFSET 0) q;
+
+  IF v_ask.deployment IS NOT NULL THEN
+    SELECT j.o_queues, j.o_facts || jsonb_build_object('state', v_state) INTO v_job_queues, v_job_facts
+      FROM "millrace"."find_jobs"(v_ask.deployment, v_ask."readyCount") j;
+    v_targets_due := v_targets_due OR (v_ask."timeoutMs" > 0 AND v_job_queues @? '$[*] ? (@.dueInMs <= 0)');
+  END IF;
+  -- if this call were forgotten, an event would get a second run, with another id (J3)
+  IF v_routed.o_routed > 0 THEN
+    PERFORM set_config('synchronous_commit', v_commit, true);
+  END IF;
+
+  v_keeps := v_slot IS NOT NULL AND (v_ask.busy OR v_claim.o_ids <> '{}' OR v_targets_due);
+  UPDATE "millrace"."drain_slots" d
+    SET drain = CASE WHEN v_keeps THEN v_ask.drain END,
+        until = CASE WHEN v_keeps THEN now() + v_ask."leaseMs" * interval '1 millisecond' END
+    WHERE d.slot = v_slot AND (v_keeps OR d.drain IS NOT NULL);
+
+  o_facts := to_jsonb(v_owner) || jsonb_build_object(
+    'admitted', v_slot IS NOT NULL, 'holdsSlot', v_keeps, 'targets', v_targets::jsonb || v_job_queues, 'jobs', v_job_facts,
+    'waiting', v_claim.o_waiting, 'unreadable', v_claim.o_unreadable,
+    'more', v_filled.o_more OR v_claim.o_more OR v_routed.o_more OR v_state IS NOT DISTINCT FROM 'displaced',
+    'held', v_filled.o_held OR v_claim.o_held OR v_routed.o_held,
+    'maxDrains', v_most, 'backendId', pg_backend_pid(),
+    'drains', (SELECT count(*) FROM "millrace"."drain_slots" d WHERE d.slot > 0 AND d.until > now()),
+    'cronTimeoutMs', (SELECT d.timeout_ms FROM "millrace"."drain_slots" d WHERE d.slot = 0 AND d.until > now()),
+    'heads', (
+      SELECT coalesce(json_agg(json_build_array(w.id, a.o_last)), '[]') FROM "millrace"."webhooks" w
+        CROSS JOIN LATERAL "millrace"."events_after"(w.stream_id, w.tenant, w."offset") a
+        WHERE w.id = ANY (v_ask."webhookIds") AND a.o_last IS NOT NULL),
+    'nextDueInMs', ceil(1000 * extract(epoch FROM least(
+      (SELECT w.due_at FROM "millrace"."webhooks" w WHERE w.state = 'active' AND NOT w.suspended AND w.due_at > v_now
+        ORDER BY w.due_at LIMIT 1),
+      (SELECT min(l.ends_at) FROM "millrace"."webhook_leases" l WHERE l.ends_at > now()),
+      -- Erasures only continue when a drain starts, so they are always left to a later one.
+      (SELECT v_now + interval '1 minute' FROM "millrace"."tenants" t WHERE t.erasing_since IS NOT NULL
+        ORDER BY t.erasing_since LIMIT 1),
+      (SELECT greatest(e.due_at, v_now + interval '1 minute') FROM "millrace"."erased_events" e ORDER BY e.due_at LIMIT 1)
+    ) - clock_timestamp())));
+END
+$$;
