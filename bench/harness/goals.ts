@@ -234,6 +234,10 @@ export const goals: readonly Goal[] = [
     against: ['a tenth of the inputs'],
   },
   figure('P75', 'memory of its worker meanwhile (MB)', 'call-many', 'rss', 200),
+  ...['key', 'tenant'].map((by) => ({
+    ...figure('P76', `buffers of \`cancelAll\` by ${by}, beside a million other runs`, 'cancel-all', by, 2),
+    against: ['beside a thousand'],
+  })),
 ]
 
 function one(

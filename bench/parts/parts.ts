@@ -6,6 +6,7 @@ import { appStart } from './app-start.ts'
 import { bundle } from './bundle.ts'
 import { bursts } from './bursts.ts'
 import { callMany } from './call-many.ts'
+import { cancelPart } from './cancel.ts'
 import { costs } from './costs.ts'
 import { customers } from './customers.ts'
 import { delivery } from './delivery.ts'
@@ -78,6 +79,7 @@ export const parts: readonly Part[] = [
   sleepingRuns,
   longRuns,
   callMany,
+  cancelPart,
   pagesPart,
   bundle,
   appStart,

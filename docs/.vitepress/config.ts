@@ -74,6 +74,7 @@ const sidebar = [
     items: [
       { text: 'The app', link: '/reference/app' },
       { text: 'Rules for steps', link: '/reference/steps' },
+      { text: 'Cancelling runs', link: '/reference/cancelling' },
       { text: 'Library', link: '/reference/library' },
       { text: 'Queues and workers', link: '/reference/queues' },
       { text: 'Managing webhooks', link: '/reference/webhooks' },

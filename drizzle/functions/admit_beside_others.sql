@@ -39,6 +39,10 @@ BEGIN
     FROM ranked r LEFT JOIN free f ON f.key = r.key;
 
   o_parked := v_full IS NOT NULL;
+  IF o_parked AND NOT "millrace"."may_block"(p_queue_id) THEN
+    o_contended := o_contended || v_full;
+    o_parked := false;
+  END IF;
   IF o_parked THEN
     PERFORM "millrace"."block_keys"(p_queue_id, v_full, p_ids, o_admitted);
   END IF;

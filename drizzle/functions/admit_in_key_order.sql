@@ -34,6 +34,10 @@ BEGIN
       SELECT m.id, m.key, m.key IS NULL OR m.id IN (SELECT head.id FROM head) AS admitted
         FROM "millrace"."messages" m WHERE m.id = ANY (p_ids) OFFSET 0
     ) c;
+  IF o_parked AND NOT "millrace"."may_block"(p_queue_id) THEN
+    o_contended := o_contended || v_locked;
+    o_parked := false;
+  END IF;
   IF NOT o_parked THEN
     RETURN;
   END IF;

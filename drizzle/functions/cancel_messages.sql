@@ -12,13 +12,14 @@ DECLARE
   v_cancelled bigint[];
 BEGIN
   SELECT q.id, q.is_job INTO v_queue_id, v_is_job FROM "millrace"."queues" q WHERE q.name = p_queue;
+  IF v_is_job THEN
+    RETURN "millrace"."cancel_runs"(
+      ARRAY(SELECT m.id FROM "millrace"."messages" m WHERE m.id = ANY (p_ids) AND m.queue_id = v_queue_id), NULL, false, true, false);
+  END IF;
   SELECT array_agg(DISTINCT m.key) INTO v_keys
     FROM "millrace"."messages" m WHERE m.id = ANY (p_ids) AND m.queue_id = v_queue_id AND m.key IS NOT NULL;
   IF v_keys IS NOT NULL THEN
     PERFORM "millrace"."lock_keys"(v_queue_id, v_keys);
-  END IF;
-  IF v_is_job THEN
-    RETURN ARRAY(SELECT p_ids[u.position] FROM unnest("millrace"."end_runs"(v_queue_id, 'cancelled', p_ids, NULL, NULL, NULL)) AS u (position));
   END IF;
   WITH gone AS (
     DELETE FROM "millrace"."messages" m

@@ -23,6 +23,7 @@ BEGIN
   INSERT INTO "millrace"."jobs" (queue_id, deployment_id, declaration) VALUES (v_id, p_deployment_id, p_job)
     ON CONFLICT (queue_id) DO UPDATE SET deployment_id = p_deployment_id, declaration = p_job, retired_at = NULL, cron_at = NULL;
   PERFORM "millrace"."declare_queue"(v_id, p_job -> 'limits', v_was.declaration -> 'limits');
+  PERFORM "millrace"."declare_deadlines"(v_id, p_job);
   -- the first runs may have been sent before this
   INSERT INTO "millrace"."runs" (id, queue_id, dedupe_key)
     SELECT k.message_id, v_id, k.key FROM "millrace"."dedupe_keys" k

@@ -15,7 +15,7 @@ BEGIN
     LEFT JOIN LATERAL (
       SELECT k.key FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_queue_id AND k.key = E'\n' || u.id OFFSET 0) k ON true;
   IF v_replaced IS NOT NULL THEN
-    PERFORM "millrace"."cancel_messages"(p_queue, v_replaced);
+    PERFORM "millrace"."cancel_replaced"(p_queue, v_replaced, false);
   END IF;
   RETURN v_kept;
 END

@@ -11,15 +11,14 @@ DECLARE
 BEGIN
   -- first, to wait for one that is firing
   DELETE FROM "millrace"."schedules" s WHERE s.tenant = p_tenant;
-  -- the latest first, because a run that ends locks its caller after itself
   FOR v_run IN
     SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.tenant BETWEEN p_tenant AND p_tenant
       ORDER BY r.tenant DESC, r.id DESC LIMIT p_limit
   LOOP
     DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key AND k.message_id = v_run.id;
-    PERFORM "millrace"."cancel_run"(v_run.id);
     v_ids := v_ids || v_run.id;
   END LOOP;
+  PERFORM "millrace"."cancel_runs"(v_ids, NULL, false) WHERE v_ids IS NOT NULL;
   -- a queue that is no job may have kept them
   DELETE FROM "millrace"."messages" m WHERE m.id = ANY (v_ids) AND m.state || '' = 'done';
   PERFORM "millrace"."remove_runs"(v_ids);

@@ -28,6 +28,7 @@ DECLARE
   v_routed record;
   v_job_queues jsonb := '[]';
   v_job_facts jsonb;
+  v_deadline timestamptz;
 BEGIN
   SELECT * INTO v_ask FROM json_to_record(p_request) AS r (
     environment text, "keyIds" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
@@ -45,6 +46,7 @@ BEGIN
     v_state := "millrace"."note_deployment"(v_ask.deployment ->> 'hash');
   END IF;
   SELECT * INTO v_routed FROM "millrace"."route_to_jobs"();
+  v_deadline := ("millrace"."cancel_overdue"()).o_next_at;
   -- if Postgres crashes and forgets this call, the next one finds the same work
   PERFORM set_config('synchronous_commit', 'off', true);
 
@@ -126,6 +128,7 @@ BEGIN
     'nextDueInMs', ceil(1000 * extract(epoch FROM least(
       (SELECT w.due_at FROM "millrace"."webhooks" w WHERE w.state = 'active' AND NOT w.suspended AND w.due_at > v_now
         ORDER BY w.due_at LIMIT 1),
+      v_deadline,
       (SELECT min(l.ends_at) FROM "millrace"."webhook_leases" l WHERE l.ends_at > now()),
       -- Erasures only continue when a drain starts, so they are always left to a later one.
       (SELECT v_now + interval '1 minute' FROM "millrace"."tenants" t WHERE t.erasing_since IS NOT NULL

@@ -105,13 +105,16 @@ DECLARE
   v_is_cut boolean;
   v_started record;
   v_held_until timestamptz;
+  v_has_deadlines boolean;
+  v_finish_within interval;
 BEGIN
   SELECT q.id, "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment),
       q.paused OR coalesce(q.concurrency, q.rate_limit, q.key_rate_limit) IS NOT NULL OR q.target_version <> p_target_version,
       "millrace"."key_places"(q.key_concurrency, q.key_order), q.claimed_at, q.has_tenants, q.has_tenants AND p_types IS NULL,
-      q.start_limit, q.start_period_ms, q.key_start_limit IS NOT NULL, coalesce(q.start_limit, q.key_start_limit) IS NOT NULL
+      q.start_limit, q.start_period_ms, q.key_start_limit IS NOT NULL, coalesce(q.start_limit, q.key_start_limit) IS NOT NULL,
+      coalesce(q.start_within_ms, q.finish_within_ms) IS NOT NULL, q.finish_within_ms * interval '1 ms'
     INTO v_queue_id, v_ours, v_limited, v_key_places, v_noted_at, v_has_tenants, v_in_turns,
-      v_starts, v_period_ms, v_has_key_starts, v_counts_starts
+      v_starts, v_period_ms, v_has_key_starts, v_counts_starts, v_has_deadlines, v_finish_within
     FROM "millrace"."installation" i LEFT JOIN "millrace"."queues" q ON q.name = p_queue
     WHERE i.singleton = 1;
   IF v_ours IS NOT TRUE THEN
@@ -231,6 +234,11 @@ BEGIN
       v_parked := v_parked OR v_fitting IS DISTINCT FROM v_ids;
       v_ids := v_fitting;
     END IF;
+    IF v_has_deadlines AND v_ids IS NOT NULL THEN
+      v_fitting := "millrace"."drop_late"(v_queue_id, v_ids, v_finish_within IS NOT NULL);
+      v_parked := v_parked OR v_fitting IS DISTINCT FROM v_ids;
+      v_ids := v_fitting;
+    END IF;
     IF v_keyed AND v_has_key_starts AND v_ids IS NOT NULL THEN
       v_fitting := "millrace"."hold_starts"(v_queue_id, v_ids, v_now);
       v_parked := v_parked OR v_fitting IS DISTINCT FROM v_ids;
@@ -261,10 +269,15 @@ BEGIN
               shares_key = v_key_places IS NOT NULL OR NULL,
               provisional = CASE WHEN p_can_start IS NOT NULL
                 THEN v_unsure OR m.lapses >= 2 OR m.attempts + 1 >= m.max_attempts END,
+              start_by = NULL,
+              finish_by = CASE WHEN v_finish_within IS NOT NULL AND m.headers ->> 'millrace-failed-run' IS NULL
+                THEN coalesce(m.finish_by, v_now + v_finish_within) END,
               due_at = v_now + coalesce(p_lease_ms, m.lease_ms) * interval '1 ms'
           WHERE m.id = ANY (v_ids)
           RETURNING m.id, v_token, m.attempts, m.max_attempts, coalesce(p_lease_ms, m.lease_ms), m.priority::integer,
-              m.type, m.key, "millrace"."data_of"(m.id, m.data)::text, m.headers::text, m.sent_at, m.last_error,
+              m.type, m.key, "millrace"."data_of"(m.id, m.data)::text,
+              CASE WHEN m.finish_by IS NULL THEN m.headers::text ELSE "millrace"."with_time_left"(m.headers, m.finish_by) END,
+              m.sent_at, m.last_error,
               CASE WHEN v_gap IS NOT NULL THEN greatest(0, ceil(extract(epoch
                 FROM v_next_at + (array_position(v_ids, m.id) - 1) * v_gap - v_now) * 1000))::bigint END,
               m.lapses >= 2;

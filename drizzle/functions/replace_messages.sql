@@ -63,7 +63,7 @@ BEGIN
           AND NOT "millrace"."has_started"(m.attempts, m.lapses, m.last_error, m.headers)
         FOR UPDATE);
   END IF;
-  PERFORM "millrace"."cancel_messages"(p_queue, v_replaced || v_unstarted) WHERE v_replaced || v_unstarted <> '{}';
+  PERFORM "millrace"."cancel_replaced"(p_queue, v_replaced || v_unstarted, true) WHERE v_replaced || v_unstarted <> '{}';
   INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done)
     SELECT p_queue_id, E'\n' || m.id, m.id, p_now + interval '24 hours', true
       FROM "millrace"."messages" m WHERE m.id = ANY (v_replaced) AND m.state <> 'done'

@@ -42,8 +42,10 @@ DECLARE
   v_has_front boolean;
   v_offsets bigint[];
   v_reused bigint[];
+  v_start_within interval;
 BEGIN
-  o_queue_id := "millrace"."ensure_queue"(p_queue);
+  SELECT q.id, q.start_within_ms * interval '1 ms' INTO o_queue_id, v_start_within FROM "millrace"."queues" q WHERE q.name = p_queue;
+  o_queue_id := coalesce(o_queue_id, "millrace"."ensure_queue"(p_queue));
   IF starts_with(p_headers[1], '{"millrace-schedule"') AND p_dedupe_keys IS NULL THEN
     SELECT * INTO p_headers, p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes
       FROM "millrace"."scheduled_options"(p_queue, o_queue_id, p_headers);
@@ -120,7 +122,7 @@ BEGIN
       OR (SELECT f.rank FROM "millrace"."queue_fronts" f WHERE f.queue_id = o_queue_id ORDER BY f.rank LIMIT 1) IS NOT NULL;
   END IF;
   INSERT INTO "millrace"."messages" (id, due_at, queue_id, state, priority, attempts, max_attempts, lease_ms,
-      backoff_base_ms, backoff_max_ms, backoff_factor, sent_at, type, key, data, headers, tenant, stamp)
+      backoff_base_ms, backoff_max_ms, backoff_factor, sent_at, type, key, data, headers, tenant, stamp, start_by)
     SELECT v_ids[u.position], w.due_at, o_queue_id,
         CASE
           WHEN v_behind[u.position] THEN 'blocked'
@@ -131,7 +133,9 @@ BEGIN
         coalesce(u.max_attempts, p_max_attempts[1]), coalesce(u.lease_ms, p_lease_ms[1]),
         coalesce(u.backoff_base_ms, p_backoff_base_ms[1]), coalesce(u.backoff_max_ms, p_backoff_max_ms[1]),
         coalesce(u.backoff_factor, p_backoff_factors[1]), v_now, u.type, u.key, u.data::json, u.headers::json,
-        coalesce(u.tenant, ''), CASE WHEN w.due_at IS NOT NULL OR v_has_front AND u.tenant <> '' THEN v_ids[u.position] END
+        coalesce(u.tenant, ''), CASE WHEN w.due_at IS NOT NULL OR v_has_front AND u.tenant <> '' THEN v_ids[u.position] END,
+        CASE WHEN v_start_within IS NOT NULL AND u.headers::json ->> 'millrace-failed-run' IS NULL
+          THEN coalesce(w.due_at, v_now) + v_start_within END
       FROM unnest(p_data, p_types, p_keys, p_headers, v_tenants, p_priorities, p_delays_ms, p_times, p_max_attempts,
         p_lease_ms, p_backoff_base_ms, p_backoff_max_ms, p_backoff_factors) WITH ORDINALITY
         AS u (data, type, key, headers, tenant, priority, delay_ms, at, max_attempts,

@@ -230,6 +230,8 @@ export const liveRun: Schema<LiveRun & { output?: OutputPage }> = object({
 })
 
 export const signalBody = body({ name: text, 'value?': anyJson })
+export const cancelBody = body({ 'calledRuns?': boolean })
+export const cancelAllBody = body({ 'key?': text, 'tenant?': text, 'calledRuns?': boolean })
 export const runTokenBody: Schema<NewRunToken> = body({
   'expiresInSeconds?': expiresInSeconds,
   'showError?': boolean,

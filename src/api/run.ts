@@ -7,13 +7,24 @@ export type RunState = (typeof runStates)[number]
 /** The id of a run, or the latest run of its job with a dedupe key. */
 export type RunAddress = number | { dedupeKey: string }
 
+/** Selects the runs of a job that have this `key` (not a dedupe key), this tenant, or both. */
+export type RunSelection = { key: string; tenant?: string } | { key?: string; tenant: string }
+
+/** What else a cancellation ends. */
+export interface CancelScope {
+  /**
+   * Also cancel the runs that `step.call` has started, at any depth (R15). Default: false for `cancel`, true for `cancelAll`.
+   */
+  calledRuns?: boolean
+}
+
 /** A run of a job. */
 export interface Run<Result = unknown, Time = Date, Progress = unknown> {
   id: number
   state: RunState
   /** What the job has returned; undefined until it has succeeded. */
   result: Result | undefined
-  /** Why it has failed, or why the last attempt did; null once it has succeeded. */
+  /** Why it has failed or was cancelled, or why the last attempt failed. Null after a success, `cancel` or `cancelAll`. */
   error: string | null
   /** The last value that the job has reported; null: none. */
   progress: Progress | null

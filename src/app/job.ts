@@ -32,6 +32,7 @@ const optionFields = {
   ...{ overlap: true },
   ...{ output: true, progress: true },
   ...{ localConcurrency: true, subrequests: true },
+  ...{ startWithinMs: true, finishWithinMs: true },
 } as const satisfies Record<keyof JobOptions, true>
 
 type NewRun = RunOptions & { data: unknown }

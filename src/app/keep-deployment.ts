@@ -1,4 +1,5 @@
 import { createDeployment, type Deployment, type DeploymentOptions } from '../jobs/deployment.ts'
+import { watchingDeadline } from '../jobs/watch-deadline.ts'
 import type { Around } from '../steps/around.ts'
 import type { Declared } from './declared.ts'
 import { insideDrain } from './inside-drain.ts'
@@ -66,7 +67,7 @@ async function makeDeployment(
     environment: settings.environment,
     sources: declared.sources.all().map(({ definition }) => definition),
     jobs: declared.jobs.all().map((job) => {
-      const plain = handlerOf(job, declared, opened, around)
+      const plain = watchingDeadline(handlerOf(job, declared, opened, around), ports)
       const inDrain = insideDrain(plain, settings)
       return {
         ...job.declaration,

@@ -1,10 +1,10 @@
 import type { NewRunToken } from '../api/job.ts'
-import type { Run, RunAddress } from '../api/run.ts'
+import type { CancelScope, Run, RunAddress, RunSelection } from '../api/run.ts'
 import type { CreatedToken } from '../api/token.ts'
 import { changeMessages } from '../db/after-commit.ts'
 import type { Db, TxOption } from '../db/port.ts'
 import { assertNoIdempotencyKey } from '../errors/no-idempotency-key.ts'
-import { cancelRun, retryRun, signalRun } from '../steps/control-runs.ts'
+import { cancelAllRuns, cancelRun, retryRun, signalRun } from '../steps/control-runs.ts'
 import { getRun } from '../steps/get-run.ts'
 import { savedText } from '../steps/limits.ts'
 import type { Saved } from '../steps/step.ts'
@@ -29,7 +29,14 @@ export interface Runs<Result = unknown, Chunk = unknown, Progress = unknown> ext
    *
    * @throws INVALID_INPUT; ISOLATION_LEVEL unless `tx` is READ COMMITTED
    */
-  cancel(run: RunAddress, options?: TxOption): Promise<boolean>
+  cancel(run: RunAddress, options?: CancelScope & TxOption): Promise<boolean>
+  /**
+   * Cancels all unfinished runs of the job with a key, a tenant, or both (R14), and the runs that they have called. Returns
+   * how many matched.
+   *
+   * @throws INVALID_INPUT, also for a field that is undefined or unknown; ISOLATION_LEVEL unless `tx` is READ COMMITTED
+   */
+  cancelAll(selection: RunSelection, options?: CancelScope & TxOption): Promise<number>
   /** Lets a failed run continue at the step that failed (R7). Returns false for any other run. */
   retry(run: RunAddress, options?: TxOption): Promise<boolean>
   /**
@@ -41,10 +48,10 @@ export interface Runs<Result = unknown, Chunk = unknown, Progress = unknown> ext
 }
 
 export function createRuns<Result>(runtime: Runtime, job: string): Runs<Result> {
-  async function change(
+  async function change<Answer>(
     options: TxOption | undefined,
-    write: (db: Db) => Promise<boolean>,
-  ): Promise<boolean> {
+    write: (db: Db) => Promise<Answer>,
+  ): Promise<Answer> {
     const { db } = runtime.open()
     // reported also if nothing has changed: this may repeat a call that ended between its commit and its wake
     return changeMessages(db, options, () => write(db))
@@ -61,6 +68,7 @@ export function createRuns<Result>(runtime: Runtime, job: string): Runs<Result> 
       }),
     token: (run, options) => runToken(runtime, job, run, options),
     cancel: (run, options) => change(options, (db) => cancelRun(db, job, run, options)),
+    cancelAll: (selection, options) => change(options, (db) => cancelAllRuns(db, job, selection, options)),
     retry: (run, options) => change(options, (db) => retryRun(db, job, run, options)),
   }
 }

@@ -1,7 +1,7 @@
 import type { ChildPage } from '../api/children.ts'
 import type { JobStats, NewRunToken, RunDetails, RunStep } from '../api/job.ts'
 import type { OutputPage, OutputPart } from '../api/output.ts'
-import type { RunAddress, SignalOutcome } from '../api/run.ts'
+import type { CancelScope, RunAddress, RunSelection, SignalOutcome } from '../api/run.ts'
 import type { CreatedToken } from '../api/token.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
 import { systemClock } from '../ports/system-ports.ts'
@@ -42,7 +42,9 @@ export interface JobClient<Chunk = unknown> {
     options?: RunOptions & CreateOptions,
   ): Promise<Exclude<SignalOutcome, 'unknown'>>
   /** False: the run had already ended. */
-  cancel(run: RunAddress, options?: RunOptions): Promise<boolean>
+  cancel(run: RunAddress, options?: RunOptions & CancelScope): Promise<boolean>
+  /** Cancels all unfinished runs with a key, a tenant, or both, and the runs that they have called. Returns how many matched. */
+  cancelAll(selection: RunSelection, options?: CancelScope & CreateOptions): Promise<number>
   /** Continues a failed run at the step that failed. False: it hasn't failed, or its dead letter was deleted. */
   retry(run: RunAddress, options?: RunOptions & CreateOptions): Promise<boolean>
   /** Creates a token for `followRun` in `millrace/live`. */
@@ -86,7 +88,15 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
       jsonOf(await call(run, '/children', { ...options, step } as RunOptions)),
     signal: async (run, name, value, options) =>
       memberOf(await call(run, '/signal', options, { name, value }), 'outcome'),
-    cancel: async (run, options) => memberOf(await call(run, '/cancel', options, {}), 'cancelled'),
+    cancel: async (run, { calledRuns, ...options } = {}) =>
+      memberOf(await call(run, '/cancel', options, { calledRuns }), 'cancelled'),
+    async cancelAll(selection, { calledRuns, signal, idempotencyKey, ...query } = {}) {
+      // JSON would leave an undefined field out, and more runs would match; the server refuses null
+      const fields = Object.entries(selection ?? {}).map(([name, value]) => [name, value ?? null])
+      const body = bodyOf({ ...(calledRuns !== undefined && { calledRuns }), ...Object.fromEntries(fields) })
+      const request = { path: `${path}/cancel`, method: 'POST', query, signal, idempotencyKey, body } as const
+      return memberOf(await send(request), 'cancelled')
+    },
     retry: async (run, options) => memberOf(await call(run, '/retry', options, {}), 'retried'),
     token: async (run, { expiresInSeconds, showError, ...options } = {}) =>
       jsonOf(await call(run, '/token', options, { expiresInSeconds, showError })),

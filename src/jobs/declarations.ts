@@ -13,6 +13,7 @@ import { splitTypes, type SplitTypes } from '../streams/type-filter.ts'
 import { checkLimits, type JobLimits, type StoredLimits } from './limits.ts'
 
 type MessageDefault = 'priority' | 'maxAttempts' | 'leaseMs' | 'backoff'
+type Deadlines = Pick<JobSettings, 'startWithinMs' | 'finishWithinMs'>
 
 /** The options of a job: those of its queue, the defaults of its messages, and how its handler runs. */
 export interface JobSettings extends JobLimits, Pick<NewMessage, MessageDefault> {
@@ -29,6 +30,13 @@ export interface JobSettings extends JobLimits, Pick<NewMessage, MessageDefault>
    * limit in a long-lived process.
    */
   timeoutMs?: number
+  /**
+   * Cancels a run that hasn't started this long after it was sent, or after its delay: 1 to 31622400000 (366 days).
+   * Default: no limit.
+   */
+  startWithinMs?: number
+  /** Cancels a run that hasn't ended this long after its start, with all its waits and retries. The same range and default. */
+  finishWithinMs?: number
   /** How many runs one process or invocation works on at once: 1 to 1000. Default: `concurrency`, or 10. */
   localConcurrency?: number
   /** On Cloudflare: how many subrequests to set aside for the handler, or each of its steps. 0 to 10000, default 5. */
@@ -69,7 +77,7 @@ export interface StreamDeclaration {
 }
 
 /** What the database needs to know of a job: see drizzle/functions/declare_job.sql. */
-export interface StoredJob extends Pick<ReadyMessage, MessageDefault> {
+export interface StoredJob extends Pick<ReadyMessage, MessageDefault>, Deadlines {
   name: string
   limits: StoredLimits
   hasFailureHook: boolean
@@ -107,6 +115,7 @@ export function checkJob(job: JobDeclaration): StoredJob {
     limits,
     hasFailureHook,
     ...messageDefaults(job),
+    ...deadlinesOf(job),
     schedule: scheduleOf(job),
     ...overlapOf(job),
     on: byStream(on),
@@ -120,6 +129,13 @@ function messageDefaults(job: JobDeclaration): Pick<ReadyMessage, MessageDefault
     return { priority, maxAttempts, leaseMs, backoff }
   }
   return pick(validateMessage({ ...pick(job), dataText: 'null' }))
+}
+
+function deadlinesOf(job: JobDeclaration): Deadlines {
+  const deadlines: Deadlines = {}
+  for (const field of ['startWithinMs', 'finishWithinMs'] as const)
+    if (job[field] !== undefined) deadlines[field] = assertInteger(job[field], field, 1, 31_622_400_000)
+  return deadlines
 }
 
 function scheduleOf({ cron, timeZone, catchUp }: JobDeclaration): StoredJob['schedule'] {

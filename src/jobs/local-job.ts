@@ -35,6 +35,11 @@ export function handlersOf({ localConcurrency, concurrency }: JobDeclaration): n
   return localConcurrency ?? Math.min(concurrency ?? 10, 1000)
 }
 
+/** Whether the runs of a job are cancelled if they start or finish too late (R16). */
+export function hasDeadlines({ startWithinMs, finishWithinMs }: JobDeclaration): boolean {
+  return (startWithinMs ?? finishWithinMs) !== undefined
+}
+
 /** A class, because a getter in an object literal is slow, and the signal is only created if somebody asks for it. */
 export class AttemptContext implements JobContext {
   readonly db: Db

@@ -4,7 +4,7 @@ import type { Db } from '../db/port.ts'
 import { qualified, runQuery } from '../db/run.ts'
 import type { Deployment, DeploymentState } from '../jobs/deployment.ts'
 import { countsStarts } from '../jobs/limits.ts'
-import { AttemptContext, handlersOf, type LocalJob } from '../jobs/local-job.ts'
+import { AttemptContext, handlersOf, hasDeadlines, type LocalJob } from '../jobs/local-job.ts'
 import { answerDueProbes, probeDueInMs } from '../jobs/probes.ts'
 import type { Ports } from '../ports/ports.ts'
 import type { StopOrder } from '../ports/stop-order.ts'
@@ -12,6 +12,7 @@ import { anyQueue, createWaker, defaultPolls, type Polls, type Waker } from '../
 import { resolveOptions } from '../queues/work/options.ts'
 import { runWorker, type WorkerParts } from '../queues/work/work-queue.ts'
 import type { Notifier } from '../wakes/notifier.ts'
+import { cancelOverdue } from './cancel-overdue.ts'
 import { recur, type TaskReport } from './recurring.ts'
 import { watchJobs } from './watch-jobs.ts'
 
@@ -94,13 +95,19 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
   const task = { name: 'jobs', notifier, ports, poll, signal: stopping.signal }
   const looking = recur({ ...task, concerns: (subject) => subject === 't', run: look })
   const watching = watchJobs(db, wakers, task)
+  const cancelling = [...deployment.jobs.values()].some(hasDeadlines) ? cancelOverdue(db, task) : undefined
   const offWake = notifier.onWake((subject) => wakers.get(subject)?.wake())
   return {
     async stop(order) {
       stopping.abort()
       offWake()
       for (const { ending } of workers.values()) ending.abort(order)
-      await Promise.all([looking, watching, ...Array.from(workers.values(), ({ ended }) => ended)])
+      await Promise.all([
+        looking,
+        watching,
+        cancelling,
+        ...Array.from(workers.values(), ({ ended }) => ended),
+      ])
     },
   }
 }
@@ -166,8 +173,12 @@ async function work(setup: JobsSetup, job: LocalJob, waker: Waker, stopping: Abo
   const options = resolveOptions({
     ports,
     concurrency: handlersOf(job),
-    // Larger claims and acknowledgements make up for saving results. Runs that are claimed ahead count towards a limit.
-    prefetch: countsStarts(job) ? 0 : Math.min(1000, handlersOf(job) * (job.concurrency ? 1 : 3)),
+    // Larger claims and acknowledgements make up for saving results. Runs that are claimed ahead count towards a limit,
+    // and deadlines would take them for started.
+    prefetch:
+      countsStarts(job) || hasDeadlines(job)
+        ? 0
+        : Math.min(1000, handlersOf(job) * (job.concurrency ? 1 : 3)),
     leaseMs,
     timeoutMs,
     stopGraceMs,

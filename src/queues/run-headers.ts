@@ -12,6 +12,9 @@ export const stepsHeader = 'millrace-steps'
 /** `append_entries` adds it, so a run without it has emitted nothing. */
 export const outputHeader = 'millrace-output'
 
+/** A claim adds it for a run with `finishWithinMs`. It isn't stored. */
+export const timeLeftHeader = 'millrace-time-left-ms'
+
 /** `fail_runs` gives these to the message of a failure hook. */
 export const failureHeaders = {
   id: 'millrace-failed-run',

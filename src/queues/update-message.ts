@@ -82,12 +82,14 @@ function withOwnStream(headers: string | null): SQL {
 }
 
 /**
- * A blocked message stays blocked until the one before it with the same key is done, and then waits for its time.
+ * A blocked message stays blocked until the one before it with the same key is done, and then waits for its time. The
+ * time for a run's start counts from the new one (R16).
  */
 function dueAt({ at, delayMs }: { at: string | null; delayMs: number | null }): SQL {
-  return sql`(state, due_at) = (
+  return sql`(state, due_at, start_by) = (
     select case when m.state = 'blocked' then 'blocked' when d.at > d.now then 'delayed' else 'ready' end,
-        case when d.at > d.now then d.at end
+        case when d.at > d.now then d.at end,
+        case when m.start_by is not null then greatest(d.at, d.now) + q.start_within_ms::double precision * interval '1 ms' end
       from (
         select c.now, coalesce(${at}::text::timestamptz, c.now + ${delayMs ?? 0}::double precision * interval '1 ms') as at
           from (select clock_timestamp() as now) c

@@ -78,6 +78,9 @@ export function queueTables(schema: PgSchema) {
       /** Its messages are runs. Those that have ended are kept in `runs`, for `retain_finished_ms` or 7 days. */
       isJob: boolean('is_job').notNull().default(false),
       hasFailureHook: boolean('has_failure_hook').notNull().default(false),
+      /** The options of its job, from which its messages get `start_by` and `finish_by`; null: no deadline. */
+      startWithinMs: bigint('start_within_ms', { mode: 'number' }),
+      finishWithinMs: bigint('finish_within_ms', { mode: 'number' }),
       /** A claim has met a message with a tenant, so claims go by turns. */
       hasTenants: boolean('has_tenants').notNull().default(false),
     },
@@ -146,6 +149,9 @@ export function queueTables(schema: PgSchema) {
       provisional: boolean('provisional'),
       /** How many of its leases have expired; null: none. */
       lapses: integer('lapses'),
+      /** A run is cancelled at these times (R16). Its first claim removes `start_by`, and sets `finish_by`. */
+      startBy: timestamptz('start_by'),
+      finishBy: timestamptz('finish_by'),
       /** Whose turns it uses (Q10); '': it has no tenant. */
       tenant: text('tenant').notNull().default(''),
       /** Start limits neither count it again nor hold it back. Claims only set it in queues that have one. */
@@ -195,6 +201,9 @@ export function queueTables(schema: PgSchema) {
       index('messages_stamp')
         .on(t.queueId, t.stamp)
         .where(sql`${t.stamp} is not null`),
+      index('messages_deadline')
+        .on(sql`coalesce(${t.finishBy}, ${t.startBy})`)
+        .where(sql`coalesce(${t.finishBy}, ${t.startBy}) is not null`),
       check('messages_lease', sql`(${t.state} = 'leased') = (${t.leaseToken} is not null)`),
     ],
   )

@@ -48,6 +48,9 @@ export function runTables(schema: PgSchema) {
       index('runs_tenant')
         .on(t.tenant, t.id)
         .where(sql`${t.tenant} is not null`),
+      index('runs_unfinished')
+        .on(t.tenant, t.queueId, t.id)
+        .where(sql`${t.tenant} is not null and ${t.state} is null`),
     ],
   )
 

@@ -1,12 +1,15 @@
 import { sql, type SQL } from 'drizzle-orm'
-import type { RunAddress, SignalOutcome } from '../api/run.ts'
+import type { CancelScope, RunAddress, RunSelection, SignalOutcome } from '../api/run.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../db/port.ts'
 import { runOnce } from '../db/run-once.ts'
 import { qualified } from '../db/run.ts'
+import { assertFields } from '../errors/assert-fields.ts'
 import { isLongerThan } from '../errors/is-longer-than.ts'
-import { tooLarge } from '../errors/millrace-error.ts'
+import { invalidInput, tooLarge } from '../errors/millrace-error.ts'
+import { isObject } from '../json/is-object.ts'
 import { storableJson } from '../json/storable-json.ts'
-import { assertLabel } from '../schema/labels.ts'
+import { assertLabel, assertTenant } from '../schema/labels.ts'
+import { assertReadableName } from '../schema/names.ts'
 import { runLimits } from './limits.ts'
 import { runIdOf, tenantOfRun } from './run-address.ts'
 
@@ -41,11 +44,53 @@ export async function cancelRun(
   db: Db,
   job: string,
   address: RunAddress,
-  options: TxOption = {},
+  options: CancelScope & TxOption = {},
 ): Promise<boolean> {
   const on = executorFor(db, options)
   const id = runIdOf(on, job, address)
-  return select(on, id, sql`${qualified(on, 'cancel_run')}(${id})`)
+  return select(on, id, sql`${cancel(on, sql`array[${id}]`, options, false)} > 0`)
+}
+
+/**
+ * Cancels the unfinished runs of a job that a selection matches (R14), and returns how many. One statement.
+ *
+ * @throws INVALID_NAME, INVALID_INPUT, ISOLATION_LEVEL
+ */
+export async function cancelAllRuns(
+  db: Db,
+  job: string,
+  selection: RunSelection,
+  options: CancelScope & TxOption = {},
+): Promise<number> {
+  assertReadableName('job', job)
+  assertSelection(selection)
+  const on = executorFor(db, options)
+  assertFields(options, { tx: true, calledRuns: true })
+  const { key = null, tenant = null } = selection
+  const ids = sql`array(select ${qualified(on, 'unfinished_runs')}(q.id, ${key}::text, ${tenant}::text)
+    from ${on.tables.queues} q where q.name = ${job}::text)`
+  const statement = sql`select ${cancel(on, ids, options, true)} as count`
+  const { row } = await runOnce<{ count: number }>(on, statement, { tenant })
+  if (row === undefined) throw new Error('the statement returned no row')
+  return Number(row.count)
+}
+
+/** A field that is undefined or misspelled is refused, because without it more runs would match. */
+function assertSelection(selection: RunSelection): void {
+  if (!isObject(selection)) throw invalidInput('selection', 'must be `{ key }`, `{ tenant }` or both')
+  const names = Object.fromEntries(Object.keys(selection).map((name) => [name, true]))
+  assertFields(names, { key: true, tenant: true })
+  if ('key' in selection) assertLabel(selection.key, 'key', 512)
+  if ('tenant' in selection) assertTenant(selection.tenant)
+  if (selection.key === undefined && selection.tenant === undefined)
+    throw invalidInput('key', 'is required, unless there is a tenant')
+}
+
+/** An SQL expression: how many of these runs were cancelled. */
+function cancel(on: Executor, ids: SQL, scope: CancelScope | null, byDefault: boolean): SQL {
+  const { calledRuns = byDefault } = scope ?? {}
+  if (typeof calledRuns !== 'boolean') throw invalidInput('calledRuns', 'must be true or false')
+  return sql`cardinality(${qualified(on, 'cancel_runs')}(${ids}, null::text, ${calledRuns}::boolean))`
 }
 
 /**

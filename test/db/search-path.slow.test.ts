@@ -109,6 +109,7 @@ it('the jobs of an app run into no trap', async () => {
   for (const filter of [{}, { key: 'k' }, { tenant: 't' }]) await client.runs({ job: 'job', ...filter })
   await Promise.all([client.jobs(), client.job('job').get(id), client.job('job').steps(id)])
   await client.job('job').cancel(id)
+  await client.job('job').cancelAll({ key: 'k' })
   await retireDeployment(db, (await listDeployments(db, 1))[0]!.id)
   expect(await declaredJobs(db)).toMatchObject([{ text: '0 jobs declared; nobody handles job any more' }])
   expect(await forgottenWaits(db)).toEqual([])

@@ -64,6 +64,7 @@ it('counts runs, and finds them by state, key, dedupe key, tenant and id', async
   expect((await client.search(String(message))).runs).toEqual([])
   await expect(client.runs({ job: 'plain' })).rejects.toMatchObject(notFound)
   await expect(client.job('plain').cancel(message)).rejects.toMatchObject(notFound)
+  await expect(client.job('plain').cancelAll({ key: 'k' })).rejects.toMatchObject(notFound)
 })
 
 it('shows the steps of a failed run, long results on request, and retries it from the failed step', async () => {
@@ -124,6 +125,11 @@ it.each<[string, () => Promise<unknown>]>([
   ['run', () => order.get({} as never)],
   ['tenant', () => order.get(1, { tenant: undefined })],
   ['tenantId', () => order.cancel(1, { tenantId: 'acme' } as object)],
+  ['key', () => order.cancelAll({} as never)],
+  ['key', () => order.cancelAll({ key: undefined, tenant: 'acme' })],
+  ['tenantId', () => order.cancelAll({ key: 'k', tenantId: undefined } as never)],
+  ['tenant', () => order.cancelAll({ key: 'k' }, { tenant: 'acme' } as object)],
+  ['calledRuns', () => order.cancel(1, { calledRuns: 'yes' as never })],
   ['expiresInSeconds', () => jobs.order.token(1, { expiresInSeconds: 1 })],
 ])('refuses a wrong %s', (field, call) =>
   expect(call()).rejects.toMatchObject({ code: 'INVALID_INPUT', details: { field } }),
@@ -164,6 +170,7 @@ it('millrace jobs lists, shows, signals, retries and cancels, and fails if nothi
     run(['jobs', ...line.split(' ')], { env: envOf(server) })
   const failed = await jobs.failed({ tenant: 'cli' })
   await jobs.waiting({ dedupeKey: 'cli', key: 'turn' })
+  await jobs.waiting({ key: 'gone' })
   const lines: [string, number, RegExp][] = [
     ['list', 0, /order +active/],
     ['runs --tenant cli --state failed', 0, /order +failed +cli.*carrier/],
@@ -182,6 +189,10 @@ it('millrace jobs lists, shows, signals, retries and cancels, and fails if nothi
     ['cancel order key:cli', 0, /cancelled/],
     ['cancel order key:cli', 1, /already ended/],
     ['get order key:cli --json', 0, /"state":"cancelled"/],
+    [`cancel order ${await jobs.waiting()} --called-runs`, 0, /cancelled the run/],
+    ['cancel-all order', 1, /pass --key, --tenant, or both/],
+    ['cancel-all order --key gone --tenant other', 0, /cancelled 0 runs/],
+    ['cancel-all order --key gone --no-called-runs', 0, /cancelled 1 run\n/],
     ['get order cli', 2, /must be an id/],
   ]
   for (const [line, status, text] of lines) {

@@ -101,6 +101,7 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'GET /v1/run': job.get,
   'POST /v1/jobs/:job/runs/:run/signal': job.signal,
   'POST /v1/jobs/:job/runs/:run/cancel': job.cancel,
+  'POST /v1/jobs/:job/cancel': job.cancelAll,
   'POST /v1/jobs/:job/runs/:run/retry': job.retry,
   'POST /v1/jobs/:job/runs/:run/token': job.token,
   'GET /v1/topics': store.topics,

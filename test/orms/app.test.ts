@@ -49,3 +49,17 @@ it.runIf('TypeORM' in orms)("R2: a step commits once in a transaction of TypeORM
   await expect.poll(async () => (await job.get(id))?.state, { timeout: 60_000 }).toBe('succeeded')
   expect((await app.store.stream('ledger').read()).events).toMatchObject([{ data: 2 }])
 })
+
+it.each(Object.keys(orms))('R14: cancelAll commits or rolls back with a transaction of %s', async (kind) => {
+  const orm = orms[kind]!(apps.url())
+  onTestFinished(() => orm.close())
+  const job = apps.create().job('sync', {}, () => {})
+  const { id } = await job.send(null, { key: kind, delayMs: 3_600_000 })
+  const undo = new Error('undo')
+  const undone = orm.transaction((tx) =>
+    job.cancelAll({ key: kind }, { tx }).then(() => Promise.reject(undo)),
+  )
+  await expect(undone).rejects.toBe(undo)
+  expect(await orm.transaction((tx) => job.cancelAll({ key: kind }, { tx }))).toBe(1)
+  expect(await job.get(id)).toMatchObject({ state: 'cancelled' })
+})

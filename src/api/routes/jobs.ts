@@ -1,6 +1,8 @@
 import { nothing } from '../bodies.ts'
 import { childPage } from '../children.ts'
 import {
+  cancelAllBody,
+  cancelBody,
   jobStats,
   liveRun,
   runDetails,
@@ -74,9 +76,18 @@ export const jobRoutes = {
     summary: 'Cancel a run',
     scopes: ['manage'],
     repeat: 'no effect',
-    body: nothing,
+    body: cancelBody,
     optional: true,
     answers: ok(object({ cancelled: boolean })),
+  },
+  'POST /v1/jobs/:job/cancel': {
+    ...reading,
+    summary: 'Cancel the unfinished runs of a key or a tenant',
+    scopes: ['manage'],
+    wakes: 'all work',
+    repeat: 'replays',
+    body: cancelAllBody,
+    answers: ok(object({ cancelled: integer })),
   },
   'POST /v1/jobs/:job/runs/:run/retry': {
     ...changing,

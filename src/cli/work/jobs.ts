@@ -16,7 +16,7 @@ Examples:
   $ millrace jobs steps reply 42
   $ millrace jobs signal reply key:ticket-7 approval '{"approved":true}'`
 
-/** `millrace jobs list | runs | get | steps | signal | cancel | retry` */
+/** `millrace jobs list | runs | get | steps | signal | cancel | cancel-all | retry` */
 export function addJobs(program: Command, cli: Cli): void {
   const jobs = program
     .command('jobs')

@@ -1,5 +1,5 @@
 import { InvalidArgumentError, type Command } from 'commander'
-import type { RunAddress } from '../../api/run.ts'
+import type { CancelScope, RunAddress, RunSelection } from '../../api/run.ts'
 import { MillraceError } from '../../errors/millrace-error.ts'
 import { assertExactNumbers, checkJson } from '../check-json.ts'
 import type { Cli } from '../io.ts'
@@ -12,7 +12,7 @@ const refusals = {
   ended: 'the run has already ended',
 }
 
-/** `millrace jobs get | steps | signal | cancel | retry` */
+/** `millrace jobs get | steps | signal | cancel | cancel-all | retry` */
 export function addRunCommands(jobs: Command, cli: Cli): void {
   const add = (name: string, act: Parameters<typeof serverCommand>[3]): Command =>
     serverCommand(jobs, cli, `${name} <job>`, act).argument(
@@ -28,7 +28,14 @@ export function addRunCommands(jobs: Command, cli: Cli): void {
     .description('Send a signal to a run.')
     .argument('<name>', 'as in step.waitFor')
     .argument('[value]', 'JSON', 'null')
-  add('cancel', cancel).description('Cancel a run.')
+  add('cancel', cancel)
+    .description('Cancel a run.')
+    .option('--called-runs', 'also the runs of its step.call, at any depth')
+  serverCommand(jobs, cli, 'cancel-all <job>', cancelAll)
+    .description('Cancel the unfinished runs of a key or a tenant, and the runs that they have called.')
+    .option('--key <key>', 'those with this key (not a dedupe key)')
+    .option('--tenant <tenant>', 'those of this tenant')
+    .option('--no-called-runs', 'let the runs of their step.call go on')
   add('retry', retry).description('Continue a failed run at the step that failed.')
 }
 
@@ -91,9 +98,30 @@ async function signal(
     )
 }
 
-async function cancel({ client, options, done }: Call, job: string, run: RunAddress): Promise<void> {
-  if (!(await client.job(job).cancel(run, options))) throw new MillraceError('CONFLICT', refusals.ended)
+async function cancel(
+  { client, options, flags, done }: Call<CancelScope>,
+  job: string,
+  run: RunAddress,
+): Promise<void> {
+  const { calledRuns } = flags
+  if (!(await client.job(job).cancel(run, { ...options, calledRuns })))
+    throw new MillraceError('CONFLICT', refusals.ended)
   done({ cancelled: true }, 'cancelled the run')
+}
+
+async function cancelAll(
+  { client, options, flags, done }: Call<Partial<RunSelection> & CancelScope>,
+  job: string,
+): Promise<void> {
+  const { key, tenant, calledRuns } = flags
+  if (key === undefined && tenant === undefined)
+    throw new MillraceError('INVALID_INPUT', 'pass --key, --tenant, or both')
+  const selection = {
+    ...(key !== undefined && { key }),
+    ...(tenant !== undefined && { tenant }),
+  } as RunSelection
+  const cancelled = await client.job(job).cancelAll(selection, { ...options, calledRuns })
+  done({ cancelled }, `cancelled ${cancelled} ${cancelled === 1 ? 'run' : 'runs'}`)
 }
 
 async function retry({ client, options, done }: Call, job: string, run: RunAddress): Promise<void> {

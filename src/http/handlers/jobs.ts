@@ -1,15 +1,18 @@
+import { sql } from 'drizzle-orm'
 import type { Context } from 'hono'
 import { nothing } from '../../api/bodies.ts'
-import { signalBody, type LiveRun, type RunReference } from '../../api/job.ts'
+import { cancelAllBody, cancelBody, signalBody, type LiveRun, type RunReference } from '../../api/job.ts'
 import { parseBody } from '../../api/parse-body.ts'
 import type { OutputPage } from '../../api/output.ts'
 import type { jobRoutes } from '../../api/routes/jobs.ts'
-import type { RunState } from '../../api/run.ts'
+import type { RunSelection, RunState } from '../../api/run.ts'
 import type { Db } from '../../db/port.ts'
+import { runQuery } from '../../db/run.ts'
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
 import { objectSlices } from '../../json/slices.ts'
 import { assertTenant } from '../../schema/labels.ts'
-import { cancelRun, retryRun, signalRun } from '../../steps/control-runs.ts'
+import { assertReadableName } from '../../schema/names.ts'
+import { cancelAllRuns, cancelRun, retryRun, signalRun } from '../../steps/control-runs.ts'
 import { grantOf, type Granted } from '../access.ts'
 import { dataLimits, readBody, readOptionalObject, toObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
@@ -21,7 +24,7 @@ import { locateRun, readRunText, readStepsText } from '../job-lists/run-details.
 import { createLiveRuns, maxPosition } from '../live-runs.ts'
 import { integer, pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
-import type { Handler, Handlers } from '../resource.ts'
+import type { Handlers } from '../resource.ts'
 import { jsonText } from '../verbatim.ts'
 
 export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
@@ -67,8 +70,24 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
       )
       return outcome === 'unknown' ? noRun() : c.json({ outcome })
     },
-    'POST /v1/jobs/:job/runs/:run/cancel': change(db, 'cancelled', cancelRun),
-    'POST /v1/jobs/:job/runs/:run/retry': change(db, 'retried', retryRun),
+    async 'POST /v1/jobs/:job/runs/:run/cancel'(c, query) {
+      const scope = parseBody(cancelBody, await readOptionalObject(c.req.raw))
+      const { job, id } = await findRun(db, c, query)
+      return c.json({ cancelled: await cancelRun(db, job, id, scope) })
+    },
+    async 'POST /v1/jobs/:job/cancel'(c) {
+      const { calledRuns, ...selection } = parseBody(cancelAllBody, await readOptionalObject(c.req.raw))
+      const job = c.req.param('job')
+      await assertIsJob(db, job)
+      return c.json({
+        cancelled: await cancelAllRuns(dbOf(c, db), job, selection as RunSelection, { calledRuns }),
+      })
+    },
+    async 'POST /v1/jobs/:job/runs/:run/retry'(c, query) {
+      parseBody(nothing, await readOptionalObject(c.req.raw))
+      const { job, id } = await findRun(db, c, query)
+      return c.json({ retried: await retryRun(dbOf(c, db), job, id) })
+    },
     async 'POST /v1/jobs/:job/runs/:run/token'(c, query) {
       const settings = await readOptionalObject(c.req.raw)
       const issuer = {
@@ -98,12 +117,14 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
   }
 }
 
-function change(db: Db, done: string, act: typeof cancelRun): Handler<string> {
-  return async (c, query) => {
-    parseBody(nothing, await readOptionalObject(c.req.raw))
-    const { job, id } = await findRun(db, c, query)
-    return c.json({ [done]: await act(dbOf(c, db), job, id) })
-  }
+/** The messages of other queues are no runs. */
+async function assertIsJob(db: Db, job: string): Promise<void> {
+  assertReadableName('job', job)
+  const found = await runQuery(
+    db,
+    sql`select 1 from ${db.tables.queues} q where q.name = ${job}::text and q.is_job`,
+  )
+  if (found.length === 0) throw new MillraceError('NOT_FOUND', 'there is no such job')
 }
 
 /** The run that a request is about. What follows uses its id, because a dedupe key may move on to another tenant's run. */

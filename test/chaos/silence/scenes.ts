@@ -3,6 +3,7 @@ import type { Millrace } from '../../../src/millrace.ts'
 import { signalRun } from '../../../src/steps/control-runs.ts'
 import type { Declare } from '../../edge/support/driven-app.ts'
 import type { Random } from '../../support/random.ts'
+import { cancellations, deadlines, declareCancelled } from './cancel-scenes.ts'
 
 /** What the scenes of a round write with. */
 export interface Writer {
@@ -139,10 +140,12 @@ export function scenesFor(can: { runJobs: boolean; keepTime: boolean }): Scene[]
     ...(can.keepTime ? [messages, scheduleOf(queue, null)] : []),
     ...(can.runJobs ? [signals] : []),
     ...(can.runJobs && can.keepTime ? [fanOut, scheduleOf('alone', 'acme')] : []),
+    ...(can.runJobs && can.keepTime ? [cancellations, deadlines] : []),
   ]
 }
 
 export const declareJobs: Declare = (app) => {
+  declareCancelled(app)
   const child = app.job<number>('child', {}, ({ data, step }) => data % 3 === 0 && step.sleep('rest', 100))
   app.job('alone', { overlap: 'skip' }, ({ step }) => step.sleep('rest', 100))
   app.job('waits', {}, ({ step }) => Promise.all([step.waitFor('one'), step.waitFor('other')]))

@@ -20,7 +20,7 @@ import { validateMessage } from '../../../src/queues/validate-message.ts'
 import { putSchedule } from '../../../src/schedules/put-schedule.ts'
 import { tickSchedules } from '../../../src/schedules/tick-schedules.ts'
 import { appendEntries } from '../../../src/steps/append-entries.ts'
-import { cancelRun, signalRun } from '../../../src/steps/control-runs.ts'
+import { cancelAllRuns, cancelRun, signalRun } from '../../../src/steps/control-runs.ts'
 import { getRun, getRunStates } from '../../../src/steps/get-run.ts'
 import { saveSteps, type StepWrite, type Wait } from '../../../src/steps/save-steps.ts'
 import { loadOutput } from '../../../src/steps/stored-output.ts'
@@ -145,6 +145,8 @@ async function runs(db: Db, step: Step): Promise<void> {
   await step('runs: get an unknown one', (on) => getRun(on, 'steps', { dedupeKey: 'absent' }))
   await step('runs: cancel', (on) => cancelRun(on, 'steps', claimed[0]!.id))
   await settle.ackMessages(db, 'steps', await claim(2))
+  await step('runs: cancel a tenant', (on) => cancelAllRuns(on, 'steps', { tenant: 'zulu' }))
+  await step('runs: cancel a key', (on) => cancelAllRuns(on, 'steps', { key: 'absent' }))
   await runQuery(db, sql`update millrace.runs set ended_at = '2000-01-01' where tenant = 'zulu'`)
   expect(await step('runs: remove', (on) => sweepQueues(on))).toMatchObject({ removed: 5 })
 }

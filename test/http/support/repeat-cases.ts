@@ -76,6 +76,10 @@ export const repeatCases: Partial<Record<RouteName, Case>> = {
     await client.queue(name).fail([{ ...messages[0]!, reason: 'broken' }])
     return (options) => client.job(name).retry(id, options)
   },
+  async 'POST /v1/jobs/:job/cancel'(client, name, db) {
+    await startRun(client, name, db)
+    return (options) => client.job(name).cancelAll({ tenant: name }, options)
+  },
   async 'POST /v1/jobs/:job/runs/:run/token'(client, name, db) {
     const id = await startRun(client, name, db)
     return (options) => client.job(name).token(id, options)

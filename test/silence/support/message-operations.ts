@@ -3,7 +3,7 @@ import { ackAndLease, leaseMessages, startMessage } from '../../../src/queues/cl
 import type { ClaimedMessage } from '../../../src/queues/message.ts'
 import type { QueueHandle } from '../../../src/queues/queue-handle.ts'
 import { sweepQueues } from '../../../src/queues/sweep-queues.ts'
-import { cancelRun, signalRun } from '../../../src/steps/control-runs.ts'
+import { cancelAllRuns, cancelRun, signalRun } from '../../../src/steps/control-runs.ts'
 import { saveSteps, type SaveRequest, type StepWrite } from '../../../src/steps/save-steps.ts'
 import type { OpenTransaction } from './contended-database.ts'
 import type { Operation } from './pairs.ts'
@@ -126,5 +126,10 @@ export const operations = {
   signalOther: followed('signal the other', ['signal_run'], ({ other }, { db }) =>
     signalRun(db, other!.queue, other!.id, 'else', '1'),
   ),
-  cancelRun: followed('cancel the run', ['cancel_run'], ({ queue, id }, { db }) => cancelRun(db, queue, id)),
+  cancelRun: followed('cancel the run', ['cancel_runs'], ({ queue, id }, { db }) => cancelRun(db, queue, id)),
+  cancelAll: followed(
+    'cancel its tenant, with the called runs',
+    ['cancel_runs'],
+    ({ queue, other }, { db }) => cancelAllRuns(db, other?.queue ?? queue, { tenant }),
+  ),
 } satisfies Record<string, MessageOperation>

@@ -182,7 +182,7 @@ export const messageScenes: Scene<Subject>[] = [
       await saveSteps(stage.platform.quietStore.db, saved)
       return claim(stage, { ...caller, queue: 'child', other: caller })
     },
-    operations: pick('lockOther', 'signalOther', 'ack', 'fail', 'cancelRun'),
+    operations: pick('lockOther', 'signalOther', 'ack', 'fail', 'cancelRun', 'cancelAll'),
   }),
   ...[1, 2].map((total) =>
     ofJob({

@@ -1,4 +1,4 @@
-import { Autocomplete, Button, Modal, Textarea } from '@mantine/core'
+import { Autocomplete, Button, Checkbox, Modal, Textarea } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { MillraceError } from 'millrace/errors'
 import { useState, type ReactNode } from 'react'
@@ -49,22 +49,42 @@ export function RunActions({ run, steps }: { run: Run; steps: RunStep[] }): Reac
           Send a signal
         </Button>
       )}
-      <Action
-        run={async () => (await job.cancel(run.id)) || refuse('ended')}
-        done="The run is cancelled."
-        ask={{
-          title: `Cancel run ${run.id}?`,
-          body: 'No more steps start, and it can’t be continued. What its steps have done stays done.',
-          confirm: 'End the run',
-          danger: true,
-        }}
-      >
-        Cancel run
-      </Action>
+      <CancelRun run={run} hasCalls={steps.some(({ kind }) => kind === 'call')} />
       <Modal opened={isOpen} onClose={() => setOpen(false)} title="Send a signal">
         <SignalForm run={run} awaited={awaited} close={() => setOpen(false)} />
       </Modal>
     </>
+  )
+}
+
+function CancelRun({ run, hasCalls }: { run: Run; hasCalls: boolean }): ReactNode {
+  const [calledRuns, setCalledRuns] = useState(true)
+  const body = (
+    <>
+      No more steps start, and it can’t be continued. What its steps have done stays done.
+      {hasCalls && (
+        <Checkbox
+          mt="md"
+          label="Also cancel the runs that it has called"
+          description={
+            calledRuns
+              ? 'And those that they have called'
+              : 'The runs of step.call go on, also those that are still queued'
+          }
+          checked={calledRuns}
+          onChange={(event) => setCalledRuns(event.currentTarget.checked)}
+        />
+      )}
+    </>
+  )
+  return (
+    <Action
+      run={async () => (await client.job(run.job).cancel(run.id, { calledRuns })) || refuse('ended')}
+      done="The run is cancelled."
+      ask={{ title: `Cancel run ${run.id}?`, body, confirm: 'End the run', danger: true }}
+    >
+      Cancel run
+    </Action>
   )
 }
 

@@ -1,0 +1,15 @@
+-- Returns the runs that these have called, and that are cancelled with them (R15). Those of `step.call` only count with p_all.
+-- It also returns those that have ended, because the runs that they have called may not have.
+CREATE OR REPLACE FUNCTION "millrace"."called_runs"(p_ids bigint[], p_all boolean) RETURNS SETOF bigint
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+BEGIN
+  IF p_all THEN
+    RETURN QUERY
+      SELECT s.child_id FROM (SELECT s.child_id FROM "millrace"."steps" s WHERE s.run_id = ANY (p_ids) OFFSET 0) s
+        WHERE s.child_id IS NOT NULL;
+  END IF;
+END
+$$;

@@ -1,0 +1,24 @@
+-- Cancels runs of all jobs that are past their deadline (R16), and says when to call it again; null: no run has a deadline.
+-- It doesn't depend on claims, because a job may be paused, or all its workers busy. It never waits for a lock.
+CREATE OR REPLACE FUNCTION "millrace"."cancel_overdue"(OUT o_cancelled integer, OUT o_next_at timestamptz)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_now timestamptz := clock_timestamp();
+BEGIN
+  o_cancelled := 0;
+  o_next_at := "millrace"."next_deadline"();
+  IF o_next_at <= v_now THEN
+    o_cancelled := "millrace"."cancel_late"(ARRAY(
+      SELECT m.id FROM "millrace"."messages" m WHERE coalesce(m.finish_by, m.start_by) BETWEEN o_next_at AND v_now
+        ORDER BY coalesce(m.finish_by, m.start_by) LIMIT 500), false);
+    o_next_at := "millrace"."next_deadline"();
+  END IF;
+  -- another transaction has it, and may end without a wake (N6)
+  IF o_next_at <= v_now AND o_cancelled = 0 THEN
+    o_next_at := clock_timestamp() + interval '1 second';
+  END IF;
+END
+$$;

@@ -1,0 +1,16 @@
+-- For the worker of a run whose time seems to be up: cancels it, if the database's clock agrees (R16). Returns the milliseconds
+-- that are left; 0: the run has ended; null: it has no deadline.
+CREATE OR REPLACE FUNCTION "millrace"."check_deadline"(p_id bigint) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_finish_by timestamptz;
+BEGIN
+  PERFORM "millrace"."cancel_late"(ARRAY[p_id], true);
+  SELECT m.finish_by INTO v_finish_by FROM "millrace"."messages" m WHERE m.id = p_id;
+  RETURN CASE WHEN NOT FOUND THEN 0
+    WHEN v_finish_by IS NOT NULL THEN greatest(1, ceil(extract(epoch FROM v_finish_by - clock_timestamp()) * 1000)) END;
+END
+$$;

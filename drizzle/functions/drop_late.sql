@@ -1,0 +1,27 @@
+-- Of the runs that a claim can take, cancels those that are past their deadline, and returns the others (R16). With p_finishes,
+-- the claim gives them a deadline for their end, which whoever calls cancel_overdue has to learn of.
+CREATE OR REPLACE FUNCTION "millrace"."drop_late"(p_queue_id integer, p_ids bigint[], p_finishes boolean) RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_now timestamptz := clock_timestamp();
+  v_late bigint[];
+  v_starts boolean;
+BEGIN
+  SELECT array_agg(m.id) FILTER (WHERE coalesce(m.finish_by, m.start_by) <= v_now), bool_or(m.finish_by IS NULL)
+    INTO v_late, v_starts FROM "millrace"."messages" m WHERE m.id = ANY (p_ids);
+  IF p_finishes AND v_starts THEN
+    PERFORM "millrace"."wake_queue"(p_queue_id);
+  END IF;
+  IF v_late IS NULL THEN
+    RETURN p_ids;
+  END IF;
+  PERFORM "millrace"."cancel_late"(v_late, false);
+  -- some of the others may have been called by them
+  RETURN (
+    SELECT array_agg(u.id) FROM unnest(p_ids) AS u (id)
+      WHERE u.id <> ALL (v_late) AND (SELECT m.id FROM "millrace"."messages" m WHERE m.id = u.id) IS NOT NULL);
+END
+$$;

@@ -1,0 +1,57 @@
+-- One attempt of cancel_runs, all or nothing. If it doesn't get a lock within p_tries, it gives back all the others, and says
+-- which run or advisory lock is busy; o_ids is then null.
+--
+-- It locks in the order of an acknowledgement: called runs, their callers, keys, and then blocked messages. So a transaction
+-- that it has to try again for can usually finish. Until it has them all, the runs go on and may call others.
+CREATE OR REPLACE FUNCTION "millrace"."try_cancel"(
+  p_ids bigint[],
+  p_reason text,
+  p_called boolean,
+  p_running boolean,
+  p_tries integer,
+  OUT o_ids bigint[],
+  OUT o_busy_run bigint,
+  OUT o_busy_lock bigint
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_ids bigint[];
+  v_tree bigint[];
+  v_ends integer[];
+  v_locked bigint[] := '{}';
+  v_queue_ids integer[];
+  v_keys text[];
+BEGIN
+  <<locking>>
+  LOOP
+    v_ids := ARRAY(
+      SELECT m.id FROM "millrace"."messages" m
+        WHERE m.id = ANY (p_ids) AND m.state || '' <> 'done' AND (p_running OR m.lease_token IS NULL) ORDER BY m.id);
+    SELECT t.o_ids, t.o_ends INTO v_tree, v_ends FROM "millrace"."run_tree"(v_ids, p_called) t;
+    EXIT WHEN v_tree = v_locked;
+    FOR i IN REVERSE cardinality(v_ends)..1 LOOP
+      o_busy_run := "millrace"."try_lock_runs"(v_tree[coalesce(v_ends[i - 1], 0) + 1:v_ends[i]], false, p_tries);
+      EXIT locking WHEN o_busy_run IS NOT NULL;
+    END LOOP;
+    o_busy_run := "millrace"."try_lock_runs"(ARRAY(SELECT "millrace"."callers_of"(v_tree) EXCEPT SELECT unnest(v_tree)), true, p_tries);
+    EXIT WHEN o_busy_run IS NOT NULL;
+    SELECT k.o_queue_ids, k.o_keys, k.o_busy INTO v_queue_ids, v_keys, o_busy_lock FROM "millrace"."try_lock_keys"(v_tree, p_tries) k;
+    EXIT WHEN o_busy_lock IS NOT NULL;
+    o_busy_run := "millrace"."try_lock_runs"(v_tree, true, p_tries);
+    EXIT WHEN o_busy_run IS NOT NULL;
+    v_locked := v_tree;
+  END LOOP;
+  IF coalesce(o_busy_run, o_busy_lock) IS NOT NULL THEN
+    RAISE no_data_found;
+  END IF;
+  IF v_ids <> '{}' THEN
+    PERFORM "millrace"."end_cancelled"(v_ids, v_tree, p_reason, v_queue_ids, v_keys);
+  END IF;
+  o_ids := v_ids;
+EXCEPTION WHEN no_data_found THEN
+  NULL;
+END
+$$;
