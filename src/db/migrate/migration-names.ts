@@ -40,4 +40,5 @@ export const migrationNames: readonly string[] = [
   '0035_fan_outs',
   '0036_flow_control',
   '0037_drains_leave_connections',
+  '0038_cancel_runs',
 ]
