@@ -329,6 +329,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('note_deployment', 'h')
     await call('find_jobs', { ...app, timeouts: {} }, 1)
     await call('retire_jobs', 1)
+    await call('hold_schedules', 'x', true)
+    await call('scheduled_options', 'x', id, ['{}'])
     for (const inner of [
       ...['apply_declarations', 'declare_job', 'declare_queue', 'declare_stream', 'declared_value'],
       ...['route_to_job', 'trigger_start', 'waiting_queues'],
