@@ -17,13 +17,14 @@ BEGIN
     ON CONFLICT (id) DO UPDATE
       SET state = 'failed', ended_at = excluded.ended_at, error = excluded.error, parked = NULL, sent_at = excluded.sent_at,
           attempts = excluded.attempts, type = excluded.type, key = excluded.key, data = excluded.data;
+  PERFORM "millrace"."note_failures"(p_ids);
   PERFORM "millrace"."answer_callers"(p_ids);
   FOR v_dead IN
     SELECT * FROM "millrace"."dead_letters" d
       WHERE p_hooks AND d.id = ANY (p_ids) AND d.headers ->> 'millrace-failed-run' IS NULL ORDER BY d.id
   LOOP
     SELECT * INTO v_hook FROM "millrace"."send_messages"(p_queue, ARRAY[v_dead.data::text], ARRAY[v_dead.type], NULL,
-      ARRAY[jsonb_strip_nulls(coalesce(v_dead.headers::jsonb, '{}') || jsonb_build_object('millrace-steps', NULL,
+      ARRAY[jsonb_strip_nulls(coalesce(v_dead.headers::jsonb, '{}') || jsonb_build_object('millrace-steps', NULL, 'millrace-reached', NULL,
         'millrace-failed-run', v_dead.id::text, 'millrace-failed-key', v_dead.key, 'millrace-error', v_dead.reason))::text],
       ARRAY[v_dead.priority], NULL, NULL, ARRAY[greatest(v_dead.max_attempts, 10)], ARRAY[v_dead.lease_ms],
       ARRAY[v_dead.backoff_base_ms], ARRAY[v_dead.backoff_max_ms], ARRAY[v_dead.backoff_factor], NULL, NULL, NULL);

@@ -33,8 +33,8 @@ BEGIN
       FROM (
         SELECT s.id FROM "millrace"."streams" s WHERE p_stream_ids IS NULL
         UNION SELECT unnest(p_stream_ids)
-        -- deliveries publish to it
-        UNION SELECT s.id FROM "millrace"."streams" s WHERE s.name = 'millrace.webhooks'
+        -- Millrace itself publishes to them
+        UNION SELECT s.id FROM "millrace"."streams" s WHERE s.name IN ('millrace.webhooks', 'millrace.jobs')
       ) s
       LEFT JOIN LATERAL (SELECT * FROM "millrace"."routed_streams" r WHERE r.stream_id = s.id OFFSET 0) r ON true
       CROSS JOIN LATERAL (

@@ -25,6 +25,7 @@ DECLARE
   v_now timestamptz;
   v_commit text := current_setting('synchronous_commit');
   v_state text;
+  v_alerts integer;
   v_routed record;
   v_job_queues jsonb := '[]';
   v_job_facts jsonb;
@@ -45,6 +46,7 @@ BEGIN
   IF v_ask.deployment IS NOT NULL THEN
     v_state := "millrace"."note_deployment"(v_ask.deployment ->> 'hash');
   END IF;
+  v_alerts := "millrace"."publish_alerts"(false);
   SELECT * INTO v_routed FROM "millrace"."route_to_jobs"();
   v_deadline := ("millrace"."cancel_overdue"()).o_next_at;
   -- if Postgres crashes and forgets this call, the next one finds the same work
@@ -103,7 +105,7 @@ BEGIN
     v_targets_due := v_targets_due OR (v_ask."timeoutMs" > 0 AND v_job_queues @? '$[*] ? (@.dueInMs <= 0)');
   END IF;
   -- if this call were forgotten, an event would get a second run, with another id (J3)
-  IF v_routed.o_routed > 0 THEN
+  IF v_routed.o_routed + v_alerts > 0 THEN
     PERFORM set_config('synchronous_commit', v_commit, true);
   END IF;
 
@@ -130,6 +132,8 @@ BEGIN
         ORDER BY w.due_at LIMIT 1),
       v_deadline,
       (SELECT min(l.ends_at) FROM "millrace"."webhook_leases" l WHERE l.ends_at > now()),
+      -- if it is due, another call has it
+      (SELECT greatest(a.at, v_now + interval '1 second') FROM "millrace"."next_alert_at"(false) AS a (at) WHERE a.at IS NOT NULL),
       -- Erasures only continue when a drain starts, so they are always left to a later one.
       (SELECT v_now + interval '1 minute' FROM "millrace"."tenants" t WHERE t.erasing_since IS NOT NULL
         ORDER BY t.erasing_since LIMIT 1),

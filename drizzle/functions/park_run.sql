@@ -12,7 +12,11 @@ BEGIN
   SELECT s.due_at INTO v_due_at FROM "millrace"."steps" s
     WHERE s.run_id = p_id AND s.position IS NULL AND s.name = ANY (p_names) ORDER BY s.due_at LIMIT 1;
   UPDATE "millrace"."runs" r SET parked = true WHERE r.id = p_id;
-  UPDATE "millrace"."messages" m SET state = 'delayed', due_at = v_due_at, lease_token = NULL, attempts = m.attempts - 1
+  UPDATE "millrace"."messages" m SET state = 'delayed', due_at = v_due_at, lease_token = NULL, attempts = m.attempts - 1,
+      -- the code has seen all steps that have ended: see src/steps/replay-mark.ts
+      headers = CASE WHEN EXISTS (SELECT FROM "millrace"."run_entries" e WHERE e.run_id = p_id AND e.kind = 'log')
+        THEN (m.headers::jsonb || jsonb_build_object('millrace-reached', (SELECT l.o_position::text FROM "millrace"."last_step"(p_id) l)))::json
+        ELSE m.headers END
     WHERE m.id = p_id RETURNING m.key INTO v_key;
   RETURN v_key;
 END

@@ -22,14 +22,16 @@ DECLARE
   v_dead_ids bigint[];
   v_dead_leases uuid[];
   v_reasons text[];
+  v_crashed bigint[];
 BEGIN
   SELECT array_agg(d.id) FILTER (WHERE NOT d.exhausted),
       array_agg(DISTINCT d.key) FILTER (WHERE d.key IS NOT NULL AND d.state = 'leased'),
       array_agg(d.id) FILTER (WHERE d.exhausted),
       array_agg(d.lease_token) FILTER (WHERE d.exhausted),
       array_agg(format('the lease of attempt %s of %s ran out', d.attempts, d.max_attempts)
-        || coalesce('; before that: ' || d.last_error, '')) FILTER (WHERE d.exhausted)
-    INTO v_ids, v_keys, v_dead_ids, v_dead_leases, v_reasons
+        || coalesce('; before that: ' || d.last_error, '')) FILTER (WHERE d.exhausted),
+      array_agg(d.id) FILTER (WHERE d.state = 'leased')
+    INTO v_ids, v_keys, v_dead_ids, v_dead_leases, v_reasons, v_crashed
     FROM (
       SELECT m.*, m.state = 'leased' AND m.attempts >= m.max_attempts AND m.provisional IS NOT TRUE AS exhausted
         FROM "millrace"."messages" m
@@ -43,6 +45,9 @@ BEGIN
     ) d;
   o_released := coalesce(cardinality(v_ids), 0);
   o_died := coalesce(cardinality(v_dead_ids), 0);
+  IF v_crashed IS NOT NULL THEN
+    PERFORM "millrace"."note_crashes"(p_queue_id, v_crashed);
+  END IF;
   IF o_released > 0 THEN
     UPDATE "millrace"."messages" m
       SET state = 'ready', due_at = NULL, lease_token = NULL,

@@ -89,7 +89,7 @@ BEGIN
     IF json_typeof(v_event.headers) = 'object' THEN
       -- Millrace's headers steer a run, so a publisher can't set them. Those of schedules only inform.
       SELECT v_header || coalesce(jsonb_object_agg(h.key, h.value), '{}') INTO v_header FROM json_each_text(v_event.headers) h
-        WHERE NOT starts_with(h.key, 'millrace-') OR h.key IN ('millrace-schedule', 'millrace-due-at', 'millrace-checked');
+        WHERE NOT starts_with(h.key, 'millrace-') OR h.key IN ('millrace-schedule', 'millrace-due-at', 'millrace-checked', 'millrace-alert');
     END IF;
     v_headers[o_routed] := v_header;
     v_bytes := v_bytes - v_size;

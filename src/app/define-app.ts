@@ -1,6 +1,7 @@
 import type { PortalLink } from '../api/token.ts'
 import { assertFields } from '../errors/assert-fields.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
+import { alertStream, type JobAlerts } from '../health/alerts.ts'
 import { pathBelow } from '../http/base-path.ts'
 import type { AsJson } from '../json/as-json.ts'
 import { isObject } from '../json/is-object.ts'
@@ -14,7 +15,7 @@ import type { AppOptions, Platform } from './platform.ts'
 import { Runtime, runtimeKey } from './runtime.ts'
 import { declareSource, type SourceOptions } from './source.ts'
 import type { AppStream, EventSchemas, StoredEvents, StreamOptions, WrittenEvents } from './stream-types.ts'
-import { declareStream } from './stream.ts'
+import { createStream, declareStream } from './stream.ts'
 import { declareTable, type TableEvents, type TableOptions, type TypedTable } from './table.ts'
 
 /** Your streams and jobs, and what runs them. */
@@ -75,6 +76,16 @@ export interface App<Env = Variables> {
     table: Watched,
     options: TableOptions<Name, EventName>,
   ): Omit<AppStream<TableEvents<Watched, Name, EventName>>, 'publish' | 'publishMany'>
+  /**
+   * The stream `millrace.jobs`, on which Millrace reports jobs that fail for good or stall (J10).
+   *
+   * @example
+   * app.job('alert', { on: app.alerts.on('job.failed') }, ({ data }) => page(`${data.job}: ${data.error}`))
+   */
+  readonly alerts: Pick<
+    AppStream<JobAlerts>,
+    'name' | 'on' | 'read' | 'search' | 'subscribe' | 'consumer' | 'info'
+  >
   /** The library beneath the app: webhooks, tenants, locks, transactions and the rest. */
   readonly store: Millrace
   /** Handles a request below the base path. */
@@ -114,6 +125,13 @@ const optionFields = {
   authorize: true,
 } as const satisfies Record<keyof AppOptions, true>
 
+const alerts = {
+  name: alertStream,
+  types: ['job.failed', 'job.stalled'],
+  retention: undefined,
+  events: undefined,
+}
+
 /** `defineApp` for one JavaScript runtime. */
 export function defineAppOn<Env = Variables>(platform: Platform, options: AppOptions = {}): App<Env> {
   assertOptions(options)
@@ -125,6 +143,7 @@ export function defineAppOn<Env = Variables>(platform: Platform, options: AppOpt
     portalLink: (tenant, given) => portalLink(runtime, tenant, given),
     source: (name, given) => declareSource(runtime, name, given),
     table: (table, given) => declareTable(runtime, table, given) as never,
+    alerts: createStream(runtime, alerts) as never,
     store: storeOf(runtime),
     fetch: (request) => runtime.fetch(request),
     start: () => runtime.start(),

@@ -1,5 +1,7 @@
+import { versionOf } from '../jobs/deployment.ts'
 import { eventOf } from '../jobs/event-of.ts'
 import type { LocalJob } from '../jobs/local-job.ts'
+import { consoleJobLog, consoleLog } from '../ports/console-log.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import type { Around } from '../steps/around.ts'
 import { checkerOf } from '../steps/check-now.ts'
@@ -29,6 +31,8 @@ export function handlerOf(
   return createRunHandler({
     name: job.declaration.name,
     ports,
+    log: ports.log === consoleLog ? consoleJobLog : ports.log,
+    deployment: versionOf(env) || undefined,
     around,
     checkChunk: job.output && checkerOf(job.output, 'chunk'),
     checkProgress: job.progress && checkerOf(job.progress, 'progress'),
@@ -62,6 +66,9 @@ function runOf(context: RunContext, { data, event }: Arrived, env: Variables): J
     attempt: message.attempt,
     get step() {
       return context.step
+    },
+    get log() {
+      return context.log
     },
     get signal() {
       return context.signal

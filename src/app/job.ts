@@ -10,6 +10,7 @@ import type { SentMessage } from '../queues/send-messages.ts'
 import { assertHandler } from '../queues/work/options.ts'
 import { assertTenant } from '../schema/labels.ts'
 import { callable } from '../steps/step.ts'
+import { withAlertMark } from './alert-mark.ts'
 import { checkWritten, rejectedData } from './check-data.ts'
 import { onlyOnEvents, type DeclaredJob } from './declared.ts'
 import { createJobSchedules } from './job-schedules.ts'
@@ -120,10 +121,10 @@ async function messageOf(
   const backoff = isObject(run.backoff)
     ? { ...declaration.backoff, ...run.backoff }
     : (run.backoff ?? declaration.backoff)
-  const message = { ...run, priority, maxAttempts, leaseMs, backoff }
+  const message = withAlertMark({ ...run, priority, maxAttempts, leaseMs, backoff })
   if (tenant !== undefined && tenant !== null) {
     assertTenant(tenant)
-    message.headers = { ...run.headers, [tenantHeader]: tenant }
+    message.headers = { ...message.headers, [tenantHeader]: tenant }
   }
   if (input === undefined) return { ...message, data: run.data ?? null }
   return checkWritten(input, message, (mistake) => rejectedData(declaration.name, mistake, at))

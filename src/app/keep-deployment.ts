@@ -3,6 +3,7 @@ import { watchingDeadline } from '../jobs/watch-deadline.ts'
 import type { Around } from '../steps/around.ts'
 import type { Declared } from './declared.ts'
 import { insideDrain } from './inside-drain.ts'
+import { markingAlerts } from './alert-mark.ts'
 import { handlerOf } from './job-handler.ts'
 import type { Opened } from './platform.ts'
 import { declarationOf } from './stream-declaration.ts'
@@ -67,7 +68,7 @@ async function makeDeployment(
     environment: settings.environment,
     sources: declared.sources.all().map(({ definition }) => definition),
     jobs: declared.jobs.all().map((job) => {
-      const plain = watchingDeadline(handlerOf(job, declared, opened, around), ports)
+      const plain = markingAlerts(watchingDeadline(handlerOf(job, declared, opened, around), ports))
       const inDrain = insideDrain(plain, settings)
       return {
         ...job.declaration,

@@ -1,11 +1,13 @@
 // What every entry point of `millrace/app` exports beside `defineApp`.
 export type { OutputChunk, OutputPage, OutputPart, OutputRestart } from '../api/output.ts'
 export { applyOutput } from '../client/apply-output.ts'
+export type { JobAlerts } from '../health/alerts.ts'
 export type { Authorize } from '../http/app-login.ts'
 export type { AsJson } from '../json/as-json.ts'
 export type { StandardSchema } from '../json/standard-schema.ts'
 export type { Attempt } from '../steps/around.ts'
 export { giveUp, retryAfter } from '../steps/give-up.ts'
+export type { JobLog } from '../steps/run-log.ts'
 export type { CallManyOptions, CallOutcome, Step } from '../steps/step.ts'
 export type { EventJob, Job, JobOptions, JobRun, RunOptions } from './job-types.ts'
 export type { PortalLinkOptions } from './links.ts'

@@ -12,6 +12,7 @@ import { alreadyChecked, eventInvalid } from '../streams/publish-matching.ts'
 import type { ConsumerHandle, EventMap, EventOf, StreamHandle } from '../streams/stream-handle.ts'
 import { assertTypes, typeMatcher } from '../streams/type-filter.ts'
 import { assertEvent } from '../streams/validate-event.ts'
+import { withAlertMark } from './alert-mark.ts'
 import { checkWritten } from './check-data.ts'
 import { unknownType, type DeclaredStream, type StreamForm } from './declared.ts'
 import { streamToken } from './links.ts'
@@ -76,12 +77,12 @@ export function createStream(runtime: Runtime, declared: DeclaredStream): AppStr
     name,
     async publish(event, options) {
       const stream = runtime.storeFor(options).stream(name)
-      return stream.publish(byHand(await checkEvent(declared, event)), publishing(options))
+      return stream.publish(byHand(await checkEvent(declared, withAlertMark(event))), publishing(options))
     },
     async publishMany(events, options) {
       const stream = runtime.storeFor(options).stream(name)
       assertEvents(events)
-      const checks = events.map((event, index) => checkEvent(declared, event, index))
+      const checks = events.map((event, index) => checkEvent(declared, withAlertMark(event), index))
       return stream.publishMany((await Promise.all(checks)).map(byHand), publishing(options))
     },
     on: (...types) => selectionOf(declared, types),

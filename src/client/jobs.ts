@@ -1,6 +1,7 @@
 import type { ChildPage } from '../api/children.ts'
 import type { JobStats, NewRunToken, RunDetails, RunStep } from '../api/job.ts'
 import type { OutputPage, OutputPart } from '../api/output.ts'
+import type { FailedAttempt, RunLogPage, RunLogRange } from '../api/run-log.ts'
 import type { CancelScope, RunAddress, RunSelection, SignalOutcome } from '../api/run.ts'
 import type { CreatedToken } from '../api/token.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
@@ -34,6 +35,10 @@ export interface JobClient<Chunk = unknown> {
     step: string,
     options?: RunOptions & { cursor?: string | undefined; limit?: number | undefined },
   ): Promise<ChildPage>
+  /** A page of the lines that the run has logged, oldest first. */
+  logs(run: RunAddress, options?: RunOptions & RunLogRange): Promise<RunLogPage>
+  /** The last 20 attempts of the handler and the steps that have failed, oldest first, with their stacks. */
+  attempts(run: RunAddress, options?: RunOptions): Promise<FailedAttempt[]>
   /** Sends a signal, which is kept until the run waits for it. The default value is null. */
   signal(
     run: RunAddress,
@@ -86,6 +91,8 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
     steps: async (run, options) => memberOf(await call(run, '/steps', options), 'steps'),
     children: async (run, step, options) =>
       jsonOf(await call(run, '/children', { ...options, step } as RunOptions)),
+    logs: async (run, options) => jsonOf(await call(run, '/logs', options)),
+    attempts: async (run, options) => memberOf(await call(run, '/attempts', options), 'attempts'),
     signal: async (run, name, value, options) =>
       memberOf(await call(run, '/signal', options, { name, value }), 'outcome'),
     cancel: async (run, { calledRuns, ...options } = {}) =>

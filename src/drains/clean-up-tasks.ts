@@ -1,5 +1,6 @@
 import type { SQL } from 'drizzle-orm'
 import type { Db } from '../db/port.ts'
+import { alertsAreDue, publishAlerts } from '../health/alerts.ts'
 import { locksAreForgotten, purgeLocks } from '../locks/purge-locks.ts'
 import type { Clock } from '../ports/ports.ts'
 import { sweepIsDue } from '../queues/next-sweep.ts'
@@ -27,8 +28,8 @@ export interface CleanedUp {
 
 /** Deletes or releases what has expired. Any number of processes and drains can run it at once. */
 export interface CleanUpTask {
-  /** A process runs it after writes to these. */
-  after: 'streams' | 'queues'
+  /** A process runs it after writes to these; null: only when `nextSweepInMs` says so. */
+  after: 'streams' | 'queues' | null
   /** A drain runs it if this is true. */
   isDue(db: Db): SQL
   run(bounds: CleanUpBounds): Promise<CleanedUp>
@@ -37,6 +38,11 @@ export interface CleanUpTask {
 /** All of them, for processes and for drains. If one fails, the others still have to run. */
 export const cleanUpTasks = {
   sweep: { after: 'queues', isDue: sweepIsDue, run: sweep },
+  alerts: {
+    after: null,
+    isDue: alertsAreDue,
+    run: ({ db }) => publishAlerts(db).then(() => ({ removed: 0 })),
+  },
   retention: {
     after: 'streams',
     isDue: retentionIsDue,

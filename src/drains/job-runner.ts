@@ -140,7 +140,13 @@ export class JobRunner {
       try {
         return await job.handler(
           message,
-          new AttemptContext(context, { db: this.#db, mayContinue, requests: capacity.allowance, onWork }),
+          new AttemptContext(context, {
+            db: this.#db,
+            mayContinue,
+            hasTimeLimit: true,
+            requests: capacity.allowance,
+            onWork,
+          }),
         )
       } finally {
         endStep()

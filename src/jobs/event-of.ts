@@ -1,5 +1,11 @@
 import type { ClaimedMessage } from '../queues/message.ts'
-import { failureHeaders, outputHeader, stepsHeader, timeLeftHeader } from '../queues/run-headers.ts'
+import {
+  failureHeaders,
+  outputHeader,
+  reachedHeader,
+  stepsHeader,
+  timeLeftHeader,
+} from '../queues/run-headers.ts'
 import type { StoredEvent } from '../streams/event.ts'
 
 /** The event that has started a run. Its data is that of the message. */
@@ -8,7 +14,13 @@ export interface JobEvent extends Omit<StoredEvent, 'dataText' | 'publishedUs'> 
 }
 
 /** The run has got these later. Passed on with the event's, they would steer another run. */
-const addedHeaders = [stepsHeader, timeLeftHeader, outputHeader, ...Object.values(failureHeaders)]
+const addedHeaders = [
+  stepsHeader,
+  timeLeftHeader,
+  outputHeader,
+  reachedHeader,
+  ...Object.values(failureHeaders),
+]
 
 /** Reads what drizzle/functions/route_to_job.sql has put into a message; undefined: no event has started it. */
 export function eventOf({ type, key, headers }: ClaimedMessage): JobEvent | undefined {

@@ -15,6 +15,8 @@ export interface JobContext extends HandlerContext {
    * @param mayBeCutOff false: the step can't spare an attempt
    */
   mayContinue(timeoutMs?: number, mayBeCutOff?: boolean): boolean
+  /** Whether `signal` can abort with a `TimeoutError`. */
+  hasTimeLimit?: boolean | undefined
   /** How many requests are left for statements that aren't necessary. Undefined: nobody counts them. */
   requests?: { readonly spare: number } | undefined
   /**
@@ -44,11 +46,16 @@ export function hasDeadlines({ startWithinMs, finishWithinMs }: JobDeclaration):
 export class AttemptContext implements JobContext {
   readonly db: Db
   readonly mayContinue: JobContext['mayContinue']
+  readonly hasTimeLimit: JobContext['hasTimeLimit']
   readonly requests: JobContext['requests']
   readonly onWork: JobContext['onWork']
   readonly #worker: HandlerContext
 
-  constructor(worker: HandlerContext, { db, mayContinue, requests, onWork }: Omit<JobContext, 'signal'>) {
+  constructor(
+    worker: HandlerContext,
+    { db, mayContinue, hasTimeLimit, requests, onWork }: Omit<JobContext, 'signal'>,
+  ) {
+    this.hasTimeLimit = hasTimeLimit
     this.requests = requests
     this.#worker = worker
     this.db = db

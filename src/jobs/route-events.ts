@@ -8,6 +8,8 @@ export interface Routed {
   routed: number
   more: boolean
   held: boolean
+  /** How many events it has published on `millrace.jobs`. */
+  alerts: number
   triggers: [streamId: number, queueId: number][]
 }
 
@@ -16,7 +18,8 @@ export async function routeEvents(db: Db): Promise<Routed | null> {
   const [row] = await runQuery<{ routed: string | null }>(
     db,
     sql`select case when ${belongsToEnvironment(db)} then (
-        select json_build_object('routed', r.o_routed, 'more', r.o_more, 'held', r.o_held, 'triggers',
+        select json_build_object('routed', r.o_routed, 'more', r.o_more, 'held', r.o_held,
+          'alerts', ${qualified(db, 'publish_alerts')}(false), 'triggers',
           array(select json_build_array(t.stream_id, t.queue_id) from ${db.tables.jobTriggers} t where t.retired_at is null))::text
         from ${qualified(db, 'route_to_jobs')}() r) end as routed`,
   )

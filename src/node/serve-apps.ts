@@ -65,9 +65,16 @@ function routeInLoop(setup: AppsSetup): Promise<void> {
   const { db, notifier } = setup
   const whileHeld = createBackoff({ minMs: 50, maxMs: 1_000 })
   return recurFor(setup, { name: 'events for jobs' }, async () => {
-    const { routed = 0, more = false, held = false, triggers = [] } = (await routeEvents(db)) ?? {}
+    const {
+      routed = 0,
+      more = false,
+      held = false,
+      alerts = 0,
+      triggers = [],
+    } = (await routeEvents(db)) ?? {}
     if (!held || routed > 0) whileHeld.reset()
     if (routed > 0 && notifier.mode !== 'listening') notifier.ring(anyQueue)
+    if (alerts > 0 && notifier.mode !== 'listening') notifier.ring('all')
     const subjects = triggers.map(([id]) => `s${id}`)
     return { nextDueInMs: more ? 0 : held ? whileHeld.next() : null, active: routed > 0, subjects }
   })

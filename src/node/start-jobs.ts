@@ -162,7 +162,10 @@ async function work(setup: JobsSetup, job: LocalJob, waker: Waker, stopping: Abo
     }
     if (running++ === 0) seat.busy()
     try {
-      return await job.handler(message, new AttemptContext(context, { db, mayContinue, onWork }))
+      return await job.handler(
+        message,
+        new AttemptContext(context, { db, mayContinue, hasTimeLimit: limit !== undefined, onWork }),
+      )
     } finally {
       if (--running === 0) {
         seat.active()

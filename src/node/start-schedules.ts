@@ -1,4 +1,5 @@
 import type { Db } from '../db/port.ts'
+import { publishAlerts } from '../health/alerts.ts'
 import { earlier } from '../ports/earlier.ts'
 import { completePorts, type GivenPorts } from '../ports/given-ports.ts'
 import type { Ports } from '../ports/ports.ts'
@@ -75,5 +76,8 @@ async function tick(db: Db, { notifier, ports, signal }: Loop): Promise<TaskRepo
 
 async function sweep(db: Db, loop: Loop): Promise<TaskReport> {
   const { nextDueInMs, active } = await cleanUp(db, 'queues', loop)
-  return { nextDueInMs: earlier(nextDueInMs, await nextSweepInMs(db)), active }
+  const sweepInMs = await nextSweepInMs(db)
+  const hasAlerts = sweepInMs === 0 && (await publishAlerts(db)) > 0
+  if (hasAlerts && loop.notifier.mode !== 'listening') loop.notifier.ring('all')
+  return { nextDueInMs: earlier(nextDueInMs, sweepInMs), active }
 }

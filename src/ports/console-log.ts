@@ -10,6 +10,12 @@ export const consoleLog: Log = {
   error: (facts, message) => console.error(...lineOf(facts, message)),
 }
 
+/** For what jobs log themselves, if the app passes no log. */
+export const consoleJobLog: Log = {
+  ...consoleLog,
+  info: (facts, message) => console.info(...lineOf(facts, message)),
+}
+
 /** The log of a library that is given none: only errors, such as a worker that can't work. */
 export const errorLog: Log = { ...consoleLog, warn() {} }
 

@@ -6,13 +6,14 @@ import { qualified, runQuery } from '../db/run.ts'
 
 /**
  * Milliseconds until a sweep has something to do, by the database's clock: when a delay, a lease, the retention of
- * a finished message or a dedupe key ends. 0: now; null: never, as things stand, or the database belongs to another
- * environment. Reads one index entry for each queue and kind.
+ * a finished message or a dedupe key ends, or an alert is due. 0: now; null: never, as things stand, or the database
+ * belongs to another environment. Reads one index entry for each queue and kind.
  */
 export async function nextSweepInMs(db: Db): Promise<number | null> {
+  const at = sql`least(${nextSweepAt(db)}, ${qualified(db, 'next_alert_at')}(true))`
   const [row] = await runQuery<{ in_ms: string | null }>(
     db,
-    sql`select ceil(extract(epoch from ${nextSweepAt(db)} - clock_timestamp()) * 1000.0)::bigint::text as in_ms
+    sql`select ceil(extract(epoch from ${at} - clock_timestamp()) * 1000.0)::bigint::text as in_ms
       where ${belongsToEnvironment(db)}`,
   )
   const inMs = toNumberOrNull(row?.in_ms ?? null)

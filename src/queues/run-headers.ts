@@ -15,6 +15,12 @@ export const outputHeader = 'millrace-output'
 /** A claim adds it for a run with `finishWithinMs`. It isn't stored. */
 export const timeLeftHeader = 'millrace-time-left-ms'
 
+/** The position of the last step that a run with logs had seen when it was suspended: see src/steps/replay-mark.ts. */
+export const reachedHeader = 'millrace-reached'
+
+/** An alert has led to this run or event: see src/app/alert-mark.ts. */
+export const alertHeader = 'millrace-alert'
+
 /** `fail_runs` gives these to the message of a failure hook. */
 export const failureHeaders = {
   id: 'millrace-failed-run',

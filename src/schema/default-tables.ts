@@ -39,6 +39,8 @@ export const {
   deployments,
   jobs,
   jobTriggers,
+  jobAlerts,
+  unreportedFailures,
   deploymentTimers,
   queues,
   paces,

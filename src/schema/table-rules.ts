@@ -45,6 +45,9 @@ export const tableRules: Record<TableKey, TableRule> = {
   deployments: { adopt: 'change', erase: 'none', move: 'stay' },
   jobs: { adopt: 'keep', erase: 'none', move: 'stay' },
   jobTriggers: { adopt: 'keep', erase: 'none', move: 'stay' },
+  // they only have numbers and times
+  jobAlerts: { adopt: 'keep', erase: 'none', move: 'stay' },
+  unreportedFailures: { adopt: 'keep', erase: 'none', move: 'stay' },
   // only hints: drains remove the rows of webhooks that are paused or gone
   backlog: { adopt: 'keep', erase: 'keep', move: 'track' },
   routedStreams: { adopt: 'clear', erase: 'none', move: 'stay' },

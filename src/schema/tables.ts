@@ -1,4 +1,5 @@
 import { pgSchema } from 'drizzle-orm/pg-core'
+import { alertTables } from './alert-tables.ts'
 import { drainTables } from './drain-tables.ts'
 import { fanOutTables } from './fan-out-tables.ts'
 import { installationTables } from './installation-tables.ts'
@@ -50,6 +51,7 @@ function makeTables(schemaName: string) {
     ...lockTables(schema),
     ...scheduleTables(schema),
     ...jobTables(schema),
+    ...alertTables(schema),
     ...queueTables(schema),
     ...runTables(schema),
     ...fanOutTables(schema),

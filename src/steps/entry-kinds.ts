@@ -15,5 +15,6 @@ export type EntryKind = 'output' | 'log' | 'error'
 export const entryKinds: Record<EntryKind, KindRules> = {
   output: { delayMs: 30, isRequired: true },
   log: { delayMs: 1000, keepLast: 1000 },
-  error: { delayMs: 1000, keepLast: 10 },
+  // `note_crashes.sql` has this number, too
+  error: { delayMs: 1000, keepLast: 20 },
 }

@@ -10,6 +10,7 @@ import { asFinal, stepFailed } from './give-up.ts'
 import { Journal, type Entry, type JournalParts } from './journal.ts'
 import { runLimits, savedValue } from './limits.ts'
 import { beginWait, hasTimedOut, performStep, type Reached, type Stage } from './perform-step.ts'
+import { replayedThrough } from './replay-mark.ts'
 import { SlotWaits } from './slots.ts'
 import { enclosingAttempt, StepAttempt } from './step-attempt.ts'
 import type { Plan, WorkPlan } from './step-plans.ts'
@@ -28,7 +29,7 @@ export type Ending =
 export interface ExecutionParts
   extends
     Omit<JournalParts, 'signal' | 'onChange'>,
-    Pick<Stage, 'job' | 'host' | 'around' | 'traps' | 'record' | 'onAttempt'> {
+    Pick<Stage, 'job' | 'host' | 'around' | 'traps' | 'record' | 'onAttempt' | 'onFailed'> {
   /** The worker's context. Turns and statements run in it, because they are shared between branches and runs. */
   inOwnContext: InContext
   /** A statement has shown that the run was cancelled, or that another worker has it. */
@@ -62,6 +63,8 @@ const minStepsToStay = 20
  * same order every time, and a race keeps its winner (R1).
  */
 export class Execution {
+  /** While the code has seen no higher position than this, it is replayed. */
+  replayedThrough = -1
   readonly #parts: ExecutionParts
   readonly #journal: Journal
   readonly #stage: Stage
@@ -106,6 +109,7 @@ export class Execution {
       traps,
       record: parts.record,
       onAttempt: parts.onAttempt,
+      onFailed: parts.onFailed,
       refuse: (step, error) => this.#refuse(step, error),
     }
     this.#alarm = new Alarm(ports.clock, this.#takeTurn)
@@ -116,6 +120,7 @@ export class Execution {
   async load(): Promise<boolean> {
     this.#isTurnDue = true
     await this.#journal.load()
+    this.replayedThrough = replayedThrough(this.#parts.message, this.#journal)
     this.#turn()
     return !this.#hasEnded
   }
@@ -168,6 +173,16 @@ export class Execution {
     this.#ending ??= ending.how === 'threw' ? { ...ending, error: this.#keepFinal(ending.error) } : ending
     if (this.#parts.around === undefined) this.#turn()
     else this.#takeTurn()
+  }
+
+  /** The highest position that the code has seen. */
+  get seen(): number {
+    return this.#seen
+  }
+
+  /** Whether the job's timeout counts for steps, and not for the handler. */
+  get hasTimedOutSteps(): boolean {
+    return this.#ending?.how === 'timedOut'
   }
 
   /** Whether a step has given the run all its attempts again. */

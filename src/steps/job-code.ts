@@ -1,7 +1,8 @@
 import type { Db, DrizzlePg, PoolFacts } from '../db/port.ts'
-import type { Ports } from '../ports/ports.ts'
+import type { Log, Ports } from '../ports/ports.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import type { Around } from './around.ts'
+import type { JobLog } from './run-log.ts'
 import type { Step } from './step.ts'
 
 /** What a job's function knows of its run. Its functions and its signal are created when they are first read. */
@@ -10,6 +11,8 @@ export interface RunContext<Chunk = unknown, Progress = unknown> {
   readonly tenant: string | null
   readonly step: Step
   readonly signal: AbortSignal
+  /** Writes to the app's logger, and keeps the last 1,000 lines with the run. It also works inside steps. */
+  readonly log: JobLog
   /** Reports any JSON value of up to 64 KiB. It is saved in the background, about once a second. */
   readonly progress: (value: Progress) => void
   /**
@@ -32,6 +35,10 @@ export interface RunFailure {
 export interface JobCode {
   name: string
   ports: Pick<Ports, 'clock' | 'random' | 'log'>
+  /** For the lines of the job's code. Default: that of `ports`. */
+  log?: Log | undefined
+  /** The platform's id of this deploy, for failed attempts. */
+  deployment?: string | undefined
   /** Returns the run's result. */
   run: (context: RunContext) => unknown
   /** Has a run of its own, with the data, type, headers and tenant of the one that failed. */
@@ -52,6 +59,8 @@ export interface JobCode {
 export interface RunHost {
   readonly db: Db
   readonly signal: AbortSignal
+  /** Whether `signal` can abort with a `TimeoutError`. Default: false. */
+  readonly hasTimeLimit?: boolean | undefined
   /** Whether another step, with this timeout of its own, may start. If not, the run continues elsewhere. */
   mayContinue(timeoutMs: number | undefined, mayBeCutOff: boolean): boolean
   /** Without spare ones, progress, output and logs wait for the next step or the end. */

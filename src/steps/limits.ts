@@ -13,6 +13,8 @@ export const runLimits = {
   concurrency: 1000,
   resultBytes: 1024 * 1024,
   errorBytes: 8 * 1024,
+  logLineBytes: 8 * 1024,
+  attemptErrorBytes: 16 * 1024,
   progressBytes: 64 * 1024,
   chunkBytes: 256 * 1024,
   chunks: 100_000,

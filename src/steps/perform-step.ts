@@ -43,6 +43,8 @@ export interface Stage extends Pick<JournalParts, 'message' | 'ports'> {
   record(): RunRecord
   /** Called before a step's function. */
   onAttempt(attempt: StepAttempt): void
+  /** Called before a failed attempt is saved. @param startedAt local time */
+  onFailed(attempt: StepAttempt, error: unknown, startedAt: number): void
   /** Fails the run because of this step (R10). */
   refuse(step: Reached, error: unknown): void
 }
@@ -119,8 +121,10 @@ export async function performStep(
         host.signal,
       )
     // if only the answer to a commit was lost, the database keeps the result, and answers this write with it
-    else if (!step.isRefused && !isInterrupted(stage))
+    else if (!step.isRefused && !isInterrupted(stage)) {
+      stage.onFailed(attempt, error, startedAt)
       journal.write(failureOf(stage, plan, outcome(null), error))
+    }
     // a commit that is still under way can win too, and leave the step without a position
     if (kind === 'transaction' && journal.isUnsaved(step)) journal.reload()
   }
@@ -128,7 +132,7 @@ export async function performStep(
 }
 
 /** Whether the job's own timeout has ended the attempt. */
-export function hasTimedOut({ signal }: RunHost): boolean {
+export function hasTimedOut({ signal }: Pick<RunHost, 'signal'>): boolean {
   return (signal.reason as Error | undefined)?.name === 'TimeoutError'
 }
 

@@ -13,6 +13,8 @@ import { isFinal, originalOf, reasonOf } from './give-up.ts'
 import type { JobCode, RunContext, RunHost } from './job-code.ts'
 import { resultText, runLimits, savedText } from './limits.ts'
 import { isCutOff } from './perform-step.ts'
+import { RunDiagnostics } from './run-diagnostics.ts'
+import type { JobLog } from './run-log.ts'
 import { RunOutput } from './run-output.ts'
 import { RunRecord } from './run-record.ts'
 import { createSave, type Save } from './save-steps.ts'
@@ -106,6 +108,7 @@ class Delivery implements RunContext {
   #controller: AbortController | undefined
   #record: RunRecord | undefined
   #output: RunOutput | undefined
+  #diagnostics: RunDiagnostics | undefined
   #isOver = false
   #isClosed = false
 
@@ -143,6 +146,10 @@ class Delivery implements RunContext {
     return this.#openOutput().connect()
   }
 
+  get log(): JobLog {
+    return this.#diagnose().log
+  }
+
   get record(): RunRecord {
     const { code, host } = this.#parts
     this.#record ??= new RunRecord({
@@ -155,6 +162,7 @@ class Delivery implements RunContext {
 
   /** Stores the rest of the record. A run only succeeds with all of its output. */
   async close(ending: Checked): Promise<Checked> {
+    if (ending.how !== 'returned' && ending.how !== 'released') await this.#diagnose().ended(ending)
     this.#isClosed = true
     if (this.#record === undefined) return ending
     if (ending.how !== 'returned' && ending.how !== 'released') this.#output?.mark()
@@ -168,6 +176,10 @@ class Delivery implements RunContext {
 
   async run(): Promise<Ending> {
     const { around } = this.#parts.code
+    const { host } = this.#parts
+    // after the steps have reacted
+    if (host.hasTimeLimit)
+      host.signal.addEventListener('abort', () => queueMicrotask(() => this.#diagnose().interrupted()))
     if (this.message.headers?.[outputHeader] !== undefined) await this.#resumeOutput()
     if (this.message.headers?.[stepsHeader] !== undefined && !(await this.#execute()?.load()))
       return this.#ended
@@ -222,6 +234,14 @@ class Delivery implements RunContext {
     this.#isOver = true
     this.#stopWatching?.()
     this.#resolve(ending)
+  }
+
+  #diagnose(): RunDiagnostics {
+    return (this.#diagnostics ??= new RunDiagnostics({
+      ...{ ...this.#parts, message: this.message, tenant: this.tenant },
+      record: () => this.record,
+      steps: () => this.#execution,
+    }))
   }
 
   #openOutput(): RunOutput {
@@ -289,6 +309,7 @@ class Delivery implements RunContext {
       save: this.#afterRecord(tellingOfCalls(saveFor(host.db), host)),
       record: () => this.record,
       onAttempt: (attempt) => this.#output?.begin(attempt),
+      onFailed: (...failure) => this.#diagnose().stepFailed(...failure),
       startedAt,
       onLost,
       around,

@@ -1,3 +1,4 @@
+import type { RunError, ThrownValue } from '../api/run-log.ts'
 import { describeError } from '../errors/describe-error.ts'
 import { isLongerThan } from '../errors/is-longer-than.ts'
 import type { JsonSafe } from '../errors/millrace-error.ts'
@@ -32,6 +33,7 @@ const details: readonly Detail[] = [
   { textLength: 200, members: 10, depth: 0 },
   { textLength: 100, members: 3, depth: 0 },
 ]
+const longStacks: Detail = { textLength: 4000, members: 50, depth: 5 }
 /** Often getters of a class. They come first, so they are always kept. */
 const usualFields = ['code', 'status', 'statusCode']
 const ownParts = new Set([
@@ -49,12 +51,35 @@ const maxValues = 2000
 
 /** Whatever was thrown, as JSON text within the limit. It never throws. */
 export function errorText(error: unknown): string {
-  let text = ''
-  for (const detail of details) {
-    text = JSON.stringify(save(error, detail, { left: maxValues }))
-    if (!isLongerThan(text, runLimits.errorBytes)) break
+  return JSON.stringify(saveWithin(error, runLimits.errorBytes, details))
+}
+
+/** Whatever was thrown, for people: with longer stacks, and its causes in a list. It never throws. */
+export function runErrorOf(error: unknown, maxBytes: number): RunError {
+  const [own, ...causes] = flatten(saveWithin(error, maxBytes, [longStacks, ...details]))
+  return { ...own!, causes }
+}
+
+/** Also for errors of another realm. It never throws. */
+export function isError(value: unknown): boolean {
+  return (
+    attempt(() => value instanceof Error || Object.prototype.toString.call(value) === '[object Error]') ===
+    true
+  )
+}
+
+function saveWithin(error: unknown, maxBytes: number, choices: readonly Detail[]): SavedError {
+  let saved: SavedError | undefined
+  for (const detail of choices) {
+    saved = save(error, detail, { left: maxValues })
+    if (!isLongerThan(JSON.stringify(saved), maxBytes)) break
   }
-  return text
+  return saved!
+}
+
+function flatten({ name, message, stack, fields, cause, errors = [] }: SavedError): ThrownValue[] {
+  const inner = cause === undefined ? errors : [cause, ...errors]
+  return [{ name, message, stack: stack ?? null, fields }, ...inner.flatMap(flatten)]
 }
 
 /** The reverse of {@link errorText}. Classes aren't restored. */
@@ -85,11 +110,21 @@ function save(error: unknown, detail: Detail, budget: { left: number }): SavedEr
   return {
     name: text('name') ?? 'Error',
     message: text('message') ?? cut(describeError(error), textLength),
-    stack: text('stack'),
+    stack: stackOf(error, textLength),
     fields: fieldsOf(error, new Set(keys.filter((key) => !ownParts.has(key))), detail, budget),
     cause: goesOn && cause !== undefined && cause !== null ? saveInner(cause) : undefined,
     errors: goesOn ? errors?.map(saveInner) : undefined,
   }
+}
+
+/** A stack begins with the message. A long one is cut first, so that the frames stay. */
+function stackOf(error: unknown, length: number): string | undefined {
+  const stack = read(error, 'stack')
+  if (typeof stack !== 'string') return undefined
+  const message = read(error, 'message')
+  const start = typeof message === 'string' && stack.length > length ? stack.indexOf(message) : -1
+  const end = start < 0 ? 0 : start + (message as string).length
+  return cut(cut(stack.slice(0, end), length / 4) + stack.slice(end, end + length), length)
 }
 
 function fieldsOf(from: unknown, keys: Iterable<string>, detail: Detail, budget: { left: number }): Fields {

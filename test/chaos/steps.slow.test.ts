@@ -16,6 +16,7 @@ import { startThrowawayPostgres } from '../support/throwaway-postgres.ts'
 import { checkSilence } from './check/check-silence.ts'
 import { realWatch, watchSilence } from './silence/watch-silence.ts'
 import { Fleet } from './steps/fleet.ts'
+import { loggedParts, wrongLogs } from './steps/logged-parts.ts'
 import { model, randomProgram, retries, withTwoSignals, type Program } from './steps/programs.ts'
 
 const rounds = isLong ? 20 : 7
@@ -141,7 +142,9 @@ it.for(['workers', 'drains'])(
       return round % 7 === 5 ? fleet.freeze(round % 2, 3000) : fleet.kill(round % 2)
     })
     await fleet.close()
-    programs.push(...(await loadInSilence(db, server.url, way, createRandom(`${seed}${way} silence`))))
+    const calm = await loadInSilence(db, server.url, way, createRandom(`${seed}${way} silence`))
+    programs.push(...calm)
+    expect(wrongLogs(calm, await column(db, loggedParts)), `seed ${seed}`).toEqual([])
 
     const accepted = new Set(await column(db, 'table public.accepted'))
     const lines = (await column(db, 'table public.ledger')).toSorted()

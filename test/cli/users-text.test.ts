@@ -1,6 +1,8 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { printable, shortError } from '../../src/cli/printable.ts'
 import { table } from '../../src/cli/table.ts'
+import { checkedClient } from '../http/support/checked-client.ts'
+import { ManualJob } from '../steps/support/manual-job.ts'
 import { startApiServer, type ApiServer } from '../support/api-server.ts'
 import { envOf, run } from './support/run.ts'
 
@@ -27,6 +29,34 @@ it.each([[[]], [['--json']]])('what a terminal would obey or hide is escaped, wi
     [odd],
   ])
     expect(await printed(...args, ...flags)).toContain(escaped)
+})
+
+it("R20: a run's lines and stacks are escaped, and can't pass for other lines", async () => {
+  const job = await ManualJob.create(server.db, async ({ log, step }) => {
+    log.warn(`${odd}\nforged`, { [odd]: odd, err: { causes: [null] } })
+    log.error(new Error(odd, { cause: new Error('deeper') }))
+    await step.run('pay\u202e', () => Promise.reject(new Error(odd)))
+  })
+  const { id } = await job.start({ maxAttempts: 1 })
+  const logs = await printed('jobs', 'logs', job.name, String(id))
+  const attempts = await printed('jobs', 'attempts', job.name, String(id))
+  expect(logs).toContain(
+    `Z warn  ${escaped}\n    forged {"${escaped}":"${escaped}","err":{"causes":[null]}}\n`,
+  )
+  expect(logs).toMatch(/\n {8}at .*users-text.test.ts[^]*\n {4}Caused by: Error: deeper\n/)
+  expect(attempts).toMatch(/^\S+ attempt 1 of step "pay\\u202e" failed after \d+ ms\n {4}Error: a\\u009b/)
+  const client = checkedClient(server.db).job(job.name)
+  const answers = { logs: (await client.logs(id)).lines, attempts: await client.attempts(id) }
+  for (const [command, items] of Object.entries(answers)) {
+    const json = await printed('jobs', command, job.name, String(id), '--json')
+    expect(
+      json
+        .trim()
+        .split('\n')
+        .map((line): unknown => JSON.parse(line)),
+    ).toEqual(items)
+    expect(logs + attempts + json).not.toMatch(/[\u009b\u202e\u2028\u200b]/)
+  }
 })
 
 it('data keeps its numbers, and stays on one line', async () => {

@@ -13,6 +13,7 @@ const ofTheServer = [
   ...['GET /v1/overview', 'GET /v1/activity', 'GET /v1/search', 'POST /mcp', 'POST /mcp/:key'],
   ...['GET /.well-known/oauth-protected-resource', 'GET /.well-known/oauth-protected-resource/mcp'],
   ...['GET /v1/jobs', 'GET /v1/jobs/:job', 'GET /v1/runs', 'GET /v1/jobs/:job/runs/:run/steps'],
+  ...['GET /v1/jobs/:job/runs/:run/logs', 'GET /v1/jobs/:job/runs/:run/attempts'],
   // several databases are one installation to servers only
   'GET /v1/databases',
   // called by providers

@@ -14,6 +14,7 @@ import {
 } from '../job.ts'
 import { boolean, integer, list, object, oneOf, text } from '../json-schema.ts'
 import { outputPage } from '../output.ts'
+import { failedAttempt, runLogPage } from '../run-log.ts'
 import { createdToken } from '../token.ts'
 import { ok, page, pageOf, type Routes } from './route.ts'
 
@@ -62,6 +63,17 @@ export const jobRoutes = {
     summary: 'List the runs that a callMany has started, the failed ones first',
     query: { ...ofRun.query, step: { ...text, description: 'The name of the step. Required.' }, ...page },
     answers: ok(childPage),
+  },
+  'GET /v1/jobs/:job/runs/:run/logs': {
+    ...ofRun,
+    summary: 'Read the lines that a run has logged, oldest first',
+    query: { ...ofRun.query, after: text, limit: page.limit },
+    answers: ok(runLogPage),
+  },
+  'GET /v1/jobs/:job/runs/:run/attempts': {
+    ...ofRun,
+    summary: 'List the last failed attempts of a run and its steps, with their stacks',
+    answers: ok(object({ attempts: list(failedAttempt) })),
   },
   'POST /v1/jobs/:job/runs/:run/signal': {
     ...changing,

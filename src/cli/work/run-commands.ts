@@ -5,6 +5,7 @@ import { assertExactNumbers, checkJson } from '../check-json.ts'
 import type { Cli } from '../io.ts'
 import { shortError } from '../printable.ts'
 import { cell, serverCommand, type Call } from '../server-command.ts'
+import { printAttempts, printLogs } from './run-logs.ts'
 
 const refusals = {
   duplicate: 'the run already has a signal of this name',
@@ -12,7 +13,7 @@ const refusals = {
   ended: 'the run has already ended',
 }
 
-/** `millrace jobs get | steps | signal | cancel | cancel-all | retry` */
+/** `millrace jobs get | steps | logs | attempts | signal | cancel | cancel-all | retry` */
 export function addRunCommands(jobs: Command, cli: Cli): void {
   const add = (name: string, act: Parameters<typeof serverCommand>[3]): Command =>
     serverCommand(jobs, cli, `${name} <job>`, act).argument(
@@ -24,6 +25,8 @@ export function addRunCommands(jobs: Command, cli: Cli): void {
   add('steps', steps)
     .description('List the steps of a run.')
     .option('--name <name>', 'only this one, with all of its result')
+  add('logs', printLogs).description('Print the lines that a run has logged.')
+  add('attempts', printAttempts).description('Print the last failed attempts of a run, with their stacks.')
   add('signal', signal)
     .description('Send a signal to a run.')
     .argument('<name>', 'as in step.waitFor')

@@ -23,6 +23,8 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   deployments: ['SELECT', 'INSERT', 'UPDATE'],
   jobs: ['SELECT', 'INSERT', 'UPDATE'],
   jobTriggers: all,
+  jobAlerts: ['SELECT', 'INSERT', 'UPDATE'],
+  unreportedFailures: all,
   streams: ['SELECT', 'INSERT', 'UPDATE'],
   eventTypes: all,
   // written by the function append and deleted by trim_events, which run with their owner's privileges

@@ -21,6 +21,7 @@ import { getJobStats, listJobs } from '../job-lists/job-stats.ts'
 import { listChildren } from '../job-lists/list-children.ts'
 import { listRuns } from '../job-lists/list-runs.ts'
 import { locateRun, readRunText, readStepsText } from '../job-lists/run-details.ts'
+import { readAttempts, readLogs } from '../job-lists/run-logs.ts'
 import { createLiveRuns, maxPosition } from '../live-runs.ts'
 import { integer, pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
@@ -57,6 +58,12 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
       const [step, cursor] = [single(query, 'step'), single(query, 'cursor')]
       return c.json(await listChildren(db, id, { step, cursor, limit: integer(query, 'limit') }))
     },
+    async 'GET /v1/jobs/:job/runs/:run/logs'(c, query) {
+      const [after, limit] = [integer(query, 'after', 0, maxPosition) ?? 0, pageLimit(query)]
+      return c.json(await readLogs(db, (await findRun(db, c, query)).id, after, limit))
+    },
+    'GET /v1/jobs/:job/runs/:run/attempts': async (c, query) =>
+      c.json({ attempts: await readAttempts(db, (await findRun(db, c, query)).id) }),
     async 'POST /v1/jobs/:job/runs/:run/signal'(c, query) {
       const { text } = await readBody(c.req.raw, dataLimits({}))
       const { name } = parseBody(signalBody, toObject(text))

@@ -9,6 +9,7 @@ import { createEdge } from '../../../src/edge/node-edge.ts'
 import type { WakeQueue } from '../../../src/edge/wake-queue.ts'
 import { createSystemPorts } from '../../../src/ports/system-ports.ts'
 import { giveUp, retryAfter } from '../../../src/steps/give-up.ts'
+import type { JobLog } from '../../../src/steps/run-log.ts'
 import type { StepAttempt } from '../../../src/steps/step-attempt.ts'
 import { callable, type Callable, type Step, type StepContext } from '../../../src/steps/step.ts'
 import { hostJob, type HostedJob } from '../../steps/support/host-job.ts'
@@ -21,6 +22,8 @@ process.on('disconnect', () => process.exit())
 
 /** Each part has a context of its own. */
 const currentPart = new AsyncLocalStorage<string>()
+
+const logs = new WeakMap<Step, JobLog>()
 
 const publish = (line: string, options: TxOption): Promise<unknown> =>
   app.store.stream('ledger').publish({ type: 'line', data: line }, options)
@@ -38,7 +41,8 @@ const app: HostedJob = hostJob(
   process.env.DATABASE_URL!,
   {
     ...{ name: job.name, localConcurrency: 20, ...retries },
-    async run({ step, message }) {
+    async run({ step, message, log }) {
+      logs.set(step, log)
       const { parts, start, end } = JSON.parse(message.dataText) as Program
       if (currentPart.getStore() !== undefined) throw giveUp('the run has the context of a step')
       const result = await runParts(step, parts, start)
@@ -54,11 +58,13 @@ const app: HostedJob = hostJob(
 
 async function runParts(step: Step, parts: Part[], start: number): Promise<number> {
   let value = start
-  for (const part of parts)
+  for (const part of parts) {
     value =
       part.kind === 'call'
         ? await step.call(part.name, job, called(part.name, part.parts, value))
         : mix(value, await currentPart.run(part.name, runPart, step, part, value))
+    logs.get(step)!.info(part.name)
+  }
   return value
 }
 

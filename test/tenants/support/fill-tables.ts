@@ -35,6 +35,8 @@ export async function fillShared(store: Millrace): Promise<void> {
     sql`${db.tables.deployments} (app, hash, versions, declarations, state, url) values ('', '', '{}', '{}', 'replaced', ${url})`,
     sql`${db.tables.jobs} (queue_id, deployment_id, declaration, retired_at) values (0, 1, '{}', now())`,
     sql`${db.tables.jobTriggers} (stream_id, queue_id, "offset", retired_at) values (1, 0, 0, now())`,
+    sql`${db.tables.jobAlerts} (queue_id) values (0)`,
+    sql`${db.tables.unreportedFailures} (queue_id, at, run_id, count) values (0, 'infinity', 0, 1)`,
     sql`${db.tables.routedStreams} (stream_id, through, checked_at) values (1, 0, now())`,
     sql`${db.tables.drainSlots} (slot) values (1)`,
     sql`${db.tables.backfills} (trigger_id, name) values (1, 'orders')`,
@@ -62,6 +64,7 @@ async function fillRuns(store: Millrace, tenant: string): Promise<void> {
   await job.fail([{ ...(await job.claim()).messages[0]!, reason: 'broken' }])
   // the next tenant's claim would replace this row
   await runQuery(store.db, sql`delete from ${store.db.tables.queueTurns} where queue_id > 0`)
+  await runQuery(store.db, sql`delete from ${store.db.tables.unreportedFailures} where queue_id > 0`)
   await signalRun(store.db, 'job', { dedupeKey: tenant }, 'early', '1')
 }
 

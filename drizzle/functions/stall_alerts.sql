@@ -1,0 +1,35 @@
+-- Lists the jobs that have work waiting and none under way, unless that was reported. They are stalled two minutes after
+-- o_since. o_confirm_at: see job_alerts; null: this stall is new. A stall ends when a run is claimed.
+CREATE OR REPLACE FUNCTION "millrace"."stall_alerts"()
+RETURNS TABLE (o_queue_id integer, o_name text, o_since timestamptz, o_confirm_at timestamptz)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+BEGIN
+  RETURN QUERY
+    SELECT q.id, q.name, s.since, a.confirm_at
+      FROM (
+        SELECT w.name, min(w.since) AS since, bool_or(w.is_event) AS has_event FROM (
+          SELECT s.o_name, s.o_since, false FROM "millrace"."stalled_queues"(now(), 1000) s
+          UNION ALL
+          -- events that have no run yet
+          SELECT q.name, e.published_at, true FROM "millrace"."job_triggers" t
+            CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.queue_id AND NOT q.paused OFFSET 0) q
+            CROSS JOIN LATERAL (
+              SELECT e.published_at, e.headers FROM "millrace"."events" e WHERE e.stream_id = t.stream_id AND e."offset" > t."offset"
+                ORDER BY e."offset" LIMIT 1) e
+            WHERE t.retired_at IS NULL AND NOT "millrace"."is_from_alert"(e.headers)
+              AND NOT starts_with((SELECT s.name FROM "millrace"."streams" s WHERE s.id = t.stream_id), 'millrace.')
+        ) w (name, since, is_event) GROUP BY w.name
+      ) s
+      CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.name = s.name AND q.is_job OFFSET 0) q
+      LEFT JOIN LATERAL (
+        SELECT * FROM "millrace"."job_alerts" a
+          WHERE a.queue_id = q.id AND a.stall_seen_at > coalesce(q.claimed_at, '-infinity') OFFSET 0) a ON true
+      WHERE (a.queue_id IS NULL OR a.confirm_at IS NOT NULL) AND (s.has_event OR EXISTS (
+        SELECT FROM (
+          SELECT m.headers FROM "millrace"."messages" m WHERE m.queue_id = q.id AND m.state = 'ready'
+            ORDER BY m.priority, m.tenant DESC, m.id LIMIT 100
+        ) m WHERE NOT "millrace"."is_from_alert"(m.headers)));
+END
+$$;
