@@ -41,4 +41,5 @@ export const migrationNames: readonly string[] = [
   '0036_flow_control',
   '0037_drains_leave_connections',
   '0038_cancel_runs',
+  '0039_logs_and_alerts',
 ]
