@@ -22,6 +22,14 @@ async function write(app: Metered, path: string): Promise<void> {
   while ((await app.read()).active > 0)
 }
 
+const pendingTimers = `select count(*) from (select at from millrace.timers union all select at from millrace.deployment_timers) t
+  where t.at > now() - interval '2 seconds'`
+
+/** The drains of a backlog leave timers for the ends of each other's leases. Those must not count for the next case. */
+async function untilNoTimer(app: Metered, base: Base): Promise<void> {
+  while ((await numberOf(base, pendingTimers)) > 0 || (await app.read()).active > 0) await delay(pauseMs)
+}
+
 /** Without this statement itself, and those with which the gateway resets its sessions. */
 const sentStatements = `select coalesce(sum(s.calls), 0) from pg_stat_statements s join pg_database d on d.oid = s.dbid
   where d.datname = current_database() and s.toplevel and s.query !~* 'discard all|pg_stat_statements'`
@@ -48,6 +56,7 @@ const storedBytes = `select sum(pg_total_relation_size(c.oid)) from pg_class c
 function measureWrites(path: string, units: number, writes: number, batch: number): Measure {
   return async (app, base) => {
     for (let n = 0; n < 2; n++) await write(app, `${path}?count=1`)
+    await untilNoTimer(app, base)
     const counts = await metered(app, base, writes * units, async () => {
       for (let n = 0; n < writes; n++) await write(app, `${path}?count=1`)
     })
@@ -61,6 +70,7 @@ function measureWrites(path: string, units: number, writes: number, batch: numbe
 function measurePage(seconds: number, isBilledForWaiting: boolean): Measure {
   return async (app, base) => {
     await write(app, '/events?count=1')
+    await untilNoTimer(app, base)
     const token = await (await app.fetch('/token')).text()
     const { ok, status, body } = await app.fetch(`/millrace/v1/streams/orders/events?from=now&token=${token}`)
     if (!ok) throw new Error(`the stream answered ${status}`)
