@@ -29,7 +29,7 @@ export type Ending =
 export interface ExecutionParts
   extends
     Omit<JournalParts, 'signal' | 'onChange'>,
-    Pick<Stage, 'job' | 'host' | 'around' | 'traps' | 'record' | 'onAttempt' | 'onFailed'> {
+    Pick<Stage, 'job' | 'host' | 'around' | 'traps' | 'record' | 'unstored' | 'onAttempt' | 'onFailed'> {
   /** The worker's context. Turns and statements run in it, because they are shared between branches and runs. */
   inOwnContext: InContext
   /** A statement has shown that the run was cancelled, or that another worker has it. */
@@ -108,6 +108,7 @@ export class Execution {
       around,
       traps,
       record: parts.record,
+      unstored: parts.unstored,
       onAttempt: parts.onAttempt,
       onFailed: parts.onFailed,
       refuse: (step, error) => this.#refuse(step, error),

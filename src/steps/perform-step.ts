@@ -41,6 +41,8 @@ export interface Stage extends Pick<JournalParts, 'message' | 'ports'> {
   traps: Traps
   /** What is added to it is stored no later than the next write to the journal. */
   record(): RunRecord
+  /** The record, if it has entries to store. */
+  unstored(): RunRecord | undefined
   /** Called before a step's function. */
   onAttempt(attempt: StepAttempt): void
   /** Called before a failed attempt is saved. @param startedAt local time */
@@ -92,18 +94,13 @@ export async function performStep(
     const write = outcome(textOf(stage, step, result))
     const parts = { db: host.db, clock: ports.clock, journal, message: stage.message, attempt }
     if (kind === 'batch') committed = await journal.saveIn(on, write)
-    else await saveInTransaction(on, write, { ...parts, record: stage.record() })
+    else await saveInTransaction(on, write, { ...parts, record: stage.unstored() })
   }
-  const saveEntries: Checkpoint = (tx) => stage.record().saveIn(executorFor(host.db, { tx } as TxOption))
   stage.onAttempt(attempt)
   try {
     const result = await inStepSpan(stage, step, attempt.attempt, () =>
       inAround(stage, plan, attempt, () =>
-        attempt.run(
-          async () => plan.work(attempt, checkpoint, saveEntries),
-          ports.clock,
-          plan.options.timeoutMs,
-        ),
+        attempt.run(async () => plan.work(attempt, checkpoint), ports.clock, plan.options.timeoutMs),
       ),
     )
     if (kind === 'transaction') journal.write({ ...outcome(null), state: 'failed', error: notCommitted })

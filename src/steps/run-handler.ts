@@ -60,7 +60,8 @@ export function createRunHandler(code: JobCode): RunHandler {
     const startedAt = code.ports.clock.now()
     const delivery = new Delivery(message, { code, host, traps, saveFor, startedAt })
     const checked = checkResult(message, await delivery.run(), startedAt)
-    const ending = await delivery.close(checked)
+    const closing = delivery.close(checked)
+    const ending = closing === undefined ? checked : await closing
     if (ending.how === 'returned') return undefined
     if (ending.how === 'threw' || ending.how === 'refused') {
       if (ending.how === 'refused' || isFinal(ending.error)) return fail(message, ending.error)
@@ -124,6 +125,7 @@ class Delivery implements RunContext {
     this.#watch()
     return (this.#step ??= createStep({
       ...{ code, host, tenant: this.tenant },
+      unstored: () => this.#unstored(),
       reach: (name, plan) => {
         const outcome = this.#execute()?.reach(name, plan) ?? new Promise(() => {})
         this.#output?.mark()
@@ -160,18 +162,19 @@ class Delivery implements RunContext {
     return this.#record
   }
 
-  /** Stores the rest of the record. A run only succeeds with all of its output. */
-  async close(ending: Checked): Promise<Checked> {
-    if (ending.how !== 'returned' && ending.how !== 'released') await this.#diagnose().ended(ending)
+  /** Stores the rest of the record; undefined: there is nothing to do. A run only succeeds with all of its output. */
+  close(ending: Checked): Promise<Checked> | undefined {
+    if (ending.how === 'returned' || ending.how === 'released') return this.#closeRecord(ending)
+    this.#output?.mark()
+    return Promise.resolve(this.#diagnose().ended(ending)).then(() => this.#closeRecord(ending) ?? ending)
+  }
+
+  #closeRecord(ending: Checked): Promise<Checked> | undefined {
     this.#isClosed = true
-    if (this.#record === undefined) return ending
-    if (ending.how !== 'returned' && ending.how !== 'released') this.#output?.mark()
-    try {
-      await this.#record.close()
-      return ending
-    } catch (error) {
-      return ending.how === 'returned' ? { how: 'threw', error } : ending
-    }
+    return this.#record?.close().then(
+      () => ending,
+      (error: unknown): Checked => (ending.how === 'returned' ? { how: 'threw', error } : ending),
+    )
   }
 
   async run(): Promise<Ending> {
@@ -266,10 +269,18 @@ class Delivery implements RunContext {
     if (!this.#isOver) this.#control().abort(new MillraceError('LEASE_LOST', text))
   }
 
+  #unstored(): RunRecord | undefined {
+    return this.#record?.isStored === false ? this.#record : undefined
+  }
+
   #afterRecord(save: Save): Save {
     return (request) => {
       if (request.run.park !== undefined) this.#output?.mark(true)
-      return this.#record?.isStored === false ? this.#record.flush().then(() => save(request)) : save(request)
+      return (
+        this.#unstored()
+          ?.flush()
+          .then(() => save(request)) ?? save(request)
+      )
     }
   }
 
@@ -308,6 +319,7 @@ class Delivery implements RunContext {
       message: this.message,
       save: this.#afterRecord(tellingOfCalls(saveFor(host.db), host)),
       record: () => this.record,
+      unstored: () => this.#unstored(),
       onAttempt: (attempt) => this.#output?.begin(attempt),
       onFailed: (...failure) => this.#diagnose().stepFailed(...failure),
       startedAt,

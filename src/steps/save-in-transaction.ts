@@ -19,7 +19,8 @@ export interface SaveParts {
   db: Db
   clock: Clock
   journal: Journal
-  record: RunRecord
+  /** Undefined: it has nothing to store. */
+  record: RunRecord | undefined
   message: ClaimedMessage
   attempt: StepAttempt
 }
@@ -52,8 +53,9 @@ export async function saveInTransaction(tx: Executor, step: StepWrite, parts: Sa
     )
   // with one session, nothing changes after the snapshot, and nobody could confirm the lease
   const isCurrent = isolation.startsWith('read ') || parts.db.pool?.hasOneSession === true
+  const save = (): Promise<unknown> => parts.journal.saveIn(tx, step)
   const saving: Promise<unknown> = isCurrent
-    ? parts.record.saveIn(tx).then(() => parts.journal.saveIn(tx, step))
+    ? (parts.record?.saveIn(tx).then(save) ?? save())
     : saveUnderSnapshot(tx, step, parts)
   await saving.catch(explainRefusal)
   // deferred triggers run at the commit
@@ -68,7 +70,7 @@ async function saveUnderSnapshot(
 ): Promise<void> {
   const outside = <Result>(what: string, statement: (on: Db) => Promise<Result>): Promise<Result> =>
     attempt.unlessCutOff(() => within(clock, { ms: confirmMs, what }, pastThePool(db, clock, statement)))
-  if (!record.isStored) await outside('storing output and logs', (on) => record.saveIn(on))
+  if (record !== undefined) await outside('storing output and logs', (on) => record.saveIn(on))
   // from now on, saves look for steps without a position, also if the answer to the commit is lost
   journal.reload()
   await runQuery(

@@ -13,6 +13,7 @@ import { planCallMany, type MessageFor } from './call-many.ts'
 import type { JobCode, RunHost } from './job-code.ts'
 import { runLimits } from './limits.ts'
 import type { SavedStep, Wait } from './save-steps.ts'
+import type { RunRecord } from './run-record.ts'
 import type { Slots } from './slots.ts'
 import type { StepAttempt } from './step-attempt.ts'
 import type { StepPromise } from './step-promise.ts'
@@ -36,8 +37,7 @@ export interface WorkPlan {
   options: StepOptions
   /** An attempt only starts with one of them. */
   slots?: Slots | undefined
-  /** @param saveEntries for a batch, in which `checkpoint` can only send one statement: stores output and logs */
-  work(context: StepAttempt, checkpoint: Checkpoint, saveEntries: Checkpoint): unknown
+  work(context: StepAttempt, checkpoint: Checkpoint): unknown
 }
 
 /** A step that waits. `wait` is only called if it isn't saved yet. */
@@ -60,6 +60,8 @@ export interface StepParts {
   code: JobCode
   host: RunHost
   tenant: string | null
+  /** The run's record, if it has entries to store. */
+  unstored(): RunRecord | undefined
   /** Returns the promise of a step. `plan` throws if the call is invalid. */
   reach(name: string, plan: () => Plan): Promise<unknown>
 }

@@ -2,21 +2,19 @@ import { inTransactionOf, type TransactionSource } from '../db/adapters/in-trans
 import { poolOf } from '../db/adapters/pool-of.ts'
 import { isPrisma, prismaLimits } from '../db/adapters/prisma-limits.ts'
 import { translateRefusal } from '../db/refused-connection.ts'
+import { executorFor, type TxOption } from '../db/port.ts'
 import { isMillraceError } from '../errors/millrace-error.ts'
 import { giveUp } from './give-up.ts'
-import type { JobCode, RunHost } from './job-code.ts'
+import type { RunHost } from './job-code.ts'
 import { explainRefusal } from './save-in-transaction.ts'
 import { slotsOf, type Slots } from './slots.ts'
-import type { WorkPlan } from './step-plans.ts'
+import type { StepParts, WorkPlan } from './step-plans.ts'
 import type { Step, StepContext } from './step.ts'
 
 /** A plan without its options. */
 type Work = Omit<WorkPlan, 'options'>
 
-interface Parts {
-  code: JobCode
-  host: RunHost
-}
+type Parts = Pick<StepParts, 'code' | 'host' | 'unstored'>
 
 /** The plan of `step.transaction`. @param client undefined: Millrace's own */
 export function planTransaction(
@@ -68,9 +66,14 @@ export function planBatch(parts: Parts, work: Parameters<Step['batch']>[1]): Wor
   return {
     kind: 'batch',
     slots: slotsFor(parts, undefined),
-    work: (attempt, checkpoint, saveEntries) =>
+    work: (attempt, checkpoint) =>
       code.batch((tx) => {
-        const writes = withLast(work(tx, attempt), () => saveEntries(tx).catch(explainRefusal), host)
+        let writes = work(tx, attempt)
+        const record = parts.unstored()
+        if (record !== undefined) {
+          const on = executorFor(host.db, { tx } as TxOption)
+          writes = withLast(writes, () => record.saveIn(on).catch(explainRefusal), host)
+        }
         return withLast(writes, () => checkpoint(tx).catch(explainRefusal), host)
       }),
   }

@@ -17,6 +17,7 @@ const excused: Record<string, string> = {
   declare_app: 'apply_declarations for a new deployment',
   erase_tenant: 'erase_runs for a tenant',
   confirm_lease: 'marks a run that has steps, under its lease, as its first save_steps does',
+  append_entries: 'marks a run that has output, and renews its lease, as save_steps does',
   'db/adopt-environment.ts': 'waits for all writes and blocks new ones, and then wakes everybody',
   cancel_run: 'cancel_runs for earlier releases',
   cancel_overdue: 'cancel_runs for late runs, and says when to try again',
