@@ -238,6 +238,10 @@ export const goals: readonly Goal[] = [
     ...figure('P76', `buffers of \`cancelAll\` by ${by}, beside a million other runs`, 'cancel-all', by, 2),
     against: ['beside a thousand'],
   })),
+  figure('P77', 'from `emit` to a page, in a started app, p50 (ms)', 'output-started', 'p50', 150),
+  figure('P78', 'as above, in serverless functions', 'output-serverless', 'p50', 400),
+  figure('P79', 'statements for a chunk, with 200 runs and their pages', 'output-many', 'statements', 0.05),
+  figure('P79', 'as above, in serverless functions', 'output-many-serverless', 'statements', 0.05),
 ]
 
 function one(

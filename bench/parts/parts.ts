@@ -23,6 +23,7 @@ import { longJobs } from './long-jobs.ts'
 import { longRuns } from './long-runs.ts'
 import { memory } from './memory.ts'
 import { outbox } from './outbox.ts'
+import { outputPart } from './output.ts'
 import { pagesPart } from './pages.ts'
 import { publish } from './publish.ts'
 import { push } from './push.ts'
@@ -81,6 +82,7 @@ export const parts: readonly Part[] = [
   callMany,
   cancelPart,
   pagesPart,
+  outputPart,
   bundle,
   appStart,
   costs,

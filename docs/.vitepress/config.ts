@@ -20,6 +20,7 @@ const sidebar = [
       { text: 'Background jobs', link: '/guides/background-jobs' },
       { text: 'Jobs with steps', link: '/guides/steps' },
       { text: 'Fan out to many runs', link: '/guides/fan-out' },
+      { text: "Stream a run's output", link: '/guides/run-output' },
       { text: 'Live updates', link: '/guides/live-updates' },
       { text: 'The transactional outbox', link: '/guides/outbox' },
       { text: 'Webhooks from providers', link: '/guides/inbound-webhooks' },
@@ -79,7 +80,7 @@ const sidebar = [
       { text: 'Queues and workers', link: '/reference/queues' },
       { text: 'Managing webhooks', link: '/reference/webhooks' },
       { text: 'The event catalogue', link: '/reference/event-types' },
-      { text: 'Following a stream', link: '/reference/following' },
+      { text: 'Following a stream or a run', link: '/reference/following' },
       { text: 'Serverless building blocks', link: '/reference/edge' },
       {
         text: 'Types',

@@ -166,7 +166,9 @@ class Delivery implements RunContext {
   close(ending: Checked): Promise<Checked> | undefined {
     if (ending.how === 'returned' || ending.how === 'released') return this.#closeRecord(ending)
     this.#output?.mark()
-    return Promise.resolve(this.#diagnose().ended(ending)).then(() => this.#closeRecord(ending) ?? ending)
+    return this.#diagnose()
+      .ended(ending)
+      .then(() => this.#closeRecord(ending) ?? ending)
   }
 
   #closeRecord(ending: Checked): Promise<Checked> | undefined {

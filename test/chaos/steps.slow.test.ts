@@ -17,6 +17,7 @@ import { checkSilence } from './check/check-silence.ts'
 import { realWatch, watchSilence } from './silence/watch-silence.ts'
 import { Fleet } from './steps/fleet.ts'
 import { loggedParts, wrongLogs } from './steps/logged-parts.ts'
+import { wrongChunks } from './steps/output.ts'
 import { model, randomProgram, retries, withTwoSignals, type Program } from './steps/programs.ts'
 
 const rounds = isLong ? 20 : 7
@@ -117,7 +118,7 @@ async function loadInSilence(db: Db, url: string, way: string, random: Random): 
 }
 
 it.for(['workers', 'drains'])(
-  `R1 R2 R3 R4 R5 R8 N6: ${rounds * runsPerRound} random runs end as their model does, while %s and Postgres are killed, and more do in silence`,
+  `R1 R2 R3 R4 R5 R8 R19 N6: ${rounds * runsPerRound} random runs end as their model does, while %s and Postgres are killed, and more do in silence`,
   { timeout: 900_000 },
   async (way) => {
     const server = await startThrowawayPostgres()
@@ -162,6 +163,7 @@ it.for(['workers', 'drains'])(
     )
     expect(lines, `seed ${seed}`).toEqual(committed.toSorted())
     expect((await column(db, `select data #>> '{}' from millrace.events`)).toSorted()).toEqual(lines)
+    expect(await column(db, wrongChunks), `seed ${seed}`).toEqual([])
     expect(await column(db, 'table public.repeats'), `seed ${seed}`).toEqual([])
   },
 )

@@ -50,6 +50,21 @@ it(
   },
 )
 
+it('R19: a page gets the chunks of a step while that runs in an object', slowly, async () => {
+  const gate = createGate()
+  platform.hold = () => gate.opened
+  const { id } = await platform.store.queue('writes').send({ data: null })
+  async function ask(path: string, key: string, method = 'GET'): Promise<Record<string, unknown>> {
+    const headers = { authorization: `Bearer ${key}` }
+    return (await platform.fetch(`http://127.0.0.1/millrace/v1${path}`, { method, headers })).json()
+  }
+  const { token } = await ask(`/jobs/writes/runs/${id}/token`, rootKey, 'POST')
+  const page = () => expect.poll(() => ask('/run?after=0', String(token)), patiently)
+  await page().toMatchObject({ state: 'running', output: { parts: [{ step: 'write', value: 'before' }] } })
+  gate.open()
+  await page().toMatchObject({ output: { parts: [{ value: 'before' }, { value: 'after' }], ended: true } })
+})
+
 it(
   'R1, W1: jobs spread over objects, new work passes them, and what a killed object held continues',
   slowly,

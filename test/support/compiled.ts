@@ -10,8 +10,8 @@ const programs = join(root, '.build/programs')
 const { dependencies, peerDependencies } = JSON.parse(
   readFileSync(join(root, 'package.json'), 'utf8'),
 ) as Record<string, object>
-/** Drizzle goes into the bundle, because loading its 900 modules is most of a start. */
-const external = Object.keys({ ...dependencies, ...peerDependencies }).filter(
+/** Drizzle goes into the bundle, because loading its 900 modules is most of a start. Parts of `ai` need `require`. */
+const external = Object.keys({ ...dependencies, ...peerDependencies, ai: '' }).filter(
   (name) => name !== 'drizzle-orm',
 )
 const known = new Map<string, string>()

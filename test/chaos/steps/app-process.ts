@@ -13,6 +13,7 @@ import type { JobLog } from '../../../src/steps/run-log.ts'
 import type { StepAttempt } from '../../../src/steps/step-attempt.ts'
 import { callable, type Callable, type Step, type StepContext } from '../../../src/steps/step.ts'
 import { hostJob, type HostedJob } from '../../steps/support/host-job.ts'
+import { withOutput } from './output.ts'
 import { mix, retries, shapes, type Part, type Program } from './programs.ts'
 
 /** Millrace shares it. */
@@ -41,7 +42,8 @@ const app: HostedJob = hostJob(
   process.env.DATABASE_URL!,
   {
     ...{ name: job.name, localConcurrency: 20, ...retries },
-    async run({ step, message, log }) {
+    async run(context) {
+      const [step, { message, log }] = [withOutput(context), context]
       logs.set(step, log)
       const { parts, start, end } = JSON.parse(message.dataText) as Program
       if (currentPart.getStore() !== undefined) throw giveUp('the run has the context of a step')

@@ -67,6 +67,13 @@ app.job('steps', {}, async ({ data, step }) => {
   await step.run('second', () => tell('second', data))
 })
 const changeOrder = declareOrders(app, tell)
+app.job('writes', {}, ({ step, emit }) =>
+  step.run('write', async () => {
+    await emit('before')
+    await tell('writes', null)
+    await emit('after')
+  }),
+)
 
 // as in SvelteKit, whose entry can't import the app
 export class MillraceObject extends durableObject(async () => app) {
