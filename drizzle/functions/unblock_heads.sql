@@ -18,6 +18,10 @@ BEGIN
       coalesce(q.start_limit, q.key_start_limit) IS NOT NULL, q.key_start_limit IS NOT NULL
     INTO v_places, v_most, v_has_starts, v_has_key_starts
     FROM "millrace"."queues" q WHERE q.id = p_queue_id;
+  -- First, so that the few that follow are new ones. Otherwise, none might be left to wait for the key's next start.
+  IF v_has_starts AND v_places IS NOT NULL THEN
+    PERFORM "millrace"."unblock_started"(p_queue_id, p_keys);
+  END IF;
   LOOP
     IF v_places IS NOT NULL THEN
       -- With a rate limit, one for each that is settled. Otherwise, more and more messages would wait for their start times.
@@ -46,8 +50,5 @@ BEGIN
     SELECT array_agg(r.key) INTO v_keys FROM released r WHERE r.state = 'delayed' AND v_places IS NOT NULL;
     EXIT WHEN v_keys IS NULL;
   END LOOP;
-  IF v_has_starts AND v_places IS NOT NULL THEN
-    PERFORM "millrace"."unblock_started"(p_queue_id, p_keys);
-  END IF;
 END
 $$;

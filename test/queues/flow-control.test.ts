@@ -203,6 +203,17 @@ describe('a start limit', () => {
     expect(await take(queue)).toHaveLength(1)
   })
 
+  it('N6: a new message gets the free place of its key beside one that is retried', async () => {
+    const queue = await fresh({ keyRateLimit: limit(10), keyConcurrency: 2 }, 1, { key: 'a' })
+    await queue.retry((await claim(queue)).messages.map((held) => ({ ...held, delayMs: minute })))
+    await queue.sendMany([1, 2, 3].map((data) => ({ data, key: 'a' })))
+    const running = await claim(queue)
+    await pass(queue, minute)
+    expect(await take(queue)).toEqual([])
+    await queue.fail(running.messages.map((held) => ({ ...held, reason: 'no' })))
+    expect(await take(queue)).toEqual([0, 3])
+  })
+
   it('Q11: does not count or hold what had started before it was set', async () => {
     const queue = await fresh({}, 4)
     await queue.retry((await claim(queue, 2)).messages.map((held) => ({ ...held, delayMs: minute })))
