@@ -7,8 +7,10 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off S
 SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
-  -- as in pace_keys
-  v_is_changing boolean := NOT pg_try_advisory_xact_lock_shared("millrace"."key_lock"(p_queue_id, E'\nrates'));
+  -- While the limit is being changed (see pace_keys) or many runs are being cancelled, nobody would release what we hold back.
+  -- So it only waits for a moment.
+  v_is_changing boolean := NOT (
+    pg_try_advisory_xact_lock_shared("millrace"."key_lock"(p_queue_id, E'\nrates')) AND "millrace"."may_block"(p_queue_id));
   v_queue record;
   v_key record;
   v_held bigint[];

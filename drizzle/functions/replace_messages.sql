@@ -52,10 +52,12 @@ BEGIN
   END IF;
 
   IF v_watched IS NOT NULL THEN
-    -- locked, so that none starts before it is cancelled
+    -- Locked, so that none starts before it is cancelled. Their keys come first, but of many only those whose holders may wait
+    -- for these rows: see try_lock_keys.
     PERFORM "millrace"."lock_keys"(p_queue_id, ARRAY(
       SELECT m.key FROM "millrace"."messages" m
         WHERE m.id = ANY (v_watched) AND m.key IS NOT NULL AND m.state || '' IN ('ready', 'delayed', 'blocked')
+          AND (cardinality(v_watched) <= 500 OR m.state || '' = 'blocked')
           AND NOT "millrace"."has_started"(m.attempts, m.lapses, m.last_error, m.headers)));
     v_unstarted := ARRAY(
       SELECT m.id FROM "millrace"."messages" m
