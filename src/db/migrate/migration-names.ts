@@ -42,4 +42,5 @@ export const migrationNames: readonly string[] = [
   '0037_drains_leave_connections',
   '0038_cancel_runs',
   '0039_logs_and_alerts',
+  '0040_release_new_starts',
 ]
