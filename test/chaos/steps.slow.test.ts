@@ -162,7 +162,9 @@ it.for(['workers', 'drains'])(
       run.lines.filter((line) => run.end !== 'cancelled' || lines.includes(line)),
     )
     expect(lines, `seed ${seed}`).toEqual(committed.toSorted())
-    expect((await column(db, `select data #>> '{}' from millrace.events`)).toSorted()).toEqual(lines)
+    expect(
+      (await column(db, `select data #>> '{}' from millrace.events where type = 'line'`)).toSorted(),
+    ).toEqual(lines)
     expect(await column(db, wrongChunks), `seed ${seed}`).toEqual([])
     expect(await column(db, 'table public.repeats'), `seed ${seed}`).toEqual([])
   },
