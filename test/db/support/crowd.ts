@@ -45,6 +45,11 @@ export function crowd(count: number): string {
       select -n, p, 'call', 'waiting', nullif(p, 0), -n, 0, 0, now(), now() from ${many}, generate_series(0, 1) p;
     insert into millrace.run_entries (run_id, kind, position, at, bytes, lease, number, attempt, type, data)
       select -n, 'output', 1, now(), 1, gen_random_uuid(), 1, 1, 'chunk', '1' from ${many};
+    insert into millrace.fan_outs (run_id, name, job, message, concurrency, total, all_settled, bytes)
+      select -n, 'all', 'steps', '{}', 1, 1, false, 0 from ${many};
+    insert into millrace.fan_out_children (fan_out_id, index, child_id, state)
+      select f.id, u.index, f.run_id * 10 - u.index, u.state
+        from millrace.fan_outs f, unnest('{running,failed}'::text[]) with ordinality u (state, index);
     insert into millrace.dead_letters (id, queue_id, priority, attempts, max_attempts, lease_ms, backoff_base_ms,
         backoff_max_ms, backoff_factor, sent_at, data, died_at, reason)
       select -n, millrace.ensure_queue('steps'), 0, 1, 1, 1, 1, 1, 2, now(), '1', now(), 'no' from ${many};
@@ -70,7 +75,7 @@ export function crowd(count: number): string {
 
 /** Deletes everything that `setUp` and `crowd` have added. */
 export const clear =
-  'messages runs run_events run_entries steps dead_letters dedupe_keys paces starts queue_turns queues locks schedules events publish_keys successes webhooks tenants'
+  'messages runs run_events run_entries steps fan_outs fan_out_children dead_letters dedupe_keys paces starts queue_turns queues locks schedules events publish_keys successes webhooks tenants'
     .split(' ')
     .map((table) => `delete from millrace.${table};`)
     .join('')

@@ -30,6 +30,7 @@ import { readEvents } from '../../../src/streams/read-events.ts'
 import { claimWebhooks } from '../../../src/webhooks/engine/claim.ts'
 import { loadDueDeliveries, loadUnits } from '../../../src/webhooks/engine/load-deliveries.ts'
 import { readTenantPages } from '../../../src/webhooks/engine/tenant-pages.ts'
+import { fanOuts } from './fan-out-statements.ts'
 
 /** Runs and measures some statements. */
 export type Step = <Result>(name: string, work: (on: Db) => Promise<Result>) => Promise<Result>
@@ -42,6 +43,7 @@ export async function frequentStatements(db: Db, step: Step): Promise<void> {
   await messages(step, 'shared', (n) => ({ headers: { [tenantHeader]: `t${n % 2}` } }))
   await specialMessages(db, step)
   await runs(db, step)
+  await fanOuts(db, step)
   await webhooks(db, step)
   await sharedData(db, step)
   await schedulesAndLocks(db, step)

@@ -1,0 +1,55 @@
+import { sql } from 'drizzle-orm'
+import { expect } from 'vitest'
+import type { Db } from '../../../src/db/port.ts'
+import { runQuery } from '../../../src/db/run.ts'
+import { listChildren } from '../../../src/http/job-lists/list-children.ts'
+import { claimMessages } from '../../../src/queues/claim-messages.ts'
+import { attachCause } from '../../../src/queues/run-result.ts'
+import { sendMessages } from '../../../src/queues/send-messages.ts'
+import { ackMessages, failMessages } from '../../../src/queues/settle-messages.ts'
+import { sweepQueues } from '../../../src/queues/sweep-queues.ts'
+import { validateMessage } from '../../../src/queues/validate-message.ts'
+import { cancelRun, retryRun } from '../../../src/steps/control-runs.ts'
+import { getRun } from '../../../src/steps/get-run.ts'
+import { saveSteps, type StepWrite } from '../../../src/steps/save-steps.ts'
+import type { Step } from './frequent-statements.ts'
+
+/** A `callMany` that fails, is retried and succeeds, and one that is cancelled. */
+export async function fanOuts(db: Db, step: Step): Promise<void> {
+  const claim = async () => (await claimMessages(db, 'fanning', { limit: 10 })).messages
+  await runQuery(db, sql`insert into millrace.queues (name, is_job) values ('fanning', true) on conflict do nothing`)
+  const write: StepWrite = {
+    ...{ name: 'all', kind: 'callMany', state: 'waiting', seen: 0, attempts: 0 },
+    ...{ job: 'fanning', message: validateMessage({ dataText: 'null' }) },
+    fanOut: { concurrency: 2, allSettled: false, total: 4 },
+    inputs: Array(4).fill('\u001F\u001F1').join('\u001D'),
+  }
+  async function start(): Promise<number> {
+    await sendMessages(db, 'fanning', [{ dataText: '1' }])
+    const { id, lease, leaseMs } = (await claim())[0]!
+    const run = { id, lease, leaseMs, known: 0, ageMs: 0, advances: true, waits: true, loads: true, park: ['all'] }
+    await step('fan-out: start', (on) => saveSteps(on, [{ run, steps: [write] }]))
+    return id
+  }
+  const id = await start()
+  const [first, second] = await claim()
+  await step('fan-out: ack', (on) => ackMessages(on, 'fanning', [first!]))
+  const failure = { ...second!, reason: 'no' }
+  attachCause(failure, '{}')
+  await step('fan-out: fail', (on) => failMessages(on, 'fanning', [failure]))
+  const [parent, third] = (await claim()).toSorted((one, other) => one.id - other.id)
+  await failMessages(db, 'fanning', [{ ...parent!, reason: 'no' }])
+  await step('fan-out: list', (on) => listChildren(on, id, { step: 'all', cursor: undefined, limit: 2 }))
+  await step('fan-out: retry', (on) => retryRun(on, 'fanning', id))
+  await ackMessages(db, 'fanning', [third!])
+  const rest = await claim()
+  await step('fan-out: end', (on) => ackMessages(on, 'fanning', rest))
+  expect(await step('fan-out: get', (on) => getRun(on, 'fanning', id))).toMatchObject({ children: { succeeded: 4 } })
+  const other = await start()
+  await step('fan-out: cancel', (on) => cancelRun(on, 'fanning', other))
+  await runQuery(
+    db,
+    sql`update millrace.runs set ended_at = '2000-01-01' where queue_id = (select millrace.ensure_queue('fanning'))`,
+  )
+  expect(await step('fan-out: remove', (on) => sweepQueues(on))).toMatchObject({ removed: 8 })
+}
