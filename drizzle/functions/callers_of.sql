@@ -1,4 +1,4 @@
--- Returns the runs that answer_callers locks when these end.
+-- Returns the runs that answer_callers locks when these end. The parent of a fan-out is only locked if its step ends.
 CREATE OR REPLACE FUNCTION "millrace"."callers_of"(p_ids bigint[]) RETURNS SETOF bigint
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off

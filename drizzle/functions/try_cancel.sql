@@ -1,7 +1,7 @@
 -- One attempt of cancel_runs, all or nothing. If it doesn't get a lock within p_tries, it gives back all the others, and says
 -- which run or advisory lock is busy; o_ids is then null.
 --
--- It locks in the order of an acknowledgement: called runs, their callers, keys, and then blocked messages. So a transaction
+-- It locks in the order of an acknowledgement: called runs, their fan-outs and callers, keys, and then blocked messages. So a transaction
 -- that it has to try again for can usually finish. Until it has them all, the runs go on and may call others.
 CREATE OR REPLACE FUNCTION "millrace"."try_cancel"(
   p_ids bigint[],
@@ -32,10 +32,14 @@ BEGIN
         WHERE m.id = ANY (p_ids) AND m.state || '' <> 'done' AND (p_running OR m.lease_token IS NULL) ORDER BY m.id);
     SELECT t.o_ids, t.o_ends INTO v_tree, v_ends FROM "millrace"."run_tree"(v_ids, p_called) t;
     EXIT WHEN v_tree = v_locked;
+    o_busy_run := "millrace"."try_lock_children"(v_tree, p_tries);
+    EXIT WHEN o_busy_run IS NOT NULL;
     FOR i IN REVERSE cardinality(v_ends)..1 LOOP
       o_busy_run := "millrace"."try_lock_runs"(v_tree[coalesce(v_ends[i - 1], 0) + 1:v_ends[i]], false, p_tries);
       EXIT locking WHEN o_busy_run IS NOT NULL;
     END LOOP;
+    o_busy_run := "millrace"."try_lock_fan_outs"(v_tree, p_tries);
+    EXIT WHEN o_busy_run IS NOT NULL;
     o_busy_run := "millrace"."try_lock_runs"(ARRAY(SELECT "millrace"."callers_of"(v_tree) EXCEPT SELECT unnest(v_tree)), true, p_tries);
     EXIT WHEN o_busy_run IS NOT NULL;
     SELECT k.o_queue_ids, k.o_keys, k.o_busy INTO v_queue_ids, v_keys, o_busy_lock FROM "millrace"."try_lock_keys"(v_tree, p_tries) k;

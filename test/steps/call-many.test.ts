@@ -255,6 +255,27 @@ describe('R17: callMany', () => {
     expect(await child.claim()).toEqual([])
   })
 
+  it('cancels its children at any depth with its run, and starts no more', async () => {
+    const inner = await family(range(3), { concurrency: 2 })
+    const parent = await define(({ step }) =>
+      step.callMany('outer', inner.parent, range(4), { concurrency: 2, allSettled: true }),
+    )
+    const { id } = await parent.start()
+    await inner.parent.work()
+    const [held] = (await inner.child.queue.claim({ limit: 1 })).messages
+    expect(await parent.cancel(id)).toBe(true)
+    await inner.child.process(held!)
+    expect([await inner.parent.work(), await inner.child.work()]).toEqual([0, 0])
+    expect((await inner.child.get(held!.id))!.state).toBe('cancelled')
+    expect((await parent.get(id))!.children).toEqual({
+      total: 4,
+      started: 2,
+      succeeded: 0,
+      failed: 0,
+      cancelled: 2,
+    })
+  })
+
   it('R9: goes on after it has lost a race, and is removed with its run when it has ended', async () => {
     const { parent, child, calls } = await family([])
     parent.run = ({ step }) =>

@@ -76,6 +76,16 @@ describe.each(['testApp', ...Object.keys(ways)])('steps in %s', (where) => {
     return { app, url, define, until, begin, lines, run: async (job: Job) => until(job, await begin(job)) }
   }
 
+  it('R17: callMany returns the results of children that wait, in the order of the inputs', async () => {
+    const { define, begin, until } = setUp()
+    const child = define(({ data, step }) => step.sleep('rest', data as number).then(() => data))
+    const job = define(({ step }) => step.callMany('all', child, [60, 0, 30], { concurrency: 2 }))
+    expect(await until(job, await begin(job))).toMatchObject({
+      result: [60, 0, 30],
+      children: { succeeded: 3 },
+    })
+  })
+
   it('R1 R3 R4 R6: replay, wait, race and call, and nothing runs twice', async () => {
     const { define, begin, until } = setUp()
     const work = vi.fn<() => Date>(() => new Date(0))

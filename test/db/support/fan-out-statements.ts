@@ -17,7 +17,10 @@ import type { Step } from './frequent-statements.ts'
 /** A `callMany` that fails, is retried and succeeds, and one that is cancelled. */
 export async function fanOuts(db: Db, step: Step): Promise<void> {
   const claim = async () => (await claimMessages(db, 'fanning', { limit: 10 })).messages
-  await runQuery(db, sql`insert into millrace.queues (name, is_job) values ('fanning', true) on conflict do nothing`)
+  await runQuery(
+    db,
+    sql`insert into millrace.queues (name, is_job) values ('fanning', true) on conflict do nothing`,
+  )
   const write: StepWrite = {
     ...{ name: 'all', kind: 'callMany', state: 'waiting', seen: 0, attempts: 0 },
     ...{ job: 'fanning', message: validateMessage({ dataText: 'null' }) },
@@ -27,7 +30,17 @@ export async function fanOuts(db: Db, step: Step): Promise<void> {
   async function start(): Promise<number> {
     await sendMessages(db, 'fanning', [{ dataText: '1' }])
     const { id, lease, leaseMs } = (await claim())[0]!
-    const run = { id, lease, leaseMs, known: 0, ageMs: 0, advances: true, waits: true, loads: true, park: ['all'] }
+    const run = {
+      id,
+      lease,
+      leaseMs,
+      known: 0,
+      ageMs: 0,
+      advances: true,
+      waits: true,
+      loads: true,
+      park: ['all'],
+    }
     await step('fan-out: start', (on) => saveSteps(on, [{ run, steps: [write] }]))
     return id
   }
@@ -44,7 +57,9 @@ export async function fanOuts(db: Db, step: Step): Promise<void> {
   await ackMessages(db, 'fanning', [third!])
   const rest = await claim()
   await step('fan-out: end', (on) => ackMessages(on, 'fanning', rest))
-  expect(await step('fan-out: get', (on) => getRun(on, 'fanning', id))).toMatchObject({ children: { succeeded: 4 } })
+  expect(await step('fan-out: get', (on) => getRun(on, 'fanning', id))).toMatchObject({
+    children: { succeeded: 4 },
+  })
   const other = await start()
   await step('fan-out: cancel', (on) => cancelRun(on, 'fanning', other))
   await runQuery(
