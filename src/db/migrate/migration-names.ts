@@ -43,4 +43,5 @@ export const migrationNames: readonly string[] = [
   '0038_cancel_runs',
   '0039_logs_and_alerts',
   '0040_release_new_starts',
+  '0041_cancel_fan_outs',
 ]
