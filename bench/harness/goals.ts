@@ -242,6 +242,14 @@ export const goals: readonly Goal[] = [
   figure('P78', 'as above, in serverless functions', 'output-serverless', 'p50', 400),
   figure('P79', 'statements for a chunk, with 200 runs and their pages', 'output-many', 'statements', 0.05),
   figure('P79', 'as above, in serverless functions', 'output-many-serverless', 'statements', 0.05),
+  one(
+    'P73',
+    'jobs on events with `runOptions`, database 20 ms away',
+    'run-options-far',
+    ['without runOptions'],
+    0.8,
+  ),
+  one('P73', 'as above, beside the database', 'run-options', ['without runOptions'], 0.8),
 ]
 
 function one(

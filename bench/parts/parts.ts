@@ -32,6 +32,7 @@ import { read } from './read.ts'
 import { drainReads, floodPart, forwarderReads } from './reads.ts'
 import { redrive } from './redrive.ts'
 import { runBytes } from './run-bytes.ts'
+import { runOptions } from './run-options.ts'
 import { scale } from './scale.ts'
 import { serverless } from './serverless.ts'
 import { sleepingRuns } from './sleeping-runs.ts'
@@ -69,6 +70,7 @@ export const parts: readonly Part[] = [
   ageing,
   tenants,
   runBytes,
+  runOptions,
   push,
   serverless,
   workerJobs,

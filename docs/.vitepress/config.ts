@@ -76,6 +76,7 @@ const sidebar = [
       { text: 'The app', link: '/reference/app' },
       { text: 'Rules for steps', link: '/reference/steps' },
       { text: 'Cancelling runs', link: '/reference/cancelling' },
+      { text: 'Options from events', link: '/reference/job-events' },
       { text: 'Library', link: '/reference/library' },
       { text: 'Queues and workers', link: '/reference/queues' },
       { text: 'Managing webhooks', link: '/reference/webhooks' },

@@ -15,8 +15,6 @@ DECLARE
   v_id integer := "millrace"."ensure_queue"(v_name);
   v_recently timestamptz := clock_timestamp() - interval '24 hours';
   v_was record;
-  v_on record;
-  v_stream_ids integer[] := '{}';
 BEGIN
   SELECT j.declaration, CASE WHEN j.retired_at > v_recently THEN j.cron_at END AS cron_at INTO v_was
     FROM "millrace"."jobs" j WHERE j.queue_id = v_id;
@@ -46,19 +44,6 @@ BEGIN
     UPDATE "millrace"."schedules" s SET next_at = NULL, revision = gen_random_uuid() WHERE s.name = v_name;
   END IF;
 
-  FOR v_on IN
-    SELECT r.*, "millrace"."ensure_stream"(r.stream) AS id
-      FROM jsonb_to_recordset(p_job -> 'on') AS r (stream text, exact text[], patterns text[])
-  LOOP
-    v_stream_ids := v_stream_ids || v_on.id;
-    DELETE FROM "millrace"."job_triggers" t WHERE t.stream_id = v_on.id AND t.queue_id = v_id AND t.retired_at <= v_recently;
-    UPDATE "millrace"."job_triggers" t SET types = v_on.exact, type_patterns = v_on.patterns, retired_at = NULL
-      WHERE t.stream_id = v_on.id AND t.queue_id = v_id;
-    CONTINUE WHEN FOUND;
-    INSERT INTO "millrace"."job_triggers" (stream_id, queue_id, types, type_patterns, "offset")
-      VALUES (v_on.id, v_id, v_on.exact, v_on.patterns, "millrace"."trigger_start"(p_deployment_id, v_on.id, p_since));
-  END LOOP;
-  UPDATE "millrace"."job_triggers" t SET retired_at = clock_timestamp()
-    WHERE t.queue_id = v_id AND t.stream_id <> ALL (v_stream_ids) AND t.retired_at IS NULL;
+  PERFORM "millrace"."declare_triggers"(p_deployment_id, v_id, p_job, p_since);
 END
 $$;

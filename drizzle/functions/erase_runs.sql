@@ -22,6 +22,7 @@ BEGIN
   -- a queue that is no job may have kept them
   DELETE FROM "millrace"."messages" m WHERE m.id = ANY (v_ids) AND m.state || '' = 'done';
   PERFORM "millrace"."remove_runs"(v_ids);
+  DELETE FROM "millrace"."cancellations" c WHERE c.tenant = p_tenant;
   -- with the lock of pass_turn, so that no claim waits for these rows
   PERFORM pg_advisory_xact_lock("millrace"."key_lock"(t.queue_id, E'\nturns')) FROM "millrace"."queue_turns" t WHERE t.tenant = p_tenant;
   DELETE FROM "millrace"."queue_turns" t WHERE t.tenant = p_tenant;

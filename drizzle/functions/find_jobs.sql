@@ -10,16 +10,22 @@ DECLARE
   v_other_at timestamptz;
   v_overdue boolean;
   v_latest text;
+  v_unrouted jsonb;
 BEGIN
   SELECT coalesce(jsonb_agg(jsonb_build_object('id', w.id, 'name', w.name, 'url', NULL, 'timeoutMs', v_timeouts -> w.name,
         'concurrency', w.concurrency, 'ready', w.o_ready,
-        'dueInMs', ceil(extract(epoch FROM w.o_due_at - clock_timestamp()) * 1000)) ORDER BY w.turn) FILTER (WHERE w.is_own), '[]'),
+        'dueInMs', ceil(extract(epoch FROM w.o_due_at - clock_timestamp()) * 1000)) ORDER BY w.turn)
+        FILTER (WHERE w.is_own AND w.o_ready IS NOT NULL), '[]'),
+      coalesce(jsonb_agg(w.name) FILTER (WHERE w.is_own AND w.o_ready IS NULL), '[]'),
       -- the longer nobody has taken them, the less often it is worth another wake
       min(greatest(w.o_due_at, v_now + least((v_now - w.turn) / 2, interval '1 hour'))) FILTER (WHERE NOT w.is_own),
       bool_or(w.o_due_at <= v_now) FILTER (WHERE NOT w.is_own)
-    INTO o_queues, v_other_at, v_overdue
+    INTO o_queues, v_unrouted, v_other_at, v_overdue
     FROM (
-      SELECT t.*, q.id, q.name, q.concurrency, v_timeouts ? q.name AS is_own, greatest(t.o_due_at, q.claimed_at) AS turn
+      SELECT t.*, q.id, q.name, q.concurrency, greatest(t.o_due_at, q.claimed_at) AS turn,
+          CASE WHEN t.o_ready IS NOT NULL THEN v_timeouts ? q.name ELSE EXISTS (
+            SELECT FROM "millrace"."jobs" j
+              WHERE j.queue_id = q.id AND j.declaration -> 'routing' = p_deployment -> 'routings' -> q.name) END AS is_own
         FROM "millrace"."waiting_queues"(p_count, true) t
         CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.o_queue_id OFFSET 0) q
     ) w
@@ -34,6 +40,7 @@ BEGIN
     INTO v_latest FROM "millrace"."deployments" d WHERE d.app = p_deployment ->> 'app' AND d.state = 'current';
   o_facts := jsonb_build_object(
     'othersInMs', ceil(extract(epoch FROM v_other_at - v_now) * 1000), 'othersWait', coalesce(v_overdue, false),
+    'unrouted', v_unrouted,
     'timers', ARRAY(
       SELECT round(extract(epoch FROM t.at) * 1000) FROM "millrace"."deployment_timers" t
         WHERE t.owner IN (p_deployment ->> 'owner', v_latest) AND t.at > v_now ORDER BY t.at LIMIT 10));

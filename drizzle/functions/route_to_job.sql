@@ -28,18 +28,17 @@ DECLARE
   v_types text[];
   v_keys text[];
   v_headers text[];
-  v_header jsonb;
   v_seen bigint;
   v_until bigint;
   v_ahead bigint[];
   v_shares boolean;
   v_size integer;
-  v_shared bigint[];
+  v_offsets bigint[];
   v_ids bigint[];
 BEGIN
   o_routed := 0;
   SELECT * INTO v_trigger FROM "millrace"."job_triggers" t
-    WHERE t.stream_id = p_stream_id AND t.queue_id = p_queue_id AND t.retired_at IS NULL FOR UPDATE SKIP LOCKED;
+    WHERE t.stream_id = p_stream_id AND t.queue_id = p_queue_id AND t.routing IS NULL AND t.retired_at IS NULL FOR UPDATE SKIP LOCKED;
   IF NOT FOUND THEN
     RETURN;
   END IF;
@@ -77,21 +76,13 @@ BEGIN
     o_routed := o_routed + 1;
     v_data[o_routed] := v_event.data::text;
     v_size := octet_length(v_data[o_routed]);
-    v_shared[o_routed] := CASE WHEN v_shares AND v_size >= 512 AND v_event."offset" > v_trigger.shares_after THEN v_event."offset" END;
-    IF v_shared[o_routed] IS NOT NULL THEN
+    IF v_shares AND v_size >= 512 AND v_event."offset" > v_trigger.shares_after THEN
       v_data[o_routed] := format('"Stored with its event: %s bytes"', v_size);
     END IF;
+    v_offsets[o_routed] := v_event."offset";
     v_types[o_routed] := v_event.type;
     v_keys[o_routed] := v_event.key;
-    v_header := jsonb_strip_nulls(jsonb_build_object('millrace-stream', v_stream, 'millrace-offset', v_event."offset"::text,
-      'millrace-published-at', to_char(v_event.published_at AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'),
-      'millrace-tenant', v_event.tenant));
-    IF json_typeof(v_event.headers) = 'object' THEN
-      -- Millrace's headers steer a run, so a publisher can't set them. Those of schedules only inform.
-      SELECT v_header || coalesce(jsonb_object_agg(h.key, h.value), '{}') INTO v_header FROM json_each_text(v_event.headers) h
-        WHERE NOT starts_with(h.key, 'millrace-') OR h.key IN ('millrace-schedule', 'millrace-due-at', 'millrace-checked', 'millrace-alert');
-    END IF;
-    v_headers[o_routed] := v_header;
+    v_headers[o_routed] := "millrace"."run_headers"(v_stream, v_event."offset", v_event.published_at, v_event.tenant, v_event.headers);
     v_bytes := v_bytes - v_size;
     EXIT WHEN v_bytes <= 0;
   END LOOP;
@@ -102,17 +93,14 @@ BEGIN
         routed_ahead = CASE WHEN v_trigger.routed_ahead IS NOT NULL THEN (
           SELECT array_agg(a."offset") FROM unnest(v_trigger.routed_ahead) AS a ("offset")
             WHERE a."offset" > coalesce(v_through, t."offset")) END
-    WHERE t.stream_id = p_stream_id AND t.queue_id = p_queue_id AND (v_through IS NOT NULL OR o_routed > 0);
+    WHERE t.stream_id = p_stream_id AND t.queue_id = p_queue_id AND NOT t.cancels AND (v_through IS NOT NULL OR o_routed > 0);
   IF o_routed > 0 THEN
     SELECT ("millrace"."send_messages"(j.d ->> 'name', v_data, v_types, v_keys, v_headers, ARRAY[(j.d ->> 'priority')::bigint],
         NULL, NULL, ARRAY[(j.d ->> 'maxAttempts')::bigint], ARRAY[(j.d ->> 'leaseMs')::bigint],
         ARRAY[(j.d #>> '{backoff,baseMs}')::bigint], ARRAY[(j.d #>> '{backoff,maxMs}')::bigint],
         ARRAY[(j.d #>> '{backoff,factor}')::double precision], NULL, NULL, NULL)).o_ids INTO v_ids
       FROM (SELECT j.declaration AS d FROM "millrace"."jobs" j WHERE j.queue_id = p_queue_id) j;
-    IF array_remove(v_shared, NULL) <> '{}' THEN
-      INSERT INTO "millrace"."run_events" (run_id, stream_id, "offset")
-        SELECT u.id, p_stream_id, u."offset" FROM unnest(v_ids, v_shared) AS u (id, "offset") WHERE u."offset" IS NOT NULL;
-    END IF;
+    PERFORM "millrace"."note_run_events"(p_stream_id, v_ids, v_offsets, v_data);
     PERFORM "millrace"."wake_queue"(p_queue_id);
   END IF;
 END

@@ -1,4 +1,5 @@
--- Creates the messages for new events, one page for each trigger. Calls don't wait for each other.
+-- Creates the messages for new events, one page for each trigger. Calls don't wait for each other. It leaves the events
+-- of a trigger with a `routing` to the app: see offer_events.
 --
 -- o_more: call again. o_held: an open transaction or another call holds back some events, and may wake nobody.
 CREATE OR REPLACE FUNCTION "millrace"."route_to_jobs"(OUT o_routed integer, OUT o_more boolean, OUT o_held boolean)
@@ -15,7 +16,7 @@ BEGIN
   o_more := false;
   o_held := false;
   FOR v_trigger IN
-    SELECT t.stream_id, t.queue_id, h.head FROM "millrace"."job_triggers" t
+    SELECT t.stream_id, t.queue_id, t.routing, t AS whole, h.head FROM "millrace"."job_triggers" t
       CROSS JOIN LATERAL (
         SELECT e."offset" AS head FROM "millrace"."events" e WHERE e.stream_id = t.stream_id ORDER BY e."offset" DESC LIMIT 1) h
       WHERE t.retired_at IS NULL AND h.head > t."offset"
@@ -26,7 +27,14 @@ BEGIN
       v_stream_id := v_trigger.stream_id;
       SELECT h.o_horizon INTO v_horizon FROM "millrace"."horizon"(v_stream_id) h;
     END IF;
-    SELECT * INTO v_page FROM "millrace"."route_to_job"(v_stream_id, v_trigger.queue_id, v_horizon);
+    IF v_trigger.routing IS NULL THEN
+      SELECT * INTO v_page FROM "millrace"."route_to_job"(v_stream_id, v_trigger.queue_id, v_horizon);
+    ELSE
+      SELECT 0 AS o_routed, "millrace"."skip_unwanted"(v_trigger.whole, v_horizon) AS o_more INTO v_page;
+      -- for a forwarder, which wakes the app
+      PERFORM "millrace"."wake_queue"(j.queue_id) FROM "millrace"."jobs" j
+        WHERE j.queue_id = v_trigger.queue_id AND (SELECT d.url FROM "millrace"."deployments" d WHERE d.id = j.deployment_id) IS NOT NULL;
+    END IF;
     o_routed := o_routed + v_page.o_routed;
     o_more := o_more OR coalesce(v_page.o_more, false);
     o_held := o_held OR v_page.o_more IS NULL OR v_trigger.head > v_horizon;

@@ -17,6 +17,10 @@ DECLARE
   -- when the next delay or lease ends
   v_freed_at timestamptz;
 BEGIN
+  IF p_jobs THEN
+    -- a job whose events wait for its app has another row, without o_ready, so that every release wakes the app
+    RETURN QUERY SELECT u.o_queue_id, u.o_since, NULL::integer FROM "millrace"."unrouted_jobs"() u;
+  END IF;
   LOOP
     IF p_jobs THEN
       SELECT q.id, q.paused, q.concurrency, q.rate_limit, q.start_limit INTO v_queue FROM "millrace"."queues" q

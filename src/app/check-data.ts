@@ -1,6 +1,7 @@
 // A schema runs once for each event or run: when the app writes it, or else when a handler gets it. The app stores the
 // schema's output, which a second run could reject or change again, and notes that in a header.
 import { MillraceError } from '../errors/millrace-error.ts'
+import { checksum } from '../json/checksum.ts'
 import { isObject } from '../json/is-object.ts'
 import { jsonTextOf } from '../json/json-text-of.ts'
 import { mistakeOf } from '../json/schema-mistake.ts'
@@ -64,10 +65,7 @@ async function validate(schema: StandardSchema, data: unknown): Promise<Checked>
   return result.issues ? mistakeOf(result.issues) : { data: result.value }
 }
 
-/** A checksum (FNV-1a), so that the header doesn't count for data that was edited, or that it was copied to. */
+/** A checksum, so that the header doesn't count for data that was edited, or that it was copied to. */
 function stampOf(data: unknown): string {
-  const text = data === undefined ? '' : jsonTextOf(data, 'data')
-  let hash = 0x811c9dc5
-  for (let at = 0; at < text.length; at++) hash = Math.imul(hash ^ text.charCodeAt(at), 0x01000193)
-  return (hash >>> 0).toString(36)
+  return checksum(data === undefined ? '' : jsonTextOf(data, 'data'))
 }

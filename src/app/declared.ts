@@ -22,7 +22,10 @@ export interface DeclaredStream extends StreamForm {
   events: ReadonlyMap<string, DescribedEvent> | undefined
 }
 
-export interface DeclaredJob extends Pick<JobOptions, 'input' | 'output' | 'progress' | 'onFailure'> {
+export interface DeclaredJob extends Pick<
+  JobOptions,
+  'input' | 'output' | 'progress' | 'onFailure' | 'runOptions' | 'cancelKey'
+> {
   declaration: JobDeclaration
   run: (run: JobRun) => unknown
   /** Its handler's type promises an event. */

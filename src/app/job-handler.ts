@@ -93,14 +93,24 @@ async function read(
     return { refused: 'the job only runs on events, but this run was sent' }
   const event = found && (await readEvent(declared, { ...found, data: stored }))
   if (event !== undefined && 'refused' in event) return event
-  const data = event === undefined ? stored : event.data
-  if (input === undefined) return { data, event }
   // the headers of an event are about the schema of its type
-  const checked = await checkArrived(input, { data, headers: event === undefined ? message.headers : null })
+  return event === undefined
+    ? withInput(input, stored, undefined, message.headers)
+    : withInput(input, event.data, event, null)
+}
+
+export async function withInput(
+  input: DeclaredJob['input'],
+  data: unknown,
+  event: RunEvent | undefined,
+  headers: ClaimedMessage['headers'],
+): Promise<Arrived | Refused> {
+  if (input === undefined) return { data, event }
+  const checked = await checkArrived(input, { data, headers })
   return 'problem' in checked ? { refused: describeMistake(checked) } : { data: checked.data, event }
 }
 
-async function readEvent({ streams }: Declared, event: RunEvent): Promise<RunEvent | Refused> {
+export async function readEvent({ streams }: Declared, event: RunEvent): Promise<RunEvent | Refused> {
   const stream = streams.get(event.stream)
   if (stream?.decode !== undefined) return { ...event, data: stream.decode(event.data) }
   if (stream?.events === undefined) return event

@@ -1,3 +1,4 @@
+import type { ChosenOptions } from '../jobs/choose.ts'
 import type { JobSettings } from '../jobs/declarations.ts'
 import type { JobEvent } from '../jobs/event-of.ts'
 import type { AsJson } from '../json/as-json.ts'
@@ -40,8 +41,18 @@ export interface JobRun<
   readonly env: Env
 }
 
+/** What `runOptions` and `cancelKey` get: the part of a handler's argument that comes from the event. */
+type FromEvent<Run> = Run extends { data: infer Data; env: infer Env; event: infer Event }
+  ? Pick<JobRun<Data, Env, NonNullable<Event>>, 'data' | 'event' | 'tenant' | 'env'>
+  : never
+
+/** What `condition && …` can give, except for undefined. */
+type Falsy = false | null | 0 | ''
+
+type Selections = EventSelection | readonly EventSelection[]
+
 /** The options of `app.job`. */
-export interface JobOptions<Run = JobRun> extends JobSettings {
+export interface JobOptions<Run = JobRun, CancelOn = Selections> extends JobSettings {
   /** Checks the data of each run. The handler gets its output, as JSON. */
   input?: StandardSchema
   /** Checks and types each chunk of `emit`. It has to be synchronous. Readers get its output, as JSON. */
@@ -50,6 +61,18 @@ export interface JobOptions<Run = JobRun> extends JobSettings {
   progress?: StandardSchema
   /** Starts one run for each of these events, in order for each key. */
   on?: EventSelection | readonly EventSelection[]
+  /**
+   * Chooses the options of the run for each event of `on`. True: the usual ones. False, null, 0 or '': the event gets no
+   * run. If it returns undefined, throws or takes more than 5 seconds, the run fails. It may be called more than once for
+   * an event.
+   */
+  runOptions?: (from: FromEvent<Run>) => ChosenOptions | true | Falsy | Promise<ChosenOptions | true | Falsy>
+  /** Each of these events cancels the earlier runs with its key and its tenant, and the runs that they have called. */
+  cancelOn?: CancelOn
+  /** The key of the runs that an event of `cancelOn` cancels; without one, it cancels none. Default: the event's key. */
+  cancelKey?: (
+    from: FromEvent<EventRun<CancelOn, Run extends { env: infer Env } ? Env : never>>,
+  ) => string | Falsy | undefined | Promise<string | Falsy | undefined>
   /** Called when a run has failed for good, unless its data was invalid. It is retried, and can have steps. */
   onFailure?: (run: Run & { readonly error: string }) => unknown
 }
@@ -89,7 +112,9 @@ export interface EventJob<Result = unknown, Chunk = unknown, Progress = unknown>
 type Selected<On> = On extends readonly (infer One)[]
   ? Selected<One>
   : On extends EventSelection<infer Event>
-    ? RunEvent<Event>
+    ? unknown extends Event
+      ? RunEvent
+      : RunEvent<Event>
     : never
 
 /** The schemas of a job's options `output` and `progress`. */
@@ -129,9 +154,10 @@ export interface DeclareJob<Env> {
     Result,
     Chunk extends StandardSchema = StandardSchema,
     Progress extends StandardSchema = StandardSchema,
+    CancelOn extends Selections = Selections,
   >(
     name: string,
-    options: JobOptions<SentRun<OutputOf<Schema>, Env, Chunk, Progress>> &
+    options: JobOptions<SentRun<OutputOf<Schema>, Env, Chunk, Progress>, CancelOn> &
       Reports<Chunk, Progress> & { input: Schema },
     handler: (run: SentRun<OutputOf<Schema>, Env, Chunk, Progress>) => Result,
   ): Job<InputOf<Schema>, Awaited<Result>, Read<Chunk>, Read<Progress>>
@@ -141,9 +167,10 @@ export interface DeclareJob<Env> {
     Result,
     Chunk extends StandardSchema = StandardSchema,
     Progress extends StandardSchema = StandardSchema,
+    CancelOn extends Selections = Selections,
   >(
     name: string,
-    options: Omit<JobOptions<EventRun<On, Env, Chunk, Progress>>, 'on'> &
+    options: Omit<JobOptions<EventRun<On, Env, Chunk, Progress>, CancelOn>, 'on'> &
       Reports<Chunk, Progress> & { on: On; input?: never; cron?: never },
     handler: (run: EventRun<On, Env, Chunk, Progress>) => Result,
   ): EventJob<Awaited<Result>, Read<Chunk>, Read<Progress>>
@@ -153,9 +180,11 @@ export interface DeclareJob<Env> {
     Result = unknown,
     Chunk extends StandardSchema = StandardSchema,
     Progress extends StandardSchema = StandardSchema,
+    CancelOn extends Selections = Selections,
   >(
     name: string,
-    options: JobOptions<SentRun<Data, Env, Chunk, Progress>> & Reports<Chunk, Progress> & { input?: never },
+    options: JobOptions<SentRun<Data, Env, Chunk, Progress>, CancelOn> &
+      Reports<Chunk, Progress> & { input?: never },
     handler: (run: SentRun<Data, Env, Chunk, Progress>) => Result,
   ): Job<Data, Awaited<Result>, Read<Chunk>, Read<Progress>>
 }

@@ -34,6 +34,7 @@ const optionFields = {
   ...{ output: true, progress: true },
   ...{ localConcurrency: true, subrequests: true },
   ...{ startWithinMs: true, finishWithinMs: true },
+  ...{ runOptions: true, cancelOn: true, cancelKey: true },
 } as const satisfies Record<keyof JobOptions, true>
 
 type NewRun = RunOptions & { data: unknown }
@@ -51,8 +52,17 @@ export function declareJob(
 ): Job {
   assertOptions(options)
   assertHandler(run)
-  const { input, output, progress, onFailure, on = [], ...settings } = options
-  const declaration = { ...settings, name, on: [on].flat(), hasFailureHook: onFailure !== undefined }
+  const { input, output, progress, onFailure, runOptions, cancelKey, ...rest } = options
+  const { on = [], cancelOn = [], ...settings } = rest
+  const declaration = {
+    ...settings,
+    name,
+    on: [on].flat(),
+    cancelOn: [cancelOn].flat(),
+    hasFailureHook: onFailure !== undefined,
+    hasRunOptions: runOptions !== undefined,
+    hasCancelKey: cancelKey !== undefined,
+  }
   checkJob(declaration)
   const needsEvent = declaration.on.length > 0 && input === undefined && settings.cron === undefined
   if (needsEvent && settings.overlap !== undefined)
@@ -60,7 +70,7 @@ export function declareJob(
       'overlap',
       'is for crons and schedules. For events, give their runs a key or a dedupe key',
     )
-  const job = { declaration, input, output, progress, run, onFailure, needsEvent }
+  const job = { declaration, input, output, progress, run, onFailure, runOptions, cancelKey, needsEvent }
   runtime.declared.jobs.add(name, job)
   return createJob(runtime, job)
 }
@@ -69,14 +79,16 @@ function assertOptions(options: JobOptions): void {
   if (!isObject(options as unknown))
     throw invalidInput('options', 'must be an object: `app.job(name, {}, handler)`')
   assertFields(options, optionFields)
-  const { onFailure, on = [] } = options
+  const { on = [], cancelOn = [] } = options
   for (const field of ['input', 'output', 'progress'] as const)
     if (options[field] !== undefined && !isStandardSchema(options[field]))
       throw invalidInput(field, 'must be a Standard Schema, such as one of Zod, Valibot or ArkType')
-  if (onFailure !== undefined && typeof onFailure !== 'function')
-    throw invalidInput('onFailure', 'must be a function')
-  if ([on].flat().some((selection) => typeof selection?.stream !== 'string'))
-    throw invalidInput('on', "must come from a stream: `orders.on('order.placed')`")
+  for (const field of ['onFailure', 'runOptions', 'cancelKey'] as const)
+    if (options[field] !== undefined && typeof options[field] !== 'function')
+      throw invalidInput(field, 'must be a function')
+  for (const [field, given] of Object.entries({ on, cancelOn }))
+    if ([given].flat().some((selection) => typeof selection?.stream !== 'string'))
+      throw invalidInput(field, "must come from a stream: `orders.on('order.placed')`")
 }
 
 function createJob(runtime: Runtime, job: DeclaredJob): Job {

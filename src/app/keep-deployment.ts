@@ -1,10 +1,13 @@
+import { decidingFirst } from '../jobs/decide-run.ts'
 import { createDeployment, type Deployment, type DeploymentOptions } from '../jobs/deployment.ts'
 import { watchingDeadline } from '../jobs/watch-deadline.ts'
 import type { Around } from '../steps/around.ts'
+import { choosersOf } from './choosers.ts'
 import type { Declared } from './declared.ts'
 import { insideDrain } from './inside-drain.ts'
 import { markingAlerts } from './alert-mark.ts'
 import { handlerOf } from './job-handler.ts'
+import type { Variables } from './job-types.ts'
 import type { Opened } from './platform.ts'
 import { declarationOf } from './stream-declaration.ts'
 
@@ -68,10 +71,12 @@ async function makeDeployment(
     environment: settings.environment,
     sources: declared.sources.all().map(({ definition }) => definition),
     jobs: declared.jobs.all().map((job) => {
-      const plain = markingAlerts(watchingDeadline(handlerOf(job, declared, opened, around), ports))
+      const local = { ...job.declaration, ...choosersOf(job, declared, env as Variables) }
+      const handler = markingAlerts(watchingDeadline(handlerOf(job, declared, opened, around), ports))
+      const plain = decidingFirst({ ...local, handler }, ports)
       const inDrain = insideDrain(plain, settings)
       return {
-        ...job.declaration,
+        ...local,
         handler: (message, context) => (usesDrains() ? inDrain : plain)(message, context),
       }
     }),

@@ -3,6 +3,7 @@ export type { OutputChunk, OutputPage, OutputPart, OutputRestart } from '../api/
 export { applyOutput } from '../client/apply-output.ts'
 export type { JobAlerts } from '../health/alerts.ts'
 export type { Authorize } from '../http/app-login.ts'
+export type { ChosenOptions } from '../jobs/choose.ts'
 export type { AsJson } from '../json/as-json.ts'
 export type { StandardSchema } from '../json/standard-schema.ts'
 export type { Attempt } from '../steps/around.ts'

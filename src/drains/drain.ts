@@ -13,6 +13,7 @@ import { createCapacity, renewals, type Capacity, type DrainLimits } from './cap
 import { Chores, dueChores } from './chores.ts'
 import { findWork, requestOf, type Work, type WorkRequest } from './find-work.ts'
 import { Help } from './help.ts'
+import { JobRouting } from './job-routing.ts'
 import { JobRunner } from './job-runner.ts'
 import { PollPace } from './poll-pace.ts'
 import { nothingDone, type Drained } from './report.ts'
@@ -88,6 +89,7 @@ class Drain {
   readonly #webhooks: WebhookWork
   readonly #targets: TargetWork
   readonly #jobs: JobRunner
+  readonly #routing: JobRouting
   readonly #chores: Chores
   readonly #polls: PollPace
   readonly #help: Help
@@ -129,6 +131,7 @@ class Drain {
     }
     this.#jobs = new JobRunner({ db, ports, capacity, relief, onWork, jobs: deployment?.jobs ?? new Map() })
     this.#targets = new TargetWork({ ...options, capacity, jobs: this.#jobs, onEnd, onClaim: waker.wake })
+    this.#routing = new JobRouting({ ...options, capacity, onEnd })
     const takenPlaces = (): number => this.#targets.places
     this.#webhooks = new WebhookWork({ ...options, capacity, takenPlaces, onEnd, onRoom: waker.wake })
     this.#polls = new PollPace({
@@ -172,7 +175,7 @@ class Drain {
   }
 
   get #isBusy(): boolean {
-    return this.#webhooks.isBusy || this.#targets.isBusy || this.#chores.isBusy
+    return this.#webhooks.isBusy || this.#targets.isBusy || this.#chores.isBusy || this.#routing.isBusy
   }
 
   /** It has the time and the requests to start something. */
@@ -204,7 +207,7 @@ class Drain {
 
   /** Work is due that this drain hasn't taken. */
   get #leavesWork(): boolean {
-    return (this.#seen?.waiting ?? 0) > 0 || this.#targets.waiting.length > 0
+    return (this.#seen?.waiting ?? 0) > 0 || this.#targets.waiting.length + this.#routing.left.length > 0
   }
 
   async #work(): Promise<void> {
@@ -370,17 +373,16 @@ class Drain {
   }
 
   /** Returns after how many milliseconds another queue is due. */
-  #startTargets({ targets, cronTimeoutMs }: Work, mayStart: boolean): number {
+  #startTargets({ targets, cronTimeoutMs, jobs }: Work, mayStart: boolean): number {
     const { time } = this.#capacity
     // the time after a response is short: a job that it would cut off waits for a cron that has more
     const hasLongerRun = this.#options.cause === 'write' && (cronTimeoutMs ?? 0) > time.wholeRunMs
     const longestMs = longestAfterResponse(this.#options.budgetMs)
     const tooLong = targets.filter(({ timeoutMs }) => hasLongerRun && timeoutMs > longestMs)
     this.#leftForCron = tooLong.filter(({ dueInMs }) => dueInMs <= 0).map(({ name }) => name)
-    return this.#targets.start(
-      targets.filter((queue) => !tooLong.includes(queue)),
-      mayStart ? this.#freePlaces : 0,
-    )
+    const routingInMs = this.#routing.start(jobs?.unrouted ?? [], mayStart)
+    const open = targets.filter((queue) => !tooLong.includes(queue) && !this.#routing.holdsBack(queue.name))
+    return Math.min(routingInMs, this.#targets.start(open, mayStart ? this.#freePlaces : 0))
   }
 
   #callOthers(): void {
@@ -416,13 +418,13 @@ class Drain {
     return {
       ...{ ...counts, webhooks: this.#webhooks.claimed, cut, foreignEnvironment: null },
       nextDueInMs: cut ? 0 : dueInMs === Infinity ? null : Math.max(0, Math.round(dueInMs)),
-      progressed: this.#webhooks.progressed || done > 0,
+      progressed: this.#webhooks.progressed || done + this.#routing.saves > 0,
       cutShort: this.#capacity.time.cutShort,
       timers: seen.timers,
       jobs: seen.jobs ?? null,
       left: {
         webhooks: seen.waiting,
-        queues: this.#targets.waiting.map(({ name }) => name),
+        queues: [...new Set([...this.#targets.waiting.map(({ name }) => name), ...this.#routing.left])],
         forCron: this.#leftForCron,
         chores: isCut,
         lacks: this.#capacity.allowance.spare < leastRequests ? 'subrequests' : 'time',

@@ -52,11 +52,13 @@ export interface DeploymentRequest extends Pick<Deployment, 'app' | 'hash'> {
   owner: string
   /** The timeout of each job; 0: it has none. */
   timeouts: Record<string, number>
+  /** The `routing` of each job that has one. */
+  routings?: Record<string, string>
 }
 
-export function requestOf({ app, hash, version, jobs }: Deployment): DeploymentRequest {
+export function requestOf({ app, hash, version, jobs, routings = new Map() }: Deployment): DeploymentRequest {
   const timeouts = Object.fromEntries(Array.from(jobs, ([name, { timeoutMs = 0 }]) => [name, timeoutMs]))
-  return { app, hash, owner: hash + version, timeouts }
+  return { app, hash, owner: hash + version, timeouts, routings: Object.fromEntries(routings) }
 }
 
 /** A queue that has messages for its target. */
@@ -79,6 +81,8 @@ export interface JobFacts {
   othersInMs: number | null
   /** Some of those are due. */
   othersWait: boolean
+  /** Its own jobs whose events wait for their code. */
+  unrouted: string[]
   /** The timers that count for this deployment. */
   timers: number[]
 }

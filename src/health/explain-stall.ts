@@ -2,7 +2,7 @@ import type { Stall } from '../api/overview.ts'
 
 /** A stall, with what its own rows say about the cause. */
 export interface FoundStall extends Pick<Stall, 'kind' | 'name' | 'since'> {
-  cause: 'open-transaction' | 'no-worker' | 'job' | 'retired-job' | null
+  cause: 'open-transaction' | 'no-worker' | 'job' | 'unrouted' | 'retired-job' | null
   /** Why a schedule failed to fire. */
   error: string | null
 }
@@ -30,6 +30,8 @@ const ownAdvice: Record<'environment' | NonNullable<FoundStall['cause']>, string
     'An open transaction holds the stream back. Commit or end it: `millrace doctor` names its session.',
   'no-worker': 'No worker takes the messages. Start one or read its log, set a target, or pause the queue.',
   job: "The app doesn't run this job. Read its log, and check that it calls `app.start()`, or that its cron and its queue consumer run. If it sleeps, writers have to ring its doorbell. After a rollback, see `millrace deployments --help`.",
+  unrouted:
+    "Events wait for the job's `runOptions` or `cancelOn`, which only the app that has declared them can run: no forwarder, and no other version. Start that app, or check that its cron and its queue consumer run, and read its log. An open transaction on one of the job's streams also holds them back.",
   'retired-job':
     'Nobody handles this job, because no current deployment declares it. Declare it again, cancel its runs, or pause it.',
 }
@@ -39,7 +41,8 @@ const readLog = 'read its log, and check its MILLRACE_ENCRYPTION_KEY and MILLRAC
 /** The most likely cause of a stall, and what to do about it. */
 export function explainStall(stall: FoundStall, deliverers: Deliverers): Explanation {
   const cause = deliverers.ours ? stall.cause : 'environment'
-  if (cause === 'job' || cause === 'retired-job') return { cause: 'no-worker', advice: ownAdvice[cause] }
+  if (cause === 'job' || cause === 'unrouted' || cause === 'retired-job')
+    return { cause: 'no-worker', advice: ownAdvice[cause] }
   if (cause !== null) return { cause, advice: ownAdvice[cause] }
   if (stall.error !== null)
     return { cause: 'error', advice: `Firing fails until you fix this: ${stall.error}` }

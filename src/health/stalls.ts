@@ -82,7 +82,10 @@ function unroutedEvents({ tables: { jobTriggers, queues, events } }: Db): SQL {
 }
 
 /** For the stalled queue `q`; null: it is no job. */
-function causeOfJob({ tables: { jobs, queues } }: Db): SQL {
-  return sql`(select case when j.retired_at is null then 'job' else 'retired-job' end from ${jobs} j
+function causeOfJob(db: Db): SQL {
+  const { jobs, queues } = db.tables
+  return sql`(select case when j.retired_at is not null then 'retired-job' when exists (
+      select from ${qualified(db, 'unrouted_jobs')}() u where u.o_queue_id = j.queue_id and u.o_since < ${before}
+    ) then 'unrouted' else 'job' end from ${jobs} j
     where j.queue_id = (select o.id from ${queues} o where o.name = q.name))`
 }

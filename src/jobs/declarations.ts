@@ -2,6 +2,7 @@ import type { EventTypeFields } from '../api/event-type.ts'
 import type { SourceDefinition } from '../api/source.ts'
 import { assertInteger } from '../errors/assert-integer.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
+import { checksum } from '../json/checksum.ts'
 import type { NewMessage } from '../queues/message.ts'
 import { validateMessage, type ReadyMessage } from '../queues/validate-message.ts'
 import { assertCatchUp } from '../schedules/put-schedule.ts'
@@ -56,7 +57,10 @@ export interface JobTrigger {
 export interface JobDeclaration extends JobSettings {
   name: string
   on?: readonly JobTrigger[] | undefined
+  cancelOn?: readonly JobTrigger[] | undefined
   hasFailureHook?: boolean
+  hasRunOptions?: boolean
+  hasCancelKey?: boolean
 }
 
 /** An event type that was checked. */
@@ -88,6 +92,11 @@ export interface StoredJob extends Pick<ReadyMessage, MessageDefault>, Deadlines
   overlap?: 'skip'
   /** One for each stream. `from` narrows it, if a trigger has an origin: see drizzle/functions/is_from.sql. */
   on: ({ stream: string; from?: (Pick<JobTrigger, 'origin'> & SplitTypes)[] } & SplitTypes)[]
+  cancelOn?: StoredJob['on']
+  hasRunOptions?: true
+  hasCancelKey?: true
+  /** Only a process whose job has the same may route its events: see drizzle/functions/offer_events.sql. Default: any. */
+  routing?: string
 }
 
 /** What a deployment declares, as it is stored. */
@@ -120,7 +129,26 @@ export function checkJob(job: JobDeclaration): StoredJob {
     ...overlapOf(job),
     on: byStream(on),
     ...(on.length > 0 && { sharesEventData: true }),
+    ...routingOf(job),
   }
+}
+
+/** Code that was written for other events must not decide on these, because a skip can't be undone. */
+function routingOf({
+  on = [],
+  cancelOn = [],
+  hasRunOptions,
+  hasCancelKey,
+}: JobDeclaration): Partial<StoredJob> {
+  if (hasRunOptions && on.length === 0) throw invalidInput('runOptions', 'can only be used with on')
+  if (hasCancelKey && cancelOn.length === 0) throw invalidInput('cancelKey', 'can only be used with cancelOn')
+  if (!hasRunOptions && cancelOn.length === 0) return {}
+  const stored = {
+    ...(cancelOn.length > 0 && { cancelOn: byStream(cancelOn) }),
+    ...(hasRunOptions && { hasRunOptions }),
+    ...(hasCancelKey && { hasCancelKey }),
+  }
+  return { ...stored, routing: checksum(JSON.stringify([byStream(on), stored])) }
 }
 
 function messageDefaults(job: JobDeclaration): Pick<ReadyMessage, MessageDefault> {

@@ -52,6 +52,8 @@ export interface Deployment {
   /** The platform's id of this deploy; empty if it has none. */
   readonly version: string
   readonly jobs: ReadonlyMap<string, LocalJob>
+  /** @internal The jobs whose events only their app can route, each with its `routing`. */
+  readonly routings?: ReadonlyMap<string, string>
   readonly isSynced: boolean
   /**
    * Stores the declarations, unless a newer deployment has replaced them (J1). One statement if they are known, two if
@@ -160,6 +162,7 @@ export async function createDeployment(options: DeploymentOptions): Promise<Depl
   }
   return {
     ...{ app, hash, version, jobs: new Map(options.jobs.map((job) => [job.name, job])) },
+    routings: new Map(declarations.jobs.flatMap(({ name, routing }) => (routing ? [[name, routing]] : []))),
     get isSynced() {
       return isSynced
     },

@@ -2,6 +2,7 @@ import type { Db } from '../db/port.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import type { HandlerContext, MessageHandler } from '../queues/work/work-queue.ts'
 import type { JobDeclaration } from './declarations.ts'
+import type { OfferedEvent } from './event-of.ts'
 
 /** What an attempt knows of the process or the drain that it runs in. */
 export interface JobContext extends HandlerContext {
@@ -27,9 +28,14 @@ export interface JobContext extends HandlerContext {
   onWork(isCommitted?: boolean): void
 }
 
+/** Checks an event, and returns the call of the user's function for it. Rejects if a later deployment may know better. */
+export type Chooser = (event: OfferedEvent) => Promise<(() => unknown) | { refused: string }>
+
 /** A job whose handler is in this process. */
 export interface LocalJob extends JobDeclaration {
   handler(message: ClaimedMessage, context: JobContext): ReturnType<MessageHandler>
+  runOptions?: Chooser | undefined
+  cancelKey?: Chooser | undefined
 }
 
 /** How many runs of a job a process or a drain works on at once. */

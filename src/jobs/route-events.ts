@@ -10,6 +10,8 @@ export interface Routed {
   held: boolean
   /** How many events it has published on `millrace.jobs`. */
   alerts: number
+  /** Events wait for the code of an app. */
+  forApps: boolean
   triggers: [streamId: number, queueId: number][]
 }
 
@@ -19,7 +21,8 @@ export async function routeEvents(db: Db): Promise<Routed | null> {
     db,
     sql`select case when ${belongsToEnvironment(db)} then (
         select json_build_object('routed', r.o_routed, 'more', r.o_more, 'held', r.o_held,
-          'alerts', ${qualified(db, 'publish_alerts')}(false), 'triggers',
+          'alerts', ${qualified(db, 'publish_alerts')}(false),
+          'forApps', exists (select from ${qualified(db, 'unrouted_jobs')}()), 'triggers',
           array(select json_build_array(t.stream_id, t.queue_id) from ${db.tables.jobTriggers} t where t.retired_at is null))::text
         from ${qualified(db, 'route_to_jobs')}() r) end as routed`,
   )

@@ -65,6 +65,24 @@ export async function recur(task: RecurringTask): Promise<void> {
   waker.close()
 }
 
+/** Runs a task that says which wakes concern it. It runs once more for new ones, whose last wake it may have missed. */
+export function recurFor(
+  task: Omit<RecurringTask, 'concerns' | 'run'>,
+  run: () => Promise<TaskReport & { subjects: string[] }>,
+): Promise<void> {
+  let known = new Set<string>()
+  return recur({
+    ...task,
+    concerns: (subject) => subject === 't' || known.has(subject),
+    async run() {
+      const { subjects, ...report } = await run()
+      const hasNew = subjects.some((subject) => !known.has(subject))
+      known = new Set(subjects)
+      return hasNew ? { ...report, nextDueInMs: 0 } : report
+    },
+  })
+}
+
 /** Resolves with false after the signal aborts. Wakes can't start a run before `notBefore`. */
 async function untilRun(
   waker: Waker,

@@ -9,7 +9,7 @@ import { createBackoff } from '../ports/backoff.ts'
 import type { Ports } from '../ports/ports.ts'
 import { anyQueue } from '../ports/waker.ts'
 import type { Notifier } from '../wakes/notifier.ts'
-import { recur, type RecurringTask, type TaskReport } from './recurring.ts'
+import { recurFor, type RecurringTask } from './recurring.ts'
 
 /** The options of {@link serveApps}. */
 export interface AppsSetup extends Pick<RecurringTask, 'poll' | 'signal'> {
@@ -42,38 +42,20 @@ export function serveApps(given: Omit<AppsSetup, 'signal'>): { start(): void; st
   }
 }
 
-/** Runs a task that says which wakes concern it. It runs once more for new ones, whose last wake it may have missed. */
-function recurFor(
-  setup: AppsSetup,
-  task: Pick<RecurringTask, 'name' | 'restMs'>,
-  run: () => Promise<TaskReport & { subjects: string[] }>,
-): Promise<void> {
-  let known = new Set<string>()
-  return recur({
-    ...{ ...setup, ...task },
-    concerns: (subject) => subject === 't' || known.has(subject),
-    async run() {
-      const { subjects, ...report } = await run()
-      const hasNew = subjects.some((subject) => !known.has(subject))
-      known = new Set(subjects)
-      return hasNew ? { ...report, nextDueInMs: 0 } : report
-    },
-  })
-}
-
 function routeInLoop(setup: AppsSetup): Promise<void> {
   const { db, notifier } = setup
   const whileHeld = createBackoff({ minMs: 50, maxMs: 1_000 })
-  return recurFor(setup, { name: 'events for jobs' }, async () => {
+  return recurFor({ ...setup, name: 'events for jobs' }, async () => {
     const {
       routed = 0,
       more = false,
       held = false,
       alerts = 0,
+      forApps = false,
       triggers = [],
     } = (await routeEvents(db)) ?? {}
     if (!held || routed > 0) whileHeld.reset()
-    if (routed > 0 && notifier.mode !== 'listening') notifier.ring(anyQueue)
+    if ((routed > 0 || forApps) && notifier.mode !== 'listening') notifier.ring(anyQueue)
     if (alerts > 0 && notifier.mode !== 'listening') notifier.ring('all')
     const subjects = triggers.map(([id]) => `s${id}`)
     return { nextDueInMs: more ? 0 : held ? whileHeld.next() : null, active: routed > 0, subjects }
@@ -105,7 +87,7 @@ function wakeInLoop(setup: AppsSetup): Promise<void> {
     await wake(setup, url)
     return pauses.minMs
   }
-  return recurFor(setup, { name: 'waking apps', restMs: graceMs }, async () => {
+  return recurFor({ ...setup, name: 'waking apps', restMs: graceMs }, async () => {
     const apps = await findApps(setup.db)
     const inMs = Math.min(...(await Promise.all(apps.map(wakeIfDue))))
     const subjects = apps.flatMap(({ queueIds }) => [anyQueue, ...queueIds.map((id) => `q${id}`)])

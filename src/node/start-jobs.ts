@@ -14,6 +14,7 @@ import { runWorker, type WorkerParts } from '../queues/work/work-queue.ts'
 import type { Notifier } from '../wakes/notifier.ts'
 import { cancelOverdue } from './cancel-overdue.ts'
 import { recur, type TaskReport } from './recurring.ts'
+import { routeInApp } from './route-in-app.ts'
 import { watchJobs } from './watch-jobs.ts'
 
 /** The options of {@link startJobs}. */
@@ -58,7 +59,13 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
     wakers.clear()
     for (const [name, id] of Object.entries(queueIds)) {
       const known = workers.get(name)
-      const worker = known ?? startWorker(setup, deployment.jobs.get(name)!)
+      const worker =
+        known ??
+        startWorker(
+          setup,
+          deployment.jobs.get(name)!,
+          deployment.routings?.has(name) ? routing.caughtUp : undefined,
+        )
       workers.set(name, worker)
       wakers.set(`q${id}`, worker.waker)
       if (known !== undefined && before.get(`q${id}`) !== known.waker) known.waker.wake()
@@ -93,6 +100,7 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
 
   if (await deployment.sync(db)) notifier.ring('all')
   const task = { name: 'jobs', notifier, ports, poll, signal: stopping.signal }
+  const routing = routeInApp({ ...task, db, deployment })
   const looking = recur({ ...task, concerns: (subject) => subject === 't', run: look })
   const watching = watchJobs(db, wakers, task)
   const cancelling = [...deployment.jobs.values()].some(hasDeadlines) ? cancelOverdue(db, task) : undefined
@@ -106,6 +114,7 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
         looking,
         watching,
         cancelling,
+        routing.ended,
         ...Array.from(workers.values(), ({ ended }) => ended),
       ])
     },
@@ -138,12 +147,13 @@ async function showLife(db: Db, { hash, jobs }: Deployment): Promise<Standing> {
   return JSON.parse(row?.standing ?? '{}') as Standing
 }
 
-function startWorker(setup: JobsSetup, job: LocalJob): Worker {
+function startWorker(setup: JobsSetup, job: LocalJob, after: Promise<unknown> | undefined): Worker {
   const { ports, notifier } = setup
   const ending = new AbortController()
   // unlike `notifier.attach`, this lets the database sleep
   const waker = createWaker({ ports, polls: noPolls, modes: notifier, seat: notifier.agenda.join() })
-  return { waker, ending, ended: work(setup, job, waker, ending) }
+  const start = (): Promise<void> => work(setup, job, waker, ending)
+  return { waker, ending, ended: after?.then(start) ?? start() }
 }
 
 async function work(setup: JobsSetup, job: LocalJob, waker: Waker, stopping: AbortController): Promise<void> {

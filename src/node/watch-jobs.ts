@@ -48,7 +48,7 @@ async function findWaitingJobs(db: Db): Promise<{ id: number; dueInMs: number }[
   const rows = await runQuery<{ id: number; dueInMs: string }>(
     db,
     sql`select w.o_queue_id as id, ceil(extract(epoch from w.o_due_at - clock_timestamp()) * 1000.0)::bigint::text as "dueInMs"
-      from ${qualified(db, 'waiting_queues')}(1, true) w where ${belongsToEnvironment(db)}`,
+      from ${qualified(db, 'waiting_queues')}(1, true) w where w.o_ready is not null and ${belongsToEnvironment(db)}`,
   )
   return rows.map(({ id, dueInMs }) => ({ id, dueInMs: toNumber(dueInMs) }))
 }

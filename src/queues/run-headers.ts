@@ -6,6 +6,12 @@ export const tenantHeader = 'millrace-tenant'
 /** The stream whose event has started the run. Only `route_to_job` gives it: callers' messages lose it (I4). */
 export const streamHeader = 'millrace-stream'
 
+/** The key of the run's event, if the run may have another; '': it has none. */
+export const eventKeyHeader = 'millrace-event-key'
+
+/** The run hasn't got its options yet: see src/jobs/decide-run.ts. */
+export const undecidedHeader = 'millrace-undecided'
+
 /** `save_steps` adds it, so a run without it has nothing to load. */
 export const stepsHeader = 'millrace-steps'
 

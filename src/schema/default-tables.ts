@@ -41,6 +41,7 @@ export const {
   jobTriggers,
   jobAlerts,
   unreportedFailures,
+  cancellations,
   deploymentTimers,
   queues,
   paces,

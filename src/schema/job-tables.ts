@@ -1,5 +1,5 @@
 import { sql } from 'drizzle-orm'
-import { bigint, index, integer, jsonb, primaryKey, text, unique } from 'drizzle-orm/pg-core'
+import { bigint, boolean, index, integer, jsonb, primaryKey, text, unique } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz } from './column-types.ts'
 
@@ -50,7 +50,7 @@ export function jobTables(schema: PgSchema) {
     cronAt: timestamptz('cron_at'),
   })
 
-  /** The events that start jobs. */
+  /** The events that start jobs, or cancel their runs. */
   const jobTriggers = schema.table(
     'job_triggers',
     {
@@ -67,10 +67,36 @@ export function jobTables(schema: PgSchema) {
       seenThrough: bigint('seen_through', { mode: 'number' }),
       /** Runs may share the data of events after this offset; null: of none yet. See `keep_event_data.sql`. */
       sharesAfter: bigint('shares_after', { mode: 'number' }),
+      /** Its events cancel runs instead of starting them. */
+      cancels: boolean('cancels').notNull().default(false),
+      /** That of its job's declaration, which only an app can route; null: every process can. */
+      routing: text('routing'),
       /** Since when nobody declares it; null: it is active. */
       retiredAt: timestamptz('retired_at'),
     },
-    (t) => [primaryKey({ columns: [t.streamId, t.queueId] })],
+    (t) => [
+      primaryKey({ columns: [t.streamId, t.queueId, t.cancels] }),
+      index('job_triggers_routing')
+        .on(t.queueId)
+        .where(sql`${t.routing} is not null and ${t.retiredAt} is null`),
+    ],
+  )
+
+  /** The latest cancelling event of a key, until all earlier events have their runs: see `cancel_for_events.sql`. */
+  const cancellations = schema.table(
+    'cancellations',
+    {
+      offset: bigint('offset', { mode: 'number' }).notNull(),
+      queueId: integer('queue_id').notNull(),
+      /** '': none. */
+      tenant: text('tenant').notNull(),
+      key: text('key').notNull(),
+      type: text('type').notNull(),
+    },
+    (t) => [
+      primaryKey({ columns: [t.tenant, t.key, t.queueId] }),
+      index('cancellations_offset').on(t.queueId, t.offset),
+    ],
   )
 
   /**
@@ -87,5 +113,5 @@ export function jobTables(schema: PgSchema) {
     (t) => [primaryKey({ columns: [t.owner, t.at] })],
   )
 
-  return { deployments, jobs, jobTriggers, deploymentTimers }
+  return { deployments, jobs, jobTriggers, cancellations, deploymentTimers }
 }

@@ -54,14 +54,14 @@ export function runTables(schema: PgSchema) {
     ],
   )
 
-  /** The runs whose `data` is a stand-in for that of their event. Read it with `data_of`. */
+  /** The event that has started a run. If the run's `data` is a stand-in for the event's, read it with `data_of`. */
   const runEvents = schema.table(
     'run_events',
     {
       runId: bigint('run_id', { mode: 'number' }).primaryKey(),
       offset: bigint('offset', { mode: 'number' }).notNull(),
       streamId: integer('stream_id').notNull(),
-      /** A copy, once the event is deleted. */
+      /** For a stand-in: a copy, once the event is deleted. Otherwise a placeholder. */
       data: verbatimJson('data'),
     },
     (t) => [index('run_events_event').on(t.streamId, t.offset)],

@@ -45,6 +45,7 @@ export const tableRules: Record<TableKey, TableRule> = {
   deployments: { adopt: 'change', erase: 'none', move: 'stay' },
   jobs: { adopt: 'keep', erase: 'none', move: 'stay' },
   jobTriggers: { adopt: 'keep', erase: 'none', move: 'stay' },
+  cancellations: { adopt: 'keep', erase: 'delete', move: 'stay' },
   // they only have numbers and times
   jobAlerts: { adopt: 'keep', erase: 'none', move: 'stay' },
   unreportedFailures: { adopt: 'keep', erase: 'none', move: 'stay' },

@@ -59,3 +59,24 @@ it('lets what a test publishes on a source or a table stand in for its events, a
     ['orders.inserted', null],
   ])
 })
+
+it('J6, J7: takes options from events, and cancels what was sent or published before an event', async () => {
+  const app = defineApp()
+  const carts = app.stream<{ changed: { id: string }; paid: { id: string } }>('carts')
+  const reminded: unknown[] = []
+  const cancelling = { cancelOn: carts.on(), cancelKey: ({ data }: { data: { id: string } }) => data.id }
+  app.job(
+    'remind',
+    { on: carts.on('changed'), runOptions: ({ data }) => ({ key: data.id, delayMs: hourMs }), ...cancelling },
+    ({ data }) => reminded.push(data.id),
+  )
+  const sent = app.job('sent', cancelling, ({ data }) => reminded.push(data))
+  const test = await openTestApp(app)
+  await carts.publishMany(['left', 'bought', 'left'].map((id) => ({ type: 'changed', data: { id } })))
+  await test.advance(hourMs / 2)
+  await sent.send('before', { key: 'bought' })
+  await carts.publish({ type: 'paid', data: { id: 'bought' } })
+  await sent.send('after', { key: 'bought' })
+  await test.advance(hourMs)
+  expect(reminded).toEqual(['after', 'left'])
+})

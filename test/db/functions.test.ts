@@ -346,6 +346,9 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     const app = { app: '', hash: 'h', version: '', since: 'epoch', cronTimes: { job: '2100-01-01' } }
     await call('declare_app', { ...app, declarations: { jobs: [job], streams: [{ name: 's' }] } })
     await call('route_to_jobs')
+    await call('offer_events', {})
+    await call('route_chosen', 'job', '', '[]')
+    await call('decide_run', 1, token, null)
     await call('note_deployment', 'h')
     await call('find_jobs', { ...app, timeouts: {} }, 1)
     await call('retire_jobs', 1)
@@ -354,6 +357,15 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const inner of [
       ...['apply_declarations', 'declare_job', 'declare_queue', 'declare_stream', 'declared_value'],
       ...['route_to_job', 'trigger_start', 'waiting_queues'],
+      ...[
+        'declare_triggers',
+        'run_headers',
+        'note_run_events',
+        'unrouted_jobs',
+        'offer_page',
+        'wanted_events',
+      ],
+      ...['skip_unwanted', 'next_event', 'move_trigger', 'cancel_for_events', 'start_chosen', 'send_chosen'],
     ])
       called.add(inner)
     await call('find_work', JSON.stringify({ maxDrains: 1, limit: 0, readyCount: 1 }))

@@ -1,5 +1,7 @@
 import { testPairs } from './support/pairs.ts'
-import { eventForJob } from './support/routing-scenes.ts'
+import { eventForApp, eventForJob } from './support/routing-scenes.ts'
 import { useStage } from './support/stage.ts'
 
-testPairs(useStage(), eventForJob)
+const start = useStage()
+testPairs(start, eventForJob)
+testPairs(start, eventForApp)

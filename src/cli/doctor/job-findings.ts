@@ -9,7 +9,7 @@ export async function declaredJobs(db: Db): Promise<Finding[]> {
   const topic = 'jobs'
   const jobs = await runQuery<{ name: string; state: 'declared' | 'left' | 'empty' }>(
     db,
-    sql`select j.declaration ->> 'name'::text as name,
+    sql`select distinct j.declaration ->> 'name'::text as name,
         case when j.retired_at is null then 'declared' when w.o_queue_id is null then 'empty' else 'left' end as state
       from ${db.tables.jobs} j left join ${qualified(db, 'waiting_queues')}(1, true) w on w.o_queue_id = j.queue_id
       order by 1`,

@@ -25,6 +25,7 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   jobTriggers: all,
   jobAlerts: ['SELECT', 'INSERT', 'UPDATE'],
   unreportedFailures: all,
+  cancellations: all,
   streams: ['SELECT', 'INSERT', 'UPDATE'],
   eventTypes: all,
   // written by the function append and deleted by trim_events, which run with their owner's privileges

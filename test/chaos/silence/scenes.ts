@@ -4,6 +4,7 @@ import { signalRun } from '../../../src/steps/control-runs.ts'
 import type { Declare } from '../../edge/support/driven-app.ts'
 import type { Random } from '../../support/random.ts'
 import { cancellations, deadlines, declareCancelled } from './cancel-scenes.ts'
+import { declareChosenJobs } from './chosen-jobs.ts'
 
 /** What the scenes of a round write with. */
 export interface Writer {
@@ -155,4 +156,5 @@ export const declareJobs: Declare = (app) => {
     return Promise.all(inputs.map((n) => step.call(`child ${n}`, child, n)))
   })
   app.job('on-event', { on: app.stream(stream).on('made') }, ({ step }) => step.call('child', child, 1))
+  declareChosenJobs(app, stream)
 }

@@ -31,6 +31,7 @@ import { claimWebhooks } from '../../../src/webhooks/engine/claim.ts'
 import { loadDueDeliveries, loadUnits } from '../../../src/webhooks/engine/load-deliveries.ts'
 import { readTenantPages } from '../../../src/webhooks/engine/tenant-pages.ts'
 import { fanOuts } from './fan-out-statements.ts'
+import { appRouting } from './routing-statements.ts'
 
 /** Runs and measures some statements. */
 export type Step = <Result>(name: string, work: (on: Db) => Promise<Result>) => Promise<Result>
@@ -46,6 +47,7 @@ export async function frequentStatements(db: Db, step: Step): Promise<void> {
   await fanOuts(db, step)
   await webhooks(db, step)
   await sharedData(db, step)
+  await appRouting(db, step)
   await schedulesAndLocks(db, step)
 }
 

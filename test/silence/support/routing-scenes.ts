@@ -1,4 +1,7 @@
+import { offerEvents } from '../../../src/jobs/offer-events.ts'
+import { routeChosen } from '../../../src/jobs/route-chosen.ts'
 import { routeEvents } from '../../../src/jobs/route-events.ts'
+import { createSystemPorts } from '../../../src/ports/system-ports.ts'
 import { libraryCalls } from '../../../src/wakes/library-calls.ts'
 import { leftAlone, operationsOf } from './calls.ts'
 import type { Operation, Scene } from './pairs.ts'
@@ -39,7 +42,34 @@ export const eventForJob: Scene<number> = {
     return (await platform.quietStore.stream('orders').publish({ ...event, data: ++published })).offset
   },
   async left(_, { platform }) {
-    const events = await platform.sql<{ data: number }>('select data from millrace.events')
+    const events = await platform.sql<{ data: number }>(
+      "select data from millrace.events where type = 'made'",
+    )
     return events.filter(({ data }) => !started.has(data))
   },
+}
+
+const ofApps: Operation<number>[] = [
+  {
+    name: 'an event that cancels the runs of another key',
+    run: (_, { tx }, { store }) =>
+      store.stream('stops').publish({ type: 'stop', key: 'other', data: 0 }, { tx }),
+  },
+  {
+    name: 'routing by an app that dies',
+    async run(_, { db }, { platform }) {
+      const [job] = await platform.sql<{ routing: string }>('select routing from millrace.job_triggers')
+      const { jobs } = await offerEvents(db, [['note', job!.routing]])
+      const parts = { db, ports: createSystemPorts(), concurrency: 1, admit: () => 1 }
+      await routeChosen({ name: 'note', handler() {} }, job!.routing, jobs[0]?.pages ?? [], parts)
+    },
+  },
+]
+
+/** Only the app can route the event. */
+export const eventForApp: Scene<number> = {
+  ...eventForJob,
+  name: 'an event for a job with cancelOn',
+  jobs: { note: { ...eventForJob.jobs!.note!, cancelOn: [{ stream: 'stops', types: [] }] } },
+  operations: [...eventForJob.operations.filter(({ name }) => /publish$|deploy/.test(name)), ...ofApps],
 }

@@ -1,0 +1,22 @@
+-- Notes that a trigger, which the caller has locked, is done with the events up to p_through and with those in p_ahead. It
+-- never moves back.
+--
+-- @param p_trigger a row of job_triggers
+CREATE OR REPLACE FUNCTION "millrace"."move_trigger"(
+  p_trigger record,
+  p_through bigint,
+  p_ahead bigint[],
+  p_seen bigint
+) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+BEGIN
+  UPDATE "millrace"."job_triggers" t
+    SET "offset" = greatest(t."offset", p_through), seen_through = greatest(t.seen_through, p_seen),
+        shares_after = coalesce(t.shares_after, CASE WHEN NOT t.cancels THEN "millrace"."last_offset"() END),
+        routed_ahead = (
+          SELECT array_agg(DISTINCT a."offset") FROM unnest(t.routed_ahead || p_ahead) AS a ("offset")
+            WHERE a."offset" > greatest(t."offset", p_through))
+    WHERE (t.stream_id, t.queue_id, t.cancels) = (p_trigger.stream_id, p_trigger.queue_id, p_trigger.cancels);
+END
+$$;

@@ -1,0 +1,16 @@
+import type { App } from '../../../src/app/node-app.ts'
+
+/** A job whose events only the app can route (J6, J7). Some events are skipped, and some cancel the runs of earlier ones. */
+export function declareChosenJobs(app: App, stream: string): void {
+  const made = app.stream(stream).on('made')
+  app.job(
+    'chosen',
+    {
+      on: made,
+      runOptions: ({ event }) => event.offset % 4 !== 0 && { key: `k${event.offset % 3}` },
+      cancelOn: made,
+      cancelKey: ({ event }) => event.offset % 2 === 0 && `k${event.offset % 3}`,
+    },
+    () => {},
+  )
+}
