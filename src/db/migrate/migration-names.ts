@@ -44,4 +44,5 @@ export const migrationNames: readonly string[] = [
   '0039_logs_and_alerts',
   '0040_release_new_starts',
   '0041_cancel_fan_outs',
+  '0042_route_events_in_apps',
 ]
