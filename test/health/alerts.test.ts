@@ -61,17 +61,18 @@ it('J10: an alert does not feed itself, whatever it calls, sends or publishes, o
   const notices = app.stream('notices')
   const sent = app.job('sent', { onFailure: failing('hook') }, failing('sent'))
   const called = app.job('called', {}, async () => sent.send().then(failing('called')))
+  const child = app.job('child', {}, failing('child'))
   app.job('published', { on: notices.on() }, failing('published'))
   app.job('exhausted', { on: { stream: 'millrace.webhooks', types: [] } }, failing('exhausted'))
   app.job('alert', { on: app.alerts.on() }, async ({ step }) => {
     await step.run('publish', () => notices.publish({ type: 'notice', data: null }))
-    await step.call('call', called, null)
+    await Promise.allSettled([step.call('call', called, null), step.callMany('many', child, [1])]).then(fail)
   })
   const test = await openTestApp(app, { respond: () => 500 })
   await app.store.webhooks.create({ stream: 'millrace.jobs', url: 'https://pager.test/', maxAttempts: 1 })
   await app.job('sync', {}, fail).send()
   await test.advance(2 * hourMs)
-  expect(failed.toSorted()).toEqual(['called', 'exhausted', 'hook', 'published', 'sent'])
+  expect(failed.toSorted()).toEqual(['called', 'child', 'exhausted', 'hook', 'published', 'sent'])
   expect(await test.published(app.alerts)).toMatchObject([{ key: 'sync' }])
   expect(await isSilent(app)).toBe(true)
 
@@ -134,6 +135,23 @@ describeBothWays((open) => {
     await start()
     const { id } = await job.send()
     await expect.poll(() => alerts).toMatchObject([{ count: 1, run: id, error: 'it is down' }])
+  })
+
+  it("J10: the stall of another app's job starts the alert job", async () => {
+    const { app, start } = open()
+    const [name, { db }] = [uniqueName(), app.store]
+    const alerts: string[] = []
+    app.job(uniqueName(), { on: app.alerts.on('job.stalled') }, ({ data }) => alerts.push(data.job))
+    await runtimeOf(app).ready()
+    await runQuery(db, sql`insert into millrace.queues (name, is_job) values (${name}, true)`)
+    const { id } = await app.store.queue(name).send({ data: 1 })
+    // a process sets its timer for the time when the run becomes stalled
+    expect(await nextSweepInMs(db)).toBeLessThanOrEqual(2 * minuteMs)
+    await runQuery(db, sql`update millrace.messages set sent_at = now() - interval '1 hour' where id = ${id}`)
+    await publishAlerts(db)
+    await runQuery(db, sql`update millrace.job_alerts set confirm_at = now() where confirm_at > now()`)
+    await start()
+    await expect.poll(() => alerts).toContain(name)
   })
 
   it('J10: calls at the same time report each failure once', async () => {

@@ -23,6 +23,7 @@ const excused: Record<string, string> = {
   erase_tenant: 'erase_runs for a tenant',
   confirm_lease: 'marks a run that has steps, under its lease, as its first save_steps does',
   append_entries: 'marks a run that has output, and renews its lease, as save_steps does',
+  'steps/replay-mark.ts': 'sets a header under its lease, right before return_messages',
   'db/adopt-environment.ts': 'waits for all writes and blocks new ones, and then wakes everybody',
   cancel_run: 'cancel_runs for earlier releases',
   cancel_overdue: 'cancel_runs for late runs, and says when to try again',

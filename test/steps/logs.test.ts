@@ -1,5 +1,5 @@
 import { sql } from 'drizzle-orm'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { giveUp, type App, type AppOptions } from '../../src/app/node-app.ts'
 import { createClient, type Client } from '../../src/client/client.ts'
 import { runQuery } from '../../src/db/run.ts'
@@ -22,6 +22,16 @@ function declined(): never {
 }
 
 describeBothWays((open) => {
+  it('R20: without a logger, lines from info up are printed', async () => {
+    const printed = vi.spyOn(console, 'info').mockImplementation(() => {})
+    onTestFinished(() => printed.mockRestore())
+    const { app, start, until } = open({ log: undefined })
+    const job = app.job(uniqueName(), {}, ({ log }) => [log.debug('quiet'), log.log('hello', 42)])
+    await start()
+    const { id } = await until(job, await job.send())
+    expect(printed.mock.calls).toEqual([['[millrace] hello 42', { job: job.name, run: id, attempt: 1 }]])
+  })
+
   it('R20: lines reach the logger and stay with the run, replays add none, and retries log again', async () => {
     const written: [object, string][] = []
     const log: AppOptions['log'] = { ...silentLog, info: (...line) => void written.push(line) }
