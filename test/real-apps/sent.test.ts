@@ -1,4 +1,5 @@
 // What apps that run on Trigger.dev, QStash, the Workflow SDK, pg-boss or BullMQ do with their jobs.
+// oxlint-disable vitest/no-standalone-expect -- `shape` makes a test of the function that it gets back
 import { expect } from 'vitest'
 import { hourMs, minuteMs, secondMs, useShapes } from './support.ts'
 

@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, it } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
 import { defineApp, type App, type AppOptions } from '../../src/app/node-app.ts'
 import { testApp, type TestApp } from '../../src/app/testing/test-app.ts'
 import { silentLog } from '../../src/ports/system-ports.ts'
@@ -24,6 +24,9 @@ export function useShapes(options: AppOptions = {}): (title: string, shape: Shap
   return (title, shape) => {
     const name = `shape-${count++}`
     const check = shape({ app, events: app.stream(name), job: (...given) => app.job(name, ...given) })
-    it(title, () => check(test))
+    it(`${title}`, async () => {
+      expect.hasAssertions()
+      await check(test)
+    })
   }
 }
