@@ -58,7 +58,9 @@ it('R19: a page gets the chunks of a step while that runs in an object', slowly,
     const headers = { authorization: `Bearer ${key}` }
     return (await platform.fetch(`http://127.0.0.1/millrace/v1${path}`, { method, headers })).json()
   }
+  await arrived('writes').toBeGreaterThanOrEqual(1)
   const { token } = await ask(`/jobs/writes/runs/${id}/token`, rootKey, 'POST')
+  expect(token).toBeTypeOf('string')
   const page = () => expect.poll(() => ask('/run?after=0', String(token)), patiently)
   await page().toMatchObject({ state: 'running', output: { parts: [{ step: 'write', value: 'before' }] } })
   gate.open()

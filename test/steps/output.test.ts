@@ -12,6 +12,7 @@ import { tenantHeader } from '../../src/queues/run-headers.ts'
 import { sweepQueues } from '../../src/queues/sweep-queues.ts'
 import { getRunStates } from '../../src/steps/get-run.ts'
 import type { RunContext } from '../../src/steps/job-code.ts'
+import { RunOutput } from '../../src/steps/run-output.ts'
 import { RunRecord } from '../../src/steps/run-record.ts'
 import { countStatements } from '../delivery/support/counting-db.ts'
 import { createDrivenClock } from '../support/clock.ts'
@@ -338,6 +339,20 @@ describe('storing', () => {
 })
 
 describe('the limits of the output', () => {
+  it.each([
+    ['chunks are limited to 100000', { count: 99_998, bytes: 0 }],
+    ['over the limit of 16777216 bytes', { count: 1, bytes: 16 * 1024 * 1024 - 8 }],
+  ])('R19: count earlier attempts, but no withdrawn chunks: %s', (error, earlier) => {
+    const record = { isOpen: true, add() {} } as never
+    const message = { attempt: 2 } as never
+    const output = new RunOutput({ message, record, check: undefined, steps: () => undefined, ended: turn() })
+    const sources = ['a', null].map((step) => ({ step, isFinal: false, from: 1, ...earlier }))
+    output.resume({ last: 1, markedUntil: 0, sources })
+    const emit = output.connect()
+    for (const chunk of ['é', 'ab']) void emit(chunk)
+    expect(() => emit(1)).toThrow(error)
+  })
+
   it.each([
     ['chunk is not JSON-serializable', [1n]],
     ['chunk is over the limit of 262144 bytes', ['é'.repeat(131_072)]],

@@ -1,6 +1,7 @@
 import { expect, it, vi } from 'vitest'
+import { getRunStates } from '../../src/steps/get-run.ts'
 import { describeOnEveryDriver } from '../contract/drivers.ts'
-import { day, ManualJob } from './support/manual-job.ts'
+import { broken, day, ManualJob } from './support/manual-job.ts'
 
 describeOnEveryDriver('steps', (given, { capabilities }) => {
   it('R1 R4: a run goes through every kind of step, and none runs twice', async () => {
@@ -38,6 +39,23 @@ describeOnEveryDriver('steps', (given, { capabilities }) => {
     expect([charge.mock.calls.length, double.mock.calls.length]).toEqual([1, 1])
     expect(await db.drizzle.select({ type: db.tables.events.type }).from(db.tables.events)).toHaveLength(1)
     expect([await job.cancel(id), await job.retry(id)]).toEqual([false, false])
+  })
+
+  it('R19: output is stored, withdrawn and read, also that of a batch', async () => {
+    const { db } = given()
+    const [name, odd] = ['a "name", {with} \\ é', '\0\u001e\ud800']
+    const job = await ManualJob.create(db, async ({ step, emit }) => {
+      await emit(null)
+      await step.batch('book', () => (void emit(odd), []))
+      await step.run(name, ({ attempt }) => emit(attempt).then(() => attempt > 1 || broken()))
+    })
+    const { id } = await job.resume((await job.start()).id, day)
+    expect((await getRunStates(db, [{ job: job.name, id, after: 0 }]))[0]?.output?.parts).toMatchObject([
+      { step: null, value: null },
+      { step: 'book', value: odd },
+      { step: name, type: 'restart' },
+      { step: name, value: 2 },
+    ])
   })
 
   it.each(['batch', ...(capabilities.interactiveTx ? (['transaction'] as const) : [])] as const)(
