@@ -250,6 +250,13 @@ export const goals: readonly Goal[] = [
     0.8,
   ),
   one('P73', 'as above, beside the database', 'run-options', ['without runOptions'], 0.8),
+  figure(
+    'P80',
+    "slowest request of the console's pages, with 2 million runs (ms)",
+    'console',
+    'slowest',
+    200,
+  ),
 ]
 
 function one(

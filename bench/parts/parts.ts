@@ -7,6 +7,7 @@ import { bundle } from './bundle.ts'
 import { bursts } from './bursts.ts'
 import { callMany } from './call-many.ts'
 import { cancelPart } from './cancel.ts'
+import { consolePart } from './console.ts'
 import { costs } from './costs.ts'
 import { customers } from './customers.ts'
 import { delivery } from './delivery.ts'
@@ -85,6 +86,7 @@ export const parts: readonly Part[] = [
   cancelPart,
   pagesPart,
   outputPart,
+  consolePart,
   bundle,
   appStart,
   costs,

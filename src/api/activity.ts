@@ -1,17 +1,35 @@
-import { integer, list, text, type Fields } from './json-schema.ts'
+import { boolean, integer, list, object, text, type Fields, type Schema } from './json-schema.ts'
 
 /** Counts per time step, oldest first. */
 export interface Activity {
   /** When the first step begins; ISO 8601, UTC. */
   from: string
   stepMs: number
-  /** Published events of all streams, approximately. */
+  /** The kept events of all streams but Millrace's own; estimated if there are more than 10,000. */
   published: number[]
   /** Deliveries that succeeded. */
   delivered: number[]
   /** Failed attempts; at most 10,000 are counted. */
   failed: number[]
+  /** The runs of all jobs. */
+  runs: RunCounts
 }
+
+/** The kept runs that have ended in each step, without failure hooks. */
+export interface RunCounts {
+  succeeded: number[]
+  /** Those that have failed for good, and weren't retried since. */
+  failed: number[]
+  /** 30,000 or more have succeeded or failed, so that state's counts come from a sample. */
+  estimated: boolean
+}
+
+/** The runs of one job per time step, oldest first. */
+export type JobActivity = Pick<Activity, 'from' | 'stepMs'> & RunCounts
+
+const runCounts = { succeeded: list(integer), failed: list(integer), estimated: boolean }
+
+export const jobActivity: Schema<JobActivity> = object({ from: text, stepMs: integer, ...runCounts })
 
 /** A schema for each member of {@link Activity}. */
 export const activityFields = {
@@ -20,6 +38,7 @@ export const activityFields = {
   published: list(integer),
   delivered: list(integer),
   failed: list(integer),
+  runs: object(runCounts),
 } satisfies Fields<Activity>
 
 /** The periods that can be shown. */

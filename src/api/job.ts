@@ -17,6 +17,13 @@ import { outputPage, type OutputPage } from './output.ts'
 import { runStates, type ChildCounts, type RunState, type StepKind, type StepState } from './run.ts'
 import { expiresInSeconds } from './token.ts'
 
+/** Events of a stream. */
+export interface EventSelection {
+  stream: string
+  /** Such as `order.placed` or `order.*`; empty: all. */
+  types: string[]
+}
+
 /** A job that an app has declared, and how its runs do. */
 export interface JobStats {
   name: string
@@ -26,6 +33,8 @@ export interface JobStats {
   cron: string | null
   /** The streams whose events start it. */
   streams: string[]
+  /** Which of their events do. */
+  on: EventSelection[]
   queued: number
   running: number
   waiting: number
@@ -42,6 +51,32 @@ export interface JobStats {
     medianMs: number | null
     p95Ms: number | null
   }
+}
+
+/** A job with its options. Its limits are in the settings of its queue. */
+export interface JobDetails extends JobStats {
+  /**
+   * What starts a run by hand: input that its `schema` accepts, `any` JSON, or only an `event`. `unknown`: this server
+   * doesn't have the job's code.
+   */
+  input: 'schema' | 'any' | 'event' | 'unknown'
+  cancelOn: EventSelection[]
+  hasRunOptions: boolean
+  startWithinMs: number | null
+  finishWithinMs: number | null
+  overlap: 'skip' | null
+}
+
+/** A run to start. */
+export interface NewRun {
+  data: unknown
+  key?: string
+  tenant?: string
+  /**
+   * Start it even if the server doesn't have the job's schema. The app then checks the input before it calls the handler,
+   * and fails the run if it is invalid.
+   */
+  unchecked?: boolean
 }
 
 /** A run in a list. Times are ISO 8601, UTC. */
@@ -75,6 +110,8 @@ export interface RunDetails extends ListedRun {
   children?: ChildCounts
   /** The run whose `step.call` or `step.callMany` has started this one. */
   parent: RunReference | null
+  /** The event that has started it, which may have been deleted since. */
+  event: { stream: string; offset: number; type: string } | null
 }
 
 /** Identifies a run of any job. */
@@ -83,10 +120,13 @@ export interface RunReference {
   id: number
 }
 
-/** Which runs to list. `job` or `tenant` is required. */
+/** Which runs to list. `job`, `tenant` or an event is required. */
 export interface RunFilter {
   job?: string | undefined
   tenant?: string | undefined
+  /** With `offset`: the runs that this event has started. */
+  stream?: string | undefined
+  offset?: number | undefined
   /** Matches `key` and `dedupeKey`. */
   key?: string | undefined
   state?: RunState | undefined
@@ -153,12 +193,15 @@ export const runReference: Schema<RunReference> = object({ job: text, id: intege
 const someText = orNull(text)
 const someTime = orNull(time)
 
-export const jobStats: Schema<JobStats> = object({
+const eventSelection: Schema<EventSelection> = object({ stream: text, types: list(text) })
+
+const statsFields = {
   name: text,
   handled: boolean,
   paused: boolean,
   cron: someText,
   streams: list(text),
+  on: list(eventSelection),
   queued: integer,
   running: integer,
   waiting: integer,
@@ -171,6 +214,18 @@ export const jobStats: Schema<JobStats> = object({
     medianMs: orNull(integer),
     p95Ms: orNull(integer),
   }),
+} satisfies Fields<JobStats>
+
+export const jobStats: Schema<JobStats> = object(statsFields)
+
+export const jobDetails: Schema<JobDetails> = object({
+  ...statsFields,
+  input: oneOf('schema', 'any', 'event', 'unknown'),
+  cancelOn: list(eventSelection),
+  hasRunOptions: boolean,
+  startWithinMs: orNull(integer),
+  finishWithinMs: orNull(integer),
+  overlap: orNull(oneOf('skip')),
 })
 
 const listedRun = {
@@ -202,6 +257,7 @@ export const runDetails: Schema<RunDetails> = object({
   progress: anyJson,
   'children?': childCounts,
   parent: orNull(runReference),
+  event: orNull(object({ stream: text, offset: integer, type: text })),
 })
 
 export const runStep: Schema<RunStep> = object({
@@ -229,6 +285,12 @@ export const liveRun: Schema<LiveRun & { output?: OutputPage }> = object({
   'output?': outputPage,
 })
 
+export const newRunBody: Schema<NewRun> = body({
+  data: anyJson,
+  'key?': text,
+  'tenant?': text,
+  'unchecked?': boolean,
+})
 export const signalBody = body({ name: text, 'value?': anyJson })
 export const cancelBody = body({ 'calledRuns?': boolean })
 export const cancelAllBody = body({ 'key?': text, 'tenant?': text, 'calledRuns?': boolean })

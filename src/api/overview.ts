@@ -24,8 +24,15 @@ export interface Overview {
   messages: { ready: number; delayed: number; leased: number; blocked: number }
   /** Dead letters of all queues. */
   deadLetters: number
+  /** Of those messages and dead letters, the runs of jobs. */
+  runs: { ready: number; leased: number; dead: number }
   /** The next schedules to fire: at most 10. */
-  schedules: { name: string; nextAt: string; target: { kind: 'stream' | 'queue'; name: string } }[]
+  schedules: {
+    name: string
+    nextAt: string
+    target: { kind: 'stream' | 'queue'; name: string }
+    isJob: boolean
+  }[]
   stalled: Stalls
   disk: DiskUse
 }
@@ -103,8 +110,14 @@ export const overviewFields = {
   oldestWaitingAt: orNull(time),
   messages: object({ ready: integer, delayed: integer, leased: integer, blocked: integer }),
   deadLetters: integer,
+  runs: object({ ready: integer, leased: integer, dead: integer }),
   schedules: list(
-    object({ name: text, nextAt: time, target: object({ kind: oneOf('stream', 'queue'), name: text }) }),
+    object({
+      name: text,
+      nextAt: time,
+      target: object({ kind: oneOf('stream', 'queue'), name: text }),
+      isJob: boolean,
+    }),
   ),
   stalled: object({
     webhooks: integer,

@@ -23,6 +23,7 @@ import { createDeclaringRemote } from './declaring-remote.ts'
 import { addDoctorRoutes } from './doctor-routes.ts'
 import { detachedInInvocation, withDetachedWake } from './detach.ts'
 import { keepDeployment, type DeploymentSetup, type KeptDeployment } from './keep-deployment.ts'
+import { servedJob } from './served-jobs.ts'
 import { environmentOf, isInDevelopment } from './not-live.ts'
 import type { AppOptions, Host, Opened, Platform } from './platform.ts'
 
@@ -118,6 +119,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
       const api = await createApi(resources, dispatcher, {
         basePath: setup.basePath,
         sources,
+        jobs: (name) => servedJob(setup.declared, name),
         authorize: options.authorize,
       })
       addDoctorRoutes(api, opened, deployment, dispatcher)

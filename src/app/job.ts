@@ -119,7 +119,7 @@ function createJob(runtime: Runtime, job: DeclaredJob): Job {
 }
 
 /** @param at the prefix for names in errors */
-async function messageOf(
+export async function messageOf(
   { declaration, input, needsEvent }: DeclaredJob,
   { tenant, ...run }: NewRun,
   at: string,

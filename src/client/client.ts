@@ -64,7 +64,7 @@ export interface Client {
   job<Job extends AnyJob = AnyJob>(name: string): JobClient<ChunkOf<Job>>
   /** Lists jobs by name, with their rate, failures and duration. */
   jobs(options?: PageOptions): Promise<{ jobs: JobStats[]; next: string | null }>
-  /** Lists the runs of a job or a tenant, the latest first. @throws INVALID_INPUT, NOT_FOUND */
+  /** Lists the runs of a job, a tenant or an event, the latest first. @throws INVALID_INPUT, NOT_FOUND */
   runs(options: RunFilter & CallOptions): Promise<RunPage>
   /** A queue by name. @throws INVALID_NAME */
   queue(name: string): QueueClient

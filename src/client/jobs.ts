@@ -1,5 +1,7 @@
+import type { ActivitySpan, JobActivity } from '../api/activity.ts'
 import type { ChildPage } from '../api/children.ts'
-import type { JobStats, NewRunToken, RunDetails, RunStep } from '../api/job.ts'
+import type { FailureGroup, FailureProgress, JobFailures } from '../api/job-failures.ts'
+import type { JobDetails, NewRun, NewRunToken, RunDetails, RunStep } from '../api/job.ts'
 import type { OutputPage, OutputPart } from '../api/output.ts'
 import type { FailedAttempt, RunLogPage, RunLogRange } from '../api/run-log.ts'
 import type { CancelScope, RunAddress, RunSelection, SignalOutcome } from '../api/run.ts'
@@ -18,9 +20,28 @@ export interface RunOptions extends CallOptions {
   tenant?: string
 }
 
+/** The options of a call about a group of failures, which takes one request for every thousand runs. */
+export interface FailureOptions extends CallOptions {
+  /** Called after each request, with the number of runs so far. */
+  onProgress?: (count: number) => void
+}
+
 /** A job that an app has declared. Each call throws NOT_FOUND if the job or the run is unknown. */
 export interface JobClient<Chunk = unknown> {
-  stats(options?: CallOptions): Promise<JobStats>
+  stats(options?: CallOptions): Promise<JobDetails>
+  /** How many runs have succeeded and failed in each minute of the last hour, or each half hour of the last day. */
+  activity(span: ActivitySpan, options?: CallOptions): Promise<JobActivity>
+  /** The runs that are retrying or have failed, grouped by error. */
+  failures(options?: CallOptions): Promise<JobFailures>
+  /** Continues the failed runs of a group, or ends the pause of those that are retrying. Returns how many. */
+  retryFailures(group: Pick<FailureGroup, 'state' | 'pattern'>, options?: FailureOptions): Promise<number>
+  /**
+   * Cancels the retrying runs of a group. Failed runs are dismissed: they stay in the job's history, but can't be retried.
+   * Returns how many.
+   */
+  cancelFailures(group: Pick<FailureGroup, 'state' | 'pattern'>, options?: FailureOptions): Promise<number>
+  /** Starts a run, and returns its id. @throws INVALID_INPUT from the job's schema; CONFLICT if the server doesn't have it */
+  start(run: NewRun, options?: CreateOptions): Promise<number>
   /** A run, by its id or by `{ dedupeKey }`. `dataText` is its input as it was sent. */
   get(run: RunAddress, options?: RunOptions): Promise<RunDetails & { dataText: string }>
   /** The steps in the order in which they began, or only the one with a `name`, in full. */
@@ -78,6 +99,21 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
   }
   const readOutput: JobClient<Chunk>['readOutput'] = async (run, options) =>
     jsonOf(await call(run, '/output', options))
+  const changeFailures =
+    (how: string): JobClient['retryFailures'] =>
+    async ({ state, pattern }, { signal, onProgress } = {}) => {
+      let total = 0
+      for (let cursor: string | undefined; ;) {
+        const body = bodyOf({ state, pattern, cursor })
+        const { count, next } = jsonOf<FailureProgress>(
+          await send({ method: 'POST', path: `${path}/failures/${how}`, body, signal }),
+        )
+        total += count
+        onProgress?.(total)
+        if (next === null) return total
+        cursor = next
+      }
+    }
   return {
     readOutput,
     async *output(run, options = {}) {
@@ -87,6 +123,16 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
       yield* followOutput((after) => readOutput(id, { ...rest, after }), systemClock, options)
     },
     stats: async ({ signal } = {}) => jsonOf(await send({ path, signal })),
+    activity: async (span, { signal } = {}) =>
+      jsonOf(await send({ path: `${path}/activity`, query: { span }, signal })),
+    failures: async ({ signal } = {}) => jsonOf(await send({ path: `${path}/failures`, signal })),
+    retryFailures: changeFailures('retry'),
+    cancelFailures: changeFailures('cancel'),
+    start: async (run, { signal, idempotencyKey } = {}) =>
+      memberOf(
+        await send({ method: 'POST', path: `${path}/runs`, body: bodyOf(run), signal, idempotencyKey }),
+        'id',
+      ),
     get: async (run, options) => objectWithData(await call(run, '', options)),
     steps: async (run, options) => memberOf(await call(run, '/steps', options), 'steps'),
     children: async (run, step, options) =>

@@ -1,12 +1,14 @@
 import type { Context, Hono } from 'hono'
 import type { DatabaseState } from '../api/databases.ts'
 import type { Health } from '../api/health.ts'
+import type { JobDetails, NewRun } from '../api/job.ts'
 import type { Route } from '../api/routes/route.ts'
 import type { Db } from '../db/port.ts'
 import type { DeclaredSources } from '../inbound/known-sources.ts'
 import type { Ports } from '../ports/ports.ts'
 import type { AttachWaker } from '../ports/waker.ts'
 import type { Written } from '../ports/written.ts'
+import type { NewMessage } from '../queues/message.ts'
 import type { Delivery } from '../webhooks/engine/attempt.ts'
 import type { Sealer } from '../webhooks/sealing/seal.ts'
 import type { TargetPolicy } from '../webhooks/sending/target-url.ts'
@@ -84,12 +86,21 @@ export interface AppOptions {
   home?: Db
   /** @internal The sources of `millrace/app`. */
   sources?: DeclaredSources
+  /** @internal The jobs of `millrace/app`. */
+  jobs?: (name: string) => ServedJob | undefined
   /** @internal The login of `millrace/app`. */
   authorize?: Authorize | undefined
   /** The response of /v1/databases. Default: empty, because there is only one. */
   databases?: () => DatabaseState[]
   /** The report of /readyz. Default: whether the database answers and has its tables. */
   ready?: () => Promise<Health>
+}
+
+/** @internal A job whose code this server has. */
+export interface ServedJob {
+  input: Exclude<JobDetails['input'], 'unknown'>
+  /** @throws INVALID_INPUT if the job doesn't take this input */
+  message(run: Omit<NewRun, 'unchecked'>): Promise<NewMessage>
 }
 
 /** The user channels of a host. */

@@ -2,6 +2,7 @@ import type { Hono } from 'hono'
 import { routesOfWork } from '../api/routes/routes.ts'
 import type { AppOptions } from './context.ts'
 import { currentOptions, type DeprecatedOptions } from './given-options.ts'
+import { jobPageHandlers } from './handlers/job-page.ts'
 import { jobHandlers } from './handlers/jobs.ts'
 import { lockHandlers } from './handlers/locks.ts'
 import { queueMessageHandlers } from './handlers/queue-messages.ts'
@@ -24,6 +25,7 @@ export function workRoutes(app: Hono, given: AppOptions | DeprecatedOptions): vo
     ...queueHandlers(options),
     ...queueMessageHandlers(options),
     ...jobHandlers(options),
+    ...jobPageHandlers(options),
     ...topicHandlers(options),
     ...lockHandlers(options),
     ...scheduleHandlers(options),

@@ -27,6 +27,14 @@ export function splitTypes(types: readonly string[] | undefined | null): SplitTy
   }
 }
 
+/** The reverse of {@link splitTypes}; empty: all types. */
+export function joinTypes({ exact, patterns }: SplitTypes): string[] {
+  return [
+    ...(exact ?? []),
+    ...(patterns ?? []).map((like) => `${like.slice(0, -1).replace(/\\(.)/g, '$1')}*`),
+  ]
+}
+
 /**
  * Checks a type filter.
  *

@@ -61,6 +61,16 @@ describe.skipIf(!hasBrowser)('jobs in the console', { timeout }, () => {
     expectClean(page)
   })
 
+  it("starts a run only after a confirmation, because this server doesn't have the job's schema", async () => {
+    const page = await site.open('/jobs/invoice')
+    await button(page, 'Start a run').click()
+    await page.getByText('This console can’t check the input').waitFor()
+    await page.getByLabel('Start it unchecked').check()
+    await button(page, 'Start').click()
+    await page.getByRole('region', { name: 'Result' }).getByText('INV-1').waitFor()
+    expectClean(page)
+  })
+
   it('says when nobody handles a job', async () => {
     await site.world.sql(
       `update millrace.jobs set retired_at = now() where declaration ->> 'name' = 'invoice'`,

@@ -4,6 +4,7 @@ import { sql } from 'drizzle-orm'
 import pg from 'pg'
 import { expect, it, vi } from 'vitest'
 import { createNodePostgresDb } from '../../src/db/drivers/node-postgres.ts'
+import { runQuery } from '../../src/db/run.ts'
 import { createApp } from '../../src/http/app.ts'
 import { workRoutes } from '../../src/http/work-routes.ts'
 import { giveUp } from '../../src/steps/give-up.ts'
@@ -108,6 +109,23 @@ it('the jobs of an app run into no trap', async () => {
   const { id } = await client.queue('job').send({ data: 1 })
   for (const filter of [{}, { key: 'k' }, { tenant: 't' }]) await client.runs({ job: 'job', ...filter })
   await Promise.all([client.jobs(), client.job('job').get(id), client.job('job').steps(id)])
+  const job = client.job('job')
+  await Promise.all([job.activity('day'), job.failures(), client.runs({ stream: 'orders', offset: 1 })])
+  await runQuery(
+    db,
+    sql`update millrace.messages set attempts = 1, last_error = 'down' where id = ${id}::bigint`,
+  )
+  for (const state of ['retrying', 'failed'] as const) await job.retryFailures({ state, pattern: 'down' })
+  // so many that they are estimated
+  await runQuery(
+    db,
+    sql`with runs as (
+        insert into millrace.runs (id, queue_id, state, ended_at)
+        select n, q.id, 'succeeded', now() from millrace.queues q, generate_series(1001, 31000) n)
+      insert into millrace.events (stream_id, "offset", type, data, published_at)
+      select s.id, n, 't', '1', now() from millrace.streams s, generate_series(1001, 11000) n where s.name = 'orders'`,
+  )
+  expect((await client.activity('hour')).runs.estimated).toBe(true)
   await client.job('job').cancel(id)
   await client.job('job').cancelAll({ key: 'k' })
   await retireDeployment(db, (await listDeployments(db, 1))[0]!.id)

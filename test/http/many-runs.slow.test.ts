@@ -3,10 +3,14 @@ import type { RunFilter } from '../../src/api/job.ts'
 import { runStates } from '../../src/api/run.ts'
 import type { Db } from '../../src/db/port.ts'
 import { findMatches } from '../../src/http/handlers/find-matches.ts'
+import { changeFailures } from '../../src/http/job-lists/change-failures.ts'
 import { getJobStats, listJobs } from '../../src/http/job-lists/job-stats.ts'
+import { listFailures } from '../../src/http/job-lists/list-failures.ts'
 import { listRuns } from '../../src/http/job-lists/list-runs.ts'
 import { readRunText } from '../../src/http/job-lists/run-details.ts'
+import { countRuns } from '../../src/http/job-lists/run-counts.ts'
 import { listFailingQueues } from '../../src/queues/failing-queues.ts'
+import { countPublishes } from '../../src/streams/publish-counts.ts'
 import { openDb, type OpenDb } from '../queues/support.ts'
 import { readsOf } from '../support/reads-of.ts'
 
@@ -43,6 +47,8 @@ const reads: Record<string, (db: Db) => Promise<unknown>> = {
   ),
   jobs: (db) => listJobs(db, '', 50),
   job: (db) => getJobStats(db, job),
+  failures: (db) => listFailures(db, job),
+  group: (db) => changeFailures(db, job, 'retry', { state: 'retrying', pattern: 'none' }),
   run: (db) => readRunText(db, 5),
   search: (db) => findMatches(db, '5'),
   attention: (db) => listFailingQueues(db),
@@ -86,4 +92,53 @@ it('continues a search after a page without a match', async () => {
     runs: [{ id: 1 }],
     next: null,
   })
+})
+
+const hourMs = 3_600_000
+/** The hours of a day that the other tests don't use. */
+const hours = { fromMs: Date.UTC(2020, 0, 1), stepMs: hourMs, steps: 4 }
+
+function expectAbout(counts: number[], expected: number[]): void {
+  for (const [step, count] of expected.entries())
+    expect(Math.abs(counts[step]! - count), `${counts.join()} at ${step}`).toBeLessThanOrEqual(count * 0.1)
+}
+
+it('estimates many runs that end in bursts, beside those of another job, and counts few failures exactly', async () => {
+  await open.pool.query(`
+    insert into millrace.queues (name, is_job) values ('bursts', true);
+    insert into millrace.runs (id, queue_id, state, ended_at)
+      select ${3 * each} + i, case when i % 8 = 0 then 1 else 2 end, case when i in (1, 2, 3) then 'failed' else 'succeeded' end,
+        timestamptz '2020-01-01 00:00Z' + case when i <= 30000 then interval '1 s' else interval '150 min' end
+      from generate_series(1, 40000) i`)
+  const { succeeded, ...rest } = await countRuns(open.db, hours, 'bursts')
+  expect(rest).toEqual({ failed: [3, 0, 0, 0], estimated: true })
+  expectAbout(succeeded, [26_250, 0, 8_750, 0])
+})
+
+it('estimates many events without the offsets of those that were rolled back', async () => {
+  await open.pool.query(`
+    insert into millrace.streams (id, name) overriding system value values (101, 'a'), (102, 'b');
+    insert into millrace.events (stream_id, "offset", type, data, published_at)
+      select 101 + i % 2, case when i <= 6000 then i else 2 * i end, 't', '1',
+        timestamptz '2020-01-01 00:00Z' + (i - 1) / 6000 * interval '1 hour' + i % 6000 * interval '1 ms' + interval '1 min'
+      from generate_series(1, 12000) i`)
+  expectAbout(await countPublishes(open.db, hours), [6_000, 6_000, 0, 0])
+})
+
+it('retries a group that takes several requests, and meets no run twice', async () => {
+  await open.pool.query(`
+    update millrace.messages set attempts = 1, last_error = 'row ' || id, due_at = now() + interval '1 hour', state = 'delayed'
+      where id between ${2 * each + 1} and ${2 * each + 1_200} or id = ${2 * each + 20_000}`)
+  const counts: number[] = []
+  const group = { state: 'retrying', pattern: 'row #' } as const
+  for (let cursor: string | null = String(2 * each); cursor !== null;) {
+    const { count, next } = await changeFailures(open.db, job, 'retry', { ...group, cursor })
+    counts.push(count)
+    // the first one fails again
+    await open.pool.query(
+      `update millrace.messages set state = 'delayed', due_at = now() where id = ${2 * each + 1}`,
+    )
+    cursor = next
+  }
+  expect(counts.filter((count) => count > 0)).toEqual([1_000, 200, 1])
 })

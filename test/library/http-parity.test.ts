@@ -14,6 +14,8 @@ const ofTheServer = [
   ...['GET /.well-known/oauth-protected-resource', 'GET /.well-known/oauth-protected-resource/mcp'],
   ...['GET /v1/jobs', 'GET /v1/jobs/:job', 'GET /v1/runs', 'GET /v1/jobs/:job/runs/:run/steps'],
   ...['GET /v1/jobs/:job/runs/:run/logs', 'GET /v1/jobs/:job/runs/:run/attempts'],
+  ...['GET /v1/jobs/:job/activity', 'GET /v1/jobs/:job/failures', 'GET /v1/jobs/:job/runs/:run/children'],
+  ...['POST /v1/jobs/:job/failures/retry', 'POST /v1/jobs/:job/failures/cancel'],
   // several databases are one installation to servers only
   'GET /v1/databases',
   // called by providers
@@ -100,6 +102,8 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'POST /v1/queues/:queue/redrive': queue.redrive,
   'GET /v1/jobs/:job/runs/:run': job.get,
   'GET /v1/run': job.get,
+  'GET /v1/jobs/:job/runs/:run/output': job.output,
+  'POST /v1/jobs/:job/runs': queue.send,
   'POST /v1/jobs/:job/runs/:run/signal': job.signal,
   'POST /v1/jobs/:job/runs/:run/cancel': job.cancel,
   'POST /v1/jobs/:job/cancel': job.cancelAll,

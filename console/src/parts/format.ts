@@ -43,6 +43,12 @@ export function span(ms: number): string {
   return `${count(Math.round(ms / size))} ${unit}`
 }
 
+/** A setting in the largest unit that it is a multiple of: `90 min`. */
+export function exactSpan(ms: number): string {
+  const [unit, size] = units.find(([, size]) => ms % size === 0) ?? ['ms', 1]
+  return `${count(ms / size)} ${unit}`
+}
+
 const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' })
 const minutes = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' })
 const day = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short' })

@@ -3,6 +3,7 @@ import { childPage } from '../children.ts'
 import {
   cancelAllBody,
   cancelBody,
+  jobDetails,
   jobStats,
   liveRun,
   runDetails,
@@ -34,11 +35,11 @@ export const jobRoutes = {
     query: page,
     answers: ok(pageOf('jobs', jobStats)),
   },
-  'GET /v1/jobs/:job': { ...reading, summary: 'Show a job', answers: ok(jobStats) },
+  'GET /v1/jobs/:job': { ...reading, summary: 'Show a job', answers: ok(jobDetails) },
   'GET /v1/runs': {
     ...reading,
-    summary: 'List the runs of a job or a tenant, the latest first',
-    query: { ...page, job: text, tenant: text, key: text, state: runState },
+    summary: 'List the runs of a job, a tenant or an event, the latest first',
+    query: { ...page, job: text, tenant: text, key: text, stream: text, offset: integer, state: runState },
     answers: ok(runPage),
   },
   'GET /v1/jobs/:job/runs/:run': {

@@ -8,6 +8,7 @@ import { errorRoutes } from './errors.ts'
 import { eventTypeRoutes } from './event-types.ts'
 import { eventRoutes } from './events.ts'
 import { healthRoutes } from './health.ts'
+import { jobPageRoutes } from './job-page.ts'
 import { jobRoutes } from './jobs.ts'
 import { keyRoutes } from './keys.ts'
 import { lockRoutes } from './locks.ts'
@@ -55,6 +56,7 @@ export const routesOfWork = {
   ...queueRoutes,
   ...queueMessageRoutes,
   ...jobRoutes,
+  ...jobPageRoutes,
   ...topicRoutes,
   ...lockRoutes,
   ...scheduleRoutes,

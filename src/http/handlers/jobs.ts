@@ -34,11 +34,17 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
   return {
     'GET /v1/jobs': async (c, query) =>
       c.json(await listJobs(db, single(query, 'cursor') ?? '', pageLimit(query))),
-    'GET /v1/jobs/:job': async (c) => c.json(await getJobStats(db, c.req.param('job'))),
+    'GET /v1/jobs/:job': async (c) => {
+      const job = c.req.param('job')
+      return c.json({ ...(await getJobStats(db, job)), input: options.jobs?.(job)?.input ?? 'unknown' })
+    },
     async 'GET /v1/runs'(c, query) {
       const [job, tenant, key, cursor] = ['job', 'tenant', 'key', 'cursor'].map((name) => single(query, name))
       const state = single(query, 'state') as RunState | undefined
-      return c.json(await listRuns(db, { job, tenant, key, state, cursor, limit: integer(query, 'limit') }))
+      const event = { stream: single(query, 'stream'), offset: integer(query, 'offset') }
+      return c.json(
+        await listRuns(db, { job, tenant, key, ...event, state, cursor, limit: integer(query, 'limit') }),
+      )
     },
     async 'GET /v1/jobs/:job/runs/:run'(c, query) {
       const { id } = await findRun(db, c, query)

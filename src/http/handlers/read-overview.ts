@@ -38,20 +38,25 @@ export async function readOverview(db: Db): Promise<Overview> {
 }
 
 async function readCounts(db: Db): Promise<Counts> {
+  const runs = sql`(select r.state from (table unfinished union all table dead) r where r.queue_id = any(array(table jobs)))`
   const [row] = await runQuery<{ overview: string }>(
     db,
     sql`with webhooks as materialized (
         select w.id, w.stream_id, w.tenant, w.url, w.state, w.suspended, w."offset", w.failing_since,
           w.disable_after
         from ${db.tables.webhooks} w limit ${maxRows}::integer
-      )
+      ), jobs as materialized (select q.id from ${db.tables.queues} q where q.is_job),
+      unfinished as materialized (
+        select m.queue_id, m.state from ${db.tables.messages} m where m.state <> 'done' limit ${maxRows}::integer),
+      dead as materialized (select l.queue_id, 'dead'::text as state from ${db.tables.deadLetters} l limit ${maxRows}::integer)
       select json_build_object(
         'webhooks', ${byState(sql`webhooks`, ['active', 'paused', 'disabled'])},
         'failing', ${failing(db)},
         'deliveries', ${byState(some(db.tables.deliveries), ['retrying', 'blocked', 'dead'])},
         'oldestWaitingAt', ${oldestWaiting(db)},
-        'messages', ${byState(unfinished(db), ['ready', 'delayed', 'leased', 'blocked'])},
-        'deadLetters', (select count(*) from (select from ${db.tables.deadLetters} limit ${maxRows}::integer) l),
+        'messages', ${byState(sql`unfinished`, ['ready', 'delayed', 'leased', 'blocked'])},
+        'deadLetters', (select count(*) from dead),
+        'runs', ${byState(runs, ['ready', 'leased', 'dead'])},
         'schedules', ${nextSchedules(db)}
       )::text as overview`,
   )
@@ -60,10 +65,6 @@ async function readCounts(db: Db): Promise<Counts> {
 
 function some(table: unknown): SQL {
   return sql`(select t.state from ${table} t limit ${maxRows}::integer)`
-}
-
-function unfinished(db: Db): SQL {
-  return sql`(select m.state from ${db.tables.messages} m where m.state <> 'done' limit ${maxRows}::integer)`
 }
 
 /** Counts the rows in each state, up to the limit. */
@@ -91,7 +92,8 @@ function oldestWaiting(db: Db): SQL {
 function nextSchedules(db: Db): SQL {
   return sql`(select coalesce(json_agg(n), '[]') from (
       select s.name, ${isoText(sql`s.next_at`)} as "nextAt",
-        json_build_object('kind', s.target_kind, 'name', s.target) as target
+        json_build_object('kind', s.target_kind, 'name', s.target) as target,
+        s.target_kind = 'queue' and exists (select from ${db.tables.queues} q where q.name = s.target and q.is_job) as "isJob"
       from ${db.tables.schedules} s where not s.paused and s.next_at is not null
       order by greatest(s.next_at, s.retry_at) limit ${maxNamed}::integer) n)`
 }

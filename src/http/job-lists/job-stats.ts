@@ -1,13 +1,15 @@
 import { sql, type SQL } from 'drizzle-orm'
-import type { JobStats } from '../../api/job.ts'
+import type { EventSelection, JobDetails, JobStats } from '../../api/job.ts'
 import { countLimit } from '../../db/count-limit.ts'
 import { pageOf } from '../../db/page-of.ts'
 import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
 import { MillraceError } from '../../errors/millrace-error.ts'
+import type { StoredJob } from '../../jobs/declarations.ts'
 import { assertText } from '../../schema/labels.ts'
 import { assertReadableName } from '../../schema/names.ts'
 import { runState } from '../../steps/get-run.ts'
+import { joinTypes } from '../../streams/type-filter.ts'
 import { joinRun, lastEnded, unfinished } from './run-rows.ts'
 
 /** Lists jobs by name. One statement, whose cost doesn't grow with the number of runs. @throws INVALID_INPUT */
@@ -23,16 +25,30 @@ export async function listJobs(
     limit + 1,
     countLimit(2 * limit),
   )
-  const { page, next } = pageOf(found, limit, ({ name }) => name)
-  return { jobs: page, next }
+  const { page, next } = pageOf(found, limit, ({ stats }) => stats.name)
+  return { jobs: page.map(({ stats }) => stats), next }
 }
 
 /** @throws INVALID_NAME, NOT_FOUND */
-export async function getJobStats(db: Db, job: string): Promise<JobStats> {
+export async function getJobStats(db: Db, job: string): Promise<Omit<JobDetails, 'input'>> {
   assertReadableName('job', job)
-  const [stats] = await selectStats(db, sql`q.name = ${job}::text`, 1, 5_000)
-  if (stats === undefined) throw noJob(job)
-  return stats
+  const [found] = await selectStats(db, sql`q.name = ${job}::text`, 1, 5_000)
+  if (found === undefined) throw noJob(job)
+  const {
+    cancelOn = [],
+    hasRunOptions = false,
+    startWithinMs = null,
+    finishWithinMs = null,
+    overlap = null,
+  } = found.declaration
+  return {
+    ...found.stats,
+    cancelOn: cancelOn.map(selectionOf),
+    hasRunOptions,
+    startWithinMs,
+    finishWithinMs,
+    overlap,
+  }
 }
 
 export function noJob(job: string): MillraceError {
@@ -40,13 +56,19 @@ export function noJob(job: string): MillraceError {
 }
 
 /** @param most how many entries of each index to read for a job */
-async function selectStats(db: Db, which: SQL, limit: number, most: number): Promise<JobStats[]> {
+async function selectStats(
+  db: Db,
+  which: SQL,
+  limit: number,
+  most: number,
+): Promise<{ stats: JobStats; declaration: Partial<StoredJob> }[]> {
   const { queues, jobs } = db.tables
   const { ready, blocked, timed } = unfinished(db, sql`q.id`, most)
   const rows = await runQuery<{ stats: string }>(
     db,
     sql`select json_build_object('name', q.name, 'handled', q.retired_at is null, 'paused', q.paused,
         'cron', q.declaration -> 'schedule' -> 'cron', 'streams', jsonb_path_query_array(q.declaration, '$.on[*].stream'),
+        'declaration', q.declaration,
         'queued', a.n + b.n + t.queued, 'running', t.running, 'waiting', t.waiting, 'failed', e.failed,
         'capped', greatest(a.n, b.n, t.n, e.failed) >= ${most}::integer, 'recent', e.recent)::text as stats
       from (
@@ -61,7 +83,16 @@ async function selectStats(db: Db, which: SQL, limit: number, most: number): Pro
       lateral (${endedStats(db, most)}) e
       order by q.name collate "C"`,
   )
-  return rows.map(({ stats }) => JSON.parse(stats) as JobStats)
+  return rows.map((row) => {
+    const { declaration, ...stats } = JSON.parse(row.stats) as Omit<JobStats, 'on'> & {
+      declaration: Partial<StoredJob>
+    }
+    return { stats: { ...stats, on: (declaration.on ?? []).map(selectionOf) }, declaration }
+  })
+}
+
+function selectionOf({ stream, ...types }: StoredJob['on'][number]): EventSelection {
+  return { stream, types: joinTypes(types) }
 }
 
 /** The span only reaches as far back as all runs were read, so that a busy job has the right rate, too. */

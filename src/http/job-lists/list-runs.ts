@@ -45,12 +45,16 @@ interface Found {
  * @throws INVALID_INPUT, INVALID_NAME, NOT_FOUND
  */
 export async function listRuns(db: Db, filter: RunFilter): Promise<RunPage> {
-  const { job, tenant, key, cursor, limit = 20 } = filter
+  const { job, tenant, key, stream, cursor, limit = 20 } = filter
   assertFilter(filter)
   assertInteger(limit, 'limit', 1, 100)
   const before = placeOf(cursor)
   const { sources, at, continues } =
-    (tenant ?? key) === undefined ? byState(db, filter, before, limit) : byLabel(db, filter, before)
+    stream !== undefined
+      ? byEvent(db, filter)
+      : (tenant ?? key) === undefined
+        ? byState(db, filter, before, limit)
+        : byLabel(db, filter, before)
   const numbered = sources.map((source, n) => sql`select s.id, ${n}::integer as source from ${source} s`)
   const [row] = await runQuery<{ found: string }>(
     db,
@@ -76,8 +80,12 @@ export async function listRuns(db: Db, filter: RunFilter): Promise<RunPage> {
   }
 }
 
-function assertFilter({ job, tenant, key, state }: RunFilter): void {
-  if ((job ?? tenant) === undefined) throw invalidInput('job', 'or tenant must be given')
+function assertFilter({ job, tenant, key, stream, offset, state }: RunFilter): void {
+  if ((stream ?? offset) !== undefined) {
+    if (stream === undefined) throw invalidInput('stream', 'must be given with an offset')
+    assertReadableName('stream', stream)
+    assertInteger(offset!, 'offset', 0, Number.MAX_SAFE_INTEGER)
+  } else if ((job ?? tenant) === undefined) throw invalidInput('job', 'or tenant must be given')
   if (job !== undefined) assertReadableName('job', job)
   if (tenant !== undefined) assertTenant(tenant)
   if (key !== undefined) assertLabel(key, 'key', 1024)
@@ -97,6 +105,7 @@ function placeOf(cursor = `${Number.MAX_SAFE_INTEGER}.${Number.MAX_SAFE_INTEGER}
 
 function matching({ job, tenant, key, state }: RunFilter): SQL {
   const conditions = [
+    sql`coalesce(m.sent_at, r.sent_at) is not null`,
     job && sql`coalesce(r.queue_id, m.queue_id) = ${queueId}`,
     tenant && sql`r.tenant = ${tenant}::text`,
     key && sql`${key}::text in (r.key, m.key, r.dedupe_key)`,
@@ -132,6 +141,13 @@ function byState(db: Db, { state }: RunFilter, before: Place, limit: number): Se
     at: sql`coalesce(r.ended_at, m.sent_at)`,
     continues: false,
   }
+}
+
+/** An event starts at most one run of each job. */
+function byEvent({ tables: { runEvents, streams } }: Db, { stream, offset }: RunFilter): Search {
+  const source = sql`(select e.run_id as id from ${runEvents} e
+    where e.stream_id = (select s.id from ${streams} s where s.name = ${stream}::text) and e."offset" = ${offset}::bigint)`
+  return { sources: [source], at: sql`timestamptz 'epoch'`, continues: false }
 }
 
 function byLabel({ tables: { runs, messages } }: Db, { job, tenant, key }: RunFilter, before: Place): Search {

@@ -35,11 +35,18 @@ export async function readRunText(db: Db, id: number): Promise<string | undefine
   const [row] = await runQuery<{ run: string }>(
     db,
     sql`select ${withChildren(childCounts(db, sql`l.id`))}::text as run from (
-        select ${listedRun(db)}, ${data} as data, r.result, r.progress, ${reference(db, parent)} as parent
+        select ${listedRun(db)}, ${data} as data, r.result, r.progress, ${reference(db, parent)} as parent,
+          ${eventOfRun(db)} as event
         from (select) one ${joinRun(db, sql`${id}::bigint`)}) l
       where l.id is not null`,
   )
   return row?.run
+}
+
+/** Of `m` and `r`. A failure hook has the event of the run that failed. */
+function eventOfRun({ tables: { runEvents, streams } }: Db): SQL {
+  return sql`(select json_build_object('stream', s.name, 'offset', e."offset", 'type', coalesce(m.type, r.type))
+    from ${runEvents} e join ${streams} s on s.id = e.stream_id where e.run_id = coalesce(r.hook_of, r.id, m.id))`
 }
 
 /**

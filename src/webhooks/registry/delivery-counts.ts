@@ -2,7 +2,7 @@ import { sql } from 'drizzle-orm'
 import type { Activity } from '../../api/activity.ts'
 import type { Db } from '../../db/port.ts'
 import { runQuery } from '../../db/run.ts'
-import type { Steps } from '../../streams/publish-counts.ts'
+import type { Steps } from '../../db/time-steps.ts'
 
 /** More failures in the log than this are an outage, whatever the number. */
 const maxLogged = 10_000

@@ -66,6 +66,14 @@ export const repeatCases: Partial<Record<RouteName, Case>> = {
     await client.schedules.put(name, { target: { kind: 'queue', name }, cron: '@yearly', data: 1 })
     return (options) => client.schedules.runNow(name, options)
   },
+  async 'POST /v1/jobs/:job/runs'(client, name, db) {
+    await startRun(client, name, db)
+    await runQuery(
+      db,
+      sql`insert into millrace.jobs (queue_id, deployment_id, declaration) select id, 1, '{}' from millrace.queues where name = ${name}::text`,
+    )
+    return (options) => client.job(name).start({ data: 1, tenant: name, unchecked: true }, options)
+  },
   async 'POST /v1/jobs/:job/runs/:run/signal'(client, name, db) {
     const id = await startRun(client, name, db)
     return (options) => client.job(name).signal(id, 'approved', true, options)

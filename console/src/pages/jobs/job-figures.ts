@@ -34,10 +34,12 @@ export function runCount({ capped }: JobStats, value: number): string {
 }
 
 /** What starts the job's runs. */
-export function triggersOf({ cron, streams }: JobStats): string {
-  return (
-    [...(cron === null ? [] : [`Cron ${cron}`]), ...streams.map((stream) => `Events of ${stream}`)].join(
-      ' · ',
-    ) || 'On demand'
-  )
+export function triggersOf({ cron, on }: JobStats): string {
+  const events = on.map((selection) => `On ${eventsOf(selection)}`)
+  return [...(cron === null ? [] : [`Cron ${cron}`]), ...events].join(' · ') || 'On demand'
+}
+
+/** `order.placed, order.paid in the stream orders`. */
+export function eventsOf({ stream, types }: JobStats['on'][number]): string {
+  return `${types.join(', ') || 'any event'} in the stream ${stream}`
 }

@@ -2,7 +2,7 @@ import { Button, TextInput } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import { client, type JobStats, type Run } from '../../api.ts'
+import { client, type JobDetails, type JobStats, type Run } from '../../api.ts'
 import { Figure, Figures } from '../../parts/figures.tsx'
 import { formValues } from '../../parts/form-values.ts'
 import { count, span } from '../../parts/format.ts'
@@ -14,13 +14,18 @@ import { Answer } from '../../parts/states.tsx'
 import { PauseButton } from '../queue/pause-button.tsx'
 import facts from '../webhook/webhook.module.css'
 import css from '../webhooks/webhooks.module.css'
+import { CancelRuns } from './cancel-runs.tsx'
+import { Failures } from './failures.tsx'
+import { JobActivity } from './job-activity.tsx'
 import { failuresOf, rateOf, runCount, triggersOf } from './job-figures.ts'
+import { JobOptions } from './job-options.tsx'
 import { RunList } from './run-list.tsx'
+import { StartRun } from './start-run.tsx'
 
 const route = getRouteApi('/jobs/$job')
 const states = Object.keys(runStates) as Run['state'][]
 
-/** A job: how it does, and its runs. */
+/** A job: how it does, why it fails, and its runs. */
 export function JobPage(): ReactNode {
   const { job } = route.useParams()
   const { key, tenant, ...search } = route.useSearch()
@@ -28,17 +33,29 @@ export function JobPage(): ReactNode {
   const stats = useQuery({
     queryKey: ['job', job],
     queryFn: ({ signal }) => client.job(job).stats({ signal }),
+    // the buttons must not act on the job that was shown before
+    placeholderData: undefined,
   })
   return (
     <Page
       title={job}
       under={{ label: 'Jobs', to: '/jobs' }}
-      actions={stats.data && <PauseButton queue={job} paused={stats.data.paused} />}
+      actions={
+        stats.data && (
+          <>
+            <PauseButton queue={job} paused={stats.data.paused} />
+            <CancelRuns job={job} />
+            <StartRun job={stats.data} />
+          </>
+        )
+      }
     >
       <Answer query={stats}>
         {(found) => (
           <>
             <Summary job={found} />
+            <Failures job={job} />
+            <JobActivity job={job} />
             <States job={found} />
             <Filter key={[key, tenant].join('\n')} job={job} />
             <Panel>
@@ -51,7 +68,7 @@ export function JobPage(): ReactNode {
   )
 }
 
-function Summary({ job }: { job: JobStats }): ReactNode {
+function Summary({ job }: { job: JobDetails }): ReactNode {
   const { spanMs, succeeded, failed, medianMs, p95Ms } = job.recent
   return (
     <>
@@ -61,6 +78,7 @@ function Summary({ job }: { job: JobStats }): ReactNode {
           Show its queue
         </Link>
       </p>
+      <JobOptions job={job} />
       {!job.handled && (
         <Notice title="Nobody handles this job" tone="warn">
           <p>
@@ -103,6 +121,7 @@ function States({ job }: { job: JobStats }): ReactNode {
           to="/jobs/$job"
           params={{ job: job.name }}
           search={{ state, key, tenant }}
+          resetScroll={false}
           activeOptions={{ exact: true }}
         >
           {state === undefined ? 'All runs' : runStates[state][1]}
@@ -120,7 +139,12 @@ function Filter({ job }: { job: string }): ReactNode {
     const { text, number } = formValues(form)
     const id = number('id')
     if (id !== null) void navigate(linkToRun({ job, id }))
-    else void navigate({ to: '.', search: { state, key: text('key'), tenant: text('tenant') } })
+    else
+      void navigate({
+        to: '.',
+        search: { state, key: text('key'), tenant: text('tenant') },
+        resetScroll: false,
+      })
   }
   return (
     <form className={css.filter} role="search" action={search}>

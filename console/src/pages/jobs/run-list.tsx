@@ -67,7 +67,9 @@ function Table({ runs, other }: { runs: ListedRun[]; other: 'job' | 'tenant' }):
                   {run.hookOf === null ? (run.dedupeKey ?? run.key) : `failure hook of ${run.hookOf}`}
                 </span>
               </Link>
-              {run.error !== null && <small className={table.error}>{run.error}</small>}
+              {run.error !== null && (
+                <small className={run.state === 'cancelled' ? undefined : table.error}>{run.error}</small>
+              )}
             </td>
             <td className={table.wide}>{run[other]}</td>
             <td className={table.narrow}>

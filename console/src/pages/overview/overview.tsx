@@ -3,7 +3,7 @@ import { Link, Navigate } from '@tanstack/react-router'
 import { lazy, Suspense } from 'react'
 import { client, type Overview } from '../../api.ts'
 import { Figure, Figures } from '../../parts/figures.tsx'
-import { capped, span } from '../../parts/format.ts'
+import { capped, count, span } from '../../parts/format.ts'
 import { fromServer } from '../../parts/from-server.ts'
 import { Page, Panel } from '../../parts/page.tsx'
 import { Answer, Loading } from '../../parts/states.tsx'
@@ -79,8 +79,11 @@ function useIsFresh(overview: Overview | undefined): boolean {
 }
 
 function Numbers({ overview }: { overview: Overview }) {
-  const { webhooks, failing, deliveries, messages, deadLetters } = overview
+  const { webhooks, failing, deliveries, messages, runs } = overview
+  const deadLetters = overview.deadLetters - runs.dead
+  const inProgress = messages.leased - runs.leased
   const dead = deliveries.dead + deadLetters
+  const unfinished = Object.values(messages).reduce((sum, one) => sum + one)
   const all = webhooks.active + webhooks.paused + webhooks.disabled
   return (
     <>
@@ -99,7 +102,7 @@ function Numbers({ overview }: { overview: Overview }) {
         </Figure>
         <Waiting since={overview.oldestWaitingAt} />
         <Figure
-          label="Retrying"
+          label="Deliveries retrying"
           hint={deliveries.blocked > 0 ? `and ${capped(deliveries.blocked)} waiting` : undefined}
           tone={deliveries.retrying > 0 ? 'warn' : undefined}
         >
@@ -120,9 +123,18 @@ function Numbers({ overview }: { overview: Overview }) {
         </Figure>
         <Figure
           label={<Link to="/queues">Messages ready</Link>}
-          hint={messages.leased > 0 ? `and ${capped(messages.leased)} in progress` : undefined}
+          hint={inProgress > 0 ? `and ${count(inProgress)} in progress` : undefined}
         >
-          {capped(messages.ready)}
+          {partOf(messages.ready - runs.ready, unfinished)}
+        </Figure>
+        <Figure
+          label={<Link to="/jobs">Runs ready</Link>}
+          hint={runs.leased > 0 ? `and ${count(runs.leased)} running` : undefined}
+        >
+          {partOf(runs.ready, unfinished)}
+        </Figure>
+        <Figure label={<Link to="/jobs">Failed runs</Link>} tone={runs.dead > 0 ? 'bad' : undefined}>
+          {partOf(runs.dead, overview.deadLetters)}
         </Figure>
       </Figures>
       {failing.length + overview.failingQueues.length > 0 && <Attention overview={overview} />}
@@ -138,6 +150,11 @@ function Numbers({ overview }: { overview: Overview }) {
       </div>
     </>
   )
+}
+
+/** Some of the rows of a table, whose count stops at a limit. */
+function partOf(part: number, counted: number): string {
+  return `${count(part)}${part > 0 && counted >= 10_000 ? '+' : ''}`
 }
 
 function Waiting({ since }: { since: string | null }) {
@@ -160,12 +177,12 @@ function Upcoming({ schedules }: Pick<Overview, 'schedules'>) {
             <Link to="/schedules">Schedules</Link>
           </li>
         )}
-        {schedules.slice(0, 5).map(({ name, nextAt, target }) => (
+        {schedules.slice(0, 5).map(({ name, nextAt, target, isJob }) => (
           <li key={name}>
             <div>
               <strong>{name}</strong>
               <small>
-                to the {target.kind} {target.name}
+                {isJob ? 'starts the job' : `to the ${target.kind}`} {target.name}
               </small>
             </div>
             <When at={nextAt} expected />

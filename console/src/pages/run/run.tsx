@@ -6,28 +6,23 @@ import { Copy } from '../../parts/copy.tsx'
 import { span } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
 import { linkToRun } from '../../parts/link-to-run.ts'
-import { Notice } from '../../parts/notice.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
 import { RunState } from '../../parts/run-state.tsx'
 import { Answer } from '../../parts/states.tsx'
 import { TenantLink } from '../../parts/tenant-link.tsx'
 import { When } from '../../parts/when.tsx'
 import facts from '../webhook/webhook.module.css'
+import { Attempts } from './attempts.tsx'
+import { Logs } from './logs.tsx'
+import { Output } from './output.tsx'
 import { RunActions } from './run-actions.tsx'
 import css from './run.module.css'
 import { Timeline } from './timeline.tsx'
+import { refreshMs } from './use-run-query.ts'
 
 const route = getRouteApi('/jobs/$job/runs/$id')
-const refreshMs = {
-  queued: 2_000,
-  running: 1_000,
-  waiting: 5_000,
-  failed: 15_000,
-  succeeded: false,
-  cancelled: false,
-} as const
 
-/** One run: what it waits for or why it failed, its steps, its input and its result. */
+/** One run: what it waits for or why it failed, its steps, logs and output, its input and its result. */
 export function RunPage(): ReactNode {
   const { job, id } = route.useParams()
   const found = useQuery({
@@ -52,17 +47,10 @@ export function RunPage(): ReactNode {
         {({ run, steps }) => (
           <>
             <Facts run={run} />
-            {run.error !== null && run.state !== 'cancelled' && (
-              <Notice
-                title={run.state === 'failed' ? 'This run has failed' : 'The last attempt failed'}
-                tone={run.state === 'failed' ? 'bad' : 'warn'}
-              >
-                <pre className={css.error} tabIndex={0}>
-                  {run.error}
-                </pre>
-              </Notice>
-            )}
+            <Attempts run={run} />
             {steps.length > 0 && <Timeline run={run} steps={steps} />}
+            <Logs run={run} />
+            <Output run={run} />
             <div className={css.values}>
               <Value title="Input" text={run.dataText} />
               {run.progress !== null && <Value title="Progress" text={JSON.stringify(run.progress)} />}
@@ -76,7 +64,7 @@ export function RunPage(): ReactNode {
 }
 
 function Facts({ run }: { run: Run }): ReactNode {
-  const { job, state, tenant, attempts, parent, hookOf, sentAt, startedAt, dueAt, endedAt } = run
+  const { job, state, tenant, attempts, parent, event, hookOf, sentAt, startedAt, dueAt, endedAt } = run
   const keyed = (label: string, key: string | null): ReactNode =>
     key !== null && (
       <span className={facts.about}>
@@ -111,6 +99,18 @@ function Facts({ run }: { run: Run }): ReactNode {
           Called by{' '}
           <Link {...linkToRun(parent)}>
             {parent.job} {parent.id}
+          </Link>
+        </span>
+      )}
+      {event && (
+        <span className={facts.about}>
+          {hookOf === null ? 'Started by' : 'Event'}{' '}
+          <Link
+            to="/streams/$stream"
+            params={{ stream: event.stream }}
+            search={{ event: String(event.offset) }}
+          >
+            {event.type} {event.offset}
           </Link>
         </span>
       )}

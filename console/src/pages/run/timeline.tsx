@@ -3,13 +3,14 @@ import { Link } from '@tanstack/react-router'
 import IconChevronRight from '@tabler/icons-react/icons/IconChevronRight'
 import { useState, type CSSProperties, type ReactNode } from 'react'
 import { client, type Run, type RunStep } from '../../api.ts'
-import { fullTime, span } from '../../parts/format.ts'
+import { count, fullTime, span } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
 import { linkToRun } from '../../parts/link-to-run.ts'
 import { Panel } from '../../parts/page.tsx'
 import { Answer } from '../../parts/states.tsx'
 import { Status, type Tone } from '../../parts/status.tsx'
 import { useNow, When } from '../../parts/when.tsx'
+import { Children } from './children.tsx'
 import css from './run.module.css'
 
 interface StepProps {
@@ -53,9 +54,12 @@ export function Timeline({ run, steps }: { run: Run; steps: RunStep[] }): ReactN
 }
 
 function Step({ run, step, ms }: StepProps & { ms: number }): ReactNode {
-  const { name, kind, attempts, dueAt, endedAt } = step
-  const [isOpen, setOpen] = useState(step.error !== null && step.state !== 'succeeded')
-  const [tone, words] = stateOf({ run, step })
+  const { name, kind, attempts, children, dueAt, endedAt } = step
+  const [isOpen, setOpen] = useState(
+    (children !== undefined && children.succeeded < children.total) ||
+      (step.error !== null && step.state !== 'succeeded'),
+  )
+  const [tone, words] = useGoesOn({ run, step }) ? (['busy', 'Continues'] as const) : stateOf({ run, step })
   const isDue = dueAt !== null && endedAt === null && run.endedAt === null && tone !== 'busy'
   return (
     <details open={isOpen} onToggle={({ currentTarget }) => setOpen(currentTarget.open)}>
@@ -65,6 +69,7 @@ function Step({ run, step, ms }: StepProps & { ms: number }): ReactNode {
           <strong>{name}</strong>
           <small>
             {methods[kind] ?? kind}
+            {children && ` · ${count(children.succeeded)} of ${count(children.total)} succeeded`}
             {attempts > 1 && ` · ${attempts} attempts`}
             {isDue && (
               <>
@@ -83,9 +88,22 @@ function Step({ run, step, ms }: StepProps & { ms: number }): ReactNode {
         />
         <span className={css.took}>{span(ms)}</span>
       </summary>
-      {isOpen && (step.shortened ? <WholeStep run={run} step={step} /> : <Details step={step} />)}
+      {isOpen && (step.shortened ? <WholeStep run={run} step={step} /> : <Details run={run} step={step} />)}
     </details>
   )
+}
+
+/** Whether runs that a step has called go on, although its own run has ended. */
+function useGoesOn({ run, step: { state, child, children } }: StepProps): boolean {
+  const isLeft = run.endedAt !== null && state === 'waiting'
+  const called = useQuery({
+    queryKey: ['called', child?.id],
+    queryFn: ({ signal }) => client.job(child!.job).get(child!.id, { signal }),
+    enabled: isLeft && child !== null,
+    refetchInterval: ({ state }) => state.data?.endedAt === null && 5_000,
+  })
+  if (children === undefined) return isLeft && called.data?.endedAt === null
+  return isLeft && children.started > children.succeeded + children.failed + children.cancelled
 }
 
 function stateOf({ run, step: { kind, state, error } }: StepProps): [Tone, string] {
@@ -99,7 +117,8 @@ function stateOf({ run, step: { kind, state, error } }: StepProps): [Tone, strin
 }
 
 /** Long results are only loaded when somebody looks. */
-function WholeStep({ run: { job, id }, step }: StepProps): ReactNode {
+function WholeStep({ run, step }: StepProps): ReactNode {
+  const { job, id } = run
   const { name, kind, state, attempts } = step
   const named = useQuery({
     queryKey: ['step', id, name, state, attempts],
@@ -108,12 +127,15 @@ function WholeStep({ run: { job, id }, step }: StepProps): ReactNode {
   })
   return (
     <Answer query={named} rows={2}>
-      {(found) => <Details step={found.find((one) => one.kind === kind) ?? step} />}
+      {(found) => <Details run={run} step={found.find((one) => one.kind === kind) ?? step} />}
     </Answer>
   )
 }
 
-function Details({ step: { startedAt, child, state, error, result } }: Pick<StepProps, 'step'>): ReactNode {
+function Details({
+  run,
+  step: { name, startedAt, child, children, state, error, result },
+}: StepProps): ReactNode {
   return (
     <div className={css.details}>
       <p>
@@ -136,6 +158,7 @@ function Details({ step: { startedAt, child, state, error, result } }: Pick<Step
           </pre>
         </>
       )}
+      {children && <Children run={run} step={name} counts={children} />}
       {result !== null && (
         <>
           <h3>Result</h3>

@@ -3,14 +3,18 @@ import { useQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import IconX from '@tabler/icons-react/icons/IconX'
 import { useState, type ReactNode } from 'react'
-import { client, type StoredEvent } from '../../api.ts'
+import { client, shownDatabase, type StoredEvent } from '../../api.ts'
 import { Copy } from '../../parts/copy.tsx'
 import { count, fullTime } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
 import { useMay } from '../../shell/grant.ts'
 import { EventDeliveries } from './event-deliveries.tsx'
+import { EventRuns } from './event-runs.tsx'
 import css from './events.module.css'
+
+/** Millrace's notes to itself. Headers such as `millrace-schedule` tell where an event is from. */
+const internalHeaders = new Set(['millrace-checked', 'millrace-alert'])
 
 /** One event, to the byte. */
 export function Inspector({ stream, offset, close }: { stream: string; offset: number; close: () => void }) {
@@ -81,12 +85,14 @@ function Facts({ stream, event }: { stream: string; event: StoredEvent }) {
             <dd>{others({ tenant }, tenant)}</dd>
           </>
         )}
-        {Object.entries(headers ?? {}).map(([name, value]) => (
-          <div key={name} style={{ display: 'contents' }}>
-            <dt>{name}</dt>
-            <dd>{value}</dd>
-          </div>
-        ))}
+        {Object.entries(headers ?? {})
+          .filter(([name]) => !internalHeaders.has(name))
+          .map(([name, value]) => (
+            <div key={name} style={{ display: 'contents' }}>
+              <dt>{name}</dt>
+              <dd>{value}</dd>
+            </div>
+          ))}
       </dl>
       <section>
         <div className={css.dataHead}>
@@ -104,6 +110,7 @@ function Facts({ stream, event }: { stream: string; event: StoredEvent }) {
         </div>
         <Json text={dataText} exact={view === 'exact'} />
       </section>
+      {shownDatabase === undefined && <EventRuns stream={stream} offset={offset} />}
       {may('manage') && <EventDeliveries stream={stream} offset={offset} />}
     </>
   )

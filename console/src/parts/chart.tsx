@@ -1,5 +1,5 @@
 import { useId, type PointerEvent } from 'react'
-import { count } from '../../parts/format.ts'
+import { count } from './format.ts'
 import css from './chart.module.css'
 
 interface ChartProps {

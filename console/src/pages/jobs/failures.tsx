@@ -1,0 +1,133 @@
+import { Button } from '@mantine/core'
+import { useQuery } from '@tanstack/react-query'
+import { Link } from '@tanstack/react-router'
+import { useState, type ReactNode } from 'react'
+import { client, type JobFailures } from '../../api.ts'
+import { Action } from '../../parts/action.tsx'
+import { count } from '../../parts/format.ts'
+import { linkToRun } from '../../parts/link-to-run.ts'
+import { Panel } from '../../parts/page.tsx'
+import { Problem } from '../../parts/states.tsx'
+import { Status } from '../../parts/status.tsx'
+import table from '../../parts/table.module.css'
+import { say } from '../../parts/toast.ts'
+import { When } from '../../parts/when.tsx'
+import css from './failures.module.css'
+
+type Group = JobFailures['groups'][number]
+
+/** Of each state, until somebody asks for all. */
+const shownFirst = 3
+
+const wording = {
+  retrying: {
+    retry: ['Retry now', 'They skip the pause before their next attempt, which counts like any other.'],
+    cancel: [
+      'Cancel',
+      'No more attempts or steps start, and they can’t be continued. The runs that they have called are cancelled, too.',
+      'Cancelled',
+    ],
+  },
+  failed: {
+    retry: ['Retry', 'Each continues at the step that failed, with a new set of attempts.'],
+    cancel: ['Dismiss', 'They stay in the list of runs, but can no longer be retried.', 'Dismissed'],
+  },
+} as const
+
+/** Why the runs of a job are retrying or have failed. It isn't there if none have. */
+export function Failures({ job }: { job: string }): ReactNode {
+  const [showsAll, setShowsAll] = useState(false)
+  const { data, error, refetch } = useQuery({
+    queryKey: ['job', job, 'failures'],
+    queryFn: ({ signal }) => client.job(job).failures({ signal }),
+    placeholderData: undefined,
+    refetchInterval: 10_000,
+  })
+  if (data === undefined) return error && <Problem error={error} retry={() => void refetch()} />
+  const { groups, more, capped } = data
+  if (groups.length === 0) return null
+  const shown = groups.filter(({ state }, place) => showsAll || groups[place - shownFirst]?.state !== state)
+  return (
+    <Panel title="Failures by error">
+      <ul className={css.groups}>
+        {shown.map((group) => (
+          <Row
+            key={`${group.state} ${group.pattern}`}
+            job={job}
+            group={group}
+            isPart={capped.includes(group.state)}
+          />
+        ))}
+      </ul>
+      {shown.length < groups.length ? (
+        <div className={table.more}>
+          <Button variant="subtle" size="xs" onClick={() => setShowsAll(true)}>
+            Show {count(groups.length - shown.length)} more
+          </Button>
+        </div>
+      ) : (
+        more > 0 && <p className={`${table.more} ${table.quiet}`}>And {count(more)} rarer errors.</p>
+      )}
+    </Panel>
+  )
+}
+
+/** @param isPart the group may have more runs than were counted */
+function Row({ job, group, isPart }: { job: string; group: Group; isPart: boolean }): ReactNode {
+  const { state, error, runId, at } = group
+  const [done, setDone] = useState<number>()
+  const runs = isPart ? `${count(group.count)}+ runs` : runsOf(group.count)
+  const { retry, cancel } = wording[state]
+  const act = (call: 'retryFailures' | 'cancelFailures', past: string) => async (): Promise<void> => {
+    try {
+      say(`${past} ${runsOf(await client.job(job)[call](group, { onProgress: setDone }))}.`)
+    } finally {
+      setDone(undefined)
+    }
+  }
+  const question = ([verb, effect]: readonly string[]) => ({
+    title: `${verb === 'Retry now' ? `Retry ${runs} now` : `${verb} ${runs}`}?`,
+    confirm: `${verb!.split(' ')[0]} ${runs}`,
+    body: (
+      <div className={css.question}>
+        <pre tabIndex={0}>{error}</pre>
+        <p>This applies to all runs with this error, whatever its ids and numbers. {effect}</p>
+        {done !== undefined && <p role="status">{count(done)} so far.</p>}
+      </div>
+    ),
+  })
+  return (
+    <li>
+      <div className={css.count}>
+        <strong>{runs}</strong>
+        <Status tone={state === 'failed' ? 'bad' : 'warn'}>
+          {state === 'failed' ? 'Failed' : 'Retrying'}
+        </Status>
+      </div>
+      <div className={css.error}>
+        <Link {...linkToRun({ job, id: runId })}>{error || 'No message'}</Link>
+        <small>
+          {state === 'failed' ? 'Last failure' : 'Next attempt'}{' '}
+          <When at={at} expected={state === 'retrying'} />
+        </small>
+      </div>
+      <div className={css.actions}>
+        <Action
+          size="xs"
+          scopes={['manage', 'publish']}
+          run={act('retryFailures', 'Retried')}
+          ask={question(retry)}
+        >
+          {retry[0]}
+        </Action>
+        <Action size="xs" run={act('cancelFailures', cancel[2])} ask={{ ...question(cancel), danger: true }}>
+          {cancel[0]}
+        </Action>
+      </div>
+    </li>
+  )
+}
+
+function runsOf(number: number): string {
+  return number === 1 ? '1 run' : `${count(number)} runs`
+}

@@ -1,0 +1,105 @@
+/* oxlint-disable react/no-array-index-key -- the parts of an error never move, and can repeat */
+import IconChevronRight from '@tabler/icons-react/icons/IconChevronRight'
+import { Fragment, type ReactNode } from 'react'
+import { client, type FailedAttempt, type Run } from '../../api.ts'
+import { fullTime, span } from '../../parts/format.ts'
+import { Notice } from '../../parts/notice.tsx'
+import { Panel } from '../../parts/page.tsx'
+import { Problem } from '../../parts/states.tsx'
+import { When } from '../../parts/when.tsx'
+import css from './record.module.css'
+import page from './run.module.css'
+import { failingLine, Stack } from './stack.tsx'
+import { useRunQuery } from './use-run-query.ts'
+
+const endings = { threw: undefined, timedOut: 'timed out', crashed: 'its worker was lost' }
+
+/** Why a run has failed, was cancelled or is retried, and its attempts that have failed. */
+export function Attempts({ run }: { run: Run }): ReactNode {
+  const query = useRunQuery<FailedAttempt[]>(run, 'attempts', (_, signal) =>
+    client.job(run.job).attempts(run.id, { signal }),
+  )
+  const attempts = query.data ?? []
+  const cause = run.error === null || run.state === 'cancelled' ? undefined : causeAmong(attempts)
+  return (
+    <>
+      <Reason run={run} line={cause && failingLine(cause.error)} />
+      {query.data === undefined && query.isError && (
+        <Problem error={query.error} retry={() => void query.refetch()} />
+      )}
+      {attempts.length > 0 && (
+        <Panel title="Failed attempts">
+          <ol className={css.attempts}>
+            {attempts.toReversed().map((attempt) => (
+              <Attempt
+                key={[attempt.endedAt, attempt.step, attempt.attempt].join()}
+                attempt={attempt}
+                isOpen={attempt === cause}
+              />
+            ))}
+          </ol>
+        </Panel>
+      )}
+    </>
+  )
+}
+
+/** The last one. If the handler has only passed on the failure of a step, that step's. */
+function causeAmong(attempts: FailedAttempt[]): FailedAttempt | undefined {
+  const last = attempts.at(-1)
+  if (last?.error.fields.code !== 'STEP_FAILED') return last
+  const { stack } = last.error.causes[0] ?? {}
+  return attempts.findLast(({ step, error }) => step !== null && error.stack === stack) ?? last
+}
+
+function Reason({ run: { state, error }, line }: { run: Run; line: string | undefined }): ReactNode {
+  if (error === null) return null
+  const titles: Partial<Record<Run['state'], string>> = {
+    failed: 'This run has failed',
+    cancelled: 'This run was cancelled',
+  }
+  return (
+    <Notice title={titles[state] ?? 'The last attempt failed'} tone={state === 'failed' ? 'bad' : 'warn'}>
+      <pre className={page.error} tabIndex={0}>
+        {error}
+      </pre>
+      {line !== undefined && <code className={css.line}>{line}</code>}
+    </Notice>
+  )
+}
+
+function Attempt({ attempt: given, isOpen }: { attempt: FailedAttempt; isOpen: boolean }): ReactNode {
+  const { step, attempt, ending, startedAt, endedAt, deployment, error } = given
+  const facts = [
+    `Ended ${fullTime(new Date(endedAt))}`,
+    startedAt && `took ${span(Date.parse(endedAt) - Date.parse(startedAt))}`,
+    deployment && `deployment ${deployment}`,
+  ]
+  return (
+    <li>
+      <details open={isOpen}>
+        <summary>
+          <IconChevronRight size={14} aria-hidden />
+          <span className={page.name}>
+            <strong>{step ?? 'The handler'}</strong>
+            <small>{[`attempt ${attempt}`, endings[ending]].filter(Boolean).join(' · ')}</small>
+          </span>
+          <span className={css.message}>{error.message}</span>
+          <span className={page.took}>
+            <When at={endedAt} />
+          </span>
+        </summary>
+        <div className={page.details}>
+          <p>{facts.filter(Boolean).join(' · ')}</p>
+          <Stack thrown={error} />
+          {error.causes.map((cause, place) => (
+            <Fragment key={place}>
+              <h3>Caused by</h3>
+              <Stack thrown={cause} />
+            </Fragment>
+          ))}
+        </div>
+      </details>
+    </li>
+  )
+}

@@ -1,0 +1,156 @@
+import { once } from 'node:events'
+import { createServer, type Server } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { getRequestListener } from '@hono/node-server'
+import type { Browser, BrowserContext, Page } from 'playwright-core'
+import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
+import { readPageFiles } from '../../scripts/page-files.mjs'
+import { defineApp, type App } from '../../src/app/node-app.ts'
+import { consoleFiles } from '../../src/edge/console-files.ts'
+import { portalFiles } from '../../src/edge/portal-files.ts'
+import { builtConsole } from '../../src/node/console/built-console.ts'
+import { silentLog } from '../../src/ports/system-ports.ts'
+import { rootKey } from '../app/support/apps.ts'
+import type { TestDatabase } from '../support/database.ts'
+import { createMigratedDatabase } from '../support/migrated.ts'
+import {
+  button,
+  closePages,
+  expectAccessible,
+  expectClean,
+  hasBrowser,
+  openPage,
+  openProfile,
+  startBrowser,
+  timeout,
+} from './support/browser.ts'
+import { declareShop } from './support/shop-jobs.ts'
+
+describe.skipIf(!hasBrowser)("an app's console, for somebody on call", { timeout }, () => {
+  const shop = { isDown: true }
+  let database: TestDatabase
+  let app: App
+  let jobs: ReturnType<typeof declareShop>
+  let server: Server
+  let browser: Browser
+  let profile: BrowserContext
+
+  beforeAll(async () => {
+    const built = readPageFiles((await builtConsole(() => {}))!)
+    Object.assign(consoleFiles, built.console)
+    Object.assign(portalFiles, built.portal)
+    ;[database, browser] = await Promise.all([createMigratedDatabase(), startBrowser()])
+    const env = { DATABASE_URL: database.url, MILLRACE_ROOT_KEY: rootKey }
+    app = defineApp({ env, log: silentLog, authorize: () => true })
+    jobs = declareShop(app, shop)
+    await app.start()
+    server = createServer(
+      getRequestListener((request) => app.fetch(request), { overrideGlobalObjects: false }),
+    )
+    await once(server.listen(0, '127.0.0.1'), 'listening')
+    profile = await openProfile(browser)
+  }, timeout)
+  afterEach(closePages)
+  afterAll(async () => {
+    for (const built of [portalFiles, consoleFiles]) Object.assign(built, { headers: {}, files: {} })
+    await browser.close()
+    server.close().closeAllConnections()
+    await app.close()
+    await database.drop()
+  })
+
+  async function open(path: string): Promise<Page> {
+    const page = await openPage(profile)
+    await page.goto(`http://localhost:${(server.address() as AddressInfo).port}/millrace${path}`)
+    return page
+  }
+
+  const countOf = async (job: string): Promise<unknown> => {
+    const headers = { authorization: `Bearer ${rootKey}` }
+    return (await app.fetch(new Request(`http://app.test/millrace/v1/jobs/${job}`, { headers }))).json()
+  }
+
+  it('leads from the overview to the failing line in two clicks, and retries 1,000 runs in three', async () => {
+    await jobs.charge.sendMany(Array.from({ length: 1_000 }, (_, order) => ({ data: { order } })))
+    await expect.poll(() => countOf('charge'), { interval: 200 }).toMatchObject({ failed: 1_000 })
+    const page = await open('/')
+    await page.getByRole('region', { name: 'Activity' }).getByText('1,000 failed').waitFor()
+    await page.getByRole('link', { name: 'Job charge' }).click()
+    const failures = page.getByRole('region', { name: 'Failures by error' })
+    await failures.getByRole('link', { name: /^the bank refused order \d+: <img/ }).click()
+    await page
+      .getByRole('alert')
+      .getByText(/^at chargeCard .*shop-jobs\.ts:\d+/)
+      .waitFor()
+
+    shop.isDown = false
+    await page.getByRole('link', { name: 'Overview' }).click()
+    await page.getByRole('link', { name: 'Job charge' }).click()
+    await button(failures, 'Retry').click()
+    await button(page, 'Retry 1,000 runs').click()
+    await page.getByText('Retried 1,000 runs.').waitFor()
+    await failures.waitFor({ state: 'detached' })
+    await expect
+      .poll(() => countOf('charge'), { interval: 200 })
+      .toMatchObject({ failed: 0, recent: { succeeded: 1_000 } })
+    expectClean(page)
+  })
+
+  it("shows a run's logs and output while it runs, as text, and the failed children of its fan-out first", async () => {
+    const { id } = await jobs.report.send(null)
+    const page = await open(`/jobs/report/runs/${id}`)
+    const [logs, output] = [
+      page.getByRole('region', { name: 'Logs' }),
+      page.getByRole('region', { name: 'Output' }),
+    ]
+    await logs.getByText('<b>started</b>').waitFor()
+    await output.getByText('<i>Sales</i>').waitFor()
+    await jobs.report.signal(id, 'go', true)
+    await output.getByText('<i>Sales</i> grew').waitFor()
+    await logs.getByText('finished').waitFor()
+    expect(await logs.getByRole('listitem').count()).toBe(2)
+    const steps = page.getByRole('region', { name: 'Steps' })
+    await steps.getByText('page 2 is empty').waitFor()
+    expect(await steps.innerText()).toMatch(/1 failed\s+2 succeeded[^]*input 2[^]*input 0[^]*input 1/)
+    await expectAccessible(page)
+    expectClean(page)
+  })
+
+  it('starts a run only with input that the schema accepts', async () => {
+    const page = await open('/jobs/charge')
+    await button(page, 'Start a run').click()
+    await page.getByLabel('Input').fill('{"order": "7"}')
+    await button(page, 'Start').click()
+    await page.getByText(/data at \S*order .*number/).waitFor()
+    await page.getByLabel('Input').fill('{"order": 7}')
+    await button(page, 'Start').click()
+    await page.getByRole('region', { name: 'Input' }).getByText('7').waitFor()
+    expectClean(page)
+  })
+
+  it('leads from a run that is retrying to its event and back, and cancels its group', async () => {
+    await jobs.events.publish({ type: 'order.placed', data: { order: 1 } })
+    await expect.poll(() => countOf('receipt')).toMatchObject({ waiting: 1 })
+    const page = await open('/jobs/receipt')
+    await page.getByText('On order.placed in the stream events').waitFor()
+    await page.getByText('20 in 90 min').waitFor()
+    expect(await page.getByLabel('Options').innerText()).toMatch(
+      /finish within\s*2 d[^]*Cancelled on\s*order.cancelled in/,
+    )
+    const failures = page.getByRole('region', { name: 'Failures by error' })
+    await failures.getByRole('link').click()
+    await page.getByRole('link', { name: 'order.placed' }).click()
+    const event = page.getByRole('complementary', { name: /^Event/ })
+    await event.getByRole('link', { name: 'receipt' }).waitFor()
+    expect(await event.innerText()).not.toContain('millrace-checked')
+    await event.getByRole('link', { name: 'receipt' }).click()
+    await page.getByRole('link', { name: 'receipt', exact: true }).click()
+    await button(failures, 'Cancel').click()
+    await expectAccessible(page)
+    await button(page, 'Cancel 1 run').click()
+    await failures.waitFor({ state: 'detached' })
+    await page.getByRole('link', { name: /^\d+/ }).click()
+    await page.getByRole('alert').getByText('with the other runs that had its error').waitFor()
+    expectClean(page)
+  })
+})
