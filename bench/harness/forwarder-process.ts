@@ -26,19 +26,25 @@ export async function bundleForwarder(): Promise<void> {
   await bundleProcesses(`${root}dist`)
 }
 
-/** Starts a forwarder on a database, and waits until it delivers. */
-export async function startForwarderProcess(
-  url: string,
-  env: NodeJS.ProcessEnv = {},
-): Promise<ForwarderProcess> {
+/** How the files in `deploy/` start Node. */
+export async function deployedNode(): Promise<{ options: string[]; variables: NodeJS.ProcessEnv }> {
   const unit = await readFile(`${root}deploy/millrace-forwarder.service`, 'utf8')
   const options = /^ExecStart=.*/m
     .exec(unit)![0]
     .split(' ')
     .filter((word) => word.startsWith('--'))
   const variables = [...unit.matchAll(/^Environment=(\w+)=(.*)/gm)].map(([, name, value]) => [name, value])
+  return { options, variables: Object.fromEntries(variables) }
+}
+
+/** Starts a forwarder on a database, and waits until it delivers. */
+export async function startForwarderProcess(
+  url: string,
+  env: NodeJS.ProcessEnv = {},
+): Promise<ForwarderProcess> {
+  const { options, variables } = await deployedNode()
   return startSendingProcess([...options, 'dist/workers/forwarder.js'], {
-    ...Object.fromEntries(variables),
+    ...variables,
     DATABASE_URL: url,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
     ...env,

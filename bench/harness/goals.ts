@@ -234,6 +234,7 @@ export const goals: readonly Goal[] = [
     against: ['a tenth of the inputs'],
   },
   figure('P75', 'memory of its worker meanwhile (MB)', 'call-many', 'rss', 200),
+  figure('P75', 'as above, with the options for Node in `deploy/`', 'call-many-deployed', 'rss', 200),
   ...['key', 'tenant'].map((by) => ({
     ...figure('P76', `buffers of \`cancelAll\` by ${by}, beside a million other runs`, 'cancel-all', by, 2),
     against: ['beside a thousand'],

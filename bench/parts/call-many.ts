@@ -4,15 +4,20 @@ import { once } from 'node:events'
 import { compiled } from '../../test/support/compiled.ts'
 import type { Part, Sample } from '../harness/case.ts'
 import { addDistance } from '../harness/distance.ts'
+import { deployedNode } from '../harness/forwarder-process.ts'
 import type { Lab } from '../harness/lab.ts'
 
-async function fanOut(lab: Lab, count: number): Promise<Sample> {
+async function fanOut(
+  lab: Lab,
+  count: number,
+  node?: Awaited<ReturnType<typeof deployedNode>>,
+): Promise<Sample> {
   const base = await lab.openBase('call-many')
   const url = new URL(base.url)
   const distance = await addDistance(Number(url.port), 20)
   url.port = String(distance.port)
-  const env = { DATABASE_URL: url.href, MILLRACE_ROOT_KEY: crypto.randomUUID() }
-  const worker = fork(compiled('bench/fanning-app.ts'), { env, execArgv: [] })
+  const env = { ...node?.variables, DATABASE_URL: url.href, MILLRACE_ROOT_KEY: crypto.randomUUID() }
+  const worker = fork(compiled('bench/fanning-app.ts'), { env, execArgv: node?.options ?? [] })
   try {
     await once(worker, 'message')
     const start = performance.now()
@@ -42,6 +47,13 @@ export const callMany: Part = {
             { name: 'Millrace', measure: () => fanOut(lab, count) },
             { name: 'a tenth of the inputs', measure: () => fanOut(lab, count / 10) },
           ],
+        },
+        {
+          id: 'call-many-deployed',
+          title: 'the same, with the options for Node in `deploy/`',
+          units: { time: 'ms', rss: 'MB' },
+          once: true,
+          contestants: [{ name: 'Millrace', measure: async () => fanOut(lab, count, await deployedNode()) }],
         },
       ],
       close: async () => {},

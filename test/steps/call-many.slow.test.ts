@@ -2,9 +2,17 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import type { Run } from '../../src/api/run.ts'
 import { giveUp, type App, type Job } from '../../src/app/node-app.ts'
+import type { Db } from '../../src/db/port.ts'
+import { listChildren } from '../../src/http/job-lists/list-children.ts'
 import { silentLog } from '../../src/ports/system-ports.ts'
+import { ackMessages } from '../../src/queues/settle-messages.ts'
+import { cancelRun } from '../../src/steps/control-runs.ts'
+import { getRun } from '../../src/steps/get-run.ts'
+import { openDb } from '../queues/support.ts'
 import { isLong } from '../support/long-tests.ts'
+import { readsOf } from '../support/reads-of.ts'
 import { uniqueName, useShop } from './support/app-hosts.ts'
+import { ManualJob } from './support/manual-job.ts'
 
 const shop = useShop()
 const range = (length: number): number[] => Array.from({ length }, (_, n) => n)
@@ -76,3 +84,29 @@ it('R17: cancels a busy fan-out, and some of its children before that', async ()
   }
   expect(errors).toEqual([])
 }, 600_000)
+
+it('R17: an end, a count, a page of the list and a cancellation read no more for many inputs', async ({
+  onTestFinished,
+}) => {
+  const { db, pool, close } = await openDb()
+  onTestFinished(close)
+  const child = await ManualJob.create(db, () => null)
+  const parent = await ManualJob.create(db, ({ step }) =>
+    step.callMany('all', child, range(6000), { concurrency: 2, allSettled: true, leaseMs: 600_000 }),
+  )
+  const { id } = await parent.start()
+  await pool.query(`update millrace.fan_outs set started = 4002, succeeded = 2000, failed = 2000;
+    update millrace.fan_out_children set child_id = -index, state = ('{succeeded,failed}'::text[])[index % 2 + 1]
+      where index between 2 and 4001`)
+  const [held] = await child.claim()
+  const works: ((on: Db) => Promise<unknown>)[] = [
+    (on) => ackMessages(on, child.name, [held!]),
+    (on) => getRun(on, parent.name, id),
+    ...['0.0', '0.3990', '3.3000'].map(
+      (cursor) => (on: Db) => listChildren(on, id, { step: 'all', cursor, limit: 20 }),
+    ),
+    (on) => cancelRun(on, parent.name, id),
+  ]
+  for (const work of works) expect((await readsOf(db, work)).entries).toBeLessThan(500)
+  expect((await parent.get(id))!.children).toMatchObject({ started: 4003, cancelled: 2 })
+})
