@@ -9,8 +9,9 @@ DECLARE
   v_count integer;
 BEGIN
   UPDATE "millrace"."steps" s SET result = u.cause::json, bytes = octet_length(u.cause)
-    FROM unnest(p_ids, p_causes) AS u (id, cause)
-    WHERE s.child_id = u.id AND u.cause IS NOT NULL AND s.state = 'failed' AND s.xmin = pg_current_xact_id()::xid;
+    FROM unnest(p_ids, p_causes) AS u (id, cause) CROSS JOIN LATERAL (
+      SELECT o.ctid, o.xmin, o.state FROM "millrace"."steps" o WHERE o.child_id = u.id OFFSET 0) o
+    WHERE s.ctid = o.ctid AND u.cause IS NOT NULL AND o.state = 'failed' AND o.xmin = pg_current_xact_id()::xid;
   GET DIAGNOSTICS v_count = ROW_COUNT;
   PERFORM "millrace"."pass_child_causes"(p_ids, p_causes);
   RETURN v_count;
