@@ -45,4 +45,5 @@ export const migrationNames: readonly string[] = [
   '0040_release_new_starts',
   '0041_cancel_fan_outs',
   '0042_route_events_in_apps',
+  '0043_find_callers_by_index',
 ]
