@@ -60,8 +60,8 @@ function CancelForm({ job, close }: { job: string; close: () => void }): ReactNo
       />
       <Checkbox
         name="calledRuns"
-        label="Also cancel the runs that they have called"
-        description="Otherwise, the runs of step.call go on"
+        label="Also cancel the runs of their step.call"
+        description="At any depth. Those of step.callMany always end"
         defaultChecked
       />
     </DialogForm>

@@ -49,7 +49,7 @@ export function RunActions({ run, steps }: { run: Run; steps: RunStep[] }): Reac
           Send a signal
         </Button>
       )}
-      <CancelRun run={run} hasCalls={steps.some(({ kind }) => kind === 'call')} />
+      <CancelRun run={run} steps={steps} />
       <Modal opened={isOpen} onClose={() => setOpen(false)} title="Send a signal">
         <SignalForm run={run} awaited={awaited} close={() => setOpen(false)} />
       </Modal>
@@ -57,20 +57,19 @@ export function RunActions({ run, steps }: { run: Run; steps: RunStep[] }): Reac
   )
 }
 
-function CancelRun({ run, hasCalls }: { run: Run; hasCalls: boolean }): ReactNode {
+function CancelRun({ run, steps }: { run: Run; steps: RunStep[] }): ReactNode {
+  const hasFanOuts = steps.some(({ kind }) => kind === 'callMany')
+  const hasCalls = hasFanOuts || steps.some(({ kind }) => kind === 'call')
   const [calledRuns, setCalledRuns] = useState(true)
   const body = (
     <>
       No more steps start, and it can’t be continued. What its steps have done stays done.
+      {hasFanOuts && ' The runs of its step.callMany end with it.'}
       {hasCalls && (
         <Checkbox
           mt="md"
-          label="Also cancel the runs that it has called"
-          description={
-            calledRuns
-              ? 'And those that they have called'
-              : 'The runs of step.call go on, also those that are still queued'
-          }
+          label="Also cancel the runs of step.call"
+          description={calledRuns ? 'At any depth' : 'They go on, also those that are still queued'}
           checked={calledRuns}
           onChange={(event) => setCalledRuns(event.currentTarget.checked)}
         />
