@@ -1,5 +1,5 @@
--- Moves the messages of a job to its history, as `succeeded` or `cancelled`, if their lease is the given one. Waiting messages
--- are cancelled without one. Returns the positions (from 1) of those that were moved.
+-- Moves the messages of a job to its history, in p_state, if their lease is the given one. Returns the positions (from 1) of
+-- those that were moved. To end runs without their worker, use cancel_runs.
 CREATE OR REPLACE FUNCTION "millrace"."end_runs"(
   p_queue_id integer,
   p_state text,
@@ -22,10 +22,8 @@ BEGIN
   WITH gone AS (
     DELETE FROM "millrace"."messages" m
       USING unnest(p_ids, p_leases, p_results, p_durations_ms) WITH ORDINALITY AS g (id, lease, result, ms, position)
-      WHERE m.id = ANY (p_ids) AND m.id = g.id AND m.queue_id = p_queue_id
-        AND (m.lease_token = g.lease OR p_state = 'cancelled' AND m.state || '' IN ('ready', 'delayed', 'blocked'))
-      RETURNING m.id, m.sent_at, m.attempts, m.type, m.key, m.data, m.counted, g.result, g.ms, g.position,
-        CASE WHEN p_state = 'cancelled' AND m.lease_token IS NOT NULL THEN "millrace"."await_commits"(m.id, m.headers) END
+      WHERE m.id = ANY (p_ids) AND m.id = g.id AND m.queue_id = p_queue_id AND m.lease_token = g.lease
+      RETURNING m.id, m.sent_at, m.attempts, m.type, m.key, m.data, m.counted, g.result, g.ms, g.position
   ), kept AS (
     INSERT INTO "millrace"."runs" AS r (id, queue_id, state, started_at, ended_at, result, sent_at, attempts, type, key, data)
       SELECT g.id, p_queue_id, p_state, v_now - g.ms * interval '1 ms', v_now, g.result::json,
