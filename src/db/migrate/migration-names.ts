@@ -46,4 +46,5 @@ export const migrationNames: readonly string[] = [
   '0041_cancel_fan_outs',
   '0042_route_events_in_apps',
   '0043_find_callers_by_index',
+  '0044_cancel_apart',
 ]
