@@ -154,6 +154,9 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     await page.getByLabel('Concurrency', { exact: true }).fill('20')
     await page.getByLabel('Concurrency per key').fill('5')
     await page.getByLabel('Rate limit', { exact: true }).fill('0.5')
+    await page.getByLabel('First starts per key').fill('100')
+    await page.getByLabel('Period per key in seconds').fill('3600')
+    await page.getByLabel('Keep the order of each key').uncheck()
     await button(page, 'Save').click()
     await page.getByText(/^whsec_/).waitFor()
     await button(page, 'Pause').click()
@@ -161,6 +164,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     expect(await queue.stats()).toMatchObject({
       target: { url: `${site.world.receiver.url}/calls`, timeoutMs: 30_000 },
       ...{ concurrency: 20, keyConcurrency: 5, rateLimit: 0.5, keyRateLimit: null, paused: true },
+      ...{ keyOrder: false, startLimit: null, keyStartLimit: { starts: 100, perMs: 3_600_000 } },
     })
     await page.getByRole('link', { name: 'Messages' }).click()
     await page.getByText('Delayed').last().click()
