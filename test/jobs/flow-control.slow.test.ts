@@ -152,6 +152,33 @@ describe('dedupe modes', () => {
     expect(notes.at(-1)![1]).toBe(minute + second + hour)
   })
 
+  const edits = app.stream('edits')
+  app.job(
+    'reindex',
+    {
+      on: edits.on('edited'),
+      rateLimit: { starts: 1, perMs: hour },
+      runOptions: () => ({ dedupeKey: 'page', dedupeMode: 'debounce', delayMs: second, maxDelayMs: minute }),
+    },
+    ({ data }) => note(parseInt(String(data))),
+  )
+
+  it('Q11, Q13: a debounced run that a limit holds back gets the data of the latest event', async () => {
+    begin()
+    for (const first of [1, 3, 5, 7]) {
+      // large enough for a run to share the data of its event
+      await edits.publishMany(
+        [first, first + 1].map((n) => ({ type: 'edited', data: String(n).padEnd(600) })),
+      )
+      await test.advance(2 * minute)
+    }
+    await test.advance(2 * hour)
+    expect(notes).toEqual([
+      [2, second],
+      [8, hour + second],
+    ])
+  })
+
   const once = (data: string, dedupeKey: string) =>
     flaky.send(data, { dedupeKey, dedupeMode: 'unlessFailed' })
 

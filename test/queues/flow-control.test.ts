@@ -193,6 +193,13 @@ describe('a start limit', () => {
     },
   )
 
+  it('Q11: gives thousands of starts to a few claims', async () => {
+    const queue = await fresh({ rateLimit: limit(2500) }, 3000)
+    const counts = []
+    for (let n = 0; n < 4; n++) counts.push((await claim(queue, 1000)).messages.length)
+    expect(counts).toEqual([1000, 1000, 500, 0])
+  })
+
   it('Q11: the backlog of a key waits behind one delayed message, and goes on if that is cancelled', async () => {
     const queue = await fresh({ keyRateLimit: limit(1), keyConcurrency: 10 }, 50, { key: 'a' })
     expect(await take(queue)).toEqual([0])
