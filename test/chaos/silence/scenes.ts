@@ -155,6 +155,7 @@ export const declareJobs: Declare = (app) => {
     if (data % 2 === 0) return step.callMany('children', child, inputs, { concurrency: data / 2 })
     return Promise.all(inputs.map((n) => step.call(`child ${n}`, child, n)))
   })
-  app.job('on-event', { on: app.stream(stream).on('made') }, ({ step }) => step.call('child', child, 1))
-  declareChosenJobs(app, stream)
+  const made = app.stream(stream).on('made')
+  app.job('on-event', { on: made }, ({ step }) => step.call('child', child, 1))
+  declareChosenJobs(app, made)
 }
