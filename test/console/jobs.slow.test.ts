@@ -71,6 +71,22 @@ describe.skipIf(!hasBrowser)('jobs in the console', { timeout }, () => {
     expectClean(page)
   })
 
+  it("R14: cancels a tenant's runs, but none without a key or a tenant", async () => {
+    const [leaving, staying] = [await jobs.waiting({ tenant: 'leaving' }), await jobs.waiting()]
+    const page = await site.open('/jobs/order')
+    await button(page, 'Cancel runs').click()
+    await button(page, 'End the runs').click()
+    const dialog = page.getByRole('dialog')
+    await dialog.getByText('Enter a key, a tenant, or both').waitFor()
+    await expectAccessible(page)
+    await dialog.getByRole('textbox', { name: 'Tenant' }).fill('leaving')
+    await button(page, 'End the runs').click()
+    await page.getByText('1 run is cancelled.').waitFor()
+    await jobs.reaches(leaving, 'cancelled')
+    await jobs.reaches(staying, 'waiting')
+    expectClean(page)
+  })
+
   it('says when nobody handles a job', async () => {
     await site.world.sql(
       `update millrace.jobs set retired_at = now() where declaration ->> 'name' = 'invoice'`,
