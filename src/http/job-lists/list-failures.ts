@@ -9,7 +9,7 @@ import { noJob } from './job-stats.ts'
 import { firstRows } from './run-rows.ts'
 
 /** How many entries of each index are read. */
-const scan = 5_000
+const scan = 3_000
 const mostGroups = 20
 const states = ['retrying', 'failed'] as const
 
