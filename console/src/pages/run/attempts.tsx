@@ -7,9 +7,10 @@ import { Notice } from '../../parts/notice.tsx'
 import { Panel } from '../../parts/page.tsx'
 import { Problem } from '../../parts/states.tsx'
 import { When } from '../../parts/when.tsx'
+import { causeAmong, failingLine } from './frames.ts'
 import css from './record.module.css'
 import page from './run.module.css'
-import { failingLine, Stack } from './stack.tsx'
+import { Stack } from './stack.tsx'
 import { useRunQuery } from './use-run-query.ts'
 
 const endings = { threw: undefined, timedOut: 'timed out', crashed: 'its worker was lost' }
@@ -42,14 +43,6 @@ export function Attempts({ run }: { run: Run }): ReactNode {
       )}
     </>
   )
-}
-
-/** The last one. If the handler has only passed on the failure of a step, that step's. */
-function causeAmong(attempts: FailedAttempt[]): FailedAttempt | undefined {
-  const last = attempts.at(-1)
-  if (last?.error.fields.code !== 'STEP_FAILED') return last
-  const { stack } = last.error.causes[0] ?? {}
-  return attempts.findLast(({ step, error }) => step !== null && error.stack === stack) ?? last
 }
 
 function Reason({ run: { state, error }, line }: { run: Run; line: string | undefined }): ReactNode {
