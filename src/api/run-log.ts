@@ -47,7 +47,7 @@ export interface ThrownValue {
 
 /** An error as it is kept with a run. */
 export interface RunError extends ThrownValue {
-  /** Its causes and the members of an `AggregateError`, the outermost first. */
+  /** Its causes, the members of an `AggregateError` and errors in its fields, the outermost first. */
   causes: ThrownValue[]
 }
 

@@ -21,7 +21,8 @@ export const errorLog: Log = { ...consoleLog, warn() {} }
 
 /** An error is an argument of its own, because some platforms show it as empty inside an object. */
 function lineOf({ err, ...facts }: { err?: unknown }, message: string): unknown[] {
-  const line: unknown[] = [`[millrace] ${message}`]
+  // the console would fill placeholders in its first argument, such as the %d of an encoded URL
+  const line: unknown[] = message.includes('%') ? ['[millrace]', message] : [`[millrace] ${message}`]
   if (Object.keys(facts).length > 0) line.push(facts)
   if (err !== undefined) line.push(loggable(err))
   return line

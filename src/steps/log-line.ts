@@ -48,6 +48,8 @@ function sort(values: readonly unknown[]): Arguments {
     else if (sorted.words.length > 0) sorted.words.push(' ', value)
     else sorted.words = typeof value === 'string' ? filledIn(value, rest) : [value]
   }
+  // an error that has filled a placeholder keeps its stack
+  if (!errorIn(sorted.object, sorted.err).length) sorted.err = sorted.words.find(isError)
   return sorted
 }
 
@@ -55,8 +57,11 @@ function sort(values: readonly unknown[]): Arguments {
 function filledIn(text: string, rest: unknown[]): unknown[] {
   if (rest.length === 0) return [text]
   const parts = text.slice(0, 2 * runLimits.logLineBytes).split(/(%[sdifjoO%])/)
+  // encoded URLs are full of %d and %f, which must not swallow the fields or the error
+  const fits = (part: string): boolean =>
+    rest.length > 0 && !('dif'.includes(part[1]!) && (isPlain(rest[0]) || isError(rest[0])))
   return parts.map((part, index) =>
-    index % 2 === 0 ? part : part === '%%' ? '%' : rest.length === 0 ? part : rest.shift(),
+    index % 2 === 0 ? part : part === '%%' ? '%' : fits(part) ? rest.shift() : part,
   )
 }
 

@@ -1,6 +1,6 @@
 import { cutText } from '../errors/cut-text.ts'
 import type { JsonSafe } from '../errors/millrace-error.ts'
-import { isError, runErrorOf } from './saved-error.ts'
+import { isError, isSecret, runErrorOf } from './saved-error.ts'
 
 const maxDepth = 8
 const maxKeyLength = 200
@@ -56,6 +56,8 @@ export class ValueCopier {
     if (isError(value)) return this.#copy(runErrorOf(value, Math.max(0, this.#left)))
     if (ArrayBuffer.isView(value) || value instanceof ArrayBuffer) return `[${value.byteLength} bytes]`
     if (Array.isArray(value) || value instanceof Set || value instanceof Map) return this.#list(value)
+    if (value instanceof URLSearchParams || value instanceof FormData) return this.#list(value)
+    if (value instanceof Headers) return this.#list([...value].filter(([name]) => !isSecret(name)))
     if (value instanceof RegExp) return this.text(String(value))
     if (value instanceof Response) return { status: value.status }
     const { toJSON } = value as { toJSON?: unknown }

@@ -9,7 +9,7 @@ import { hasTimedOut, isCutOff } from './perform-step.ts'
 import { markReached } from './replay-mark.ts'
 import { RunLog, type JobLog, type RunLogParts } from './run-log.ts'
 import { runErrorOf } from './saved-error.ts'
-import type { StepAttempt } from './step-attempt.ts'
+import { trackAttempts, type StepAttempt } from './step-attempt.ts'
 
 /** The data of an entry of the kind `error`. Of a crash, `note_crashes.sql` only knows the error. */
 export interface AttemptData {
@@ -19,7 +19,7 @@ export interface AttemptData {
 }
 
 /** What {@link RunDiagnostics} need. */
-export interface DiagnosticsParts extends Pick<RunLogParts, 'message' | 'tenant' | 'record'> {
+export interface DiagnosticsParts extends Pick<RunLogParts, 'message' | 'tenant' | 'record' | 'hasEnded'> {
   code: JobCode
   host: RunHost
   /** Local time. */
@@ -32,6 +32,7 @@ export class RunDiagnostics {
   readonly #parts: DiagnosticsParts
   #log: RunLog | undefined
   #hasFailed = false
+  #tracksSteps = false
 
   constructor(parts: DiagnosticsParts) {
     this.#parts = parts
@@ -40,6 +41,13 @@ export class RunDiagnostics {
   get log(): JobLog {
     const { name: job, log, ports } = this.#parts.code
     return (this.#log ??= new RunLog({ ...this.#parts, job, log: log ?? ports.log })).methods
+  }
+
+  /** Lets the log recognize the lines of attempts that are over. @param until settles when the worker is done with the run */
+  trackSteps(until: Promise<unknown>): void {
+    if (this.#log === undefined || this.#tracksSteps) return
+    this.#tracksSteps = true
+    trackAttempts(until)
   }
 
   /** @param startedAt local time */

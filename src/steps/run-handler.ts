@@ -149,7 +149,9 @@ class Delivery implements RunContext {
   }
 
   get log(): JobLog {
-    return this.#diagnose().log
+    const { log } = this.#diagnose()
+    if (this.#execution !== undefined) this.#diagnose().trackSteps(this.#ended)
+    return log
   }
 
   get record(): RunRecord {
@@ -245,6 +247,7 @@ class Delivery implements RunContext {
     return (this.#diagnostics ??= new RunDiagnostics({
       ...{ ...this.#parts, message: this.message, tenant: this.tenant },
       record: () => this.record,
+      hasEnded: () => this.#isClosed,
       steps: () => this.#execution,
     }))
   }
@@ -322,7 +325,10 @@ class Delivery implements RunContext {
       save: this.#afterRecord(tellingOfCalls(saveFor(host.db), host)),
       record: () => this.record,
       unstored: () => this.#unstored(),
-      onAttempt: (attempt) => this.#output?.begin(attempt),
+      onAttempt: (attempt) => {
+        this.#output?.begin(attempt)
+        this.#diagnostics?.trackSteps(this.#ended)
+      },
       onFailed: (...failure) => this.#diagnose().stepFailed(...failure),
       startedAt,
       onLost,

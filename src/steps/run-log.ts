@@ -4,7 +4,7 @@ import type { ClaimedMessage } from '../queues/message.ts'
 import type { Execution } from './execution.ts'
 import { logLineOf, type LogLine } from './log-line.ts'
 import type { RunRecord } from './run-record.ts'
-import { enclosingAttempt } from './step-attempt.ts'
+import { originalAttempt } from './step-attempt.ts'
 
 /**
  * Writes to the app's logger, and keeps the line with the run (R20). Each method takes any values, in the order of
@@ -19,6 +19,8 @@ export interface RunLogParts {
   tenant: string | null
   log: Log
   record(): RunRecord
+  /** Whether the worker is done with the run. Code that logs after that was left behind, so it is no replay. */
+  hasEnded(): boolean
   /** Undefined while the code has used none. */
   steps(): Pick<Execution, 'seen' | 'replayedThrough'> | undefined
 }
@@ -61,12 +63,13 @@ export class RunLog {
 
   #log(level: LogLevel, values: unknown[]): void {
     const { message } = this.#parts
-    const step = enclosingAttempt(message)
+    // also one that has timed out, and goes on
+    const step = originalAttempt(message)
     if (step !== undefined) return this.#write(level, values, step.name, step.attempt)
     const { seen, replayedThrough } = this.#parts.steps() ?? noSteps
     if (seen !== this.#seen) this.#held = []
     this.#seen = seen
-    if (seen > replayedThrough) this.#write(level, values, null, message.attempt)
+    if (seen > replayedThrough || this.#parts.hasEnded()) this.#write(level, values, null, message.attempt)
     else if (this.#held.push({ level, values }) > maxHeld) this.#held.shift()
   }
 

@@ -25,6 +25,13 @@ interface Detail {
   depth: number
 }
 
+/** What the parts of one error share. */
+interface Budget {
+  left: number
+  /** The errors that were saved so far. With it, those in fields are saved too, like members. */
+  met?: Set<unknown> | undefined
+}
+
 /** The first one that fits is used. The last always does. */
 const details: readonly Detail[] = [
   { textLength: 2000, members: 50, depth: 3 },
@@ -48,15 +55,18 @@ const ownParts = new Set([
 const secret = /^(?:config|options|request)$|(?:authorization|cookies?|password|secret|token|api.?key)$/i
 /** Bounds the work for one error. */
 const maxValues = 2000
+/** How many errors in fields are kept. They get less detail, so that they don't push out the error's own stack. */
+const maxWrapped = 3
+const ofWrapped: Detail = { textLength: 1000, members: 5, depth: 1 }
 
 /** Whatever was thrown, as JSON text within the limit. It never throws. */
 export function errorText(error: unknown): string {
-  return JSON.stringify(saveWithin(error, runLimits.errorBytes, details))
+  return JSON.stringify(saveWithin(error, runLimits.errorBytes, details, false))
 }
 
-/** Whatever was thrown, for people: with longer stacks, and its causes in a list. It never throws. */
+/** Whatever was thrown, for people: with longer stacks, and its causes and the errors in its fields in a list. It never throws. */
 export function runErrorOf(error: unknown, maxBytes: number): RunError {
-  const [own, ...causes] = flatten(saveWithin(error, maxBytes, [longStacks, ...details]))
+  const [own, ...causes] = flatten(saveWithin(error, maxBytes, [longStacks, ...details], true))
   return { ...own!, causes }
 }
 
@@ -68,10 +78,20 @@ export function isError(value: unknown): boolean {
   )
 }
 
-function saveWithin(error: unknown, maxBytes: number, choices: readonly Detail[]): SavedError {
+/** Whether a field or a header with this name is likely to hold credentials. */
+export function isSecret(name: string): boolean {
+  return secret.test(name)
+}
+
+function saveWithin(
+  error: unknown,
+  maxBytes: number,
+  choices: readonly Detail[],
+  withWrapped: boolean,
+): SavedError {
   let saved: SavedError | undefined
   for (const detail of choices) {
-    saved = save(error, detail, { left: maxValues })
+    saved = save(error, detail, { left: maxValues, met: withWrapped ? new Set() : undefined })
     if (!isLongerThan(JSON.stringify(saved), maxBytes)) break
   }
   return saved!
@@ -96,7 +116,7 @@ function restore({ name, message, stack, fields, cause, errors }: SavedError): E
   return Object.assign(error, fields, { stack: stack ?? `${name}: ${message}` })
 }
 
-function save(error: unknown, detail: Detail, budget: { left: number }): SavedError {
+function save(error: unknown, detail: Detail, budget: Budget): SavedError {
   const { textLength, members, depth } = detail
   const text = (key: string): string | undefined => {
     const value = read(error, key)
@@ -107,14 +127,46 @@ function save(error: unknown, detail: Detail, budget: { left: number }): SavedEr
   const cause = read(error, 'cause')
   const errors = attempt(() => membersOf(error)?.slice(0, members))
   const keys = [...usualFields, ...keysOf(error)].filter((key) => !(errors && key === 'errors'))
+  const fields = fieldsOf(error, new Set(keys.filter((key) => !ownParts.has(key))), detail, budget)
+  budget.met?.add(error)
   return {
     name: text('name') ?? 'Error',
-    message: text('message') ?? cut(describeError(error), textLength),
+    message: text('message') ?? cut(textOf(error, fields), textLength),
     stack: stackOf(error, textLength),
-    fields: fieldsOf(error, new Set(keys.filter((key) => !ownParts.has(key))), detail, budget),
+    fields,
     cause: goesOn && cause !== undefined && cause !== null ? saveInner(cause) : undefined,
-    errors: goesOn ? errors?.map(saveInner) : undefined,
+    errors: goesOn ? (errors?.map(saveInner) ?? saveWrapped(error, detail, budget)) : undefined,
   }
+}
+
+/** For something without a message. An object is shown by the fields that are kept, so without its credentials. */
+function textOf(thrown: unknown, fields: Fields): string {
+  const text = describeError(thrown)
+  return typeof thrown === 'object' && text.includes('[object ') && Object.keys(fields).length > 0
+    ? JSON.stringify(fields)
+    : text
+}
+
+/** Many libraries keep the reason in a field, such as `original` or `lastError`. Of a list, the last ones are kept. */
+function saveWrapped(error: unknown, outer: Detail, budget: Budget): SavedError[] | undefined {
+  const { met } = budget
+  if (met === undefined) return undefined
+  // a SuppressedError doesn't list its two
+  const values = ['error', 'suppressed', ...keysOf(error).slice(0, outer.members)]
+    .filter((key) => !secret.test(key))
+    .flatMap((key) => {
+      const value = read(error, key)
+      return attempt(() => (Array.isArray(value) ? (value as unknown[]).slice(-maxWrapped) : [value])) ?? []
+    })
+  const detail = {
+    textLength: Math.min(ofWrapped.textLength, outer.textLength),
+    members: ofWrapped.members,
+    depth: Math.min(ofWrapped.depth, outer.depth - 1),
+  }
+  return [...new Set(values)]
+    .filter((value) => isError(value) && !met.has(value))
+    .slice(-maxWrapped)
+    .map((value) => save(value, detail, budget))
 }
 
 /** A stack begins with the message. A long one is cut first, so that the frames stay. */
@@ -127,7 +179,7 @@ function stackOf(error: unknown, length: number): string | undefined {
   return cut(cut(stack.slice(0, end), length / 4) + stack.slice(end, end + length), length)
 }
 
-function fieldsOf(from: unknown, keys: Iterable<string>, detail: Detail, budget: { left: number }): Fields {
+function fieldsOf(from: unknown, keys: Iterable<string>, detail: Detail, budget: Budget): Fields {
   const kept: [string, JsonSafe][] = []
   for (const key of keys) {
     if (kept.length === detail.members) break
@@ -139,7 +191,7 @@ function fieldsOf(from: unknown, keys: Iterable<string>, detail: Detail, budget:
 }
 
 /** Undefined for functions and for instances of classes, such as sockets. */
-function plain(value: unknown, detail: Detail, budget: { left: number }): JsonSafe | undefined {
+function plain(value: unknown, detail: Detail, budget: Budget): JsonSafe | undefined {
   if (typeof value === 'string' || typeof value === 'bigint') return cut(String(value), detail.textLength)
   if (typeof value === 'number' || typeof value === 'boolean' || value === null) return value
   if (Object.prototype.toString.call(value) === '[object Date]') return (value as Date).toJSON()

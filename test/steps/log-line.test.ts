@@ -23,6 +23,14 @@ it.each<[string, unknown[], string, object | null]>([
     { a: 1 },
   ],
   ['an object for a placeholder', ['got %o', { a: 1 }], 'got {"a":1}', null],
+  ['an error for a placeholder', ['failed: %s', error], 'failed: TypeError: no', { err }],
+  ['an encoded URL', ['GET /%d0%b0/%f0', { id: 1 }, error], 'GET /%d0%b0/%f0', { id: 1, err }],
+  [
+    'a query, and headers without their credentials',
+    [{ query: new URLSearchParams('a=1'), headers: new Headers({ b: '2', authorization: 's3cret' }) }],
+    '',
+    { query: [['a', '1']], headers: [['b', '2']] },
+  ],
   ['an error', [error], 'TypeError: no', { err }],
   ['an error and a text', [error, 'failed'], 'failed', { err }],
   ['a text, an error and fields', ['failed', error, { id: 1 }], 'failed', { id: 1, err }],
@@ -95,4 +103,27 @@ it('R20: long messages and fields leave room for the frames of a stack', () => {
   expect(logLineOf(['z'.repeat(100_000), { more: 'z'.repeat(100_000) }, long]).fields).toMatchObject({
     err: frames,
   })
+})
+
+it('R20: a thrown object is described by its fields, without credentials', () => {
+  const thrown = [{ error: 'quota', token: 's3cret' }, new Response(null, { status: 502 }), '[object Text]']
+  expect(thrown.map((value) => runErrorOf(value, 16_384).message)).toEqual([
+    '{"error":"quota"}',
+    '{"status":502}',
+    '[object Text]',
+  ])
+})
+
+it('R20: errors in fields count as causes, each once, and leave room for the stack', () => {
+  const errors = Array.from({ length: 40 }, (_, n) =>
+    Object.assign(new Error(`try ${n}`), { body: 'x'.repeat(9000) }),
+  )
+  const retried = Object.assign(new Error('gave up'), { errors, lastError: errors.at(-1) })
+  Object.assign(errors.at(-1)!, { parent: retried })
+  const { stack, causes } = runErrorOf(retried, 16_384)
+  expect(stack).toBe(retried.stack)
+  expect(causes.map(({ message }) => message)).toEqual(['try 37', 'try 38', 'try 39'])
+  expect(
+    runErrorOf(Object.assign(new Error('a', { cause: error }), { original: error }), 16_384).causes,
+  ).toHaveLength(2)
 })

@@ -1,5 +1,7 @@
+import { format } from 'node:util'
 import { sql } from 'drizzle-orm'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { causeAmong, failingLine } from '../../console/src/pages/run/frames.ts'
 import { giveUp, type App, type AppOptions } from '../../src/app/node-app.ts'
 import { createClient, type Client } from '../../src/client/client.ts'
 import { runQuery } from '../../src/db/run.ts'
@@ -26,10 +28,18 @@ describeBothWays((open) => {
     const printed = vi.spyOn(console, 'info').mockImplementation(() => {})
     onTestFinished(() => printed.mockRestore())
     const { app, start, until } = open({ log: undefined })
-    const job = app.job(uniqueName(), {}, ({ log }) => [log.debug('quiet'), log.log('hello', 42)])
+    const job = app.job(uniqueName(), {}, ({ log }) => [
+      log.debug('quiet'),
+      log.log('hello', 42),
+      log.info('/caf%c3%a9'),
+    ])
     await start()
     const { id } = await until(job, await job.send())
-    expect(printed.mock.calls).toEqual([['[millrace] hello 42', { job: job.name, run: id, attempt: 1 }]])
+    const labels = { job: job.name, run: id, attempt: 1 }
+    expect(printed.mock.calls.map((parts) => format(...parts))).toEqual([
+      `[millrace] hello 42 ${format(labels)}`,
+      `[millrace] /caf%c3%a9 ${format(labels)}`,
+    ])
   })
 
   it('R20: lines reach the logger and stay with the run, replays add none, and retries log again', async () => {
@@ -152,6 +162,51 @@ describeBothWays((open) => {
     expect(
       await runQuery(app.store.db, sql`select 1 from millrace.run_entries where run_id = ${id}`),
     ).toEqual([])
+  })
+
+  it('R20: a step that has timed out still logs under its name, also in a replay', async () => {
+    const { app, start, until, warnings } = open()
+    const leftBehind: (() => void)[] = []
+    const job = app.job(uniqueName(), atOnce, async ({ step, log }) => {
+      leftBehind.push(() => log.warn('late'))
+      await step.sleep('rest', 0)
+      const slow = async ({ signal }: { signal: AbortSignal }): Promise<void> => {
+        await new Promise((resolve) => signal.addEventListener('abort', resolve))
+        // by now, the attempt is over
+        for (let turn = 0; turn < 20; turn++) await Promise.resolve()
+        log.info('gave up')
+      }
+      await step.run('slow', slow, { timeoutMs: 1, maxAttempts: 3, backoff: { baseMs: 20 } })
+    })
+    await start()
+    const { id } = await until(job, await job.send())
+    const { lines } = await clientOf(app).job(job.name).logs(id)
+    expect(lines.map(({ step, attempt }) => `${step} ${attempt}`)).toEqual(['slow 1', 'slow 2', 'slow 3'])
+    for (const write of leftBehind) write()
+    expect(warnings.filter(([, message]) => message === 'late')).toHaveLength(leftBehind.length)
+  })
+
+  it('R20: the console finds the failing line behind a long message that quotes a stack, also for a caller', async () => {
+    const { app, start, until } = open()
+    function query(): never {
+      throw new Error(`they said:${'\n    at theirs (/srv/api.js:1:1)'.repeat(100)}`)
+    }
+    const child = app.job(uniqueName(), { maxAttempts: 1 }, ({ step }) => step.run('query', query))
+    const parent = app.job(uniqueName(), {}, ({ step }) => step.call('child', child, null))
+    await start()
+    await until(parent, await parent.send())
+    const client = clientOf(app)
+    for (const [job, step] of [
+      [child.name, 'query'],
+      [parent.name, null],
+    ] as const) {
+      const { runs } = await client.runs({ job })
+      const cause = causeAmong(await client.job(job).attempts(runs[0]!.id))!
+      expect([cause.step, failingLine(cause.error)]).toEqual([
+        step,
+        expect.stringMatching(/^at .*query.*logs\.test/),
+      ])
+    }
   })
 
   it.for(['handler', 'step'])('R20: a timeout is kept with the lines before it, in a %s', async (kind) => {
