@@ -6,6 +6,7 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off S
 SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
+  v_run record;
   v_step record;
   v_child record;
 BEGIN
@@ -15,6 +16,19 @@ BEGIN
     SELECT r.queue_id, r.dedupe_key, r.id, clock_timestamp() + interval '24 hours', true
       FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND r.dedupe_key IS NOT NULL
     ON CONFLICT DO NOTHING;
+  -- The row of a key outlasts the run that had it: see take_dedupe_keys. If it is locked, a sender is taking it.
+  FOR v_run IN
+    SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND r.dedupe_key IS NOT NULL
+  LOOP
+    PERFORM FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key AND k.message_id <> v_run.id
+      FOR UPDATE SKIP LOCKED;
+    CONTINUE WHEN NOT FOUND;
+    UPDATE "millrace"."dedupe_keys" k SET message_id = v_run.id
+      WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key
+        AND (k.until_done OR k.expires_at <= clock_timestamp()
+          OR k.unless_failed AND (SELECT r.state FROM "millrace"."runs" r WHERE r.id = k.message_id) IN ('failed', 'cancelled'))
+        AND (SELECT m.id FROM "millrace"."messages" m WHERE m.id = k.message_id) IS NULL;
+  END LOOP;
   FOR v_step IN
     SELECT s.* FROM (
       SELECT s.ctid AS row, s.run_id, s.name, s.kind, s.child_id, s.state, s.position, max(s.seen) OVER (PARTITION BY s.run_id) AS seen

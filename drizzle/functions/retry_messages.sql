@@ -1,6 +1,6 @@
 -- Retries messages after the given delay, or after their own backoff: between half of base * factor^(attempt - 1)
 -- and all of it, at most max. A negative delay is the minimum for the backoff. After the last attempt, they become
--- dead letters instead, with the error as the reason.
+-- dead letters instead, with the error as the reason. One that was replaced meanwhile has no delay, as in park_run.
 CREATE OR REPLACE FUNCTION "millrace"."retry_messages"(
   p_queue text,
   p_ids bigint[],
@@ -30,7 +30,8 @@ BEGIN
         -- the random delay is computed here, once, because two columns use it; after 64 attempts, every maximum is
         -- reached
         SELECT c.id, g.position, g.error, g.lease,
-            CASE WHEN g.delay_ms >= 0 THEN g.delay_ms ELSE greatest(-g.delay_ms, ceil(
+            CASE WHEN (SELECT k.key FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_queue_id AND k.key = E'\n' || c.id) IS NOT NULL
+              THEN 0 WHEN g.delay_ms >= 0 THEN g.delay_ms ELSE greatest(-g.delay_ms, ceil(
               least(c.backoff_max_ms, c.backoff_base_ms * power(c.backoff_factor, least(c.attempts, 64) - 1))
               * (0.5 + random() / 2)
             )::bigint) END AS delay_ms

@@ -19,23 +19,31 @@ BEGIN
         array_agg(r."offset" ORDER BY r."offset") AS offsets, array_agg(r.type ORDER BY r."offset") AS types,
         array_agg(r.headers ORDER BY r."offset") AS headers, array_agg(r.data ORDER BY r."offset") AS data
       FROM (
-        SELECT c.choice, e."offset", e.type,
-            CASE WHEN octet_length(e.text) >= 512 AND e."offset" > p_trigger.shares_after
-              THEN format('"Stored with its event: %s bytes"', octet_length(e.text)) ELSE e.text END AS data,
-            ("millrace"."run_headers"(v_stream, e."offset", e.published_at, e.tenant, e.headers) || CASE
-              WHEN c.choice ?| '{error,unreadable}' THEN jsonb_build_object('millrace-event-key', coalesce(e.key, ''), 'millrace-undecided', '1')
-              WHEN c.choice ->> 'key' IS DISTINCT FROM e.key THEN jsonb_build_object('millrace-event-key', coalesce(e.key, ''))
-              ELSE '{}' END)::text AS headers,
-            CASE WHEN v_may_be_cancelled THEN (
-              SELECT n.type FROM "millrace"."cancellations" n
-                WHERE n.tenant = coalesce(e.tenant, '') AND n.key = c.choice ->> 'key' AND n.queue_id = p_trigger.queue_id
-                  AND n."offset" + 0 > e."offset") END AS cancelled_by
-          FROM jsonb_array_elements(p_choices) AS c (choice) CROSS JOIN LATERAL (
-            SELECT e.*, e.data::text AS text FROM "millrace"."events" e
-              WHERE e.stream_id = p_trigger.stream_id AND e."offset" = (c.choice ->> 'offset')::bigint OFFSET 0) e
-          WHERE e."offset" > p_trigger."offset" AND (e."offset" = ANY (p_trigger.routed_ahead)) IS NOT TRUE
-            AND e."offset" > coalesce((SELECT t.erase_through FROM "millrace"."tenants" t WHERE t.name = e.tenant), 0)
-          OFFSET 0
+        -- Cancelled runs are sent first. So the duplicate of an earlier event that isn't cancelled stays with that one, where it
+        -- is dropped, and can't take its dedupe key.
+        SELECT o.choice, o."offset", o.type, o.data, o.headers,
+            CASE WHEN o.choice ->> 'dedupeKey' IS NULL OR o.choice ->> 'dedupeMode' IN ('replace', 'debounce')
+              OR every(o.cancelled_by IS NOT NULL) OVER (PARTITION BY o.choice ->> 'dedupeKey' ORDER BY o."offset")
+              THEN o.cancelled_by END AS cancelled_by
+        FROM (
+          SELECT c.choice, e."offset", e.type,
+              CASE WHEN octet_length(e.text) >= 512 AND e."offset" > p_trigger.shares_after
+                THEN format('"Stored with its event: %s bytes"', octet_length(e.text)) ELSE e.text END AS data,
+              ("millrace"."run_headers"(v_stream, e."offset", e.published_at, e.tenant, e.headers) || CASE
+                WHEN c.choice ?| '{error,unreadable}' THEN jsonb_build_object('millrace-event-key', coalesce(e.key, ''), 'millrace-undecided', '1')
+                WHEN c.choice ->> 'key' IS DISTINCT FROM e.key THEN jsonb_build_object('millrace-event-key', coalesce(e.key, ''))
+                ELSE '{}' END)::text AS headers,
+              CASE WHEN v_may_be_cancelled THEN (
+                SELECT n.type FROM "millrace"."cancellations" n
+                  WHERE n.tenant = coalesce(e.tenant, '') AND n.key = c.choice ->> 'key' AND n.queue_id = p_trigger.queue_id
+                    AND n."offset" + 0 > e."offset") END AS cancelled_by
+            FROM jsonb_array_elements(p_choices) AS c (choice) CROSS JOIN LATERAL (
+              SELECT e.*, e.data::text AS text FROM "millrace"."events" e
+                WHERE e.stream_id = p_trigger.stream_id AND e."offset" = (c.choice ->> 'offset')::bigint OFFSET 0) e
+            WHERE e."offset" > p_trigger."offset" AND (e."offset" = ANY (p_trigger.routed_ahead)) IS NOT TRUE
+              AND e."offset" > coalesce((SELECT t.erase_through FROM "millrace"."tenants" t WHERE t.name = e.tenant), 0)
+            OFFSET 0
+        ) o
       ) r
       GROUP BY 1, 2 ORDER BY 1 NULLS LAST, 2
   LOOP
