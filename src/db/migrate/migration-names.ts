@@ -47,4 +47,5 @@ export const migrationNames: readonly string[] = [
   '0042_route_events_in_apps',
   '0043_find_callers_by_index',
   '0044_cancel_apart',
+  '0045_free_keys_of_replaced_runs',
 ]
