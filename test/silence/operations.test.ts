@@ -32,6 +32,7 @@ const excused: Record<string, string> = {
   claim_messages: 'lease_messages for earlier releases',
   lock_ready: 'lock_next for earlier releases',
   'node-ts-bus/failure.ts': 'fail_messages, after it has set a header',
+  'http/job-lists/change-failures.ts': 'ends delays of rows that nobody has locked, and wakes the queue',
 }
 
 /** The texts of a folder's files, without SQL comments. */
