@@ -254,7 +254,7 @@ describe('the migration files', () => {
           line
             .replaceAll('"millrace"', '')
             .replaceAll(
-              /millrace\.(held|offsets|announced|arriving|claims_next|database_identity|watch)|['"]millrace(-|\.(webhooks)?['"])|`millrace /g,
+              /millrace\.(held|offsets|announced|arriving|claims_next|database_identity|watch|schedule:)|['"]millrace(-|\.(webhooks|jobs)?['"])|`millrace /g,
               '',
             ),
         )
@@ -268,6 +268,8 @@ describe('the migration files', () => {
     const destructive = files.flatMap(({ name, sql: text }) =>
       text
         .replace(/AS \$\$[^]*?\$\$/g, '')
+        // this key only gains a column, and earlier releases write the table through functions alone
+        .replace(/DROP CONSTRAINT "job_triggers_stream_id_queue_id_pk"/, '')
         .split('\n')
         .filter((line) => /^\s*(DROP(?! INDEX)|DELETE|TRUNCATE)\b|\bDROP (COLUMN|CONSTRAINT)\b/i.test(line))
         .map((line) => `${name}: ${line}`),
