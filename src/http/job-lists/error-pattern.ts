@@ -9,11 +9,18 @@ const ids = /(?<![\w+.-])[A-Za-z_+.-]*(?:\d|(?<=\w)@)[\w@+-]*(?:\.[\w@+-]+)*/g
 /** What errors have in common that only differ in ids or numbers: `order # of # not found`. */
 export function patternOf(error: string): string {
   return error
-    .replace(ids, '#')
+    .replace(ids, (id, at: number) => (isStatus(id, error.slice(Math.max(0, at - 20), at)) ? id : '#'))
     .replace(/[\w-]{14,}/g, (word) => (isRandom(word) ? '#' : word))
     .replace(/#(?:[,:/ ]{1,2}#)+/g, '#')
     .slice(0, patternLength)
     .toWellFormed()
+}
+
+/** A 401 needs another remedy than a 500. */
+function isStatus(word: string, before: string): boolean {
+  return (
+    /^[45]\d\d$/.test(word) && /(?:^|": |\b(?:status|code|http|answered|returned|with)\W{1,3})$/i.test(before)
+  )
 }
 
 /** Random letters have more capitals than a name in camel case, and fewer than that of a constant. */
