@@ -136,7 +136,7 @@ function createReader({
     if (status === 401 && !isNew) known = undefined
     else if ([401, 403, 404].includes(status))
       return new Error(
-        `can't follow the run: ${status === 404 ? `it wasn't found at ${url}` : 'the token was refused'}`,
+        `can't follow the run: ${status === 404 ? `it wasn't found at ${url}` : String(known).startsWith('mr_run_') ? 'the token was refused' : "`token` gave something other than a run's token"}`,
       )
     return undefined
   }

@@ -19,6 +19,8 @@ export function runIdOf(on: Executor, job: string, address: RunAddress): SQL {
   const find = (id: number | null, dedupeKey: string | null): SQL =>
     sql`${qualified(on, 'find_run')}(${job}::text, ${id}::bigint, ${dedupeKey}::text)`
   if (typeof address === 'number') return find(assertInteger(address, 'id', 0, Number.MAX_SAFE_INTEGER), null)
+  if (typeof address === 'string')
+    throw invalidInput('id', 'must be a number, not a string: pass `Number(id)`, or `{ dedupeKey }`')
   if (!isObject(address)) throw invalidInput('id', 'must be a number, or `{ dedupeKey }`')
   assertFields(address, { dedupeKey: true })
   assertLabel(address.dedupeKey, 'dedupeKey', 256)

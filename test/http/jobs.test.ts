@@ -1,4 +1,7 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { RunFilter } from '../../src/api/job.ts'
 import { createClient, type Client } from '../../src/client/client.ts'
 import type { JobClient } from '../../src/client/jobs.ts'
@@ -199,6 +202,33 @@ it('millrace jobs lists, shows, signals, retries and cancels, and fails if nothi
     const { code, out, err } = await cli(line)
     expect([line, code, out + err]).toEqual([line, status, expect.stringMatching(text)])
   }
+})
+
+it('millrace jobs groups the failures, translates their stacks, and retries those with one error', async () => {
+  const cli = (...words: string[]): Promise<CommandResult> => run(['jobs', ...words], { env: envOf(server) })
+  const ids = [await jobs.failed(), await jobs.failed()]
+  expect((await cli('failures', 'order')).out).toMatch(/failed +\d+ +\d+ +step "ship": the carrier is down/)
+  const folder = mkdtempSync(join(tmpdir(), 'source-map-'))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const map = join(folder, 'order-jobs.ts.map')
+  writeFileSync(map, JSON.stringify({ version: 3, sources: ['ship.ts'], mappings: 'AAAA;'.repeat(500) }))
+  const { out } = await cli('attempts', 'order', String(ids[0]), '--source-map', map)
+  expect(out).toMatch(/Caused by: .*\n.*ship\.ts:1:1/)
+  expect(out).not.toContain('order-jobs.ts')
+  jobs.broken.clear()
+  expect((await cli('retry-all', 'order', '--error', '')).err).toContain('must not be empty')
+  expect((await cli('retry-all', 'order', '--error', 'timed out')).out).toContain('retried 0 runs')
+  for (const id of ids) expect(await order.get(id)).toMatchObject({ state: 'failed' })
+  expect((await cli('retry-all', 'order', '--error', 'carrier is')).out).toMatch(/retried \d+ runs/)
+  for (const id of ids) await jobs.reaches(id, 'succeeded')
+})
+
+it('says what is wrong with an id from a URL, and with an error page in place of a token', async () => {
+  await expect(jobs.order.token('7' as never)).rejects.toThrow('pass `Number(id)`')
+  const error = await new Promise<Error>((onError) =>
+    followRun({ url: server.url, token: async () => 'Internal Server Error', onError }),
+  )
+  expect(error.message).toContain("something other than a run's token")
 })
 
 it('N5: in a serverless app, a signal over HTTP continues the run, and its token shows the result', async () => {

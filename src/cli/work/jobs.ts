@@ -6,6 +6,7 @@ import { oneOf, wholeNumber } from '../options.ts'
 import { shortError } from '../printable.ts'
 import { cell, count, serverCommand, type Call } from '../server-command.ts'
 import { addRunCommands } from './run-commands.ts'
+import { listFailures } from './run-failures.ts'
 
 const examples = `
 Your app declares jobs with app.job. A run is named by its id, or by "key:" and its dedupe key.
@@ -14,9 +15,10 @@ To pause a job or start a run, use \`millrace queues\` with the job's name.
 Examples:
   $ millrace jobs runs reply --state failed
   $ millrace jobs steps reply 42
+  $ millrace jobs retry-all reply --error 'timed out'
   $ millrace jobs signal reply key:ticket-7 approval '{"approved":true}'`
 
-/** `millrace jobs list | runs | get | steps | signal | cancel | cancel-all | retry` */
+/** `millrace jobs list | runs | failures | get | steps | signal | cancel | cancel-all | retry` */
 export function addJobs(program: Command, cli: Cli): void {
   const jobs = program
     .command('jobs')
@@ -31,6 +33,9 @@ export function addJobs(program: Command, cli: Cli): void {
     .option('--key <key>', 'only those with this key or dedupe key')
     .option('--tenant <tenant>', 'only those of this tenant')
     .option('-n, --limit <n>', 'at most this many', wholeNumber(1, 100_000), 20)
+  serverCommand(jobs, cli, 'failures <job>', listFailures).description(
+    'Group the failed and retrying runs of a job by their error.',
+  )
   addRunCommands(jobs, cli)
 }
 

@@ -5,6 +5,7 @@ import { assertExactNumbers, checkJson } from '../check-json.ts'
 import type { Cli } from '../io.ts'
 import { shortError } from '../printable.ts'
 import { cell, serverCommand, type Call } from '../server-command.ts'
+import { retryAll } from './run-failures.ts'
 import { printAttempts, printLogs } from './run-logs.ts'
 
 const refusals = {
@@ -13,7 +14,7 @@ const refusals = {
   ended: 'the run has already ended',
 }
 
-/** `millrace jobs get | steps | logs | attempts | signal | cancel | cancel-all | retry` */
+/** `millrace jobs get | steps | logs | attempts | signal | cancel | cancel-all | retry | retry-all` */
 export function addRunCommands(jobs: Command, cli: Cli): void {
   const add = (name: string, act: Parameters<typeof serverCommand>[3]): Command =>
     serverCommand(jobs, cli, `${name} <job>`, act).argument(
@@ -26,7 +27,9 @@ export function addRunCommands(jobs: Command, cli: Cli): void {
     .description('List the steps of a run.')
     .option('--name <name>', 'only this one, with all of its result')
   add('logs', printLogs).description('Print the lines that a run has logged.')
-  add('attempts', printAttempts).description('Print the last failed attempts of a run, with their stacks.')
+  add('attempts', printAttempts)
+    .description('Print the last failed attempts of a run, with their stacks.')
+    .option('--source-map <file>', 'show the lines of your source, with the map of the bundle that ran')
   add('signal', signal)
     .description('Send a signal to a run.')
     .argument('<name>', 'as in step.waitFor')
@@ -40,6 +43,9 @@ export function addRunCommands(jobs: Command, cli: Cli): void {
     .option('--tenant <tenant>', 'those of this tenant')
     .option('--no-called-runs', 'let the runs of their step.call go on')
   add('retry', retry).description('Continue a failed run at the step that failed.')
+  serverCommand(jobs, cli, 'retry-all <job>', retryAll)
+    .description('Continue the failed runs of a job, each at the step that failed.')
+    .option('--error <text>', 'only the groups of `jobs failures` whose error contains this text')
 }
 
 function address(text: string): RunAddress {

@@ -3,6 +3,7 @@ import type { RunAddress } from '../../api/run.ts'
 import { printable, printableJson } from '../printable.ts'
 import { cell, counted, type Call } from '../server-command.ts'
 import type { Style } from '../style.ts'
+import { readSourceMap } from './source-map.ts'
 
 const endings = { threw: 'failed', timedOut: 'timed out', crashed: 'crashed' }
 
@@ -21,9 +22,17 @@ export async function printLogs(call: Call, job: string, run: RunAddress): Promi
 }
 
 /** `millrace jobs attempts` */
-export async function printAttempts(call: Call, job: string, run: RunAddress): Promise<void> {
-  const { cli, client, options, json, style } = call
+export async function printAttempts(
+  call: Call<{ sourceMap?: string }>,
+  job: string,
+  run: RunAddress,
+): Promise<void> {
+  const { cli, client, options, flags, json, style } = call
+  const mapStack = flags.sourceMap === undefined ? null : readSourceMap(flags.sourceMap, cli.io.cwd)
   const attempts = await client.job(job).attempts(run, options)
+  if (mapStack)
+    for (const thrown of attempts.flatMap(({ error }) => [error, ...error.causes]))
+      thrown.stack &&= mapStack(thrown.stack)
   if (attempts.length === 0 && !json) cli.io.stderr.write('No attempt of the run has failed.\n')
   for (const attempt of attempts)
     cli.io.stdout.write(`${json ? printableJson(attempt) : attemptText(attempt, style)}\n`)

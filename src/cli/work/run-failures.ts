@@ -1,0 +1,45 @@
+import type { JobFailures } from '../../api/job-failures.ts'
+import { MillraceError } from '../../errors/millrace-error.ts'
+import { cell, counted, type Call } from '../server-command.ts'
+
+/** `millrace jobs failures` */
+export async function listFailures({ cli, client, options, list }: Call, job: string): Promise<void> {
+  const failures = await client.job(job).failures(options)
+  await list({
+    page: async () => ({ ...failures, next: null }),
+    items: (page) => page.groups,
+    head: ['state', 'runs', 'latest run', 'error'],
+    row: ({ state, count, runId, error }) => [state, count, runId, oneLine(error)].map(cell),
+    none: 'No run has failed or is retrying.',
+  })
+  if (failures.more > 0) cli.io.stderr.write(`Not shown: ${counted(failures.more, 'smaller group')}.\n`)
+  if (failures.capped.length > 0) cli.io.stderr.write('Not all runs were counted.\n')
+}
+
+/** `millrace jobs retry-all` */
+export async function retryAll(
+  { cli, client, options, flags, done }: Call<{ error?: string }>,
+  job: string,
+): Promise<void> {
+  if (flags.error?.trim() === '') throw new MillraceError('INVALID_INPUT', '--error must not be empty')
+  const wanted = oneLine(flags.error ?? '')
+  const failures = await client.job(job).failures(options)
+  let retried = 0
+  for (const group of failures.groups)
+    if (group.state === 'failed' && oneLine(group.error).includes(wanted))
+      retried += await client.job(job).retryFailures(group, options)
+  done({ retried }, `retried ${counted(retried, 'run')}`)
+  if (isPartial(failures))
+    cli.io.stderr.write(
+      `Only the largest groups were searched. \`millrace queues redrive ${cell(job)}\` retries every failed run.\n`,
+    )
+}
+
+function isPartial({ more, capped }: JobFailures): boolean {
+  return more > 0 || capped.includes('failed')
+}
+
+/** As the table shows an error, so that text copied from it matches. */
+function oneLine(text: string): string {
+  return text.replace(/\s+/g, ' ')
+}
