@@ -1,3 +1,4 @@
+import { describeWithCauses, loggable } from '../errors/describe-error.ts'
 import { isMillraceError } from '../errors/millrace-error.ts'
 import { someWrapped } from '../errors/wrapped-errors.ts'
 import type { Clock } from '../ports/ports.ts'
@@ -16,6 +17,16 @@ export function askedDelayMs(error: unknown, clock: Clock): number | undefined {
   }
   someWrapped(error, note, (link) => ownDelayMs(link, clock) === undefined)
   return longestMs
+}
+
+/**
+ * What the log says of a failed attempt. One that has chosen when to go on is expected, and can come by the thousand, so it
+ * gets no stack.
+ */
+export function failureFacts(error: unknown, askedMs: number | undefined): object {
+  return askedMs === undefined
+    ? { err: loggable(error) }
+    : { error: describeWithCauses(error), retryInMs: askedMs }
 }
 
 /** A missing header becomes 0 or NaN, and a timestamp that is taken for a duration becomes decades. */

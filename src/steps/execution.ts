@@ -29,9 +29,10 @@ export type Ending =
 export interface ExecutionParts
   extends
     Omit<JournalParts, 'signal' | 'onChange'>,
-    Pick<Stage, 'job' | 'host' | 'around' | 'traps' | 'record' | 'unstored' | 'onAttempt' | 'onFailed'> {
-  /** The worker's context. Turns and statements run in it, because they are shared between branches and runs. */
-  inOwnContext: InContext
+    Pick<
+      Stage,
+      'job' | 'host' | 'around' | 'traps' | 'record' | 'unstored' | 'onAttempt' | 'onFailed' | 'inOwnContext'
+    > {
   /** A statement has shown that the run was cancelled, or that another worker has it. */
   onLost(reason: MillraceError): void
   /** Called once. Nothing is running or being saved by then. */
@@ -107,6 +108,7 @@ export class Execution {
       journal,
       around,
       traps,
+      inOwnContext: parts.inOwnContext,
       record: parts.record,
       unstored: parts.unstored,
       onAttempt: parts.onAttempt,

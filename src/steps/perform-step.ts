@@ -3,8 +3,9 @@ import { executorFor, type TxOption } from '../db/port.ts'
 import { isRefusedConnection, pauseAfterRefusal } from '../db/refused-connection.ts'
 import { loggable } from '../errors/describe-error.ts'
 import { isMillraceError } from '../errors/millrace-error.ts'
+import type { InContext } from '../ports/keep-context.ts'
 import { inSpan } from '../ports/tracing.ts'
-import { askedDelayMs } from '../queues/asked-delay.ts'
+import { askedDelayMs, failureFacts } from '../queues/asked-delay.ts'
 import { cleanText } from '../queues/settle-messages.ts'
 import { runAround, type Around } from './around.ts'
 import { isFinal, originalOf, reasonOf } from './give-up.ts'
@@ -39,6 +40,8 @@ export interface Stage extends Pick<JournalParts, 'message' | 'ports'> {
   journal: Journal
   around: Around | undefined
   traps: Traps
+  /** The worker's context. Turns and statements run in it, because they are shared between branches and runs. */
+  inOwnContext: InContext
   /** What is added to it is stored no later than the next write to the journal. */
   record(): RunRecord
   /** The record, if it has entries to store. */
@@ -87,21 +90,36 @@ export async function performStep(
     return { name, kind, seen, state: 'succeeded', attempts: attempt.attempt, tookMs, result }
   }
   let committed: SaveAnswer | undefined
+  let lacksRun = false
   step.lacksConnection = false
   const checkpoint: Checkpoint = async (tx, result) => {
     if (attempt.isOver) throw attempt.signal.reason
     const on = executorFor(host.db, { tx } as TxOption)
     const write = outcome(textOf(stage, step, result))
     const parts = { db: host.db, clock: ports.clock, journal, message: stage.message, attempt }
-    if (kind === 'batch') committed = await journal.saveIn(on, write)
-    else await saveInTransaction(on, write, { ...parts, record: stage.unstored() })
+    try {
+      if (kind === 'batch') committed = await journal.saveIn(on, write)
+      else await saveInTransaction(on, write, { ...parts, record: stage.unstored() })
+    } catch (error) {
+      lacksRun = isMillraceError(error) && error.code === 'CONFLICT'
+      throw error
+    }
   }
   stage.onAttempt(attempt)
   try {
     const result = await inStepSpan(stage, step, attempt.attempt, () =>
-      inAround(stage, plan, attempt, () =>
-        attempt.run(async () => plan.work(attempt, checkpoint), ports.clock, plan.options.timeoutMs),
-      ),
+      inAround(stage, plan, attempt, () => {
+        const work = attempt.run(
+          async () => plan.work(attempt, checkpoint),
+          ports.clock,
+          plan.options.timeoutMs,
+        )
+        if (kind === 'run') return work
+        return work.catch(async (error: unknown) => {
+          if (lacksRun) await checkLease(stage)
+          throw error
+        })
+      }),
     )
     if (kind === 'transaction') journal.write({ ...outcome(null), state: 'failed', error: notCommitted })
     else if (committed === undefined) journal.write(outcome(textOf(stage, step, result)))
@@ -138,6 +156,12 @@ export function isCutOff(host: RunHost): boolean {
   return host.signal.aborted && !hasTimedOut(host)
 }
 
+/** A transaction that doesn't find its run is at fault only if the run is still ours. Otherwise, it was interrupted. */
+function checkLease({ journal, inOwnContext }: Stage): Promise<void> {
+  journal.reload()
+  return new Promise((resolve) => inOwnContext(() => resolve(journal.flush())))
+}
+
 function isInterrupted({ journal, host }: Stage): boolean {
   return journal.state !== 'held' || isCutOff(host)
 }
@@ -161,11 +185,12 @@ function failureOf(
   err: unknown,
 ): StepWrite {
   const { maxAttempts = message.maxAttempts, backoff = {} } = options
-  ports.log.warn({ job, run: message.id, step: write.name, attempt: write.attempts, err }, 'A step failed')
+  const isLast = write.attempts >= maxAttempts || isFinal(err)
+  const waitMs = isLast ? undefined : askedDelayMs(err, ports.clock)
+  const facts = { job, run: message.id, step: write.name, attempt: write.attempts }
+  ports.log.warn({ ...facts, ...failureFacts(err, waitMs) }, 'A step failed')
   const error = cleanText(reasonOf(err))
-  if (write.attempts >= maxAttempts || isFinal(err))
-    return { ...write, state: 'failed', error, result: errorText(originalOf(err)) }
-  const waitMs = askedDelayMs(err, ports.clock)
+  if (isLast) return { ...write, state: 'failed', error, result: errorText(originalOf(err)) }
   return { ...write, state: 'pending', error, ...(waitMs === undefined ? { backoff } : { waitMs }) }
 }
 

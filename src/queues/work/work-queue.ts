@@ -3,7 +3,7 @@ import { isRefusedConnection, pauseAfterRefusal } from '../../db/refused-connect
 import { describeError, describeWithCauses, loggable } from '../../errors/describe-error.ts'
 import { invalidInput, MillraceError } from '../../errors/millrace-error.ts'
 import { assertSharedName } from '../../schema/names.ts'
-import { askedDelayMs } from '../asked-delay.ts'
+import { askedDelayMs, failureFacts } from '../asked-delay.ts'
 import type { ClaimedMessage } from '../message.ts'
 import { ensureQueue } from '../queue-settings.ts'
 import { hasLargeResult } from '../run-result.ts'
@@ -336,13 +336,11 @@ async function handle(
   } catch (error) {
     if (isRefusedConnection(error)) return { kind: 'return', refusal: loggable(error) }
     const { queue, options } = parts
-    const facts = { queue, message: message.id, err: loggable(error) }
+    const delayMs = askedDelayMs(error, options.ports.clock)
+    const isLast = message.attempt >= message.maxAttempts
+    const facts = { queue, message: message.id, ...failureFacts(error, isLast ? undefined : delayMs) }
     if (!parts.isInterrupted) options.ports.log.warn(facts, 'The handler of a message failed')
-    return {
-      kind: 'retry',
-      error: describeWithCauses(error),
-      delayMs: askedDelayMs(error, options.ports.clock),
-    }
+    return { kind: 'retry', error: describeWithCauses(error), delayMs }
   }
 }
 
