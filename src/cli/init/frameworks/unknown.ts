@@ -3,6 +3,10 @@ import { localUrl } from '../platforms/platform.ts'
 import { findEntry, isStarted } from './entry.ts'
 import type { Framework } from './framework.ts'
 
+/** Without `respond`, Koa answers 404 before Millrace does. */
+const inKoa =
+  ' In a middleware before your body parser, set ctx.respond = false, and call that handler with ctx.req, ctx.res and a function that answers 404.'
+
 /** A framework whose entry `init` would have to guess. It only gets the app's file. */
 export function unknownFramework(name: string): Framework {
   return {
@@ -18,7 +22,7 @@ export function unknownFramework(name: string): Framework {
       if (sourceWith(project, 'millrace', /\b(millrace|app) \. fetch \(|\bexpressHandler \(/) !== undefined)
         return
       project.draft.left.push(
-        `init doesn't know ${name}, so it has changed none of your code. Pass the requests below /millrace, with their bodies unparsed, to app.fetch of ${app}, or to expressHandler(app) from millrace/express.`,
+        `init doesn't know ${name}, so it has changed none of your code. Pass the requests below /millrace, with their bodies unparsed, to app.fetch of ${app}, or to expressHandler(app) from millrace/express.${name === 'Koa' ? inKoa : ''}`,
       )
     },
     addStart(project) {
