@@ -44,7 +44,7 @@ export interface CallManyOptions<Input = unknown> extends Omit<CallOptions, 'key
 /** How one run of a `step.callMany` has ended. The `reason` is STEP_FAILED, as `step.call` would throw it. */
 export type CallOutcome<Value = unknown> =
   | { status: 'fulfilled'; value: Value }
-  | { status: 'rejected'; reason: MillraceError }
+  | { status: 'rejected'; reason: MillraceError & { cause?: Error & { code?: unknown; status?: unknown } } }
 
 /** Where a job keeps what `step.call` needs. */
 export const callable: unique symbol = Symbol.for('millrace.callable')

@@ -97,3 +97,33 @@ it('takes long-lived clients from one test to the next, and rolls back what a lo
   }
   await expect(pool.query('select')).rejects.toThrow('the test of this database has ended')
 })
+
+it('lists the runs that events and steps have started, in every state', async () => {
+  const app = defineApp()
+  const installs = app.stream('installs', { events: { installed: z.number() } })
+  const page = app.job('page', { input: z.number(), finishWithinMs: hourMs }, async ({ data, step }) => {
+    await step.sleep('rest', data)
+    return data
+  })
+  const sync = app.job('sync', { on: installs.on() }, ({ data, step }) => step.call('page', page, data))
+  const test = await openTestApp(app)
+  expect(await test.runs(sync)).toEqual([])
+  for (const data of [1, dayMs]) await installs.publish({ type: 'installed', tenant: 'acme', data })
+  await test.advance(1)
+  expect(await test.runs(sync)).toMatchObject([
+    { state: 'succeeded', result: 1, tenant: 'acme' },
+    { state: 'waiting' },
+  ])
+
+  await test.advance(hourMs)
+  await page.send(1)
+  const pages = await test.runs(page)
+  expectTypeOf(pages[0]!.result).toEqualTypeOf<number | undefined>()
+  expect(pages.map(({ state }) => state).sort()).toEqual(['cancelled', 'queued', 'succeeded'])
+  expect((await test.runs(sync))[1]).toMatchObject({
+    state: 'failed',
+    error: expect.stringContaining('finishWithinMs'),
+  })
+  // @ts-expect-error a name is no job
+  await expect(test.runs('sync')).rejects.toThrow('must be what app.job returns')
+})

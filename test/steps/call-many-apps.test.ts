@@ -23,6 +23,9 @@ describeBothWays((open) => {
       ])
       expectTypeOf(some).toEqualTypeOf<{ data: number; at: string }[]>()
       expectTypeOf(all).toEqualTypeOf<CallOutcome<{ data: number; at: string }>[]>()
+      for (const each of all)
+        if (each.status === 'rejected')
+          expectTypeOf(each.reason.cause?.message).toEqualTypeOf<string | undefined>()
       return [...some, ...all.map((each) => (each.status === 'fulfilled' ? each.value : { data: 0 }))].map(
         ({ data }) => data,
       )

@@ -16,6 +16,7 @@ import { runtimeOf, type Runtime } from '../runtime.ts'
 import type { StandIn } from '../wiring.ts'
 import { captureWebhooks, type DeliveredWebhook, type Respond } from './capture-webhooks.ts'
 import { serveDatabase, type TestServer } from './node-test-server.ts'
+import { readRuns, type TestedJob } from './read-runs.ts'
 import { openTestDatabase, type TestDatabase } from './test-database.ts'
 
 export type { CapturedWebhook, DeliveredWebhook } from './capture-webhooks.ts'
@@ -57,6 +58,8 @@ export interface TestApp {
   published<Event>(stream: { search(): Promise<{ events: Event[] }> }): Promise<Event[]>
   /** The events of all streams except Millrace's own, oldest first. */
   published(): Promise<(ReadEventOf<EventMap> & { stream: string })[]>
+  /** The runs of a job as its `get` returns them, oldest first. Also those that events, schedules and steps have started. */
+  runs<Run>(job: TestedJob<Run>): Promise<Run[]>
   /** Every attempt to deliver a webhook, oldest first. */
   delivered(): DeliveredWebhook[]
   /** Deletes the database, and gives the app its own settings back. */
@@ -129,6 +132,7 @@ export async function testApp(app: App<unknown>, options: TestOptions = {}): Pro
     runUntilIdle: () => advance(0),
     published: (stream?: object) =>
       (stream === undefined ? readStreams(store) : readAll(stream as Readable)) as never,
+    runs: (job) => readRuns(store.db, job),
     delivered: () => [...delivered],
   }
 }
