@@ -61,7 +61,13 @@ const takingNone: Calls = {
   'webhooks.create': (fields) => store.webhooks.create(webhook, fields),
   'keys.create': (fields) => store.keys.create(key, fields),
   'schedules.put': (fields) =>
-    store.schedules.put('s', { target: { kind: 'queue', name: 'q' }, everyMs: 1e6, data: 1, ...fields }),
+    store.schedules.put('s', {
+      target: { kind: 'stream', name: 's' },
+      type: 't',
+      everyMs: 1e6,
+      data: 1,
+      ...fields,
+    }),
 }
 
 it.each(Object.entries(takingNone))('%s refuses a tenant where it has no effect', async (_name, call) => {
