@@ -123,6 +123,7 @@ function createReader({
   after: number | undefined,
 ) => Promise<Answer | Error | undefined> {
   let known: string | undefined
+  let isFirst = true
   return async (after) => {
     const isNew = known === undefined
     known ??= typeof token === 'function' ? await token() : token
@@ -132,12 +133,22 @@ function createReader({
     })
     const { ok, status } = response
     const text = await response.text()
+    // many servers answer any address with the app's page. Later, it is more likely the login of a network
+    if (status === 404 || (ok && isFirst && text.trimStart().startsWith('<')))
+      return cannotFollow(`it wasn't found at ${url}`)
+    isFirst &&= !ok
     if (ok) return JSON.parse(text) as Answer
     if (status === 401 && !isNew) known = undefined
-    else if ([401, 403, 404].includes(status))
-      return new Error(
-        `can't follow the run: ${status === 404 ? `it wasn't found at ${url}` : String(known).startsWith('mr_run_') ? 'the token was refused' : "`token` gave something other than a run's token"}`,
+    else if (status === 401 || status === 403)
+      return cannotFollow(
+        String(known).startsWith('mr_run_')
+          ? 'the token was refused'
+          : "`token` gave something other than a run's token",
       )
     return undefined
   }
+}
+
+function cannotFollow(reason: string): Error {
+  return new Error(`can't follow the run: ${reason}`)
 }

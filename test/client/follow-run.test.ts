@@ -44,6 +44,19 @@ it.each([401, 404])('gives up on a lasting %i, and says so', async (status) => {
   expect(vi.getTimerCount()).toBe(0)
 })
 
+it('gives up on an address that answers with a page, unless it has answered before', async () => {
+  fetch.mockImplementation(async () => new Response('<!doctype html>'))
+  fetch.mockResolvedValueOnce(Response.json(waiting))
+  const stop = followRun(options)
+  await vi.advanceTimersByTimeAsync(60_000)
+  stop()
+  expect(options.onError).not.toHaveBeenCalled()
+  followRun(options)
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(options.onError.mock.calls).toMatchObject([[{ message: expect.stringContaining('/millrace') }]])
+  expect(vi.getTimerCount()).toBe(0)
+})
+
 it('sends nothing while the tab is hidden, slows down while the run waits, and can be stopped', async () => {
   answer(waiting)
   vi.stubGlobal('document', { hidden: true })
