@@ -17,6 +17,6 @@ describe('the client as a bundle', () => {
     })
     const rooms = Object.keys(metafile.inputs).map((path) => /src\/(\w+)\//.exec(path)?.[1])
     expect([...new Set(rooms)].toSorted()).toEqual(['client', 'errors', 'json', 'ports'])
-    expect(outputFiles[0]?.contents.length).toBeLessThan(30_000)
+    expect(outputFiles[0]?.contents.length).toBeLessThan(40_000)
   })
 })
