@@ -39,6 +39,15 @@ async function idsOf(filter: RunFilter): Promise<number[]> {
   return [...runs.map(({ id }) => id), ...(next === null ? [] : await idsOf({ ...filter, cursor: next }))]
 }
 
+it("leaves the messages of plain queues out of a tenant's runs", async () => {
+  const target = { kind: 'queue', name: 'no-job' } as const
+  await client.schedules.put('yearly', { target, cron: '@yearly', data: 1, tenant: 'globex-only' })
+  const { number } = await client.schedules.runNow('yearly')
+  await client.schedules.delete('yearly')
+  expect(await client.queue('no-job').get(number)).toMatchObject({ state: 'ready' })
+  expect((await client.runs({ tenant: 'globex-only' })).runs).toEqual([])
+})
+
 it('counts runs, and finds them by state, key, dedupe key, tenant and id', async () => {
   const failed = await jobs.failed({ tenant: 'acme', key: 'k' })
   const waiting = await jobs.waiting({ tenant: 'acme', dedupeKey: 'k' })

@@ -10,7 +10,7 @@ import { assertLabel, assertTenant } from '../../schema/labels.ts'
 import { assertReadableName } from '../../schema/names.ts'
 import { runState } from '../../steps/get-run.ts'
 import { noJob } from './job-stats.ts'
-import { firstRows, joinRun, lastEnded, listedRun, unfinished } from './run-rows.ts'
+import { firstRows, jobOfRun, joinRun, lastEnded, listedRun, unfinished } from './run-rows.ts'
 
 /** How many entries of an index a page reads. */
 const scan = 2_000
@@ -62,7 +62,7 @@ export async function listRuns(db: Db, filter: RunFilter): Promise<RunPage> {
       seen as materialized (${sql.join(numbered, sql` union all `)}),
       page as materialized (
         select s.id, ${at} as at from (select distinct s.id from seen s) s ${joinRun(db, sql`s.id`)}
-        where (${at}, s.id) < (${before.at}, ${before.id}) and ${matching(filter)}
+        where (${at}, s.id) < (${before.at}, ${before.id}) and ${matching(db, filter)}
         order by 2 desc, 1 desc limit ${limit + 1}::integer)
       select json_build_object('hasJob', exists (select from job),
         'stoppedAt', (select min(s.id) from seen s group by s.source having count(*) >= ${scan}::integer limit 1),
@@ -103,10 +103,11 @@ function placeOf(cursor = `${Number.MAX_SAFE_INTEGER}.${Number.MAX_SAFE_INTEGER}
   }
 }
 
-function matching({ job, tenant, key, state }: RunFilter): SQL {
+function matching(db: Db, { job, tenant, key, state }: RunFilter): SQL {
   const conditions = [
     sql`coalesce(m.sent_at, r.sent_at) is not null`,
-    job && sql`coalesce(r.queue_id, m.queue_id) = ${queueId}`,
+    // a tenant can also have messages in queues that are no jobs
+    job === undefined ? sql`${jobOfRun(db)} is not null` : sql`coalesce(r.queue_id, m.queue_id) = ${queueId}`,
     tenant && sql`r.tenant = ${tenant}::text`,
     key && sql`${key}::text in (r.key, m.key, r.dedupe_key)`,
     state && sql`${runState} = ${state}::text`,
