@@ -11,14 +11,15 @@ DECLARE
   v_child record;
 BEGIN
   UPDATE "millrace"."runs" r SET state = NULL, ended_at = NULL, error = NULL, key = NULL, data = NULL WHERE r.id = ANY (p_ids);
-  -- they are unfinished again, so they get their dedupe keys back, unless other runs have them
+  -- They are unfinished again, so they get their dedupe keys back, unless other runs have them. With IS NOT NULL, Postgres 14
+  -- would read the whole index of dedupe keys.
   INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done)
     SELECT r.queue_id, r.dedupe_key, r.id, clock_timestamp() + interval '24 hours', true
-      FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND r.dedupe_key IS NOT NULL
+      FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
     ON CONFLICT DO NOTHING;
   -- The row of a key outlasts the run that had it: see take_dedupe_keys. If it is locked, a sender is taking it.
   FOR v_run IN
-    SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND r.dedupe_key IS NOT NULL
+    SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
   LOOP
     PERFORM FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key AND k.message_id <> v_run.id
       FOR UPDATE SKIP LOCKED;

@@ -48,4 +48,5 @@ export const migrationNames: readonly string[] = [
   '0043_find_callers_by_index',
   '0044_cancel_apart',
   '0045_free_keys_of_replaced_runs',
+  '0046_reopen_runs_by_id',
 ]

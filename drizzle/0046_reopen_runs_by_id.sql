@@ -1,0 +1,62 @@
+-- Compatible with processes that know 0000_baseline.
+-- From drizzle/functions/reopen_runs.sql
+-- Lets runs whose dead letters were redriven continue at their failed steps (R7). A failure stays if the job's code has
+-- started another step after it, because that step may have undone earlier ones.
+CREATE OR REPLACE FUNCTION "millrace"."reopen_runs"(p_ids bigint[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_run record;
+  v_step record;
+  v_child record;
+BEGIN
+  UPDATE "millrace"."runs" r SET state = NULL, ended_at = NULL, error = NULL, key = NULL, data = NULL WHERE r.id = ANY (p_ids);
+  -- They are unfinished again, so they get their dedupe keys back, unless other runs have them. With IS NOT NULL, Postgres 14
+  -- would read the whole index of dedupe keys.
+  INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done)
+    SELECT r.queue_id, r.dedupe_key, r.id, clock_timestamp() + interval '24 hours', true
+      FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
+    ON CONFLICT DO NOTHING;
+  -- The row of a key outlasts the run that had it: see take_dedupe_keys. If it is locked, a sender is taking it.
+  FOR v_run IN
+    SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
+  LOOP
+    PERFORM FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key AND k.message_id <> v_run.id
+      FOR UPDATE SKIP LOCKED;
+    CONTINUE WHEN NOT FOUND;
+    UPDATE "millrace"."dedupe_keys" k SET message_id = v_run.id
+      WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key
+        AND (k.until_done OR k.expires_at <= clock_timestamp()
+          OR k.unless_failed AND (SELECT r.state FROM "millrace"."runs" r WHERE r.id = k.message_id) IN ('failed', 'cancelled'))
+        AND (SELECT m.id FROM "millrace"."messages" m WHERE m.id = k.message_id) IS NULL;
+  END LOOP;
+  FOR v_step IN
+    SELECT s.* FROM (
+      SELECT s.ctid AS row, s.run_id, s.name, s.kind, s.child_id, s.state, s.position, max(s.seen) OVER (PARTITION BY s.run_id) AS seen
+        FROM "millrace"."steps" s WHERE s.run_id = ANY (p_ids)) s
+      WHERE s.state = 'failed' AND s.position > s.seen
+  LOOP
+    UPDATE "millrace"."steps" s
+      SET state = CASE WHEN s.kind IN ('call', 'callMany') THEN 'waiting' ELSE 'pending' END, position = NULL, attempts = 0,
+          ended_at = NULL
+      WHERE s.ctid = v_step.row;
+    IF v_step.kind = 'callMany' THEN
+      PERFORM "millrace"."resume_fan_out"(v_step.run_id, v_step.name);
+    END IF;
+    CONTINUE WHEN v_step.child_id IS NULL;
+    -- the called run continues too, unless somebody has already retried it
+    PERFORM FROM "millrace"."dead_letters" d WHERE d.id = v_step.child_id FOR UPDATE;
+    CONTINUE WHEN "millrace"."lock_run"(v_step.child_id);
+    SELECT r.state, (SELECT q.name FROM "millrace"."queues" q WHERE q.id = r.queue_id) AS job INTO v_child
+      FROM "millrace"."runs" r WHERE r.id = v_step.child_id;
+    IF v_child.state = 'succeeded' THEN
+      PERFORM "millrace"."answer_callers"(ARRAY[v_step.child_id]);
+    ELSIF "millrace"."redrive_dead_letters"(v_child.job, ARRAY[v_step.child_id], 1) = '{}' THEN
+      -- it was cancelled or removed, so the step starts a new one
+      DELETE FROM "millrace"."steps" s WHERE s.child_id = v_step.child_id;
+    END IF;
+  END LOOP;
+END
+$$;
