@@ -1,6 +1,6 @@
 // An app in a Worker. Each request publishes its body.
 import { durableObject, withMillrace } from '../src/app/adapters/cloudflare.ts'
-import { defineApp } from '../src/app/workerd-app.ts'
+import { defineApp } from '../src/app/entries/workerd-app.ts'
 
 const app = defineApp()
 const orders = app.stream('orders')

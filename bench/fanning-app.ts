@@ -1,6 +1,6 @@
 // A worker with a job that calls another one for as many inputs as it is told. It reports when it is ready, and each result.
 import { z } from 'zod'
-import { defineApp } from '../src/app/node-app.ts'
+import { defineApp } from '../src/app/entries/node-app.ts'
 import { silentLog } from '../src/base/ports/system-ports.ts'
 
 const app = defineApp({ log: silentLog })

@@ -1,6 +1,6 @@
 // A started app whose stream has a format: an envelope of its own, with a hex HMAC of the body.
 import { createHmac } from 'node:crypto'
-import { defineApp } from '../src/app/node-app.ts'
+import { defineApp } from '../src/app/entries/node-app.ts'
 import { silentLog } from '../src/base/ports/system-ports.ts'
 
 const app = defineApp({ log: silentLog })

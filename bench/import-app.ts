@@ -1,5 +1,5 @@
 // An app with a format, which only serves its API. It sends its port to its parent.
-import { defineApp } from '../src/app/node-app.ts'
+import { defineApp } from '../src/app/entries/node-app.ts'
 import { startHttp } from '../src/runtime/node/start-http.ts'
 
 const [databaseUrl, key] = process.argv.slice(2) as [string, string]

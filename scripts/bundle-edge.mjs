@@ -58,7 +58,7 @@ export async function bundleEdge(entry) {
     // tsconfig.json knows nothing of the conditions of the package's exports
     alias: {
       'millrace/edge': './src/runtime/edge/workerd-edge.ts',
-      'millrace/app': './src/app/workerd-app.ts',
+      'millrace/app': './src/app/entries/workerd-app.ts',
     },
     ...forWorkerd,
     write: false,

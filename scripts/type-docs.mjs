@@ -36,7 +36,7 @@ const opaque = new Set(['Db', 'DirectConnection', 'Millrace', 'Notifier', 'Sende
 
 const { paths } = JSON.parse(readFileSync(`${root}tsconfig.json`, 'utf8')).compilerOptions
 // of the app's entry points, this one has the published types
-paths['millrace/app'] = ['./src/app/fetch-app.ts']
+paths['millrace/app'] = ['./src/app/entries/fetch-app.ts']
 const fileOf = (module) => fileURLToPath(new URL(`../${paths[module][0]}`, import.meta.url))
 const files = Object.values(pages).flatMap(({ modules }) => modules.map(fileOf))
 const program = ts.createProgram(files, {

@@ -1,5 +1,5 @@
 import { serverless } from '../../src/app/adapters/node-serverless.ts'
-import { defineApp, type App } from '../../src/app/node-app.ts'
+import { defineApp, type App } from '../../src/app/entries/node-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { addDistance } from './distance.ts'
 import type { Base, Lab } from './lab.ts'

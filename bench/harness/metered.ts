@@ -1,7 +1,7 @@
 // The priced app on each platform, with the meters that the platform bills by.
 import { setTimeout as delay } from 'node:timers/promises'
 import { serverless } from '../../src/app/adapters/node-serverless.ts'
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import { createNeonGateway } from '../../src/postgres/gateway/neon-gateway.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { startWorkerd, withObjects } from '../../test/runtime/support/workerd.ts'

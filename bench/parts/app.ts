@@ -3,8 +3,8 @@
 // In P29, both use their defaults. A job also saves its result, and claims further ahead than `work`. With the same
 // `prefetch`, it is about a quarter slower.
 import { setTimeout as delay } from 'node:timers/promises'
-import { defineApp } from '../../src/app/node-app.ts'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { createEdge } from '../../src/runtime/edge/node-edge.ts'
 import { createMillrace } from '../../src/millrace.ts'

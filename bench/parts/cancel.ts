@@ -3,7 +3,7 @@
 // It counts the buffers of tables and indexes that one `cancelAll` of 100 runs reads, as the median of five, with the
 // statistics of empty tables. Half of the other runs wait in the same job. The rest have ended, and have the same key
 // and tenant.
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import type { RunSelection } from '../../src/base/api/run.ts'
 import type { Part, Sample } from '../harness/case.ts'
 import type { Lab } from '../harness/lab.ts'

@@ -4,8 +4,8 @@
 // database on the same machine. The runs are loaded with SQL, and have all ended within a day. 100,000 have failed,
 // each with an error of its own, and 20,000 more are retrying. The tables were last vacuumed and analyzed while they
 // were empty.
-import { defineApp, type App } from '../../src/app/node-app.ts'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { defineApp, type App } from '../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import type { Part, Sample } from '../harness/case.ts'
 import type { Base } from '../harness/lab.ts'
 

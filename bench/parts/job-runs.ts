@@ -3,7 +3,7 @@
 // Each figure is the median time of 21 calls, with the database on the same machine and fresh statistics. Two jobs and
 // ten tenants take turns. One run in ten is queued, and one in ten has failed. The 50 joined runs are spread over the
 // whole history.
-import { listJobRuns } from '../../src/app/list-runs.ts'
+import { listJobRuns } from '../../src/app/jobs/list-runs.ts'
 import { runQuery } from '../../src/postgres/db/run.ts'
 import { addRuns, addVideos, joins, lists } from '../../test/jobs/support/many-runs.ts'
 import type { Part, Sample } from '../harness/case.ts'

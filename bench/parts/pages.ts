@@ -6,7 +6,7 @@
 // portal and the console aren't part of it: they send nothing once they have paused.
 import { setMaxListeners } from 'node:events'
 import { setTimeout as delay } from 'node:timers/promises'
-import type { App } from '../../src/app/node-app.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
 import { createClient } from '../../src/client/client.ts'
 import { followRun } from '../../src/client/follow-run.ts'
 import type { OpenPart, Part, Sample } from '../harness/case.ts'

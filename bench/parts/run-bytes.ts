@@ -5,7 +5,7 @@
 // changes for the first time.
 import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import type { Part, Sample } from '../harness/case.ts'
 import type { Lab } from '../harness/lab.ts'
 

@@ -2,7 +2,7 @@
 //
 // It times a started app with 100 empty handlers, from the commit of a backlog until its last run starts. The runs have
 // 500 keys: from `runOptions`, or else from their events.
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import type { Part, Sample } from '../harness/case.ts'
 import { addDistance } from '../harness/distance.ts'

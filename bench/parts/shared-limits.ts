@@ -4,7 +4,7 @@
 // under one `app.limit` have a tenth of the runs each. They compete with one job that has all runs, and the same limit as
 // its own. The measurement fails if more handlers run at once than the limit allows.
 import { setTimeout as delay } from 'node:timers/promises'
-import { defineApp, type App } from '../../src/app/node-app.ts'
+import { defineApp, type App } from '../../src/app/entries/node-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import type { Part, Sample } from '../harness/case.ts'
 import { addDistance } from '../harness/distance.ts'

@@ -5,7 +5,7 @@
 // its longest wait. The drains run on Node, with a queue that starts a consumer for each batch.
 import { setTimeout as delay } from 'node:timers/promises'
 import { serverless } from '../../src/app/adapters/node-serverless.ts'
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import type { Case, Part, Sample } from '../harness/case.ts'
 import { addDistance } from '../harness/distance.ts'
 import type { Lab } from '../harness/lab.ts'

@@ -9,7 +9,7 @@
 // call. One instance sends. The longer its sends take, the more wakes they need.
 import { setTimeout as delay } from 'node:timers/promises'
 import { serverless } from '../../src/app/adapters/node-serverless.ts'
-import { defineApp, type App } from '../../src/app/node-app.ts'
+import { defineApp, type App } from '../../src/app/entries/node-app.ts'
 import { createNeonGateway } from '../../src/postgres/gateway/neon-gateway.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { startWorkerd, withObjects, type WorkerSetup } from '../../test/runtime/support/workerd.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it, vi } from 'vitest'
-import { defineApp, type App, type Authorize } from '../../src/app/node-app.ts'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { defineApp, type App, type Authorize } from '../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { loginStreamMs } from '../../src/server/http/app-login.ts'
 import { createToken } from '../../src/server/http/token.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'

@@ -1,7 +1,7 @@
 import { drizzle } from 'drizzle-orm/node-postgres'
 import pg from 'pg'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { App } from '../../src/app/node-app.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import type { DirectConnection } from '../../src/postgres/db/port.ts'

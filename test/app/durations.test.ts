@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { days, hours, minutes, seconds } from '../../src/app/node-app.ts'
+import { days, hours, minutes, seconds } from '../../src/app/entries/node-app.ts'
 
 it('durations are whole milliseconds, also for fractions', () => {
   expect([seconds(2), minutes(2), hours(2), days(2)]).toEqual([2_000, 120_000, 7_200_000, 172_800_000])

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { withDefaults } from '../../src/app/adapters/with-defaults.ts'
-import { defineApp } from '../../src/app/node-app.ts'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { appWith, call, rootKey, useApps } from './support/apps.ts'
 
 const apps = useApps()

@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import type { Millrace } from '../../src/millrace.ts'
 import { appWith, useApps } from './support/apps.ts'
 

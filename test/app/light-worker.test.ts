@@ -1,6 +1,6 @@
 import pg from 'pg'
 import { expect, it, onTestFinished, vi } from 'vitest'
-import type { JobRun } from '../../src/app/node-app.ts'
+import type { JobRun } from '../../src/app/entries/node-app.ts'
 import { systemClock } from '../../src/base/ports/system-ports.ts'
 import type { shareStatement } from '../../src/postgres/db/share-statement.ts'
 import { firstTurns } from '../../src/runtime/node/first-turns.ts'

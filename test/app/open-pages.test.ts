@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest'
-import type { App } from '../../src/app/node-app.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { countStatements, type CountingDb } from '../delivery/support/counting-db.ts'
 import { useApps } from './support/apps.ts'

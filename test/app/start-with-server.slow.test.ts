@@ -1,8 +1,8 @@
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { startWithServer, type App } from '../../src/app/node-app.ts'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { startWithServer, type App } from '../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { appWith, useApps } from './support/apps.ts'
 
@@ -65,7 +65,7 @@ describe('work before a process ends', () => {
     ['sends the signal again', again, 'SIGTERM'],
     ['only has signal-exit', passive, null],
   ])('finishes in a server that %s', async (_, server, endedBy) => {
-    const code = `const { finishBeforeExit } = await import('${new URL('../../src/app/signals.ts', import.meta.url)}')
+    const code = `const { finishBeforeExit } = await import('${new URL('../../src/app/lifecycle/signals.ts', import.meta.url)}')
       let isClosed = false
       const open = setInterval(() => isClosed && clearInterval(open), 10)
       ${server}

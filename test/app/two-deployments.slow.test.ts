@@ -1,8 +1,14 @@
 // Old code is still running while a newer deployment writes what only it knows.
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp, type App, type EndedRun, type Job, type JobOptions } from '../../src/app/node-app.ts'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import {
+  defineApp,
+  type App,
+  type EndedRun,
+  type Job,
+  type JobOptions,
+} from '../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { slack } from '../../src/webhooks/chat/formats.ts'
 import type { Declare } from '../edge/support/driven-app.ts'

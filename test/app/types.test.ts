@@ -4,7 +4,7 @@ import * as v from 'valibot'
 import { expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
 import { z as z3 } from 'zod/v3'
-import { defineApp, type AsJson, type Format, type FormatInput } from '../../src/app/node-app.ts'
+import { defineApp, type AsJson, type Format, type FormatInput } from '../../src/app/entries/node-app.ts'
 
 const app = defineApp()
 const shop = app.stream('shop', {

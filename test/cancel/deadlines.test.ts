@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import { aborted } from '../../src/base/ports/sleep.ts'
 import { giveUp } from '../../src/work/steps/give-up.ts'
 import type { RunContext } from '../../src/work/steps/job-code.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import type { JobRun } from '../../src/app/job-types.ts'
+import type { JobRun } from '../../src/app/jobs/job-types.ts'
 import type { PlatformOptions } from '../edge/support/driven-platform.ts'
 import { usePlatform } from '../edge/support/use-platform.ts'
 import { installed, installsOf, startEventApp, type EventApp } from '../jobs/support/event-app.ts'

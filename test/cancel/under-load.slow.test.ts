@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, it, vi } from 'vitest'
-import type { Job } from '../../src/app/node-app.ts'
+import type { Job } from '../../src/app/entries/node-app.ts'
 import { testApp } from '../../src/app/testing/test-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { appWith } from '../app/support/apps.ts'

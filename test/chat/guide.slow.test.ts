@@ -3,7 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { build } from 'esbuild'
 import { expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp, giveUp, type App, type AppStream } from '../../src/app/node-app.ts'
+import { defineApp, giveUp, type App, type AppStream } from '../../src/app/entries/node-app.ts'
 import type { CapturedWebhook } from '../../src/app/testing/test-app.ts'
 import { discord, rich, slack } from '../../src/webhooks/chat/formats.ts'
 import { openTestApp } from '../app/support/open-test-app.ts'
@@ -108,7 +108,7 @@ it("takes the texts' types from the stream", () => {
 
 it('is not in the bundle of an app that does not import it', async () => {
   const { metafile } = await build({
-    entryPoints: [fileURLToPath(new URL('../../src/app/workerd-app.ts', import.meta.url))],
+    entryPoints: [fileURLToPath(new URL('../../src/app/entries/workerd-app.ts', import.meta.url))],
     ...{ bundle: true, write: false, metafile: true, format: 'esm', platform: 'node', packages: 'external' },
   })
   expect(Object.keys(metafile.inputs).filter((path) => path.includes('src/webhooks/chat/'))).toEqual([])

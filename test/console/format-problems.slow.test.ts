@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { expectAccessible, expectClean, hasBrowser, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'

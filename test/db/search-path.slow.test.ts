@@ -1,6 +1,6 @@
 import { sql } from 'drizzle-orm'
 import { expect, it, vi } from 'vitest'
-import { listJobRuns } from '../../src/app/list-runs.ts'
+import { listJobRuns } from '../../src/app/jobs/list-runs.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { runQuery } from '../../src/postgres/db/run.ts'
 import { giveUp } from '../../src/work/steps/give-up.ts'

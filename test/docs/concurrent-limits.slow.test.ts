@@ -1,7 +1,7 @@
 // The limits that count something, against requests that all see room when they start.
 import pg from 'pg'
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import type { App } from '../../src/app/node-app.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
 import { createClient } from '../../src/client/client.ts'
 import { call, rootKey, useApps } from '../app/support/apps.ts'
 import { rpc, secret } from '../mcp/support/rpc.ts'

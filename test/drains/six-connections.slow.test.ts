@@ -1,7 +1,7 @@
 // Cloudflare queues the seventh request of an invocation, so a renewal or a save must never be that one. Each test also
 // fails if an invocation has asked for a seventh connection.
 import { expect, it } from 'vitest'
-import type { App } from '../../src/app/node-app.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
 import { sleep } from '../../src/base/ports/sleep.ts'
 import { openInvocationScope } from '../../src/postgres/db/drivers/invocation-scope.ts'
 import { inDrain } from '../../src/runtime/edge/workerd-scope.ts'

@@ -1,5 +1,5 @@
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { appWith } from '../app/support/apps.ts'
 import { createInvocation, hostedApp } from '../hosts/support/host.ts'
 import { appSettings } from '../support/main-job.ts'

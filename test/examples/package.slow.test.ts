@@ -40,7 +40,7 @@ it('the package goes by the same names here as when it is installed', () => {
   expect(Object.fromEntries(named)).toEqual({
     ...Object.fromEntries(modules.map(([name, target]) => [name, [sourceOf(target.default)]])),
     // examples and pages start it, which takes the entry for Node
-    'millrace/app': ['./src/app/node-app.ts'],
+    'millrace/app': ['./src/app/entries/node-app.ts'],
   })
   for (const [, target] of modules) {
     expect(target.types).toBe(target.default.replace(/\.js$/, '.d.ts'))

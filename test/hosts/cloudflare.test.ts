@@ -1,6 +1,6 @@
 import { expect, it, vi } from 'vitest'
 import { withMillrace } from '../../src/app/adapters/cloudflare.ts'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { createInvocation, hostedApp, subscribe, useSettings } from './support/host.ts'
 
 const settings = useSettings()

@@ -35,6 +35,6 @@ it("R11: the drain after a write in a wrapped function hasn't that function's co
 
 it('R11: background work has no context of the request that has loaded Millrace', async () => {
   vi.resetModules()
-  const { detached } = await customer.run('first', () => import('../../src/app/detach.ts'))
+  const { detached } = await customer.run('first', () => import('../../src/app/lifecycle/detach.ts'))
   expect(customer.run('second', () => detached(() => customer.getStore()))).toBeUndefined()
 })

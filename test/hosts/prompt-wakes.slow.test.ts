@@ -1,6 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 import { describe, expect, it } from 'vitest'
-import type { App, Job } from '../../src/app/node-app.ts'
+import type { App, Job } from '../../src/app/entries/node-app.ts'
 import { sleep } from '../../src/base/ports/sleep.ts'
 import type { DrivenPlatform, PlatformOptions } from '../edge/support/driven-platform.ts'
 import { usePlatform } from '../edge/support/use-platform.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
-import type { App } from '../../src/app/node-app.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { migrate } from '../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../src/postgres/db/migrate/node-files.ts'

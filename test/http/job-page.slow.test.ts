@@ -1,7 +1,7 @@
 import { sql } from 'drizzle-orm'
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { giveUp, type App } from '../../src/app/node-app.ts'
+import { giveUp, type App } from '../../src/app/entries/node-app.ts'
 import { createClient, type Client } from '../../src/client/client.ts'
 import { runQuery } from '../../src/postgres/db/run.ts'
 import { rootKey, useApps } from '../app/support/apps.ts'

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import { testApp } from '../../src/app/testing/test-app.ts'
 import { slack } from '../../src/webhooks/chat/formats.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'

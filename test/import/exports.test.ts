@@ -1,7 +1,7 @@
 // What databases and their tools export. The samples of psql, pg_dump and sqlite3 are shortened from their real output.
 import { hash } from 'node:crypto'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { run, type CommandResult } from '../cli/support/run.ts'
 import { freshName } from '../http/suite/target.ts'

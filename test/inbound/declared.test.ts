@@ -1,6 +1,6 @@
 import { expect, expectTypeOf, it } from 'vitest'
-import type { App } from '../../src/app/node-app.ts'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { defineSource } from '../../src/webhooks/inbound/definition.ts'
 import { createDeployment } from '../../src/work/jobs/deployment.ts'
 import { createSystemPorts, silentLog } from '../../src/base/ports/system-ports.ts'

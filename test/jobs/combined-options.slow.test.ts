@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { giveUp, retryAfter } from '../../src/app/node-app.ts'
+import { giveUp, retryAfter } from '../../src/app/entries/node-app.ts'
 import { usePlatform } from '../edge/support/use-platform.ts'
 import { installed, installsOf, removed, startEventApp, ways, type EventApp } from './support/event-app.ts'
 

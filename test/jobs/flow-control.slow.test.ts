@@ -1,6 +1,12 @@
 // One app with driven time for all cases, each with a job of its own.
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { defineApp, giveUp, retryAfter, type JobOptions, type JobRun } from '../../src/app/node-app.ts'
+import {
+  defineApp,
+  giveUp,
+  retryAfter,
+  type JobOptions,
+  type JobRun,
+} from '../../src/app/entries/node-app.ts'
 import { testApp, type TestApp } from '../../src/app/testing/test-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 

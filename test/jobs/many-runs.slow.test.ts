@@ -1,6 +1,6 @@
 import { sql } from 'drizzle-orm'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { listJobRuns } from '../../src/app/list-runs.ts'
+import { listJobRuns } from '../../src/app/jobs/list-runs.ts'
 import type { RunQuery } from '../../src/base/api/run.ts'
 import { runQuery } from '../../src/postgres/db/run.ts'
 import { analyze, stopAutovacuum } from '../db/support/statistics.ts'

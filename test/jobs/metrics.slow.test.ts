@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { measureJobs, runMetricsText } from '../../src/admin/health/run-metrics.ts'
-import { giveUp } from '../../src/app/node-app.ts'
+import { giveUp } from '../../src/app/entries/node-app.ts'
 import { createMillrace } from '../../src/millrace.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import type { Db } from '../../src/postgres/db/port.ts'

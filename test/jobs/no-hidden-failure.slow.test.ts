@@ -7,7 +7,7 @@ import {
   type AppOptions,
   type JobOptions,
   type JobRun,
-} from '../../src/app/node-app.ts'
+} from '../../src/app/entries/node-app.ts'
 import type { JobFailures } from '../../src/base/api/job-failures.ts'
 import { openTestApp } from '../app/support/open-test-app.ts'
 import { usePlatform } from '../edge/support/use-platform.ts'

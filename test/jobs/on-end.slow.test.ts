@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp, giveUp, type EndedRun } from '../../src/app/node-app.ts'
+import { defineApp, giveUp, type EndedRun } from '../../src/app/entries/node-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { declareVideos, videoTables } from '../chaos/statuses/video-jobs.ts'
 import { VideoLoad, wrongStatuses, type Call } from '../chaos/statuses/video-load.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { defineApp, type ChosenOptions } from '../../src/app/node-app.ts'
+import { defineApp, type ChosenOptions } from '../../src/app/entries/node-app.ts'
 import { readStalls } from '../../src/admin/health/stalls.ts'
 import { sleep } from '../../src/base/ports/sleep.ts'
 import { retryRun } from '../../src/work/steps/control-runs.ts'

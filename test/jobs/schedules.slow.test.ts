@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { call } from '../app/support/apps.ts'
 import { openTestApp } from '../app/support/open-test-app.ts'

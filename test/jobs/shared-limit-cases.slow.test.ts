@@ -1,6 +1,6 @@
 // Shared limits beside deploys, crashes and the other options of jobs, in driven time.
 import { describe, expect, it } from 'vitest'
-import { giveUp, retryAfter, type App, type JobRun } from '../../src/app/node-app.ts'
+import { giveUp, retryAfter, type App, type JobRun } from '../../src/app/entries/node-app.ts'
 import { tenantHeader } from '../../src/work/queues/run-headers.ts'
 import { cancelRun } from '../../src/work/steps/control-runs.ts'
 import { mostAtOnce } from '../edge/support/driven-endpoints.ts'

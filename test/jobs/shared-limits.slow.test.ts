@@ -1,6 +1,6 @@
 // Limits that jobs share, with driven time. Nothing but the limit's own wakes starts a run that has waited.
 import { describe, expect, it } from 'vitest'
-import { giveUp, type App, type JobRun, type LimitOptions } from '../../src/app/node-app.ts'
+import { giveUp, type App, type JobRun, type LimitOptions } from '../../src/app/entries/node-app.ts'
 import { leaseMessages } from '../../src/work/queues/claim-messages.ts'
 import { cancelRun } from '../../src/work/steps/control-runs.ts'
 import type { DrivenPlatform, PlatformOptions } from '../edge/support/driven-platform.ts'

@@ -1,5 +1,5 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import { testApp } from '../../src/app/testing/test-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { checkJob } from '../../src/work/jobs/declarations.ts'

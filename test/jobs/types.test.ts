@@ -9,7 +9,7 @@ import {
   type Job,
   type JobOptions,
   type JobRun,
-} from '../../src/app/node-app.ts'
+} from '../../src/app/entries/node-app.ts'
 import type { DrizzlePg } from '../../src/postgres/db/port.ts'
 
 const app = defineApp<{ PLAN: string }>()

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp, type Job, type JobOptions } from '../../src/app/node-app.ts'
+import { defineApp, type Job, type JobOptions } from '../../src/app/entries/node-app.ts'
 import { usePlatform } from '../edge/support/use-platform.ts'
 import { installed, installsOf, removed, startEventApp, ways } from './support/event-app.ts'
 

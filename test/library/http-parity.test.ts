@@ -1,9 +1,9 @@
 import { expect, it } from 'vitest'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { routes } from '../../src/base/api/routes/routes.ts'
-import { defineApp } from '../../src/app/node-app.ts'
-import { createRuns } from '../../src/app/runs.ts'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
+import { createRuns } from '../../src/app/jobs/runs.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { createMillrace } from '../../src/millrace.ts'
 
 /** What a server has for whoever looks at it: its own state, its documents, and what the console is served with. */

@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from 'vitest'
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import { createMigratedDatabase } from '../support/migrated.ts'
 
 it('refuses an idempotencyKey where only the client honours it', async () => {

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { saveOffset } from '../../src/events/streams/consumer-offsets.ts'
 import { offsets, sequences } from '../../src/admin/findings/order-findings.ts'
 import { run } from '../cli/support/run.ts'

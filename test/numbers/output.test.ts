@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from 'vitest'
-import { defineApp } from '../../src/app/node-app.ts'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import type { OutputChunk } from '../../src/base/api/output.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { applyOutput } from '../../src/client/apply-output.ts'

@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { issueRunToken } from '../../src/server/http/issue-token.ts'
 import { createToken } from '../../src/server/http/token.ts'

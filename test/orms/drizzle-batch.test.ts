@@ -13,8 +13,8 @@ import {
   vi,
 } from 'vitest'
 import { z } from 'zod'
-import type { App } from '../../src/app/node-app.ts'
-import { runtimeOf } from '../../src/app/runtime.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { createNeonHttpDb } from '../../src/postgres/db/drivers/neon-http.ts'
 import type { NeonGateway } from '../../src/postgres/gateway/neon-gateway.ts'
 import { useApps } from '../app/support/apps.ts'

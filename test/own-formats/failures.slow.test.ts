@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { CreatedWebhook, WebhookInput } from '../../src/base/api/webhook.ts'
-import type { App, Format, FormatInput } from '../../src/app/node-app.ts'
+import type { App, Format, FormatInput } from '../../src/app/entries/node-app.ts'
 import { urlOf } from '../edge/support/driven-endpoints.ts'
 import type { DrivenPlatform, PlatformOptions } from '../edge/support/driven-platform.ts'
 import { dataOf, expectEachOnce, numbered, usePlatform } from '../edge/support/use-platform.ts'

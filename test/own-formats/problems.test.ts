@@ -1,5 +1,5 @@
 import { expect, it, vi } from 'vitest'
-import type { App } from '../../src/app/node-app.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
 import { formats, stalls } from '../../src/admin/findings/state-findings.ts'
 import { readOverview } from '../../src/server/http/handlers/read-overview.ts'
 import { createMillrace } from '../../src/millrace.ts'

@@ -1,6 +1,6 @@
 import { expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp } from '../../src/app/node-app.ts'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import type { useRun, useStream } from '../../src/react/hooks.ts'
 
 const app = defineApp()

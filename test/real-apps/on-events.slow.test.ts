@@ -1,7 +1,7 @@
 // What apps that run on Inngest do with their functions. Each shape is one job, unless it calls another.
 // oxlint-disable vitest/no-standalone-expect -- `shape` makes a test of the function that it gets back
 import { expect } from 'vitest'
-import { giveUp, retryAfter } from '../../src/app/node-app.ts'
+import { giveUp, retryAfter } from '../../src/app/entries/node-app.ts'
 import { hourMs, minuteMs, secondMs, useShapes } from './support.ts'
 
 const shape = useShapes({

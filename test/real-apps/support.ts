@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { defineApp, type App, type AppOptions } from '../../src/app/node-app.ts'
+import { defineApp, type App, type AppOptions } from '../../src/app/entries/node-app.ts'
 import { testApp, type TestApp } from '../../src/app/testing/test-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 

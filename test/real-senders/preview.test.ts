@@ -1,7 +1,7 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import type { WebhookInput } from '../../src/base/api/webhook.ts'
-import type { Format } from '../../src/app/node-app.ts'
+import type { Format } from '../../src/app/entries/node-app.ts'
 import { slack } from '../../src/webhooks/chat/formats.ts'
 import { useApps } from '../app/support/apps.ts'
 import { startReceiver } from '../support/receiver.ts'

@@ -1,7 +1,7 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { beforeEach, expect, it } from 'vitest'
 import type { Webhook } from '../../src/base/api/webhook.ts'
-import type { App } from '../../src/app/node-app.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
 import { maxPageBytes } from '../../src/postgres/db/page-of.ts'
 import { runQuery } from '../../src/postgres/db/run.ts'
 import type { StoredEvent } from '../../src/events/streams/event.ts'

@@ -1,6 +1,6 @@
 // The recipes of docs/webhooks/index.md for events with several owners.
 import { describe, expect, it } from 'vitest'
-import type { App } from '../../src/app/node-app.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
 import type { DrivenPlatform } from '../edge/support/driven-platform.ts'
 import { usePlatform } from '../edge/support/use-platform.ts'
 import { startEventApp, ways } from '../jobs/support/event-app.ts'

@@ -1,6 +1,6 @@
 import { expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { giveUp, type CallOutcome } from '../../src/app/node-app.ts'
+import { giveUp, type CallOutcome } from '../../src/app/entries/node-app.ts'
 import { createClient } from '../../src/client/client.ts'
 import { rootKey } from '../app/support/apps.ts'
 import { uniqueName } from './support/app-hosts.ts'

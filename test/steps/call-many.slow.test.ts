@@ -1,7 +1,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { expect, it } from 'vitest'
 import type { Run } from '../../src/base/api/run.ts'
-import { giveUp, type App, type Job } from '../../src/app/node-app.ts'
+import { giveUp, type App, type Job } from '../../src/app/entries/node-app.ts'
 import type { Db } from '../../src/postgres/db/port.ts'
 import { listChildren } from '../../src/server/http/job-lists/list-children.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'

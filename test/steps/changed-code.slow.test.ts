@@ -1,7 +1,7 @@
 // A run waits, a deploy changes its steps, and the run continues.
 import { expect, it } from 'vitest'
 import type { OutputChunk } from '../../src/base/api/output.ts'
-import type { JobRun } from '../../src/app/job-types.ts'
+import type { JobRun } from '../../src/app/jobs/job-types.ts'
 import { applyOutput } from '../../src/client/apply-output.ts'
 import { call } from '../app/support/apps.ts'
 import { uniqueName } from './support/app-hosts.ts'

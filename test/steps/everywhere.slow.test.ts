@@ -11,7 +11,7 @@ import {
   type Job,
   type JobOptions,
   type JobRun,
-} from '../../src/app/node-app.ts'
+} from '../../src/app/entries/node-app.ts'
 import { testApp, type TestApp } from '../../src/app/testing/test-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { uniqueName, useShop, ways } from './support/app-hosts.ts'

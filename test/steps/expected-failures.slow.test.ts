@@ -1,7 +1,7 @@
 // What the log and `around` say of attempts that end as the app has intended.
 import pg from 'pg'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { retryAfter, type AppOptions } from '../../src/app/node-app.ts'
+import { retryAfter, type AppOptions } from '../../src/app/entries/node-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { ended, uniqueName, useShop, ways } from './support/app-hosts.ts'
 import { createStop } from './support/manual-job.ts'

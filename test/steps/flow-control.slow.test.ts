@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { retryAfter } from '../../src/app/node-app.ts'
+import { retryAfter } from '../../src/app/entries/node-app.ts'
 import { uniqueName } from './support/app-hosts.ts'
 import { describeBothWays } from './support/both-ways.ts'
 import { day } from './support/manual-job.ts'

@@ -2,7 +2,13 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { sql } from 'drizzle-orm'
 import { expect, it, vi } from 'vitest'
 import { z } from 'zod'
-import { defineApp, giveUp, type AppOptions, type Attempt, type Step } from '../../src/app/node-app.ts'
+import {
+  defineApp,
+  giveUp,
+  type AppOptions,
+  type Attempt,
+  type Step,
+} from '../../src/app/entries/node-app.ts'
 import { forgottenWaits } from '../../src/admin/findings/wait-findings.ts'
 import { runQuery } from '../../src/postgres/db/run.ts'
 import { readStepsText } from '../../src/server/http/job-lists/run-details.ts'

@@ -2,7 +2,7 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
-import { applyOutput, defineApp, type App, type OutputChunk } from '../../src/app/node-app.ts'
+import { applyOutput, defineApp, type App, type OutputChunk } from '../../src/app/entries/node-app.ts'
 import { testApp } from '../../src/app/testing/test-app.ts'
 import { createClient } from '../../src/client/client.ts'
 import { followRun } from '../../src/client/live.ts'

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, expectTypeOf, it } from 'vitest'
 import { z } from 'zod'
-import { defineApp, type Job, type JobRun, type Step } from '../../src/app/node-app.ts'
+import { defineApp, type Job, type JobRun, type Step } from '../../src/app/entries/node-app.ts'
 import { testApp, type TestApp } from '../../src/app/testing/test-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { createClient, type Client } from '../../src/client/client.ts'

@@ -1,6 +1,6 @@
 import type { Storage } from '../../base/ports/async-context.ts'
-import type { App } from '../define-app.ts'
-import type { AppOptions, Host } from '../platform.ts'
+import type { App } from '../entries/define-app.ts'
+import type { AppOptions, Host } from '../lifecycle/platform.ts'
 
 /** What the copies of Millrace in a Worker share. */
 export interface Isolate {

@@ -4,7 +4,7 @@ import { parseUrl } from '../../base/errors/parse-url.ts'
 import { systemClock } from '../../base/ports/system-ports.ts'
 import type { Standing } from '../../work/jobs/deployment.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
-import type { Host } from '../platform.ts'
+import type { Host } from '../lifecycle/platform.ts'
 import { isolate } from './cloudflare-isolate.ts'
 
 /** `<version or alias>-<worker>.<account>.workers.dev`. A Worker's own name may have a hyphen, too. */

@@ -1,6 +1,6 @@
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import { translated } from '../../postgres/db/run.ts'
-import type { Runtime } from '../runtime.ts'
+import type { Runtime } from '../lifecycle/runtime.ts'
 import { isLocal } from './cloudflare-standing.ts'
 
 /** Starts what no write would start, because nothing else tells a Worker that it was deployed. Errors are logged. */

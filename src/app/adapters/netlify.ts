@@ -2,7 +2,7 @@ import type { PlatformLimits } from '../../runtime/edge/limits.ts'
 import type { Standing } from '../../work/jobs/deployment.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
-import type { Host, Site } from '../platform.ts'
+import type { Host, Site } from '../lifecycle/platform.ts'
 import { isCron, runCron } from './vercel-routes.ts'
 import { withDefaults } from './with-defaults.ts'
 

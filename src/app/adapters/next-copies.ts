@@ -1,4 +1,4 @@
-import type { Declared, Register } from '../declared.ts'
+import type { Declared, Register } from '../lifecycle/declared.ts'
 
 /**
  * A route may import only some of the app's files, so a copy with fewer declarations than the one before gets the missing

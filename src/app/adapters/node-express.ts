@@ -3,8 +3,8 @@ import type { IncomingMessage, ServerResponse } from 'node:http'
 import { isBelow, pathBelow } from '../../server/http/base-path.ts'
 import { asMillraceError, logFailure, problemResponse } from '../../server/http/problem.ts'
 import { drainingListener } from '../../runtime/node/unread-bodies.ts'
-import type { App } from '../define-app.ts'
-import { runtimeOf, type Runtime } from '../runtime.ts'
+import type { App } from '../entries/define-app.ts'
+import { runtimeOf, type Runtime } from '../lifecycle/runtime.ts'
 import { refuseRequest } from './refuse-request.ts'
 
 /** What Express and its body parsers add. */

@@ -2,7 +2,7 @@ import { AsyncResource } from 'node:async_hooks'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { sleep } from '../../base/ports/sleep.ts'
 import { createTurns } from '../../base/ports/in-turn.ts'
-import { runtimeOf, type Runtime } from '../runtime.ts'
+import { runtimeOf, type Runtime } from '../lifecycle/runtime.ts'
 import { completeCopy, endedJobs } from './next-copies.ts'
 import { nextServer } from './next-server.ts'
 

@@ -4,9 +4,9 @@ import type { WakeQueue } from '../../runtime/edge/wake-queue.ts'
 import { assertFields, assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Cause, Standing } from '../../work/jobs/deployment.ts'
-import type { App } from '../define-app.ts'
-import { processHost } from '../process-host.ts'
-import { runtimeOf, type Runtime } from '../runtime.ts'
+import type { App } from '../entries/define-app.ts'
+import { processHost } from '../entries/process-host.ts'
+import { runtimeOf, type Runtime } from '../lifecycle/runtime.ts'
 import { withDefaults } from './with-defaults.ts'
 
 /** What a platform offers. On Netlify and Vercel, the first two are known. */

@@ -1,6 +1,6 @@
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { logFailure, problemResponse } from '../../server/http/problem.ts'
-import type { RoutedApp } from '../platform.ts'
+import type { RoutedApp } from '../lifecycle/platform.ts'
 
 /** Fails a request because of how the app is mounted. The advice holds no secret, so the response has it too. */
 export async function refuseRequest(

@@ -1,7 +1,7 @@
 // The entry point of `millrace/vercel`.
 import { QueueClient } from '@vercel/queue'
-import type { App } from '../define-app.ts'
-import { runtimeOf } from '../runtime.ts'
+import type { App } from '../entries/define-app.ts'
+import { runtimeOf } from '../lifecycle/runtime.ts'
 import { sendWakesWith } from './vercel-queue.ts'
 import { consumeWake, isCron, runCron } from './vercel-routes.ts'
 import { isOnVercel } from './vercel.ts'

@@ -1,5 +1,5 @@
 import { vercelInvocation } from '../../runtime/edge/vercel-invocation.ts'
-import type { RoutedApp } from '../platform.ts'
+import type { RoutedApp } from '../lifecycle/platform.ts'
 import { askDomain, vercelStanding } from './vercel-standing.ts'
 
 /** These don't ask again: a deployment that is replaced gets no cron. */

@@ -3,7 +3,7 @@ import type { Environment } from '../../admin/settings/settings.ts'
 import { ringDoorbell } from '../../runtime/doorbell/ring-doorbell.ts'
 import type { VercelInvocation } from '../../runtime/edge/vercel-invocation.ts'
 import { versionOf, type Standing } from '../../work/jobs/deployment.ts'
-import type { Host, Opened, Site } from '../platform.ts'
+import type { Host, Opened, Site } from '../lifecycle/platform.ts'
 
 type RequestHeaders = NonNullable<VercelInvocation['headers']>
 

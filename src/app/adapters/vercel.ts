@@ -3,7 +3,7 @@ import { timeLeftMs, vercelInvocation } from '../../runtime/edge/vercel-invocati
 import type { Log } from '../../base/ports/ports.ts'
 import { systemClock } from '../../base/ports/system-ports.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
-import type { Host, Site } from '../platform.ts'
+import type { Host, Site } from '../lifecycle/platform.ts'
 import { vercelInstance } from './vercel-queue.ts'
 import { askDomain, vercelStanding } from './vercel-standing.ts'
 import { withDefaults } from './with-defaults.ts'

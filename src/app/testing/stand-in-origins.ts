@@ -1,4 +1,4 @@
-import { standInHeader } from '../publish-by-hand.ts'
+import { standInHeader } from '../streams/publish-by-hand.ts'
 
 /** Gives events the origin of the handle that a test publishes them on. A real database has no such trigger. */
 export const standInOrigins = `

@@ -24,7 +24,7 @@ export const timeLeftHeader = 'millrace-time-left-ms'
 /** The position of the last step that a run with logs had seen when it was suspended: see src/work/steps/replay-mark.ts. */
 export const reachedHeader = 'millrace-reached'
 
-/** An alert has led to this run or event: see src/app/alert-mark.ts. */
+/** An alert has led to this run or event: see src/app/jobs/alert-mark.ts. */
 export const alertHeader = 'millrace-alert'
 
 /** The `onEnd` of a job is a job with this after its name. */
@@ -37,7 +37,7 @@ export const failureHeaders = {
   error: 'millrace-error',
 } as const
 
-/** Marks data that the app's schema has accepted: see src/app/check-data.ts. */
+/** Marks data that the app's schema has accepted: see src/app/jobs/check-data.ts. */
 export const checkedHeader = 'millrace-checked'
 
 /** The schedule that has sent the message. `send_messages` gives it that schedule's tenant and dedupe key. */

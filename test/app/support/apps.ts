@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, onTestFinished } from 'vitest'
-import { defineApp, type App, type AppOptions } from '../../../src/app/node-app.ts'
-import { runtimeOf } from '../../../src/app/runtime.ts'
+import { defineApp, type App, type AppOptions } from '../../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { silentLog } from '../../../src/base/ports/system-ports.ts'
 import type { TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'

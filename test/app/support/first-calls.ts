@@ -1,6 +1,6 @@
 // Every call that an app offers, for two versions of its code.
 import { z } from 'zod'
-import type { App } from '../../../src/app/node-app.ts'
+import type { App } from '../../../src/app/entries/node-app.ts'
 import { coreRoutes, routesOfWork } from '../../../src/base/api/routes/routes.ts'
 import type { TxOption } from '../../../src/postgres/db/port.ts'
 import { slack } from '../../../src/webhooks/chat/formats.ts'

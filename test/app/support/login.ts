@@ -1,5 +1,5 @@
 import { createHmac } from 'node:crypto'
-import type { App, AppOptions } from '../../../src/app/node-app.ts'
+import type { App, AppOptions } from '../../../src/app/entries/node-app.ts'
 import { recipeOf, runRecipe } from '../../docs/support/run-recipe.ts'
 
 /** The app of "Use your own login". The cookie `role` stands for the user's session. */

@@ -1,5 +1,5 @@
 import { onTestFinished } from 'vitest'
-import type { App } from '../../../src/app/node-app.ts'
+import type { App } from '../../../src/app/entries/node-app.ts'
 import { testApp, type TestApp, type TestOptions } from '../../../src/app/testing/test-app.ts'
 import { silentLog } from '../../../src/base/ports/system-ports.ts'
 

@@ -1,5 +1,5 @@
 // Sends a job without closing the app.
-import { defineApp } from '../../../src/app/node-app.ts'
+import { defineApp } from '../../../src/app/entries/node-app.ts'
 
 const app = defineApp()
 const stream = app.stream('script')

@@ -1,4 +1,4 @@
-import type { App } from '../../../src/app/define-app.ts'
+import type { App } from '../../../src/app/entries/define-app.ts'
 
 /** The limits that jobs of the chaos runs share. */
 const [places, placesOfKey] = [4, 1]

@@ -1,6 +1,6 @@
 // The jobs of the chaos run in workerd. They note what they commit in `public.ledger`.
 import { sql } from 'drizzle-orm'
-import type { App } from '../../../src/app/define-app.ts'
+import type { App } from '../../../src/app/entries/define-app.ts'
 import type { DrizzlePg } from '../../../src/postgres/db/port.ts'
 import { giveUp } from '../../../src/work/steps/give-up.ts'
 

@@ -1,5 +1,5 @@
-import type { App } from '../../../src/app/node-app.ts'
-import type { EventSelection } from '../../../src/app/stream-types.ts'
+import type { App } from '../../../src/app/entries/node-app.ts'
+import type { EventSelection } from '../../../src/app/streams/stream-types.ts'
 
 /** A job whose events only the app can route (J6, J7). Some events are skipped, and some cancel the runs of earlier ones. */
 export function declareChosenJobs(app: App, made: EventSelection): void {

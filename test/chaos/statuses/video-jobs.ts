@@ -1,8 +1,8 @@
 // An app that keeps the status of each run in a row of `public.videos` (R21).
 import { sql } from 'drizzle-orm'
 import { z } from 'zod'
-import type { App } from '../../../src/app/define-app.ts'
-import type { EndedRun } from '../../../src/app/job-types.ts'
+import type { App } from '../../../src/app/entries/define-app.ts'
+import type { EndedRun } from '../../../src/app/jobs/job-types.ts'
 import { giveUp } from '../../../src/work/steps/give-up.ts'
 import type { Step } from '../../../src/work/steps/step.ts'
 import { declareLimits } from '../limits/watch-limits.ts'

@@ -1,5 +1,5 @@
 import { sql } from 'drizzle-orm'
-import type { RunOptions } from '../../../src/app/job-types.ts'
+import type { RunOptions } from '../../../src/app/jobs/job-types.ts'
 import type { DrizzlePg } from '../../../src/postgres/db/port.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import type { Random } from '../../support/random.ts'

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import { giveUp, type App } from '../../../src/app/node-app.ts'
+import { giveUp, type App } from '../../../src/app/entries/node-app.ts'
 
 /** What a test can change about a shop's jobs. */
 export interface Shop {

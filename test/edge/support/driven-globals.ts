@@ -1,6 +1,6 @@
 import { AsyncLocalStorage, AsyncResource, executionAsyncResource } from 'node:async_hooks'
 import { Client, type Dispatcher } from 'undici/index.js'
-import { detached } from '../../../src/app/detach.ts'
+import { detached } from '../../../src/app/lifecycle/detach.ts'
 import type { Environment } from '../../../src/admin/settings/settings.ts'
 import type { DrivenProcess } from './driven-process.ts'
 

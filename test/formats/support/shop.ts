@@ -1,4 +1,4 @@
-import type { App, Step } from '../../../src/app/node-app.ts'
+import type { App, Step } from '../../../src/app/entries/node-app.ts'
 import { startHttp, type RunningHttp } from '../../../src/runtime/node/start-http.ts'
 import { hourMs } from './fill.ts'
 

@@ -1,6 +1,6 @@
 // A Worker without a queue, so a job runs in the invocation that has sent it. The job reports its contexts to the receiver.
 import { withMillrace } from '../../../src/app/adapters/cloudflare.ts'
-import { defineApp } from '../../../src/app/workerd-app.ts'
+import { defineApp } from '../../../src/app/entries/workerd-app.ts'
 
 const hooks = globalThis.process?.getBuiltinModule?.('node:async_hooks')
 const customer = hooks && new hooks.AsyncLocalStorage<string>()

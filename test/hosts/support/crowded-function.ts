@@ -1,6 +1,6 @@
 // The functions of an app on Vercel. Its route keeps WRITES requests open together, and each publishes an event.
 import { connectVercel, vercelQueueHandler } from '../../../src/app/adapters/vercel-entry.ts'
-import { defineApp } from '../../../src/app/node-app.ts'
+import { defineApp } from '../../../src/app/entries/node-app.ts'
 
 const app = defineApp()
 connectVercel(app)

@@ -1,5 +1,5 @@
 import { afterAll, afterEach, beforeAll, beforeEach, onTestFinished, vi } from 'vitest'
-import { defineApp, type App, type AppOptions } from '../../../src/app/node-app.ts'
+import { defineApp, type App, type AppOptions } from '../../../src/app/entries/node-app.ts'
 import { silentLog } from '../../../src/base/ports/system-ports.ts'
 import type { TestDatabase } from '../../support/database.ts'
 import { appSettings } from '../../support/main-job.ts'

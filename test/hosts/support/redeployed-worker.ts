@@ -2,7 +2,7 @@
 import { env } from 'cloudflare:workers'
 import { cloudflareStanding } from '../../../src/app/adapters/cloudflare-standing.ts'
 import { durableObject, withMillrace, type ObjectClass } from '../../../src/app/adapters/cloudflare.ts'
-import { defineApp } from '../../../src/app/workerd-app.ts'
+import { defineApp } from '../../../src/app/entries/workerd-app.ts'
 import type { Invocation } from '../../../src/runtime/edge/create-edge.ts'
 import { objectsOf, schedulerNumber, type ObjectState } from '../../../src/runtime/edge/objects/namespace.ts'
 

@@ -1,6 +1,6 @@
 import { onTestFinished, vi } from 'vitest'
 import { serverless } from '../../../src/app/adapters/node-serverless.ts'
-import type { App } from '../../../src/app/node-app.ts'
+import type { App } from '../../../src/app/entries/node-app.ts'
 import { createEdge } from '../../../src/runtime/edge/node-edge.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'

@@ -1,7 +1,7 @@
 // Production's code, or that of a branch, which drops two jobs and shortens the retention.
 import { env } from 'cloudflare:workers'
 import { durableObject, withMillrace } from '../../../src/app/adapters/cloudflare.ts'
-import { defineApp } from '../../../src/app/workerd-app.ts'
+import { defineApp } from '../../../src/app/entries/workerd-app.ts'
 
 const { CODE: code, RECEIVER: receiver } = env as Record<string, string>
 const app = defineApp()

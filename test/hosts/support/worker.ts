@@ -1,7 +1,7 @@
 // A Worker with handlers of every kind. Each starts a job, which reports to the test's receiver.
 import { withMillrace } from '../../../src/app/adapters/cloudflare.ts'
-import { defineApp as defineOtherApp } from '../../../src/app/fetch-app.ts'
-import { defineApp } from '../../../src/app/workerd-app.ts'
+import { defineApp as defineOtherApp } from '../../../src/app/entries/fetch-app.ts'
+import { defineApp } from '../../../src/app/entries/workerd-app.ts'
 
 interface Env {
   MINE: { send(body: string): Promise<void> }

@@ -1,5 +1,5 @@
 import { z } from 'zod'
-import type { App } from '../../../src/app/node-app.ts'
+import type { App } from '../../../src/app/entries/node-app.ts'
 import type { EventMap, EventOf } from '../../../src/events/streams/stream-handle.ts'
 import type { Declare } from '../../edge/support/driven-app.ts'
 import type { DrivenPlatform, PlatformOptions } from '../../edge/support/driven-platform.ts'

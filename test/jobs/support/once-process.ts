@@ -1,6 +1,6 @@
 // An app whose runs hang once they have started, until the test kills it. Arguments: `started` or `drains`, and a job's name.
-import { defineApp } from '../../../src/app/node-app.ts'
-import { runtimeOf } from '../../../src/app/runtime.ts'
+import { defineApp } from '../../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { silentLog } from '../../../src/base/ports/system-ports.ts'
 
 const [way, name] = process.argv.slice(2) as [string, string]

@@ -1,5 +1,5 @@
-import { defineApp, type App, type Job } from '../../../src/app/node-app.ts'
-import { runtimeOf } from '../../../src/app/runtime.ts'
+import { defineApp, type App, type Job } from '../../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { silentLog } from '../../../src/base/ports/system-ports.ts'
 
 export const rootKey = 'f3a9c1e7b5d2084661ce'

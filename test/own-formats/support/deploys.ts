@@ -1,4 +1,4 @@
-import type { App } from '../../../src/app/node-app.ts'
+import type { App } from '../../../src/app/entries/node-app.ts'
 import { createEdge } from '../../../src/runtime/edge/create-edge.ts'
 import { urlOf } from '../../edge/support/driven-endpoints.ts'
 import { rootKey, type DrivenPlatform } from '../../edge/support/driven-platform.ts'

@@ -1,6 +1,6 @@
 // The formats that eight open-source products would write to keep their requests. Flowglad needs none: `raw` is its body.
 import { createHmac, randomUUID } from 'node:crypto'
-import type { App, Format, FormatInput, FormatResult } from '../../../src/app/node-app.ts'
+import type { App, Format, FormatInput, FormatResult } from '../../../src/app/entries/node-app.ts'
 
 type Data = Record<string, unknown>
 

@@ -4,7 +4,7 @@ import { env } from 'cloudflare:workers'
 import { drizzle } from 'drizzle-orm/neon-http'
 import { integer, pgSchema, text } from 'drizzle-orm/pg-core'
 import { withMillrace } from '../../../src/app/adapters/cloudflare.ts'
-import { defineApp } from '../../../src/app/workerd-app.ts'
+import { defineApp } from '../../../src/app/entries/workerd-app.ts'
 
 const ledger = pgSchema('shop').table('ledger', { orderId: integer(), line: text() })
 const { DATABASE_URL: url, MILLRACE_NEON_GATEWAY: gateway } = env as Record<string, string>

@@ -2,7 +2,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { env } from 'cloudflare:workers'
 import { durableObject, withMillrace } from '../../../src/app/adapters/cloudflare.ts'
-import { defineApp } from '../../../src/app/workerd-app.ts'
+import { defineApp } from '../../../src/app/entries/workerd-app.ts'
 import type { ObjectNamespace, ObjectState } from '../../../src/runtime/edge/objects/namespace.ts'
 import { declareOrders } from '../../chaos/serverless/order-jobs.ts'
 

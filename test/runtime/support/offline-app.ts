@@ -4,7 +4,7 @@ import { neon, Pool } from '@neondatabase/serverless'
 import { sql } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/neon-http'
 import { withMillrace } from '../../../src/app/adapters/cloudflare.ts'
-import { defineApp } from '../../../src/app/workerd-app.ts'
+import { defineApp } from '../../../src/app/entries/workerd-app.ts'
 
 const { DATABASE_URL: url } = env as { DATABASE_URL: string }
 const db = drizzle(neon(url))

@@ -1,6 +1,6 @@
 import { setTimeout as realSleep } from 'node:timers/promises'
 import { afterAll, afterEach, beforeAll } from 'vitest'
-import { defineApp } from '../../../src/app/node-app.ts'
+import { defineApp } from '../../../src/app/entries/node-app.ts'
 import type { JobDeclaration } from '../../../src/work/jobs/declarations.ts'
 import type { Millrace } from '../../../src/millrace.ts'
 import { systemClock } from '../../../src/base/ports/system-ports.ts'

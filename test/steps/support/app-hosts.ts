@@ -2,8 +2,8 @@ import { setTimeout as pause } from 'node:timers/promises'
 import pg from 'pg'
 import { afterAll, expect, onTestFinished } from 'vitest'
 import type { Run } from '../../../src/base/api/run.ts'
-import type { App, AppOptions } from '../../../src/app/node-app.ts'
-import { runtimeOf } from '../../../src/app/runtime.ts'
+import type { App, AppOptions } from '../../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { useApps } from '../../app/support/apps.ts'
 
 /** The two ways in which an app works on Postgres. Call one after the declarations; it lasts until the test ends. */

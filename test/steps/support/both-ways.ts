@@ -1,6 +1,6 @@
 import { describe, expect } from 'vitest'
 import type { Run } from '../../../src/base/api/run.ts'
-import type { App, AppOptions, EventJob } from '../../../src/app/node-app.ts'
+import type { App, AppOptions, EventJob } from '../../../src/app/entries/node-app.ts'
 import { silentLog } from '../../../src/base/ports/system-ports.ts'
 import { useShop, ways } from './app-hosts.ts'
 

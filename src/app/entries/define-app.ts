@@ -1,0 +1,280 @@
+import type { PortalLink } from '../../base/api/token.ts'
+import { assertFields } from '../../base/errors/assert.ts'
+import { invalidInput } from '../../base/errors/millrace-error.ts'
+import type { Noting, OnlyWith, OnlyWithout } from '../../base/errors/overloads.ts'
+import { alertStream, type JobAlerts } from '../../admin/health/alerts.ts'
+import { pathBelow } from '../../server/http/base-path.ts'
+import type { AsJson } from '../../base/json/as-json.ts'
+import { isObject } from '../../base/json/is-object.ts'
+import type { Millrace } from '../../millrace.ts'
+import { assertSharedName } from '../../base/names/names.ts'
+import type { EventMap } from '../../events/streams/stream-handle.ts'
+import type { LimitOptions, SharedLimit } from '../../work/jobs/shared-limits.ts'
+import { declareAlertFormats } from '../streams/alert-formats.ts'
+import type { DeclareJob } from '../jobs/declare-job.ts'
+import type { Variables } from '../jobs/job-types.ts'
+import { declareJob } from '../jobs/job.ts'
+import { lazyStore } from '../lifecycle/lazy-store.ts'
+import { declareLimit } from '../jobs/limit.ts'
+import { portalLink, type PortalLinkOptions } from '../streams/links.ts'
+import type { AppOptions, Platform } from '../lifecycle/platform.ts'
+import { Runtime, runtimeKey } from '../lifecycle/runtime.ts'
+import { declareSource, type SourceOptions } from '../streams/source.ts'
+import type {
+  AppStream,
+  EventSchemas,
+  FormatOptions,
+  StoredEvents,
+  StreamOptions,
+  WrittenEvents,
+} from '../streams/stream-types.ts'
+import { createStream, declareStream } from '../streams/stream.ts'
+import { declareTable, type TableEvents, type TableOptions, type TypedTable } from '../streams/table.ts'
+
+/** Your streams and jobs, and what runs them. */
+export interface App<Env = Variables> {
+  /**
+   * Declares a stream. `publish` checks each event with the schema of its type, and stores the schema's output.
+   *
+   * @example
+   * export const orders = app.stream('orders', { events: { 'order.placed': z.object({ total: z.number() }) } })
+   * @throws INVALID_NAME; INVALID_INPUT
+   */
+  stream<Events extends EventSchemas, Shape = unknown>(
+    name: string,
+    options: StreamOptions<Events> & { events: Events } & FormatOptions<NoInfer<StoredEvents<Events>>, Env> &
+      Noting<Shape>,
+    ...none: OnlyWith<Shape, { events: unknown }>
+  ): AppStream<WrittenEvents<Events>, StoredEvents<Events>>
+  /** Declares a stream without schemas. Only the compiler checks its events. */
+  stream<Events extends EventMap = Record<string, unknown>, Shape = unknown>(
+    name: string,
+    options?: StreamOptions<never> &
+      FormatOptions<NoInfer<{ [Type in keyof Events]: AsJson<Events[Type]> }>, Env> &
+      Noting<Shape>,
+    ...none: OnlyWithout<Shape, { events: object }>
+  ): AppStream<Events, { [Type in keyof Events]: AsJson<Events[Type]> }>
+  /**
+   * Declares a job. A run starts with `send`, with an event (`on`), or at the times of a `cron`.
+   *
+   * Messages that you send to its queue over HTTP or with `store` run too, but with their own `maxAttempts`, `backoff`,
+   * `leaseMs` and `priority`, which default to those of a plain queue. Its `timeoutMs` and limits still apply. Schedules,
+   * SQL and `client.job(name).start` use all options of the job.
+   *
+   * If the job's queue has a push endpoint, the handler replaces it.
+   *
+   * @example
+   * export const welcome = app.job('welcome', { input: User }, ({ data }) => sendEmail(data.email))
+   * @throws INVALID_NAME; INVALID_INPUT
+   */
+  job: DeclareJob<Env>
+  /**
+   * Declares a limit that several jobs share, in all processes together (Q14). The jobs that wait for it take turns.
+   *
+   * - Priorities and tenants order the runs of one job. Between jobs, only turns count. If none of a job's workers
+   *   claims in its turn, the others pass it 750 ms after they have asked.
+   * - A run that calls a job with the same limit frees its slot when its other steps have ended, and waits for one
+   *   again after the call.
+   * - With a `keyConcurrency` above 1, each job still runs one run of a key at a time, unless it has a
+   *   `keyConcurrency` of its own.
+   * - So that a job with several limits can't starve, a limit in which it has had its turn keeps one slot or start
+   *   for it until the others have room. No slot is kept while it waits for a `{ starts, perMs }`.
+   * - Cancelling a running run frees its slot at once, and that of its key when its code has stopped.
+   * - `onFailure` needs a slot, but no start of a `{ starts, perMs }`. `onEnd` has no limits.
+   * - A deploy that adds, changes or removes a limit applies at once to the runs that wait. Running ones go on,
+   *   and count towards a new `concurrency`.
+   * - Workers of the release before shared limits keep to them, because the database applies them. Their first
+   *   claims may prefetch runs, which start up to 500 ms after they were counted. A rollback to that release
+   *   removes the limits.
+   * - Two apps on one database share a limit of the same name, and the latest deploy sets its values. A serverless
+   *   app isn't woken by the other one, and checks again when the other's lease would have ended.
+   *
+   * @example
+   * const openai = app.limit('openai', { concurrency: 20, rateLimit: { starts: 500, perMs: 60_000 } })
+   * export const summarize = app.job('summarize', { input: Text, limit: openai }, ({ data }) => summaryOf(data))
+   * @throws INVALID_NAME; INVALID_INPUT
+   */
+  limit(name: string, options: LimitOptions): SharedLimit
+  /**
+   * Creates a link to the page where a customer manages their webhooks. It is relative if the app doesn't know its
+   * address (`MILLRACE_PUBLIC_URL`).
+   *
+   * @throws INVALID_INPUT; INVALID_SETTING without `MILLRACE_ROOT_KEY`
+   */
+  portalLink(tenant: string, options?: PortalLinkOptions): Promise<PortalLink>
+  /**
+   * Receives a provider's webhooks at `/in/{name}` below the base path, and returns their stream. The data of an event is
+   * the provider's whole body. Only the compiler checks `Events`.
+   *
+   * Only verified requests start jobs that have this stream in `on` (I4).
+   *
+   * - Events from before 0.2.0 have no recorded origin, so their headers decide.
+   * - A publish gets a 400 if its header `source` names one of the stream's sources. Other values are yours to use.
+   *   With several databases, only the home database checks this.
+   *
+   * @example
+   * export const stripe = app.source('stripe', { provider: 'stripe', secret: (env) => env.STRIPE_WEBHOOK_SECRET })
+   * @throws INVALID_NAME; INVALID_INPUT
+   */
+  source<Events extends EventMap = Record<string, unknown>>(
+    name: string,
+    options: SourceOptions<Env>,
+  ): AppStream<Events>
+  /**
+   * Declares the stream of a table that a migration of yours watches with `millrace.watch_table`. Its events have the
+   * names and types of the Drizzle table.
+   *
+   * @example
+   * export const changes = app.table(orders, { columns: ['id', 'status'] })
+   * @throws INVALID_NAME; INVALID_INPUT
+   */
+  table<
+    Watched extends TypedTable,
+    Name extends keyof Watched['$inferSelect'] & string,
+    EventName extends string = Watched['_']['name'],
+  >(
+    table: Watched,
+    options: TableOptions<Name, EventName>,
+  ): Omit<AppStream<TableEvents<Watched, Name, EventName>>, 'publish' | 'publishMany'>
+  /**
+   * The stream `millrace.jobs`, on which Millrace reports jobs that fail for good or stall (J10).
+   *
+   * - A job's first failure is reported at once; behind a pooler, within a minute. Then its events pause for 1, 5, 25
+   *   and from then on 60 minutes. The event after a pause counts all failures during it. After a calm hour, the
+   *   pauses start again at one minute.
+   * - A stall is reported when it has been seen twice, a minute apart. A started app or a forwarder notices it after
+   *   three to four minutes, also for other processes' jobs. A serverless app needs two runs of its cron. Web
+   *   processes don't notice it. It is reported once until the job starts a run again, and at most once an hour.
+   * - Events belong to no tenant, and are kept for 30 days.
+   * - Runs that this stream or `millrace.webhooks` starts are never reported. Neither are their failure hooks, or what
+   *   they call, send or publish through the app's jobs and streams: give those an `onFailure`. Millrace can't follow
+   *   a chain through `retry`, `app.store`, SQL or another service, but the pauses slow such a circle down.
+   * - Without a job or a webhook on the stream, stalls aren't reported, and failures only when there is other work.
+   *
+   * @example
+   * app.job('alert', { on: app.alerts.on('job.failed') }, ({ data }) => page(`${data.job}: ${data.error}`))
+   */
+  readonly alerts: Pick<
+    AppStream<JobAlerts>,
+    'name' | 'on' | 'read' | 'search' | 'subscribe' | 'consumer' | 'info'
+  >
+  /**
+   * The library beneath the app: webhooks, tenants, locks, transactions and the rest.
+   *
+   * You can keep or destructure any handle at the top of a module, also in a Worker, and before there are
+   * settings: `const { webhooks } = app.store`. Each call finds the current connections. Only the values inside
+   * `store.db`, such as `drizzle` and `tables`, need settings: read those in your handlers.
+   */
+  readonly store: Millrace
+  /** Handles a request below the base path. */
+  fetch(request: Request): Promise<Response>
+  /**
+   * Runs jobs and crons, delivers webhooks and cleans up in this process, until `close`. It replaces a copy of the app
+   * that this process has started on the same database, so a hot reload leaves no old workers. On Vercel, it starts nothing.
+   *
+   * It uses two pools of up to ten connections, one for your calls and one for its work, and one connection that
+   * listens. It starts with a few, and a pool closes those that have rested for 10 seconds. While idle, it sends
+   * no statements.
+   *
+   * Two apps are copies if they have the same name. Without names, they need a job or a format in common, unless
+   * the old one has neither. A replacement is logged, as a warning if some of the old copy's jobs stop. Other apps
+   * run side by side.
+   *
+   * @throws INVALID_SETTING; NOT_MIGRATED; DATABASE_UNAVAILABLE
+   */
+  start(): Promise<void>
+  /**
+   * Starts nothing new, lets running work finish, and closes the connections. What is still running after `graceMs` is cut
+   * off and logged, and runs again later. It resolves at most 1.5 seconds after that. A later call connects again.
+   *
+   * Jobs, steps, webhooks, calls of `send` and `publish`, the workers of `store` and open transactions share that
+   * time. A run with steps stops after its current step, and continues in another process. What is cut off has its
+   * `signal` aborted and its transaction rolled back. On Vercel and Cloudflare, this stops no drain.
+   *
+   * Code that ignores its `signal` can keep the process alive, or a transaction of your own client open, so call
+   * `process.exit()` afterwards. Don't await the end of your own pool first, such as `knex.destroy()`: it waits for
+   * that transaction.
+   *
+   * @throws INVALID_INPUT
+   */
+  close(options: CloseOptions): Promise<void>
+  /** The same with 8 seconds of grace. */
+  close(): Promise<void>
+}
+
+/** The options of `app.close`. */
+export interface CloseOptions {
+  /** How long running work may take: 0 to 86400000. Default: 8000. */
+  graceMs?: number | undefined
+}
+
+const optionFields = {
+  env: true,
+  databaseUrl: true,
+  db: true,
+  basePath: true,
+  name: true,
+  log: true,
+  around: true,
+  authorize: true,
+  alertFormats: true,
+} as const satisfies Record<keyof AppOptions, true>
+
+const alerts = {
+  name: alertStream,
+  types: ['job.failed', 'job.stalled'],
+  retention: undefined,
+  events: undefined,
+}
+
+/** `defineApp` for one JavaScript runtime. */
+export function defineAppOn<Env = Variables>(platform: Platform, options: AppOptions = {}): App<Env> {
+  assertOptions(options)
+  const runtime = new Runtime(platform, options)
+  if (options.alertFormats !== undefined) declareAlertFormats(runtime.declared, options.alertFormats)
+  const app: App<Env> = {
+    stream: (name: string, given?: StreamOptions) => declareStream(runtime, name, given) as never,
+    job: (name: string, given: object, handler: unknown) =>
+      declareJob(runtime, name, given, handler as never) as never,
+    limit: (name, given) => declareLimit(runtime.declared, name, given),
+    portalLink: (tenant, given) => portalLink(runtime, tenant, given),
+    source: (name, given) => declareSource(runtime, name, given),
+    table: (table, given) => declareTable(runtime, table, given) as never,
+    alerts: createStream(runtime, alerts) as never,
+    store: lazyStore(runtime),
+    fetch: (request) => runtime.fetch(request),
+    start: () => runtime.start(),
+    // As a callback, it gets other arguments, such as a signal's name. With a parameter, Jest would wait for `done`.
+    close: (...[given]: [CloseOptions?]) => runtime.close(given?.graceMs),
+  }
+  return Object.defineProperty(app, runtimeKey, { value: runtime })
+}
+
+function assertOptions(options: AppOptions): void {
+  if (!isObject(options as unknown))
+    throw invalidInput('options', 'must be an object, such as `{ databaseUrl }`')
+  assertFields(options, optionFields)
+  const { env, databaseUrl, db, basePath, name, log } = options
+  if (env !== undefined && typeof env !== 'function' && !isObject(env))
+    throw invalidInput('env', 'must be an object, or a function that returns one')
+  if (databaseUrl !== undefined && typeof databaseUrl !== 'string')
+    throw invalidInput('databaseUrl', 'must be a string')
+  if (db !== undefined && db?.capabilities === undefined)
+    throw invalidInput(
+      'db',
+      'must come from a driver of Millrace, such as `createNodePostgresDb({ drizzle })`',
+    )
+  if (db !== undefined && databaseUrl !== undefined)
+    throw invalidInput('db', 'cannot be combined with databaseUrl')
+  if (
+    log !== undefined &&
+    [log?.debug, log?.info, log?.warn, log?.error].some((level) => typeof level !== 'function')
+  )
+    throw invalidInput('log', 'must have the methods debug, info, warn and error')
+  if (options.around !== undefined && typeof options.around !== 'function')
+    throw invalidInput('around', 'must be a function, such as `(attempt, next) => next()`')
+  if (options.authorize !== undefined && typeof options.authorize !== 'function')
+    throw invalidInput('authorize', 'must be a function that takes a request, and returns true to allow it')
+  if (name !== undefined) assertSharedName('app', name)
+  if (basePath !== undefined) pathBelow(basePath)
+}

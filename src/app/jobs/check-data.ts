@@ -1,0 +1,71 @@
+// A schema runs once for each event or run: when the app writes it, or else when a handler gets it. The app stores the
+// schema's output, which a second run could reject or change again, and notes that in a header.
+import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { checksum } from '../../base/json/checksum.ts'
+import { isObject } from '../../base/json/is-object.ts'
+import { jsonTextOf } from '../../base/json/json-text-of.ts'
+import { mistakeOf } from '../../base/json/schema-mistake.ts'
+import type { Mistake } from '../../base/json/validation/check.ts'
+import type { StandardSchema } from '../../base/json/standard-schema.ts'
+import { checkedHeader } from '../../work/queues/run-headers.ts'
+
+/** An event or a message. */
+export interface WithData {
+  data: unknown
+  headers?: Record<string, string> | null | undefined
+}
+
+/** A schema's output, or why it has rejected the data. */
+type Checked = { data: unknown } | Mistake
+
+/** Returns the event or message with the schema's output as its data. */
+export async function checkWritten<Item extends WithData>(
+  schema: StandardSchema,
+  item: Item,
+  refuse: (mistake: Mistake) => Error,
+): Promise<Item> {
+  const checked = await validate(schema, item.data)
+  if ('problem' in checked) throw refuse(checked)
+  const { data } = checked
+  const headers = item.headers ?? {}
+  // the write reports headers that aren't an object
+  if (!isObject(headers)) return item
+  return { ...item, data: data ?? null, headers: { ...headers, [checkedHeader]: stampOf(data) } }
+}
+
+/** Returns the data for a handler, which is the same whether the app or somebody else has written it. */
+export async function checkArrived(schema: StandardSchema, { data, headers }: WithData): Promise<Checked> {
+  const stamp = headers?.[checkedHeader]
+  if (stamp === stampOf(data)) return { data }
+  if (data === null && stamp === stampOf(undefined)) return { data: undefined }
+  let checked = await validate(schema, data)
+  // JSON has no other way to say "no data", as a cron does
+  if ('problem' in checked && data === null) checked = await validate(schema, undefined)
+  if ('problem' in checked || checked.data === undefined) return checked
+  return { data: JSON.parse(jsonTextOf(checked.data, 'data')) }
+}
+
+export function describeMistake({ path, problem }: Mistake): string {
+  return path === '' ? `data ${problem}` : `data at ${path} ${problem}`
+}
+
+/**
+ * The error for data that a job's schema rejects.
+ *
+ * @param at the prefix for names in errors
+ */
+export function rejectedData(job: string, mistake: Mistake, at = ''): MillraceError {
+  return new MillraceError('INVALID_INPUT', `job "${job}": ${at}${describeMistake(mistake)}`, {
+    details: { field: `${at}data`, path: mistake.path },
+  })
+}
+
+async function validate(schema: StandardSchema, data: unknown): Promise<Checked> {
+  const result = await schema['~standard'].validate(data)
+  return result.issues ? mistakeOf(result.issues) : { data: result.value }
+}
+
+/** A checksum, so that the header doesn't count for data that was edited, or that it was copied to. */
+function stampOf(data: unknown): string {
+  return checksum(data === undefined ? '' : jsonTextOf(data, 'data'))
+}

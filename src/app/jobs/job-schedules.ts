@@ -1,0 +1,66 @@
+import { sql } from 'drizzle-orm'
+import { changeMessages } from '../../postgres/db/after-commit.ts'
+import type { PlainCalls } from '../../postgres/db/held-call.ts'
+import { executorFor } from '../../postgres/db/port.ts'
+import { translated } from '../../postgres/db/run.ts'
+import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
+import { assertFields } from '../../base/errors/assert.ts'
+import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { isObject } from '../../base/json/is-object.ts'
+import { jsonTextOf } from '../../base/json/json-text-of.ts'
+import { putSchedule } from '../../work/schedules/put-schedule.ts'
+import { assertLabel } from '../../base/names/labels.ts'
+import { checkArrived, rejectedData } from './check-data.ts'
+import { onlyOnEvents, type DeclaredJob } from '../lifecycle/declared.ts'
+import type { JobSchedule, JobSchedules } from './job-types.ts'
+import type { Runtime } from '../lifecycle/runtime.ts'
+
+const scheduleFields = {
+  ...{ cron: true, timeZone: true, everyMs: true, catchUp: true },
+  ...{ data: true, key: true, tenant: true, paused: true },
+} as const satisfies Record<keyof JobSchedule, true>
+
+export function createJobSchedules(runtime: Runtime, job: DeclaredJob): JobSchedules {
+  const target = { kind: 'queue', name: job.declaration.name } as const
+  const calls: PlainCalls<JobSchedules, 'unschedule'> = {
+    async schedule(name, schedule, options) {
+      const { db } = runtime.storeFor(options)
+      if (job.needsEvent) throw onlyOnEvents(target.name)
+      if (!isObject(schedule as unknown))
+        throw invalidInput('schedule', 'must be an object: `{ cron, data }`')
+      assertFields(schedule, scheduleFields)
+      const { data, ...rest } = schedule
+      const stored = { ...rest, target, dataText: await checkedText(job, data) }
+      // a schedule has no dedupe key, and fires once for each time
+      job.warnings?.checkSent({ key: schedule.key, dedupeKey: null })
+      const storedName = await storedNameOf(target.name, name)
+      const put = (): ReturnType<typeof putSchedule> => putSchedule(db, storedName, stored, options, true)
+      return runtime.afterDeclaring(options, () => changeMessages(db, options, put, { streamIds: 'all' }))
+    },
+    async unschedule(name, options = {}) {
+      const on = executorFor(runtime.storeFor(options).db, options)
+      const { schedules: s } = on.tables
+      const isOwn = sql`${s.name} = ${await storedNameOf(target.name, name)}::text
+        and ${s.targetKind} = 'queue' and ${s.target} = ${target.name}::text`
+      return (await translated(on.drizzle.delete(s).where(isOwn).returning({ name: s.name }))).length === 1
+    },
+  }
+  return runtime.batchable(calls, ['schedule', 'unschedule']) as JobSchedules
+}
+
+/** A schedule outlives versions of the schema, so its data is stored as given, and checked again for each run. */
+async function checkedText({ input, declaration }: DeclaredJob, data: unknown): Promise<string> {
+  const text = jsonTextOf(data ?? null, 'data')
+  const checked = input && (await checkArrived(input, { data: JSON.parse(text) }))
+  if (checked === undefined || !('problem' in checked)) return text
+  throw rejectedData(declaration.name, checked)
+}
+
+/** `JOB:NAME`. If that is no valid name of a schedule, as with an e-mail address, a hash keeps it apart from others. */
+async function storedNameOf(job: string, name: string): Promise<string> {
+  assertLabel(name, 'name', 256)
+  const whole = `${job}:${name}`
+  const valid = whole.replace(/[^\w.:-]/g, '_')
+  if (valid === whole && whole.length <= 128) return whole
+  return `${valid.slice(0, 100)}.${(await sha256Hex(whole)).slice(0, 24)}`
+}

@@ -1,0 +1,240 @@
+import type { ExecutionContext } from 'hono'
+import { batchable } from '../../postgres/db/held-call.ts'
+import { assertJoined } from '../../postgres/db/open-transaction.ts'
+import type { TxOption } from '../../postgres/db/port.ts'
+import type { DrainReport } from '../../runtime/drains/report.ts'
+import { servePages } from '../../runtime/edge/serve-pages.ts'
+import { assertInteger } from '../../base/errors/assert.ts'
+import { invalidInput, isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
+import type { Dispatcher } from '../../runtime/host/dispatcher.ts'
+import { pathBelow } from '../../server/http/base-path.ts'
+import type { Millrace } from '../../millrace.ts'
+import { createBackoff } from '../../base/ports/backoff.ts'
+import { consoleLog } from '../../base/ports/console-log.ts'
+import { createTurns } from '../../base/ports/in-turn.ts'
+import type { Ports } from '../../base/ports/ports.ts'
+import { defaultGraceMs, StopOrder } from '../../base/ports/stop-order.ts'
+import { createSystemPorts } from '../../base/ports/system-ports.ts'
+import { createDeclared, type Declared } from './declared.ts'
+import { warnOnLambda } from './frozen-workers.ts'
+import type { AppOptions, Host, Opened, Platform } from './platform.ts'
+import { Wiring, type StandIn } from './wiring.ts'
+import { Workers } from './workers.ts'
+
+/** Registered, because a bundler may give an adapter another copy of this module than the app. */
+export const runtimeKey = Symbol.for('millrace.runtime')
+
+/** @throws INVALID_INPUT if it isn't an app */
+export function runtimeOf(app: object): Runtime {
+  const runtime = (app as { [runtimeKey]?: Runtime } | undefined)?.[runtimeKey]
+  if (runtime === undefined) throw invalidInput('app', 'must be what defineApp from millrace/app returns')
+  return runtime
+}
+
+type Write = (...given: unknown[]) => Promise<unknown>
+
+/** The inside of an app, for its streams and jobs and for adapters. */
+export class Runtime {
+  readonly basePath: string
+  readonly ports: Ports
+  readonly declared: Declared = createDeclared(() => this.#restartSoon())
+  /** Handles the requests that belong to a platform, such as those of its cron. Undefined: it isn't one of them. */
+  adapterRoutes: ((request: Request) => Promise<Response> | undefined) | undefined
+  readonly #platform: Platform
+  readonly #wiring: Wiring
+  readonly #workers: Workers
+  /** Starts and stops take turns. */
+  readonly #inTurn = createTurns()
+  readonly #pauses = createBackoff({ minMs: 500, maxMs: 4_000 })
+  /** Writes that commit by themselves, and may still wait for a schema, a shared statement or a connection. */
+  readonly #writes = new Set<Promise<unknown>>()
+  #closing: AbortController | undefined
+  #hasWritten = false
+  #willRestart = false
+
+  constructor(platform: Platform, options: AppOptions) {
+    this.basePath = options.basePath ?? '/millrace'
+    this.ports = createSystemPorts(options.log ?? consoleLog)
+    this.#platform = platform
+    this.#workers = new Workers(platform)
+    const { basePath, ports, declared } = this
+    this.#wiring = new Wiring({ platform, options, basePath, ports, declared, started: () => this.running })
+  }
+
+  /** Adds what an adapter knows about the host. It is asked at each call. */
+  setHost(host: () => Partial<Host>): void {
+    this.#wiring.ofAdapter = host
+  }
+
+  /** Sends no statement. @throws INVALID_SETTING with the name of the variable */
+  open(): Opened {
+    return this.#wiring.open()
+  }
+
+  /** Without a database, only its calls fail. */
+  get store(): Millrace {
+    return this.#wiring.connect().store
+  }
+
+  /** The store for a write. Call this before the first `await`: that is how a batch recognizes its calls. */
+  storeFor(options?: TxOption): Millrace {
+    const { db, store } = this.open()
+    assertJoined(db.drizzle, options)
+    this.#hasWritten ||= !this.#wiring.isInTest
+    return store
+  }
+
+  /** Makes a call that doesn't go through the store. If it is the app's first, the declarations are stored before it. */
+  afterDeclaring<T>(options: TxOption | undefined, call: () => Promise<T>): Promise<T> {
+    return this.#wiring.open().afterDeclaring(options, call)
+  }
+
+  /** Lets the named calls of a handle be items of the caller's own `db.batch`. Without `{ tx }`, `close` waits for them. */
+  batchable<Handle extends object>(handle: Handle, names: readonly (keyof Handle)[]): Handle {
+    const waitUntil = (work: Promise<unknown>): void => this.#wiring.connect().waitUntil(work)
+    const parts = { ports: this.ports, waitUntil }
+    const calls = names.map((name) => [name, batchable(this.#awaitedByClose(handle[name] as Write), parts)])
+    return { ...handle, ...Object.fromEntries(calls) }
+  }
+
+  #awaitedByClose(write: Write): Write {
+    // on Workers, a promise belongs to one request
+    if (this.#platform.process === undefined) return write
+    return (...given) => {
+      const writing = write(...given)
+      if ((given.at(-1) as TxOption | undefined)?.tx !== undefined) return writing
+      this.#writes.add(writing)
+      // a new promise, so that a failure that nobody handles is still reported
+      return writing.finally(() => this.#writes.delete(writing))
+    }
+  }
+
+  /** The address of the HTTP API; only its path if the host doesn't know more. */
+  get publicUrl(): string {
+    return this.open().settings.publicUrl ?? `${this.#wiring.host().origin ?? ''}${this.basePath}`
+  }
+
+  /** Stores the declarations, and wakes whoever has new work by them. Not in a transaction, which may roll back. */
+  async ready(options?: TxOption): Promise<void> {
+    const { db, store, deployment } = this.#wiring.open()
+    assertJoined(db.drizzle, options)
+    // if another copy of the app is started in this process, its declarations apply
+    if (options?.tx !== undefined || this.#wiring.host().running !== undefined) return
+    if ((await (await deployment.get()).sync(db)) || deployment.owesWake) store.deliver()
+  }
+
+  async fetch(request: Request): Promise<Response> {
+    const { env: ofHost, waitUntil = () => {}, routes } = this.#wiring.host()
+    const ofPlatform = this.adapterRoutes?.(request) ?? routes?.(this, request)
+    if (ofPlatform !== undefined) return ofPlatform
+    const { basePath } = this
+    const page = await servePages(request, { env: ofHost, basePath })
+    if (page !== undefined) return page
+    const { env, apiOf } = this.#wiring.open()
+    // other requests, such as health checks and those of providers, may not wake the database
+    if (pathBelow(basePath)(request).startsWith('/v1/')) await this.#tryReady()
+    const api = await apiOf(this.#wiring.dispatcher())
+    const answer = async (context: object): Promise<Response> =>
+      api.fetch(request, env, context as ExecutionContext)
+    return this.#platform.scope?.inRequest({ waitUntil }, answer) ?? answer({ waitUntil })
+  }
+
+  /** For a platform's cron. */
+  drainAll(budgetMs: number): Promise<DrainReport> {
+    return this.#wiring.drain((drains, stopping) => drains.drainAll(budgetMs, stopping))
+  }
+
+  /** For the messages of a platform's queue. @param ofPlatform stops the drain, where `close` doesn't */
+  drainWakes(bodies: readonly unknown[], budgetMs: number, ofPlatform?: AbortSignal): Promise<DrainReport> {
+    return this.#wiring.drain((drains, stopping) =>
+      drains.drainWakes(bodies, budgetMs, ofPlatform ?? stopping),
+    )
+  }
+
+  /** The process that `start` has started. */
+  get running(): Dispatcher | undefined {
+    return this.#workers.running
+  }
+
+  /** Whether the caller runs in a function of a serverless platform. */
+  get isServerless(): boolean {
+    return this.#wiring.host().waitUntil !== undefined
+  }
+
+  /** Aborts with the next `close`. */
+  get closed(): AbortSignal {
+    return (this.#closing ??= new AbortController()).signal
+  }
+
+  start(): Promise<void> {
+    return this.#inTurn(() => this.#start())
+  }
+
+  /** Stops the workers, but keeps the connections. */
+  stop(): Promise<void> {
+    return this.#inTurn(() => this.#workers.stop(new StopOrder(this.ports.clock, defaultGraceMs)))
+  }
+
+  /** @throws INVALID_INPUT */
+  async close(graceMs: number = defaultGraceMs): Promise<void> {
+    const order = new StopOrder(this.ports.clock, assertInteger(graceMs, 'graceMs', 0, 86_400_000))
+    this.#closing?.abort()
+    this.#closing = undefined
+    const closing = this.#inTurn(async () => {
+      this.#wiring.stopWorkers(order)
+      await this.#workers.stop(order)
+      await order.until('save', Promise.allSettled(this.#writes))
+      await this.#wiring.close(order, async () => {
+        // the commit of the caller's own transaction may not have reached a dispatcher yet
+        if (this.#hasWritten && !this.#wiring.isInTest) await this.#tryReady()
+        this.#hasWritten = false
+      })
+    })
+    if (!(await order.until('close', closing)))
+      this.ports.log.warn(
+        { graceMs },
+        'Stopped waiting for the app to close: its database or an earlier start or close is slow',
+      )
+  }
+
+  /** Hands the app over to a test, until the returned function is called. @throws CONFLICT */
+  standIn(standIn: StandIn): () => Promise<void> {
+    if (this.#wiring.isInTest || this.running !== undefined)
+      throw new MillraceError('CONFLICT', 'the app is started, or in another test: close that first')
+    return this.#wiring.standIn(standIn)
+  }
+
+  get isInTest(): boolean {
+    return this.#wiring.isInTest
+  }
+
+  #tryReady(): Promise<void> {
+    return this.ready().catch((err: unknown) =>
+      this.ports.log.error({ err }, 'Could not store the declarations of the app'),
+    )
+  }
+
+  async #start(): Promise<void> {
+    if (this.#wiring.isInTest) return
+    const { insteadOfWorkers } = this.#wiring.host()
+    if (insteadOfWorkers !== undefined) return insteadOfWorkers(this.ports.log)
+    // they still start: a handler may wait for its jobs, and then close the app
+    if (this.running === undefined) warnOnLambda(this.ports.log)
+    await this.#workers.start(this.declared.revision, () => this.#wiring.open())
+  }
+
+  /** A started app also runs what is declared later. If that fails, it keeps trying. */
+  #restartSoon(): void {
+    if (this.#willRestart) return
+    this.#willRestart = true
+    this.#inTurn(async () => {
+      this.#willRestart = false
+      if (this.running !== undefined) await this.#start()
+      this.#pauses.reset()
+    }).catch((err: unknown) => {
+      this.ports.log.error({ err }, 'Could not start what was declared after app.start()')
+      if (isMillraceError(err) && err.retryable)
+        this.ports.clock.setTimeout(() => this.#restartSoon(), this.#pauses.next())
+    })
+  }
+}

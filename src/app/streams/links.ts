@@ -1,0 +1,68 @@
+import { parseBody } from '../../base/api/parse-body.ts'
+import {
+  portalLinkBody,
+  tokenBody,
+  type CreatedToken,
+  type NewPortalLink,
+  type NewToken,
+  type PortalLink,
+} from '../../base/api/token.ts'
+import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { issuePortalLink, issueToken, type Issuer } from '../../server/http/issue-token.ts'
+import { isObject } from '../../base/json/is-object.ts'
+import { required } from '../../admin/settings/settings.ts'
+import { alertStreams } from './alert-formats.ts'
+import { localFormatsOf } from './formats.ts'
+import type { Runtime } from '../lifecycle/runtime.ts'
+
+/** The options of `app.portalLink`. */
+export interface PortalLinkOptions extends Omit<NewPortalLink, 'tenant' | 'stream'> {
+  /** The stream whose events the customer's webhooks get, or its name. Default: the app's only stream. */
+  stream?: string | { readonly name: string }
+}
+
+export async function portalLink(
+  runtime: Runtime,
+  tenant: string,
+  options: PortalLinkOptions = {},
+): Promise<PortalLink> {
+  const { stream = onlyStream(runtime) } = options
+  const link = parseBody(portalLinkBody, {
+    ...options,
+    tenant,
+    stream: isObject(stream) ? stream.name : stream,
+  })
+  return issuePortalLink(
+    { ...issuerOf(runtime), formats: localFormatsOf(runtime.declared, runtime.open().env) },
+    link,
+    runtime.publicUrl,
+  )
+}
+
+export async function streamToken(
+  runtime: Runtime,
+  stream: string,
+  options: NewToken = {},
+): Promise<CreatedToken> {
+  if (!isObject(options as unknown)) throw invalidInput('options', 'must be an object: pass `{ tenant }`')
+  // `{ tenant: session.org }` must not open the events of all tenants to somebody without one
+  if ('tenant' in options && options.tenant === undefined)
+    throw invalidInput('tenant', 'is undefined: leave it out to allow the events of all tenants')
+  const { tenant = null, expiresInSeconds } = parseBody(tokenBody, { ...options })
+  return issueToken(issuerOf(runtime), { stream, tenant }, expiresInSeconds)
+}
+
+/** @throws INVALID_SETTING without a root key */
+export function issuerOf(runtime: Runtime): Issuer {
+  const { db, settings, ports } = runtime.open()
+  return { db, clock: ports.clock, issuer: 'root', rootKey: required(settings.rootKey, 'MILLRACE_ROOT_KEY') }
+}
+
+function onlyStream({ declared }: Runtime): string {
+  const names = declared.streams.all().flatMap(({ name }) => (alertStreams.includes(name) ? [] : name))
+  if (names.length === 1) return names[0]!
+  throw invalidInput(
+    'stream',
+    `must be given, because the app has ${names.length === 0 ? 'none' : `several: ${names.join(', ')}`}`,
+  )
+}
