@@ -177,7 +177,7 @@ describe('beside the package as npm would install it, without its sources', () =
 
   it('shares its classes and names its functions as CommonJS, too', async () => {
     const script = `
-      const { defineApp } = require('./app/node-app.js')
+      const { defineApp } = require('./app/entries/node-app.js')
       const { MillraceError } = require('./base/errors/millrace-error.js')
       try {
         defineApp().job('no name', {}, () => {})
