@@ -2,8 +2,9 @@
 // query of Drizzle: when it is awaited, or when the batch takes it (Q3).
 import type { Ports } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
-import { isHttpDatabase, type HttpDatabase } from './adapters/http-database.ts'
-import { isHttpBatch, retryingOutdated } from './batch.ts'
+import { mayBeBatched } from './adapters/clients.ts'
+import type { HttpDatabase } from './adapters/http-database.ts'
+import { retryingOutdated } from './batch.ts'
 import { cannotJoin, joinBatches, onItsOwn, type HeldCall } from './join-batch.ts'
 import type { TxOption } from './port.ts'
 
@@ -57,7 +58,7 @@ export function batchable<Given extends unknown[], Result>(
   return (...given) => {
     const options = given.at(-1) as TxOption | undefined
     const db = options?.tx
-    if (!isHttpDatabase(db) || isHttpBatch(db)) return call(...given)
+    if (!mayBeBatched(db)) return call(...given)
     const copy = { ...options }
     const withTx = async (tx: object): Promise<unknown> =>
       call(...([...given.slice(0, -1), { ...copy, tx }] as Given))
@@ -65,7 +66,12 @@ export function batchable<Given extends unknown[], Result>(
   }
 }
 
-function hold(db: HttpDatabase, run: HeldCall['run'], { ports, waitUntil }: HoldParts): Promise<unknown> {
+/** Holds a call until it is awaited, or the `batch` of `db` takes it. */
+export function hold(
+  db: HttpDatabase,
+  run: HeldCall['run'],
+  { ports, waitUntil }: HoldParts,
+): Promise<unknown> {
   const taken = new AbortController()
   let settle: (outcome: Promise<unknown>) => void
   const result = new Promise((resolve) => (settle = resolve))

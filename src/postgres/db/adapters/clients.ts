@@ -1,8 +1,10 @@
 // Clients are recognized by their methods, so that none of their packages is imported.
 import { sql } from 'drizzle-orm'
 import { createTurns } from '../../../base/ports/in-turn.ts'
+import { isHttpBatch } from '../batch.ts'
 import type { DrizzlePg } from '../port.ts'
 import { transactionEnded } from '../transaction-ended.ts'
+import { isHttpDatabase, type HttpDatabase } from './http-database.ts'
 import { numbered, textCast, type Statement } from './statement-text.ts'
 
 /** A transaction of any other library. A client of `pg` and a transaction of PGlite are one already. */
@@ -66,14 +68,24 @@ export function hasMethod(value: unknown, name: string): boolean {
   return typeof (value as Record<string, unknown> | null | undefined)?.[name] === 'function'
 }
 
-/** Its `execute` and `begin` would pass for those of Drizzle and postgres.js. */
-export function isMikroOrm(value: unknown): boolean {
-  return ['getTransactionContext', 'execute', 'begin'].every((name) => hasMethod(value, name))
+/** The name of a client that we don't support, and whose methods would pass for those of another. */
+export function unsupportedClient(value: unknown): string | undefined {
+  if (hasMethod(value, 'execute')) {
+    if (hasMethod(value, 'getTransactionContext') && hasMethod(value, 'begin')) return 'MikroORM'
+    return hasMethod(value, 'query') && hasMethod(Object(value).raw, 'sql') ? 'Prisma 8' : undefined
+  }
+  if (hasMethod(value, 'getQueryInterface')) return 'Sequelize'
+  return hasMethod(value, 'beginDistributed') && !hasMethod(value, 'query') ? 'Bun.sql' : undefined
+}
+
+/** Whether a call with this `tx` may be on its way into that database's `batch`. */
+export function mayBeBatched(tx: unknown): tx is HttpDatabase {
+  return hasMethod(tx, 'batch') && isHttpDatabase(tx) && !isHttpBatch(tx)
 }
 
 /** Whether a value can be passed as `tx`. */
 export function isTransaction(value: unknown): boolean {
-  return senders.some(([method]) => hasMethod(value, method)) && !isMikroOrm(value)
+  return senders.some(([method]) => hasMethod(value, method)) && unsupportedClient(value) === undefined
 }
 
 /** Whether this object stands for one transaction only. A client of `pg` serves one after the other. */

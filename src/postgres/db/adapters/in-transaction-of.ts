@@ -1,6 +1,6 @@
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { whileWatched } from '../pool-watch.ts'
-import { hasMethod, isMikroOrm, type QueryClient } from './clients.ts'
+import { hasMethod, unsupportedClient, type QueryClient } from './clients.ts'
 import { driverPoolOf } from './pool-of.ts'
 
 type Method = (...given: never[]) => unknown
@@ -84,8 +84,14 @@ const beginners = ['$transaction', 'transaction', 'begin']
 
 /** @throws INVALID_INPUT if it can't begin a transaction */
 export function assertTransactionSource(source: TransactionSource): void {
+  const client = unsupportedClient(source)
+  if (client !== undefined)
+    throw invalidInput(
+      'db',
+      `is a client of ${client}, which is not supported: pass an object whose \`transaction(work)\` calls \`work\` with a tx that has \`query(text, values)\``,
+    )
   const isPool = hasMethod(source, 'connect') && 'totalCount' in source
-  if (isPool || (beginners.some((name) => hasMethod(source, name)) && !isMikroOrm(source))) return
+  if (isPool || beginners.some((name) => hasMethod(source, name))) return
   throw invalidInput(
     'db',
     'must be a database of Drizzle, Prisma, Kysely, Knex, TypeORM or postgres.js, a pool of pg, or have `transaction(work)`',
