@@ -130,7 +130,7 @@ const noNode = {
   message: 'only files that run on Node may import node: modules',
 }
 const noDrivers = { regex: 'db/drivers/', message: 'only workers, cli, node and edge import a driver' }
-const noLibrary = { regex: '\\.\\./millrace\\.ts$', message: 'src/millrace.ts is above every group' }
+const noLibrary = { regex: '\\.\\./(millrace|store)\\.ts$', message: 'the library is above every group' }
 const noReact = { regex: '^react($|/)', message: 'React is optional: only src/react imports it' }
 const noWiring = { regex: '(^|/)workers/', message: 'workers are programs: nothing imports them' }
 
@@ -289,7 +289,8 @@ function unlistedIn(folder) {
   return readdirSync(new URL(`../${folder}`, import.meta.url), { withFileTypes: true }).flatMap((entry) => {
     const path = `${folder}/${entry.name}`
     if (folder === 'src' && Object.hasOwn(groups, entry.name)) return unlistedIn(path)
-    const hasRule = path === 'src/millrace.ts' || rooms.some((room) => pathOf(room) === path)
+    const hasRule =
+      ['src/millrace.ts', 'src/store.ts'].includes(path) || rooms.some((room) => pathOf(room) === path)
     return hasRule || entry.name.startsWith('.') ? [] : [path]
   })
 }

@@ -1,48 +1,29 @@
-import { tellAfterCommit, tellOf, type Deliver, type TellingDb } from './postgres/db/after-commit.ts'
-import { batchable, type BatchCalls } from './postgres/db/held-call.ts'
-import { insideTransaction, isInsideTransaction } from './postgres/db/open-transaction.ts'
-import type { BatchResults, BatchWork, Db, DrizzlePg, TxOption } from './postgres/db/port.ts'
-import { withAliases, type StoreTransaction } from './postgres/db/transaction-aliases.ts'
-import { invalidInput, MillraceError } from './base/errors/millrace-error.ts'
-import { assertNoTenant } from './base/errors/misspelled-tenant.ts'
-import { createEventTypes, type EventTypes } from './events/event-types/event-types-handle.ts'
-import { createSources, type Sources } from './webhooks/inbound/sources-handle.ts'
-import { createKeys, type Keys } from './admin/keys/keys-handle.ts'
-import { createLockHandle, type LockHandle } from './work/locks/lock-handle.ts'
-import { listLocks, type LockState } from './work/locks/read-lock.ts'
-import { errorLog } from './base/ports/console-log.ts'
-import { completePorts, type GivenPorts } from './base/ports/given-ports.ts'
-import type { Ports } from './base/ports/ports.ts'
-import { pollsOf, type AttachWaker, type PollOptions } from './base/ports/waker.ts'
-import { attachToQueues } from './work/queues/claim-or-wait.ts'
-import { createQueueHandle, type QueueHandle, type QueueParts } from './work/queues/queue-handle.ts'
-import { listQueues, type QueuePage, type QueueStats } from './work/queues/queue-stats.ts'
-import { createTopicHandle, type TopicHandle } from './work/queues/topic-handle.ts'
-import { listTopics, type TopicRange, type TopicSummary } from './work/queues/topics.ts'
-import { workQueue, type Worker } from './work/queues/work/work-queue.ts'
-import { createSchedules, type Schedules } from './work/schedules/schedules-handle.ts'
+import type { Deliver } from './postgres/db/after-commit.ts'
+import { expose, type CallPath } from './postgres/db/calls.ts'
+import type { BatchCalls } from './postgres/db/held-call.ts'
+import type { Db, DrizzlePg, TxOption } from './postgres/db/port.ts'
+import type { StoreTransaction } from './postgres/db/transaction-aliases.ts'
+import type { EventTypes } from './events/event-types/event-types-handle.ts'
+import type { Sources } from './webhooks/inbound/sources-handle.ts'
+import type { Keys } from './admin/keys/keys-handle.ts'
+import type { LockHandle } from './work/locks/lock-handle.ts'
+import type { LockState } from './work/locks/read-lock.ts'
+import type { GivenPorts } from './base/ports/given-ports.ts'
+import type { PollOptions } from './base/ports/waker.ts'
+import type { QueueHandle } from './work/queues/queue-handle.ts'
+import type { QueuePage, QueueStats } from './work/queues/queue-stats.ts'
+import type { TopicHandle } from './work/queues/topic-handle.ts'
+import type { TopicRange, TopicSummary } from './work/queues/topics.ts'
+import type { Schedules } from './work/schedules/schedules-handle.ts'
 import type { Codec } from './events/streams/codec.ts'
-import {
-  createStreamHandle,
-  type EventMap,
-  type StreamHandle,
-  type StreamParts,
-} from './events/streams/stream-handle.ts'
-import { listStreams, type StreamList } from './events/streams/stream-info.ts'
-import { createTenants, type Tenants } from './admin/tenants/tenants-handle.ts'
-import { createSystemPorts } from './base/ports/system-ports.ts'
+import type { EventMap, StreamHandle } from './events/streams/stream-handle.ts'
+import type { listStreams, StreamList } from './events/streams/stream-info.ts'
+import type { Tenants } from './admin/tenants/tenants-handle.ts'
 import type { Listener, ListenOptions } from './postgres/wakes/fan-out.ts'
-import { asForwarder, type Forwarder } from './postgres/wakes/forwarder-alias.ts'
-import { libraryCalls } from './postgres/wakes/library-calls.ts'
-import { createNotifier, type Notifier } from './postgres/wakes/notifier.ts'
-import { notify } from './postgres/wakes/notify.ts'
-import { wrapCalls } from './postgres/wakes/wrap-calls.ts'
-import {
-  createSealers,
-  createWebhooks,
-  type WebhookOptions,
-  type Webhooks,
-} from './webhooks/registry/webhooks-handle.ts'
+import type { Forwarder } from './postgres/wakes/forwarder-alias.ts'
+import type { Notifier } from './postgres/wakes/notifier.ts'
+import type { WebhookOptions, Webhooks } from './webhooks/registry/webhooks-handle.ts'
+import { openStore, storeCalls, type OpenedStore, type StoreCalls } from './store.ts'
 
 export type { ImportedEndpoint, ImportResult } from './base/api/webhook-import.ts'
 export type { Transaction } from './postgres/db/adapters/clients.ts'
@@ -176,163 +157,17 @@ export interface Millrace {
  * @throws INVALID_INPUT if a poll interval is invalid, or if `db` doesn't come from a driver of Millrace
  */
 export function createMillrace(options: MillraceOptions): Millrace {
-  assertDriver(options.db)
-  const { db, deliver } = options
-  const ports = completePorts(options.ports ?? createSystemPorts(errorLog))
-  const telling = deliver && tellAfterCommit(db, deliver, ports)
-  const store = createStore({ ...options, db: telling?.db ?? db }, ports, telling?.tell)
-  const parts = { ports, waitUntil: (work: Promise<unknown>) => deliver?.waitUntil?.(work) }
-  return wrapCalls(telling ? tellOf(store, libraryCalls, telling) : store, withoutTx, (call) =>
-    batchable(call, parts),
-  ) as Millrace
-}
-
-/** A store whose calls can't yet be items of the caller's `db.batch`. */
-interface PlainStore extends Omit<Millrace, 'stream' | 'webhooks' | 'queue' | 'topic'> {
-  stream(name: string, options?: { codec?: Codec }): StreamHandle<EventMap>
-  readonly webhooks: Webhooks
-  queue(name: string): QueueHandle<unknown>
-  topic(name: string): TopicHandle<unknown>
-}
-
-const withoutTx = new Set(['db', 'notifier', 'forwarder'])
-
-function createStore(options: MillraceOptions, ports: Ports, tell?: TellingDb['tell']): PlainStore {
-  const { db } = options
-  const deliver = (): void => void tell?.({ streamIds: 'all' })
-  const published: StreamParts['published'] =
-    tell && ((streamId, given) => tell({ streamIds: [streamId] }, given))
-  const settled: QueueParts['settled'] = tell && ((given) => tell('queues', given))
-  const notifier = createNotifier({
-    connect: (signal) => db.connectDirect({ signal }),
-    schema: db.schema,
-    ports,
-    listen: options.listen ?? db.capabilities.listen,
-    polls: pollsOf(options),
-  })
-  let closing: Promise<void> | undefined
-  const ending = new AbortController()
-  const assertOpen = (): void => ending.signal.throwIfAborted()
-  const open = (): Notifier => {
-    assertOpen()
-    notifier.start()
-    return notifier
+  const opened = openStore(options)
+  const { db, notifier, forwarder } = opened.store
+  const path: CallPath<OpenedStore> = {
+    open: () => opened,
+    ports: opened.ports,
+    waitUntil: (work) => options.deliver?.waitUntil?.(work),
   }
-  const attach: AttachWaker = (subject, longestPollMs) => open().attach(subject, longestPollMs)
-  const { startWorker, stopWorkers } = createWorkers(db, open, ports, deliver, options.stopping)
-  const sealerOf = createSealers(options.webhooks ?? {})
-  const targetRules = async () => ({ sealer: await sealerOf(), policy: options.webhooks?.targets ?? {} })
-  const claimWait = { clock: ports.clock, attach: attachToQueues(db, attach) }
   return {
     db,
     notifier,
-    forwarder: asForwarder(notifier, ports),
-    stream(name, given = {}) {
-      assertNoTenant(given, 'pass it to each publish or read')
-      const { clock, log } = ports
-      return createStreamHandle(name, { db, attach, clock, log, codec: given.codec, assertOpen, published })
-    },
-    streams: (range) => listStreams(db, range),
-    eventTypes: createEventTypes(db),
-    webhooks: createWebhooks(db, ports, options.webhooks),
-    tenants: createTenants(db, ports.clock),
-    keys: createKeys(db, ports.log),
-    sources: createSources(db, sealerOf),
-    queue: (name) =>
-      createQueueHandle(name, {
-        db,
-        log: ports.log,
-        startWorker,
-        claimWait,
-        targetRules,
-        settled,
-        closing: ending.signal,
-      }),
-    queues: (range) => listQueues(db, range),
-    topic: (name) => createTopicHandle(name, db, ports.log),
-    topics: ({ after, limit = 100 } = {}) => listTopics(db, { after, limit }),
-    lock: (name) => createLockHandle(name, db, ports),
-    locks: ({ after = '', limit = 100 } = {}) => listLocks(db, { after, limit }),
-    schedules: createSchedules(db),
-    notify: (channel, payload, tx) => notify(db, channel, payload, tx),
-    listen: (channel, listening) => open().listen(channel, listening),
-    ...createTransactions(db),
-    deliver,
-    close() {
-      // workers may need time to finish, but a waiting claim can end at once
-      ending.abort(new MillraceError('STORE_CLOSED', 'the store was closed'))
-      return (closing ??= stopWorkers()
-        .then(() => Promise.all([notifier.close(), db.close()]))
-        .then(() => {}))
-    },
-  }
-}
-
-function assertDriver(db: unknown): void {
-  if (typeof db === 'object' && db !== null && 'capabilities' in db) return
-  throw invalidInput(
-    'db',
-    'must come from a driver, such as createNodePostgresDb from millrace/node-postgres',
-  )
-}
-
-/** Both are rejected inside an open transaction, because they wouldn't be part of it. */
-function createTransactions(db: Db): Pick<Millrace, 'transaction' | 'batch'> {
-  const assertNotInside = (): void => {
-    if (!isInsideTransaction(db.drizzle)) return
-    throw invalidInput('transaction', 'is already open: use its `tx`, or `tx.transaction` for a savepoint')
-  }
-  return {
-    async transaction<T>(work: (tx: StoreTransaction) => Promise<T>): Promise<T> {
-      assertNotInside()
-      // programs that take `{ drizzle }` were written when calls without `{ tx }` were allowed
-      return db.transaction((tx) =>
-        insideTransaction(db.drizzle, (allowAll) => work(withAliases(tx, allowAll))),
-      )
-    },
-    async batch<Items extends readonly unknown[]>(work: BatchWork<Items>): Promise<BatchResults<Items>> {
-      assertNotInside()
-      return db.batch(work)
-    },
-  }
-}
-
-/** The workers of a store. They have to end before the database is closed. */
-function createWorkers(
-  db: Db,
-  open: () => Notifier,
-  ports: Ports,
-  deliver: () => void,
-  stopping: AbortSignal | undefined,
-): Pick<QueueParts, 'startWorker'> & { stopWorkers(): Promise<void> } {
-  const workers = new Map<Worker, AbortController>()
-  stopping?.addEventListener('abort', () => workers.forEach((ending) => ending.abort(stopping.reason)))
-  return {
-    startWorker(queue, handler, options) {
-      const { attach } = open()
-      const ending = new AbortController()
-      const worker = workQueue(
-        db,
-        queue,
-        handler,
-        {
-          ...options,
-          pollMs: options.pollMs ?? null,
-          ports,
-          attach,
-        },
-        ending,
-      )
-      workers.set(worker, ending)
-      void worker.stopped.then(() => workers.delete(worker))
-      // what it gave back or freed last is left to the queue's target
-      worker.stopped
-        .then(deliver)
-        .catch((err: unknown) => ports.log.warn({ err }, 'Could not wake others after a worker stopped'))
-      return worker
-    },
-    async stopWorkers() {
-      await Promise.all(Array.from(workers.keys(), (worker) => worker.stop()))
-    },
-  }
+    forwarder,
+    ...expose<StoreCalls, OpenedStore>(storeCalls, path, ({ store }) => store),
+  } as Millrace
 }

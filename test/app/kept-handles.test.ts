@@ -28,7 +28,7 @@ describe('the handles of app.store', () => {
     const app = apps.create()
     const membersOf = (store: Millrace) =>
       handlesOf(store).map((handle) => Object.keys(handle).toSorted().join())
-    expect(membersOf(app.store).toSorted()).toEqual(membersOf(runtimeOf(app).store).toSorted())
+    expect(membersOf(app.store).toSorted()).toEqual(membersOf(runtimeOf(app).connect().store).toSorted())
   })
 
   it('work if they were taken before there were settings, and again after close', async () => {

@@ -7,7 +7,7 @@ import type { TxOption } from '../../src/postgres/db/port.ts'
 import { createMillrace, type Millrace } from '../../src/millrace.ts'
 import type { Written } from '../../src/base/ports/written.ts'
 import type { ClaimedOf, QueueHandle } from '../../src/work/queues/queue-handle.ts'
-import { libraryCalls } from '../../src/postgres/wakes/library-calls.ts'
+import { storeCalls } from '../../src/store.ts'
 import { createWorld, type World } from '../delivery/support/world.ts'
 import { startGateway } from '../support/gateway.ts'
 
@@ -182,9 +182,9 @@ async function expectWakes(prepare: Case, run: (call: Prepared['call']) => Promi
 }
 
 function waking(table: object, prefix = ''): string[] {
-  return Object.entries(table).flatMap(([name, wakes]: [string, object | string]) => {
-    if (typeof wakes === 'object') return waking(wakes, `${prefix}${name}.`)
-    return wakes === 'nothing' ? [] : [prefix + name]
+  return Object.entries(table).flatMap(([name, { calls, wakes = 'nobody' }]) => {
+    if (calls !== undefined) return waking(calls, `${prefix}${name}.`)
+    return wakes === 'nobody' ? [] : [prefix + name]
   })
 }
 
@@ -209,8 +209,9 @@ describe('N5: a call that makes work due notifies, and calls `deliver`', () => {
   })
 
   it('has a case here', () => {
-    const tested = [...Object.keys({ ...cases, ...casesWithoutTx }), 'transaction', 'deliver']
-    expect(waking(libraryCalls).toSorted()).toEqual(tested.toSorted())
+    const tested = Object.keys({ ...cases, ...casesWithoutTx })
+    // a worker returns no promise, and wakes when it stops
+    expect([...waking(storeCalls), 'queue.work'].toSorted()).toEqual(tested.toSorted())
   })
 })
 

@@ -1,3 +1,4 @@
+import type { Calls } from '../../postgres/db/calls.ts'
 import type { CreatedKey, NewKey } from '../../base/api/key.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import {
@@ -18,6 +19,12 @@ export interface Keys {
   list(range?: Partial<KeyRange>): Promise<KeyPage>
   /** Revokes a key, and returns whether it existed. All servers reject it within 10 seconds. */
   revoke(id: string, options?: TxOption): Promise<boolean>
+}
+
+export const keyCalls: Calls<Keys> = {
+  create: { options: 1, wakes: 'nobody', skipsDeclarations: true },
+  revoke: { options: 1, wakes: 'nobody', skipsDeclarations: true },
+  list: { skipsDeclarations: true },
 }
 
 /** Sends no statement. */

@@ -1,3 +1,4 @@
+import type { Calls } from '../../postgres/db/calls.ts'
 import type { Erasure, Tenant, TenantInput, TenantPage } from '../../base/api/tenant.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import type { Clock } from '../../base/ports/ports.ts'
@@ -36,6 +37,16 @@ export interface Tenants {
    * Don't call it in a transaction: each step commits.
    */
   erase(tenant: string, options?: Omit<EraseOptions, 'clock'>): Promise<Erasure>
+}
+
+export const tenantCalls: Calls<Tenants> = {
+  resume: { options: 1, wakes: 'all' },
+  // leaves the rest to others if it runs out of time, and frees events that waited for the tenant's
+  erase: { wakes: 'all' },
+  put: { options: 2, wakes: 'nobody' },
+  suspend: { options: 1, wakes: 'nobody' },
+  get: { options: 1 },
+  list: {},
 }
 
 /** Sends no statement. */

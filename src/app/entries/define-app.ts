@@ -28,7 +28,8 @@ import type {
   StreamOptions,
   WrittenEvents,
 } from '../streams/stream-types.ts'
-import { createStream, declareStream } from '../streams/stream.ts'
+import { createStream } from '../streams/app-stream.ts'
+import { declareStream } from '../streams/stream.ts'
 import { declareTable, type TableEvents, type TableOptions, type TypedTable } from '../streams/table.ts'
 
 /** Your streams and jobs, and what runs them. */

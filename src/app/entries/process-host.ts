@@ -8,8 +8,9 @@ const none = {}
 /** Finds out where the caller runs. A route that only imports the app's file has no adapter to tell. */
 export function processHost(site: Site): Host {
   const env = globalThis.process?.env ?? none
-  return (
-    vercelHost(env, site) ??
-    netlifyHost(env, site) ?? { env, running: nextServer().copies.get(site.basePath)?.running() }
-  )
+  const serverless = vercelHost(env, site) ?? netlifyHost(env, site)
+  if (serverless !== undefined) return serverless
+  const { copies } = nextServer()
+  // Netlify's development server runs functions in the process that has loaded them
+  return { env, running: () => copies.get(site.basePath)?.running(), isFixed: !('Netlify' in globalThis) }
 }

@@ -1,7 +1,7 @@
 import { sql } from 'drizzle-orm'
-import { changeMessages } from '../../postgres/db/after-commit.ts'
+import type { Calls } from '../../postgres/db/calls.ts'
 import type { PlainCalls } from '../../postgres/db/held-call.ts'
-import { executorFor } from '../../postgres/db/port.ts'
+import { executorFor, type Db } from '../../postgres/db/port.ts'
 import { translated } from '../../postgres/db/run.ts'
 import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
 import { assertFields } from '../../base/errors/assert.ts'
@@ -13,18 +13,23 @@ import { assertLabel } from '../../base/names/labels.ts'
 import { checkArrived, rejectedData } from './check-data.ts'
 import { onlyOnEvents, type DeclaredJob } from '../lifecycle/declared.ts'
 import type { JobSchedule, JobSchedules } from './job-types.ts'
-import type { Runtime } from '../lifecycle/runtime.ts'
 
 const scheduleFields = {
   ...{ cron: true, timeZone: true, everyMs: true, catchUp: true },
   ...{ data: true, key: true, tenant: true, paused: true },
 } as const satisfies Record<keyof JobSchedule, true>
 
-export function createJobSchedules(runtime: Runtime, job: DeclaredJob): JobSchedules {
+type PlainSchedules = PlainCalls<JobSchedules, 'unschedule'>
+
+export const jobScheduleCalls: Calls<PlainSchedules> = {
+  schedule: { options: 2, wakes: 'all' },
+  unschedule: { options: 1, wakes: 'nobody', skipsDeclarations: true },
+}
+
+export function createJobSchedules(db: Db, job: DeclaredJob): PlainSchedules {
   const target = { kind: 'queue', name: job.declaration.name } as const
-  const calls: PlainCalls<JobSchedules, 'unschedule'> = {
+  return {
     async schedule(name, schedule, options) {
-      const { db } = runtime.storeFor(options)
       if (job.needsEvent) throw onlyOnEvents(target.name)
       if (!isObject(schedule as unknown))
         throw invalidInput('schedule', 'must be an object: `{ cron, data }`')
@@ -32,20 +37,17 @@ export function createJobSchedules(runtime: Runtime, job: DeclaredJob): JobSched
       const { data, ...rest } = schedule
       const stored = { ...rest, target, dataText: await checkedText(job, data) }
       // a schedule has no dedupe key, and fires once for each time
-      job.warnings?.checkSent({ key: schedule.key, dedupeKey: null })
-      const storedName = await storedNameOf(target.name, name)
-      const put = (): ReturnType<typeof putSchedule> => putSchedule(db, storedName, stored, options, true)
-      return runtime.afterDeclaring(options, () => changeMessages(db, options, put, { streamIds: 'all' }))
+      job.warnings?.checkSent?.({ key: schedule.key, dedupeKey: null })
+      return putSchedule(db, await storedNameOf(target.name, name), stored, options, true)
     },
     async unschedule(name, options = {}) {
-      const on = executorFor(runtime.storeFor(options).db, options)
+      const on = executorFor(db, options)
       const { schedules: s } = on.tables
       const isOwn = sql`${s.name} = ${await storedNameOf(target.name, name)}::text
         and ${s.targetKind} = 'queue' and ${s.target} = ${target.name}::text`
       return (await translated(on.drizzle.delete(s).where(isOwn).returning({ name: s.name }))).length === 1
     },
   }
-  return runtime.batchable(calls, ['schedule', 'unschedule']) as JobSchedules
 }
 
 /** A schedule outlives versions of the schema, so its data is stored as given, and checked again for each run. */

@@ -4,8 +4,8 @@ import type { JobOptions, RunOptions } from './job-types.ts'
 
 /** Mistakes that fail nothing, so nobody would notice them. A process logs each of them once for a job. */
 export interface JobWarnings {
-  /** For a run that is sent, called or scheduled, which `runOptions` never sees. */
-  checkSent(run: Pick<RunOptions, 'key' | 'dedupeKey'>): void
+  /** For a run that is sent, called or scheduled, which `runOptions` never sees. Absent: nothing can be missing. */
+  checkSent: ((run: Pick<RunOptions, 'key' | 'dedupeKey'>) => void) | undefined
   /** For an event of `cancelOn` that has no key. */
   onKeyless(event: JobEvent): void
 }
@@ -13,18 +13,19 @@ export interface JobWarnings {
 export function createJobWarnings(log: Log, job: string, options: JobOptions): JobWarnings {
   const toCheck = new Set(chosenKeys(options))
   let hasSeenKeyless = false
+  function checkSent(run: Pick<RunOptions, 'key' | 'dedupeKey'>): void {
+    for (const option of toCheck) {
+      if (run[option] !== undefined) continue
+      toCheck.delete(option)
+      const loss = option === 'key' ? 'no limit for each key applies to it' : 'it is not deduplicated'
+      log.warn(
+        { job, option },
+        `A run that was sent, called or scheduled has no ${option}, so ${loss}. runOptions only applies to events. Pass one, or publish an event`,
+      )
+    }
+  }
   return {
-    checkSent(run) {
-      for (const option of toCheck) {
-        if (run[option] !== undefined) continue
-        toCheck.delete(option)
-        const loss = option === 'key' ? 'no limit for each key applies to it' : 'it is not deduplicated'
-        log.warn(
-          { job, option },
-          `A run that was sent, called or scheduled has no ${option}, so ${loss}. runOptions only applies to events. Pass one, or publish an event`,
-        )
-      }
-    },
+    checkSent: toCheck.size > 0 ? checkSent : undefined,
     onKeyless({ stream, type, offset }) {
       if (hasSeenKeyless) return
       hasSeenKeyless = true

@@ -1,26 +1,17 @@
 import { queueLimits, type Limit } from '../../base/api/queue.ts'
 import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
-import type { PlainCalls } from '../../postgres/db/held-call.ts'
 import { checkJob } from '../../work/jobs/declarations.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { isStandardSchema } from '../../base/json/standard-schema.ts'
-import { encodeMessages } from '../../work/queues/queue-handle.ts'
-import type { SendOptions } from '../../work/queues/send-arguments.ts'
-import type { SentMessage } from '../../work/queues/send-messages.ts'
 import { assertHandler } from '../../work/queues/work/options.ts'
 import { assertOneAttempt } from '../../work/steps/at-most-once.ts'
-import { callable } from '../../work/steps/step.ts'
 import type { DeclaredJob } from '../lifecycle/declared.ts'
 import { endHookOf } from './end-hook.ts'
-import { createJobSchedules } from './job-schedules.ts'
+import { createJob } from './job-handle.ts'
 import { assertSignals } from './job-signals.ts'
 import type { Job, JobOptions } from './job-types.ts'
 import { createJobWarnings } from './job-warnings.ts'
-import { keptHandle } from '../lifecycle/kept-handle.ts'
-import { assertNoTx } from './misplaced-tx.ts'
-import { messageOf, type NewRun } from './run-messages.ts'
-import { createRuns } from './runs.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
 
 const optionFields = {
@@ -106,33 +97,4 @@ function assertOptions(options: JobOptions): void {
   for (const [field, given] of Object.entries({ on, cancelOn }))
     if ([given].flat().some((selection) => typeof selection?.stream !== 'string'))
       throw invalidInput(field, "must come from a stream: `orders.on('order.placed')`")
-}
-
-function createJob(runtime: Runtime, job: DeclaredJob): Job {
-  const { name } = job.declaration
-  const queueOf = keptHandle((store) => store.queue(name))
-  async function sendMany(runs: readonly NewRun[], options?: SendOptions): Promise<SentMessage[]> {
-    const store = runtime.storeFor(options)
-    if (!Array.isArray(runs) || runs.some((run) => !isObject(run) || !('data' in run)))
-      throw invalidInput('runs', 'must be a list of objects with data: `[{ data }]`')
-    const messages = runs.map((run, index) => messageOf(job, run, runs.length > 1 ? `[${index}].` : ''))
-    return queueOf(store).sendMany(await Promise.all(messages), options)
-  }
-  const calls: PlainCalls<Job, 'send' | 'sendMany'> = {
-    ...createRuns(runtime, name),
-    ...createJobSchedules(runtime, job),
-    name,
-    sendMany,
-    async send(data, options = {}) {
-      assertNoTx(data, 'data', 'send(')
-      // a transaction in the place of the options gets its own error
-      runtime.storeFor(options)
-      const { tx, traceparent, ...run } = options
-      return (await sendMany([{ ...run, data }], { tx, traceparent }))[0]!
-    },
-    [callable]: {
-      message: async (data, options) => encodeMessages([await messageOf(job, { ...options, data }, '')])[0]!,
-    },
-  }
-  return runtime.batchable(calls, ['send', 'sendMany']) as Job
 }

@@ -19,16 +19,17 @@ export async function messageOf(
   at: string,
 ): Promise<MessageOf<unknown>> {
   if (needsEvent) throw onlyOnEvents(declaration.name)
-  warnings?.checkSent(run)
+  warnings?.checkSent?.(run)
   const {
     priority = declaration.priority,
     maxAttempts = declaration.maxAttempts,
     leaseMs = declaration.leaseMs,
   } = run
   if (declaration.atMostOnce) assertOneAttempt(maxAttempts, `${at}maxAttempts`)
-  const backoff = isObject(run.backoff)
-    ? { ...declaration.backoff, ...run.backoff }
-    : (run.backoff ?? declaration.backoff)
+  const backoff =
+    run.backoff !== undefined && isObject(run.backoff)
+      ? { ...declaration.backoff, ...run.backoff }
+      : (run.backoff ?? declaration.backoff)
   const message = withAlertMark({ ...run, priority, maxAttempts, leaseMs, backoff })
   if (tenant !== undefined && tenant !== null) {
     assertTenant(tenant)

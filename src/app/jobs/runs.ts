@@ -1,49 +1,41 @@
-import type { Run, RunList } from '../../base/api/run.ts'
-import { changeMessages } from '../../postgres/db/after-commit.ts'
+import type { Calls } from '../../postgres/db/calls.ts'
 import type { PlainCalls } from '../../postgres/db/held-call.ts'
-import type { Db, TxOption } from '../../postgres/db/port.ts'
+import type { Db } from '../../postgres/db/port.ts'
 import { assertNoIdempotencyKey } from '../../base/errors/assert.ts'
 import { cancelAllRuns, cancelRun, retryRun, signalRun } from '../../work/steps/control-runs.ts'
 import { getRun } from '../../work/steps/get-run.ts'
 import { savedText } from '../../work/steps/limits.ts'
-import type { Saved } from '../../work/steps/step.ts'
 import { assertSignalValue } from './job-signals.ts'
-import type { Runs } from './job-types.ts'
+import type { Outputs, Runs } from './job-types.ts'
 import { listJobRuns } from './list-runs.ts'
 import { assertNoTx } from './misplaced-tx.ts'
-import { createOutputs } from './run-outputs.ts'
-import { runToken } from './run-token.ts'
-import type { Runtime } from '../lifecycle/runtime.ts'
+import type { Declared } from '../lifecycle/declared.ts'
 
-const writes = ['signal', 'cancel', 'cancelAll', 'retry'] as const
+type PlainRuns = PlainCalls<Omit<Runs, keyof Outputs | 'token'>, 'signal' | 'cancel' | 'cancelAll' | 'retry'>
 
-export function createRuns<Result>(runtime: Runtime, job: string): Runs<Result> {
-  async function change<Answer>(
-    options: TxOption | undefined,
-    write: (db: Db) => Promise<Answer>,
-  ): Promise<Answer> {
-    const { db } = runtime.open()
-    // reported also if nothing has changed: this may repeat a call that ended between its commit and its wake
-    return runtime.afterDeclaring(options, () => changeMessages(db, options, () => write(db)))
+/** The writes also wake if nothing has changed: they may repeat a call that ended between its commit and its wake. */
+export const runCalls: Calls<PlainRuns> = {
+  signal: { options: 3, wakes: 'queues' },
+  cancel: { options: 1, wakes: 'queues' },
+  cancelAll: { options: 1, wakes: 'queues' },
+  retry: { options: 1, wakes: 'queues' },
+  get: { options: 1, skipsDeclarations: true },
+  list: { options: 1, skipsDeclarations: true },
+}
+
+export function createRuns(db: Db, { jobs }: Declared, job: string): PlainRuns {
+  return {
+    get: (run, options) => getRun(db, job, run, options),
+    list: (query, options) => listJobRuns(db, job, query, options),
+    async signal(run, name, value, options) {
+      assertNoTx(value, 'value', 'signal(run, name, ')
+      assertNoIdempotencyKey(options)
+      const text = savedText(value, 'value')
+      assertSignalValue(jobs.get(job)?.signals, name, text)
+      return (await signalRun(db, job, run, name, text, options)) === 'accepted'
+    },
+    cancel: (run, options) => cancelRun(db, job, run, options),
+    cancelAll: (selection, options) => cancelAllRuns(db, job, selection, options),
+    retry: (run, options) => retryRun(db, job, run, options),
   }
-  const calls: PlainCalls<Runs<Result>, (typeof writes)[number]> = {
-    ...createOutputs(runtime, job),
-    get: async (run, options) =>
-      (await getRun(runtime.open().db, job, run, options)) as Run<Saved<Result>> | undefined,
-    list: async (query, options) =>
-      (await listJobRuns(runtime.open().db, job, query, options)) as RunList<Saved<Result>>,
-    signal: (run, name, value, options) =>
-      change(options, async (db) => {
-        assertNoTx(value, 'value', 'signal(run, name, ')
-        assertNoIdempotencyKey(options)
-        const text = savedText(value, 'value')
-        assertSignalValue(runtime.declared.jobs.get(job)?.signals, name, text)
-        return (await signalRun(db, job, run, name, text, options)) === 'accepted'
-      }),
-    token: (run, options) => runToken(runtime, job, run, options),
-    cancel: (run, options) => change(options, (db) => cancelRun(db, job, run, options)),
-    cancelAll: (selection, options) => change(options, (db) => cancelAllRuns(db, job, selection, options)),
-    retry: (run, options) => change(options, (db) => retryRun(db, job, run, options)),
-  }
-  return runtime.batchable(calls, writes) as Runs<Result>
 }

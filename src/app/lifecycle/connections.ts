@@ -1,5 +1,6 @@
 import type { Hono } from 'hono'
 import type { Deliver } from '../../postgres/db/after-commit.ts'
+import type { Target } from '../../postgres/db/calls.ts'
 import type { CloseWithin, Db } from '../../postgres/db/port.ts'
 import { databaseOf, openForFunctions } from '../../runtime/edge/open-database.ts'
 import { createDrains, type Drains } from '../../runtime/edge/drain-dispatcher.ts'
@@ -10,7 +11,7 @@ import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { createApi } from '../../runtime/host/api.ts'
 import type { Dispatcher } from '../../runtime/host/dispatcher.ts'
 import { createResources, openForEach, type Resources } from '../../runtime/host/resources.ts'
-import { createMillrace } from '../../millrace.ts'
+import { openStore } from '../../store.ts'
 import { onceFor } from '../../base/ports/once-for.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { orderOf, type StopOrder } from '../../base/ports/stop-order.ts'
@@ -21,7 +22,7 @@ import { targetPolicyOf } from '../../webhooks/sending/allowed-targets.ts'
 import { createDeclaringRemote } from './declaring-remote.ts'
 import { addDoctorRoutes } from './doctor-routes.ts'
 import { detachedInInvocation, withDetachedWake } from './detach.ts'
-import { declaringFirst, withDeclarations, type AfterDeclaring } from './first-call.ts'
+import { declaringFirst, type AfterDeclaring } from './first-call.ts'
 import { localFormatsOf } from '../streams/formats.ts'
 import { keepDeployment, type DeploymentSetup, type KeptDeployment } from './keep-deployment.ts'
 import { servedJob } from '../jobs/run-messages.ts'
@@ -40,13 +41,12 @@ export interface ConnectionsSetup extends Pick<DeploymentSetup, 'declared' | 'us
 }
 
 /** What an app keeps for one environment. */
-export interface Connections extends Opened {
+export interface Connections extends Opened, Target {
   /** False: there is neither a `db` nor an address, so every statement fails. */
   hasDatabase: boolean
   /** What tells it from other apps in the process. */
   identity: { address: string | null; name: string | undefined }
   deployment: KeptDeployment
-  /** For calls that use `db`. Those of `store` have it already. */
   afterDeclaring: AfterDeclaring
   /** Keeps an invocation alive for a call that nobody has awaited yet. In a process, it is added to `held`. */
   waitUntil(call: Promise<unknown>): void
@@ -90,7 +90,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
     openSender: platform.openSender,
     formats: localFormatsOf(setup.declared, env),
   })
-  const store = createMillrace({
+  const { store, telling } = openStore({
     ...{ db, ports, deliver, webhooks: webhookOptions(resources) },
     ...{ pollMinMs: settings.poll.minMs, pollMaxMs: settings.poll.maxMs },
     listen: settings.listen && db.capabilities.listen,
@@ -107,7 +107,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
   const hasDatabase = options.db !== undefined || databaseOf(env, settings).url !== undefined
   const afterDeclaring = declaringFirst({
     ...{ store, clock: ports.clock, declared: setup.declared, deployment },
-    mayDeclare: () => hasDatabase && setup.host().running === undefined,
+    mayDeclare: () => hasDatabase && setup.host().running?.() === undefined,
   })
   const held = new Set<Promise<unknown>>()
   function waitUntil(call: Promise<unknown>): void {
@@ -118,7 +118,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
   }
   return {
     ...{ ...opened, deployment, remote, hasDatabase, afterDeclaring, waitUntil, held },
-    store: withDeclarations(store, afterDeclaring, { ports, waitUntil }),
+    telling,
     identity: { address: options.db === undefined ? settings.databaseUrl : null, name: options.name },
     drainsWithin(limits = usualLimits) {
       if (!drains.has(limits)) {

@@ -1,12 +1,10 @@
 // A deployment's first call has to find its declarations in the database, as its later calls do (J1).
 import { isCallersBatch, isHttpBatch } from '../../postgres/db/batch.ts'
-import { batchable, type HoldParts } from '../../postgres/db/held-call.ts'
 import { isMakingBatch } from '../../postgres/db/part-of-batch.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { canShare } from '../../postgres/db/share-statement.ts'
-import { wrapCalls } from '../../postgres/wakes/wrap-calls.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
-import type { Millrace } from '../../millrace.ts'
+import type { PlainStore } from '../../store.ts'
 import { endsWithin } from '../../base/ports/deadline.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import type { Declared } from './declared.ts'
@@ -17,7 +15,7 @@ export type AfterDeclaring = <T>(options: TxOption | undefined, call: () => Prom
 
 /** What {@link declaringFirst} needs. */
 export interface FirstCallParts {
-  store: Millrace
+  store: PlainStore
   clock: Clock
   declared: Declared
   deployment: KeptDeployment
@@ -33,8 +31,6 @@ const waitMs = { alone: 5_000, inTransaction: 2_000 }
 
 export function declaringFirst(parts: FirstCallParts): AfterDeclaring {
   const { store, clock, declared, deployment, mayDeclare } = parts
-  /** An app that declares nothing has nothing to wait for. */
-  let triedRevision = 0
   let shared: Promise<void> | undefined
 
   /** Whoever gets the wake of the next write tries again, and logs the error. Returns whether it was tried in earnest. */
@@ -49,10 +45,11 @@ export function declaringFirst(parts: FirstCallParts): AfterDeclaring {
   async function wait(ms: number): Promise<void> {
     const { revision } = declared
     const syncing = sync()
-    if (!(await endsWithin(clock, ms, syncing)) || (await syncing)) triedRevision = revision
+    if (!(await endsWithin(clock, ms, syncing)) || (await syncing)) deployment.triedRevision = revision
   }
   return (options, call) => {
-    if (triedRevision === declared.revision || deployment.isSynced) return call()
+    if (deployment.isSynced) deployment.triedRevision = declared.revision
+    if (deployment.triedRevision === declared.revision) return call()
     const tx = options?.tx
     if (isMakingBatch() || (tx && !canWaitIn(store.db, tx)) || !mayDeclare()) return call()
     const ms = tx ? waitMs.inTransaction : waitMs.alone
@@ -66,20 +63,4 @@ export function declaringFirst(parts: FirstCallParts): AfterDeclaring {
 function canWaitIn({ pool }: Db, tx: object): boolean {
   const isOnlySession = pool?.hasOneSession === true || (pool?.size === 1 && pool.lacksSpare === true)
   return isCallersBatch(tx) || (!isOnlySession && !isHttpBatch(tx))
-}
-
-/** These return no promise, or have nothing to do with declarations. */
-const immediate = new Set(
-  'subscribe work listen deliver close db notifier forwarder notify lock locks keys'.split(' '),
-)
-
-/** Wraps a store, and the handles that it leads to, so that their calls wait for the declarations. */
-export function withDeclarations(
-  store: Millrace,
-  afterDeclaring: AfterDeclaring,
-  parts: HoldParts,
-): Millrace {
-  return wrapCalls(store, immediate, (call) =>
-    batchable((...given) => afterDeclaring(given.at(-1) as TxOption, () => call(...given)), parts),
-  )
 }

@@ -37,6 +37,8 @@ export interface KeptDeployment {
   readonly isSynced: boolean
   /** A first call has stored new declarations, and nobody was woken since. */
   owesWake: boolean
+  /** The revision of the declarations for which calls no longer wait. An app that declares nothing has nothing to wait for. */
+  triedRevision: number
 }
 
 export function keepDeployment(setup: DeploymentSetup): KeptDeployment {
@@ -51,6 +53,7 @@ export function keepDeployment(setup: DeploymentSetup): KeptDeployment {
   }
   return {
     owesWake: false,
+    triedRevision: 0,
     noteUse: current,
     noteStart: () => void (isPassive = false),
     async get() {

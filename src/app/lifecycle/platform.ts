@@ -7,7 +7,7 @@ import type { Dispatcher, WaitUntil } from '../../runtime/host/dispatcher.ts'
 import type { OpenSender, Resources } from '../../runtime/host/resources.ts'
 import type { Authorize } from '../../server/http/app-login.ts'
 import type { Cause, Deployment, Standing } from '../../work/jobs/deployment.ts'
-import type { Millrace } from '../../millrace.ts'
+import type { PlainStore } from '../../store.ts'
 import type { Log, Ports } from '../../base/ports/ports.ts'
 import type { Environment, Settings } from '../../admin/settings/settings.ts'
 import type { AlertFormats } from '../streams/alert-formats.ts'
@@ -98,7 +98,9 @@ export interface Host {
   /** A development server runs the app, whatever its variables say. */
   isDevelopment?: boolean | undefined
   /** The workers of another copy of the app in this process. */
-  running?: Dispatcher | undefined
+  running?: (() => Dispatcher | undefined) | undefined
+  /** It is the same for every caller, so it needn't be asked for again. */
+  isFixed?: boolean
   /** Present if the platform suspends the process between requests: `start` then only calls this. */
   insteadOfWorkers?: ((log: Log) => void) | undefined
   /** Handles the platform's own requests if no adapter does. Undefined: it isn't one of them. */
@@ -148,5 +150,5 @@ export interface Opened extends Pick<Resources, 'sealer' | 'formats'> {
   ports: Ports
   /** The store's database. */
   db: Db
-  store: Millrace
+  store: PlainStore
 }

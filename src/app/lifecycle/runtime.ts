@@ -1,5 +1,5 @@
 import type { ExecutionContext } from 'hono'
-import { batchable } from '../../postgres/db/held-call.ts'
+import type { CallPath, Writes } from '../../postgres/db/calls.ts'
 import { assertJoined } from '../../postgres/db/open-transaction.ts'
 import type { TxOption } from '../../postgres/db/port.ts'
 import type { DrainReport } from '../../runtime/drains/report.ts'
@@ -8,13 +8,13 @@ import { assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Dispatcher } from '../../runtime/host/dispatcher.ts'
 import { pathBelow } from '../../server/http/base-path.ts'
-import type { Millrace } from '../../millrace.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { consoleLog } from '../../base/ports/console-log.ts'
 import { createTurns } from '../../base/ports/in-turn.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { defaultGraceMs, StopOrder } from '../../base/ports/stop-order.ts'
 import { createSystemPorts } from '../../base/ports/system-ports.ts'
+import type { Connections } from './connections.ts'
 import { createDeclared, type Declared } from './declared.ts'
 import { warnOnLambda } from './frozen-workers.ts'
 import type { AppOptions, Host, Opened, Platform } from './platform.ts'
@@ -31,8 +31,6 @@ export function runtimeOf(app: object): Runtime {
   return runtime
 }
 
-type Write = (...given: unknown[]) => Promise<unknown>
-
 /** The inside of an app, for its streams and jobs and for adapters. */
 export class Runtime {
   readonly basePath: string
@@ -46,10 +44,8 @@ export class Runtime {
   /** Starts and stops take turns. */
   readonly #inTurn = createTurns()
   readonly #pauses = createBackoff({ minMs: 500, maxMs: 4_000 })
-  /** Writes that commit by themselves, and may still wait for a schema, a shared statement or a connection. */
-  readonly #writes = new Set<Promise<unknown>>()
+  readonly #writes: Writes
   #closing: AbortController | undefined
-  #hasWritten = false
   #willRestart = false
 
   constructor(platform: Platform, options: AppOptions) {
@@ -58,12 +54,22 @@ export class Runtime {
     this.#platform = platform
     this.#workers = new Workers(platform)
     const { basePath, ports, declared } = this
-    this.#wiring = new Wiring({ platform, options, basePath, ports, declared, started: () => this.running })
+    // on Workers, a promise belongs to one request
+    this.#writes = { hasAny: false, pending: platform.process && new Set() }
+    this.#wiring = new Wiring({
+      platform,
+      options,
+      basePath,
+      ports,
+      declared,
+      workers: this.#workers,
+      writes: this.#writes,
+    })
   }
 
   /** Adds what an adapter knows about the host. It is asked at each call. */
   setHost(host: () => Partial<Host>): void {
-    this.#wiring.ofAdapter = host
+    this.#wiring.setHost(host)
   }
 
   /** Sends no statement. @throws INVALID_SETTING with the name of the variable */
@@ -71,42 +77,14 @@ export class Runtime {
     return this.#wiring.open()
   }
 
-  /** Without a database, only its calls fail. */
-  get store(): Millrace {
-    return this.#wiring.connect().store
+  /** Like `open`, but without a database, only statements fail. */
+  connect(): Connections {
+    return this.#wiring.connect()
   }
 
-  /** The store for a write. Call this before the first `await`: that is how a batch recognizes its calls. */
-  storeFor(options?: TxOption): Millrace {
-    const { db, store } = this.open()
-    assertJoined(db.drizzle, options)
-    this.#hasWritten ||= !this.#wiring.isInTest
-    return store
-  }
-
-  /** Makes a call that doesn't go through the store. If it is the app's first, the declarations are stored before it. */
-  afterDeclaring<T>(options: TxOption | undefined, call: () => Promise<T>): Promise<T> {
-    return this.#wiring.open().afterDeclaring(options, call)
-  }
-
-  /** Lets the named calls of a handle be items of the caller's own `db.batch`. Without `{ tx }`, `close` waits for them. */
-  batchable<Handle extends object>(handle: Handle, names: readonly (keyof Handle)[]): Handle {
-    const waitUntil = (work: Promise<unknown>): void => this.#wiring.connect().waitUntil(work)
-    const parts = { ports: this.ports, waitUntil }
-    const calls = names.map((name) => [name, batchable(this.#awaitedByClose(handle[name] as Write), parts)])
-    return { ...handle, ...Object.fromEntries(calls) }
-  }
-
-  #awaitedByClose(write: Write): Write {
-    // on Workers, a promise belongs to one request
-    if (this.#platform.process === undefined) return write
-    return (...given) => {
-      const writing = write(...given)
-      if ((given.at(-1) as TxOption | undefined)?.tx !== undefined) return writing
-      this.#writes.add(writing)
-      // a new promise, so that a failure that nobody handles is still reported
-      return writing.finally(() => this.#writes.delete(writing))
-    }
+  /** For `expose`. */
+  get path(): CallPath<Connections> {
+    return this.#wiring.path
   }
 
   /** The address of the HTTP API; only its path if the host doesn't know more. */
@@ -119,7 +97,7 @@ export class Runtime {
     const { db, store, deployment } = this.#wiring.open()
     assertJoined(db.drizzle, options)
     // if another copy of the app is started in this process, its declarations apply
-    if (options?.tx !== undefined || this.#wiring.host().running !== undefined) return
+    if (options?.tx !== undefined || this.#wiring.host().running?.() !== undefined) return
     if ((await (await deployment.get()).sync(db)) || deployment.owesWake) store.deliver()
   }
 
@@ -183,11 +161,11 @@ export class Runtime {
     const closing = this.#inTurn(async () => {
       this.#wiring.stopWorkers(order)
       await this.#workers.stop(order)
-      await order.until('save', Promise.allSettled(this.#writes))
+      await order.until('save', Promise.allSettled(this.#writes.pending ?? []))
       await this.#wiring.close(order, async () => {
         // the commit of the caller's own transaction may not have reached a dispatcher yet
-        if (this.#hasWritten && !this.#wiring.isInTest) await this.#tryReady()
-        this.#hasWritten = false
+        if (this.#writes.hasAny && this.declared.revision > 0 && !this.isInTest) await this.#tryReady()
+        this.#writes.hasAny = false
       })
     })
     if (!(await order.until('close', closing)))
@@ -201,7 +179,10 @@ export class Runtime {
   standIn(standIn: StandIn): () => Promise<void> {
     if (this.#wiring.isInTest || this.running !== undefined)
       throw new MillraceError('CONFLICT', 'the app is started, or in another test: close that first')
-    return this.#wiring.standIn(standIn)
+    const { hasAny } = this.#writes
+    const end = this.#wiring.standIn(standIn)
+    // what a test writes leaves nothing to do on the app's own database
+    return () => end().then(() => void (this.#writes.hasAny = hasAny))
   }
 
   get isInTest(): boolean {

@@ -1,3 +1,4 @@
+import type { CallPath, Writes } from '../../postgres/db/calls.ts'
 import { nothingDone, reportOf, type DrainReport } from '../../runtime/drains/report.ts'
 import type { Drains } from '../../runtime/edge/drain-dispatcher.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
@@ -20,20 +21,24 @@ export interface StandIn extends Pick<Host, 'env' | 'limits'>, Pick<Platform, 'o
 /** The options of {@link Wiring}. */
 export interface WiringSetup extends Omit<ConnectionsSetup, 'deliver' | 'usesDrains' | 'standing' | 'host'> {
   options: AppOptions
-  /** The process that `start` has started. */
-  started(): Dispatcher | undefined
+  /** Has the process that `start` has started. */
+  workers: { readonly running: Dispatcher | undefined }
+  writes: Writes
 }
 
 /** Finds out where the caller of an app runs, and which connections and which dispatcher are its. */
 export class Wiring {
-  /** What an adapter knows about the host. It is asked at each call. */
-  ofAdapter: (() => Partial<Host>) | undefined
+  /** The path of the calls of jobs and streams. */
+  readonly path: CallPath<Connections>
   readonly #setup: WiringSetup & ConnectionsSetup
   readonly #site: Site
   readonly #withGiven: (ofHost: Environment) => Environment
   /** The drains of crons and queues that `close` stops. */
   readonly #draining = new Map<AbortController, Promise<unknown>>()
   #connections = new WeakMap<Environment, Connections>()
+  #ofAdapter: (() => Partial<Host>) | undefined
+  /** Known once a process without an adapter has its connections. */
+  #fixedHost: Host | undefined
   #standIn: (StandIn & { connections: Connections }) | undefined
 
   constructor(setup: WiringSetup) {
@@ -44,10 +49,24 @@ export class Wiring {
     this.#setup = {
       ...setup,
       host: () => this.host(),
-      usesDrains: () => setup.started() === undefined,
+      usesDrains: () => setup.workers.running === undefined,
       standing: (cause) => (this.isInTest ? undefined : this.host().standing?.(cause)),
       deliver: deliverTo(current, (work) => this.host().waitUntil?.(work)),
     }
+    this.path = {
+      ports: setup.ports,
+      writes: setup.writes,
+      open: () => this.open(),
+      waitUntil: (work) => this.connect().waitUntil(work),
+      afterDeclaring: (connections, options, call) =>
+        this.#isWarm(connections) ? call() : connections.afterDeclaring(options, call),
+    }
+  }
+
+  /** Adds what an adapter knows about the host. It is asked at each call. */
+  setHost(host: () => Partial<Host>): void {
+    this.#ofAdapter = host
+    this.#fixedHost = undefined
   }
 
   get isInTest(): boolean {
@@ -55,13 +74,18 @@ export class Wiring {
   }
 
   host(): Host {
-    const host = { ...this.#setup.platform.host(this.#site), ...this.ofAdapter?.() }
-    return { ...host, env: this.#withGiven(host.env) }
+    if (this.#fixedHost !== undefined) return this.#fixedHost
+    const found = { ...this.#setup.platform.host(this.#site), ...this.#ofAdapter?.() }
+    const host = { ...found, env: this.#withGiven(found.env) }
+    if (host.isFixed && this.#ofAdapter === undefined && !this.isInTest && this.#connections.has(host.env))
+      this.#fixedHost = host
+    return host
   }
 
   /** Reads the settings, once for each environment. Without a database, only statements fail. */
   connect(host: Host = this.host()): Connections {
     const known = this.#standIn?.connections ?? this.#connections.get(host.env)
+    if (known !== undefined && this.#isWarm(known)) return known
     const connections = known ?? openConnections(this.#setup, host)
     connections.deployment.noteUse()
     // the settings may still be loaded
@@ -82,12 +106,14 @@ export class Wiring {
 
   /** Who gets the caller's writes, and the rings that it receives. */
   dispatcher(): Dispatcher {
+    const { running } = this.#setup.workers
+    if (running !== undefined) return running
     const host = this.host()
     const { remote, drainsWithin } = this.connect(host)
     return (
       currentDrain(this.#setup.declared) ??
       this.#standIn?.dispatcher ??
-      this.#process(host) ??
+      host.running?.() ??
       (host.waitUntil === undefined ? remote : drainsWithin(host.limits))
     )
   }
@@ -95,7 +121,7 @@ export class Wiring {
   /** Runs a drain for a platform's cron or queue. A started app only wakes its workers, which have no deadline. */
   async drain(run: (drains: Drains, stopping?: AbortSignal) => Promise<DrainReport>): Promise<DrainReport> {
     const host = this.host()
-    const process = this.isInTest ? undefined : this.#process(host)
+    const process = this.isInTest ? undefined : (this.#setup.workers.running ?? host.running?.())
     if (process !== undefined) {
       await process.wake({ ...allWork, isRing: true })
       return reportOf(nothingDone)
@@ -122,6 +148,7 @@ export class Wiring {
     }
     const connections = openConnections({ ...this.#setup, ...replaced }, { env })
     this.#standIn = { ...standIn, connections }
+    this.#fixedHost = undefined
     return () => connections.close().then(() => (this.#standIn = undefined))
   }
 
@@ -144,11 +171,13 @@ export class Wiring {
     await order.until('save', Promise.allSettled([...stopped, ...(connections?.held ?? [])]))
     await order.until('save', Promise.resolve(connections?.remote.stop?.()).then(last))
     this.#connections = new WeakMap()
+    this.#fixedHost = undefined
     await connections?.close(order)
   }
 
-  #process({ running }: Host): Dispatcher | undefined {
-    return this.#setup.started() ?? running
+  /** Whether these connections have been used with the app's present declarations, and calls needn't wait for them. */
+  #isWarm({ deployment }: Connections): boolean {
+    return deployment.triedRevision === this.#setup.declared.revision
   }
 
   #wake(work: Work): Promise<void> | void {

@@ -5,7 +5,7 @@ import { isObject } from '../../base/json/is-object.ts'
 import type { EventMap } from '../../events/streams/stream-handle.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
 import type { AppStream } from './stream-types.ts'
-import { createStream } from './stream.ts'
+import { createStream } from './app-stream.ts'
 
 /** A value, or a function that reads it from the environment with the first request. */
 type Setting<Value, Env> = Value | ((env: Env) => Value)

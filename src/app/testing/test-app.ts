@@ -5,7 +5,7 @@ import type { DrainReport } from '../../runtime/drains/report.ts'
 import { assertFields, assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { randomHex } from '../../admin/keys/api-key.ts'
-import type { Millrace } from '../../millrace.ts'
+import type { PlainStore } from '../../store.ts'
 import { createTurns } from '../../base/ports/in-turn.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
@@ -129,7 +129,7 @@ export async function testApp(app: App<unknown>, options: TestOptions = {}): Pro
     await close()
     throw error
   }
-  const { store } = runtime
+  const { store } = runtime.connect()
   const drain: Drain = () =>
     closed === undefined ? runtime.drainAll(budgetMs) : Promise.reject(storeClosed())
   const advance = (ms: number): Promise<void> => inTurn(() => runFor(ms, drain, database))
@@ -198,7 +198,7 @@ async function readAll(stream: Readable): Promise<ReadEventOf<EventMap>[]> {
   return all
 }
 
-async function readStreams(store: Millrace): Promise<ReadEventOf<EventMap>[]> {
+async function readStreams(store: PlainStore): Promise<ReadEventOf<EventMap>[]> {
   const { drizzle, tables } = store.db
   const streams = await drizzle.select({ stream: tables.streams.name }).from(tables.streams)
   const pages = streams

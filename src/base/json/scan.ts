@@ -28,19 +28,23 @@ export function assertJsonText(text: string, field: string): void {
  * @throws INVALID_JSON, JSON_TOO_DEEP
  */
 export function parseJson(text: string, field: string, envelopeLevels = 0): unknown {
-  const maxDepth = maxJsonDepth + envelopeLevels
-  // a shorter text can't have that many brackets
-  if (text.length > maxDepth && depthOf(text) > maxDepth) {
-    throw new MillraceError('JSON_TOO_DEEP', `${field} is nested deeper than ${maxDepth} levels`, {
-      details: { field },
-    })
-  }
+  assertDepth(text, field, maxJsonDepth + envelopeLevels)
   try {
     return JSON.parse(text)
   } catch (error) {
     const reason = (error as Error).message.replace(' is not valid JSON', '')
     const problem = text.trim() === '' ? 'is empty' : `is not valid JSON: ${reason}`
     throw new MillraceError('INVALID_JSON', `${field} ${problem}`, { details: { field } })
+  }
+}
+
+/** @throws JSON_TOO_DEEP */
+export function assertDepth(text: string, field: string, maxDepth: number = maxJsonDepth): void {
+  // a shorter text can't have that many brackets
+  if (text.length > maxDepth && depthOf(text) > maxDepth) {
+    throw new MillraceError('JSON_TOO_DEEP', `${field} is nested deeper than ${maxDepth} levels`, {
+      details: { field },
+    })
   }
 }
 

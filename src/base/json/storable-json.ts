@@ -1,6 +1,6 @@
 import { invalidInput, tooLarge } from '../errors/millrace-error.ts'
 import { isLongerThan } from '../errors/text.ts'
-import { assertJsonText } from './scan.ts'
+import { assertDepth, assertJsonText } from './scan.ts'
 
 /**
  * The size limit for the data of an event or message, since every reader has to hold it in memory. The function
@@ -15,9 +15,19 @@ const maxStoredBytes = 4 * 1024 * 1024
  */
 export function storableJson(text: string, field: string): string {
   assertJsonText(text, field)
-  if (isLongerThan(text, maxStoredBytes)) throw tooLarge(field, maxStoredBytes)
+  assertSize(text, field)
   if (!text.isWellFormed()) throw invalidInput(field, 'contains an unpaired surrogate that is not escaped')
   return trimJson(text)
+}
+
+/** For a text that is known to be JSON. @throws JSON_TOO_DEEP, BODY_TOO_LARGE naming the field */
+export function assertJsonLimits(text: string, field: string): void {
+  assertDepth(text, field)
+  assertSize(text, field)
+}
+
+function assertSize(text: string, field: string): void {
+  if (isLongerThan(text, maxStoredBytes)) throw tooLarge(field, maxStoredBytes)
 }
 
 /**

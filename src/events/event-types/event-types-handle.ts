@@ -1,3 +1,4 @@
+import type { Calls } from '../../postgres/db/calls.ts'
 import { sql } from 'drizzle-orm'
 import {
   eventTypeBody,
@@ -51,6 +52,12 @@ export interface EventTypes {
   set(stream: string, type: string, fields?: GivenEventType, options?: TxOption): Promise<EventType>
   /** Removes the description of a type; its events may then have any data. @throws NOT_FOUND */
   remove(stream: string, type: string, options?: TxOption): Promise<void>
+}
+
+export const eventTypeCalls: Calls<EventTypes> = {
+  set: { options: 3, wakes: 'nobody' },
+  remove: { options: 2, wakes: 'nobody' },
+  list: { options: 1 },
 }
 
 /** Runs no statement. */

@@ -1,3 +1,4 @@
+import type { Calls } from '../../postgres/db/calls.ts'
 import type { PublishedMany, PublishedOne } from '../../base/api/published.ts'
 import { assertJoined } from '../../postgres/db/open-transaction.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
@@ -126,6 +127,28 @@ export interface StreamParts {
   published?: (streamId: number, options?: TxOption) => Promise<void> | void
   /** Throws STORE_CLOSED if the store was closed, for calls that don't reach the database. */
   assertOpen?: () => void
+}
+
+export const consumerCalls: Calls<ConsumerHandle<EventMap>> = {
+  save: { options: 1, wakes: 'nobody' },
+  seek: { options: 1, wakes: 'nobody' },
+  offset: { options: 0 },
+  read: { options: 1 },
+  subscribe: 'direct',
+}
+
+export const streamCalls: Calls<StreamHandle<EventMap>> = {
+  publish: { options: 1, wakes: 'itself' },
+  publishMany: { options: 1, wakes: 'itself' },
+  // a shorter retention makes trimming due
+  configure: { options: 1, wakes: 'all' },
+  trim: { options: 1, wakes: 'nobody' },
+  openToAgents: { options: 1, wakes: 'nobody' },
+  read: { options: 1 },
+  search: {},
+  info: { options: 0 },
+  subscribe: 'direct',
+  consumer: { calls: consumerCalls, assertArguments: (name) => assertLocalName('consumer', name) },
 }
 
 /**

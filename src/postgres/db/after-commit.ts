@@ -1,6 +1,6 @@
 import type { Ports } from '../../base/ports/ports.ts'
 import type { Written } from '../../base/ports/written.ts'
-import { isTransaction, type Transaction } from './adapters/clients.ts'
+import { isSingleUse, isTransaction, type Transaction } from './adapters/clients.ts'
 import { askingForId } from './adapters/transaction-id.ts'
 import { isHttpBatch } from './batch.ts'
 import { awaitOutcome, transactionIdOf } from './foreign-commit.ts'
@@ -31,11 +31,15 @@ export interface TellingDb {
   db: Db
   /**
    * Reports a write: at once, or when the transaction it belongs to commits. With `{ tx }`, await it: outside of
-   * `writing`, it sends a statement in the transaction.
+   * `write`, it sends a statement in the transaction.
    */
   tell(written: Told, options?: TxOption): Promise<void> | void
-  /** Runs a write and its `tell`, so that they share a statement. */
-  writing<T>(options: TxOption | undefined, write: () => T): T | Promise<Awaited<T>>
+  /** Runs a write and reports it, so that both share a statement. @param wakes `itself`: `run` calls `tell` */
+  write<T>(
+    options: TxOption | undefined,
+    run: () => Promise<T>,
+    wakes: 'all' | 'queues' | 'itself',
+  ): Promise<T>
 }
 
 /**
@@ -59,18 +63,32 @@ export function tellAfterCommit(db: Db, deliver: Deliver, ports: Ports): Telling
     }
   }
 
-  const told: TellingDb = {
-    tell(written, { tx } = {}) {
-      if (tx === undefined || tx === db.drizzle) return void pass(deliver, written)
-      const own = open.get(sessionOf(tx))
-      if (own !== undefined) return void own.push(written)
-      return isHttpBatch(tx) ? void pass(deliver, written) : foreign.tell(written, tx)
-    },
-    writing<T>(options: TxOption | undefined, write: () => T) {
+  /** A batch over HTTP has committed by the time that its writes return. A transaction is never one. */
+  const commitsAtOnce = (tx: Transaction): boolean =>
+    tx === db.drizzle || (!isSingleUse(tx) && isHttpBatch(tx))
+
+  function tell(written: Told, options?: TxOption): Promise<void> | void {
+    const tx = options?.tx
+    const own = tx && open.get(sessionOf(tx))
+    if (own !== undefined) return void own.push(written)
+    return tx === undefined || commitsAtOnce(tx) ? void pass(deliver, written) : foreign.tell(written, tx)
+  }
+
+  return {
+    tell,
+    write(options, run, wakes) {
+      async function runAndTell(): ReturnType<typeof run> {
+        const result = await run()
+        // a loop that sends or redrives nothing must not keep the others awake
+        const isEmpty = Array.isArray(result) && result.length === 0
+        if (wakes !== 'itself' && !isEmpty)
+          await tell(wakes === 'all' ? { streamIds: 'all' } : wakes, options)
+        return result
+      }
       const tx = options?.tx
-      if (tx === undefined || !isTransaction(tx)) return write()
-      const isOwn = tx === db.drizzle || open.has(sessionOf(tx)) || isHttpBatch(tx)
-      return isOwn || deliver.isNeeded?.() === false ? write() : askingForId(tx, write as () => Awaited<T>)
+      const isForeign =
+        tx !== undefined && isTransaction(tx) && !open.has(sessionOf(tx)) && !commitsAtOnce(tx)
+      return isForeign && deliver.isNeeded?.() !== false ? askingForId(tx, runAndTell) : runAndTell()
     },
     db: {
       ...db,
@@ -94,30 +112,6 @@ export function tellAfterCommit(db: Db, deliver: Deliver, ports: Ports): Telling
         ),
     },
   }
-  tellers.set(told.db, told)
-  return told
-}
-
-const tellers = new WeakMap<Db, TellingDb>()
-
-/**
- * Runs a call that has a store's database, but isn't one of the store's own, and reports that messages have changed.
- *
- * @param written what to report if more than messages can have become due
- */
-export async function changeMessages<T>(
-  db: Db,
-  options: TxOption | undefined,
-  write: () => Promise<T>,
-  written: Told = 'queues',
-): Promise<T> {
-  const told = tellers.get(db)
-  if (told === undefined) return write()
-  return told.writing(options, async () => {
-    const result = await write()
-    await told.tell(written, options)
-    return result
-  })
 }
 
 /** Each transaction waits by itself, because in workerd one invocation can't wait for the statements of another. */
@@ -167,63 +161,4 @@ function together(all: readonly Told[]): Told {
   if (all.every((told) => told === 'queues')) return 'queues'
   const ids = all.map((told) => (told === 'queues' ? 'all' : told.streamIds))
   return { streamIds: ids.includes('all') ? 'all' : [...new Set(ids.flatMap((some) => some as number[]))] }
-}
-
-/**
- * What each call of a handle wakes:
- * - `work`: it can make work due, and is reported when it succeeds. Its last argument may have `{ tx }`;
- * - `queues`: the same, but only messages can become due;
- * - `itself`: its own code reports it;
- * - `nothing`;
- * - another table, if it is a handle or returns one.
- */
-export type CallWakes<Handle> = {
-  [Name in keyof Handle as Handle[Name] extends object ? Name : never]:
-    | 'itself'
-    | 'nothing'
-    | WakesOf<Handle[Name]>
-}
-
-type WakesOf<Member> = Member extends (...given: never[]) => infer Result
-  ? Result extends Promise<unknown>
-    ? 'work' | 'queues'
-    : CallWakes<Result>
-  : CallWakes<Member>
-
-type Call = (...given: unknown[]) => object
-
-/** Wraps a handle, and those that it leads to, so that the calls that make work due are reported. */
-export function tellOf<Handle extends object>(
-  handle: Handle,
-  table: NoInfer<CallWakes<Handle>>,
-  told: TellingDb,
-): Handle {
-  const members = { ...handle } as Record<string, object>
-  for (const [name, wakes] of Object.entries<string | object>(table)) {
-    const member = members[name]!
-    if (wakes === 'work')
-      members[name] = asWrite(tellAfter(member as Call, { streamIds: 'all' }, told.tell), told)
-    else if (wakes === 'queues') members[name] = asWrite(tellAfter(member as Call, wakes, told.tell), told)
-    else if (wakes === 'itself') members[name] = asWrite(member as Call, told)
-    else if (typeof wakes === 'object')
-      members[name] =
-        typeof member === 'function'
-          ? (...given: unknown[]) => tellOf((member as Call)(...given), wakes, told)
-          : tellOf(member, wakes, told)
-  }
-  return members as Handle
-}
-
-function asWrite(call: Call, { writing }: TellingDb): Call {
-  return (...given) => writing(given.at(-1) as TxOption | undefined, () => call(...given))
-}
-
-function tellAfter(call: Call, told: Told, tell: TellingDb['tell']): Call {
-  return async (...given) => {
-    const result = await call(...given)
-    // a loop that sends or redrives nothing must not keep the others awake
-    const isEmpty = Array.isArray(result) && result.length === 0
-    if (!isEmpty) await tell(told, given.at(-1) ?? {})
-    return result
-  }
 }

@@ -89,8 +89,9 @@ class Burst {
   }
 
   #noteWrite(name: string, subject: string): void {
+    if (this.#overlaps < overlapsOfBurst) return
     const now = clock.now()
-    if (this.#overlaps < overlapsOfBurst || now > this.#windowEndsAt) return
+    if (now > this.#windowEndsAt) return
     const target = this.#targets.get(name) ?? { subject, pending: 0, writtenAt: now, announcedAt: -Infinity }
     // the transaction that created it has rolled back
     if (target.subject !== subject) target.announcedAt = -Infinity
@@ -149,7 +150,8 @@ const bursts = new WeakMap<object, Burst>()
 
 /** Runs a write in a caller's transaction, and sees to it that workers are woken when that commits. */
 export function writeAndWake<Row extends BurstRow>(db: Db, write: Write<Row>): Promise<Row> {
-  if (!canShare(db) || !db.capabilities.listen || db.pool?.hasOneSession) return write.run(undefined)
-  if (!bursts.has(db.drizzle)) bursts.set(db.drizzle, new Burst(db))
-  return bursts.get(db.drizzle)!.write(write)
+  let burst = bursts.get(db.drizzle)
+  if (burst === undefined && canShare(db) && !db.pool?.hasOneSession)
+    bursts.set(db.drizzle, (burst = new Burst(db)))
+  return burst !== undefined && db.capabilities.listen ? burst.write(write) : write.run(undefined)
 }

@@ -7,7 +7,7 @@ import { quotedName } from './sql-text.ts'
 export type Value = string | number | boolean | null
 
 /** A statement whose text is complete, with `$1`, `$2` … for its values. */
-class TextStatement extends SQL {
+export class TextStatement extends SQL {
   readonly #query: Query
   constructor(text: string, values: readonly Value[]) {
     super([])

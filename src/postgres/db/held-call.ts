@@ -2,11 +2,9 @@
 // query of Drizzle: when it is awaited, or when the batch takes it (Q3).
 import type { Ports } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
-import { mayBeBatched } from './adapters/clients.ts'
 import type { HttpDatabase } from './adapters/http-database.ts'
 import { retryingOutdated } from './batch.ts'
 import { cannotJoin, joinBatches, onItsOwn, type HeldCall } from './join-batch.ts'
-import type { TxOption } from './port.ts'
 
 /** What a call needs if nobody awaits it. */
 export interface HoldParts {
@@ -49,22 +47,6 @@ export type BatchItem<Result> = Promise<Result> & {
 
 /** A call that nobody awaits still runs, but until then, a list that is being built can take it. */
 const holdMs = 2_000
-
-/** Wraps a call whose last argument may have `{ tx }`, so that it can be an item of the `batch` of that `tx`. */
-export function batchable<Given extends unknown[], Result>(
-  call: (...given: Given) => Result,
-  parts: HoldParts,
-): (...given: Given) => Result {
-  return (...given) => {
-    const options = given.at(-1) as TxOption | undefined
-    const db = options?.tx
-    if (!mayBeBatched(db)) return call(...given)
-    const copy = { ...options }
-    const withTx = async (tx: object): Promise<unknown> =>
-      call(...([...given.slice(0, -1), { ...copy, tx }] as Given))
-    return hold(db, withTx, parts) as Result
-  }
-}
 
 /** Holds a call until it is awaited, or the `batch` of `db` takes it. */
 export function hold(

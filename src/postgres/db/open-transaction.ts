@@ -1,6 +1,6 @@
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { createAsyncContext } from '../../base/ports/async-context.ts'
-import { isTransaction, unsupportedClient } from './adapters/clients.ts'
+import { assertTransaction, isTransaction } from './adapters/clients.ts'
 import type { DrizzlePg, TxOption } from './port.ts'
 import { assertPartOfBatch } from './part-of-batch.ts'
 
@@ -45,17 +45,7 @@ export function isInsideTransaction(database: DrizzlePg): boolean {
 export function assertJoined(database: DrizzlePg, options: TxOption | undefined): void {
   assertPartOfBatch(options)
   if (options?.tx !== undefined) {
-    const client = unsupportedClient(options.tx)
-    if (client !== undefined)
-      throw invalidInput(
-        'tx',
-        `is a client of ${client}, which is not supported: wrap it in an object with \`query(text, values)\``,
-      )
-    if (!isTransaction(options.tx))
-      throw invalidInput(
-        'tx',
-        'must be a transaction of Drizzle, Prisma, Kysely, Knex, TypeORM, pg or postgres.js, or have `query(text, values)`',
-      )
+    assertTransaction(options.tx)
   } else if (isTransaction(options)) {
     throw invalidInput('tx', 'must be passed in an object: `{ tx }`')
   } else if (isInsideTransaction(database)) {

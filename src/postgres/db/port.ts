@@ -1,6 +1,6 @@
 import type * as PgCore from 'drizzle-orm/pg-core'
 import { asDrizzle } from './adapters/as-drizzle.ts'
-import type { Transaction } from './adapters/clients.ts'
+import { assertTransaction, type Transaction } from './adapters/clients.ts'
 import { assertJoined } from './open-transaction.ts'
 import type { Tables } from '../schema/tables.ts'
 
@@ -153,8 +153,11 @@ export interface TxOption {
  * @throws INVALID_INPUT for a call without `tx` inside a batch or a transaction
  */
 export function executorFor(db: Executor, options: TxOption | undefined): Executor {
-  assertJoined(db.drizzle, options)
-  if (options?.tx === undefined) return db
+  if (options?.tx === undefined) {
+    assertJoined(db.drizzle, options)
+    return db
+  }
+  assertTransaction(options.tx)
   const { tables, schema, environment } = db
   return { drizzle: asDrizzle(options.tx), tables, schema, environment }
 }

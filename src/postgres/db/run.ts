@@ -1,5 +1,6 @@
 import { sql, SQL, type Query } from 'drizzle-orm'
 import { forRawRows } from './adapters/as-drizzle.ts'
+import { TextStatement } from './fixed-statement.ts'
 import type { Executor } from './port.ts'
 import { qualifyFunctions } from './qualify-functions.ts'
 import { translateError } from './translate-error.ts'
@@ -29,7 +30,9 @@ class QualifiedStatement extends SQL {
  * @throws MillraceError, translated from the driver's error
  */
 export async function runQuery<Row extends object>(on: Executor, statement: SQL): Promise<Row[]> {
-  const result: unknown = await translated(forRawRows(on.drizzle).execute(new QualifiedStatement(statement)))
+  // a fixed statement has been qualified when its text was built
+  const safe = statement instanceof TextStatement ? statement : new QualifiedStatement(statement)
+  const result: unknown = await translated(forRawRows(on.drizzle).execute(safe))
   const rows = Array.isArray(result) ? result : (result as { rows?: unknown }).rows
   return (rows ?? []) as Row[]
 }

@@ -13,7 +13,7 @@ export interface Work extends Ring {
  * Sees to it that new work gets done. Every write and every ring goes to exactly one:
  * - a started process wakes its own loops (`node/process.ts`);
  * - a function with `waitUntil` starts a drain (`edge/drain-dispatcher.ts`);
- * - a job in a drain tells that drain (`app/inside-drain.ts`);
+ * - a job in a drain tells that drain (`app/lifecycle/inside-drain.ts`);
  * - everything else rings another process (`host/remote.ts`).
  */
 export interface Dispatcher {
@@ -51,7 +51,7 @@ export function dispatch(dispatcher: Dispatcher, work: Work, waitUntil: WaitUnti
 export function deliverTo(dispatcher: Dispatcher, waitUntil: WaitUntil): Deliver {
   return Object.assign((work: Work) => dispatch(dispatcher, work, waitUntil), {
     toQueues: () => dispatch(dispatcher, { ...allWork, isOnlyQueues: true }, waitUntil),
-    isNeeded: () => dispatcher.isNeeded(),
+    isNeeded: dispatcher.isNeeded.bind(dispatcher),
     // a platform's function may refuse to be called as a method of another object
     waitUntil: (work: Promise<unknown>) => waitUntil(work),
   })

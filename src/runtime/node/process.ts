@@ -116,11 +116,13 @@ export function processOf(
   const shutdown = new AbortController()
   const rings = createCoalescer(resources.ports.clock, (work) => wakeLoops(notifier, work))
   let stopped: Promise<void> | undefined
+  let isListening = notifier.mode === 'listening'
+  notifier.onMode((mode) => void (isListening = mode === 'listening'))
   return {
     notifier,
     mode: () => notifier.mode,
     // one that may sleep can stop listening before a transaction commits
-    isNeeded: () => notifier.mode !== 'listening' || resources.settings.sleep !== null,
+    isNeeded: () => !isListening || resources.settings.sleep !== null,
     wake(work) {
       if (shutdown.signal.aborted) return
       if (work.isRing === true) return rings.add(work)

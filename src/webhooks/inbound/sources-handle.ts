@@ -1,3 +1,4 @@
+import type { Calls } from '../../postgres/db/calls.ts'
 import type { Source, SourceInput } from '../../base/api/source.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Sealer } from '../sealing/seal.ts'
@@ -14,6 +15,13 @@ export interface Sources {
   list(range?: SourceRange): Promise<SourcePage>
   /** Its events stay. @throws NOT_FOUND; CONFLICT if it is declared in code */
   delete(name: string): Promise<void>
+}
+
+export const sourceCalls: Calls<Sources> = {
+  put: { wakes: 'nobody' },
+  delete: { wakes: 'nobody' },
+  get: {},
+  list: {},
 }
 
 /** Sends no statement. */

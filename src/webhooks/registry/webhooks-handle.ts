@@ -1,3 +1,4 @@
+import type { Calls } from '../../postgres/db/calls.ts'
 import type { ChallengeOutcome, DeliveredEvent, RotatedSecret, TestOutcome } from '../../base/api/delivery.ts'
 import type { CurrentFailure } from '../../base/api/failure.ts'
 import type { RedriveRange } from '../../base/api/redrive.ts'
@@ -166,6 +167,30 @@ export interface Webhooks {
   ): ReturnType<typeof listEventDeliveries>
   /** Recent attempts, newest first. */
   attempts(id: string, range?: AttemptListRange): ReturnType<typeof listAttempts>
+}
+
+export const webhookCalls: Calls<Webhooks> = {
+  create: { options: 1, wakes: 'all' },
+  import: { options: 2, wakes: 'all' },
+  update: { options: 2, wakes: 'all' },
+  resume: { options: 1, wakes: 'all' },
+  seek: { options: 2, wakes: 'all' },
+  redrive: { options: 1, wakes: 'all' },
+  retry: { options: 2, wakes: 'all' },
+  retryAll: { options: 1, wakes: 'all' },
+  // publishes an operational event
+  rotateSecret: { options: 1, wakes: 'all' },
+  delete: { options: 1, wakes: 'nobody' },
+  pause: { options: 1, wakes: 'nobody' },
+  get: { options: 1 },
+  list: {},
+  test: {},
+  challenge: {},
+  deliveries: {},
+  delivery: {},
+  eventDeliveries: {},
+  attempts: {},
+  failure: {},
 }
 
 /** Sends no statement. */

@@ -1,3 +1,4 @@
+import type { Calls } from '../../postgres/db/calls.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import { acquireLock, type AcquireOptions } from './acquire.ts'
@@ -23,6 +24,16 @@ export interface LockHandle {
   ): Promise<WithLock<T>>
   /** The lock's state, for display only; null: nobody has held it lately. */
   state(options?: TxOption): Promise<LockState | null>
+}
+
+export const lockCalls: Calls<LockHandle> = {
+  tryAcquire: { options: 0, wakes: 'nobody', skipsDeclarations: true },
+  renew: { options: 1, wakes: 'nobody', skipsDeclarations: true },
+  release: { options: 1, wakes: 'nobody', skipsDeclarations: true },
+  // these can wait for long, so they must not hold up `close`
+  acquire: { skipsDeclarations: true },
+  with: { skipsDeclarations: true },
+  state: { options: 0, skipsDeclarations: true },
 }
 
 /**

@@ -1,4 +1,4 @@
-import { assertJoined } from '../../postgres/db/open-transaction.ts'
+import type { Calls } from '../../postgres/db/calls.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import type { CurrentFailure } from '../../base/api/failure.ts'
 import type { ConfiguredQueue, QueueChange } from '../../base/api/queue.ts'
@@ -25,7 +25,7 @@ import { getQueueFailure } from './failing-queues.ts'
 import { updateMessage, type MessageChange } from './update-message.ts'
 import { getQueueStats, type QueueStats } from './queue-stats.ts'
 import type { SendOptions } from './send-arguments.ts'
-import { sendMessages, type SentMessage } from './send-messages.ts'
+import { sendToQueue, type SentMessage } from './send-messages.ts'
 import {
   extendMessages,
   failMessages,
@@ -228,6 +228,31 @@ export interface QueueParts {
   ): Worker
 }
 
+export const queueCalls: Calls<QueueHandle<unknown>> = {
+  send: { options: 1, wakes: 'queues' },
+  sendMany: { options: 1, wakes: 'queues' },
+  update: { options: 2, wakes: 'queues' },
+  redrive: { options: 0, wakes: 'queues' },
+  // frees a key
+  cancel: { options: 1, wakes: 'queues' },
+  // may give the queue a target
+  configure: { options: 1, wakes: 'all' },
+  // these free a key or a slot under the queue's limit, and wake if the queue has a target
+  ack: { options: 1, wakes: 'itself' },
+  giveBack: { options: 1, wakes: 'itself' },
+  retry: { options: 1, wakes: 'itself' },
+  fail: { options: 1, wakes: 'itself' },
+  extend: { options: 1, wakes: 'nobody' },
+  purgeDeadLetters: { options: 0, wakes: 'nobody' },
+  claim: {},
+  peek: { options: 1 },
+  get: { options: 1 },
+  stats: { options: 0 },
+  deadLetters: { options: 0 },
+  failure: {},
+  work: 'direct',
+}
+
 /**
  * Creates a handle for a queue. Sends no statement.
  *
@@ -240,9 +265,8 @@ export function createQueueHandle<Data>(name: string, parts: QueueParts): QueueH
     messages: readonly MessageOf<Data>[],
     options: SendOptions = {},
   ): Promise<SentMessage[]> => {
-    assertJoined(db.drizzle, options)
     assertFields(options, sendFields)
-    return (await sendMessages(db, name, encodeMessages(messages), options)).messages
+    return (await sendToQueue(db, name, encodeMessages(messages), options, true)).messages
   }
   const claim = createSharedClaim(db, name)
   const ack = createSharedAck(db, name)
@@ -309,7 +333,6 @@ export function createQueueHandle<Data>(name: string, parts: QueueParts): QueueH
     },
     cancel: (ids, options) => cancelMessages(db, name, ids, checked('cancel', options)),
     async configure(change, options) {
-      assertJoined(db.drizzle, options)
       checked('configure', options)
       return configureQueue(db, name, change, { ...options, rules: await targetRules() })
     },

@@ -23,11 +23,15 @@ export interface SendOptions extends TxOption {
  *
  * @throws INVALID_INPUT, INVALID_JSON, JSON_TOO_DEEP; `details.field` names the field
  */
-export function readyMessages(messages: readonly NewMessage[], traceparent?: string): ReadyMessage[] {
+export function readyMessages(
+  messages: readonly NewMessage[],
+  traceparent?: string,
+  isStringified = false,
+): ReadyMessage[] {
   if (messages.length > maxMessagesPerSend)
     throw invalidInput('messages', `are more than ${maxMessagesPerSend} in one call`)
   return messages.map((message, index) => {
-    const ready = validateMessage(message, messages.length > 1 ? `[${index}].` : '')
+    const ready = validateMessage(message, messages.length > 1 ? `[${index}].` : '', isStringified)
     if (traceparent === undefined || message.headers?.traceparent !== undefined) return ready
     return { ...ready, headers: JSON.stringify(withoutSteering({ ...message.headers, traceparent })) }
   })

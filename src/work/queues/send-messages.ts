@@ -1,9 +1,11 @@
+import type { Transaction } from '../../postgres/db/adapters/clients.ts'
 import { writeAndWake, type BurstRow } from '../../postgres/db/burst-wakes.ts'
 import { toNumber, toNumbers } from '../../postgres/db/decode.ts'
 import { keyedShares } from '../../postgres/db/keyed-shares.ts'
 import { assertJoined } from '../../postgres/db/open-transaction.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { requestOf, runOnce } from '../../postgres/db/run-once.ts'
+import { runQuery } from '../../postgres/db/run.ts'
 import { wakesAfterCommit } from '../../postgres/db/wake-after-commit.ts'
 import { isOnesFault, maxOfStatement, mayShare } from '../../events/streams/share-publishes.ts'
 import { inWriteSpan } from '../../base/ports/tracing.ts'
@@ -46,10 +48,26 @@ export async function sendMessages(
   options: SendOptions = {},
 ): Promise<Sent> {
   assertSharedName('queue', queue)
+  return sendToQueue(db, queue, messages, options, false)
+}
+
+/**
+ * Like {@link sendMessages}, for a name that has been checked.
+ *
+ * @param isStringified the data comes from `JSON.stringify`
+ */
+export function sendToQueue(
+  db: Db,
+  queue: string,
+  messages: readonly NewMessage[],
+  options: SendOptions,
+  isStringified: boolean,
+): Promise<Sent> {
   return inWriteSpan('send', queue, options.traceparent, (traceparent) => {
-    const ready = readyMessages(messages, traceparent)
+    const ready = readyMessages(messages, traceparent, isStringified)
+    if (options.tx !== undefined) return sendInTransaction(db, queue, ready, options.tx)
     if (requestOf(db)) return send(db, queue, ready, options, commonTenant(messages))
-    const alone = options.tx !== undefined || ready.some(({ dedupeKey }) => dedupeKey !== null)
+    const alone = ready.some(({ dedupeKey }) => dedupeKey !== null)
     if (alone || !mayShare(db, ready)) return send(db, queue, ready, options)
     assertJoined(db.drizzle, options)
     return sendShared(db, queue, ready)
@@ -83,22 +101,32 @@ async function send(
   tenant?: string,
 ): Promise<Sent> {
   const on = executorFor(db, options)
-  async function run(server?: string): Promise<SendRow> {
-    const { row } = await runOnce<SendRow>(on, sendStatement(on, queue, messages, options, server), {
-      tenant,
-    })
-    if (row === undefined) throw new Error('send returned no row')
-    return row
-  }
-  const row = await (kindOf(options.tx, messages) === 'inTransaction'
-    ? writeAndWake(db, {
-        tx: options.tx!,
-        name: `q${queue}`,
-        run,
-        subjectOf: (sent) => `q${sent.o_queue_id}`,
-      })
+  const { row } = await runOnce<SendRow>(on, sendStatement(on, queue, messages, options), { tenant })
+  return sentOf(assertRow(row))
+}
+
+async function sendInTransaction(
+  db: Db,
+  queue: string,
+  messages: readonly ReadyMessage[],
+  tx: Transaction,
+): Promise<Sent> {
+  const on = executorFor(db, { tx })
+  const run = async (server?: string): Promise<SendRow> =>
+    assertRow((await runQuery<SendRow>(on, sendStatement(on, queue, messages, { tx }, server)))[0])
+  const row = await (kindOf(tx, messages) === 'inTransaction'
+    ? writeAndWake(db, { tx, name: `q${queue}`, run, subjectOf: (sent) => `q${sent.o_queue_id}` })
     : run())
-  wakesAfterCommit(options.tx)?.queues.add(toNumber(row.o_queue_id))
+  wakesAfterCommit(tx)?.queues.add(toNumber(row.o_queue_id))
+  return sentOf(row)
+}
+
+function assertRow(row: SendRow | undefined): SendRow {
+  if (row === undefined) throw new Error('send returned no row')
+  return row
+}
+
+function sentOf(row: SendRow): Sent {
   // null: all of them
   const sent = row.o_sent === null ? null : new Set(toNumbers(row.o_sent))
   return {

@@ -42,7 +42,7 @@ export function sendStatement(
   server?: string,
 ): SQL {
   // neither a procedure nor a fixed statement can be part of the statement that stores a receipt
-  if (requestOf(on))
+  if (tx === undefined && requestOf(on))
     return sql`select s.o_queue_id, s.o_ids, s.o_sent,
         case when s.o_ids <> '{}' then ${qualified(on, 'wake_queue')}(s.o_queue_id)::text end
       from ${qualified(on, 'send_messages')}(${queue}::text, ${sendArguments(messages)}) s`

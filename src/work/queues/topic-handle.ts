@@ -1,3 +1,4 @@
+import type { Calls } from '../../postgres/db/calls.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { assertNoIdempotencyKey } from '../../base/errors/assert.ts'
 import type { Log } from '../../base/ports/ports.ts'
@@ -18,6 +19,13 @@ export interface TopicHandle<Data> {
   unbind(queue: string, options?: TxOption): Promise<boolean>
   /** The names of the bound queues. */
   queues(options?: TxOption): Promise<string[]>
+}
+
+export const topicCalls: Calls<TopicHandle<unknown>> = {
+  publish: { options: 1, wakes: 'queues' },
+  bind: { options: 1, wakes: 'nobody' },
+  unbind: { options: 1, wakes: 'nobody' },
+  queues: { options: 0 },
 }
 
 /**

@@ -2,7 +2,8 @@ import { dedupeModes } from '../../base/api/message.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
 import { dateText } from '../../base/errors/date-text.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
-import { storableJson } from '../../base/json/storable-json.ts'
+import { maxJsonDepth } from '../../base/json/scan.ts'
+import { assertJsonLimits, storableJson } from '../../base/json/storable-json.ts'
 import { assertHeaders, assertLabel } from '../../base/names/labels.ts'
 import type { Backoff, DedupeMode, NewMessage } from './message.ts'
 import { withoutSteering } from './run-headers.ts'
@@ -58,13 +59,15 @@ export interface ReadyMessage {
  * Checks a message before anything is stored, and fills in defaults.
  *
  * @param at the prefix for field names in errors: '' for a single message, `[3].` for the fourth of many
+ * @param isStringified the data comes from `JSON.stringify`, so it can only be too large or too deep
  * @throws INVALID_INPUT, INVALID_JSON, JSON_TOO_DEEP; `details.field` names the field
  */
-export function validateMessage(message: NewMessage, at = ''): ReadyMessage {
+export function validateMessage(message: NewMessage, at = '', isStringified = false): ReadyMessage {
   if (typeof message !== 'object' || message === null)
     throw invalidInput(at.slice(0, -1) || 'message', 'must be an object')
   if (typeof message.dataText !== 'string') throw invalidInput(`${at}data`, 'must be JSON text')
-  const dataText = storableJson(message.dataText, `${at}data`)
+  const dataText = isStringified ? message.dataText : storableJson(message.dataText, `${at}data`)
+  if (isStringified && dataText.length > maxJsonDepth) assertJsonLimits(dataText, `${at}data`)
   if (message.headers !== undefined && message.headers !== null)
     assertHeaders(message.headers, `${at}headers`)
   const dedupeMode = dedupeModeOf(message, at)

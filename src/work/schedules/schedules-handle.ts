@@ -1,3 +1,4 @@
+import type { Calls } from '../../postgres/db/calls.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { assertFields, assertNoIdempotencyKey } from '../../base/errors/assert.ts'
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
@@ -51,6 +52,16 @@ export interface Schedules {
   resume(name: string, options?: TxOption): Promise<Schedule>
   /** Sends its message once, now. */
   runNow(name: string, options?: TxOption): Promise<RanNow>
+}
+
+export const scheduleCalls: Calls<Schedules> = {
+  put: { options: 2, wakes: 'all' },
+  resume: { options: 1, wakes: 'all' },
+  runNow: { options: 1, wakes: 'all' },
+  delete: { options: 1, wakes: 'nobody' },
+  pause: { options: 1, wakes: 'nobody' },
+  get: { options: 1 },
+  list: {},
 }
 
 /** Sends no statement. */

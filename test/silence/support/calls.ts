@@ -8,7 +8,7 @@ export type Call<Subject> = Operation<Subject>['run'] | Omit<Operation<Subject>,
  * Turns the calls of a part of the library into operations. A call may be refused, because the other operation has changed or
  * removed its subject.
  *
- * @param known that part in `libraryCalls`
+ * @param known that part in `storeCalls`
  * @throws if one of its calls is missing, so that a new one has to join the pairs
  */
 export function operationsOf<Subject>(

@@ -1,5 +1,5 @@
 import type { Lock } from '../../../src/work/locks/lock.ts'
-import { libraryCalls } from '../../../src/postgres/wakes/library-calls.ts'
+import { storeCalls } from '../../../src/store.ts'
 import { leftAlone, operationsOf } from './calls.ts'
 import type { Scene } from './pairs.ts'
 
@@ -16,7 +16,7 @@ const ttlMs = 1_000
 export const awaitedLock: Scene<Contended> = {
   name: 'a lock that somebody waits for',
   ways: ['drains'],
-  operations: operationsOf<Contended>('lock', libraryCalls.lock, {
+  operations: operationsOf<Contended>('lock', storeCalls.lock.calls, {
     tryAcquire: {
       delaysMs: ttlMs,
       run: (_, { tx }, { store }) => store.lock('import').tryAcquire({ ttlMs, tx }),

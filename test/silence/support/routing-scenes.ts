@@ -2,7 +2,7 @@ import { offerEvents } from '../../../src/work/jobs/offer-events.ts'
 import { routeChosen } from '../../../src/work/jobs/route-chosen.ts'
 import { routeEvents } from '../../../src/work/jobs/route-events.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
-import { libraryCalls } from '../../../src/postgres/wakes/library-calls.ts'
+import { storeCalls } from '../../../src/store.ts'
 import { leftAlone, operationsOf } from './calls.ts'
 import type { Operation, Scene } from './pairs.ts'
 
@@ -11,7 +11,7 @@ const event = { type: 'made', key: 'order-1', tenant: 'acme' }
 const started = new Set<unknown>()
 let published = 0
 
-const ofStreams = operationsOf<number>('stream', libraryCalls.stream, {
+const ofStreams = operationsOf<number>('stream', storeCalls.stream.calls, {
   publish: (_, { tx }, { store }) => store.stream('orders').publish({ ...event, data: ++published }, { tx }),
   trim: (offset, { tx }, { store }) => store.stream('orders').trim(offset, { tx }),
   configure: (_, { tx }, { store }) => store.stream('orders').configure({ count: 1_000 }, { tx }),

@@ -1,4 +1,4 @@
-import { libraryCalls } from '../../../src/postgres/wakes/library-calls.ts'
+import { storeCalls } from '../../../src/store.ts'
 import { tickSchedules } from '../../../src/work/schedules/tick-schedules.ts'
 import { leftAlone, operationsOf } from './calls.ts'
 import type { Operation, Scene } from './pairs.ts'
@@ -11,7 +11,7 @@ export const yearly = {
 } as const
 
 const operations: Operation<string>[] = [
-  ...operationsOf<string>('schedules', libraryCalls.schedules, {
+  ...operationsOf<string>('schedules', storeCalls.schedules.calls, {
     put: (name, { tx }, { store }) => store.schedules.put(name, yearly, { tx }),
     pause: (name, { tx }, { store }) => store.schedules.pause(name, { tx }),
     resume: (name, { tx }, { store }) => store.schedules.resume(name, { tx }),

@@ -1,5 +1,5 @@
 import { findWork } from '../../../src/runtime/drains/find-work.ts'
-import { libraryCalls } from '../../../src/postgres/wakes/library-calls.ts'
+import { storeCalls } from '../../../src/store.ts'
 import { claimWebhooks } from '../../../src/webhooks/engine/claim.ts'
 import { urlOf } from '../../edge/support/driven-endpoints.ts'
 import { leftAlone, operationsOf } from './calls.ts'
@@ -23,7 +23,7 @@ const ringsAgainMs = 2_000
 /** With these, a claim takes the format of the stage's app. */
 const keyIds = ['format orders legacy']
 
-const ofWebhooks = operationsOf<Hook>('webhooks', libraryCalls.webhooks, {
+const ofWebhooks = operationsOf<Hook>('webhooks', storeCalls.webhooks.calls, {
   create: ({ tenant, format }, { tx }, { store }) =>
     store.webhooks.create({ stream: 'orders', url: urlOf('new'), from: 'start', tenant, format }, { tx }),
   async import({ tenant = null, format }, { tx }, { store }) {
@@ -44,7 +44,7 @@ const ofWebhooks = operationsOf<Hook>('webhooks', libraryCalls.webhooks, {
   ...leftAlone('deliveries', 'delivery', 'eventDeliveries', 'attempts'),
 })
 
-const ofTenants = operationsOf<Hook>('tenants', libraryCalls.tenants, {
+const ofTenants = operationsOf<Hook>('tenants', storeCalls.tenants.calls, {
   suspend: ({ tenant }, { tx }, { store }) => store.tenants.suspend(tenant!, { tx }),
   resume: ({ tenant }, { tx }, { store }) => store.tenants.resume(tenant!, { tx }),
   // an erasure begins like `suspend`, and takes no transaction

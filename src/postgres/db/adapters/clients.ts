@@ -1,5 +1,6 @@
 // Clients are recognized by their methods, so that none of their packages is imported.
 import { sql } from 'drizzle-orm'
+import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { createTurns } from '../../../base/ports/in-turn.ts'
 import { isHttpBatch } from '../batch.ts'
 import type { DrizzlePg } from '../port.ts'
@@ -86,6 +87,18 @@ export function mayBeBatched(tx: unknown): tx is HttpDatabase {
 /** Whether a value can be passed as `tx`. */
 export function isTransaction(value: unknown): boolean {
   return senders.some(([method]) => hasMethod(value, method)) && unsupportedClient(value) === undefined
+}
+
+/** @throws INVALID_INPUT if it can't be passed as `tx` */
+export function assertTransaction(tx: unknown): void {
+  if (isTransaction(tx)) return
+  const client = unsupportedClient(tx)
+  throw invalidInput(
+    'tx',
+    client === undefined
+      ? 'must be a transaction of Drizzle, Prisma, Kysely, Knex, TypeORM, pg or postgres.js, or have `query(text, values)`'
+      : `is a client of ${client}, which is not supported: wrap it in an object with \`query(text, values)\``,
+  )
 }
 
 /** Whether this object stands for one transaction only. A client of `pg` serves one after the other. */

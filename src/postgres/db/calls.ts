@@ -1,0 +1,147 @@
+// The path of every public call, for jobs, streams and the store. A handle only does the work. A table beside it describes
+// each of its calls, and `expose` does the rest, in the order of `enter` and `make`.
+import { mayBeBatched } from './adapters/clients.ts'
+import type { TellingDb } from './after-commit.ts'
+import { hold, type HoldParts } from './held-call.ts'
+import { assertJoined } from './open-transaction.ts'
+import type { Db, TxOption } from './port.ts'
+
+/** Describes a call that returns a promise. */
+export interface Call {
+  /** The position of the argument that can have `{ tx }`. With one, the call can be an item of the caller's batch. */
+  options?: number
+  /**
+   * Makes it a write, and says whom it wakes after its commit. `all`: any work may be due. `queues`: only messages.
+   * `itself`: its own code tells. NOTIFY is part of its statement.
+   */
+  wakes?: 'all' | 'queues' | 'itself' | 'nobody'
+  /** It doesn't depend on what the app declares. */
+  skipsDeclarations?: true
+}
+
+/** Describes a member with calls of its own. With `assertArguments`, it is a function that returns a handle by name. */
+interface Branch<Table = object> {
+  calls: Table
+  assertArguments?(name: string, options?: object): void
+}
+
+/** Describes each member of a handle. `direct`: it returns no promise, and is only passed on. */
+export type Calls<Handle> = { [Name in Exclude<keyof Handle, 'name'>]: Description<Handle[Name]> }
+
+type Description<Member> = Member extends (...given: infer Given) => infer Result
+  ? Result extends Promise<unknown>
+    ? Call & ([OptionsAt<Given>] extends [never] ? { options?: never } : { options: OptionsAt<Given> })
+    : 'direct' | Required<Branch<Calls<Result>>>
+  : Branch<Calls<Member>>
+
+type OptionsAt<Given extends unknown[]> = {
+  [At in keyof Given]-?: 'tx' extends keyof NonNullable<Given[At]>
+    ? At extends `${infer Position extends number}`
+      ? Position
+      : never
+    : never
+}[number]
+
+/** The database on which a call runs. */
+export interface Target {
+  db: Db
+  /** Absent: nobody is told of writes. */
+  telling?: TellingDb | undefined
+}
+
+/** What a store or an app adds to its calls. */
+export interface CallPath<Opened extends Target> extends HoldParts {
+  /** It is asked at each call. */
+  open(): Opened
+  afterDeclaring?<T>(opened: Opened, options: TxOption | undefined, call: () => Promise<T>): Promise<T>
+  /** What `close` has to know. */
+  writes?: Writes
+}
+
+/** The writes of an app since its last `close`. */
+export interface Writes {
+  hasAny: boolean
+  /** Those that commit by themselves and haven't ended. Absent where a promise belongs to one request. */
+  pending: Set<Promise<unknown>> | undefined
+}
+
+type Method = (...given: unknown[]) => Promise<unknown>
+type Members = Record<string, Method>
+
+/**
+ * Returns the public form of a handle. It opens nothing until a call is made.
+ *
+ * @param create makes the handle, once for each database
+ */
+export function expose<Handle extends object, Opened extends Target>(
+  table: NoInfer<Calls<Handle>>,
+  path: CallPath<Opened>,
+  create: (opened: Opened) => Handle,
+): Omit<Handle, 'name'> {
+  // kept, because concurrent calls of one handle share their statements
+  const handles = new WeakMap<Opened, Handle>()
+  function handleOf(opened: Opened): Members {
+    if (!handles.has(opened)) handles.set(opened, create(opened))
+    return handles.get(opened) as Members
+  }
+  function memberOf(name: string, described: Call | Branch | 'direct'): object {
+    const methodOf = (opened: Opened): Method => handleOf(opened)[name]!
+    if (described === 'direct') return (...given: unknown[]) => methodOf(path.open())(...given)
+    if (!('calls' in described)) return (...given: unknown[]) => enter(path, described, methodOf, given)
+    const { calls, assertArguments } = described
+    if (assertArguments === undefined) return expose<object, Opened>(calls, path, methodOf)
+    return (own: string, options?: object) => {
+      assertArguments(own, options)
+      return { name: own, ...expose<object, Opened>(calls, path, (opened) => methodOf(opened)(own, options)) }
+    }
+  }
+  const exposed: Record<string, object> = {}
+  for (const [name, described] of Object.entries<Call | Branch | 'direct'>(table))
+    exposed[name] = memberOf(name, described)
+  return exposed as Handle
+}
+
+/** Not async: a batch has to see its calls before the first `await`. */
+function enter<Opened extends Target>(
+  path: CallPath<Opened>,
+  call: Call,
+  methodOf: (opened: Opened) => Method,
+  given: unknown[],
+): Promise<unknown> {
+  const options = call.options === undefined ? undefined : (given[call.options] as TxOption | undefined)
+  const db = options?.tx
+  if (db !== undefined && mayBeBatched(db)) {
+    const copy = { ...options }
+    return hold(db, (tx) => enter(path, call, methodOf, given.with(call.options!, { ...copy, tx })), path)
+  }
+  const making = make(path, call, methodOf, given, options)
+  if (call.wakes === undefined || path.writes === undefined) return making
+  path.writes.hasAny = true
+  const { pending } = path.writes
+  if (pending === undefined || db !== undefined) return making
+  pending.add(making)
+  // a new promise, so that a failure that nobody handles is still reported
+  return making.finally(() => pending.delete(making))
+}
+
+async function make<Opened extends Target>(
+  path: CallPath<Opened>,
+  call: Call,
+  methodOf: (opened: Opened) => Method,
+  given: unknown[],
+  options: TxOption | undefined,
+): Promise<unknown> {
+  const opened = path.open()
+  const { db, telling } = opened
+  const { wakes } = call
+  // after an `await`, nobody could tell that the call came from a batch
+  if (wakes !== undefined && call.options !== undefined && options?.tx === undefined)
+    assertJoined(db.drizzle, options)
+  const run = (): Promise<unknown> => methodOf(opened)(...given)
+  const runAndWake =
+    telling === undefined || wakes === undefined || wakes === 'nobody'
+      ? run
+      : () => telling.write(options, run, wakes)
+  if (call.skipsDeclarations || path.afterDeclaring === undefined) return runAndWake()
+  return path.afterDeclaring(opened, options, runAndWake)
+}
