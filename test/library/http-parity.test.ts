@@ -2,8 +2,6 @@ import { expect, it } from 'vitest'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { routes } from '../../src/base/api/routes/routes.ts'
 import { defineApp } from '../../src/app/entries/node-app.ts'
-import { createRuns } from '../../src/app/jobs/runs.ts'
-import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { createMillrace } from '../../src/millrace.ts'
 
 /** What a server has for whoever looks at it: its own state, its documents, and what the console is served with. */
@@ -30,7 +28,7 @@ const store = createMillrace({ db: createNodePostgresDb({ url: 'postgres://nobod
 const stream = store.stream('s')
 const consumer = stream.consumer('c')
 const queue = store.queue('q')
-const job = createRuns(runtimeOf(defineApp()), 'j')
+const job = defineApp().job('j', {}, () => {})
 const topic = store.topic('t')
 const lock = store.lock('l')
 const { eventTypes, webhooks, tenants, schedules, keys } = store

@@ -1,9 +1,9 @@
 import { sql } from 'drizzle-orm'
 import type { Calls } from '../../postgres/db/calls.ts'
-import type { PlainCalls } from '../../postgres/db/held-call.ts'
-import { executorFor, type Db } from '../../postgres/db/port.ts'
+import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { translated } from '../../postgres/db/run.ts'
 import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
+import type { NewSchedule, Schedule, Timing } from '../../work/schedules/schedule.ts'
 import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { isObject } from '../../base/json/is-object.ts'
@@ -12,39 +12,52 @@ import { putSchedule } from '../../work/schedules/put-schedule.ts'
 import { assertLabel } from '../../base/names/labels.ts'
 import { checkArrived, rejectedData } from './check-data.ts'
 import { onlyOnEvents, type DeclaredJob } from '../lifecycle/declared.ts'
-import type { JobSchedule, JobSchedules } from './job-types.ts'
+import type { JobSchedule } from './job-types.ts'
 
 const scheduleFields = {
   ...{ cron: true, timeZone: true, everyMs: true, catchUp: true },
   ...{ data: true, key: true, tenant: true, paused: true },
 } as const satisfies Record<keyof JobSchedule, true>
 
-type PlainSchedules = PlainCalls<JobSchedules, 'unschedule'>
-
-export const jobScheduleCalls: Calls<PlainSchedules> = {
-  schedule: { options: 2, wakes: 'all' },
-  unschedule: { options: 1, wakes: 'nobody', skipsDeclarations: true },
+interface PlainSchedules {
+  schedule(
+    storedName: string,
+    stored: Parameters<typeof putSchedule>[2],
+    options?: TxOption,
+  ): Promise<Schedule>
+  unschedule(name: string, options?: TxOption): Promise<boolean>
 }
 
-export function createJobSchedules(db: Db, job: DeclaredJob): PlainSchedules {
+export function scheduleCallsOf(job: DeclaredJob): Calls<PlainSchedules> {
   const target = { kind: 'queue', name: job.declaration.name } as const
+  async function prepare(
+    name: string,
+    schedule: JobSchedule,
+    options?: TxOption,
+  ): Promise<Parameters<PlainSchedules['schedule']>> {
+    if (job.needsEvent) throw onlyOnEvents(target.name)
+    if (!isObject(schedule as unknown)) throw invalidInput('schedule', 'must be an object: `{ cron, data }`')
+    assertFields(schedule, scheduleFields)
+    const { data, ...rest } = schedule
+    const stored = { ...rest, target, dataText: await checkedText(job, data) }
+    // a schedule has no dedupe key, and fires once for each time
+    job.warnings?.checkSent?.({ key: schedule.key, dedupeKey: null })
+    return [await storedNameOf(target.name, name), stored, options]
+  }
   return {
-    async schedule(name, schedule, options) {
-      if (job.needsEvent) throw onlyOnEvents(target.name)
-      if (!isObject(schedule as unknown))
-        throw invalidInput('schedule', 'must be an object: `{ cron, data }`')
-      assertFields(schedule, scheduleFields)
-      const { data, ...rest } = schedule
-      const stored = { ...rest, target, dataText: await checkedText(job, data) }
-      // a schedule has no dedupe key, and fires once for each time
-      job.warnings?.checkSent?.({ key: schedule.key, dedupeKey: null })
-      return putSchedule(db, await storedNameOf(target.name, name), stored, options, true)
-    },
+    schedule: { options: 2, wakes: 'all', prepare },
+    unschedule: { options: 1, wakes: 'nobody', skipsDeclarations: true },
+  }
+}
+
+export function createJobSchedules(db: Db, job: string): PlainSchedules {
+  return {
+    schedule: (storedName, stored, options) => putSchedule(db, storedName, stored, options, true),
     async unschedule(name, options = {}) {
       const on = executorFor(db, options)
       const { schedules: s } = on.tables
-      const isOwn = sql`${s.name} = ${await storedNameOf(target.name, name)}::text
-        and ${s.targetKind} = 'queue' and ${s.target} = ${target.name}::text`
+      const isOwn = sql`${s.name} = ${await storedNameOf(job, name)}::text
+        and ${s.targetKind} = 'queue' and ${s.target} = ${job}::text`
       return (await translated(on.drizzle.delete(s).where(isOwn).returning({ name: s.name }))).length === 1
     },
   }

@@ -18,7 +18,11 @@ export function lazyStore(runtime: Runtime): Millrace {
     const current = (): object => runtime.connect().store[name]
     const kept = forwardTo(current)
     // caches are kept for each `db`, and every test has another database
-    Object.defineProperty(store, name, { get: () => (runtime.isInTest ? current() : kept) })
+    Object.defineProperty(store, name, {
+      enumerable: true,
+      configurable: true,
+      get: () => (runtime.isInTest ? current() : kept),
+    })
   }
   return store as Millrace
 }

@@ -24,30 +24,16 @@ import { streamToken } from './links.ts'
 import { publishingByHand } from './publish-by-hand.ts'
 import type { AppStream, EventSelection } from './stream-types.ts'
 
-/** The name of a consumer is checked by its calls. */
-const appStreamCalls: Calls<StreamHandle<EventMap>> = {
-  ...streamCalls,
-  consumer: { calls: consumerCalls, assertArguments() {} },
-}
+type Handle = StreamHandle<EventMap>
 
 /** The handle of a stream, whether it is declared or not. */
 export function createStream(runtime: Runtime, declared: DeclaredStream): AppStream {
   const { name, decode } = declared
   const codec = decode && { ...jsonCodec, decode: (text: string) => decode(JSON.parse(text)) }
-  const publishing = (options?: PublishOptions): PublishOptions | undefined =>
-    declared.events === undefined ? options : alreadyChecked(options)
-  const byHand = publishingByHand(runtime, declared)
-  function handleOf({ store }: Opened): StreamHandle<EventMap> {
+  function handleOf({ store }: Opened): Handle {
     const stream = store.stream(name, { codec })
     return {
       ...stream,
-      publish: async (event, options) =>
-        stream.publish(byHand(await checkEvent(declared, withAlertMark(event))), publishing(options)),
-      async publishMany(events, options) {
-        assertEvents(events)
-        const checks = events.map((event, index) => checkEvent(declared, withAlertMark(event), index))
-        return stream.publishMany((await Promise.all(checks)).map(byHand), publishing(options))
-      },
       ...checkingTypes(declared, stream),
       consumer(own) {
         const consumer = stream.consumer(own)
@@ -73,7 +59,32 @@ export function createStream(runtime: Runtime, declared: DeclaredStream): AppStr
     on: (...types) => selectionOf(declared, types),
     token: (options) => streamToken(runtime, name, options),
   }
-  return { ...withoutTx, ...expose(appStreamCalls, runtime.path, handleOf) } as AppStream
+  return { ...withoutTx, ...expose(callsOf(runtime, declared), runtime.path, handleOf) } as AppStream
+}
+
+function callsOf(runtime: Runtime, declared: DeclaredStream): Calls<Handle> {
+  const publishing = (options?: PublishOptions): PublishOptions | undefined =>
+    declared.events === undefined ? options : alreadyChecked(options)
+  const byHand = publishingByHand(runtime, declared)
+  async function publish(
+    ...[event, options]: Parameters<Handle['publish']>
+  ): Promise<Parameters<Handle['publish']>> {
+    return [byHand(await checkEvent(declared, withAlertMark(event))), publishing(options)]
+  }
+  async function publishMany(
+    ...[events, options]: Parameters<Handle['publishMany']>
+  ): Promise<Parameters<Handle['publishMany']>> {
+    assertEvents(events)
+    const checks = events.map((event, index) => checkEvent(declared, withAlertMark(event), index))
+    return [(await Promise.all(checks)).map(byHand), publishing(options)]
+  }
+  return {
+    ...streamCalls,
+    publish: { ...streamCalls.publish, prepare: publish },
+    publishMany: { ...streamCalls.publishMany, prepare: publishMany },
+    // its calls check the name
+    consumer: { calls: consumerCalls, assertArguments() {} },
+  }
 }
 
 function selectionOf(declared: DeclaredStream, types: readonly string[]): EventSelection<never> {
@@ -84,7 +95,7 @@ function selectionOf(declared: DeclaredStream, types: readonly string[]): EventS
   return { stream, origin, types: known?.filter(typeMatcher(types)) ?? types }
 }
 
-function checkingTypes<Reader extends StreamHandle<EventMap> | ConsumerHandle<EventMap>>(
+function checkingTypes<Reader extends Handle | ConsumerHandle<EventMap>>(
   declared: DeclaredStream,
   reader: Reader,
 ): Pick<Reader, 'read' | 'subscribe'> {

@@ -1,6 +1,5 @@
 import type { Calls } from '../../postgres/db/calls.ts'
 import type { PublishedMany, PublishedOne } from '../../base/api/published.ts'
-import { assertJoined } from '../../postgres/db/open-transaction.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { assertFields } from '../../base/errors/assert.ts'
 import { assertNoTenant, assertTenantSpelling } from '../../base/errors/misspelled-tenant.ts'
@@ -163,7 +162,6 @@ export function createStreamHandle<Events extends EventMap>(
   assertReadableName('stream', name)
   const { db, log, codec = jsonCodec } = parts
   async function publish(events: NewEvent[], options: PublishOptions = {}): Promise<PublishedMany> {
-    assertJoined(db.drizzle, options)
     assertFields(options, publishFields)
     const { offsets, replayed, streamId } = await publishEvents(db, name, events, options, log)
     await parts.published?.(streamId, options)

@@ -17,6 +17,8 @@ export interface Call {
   wakes?: 'all' | 'queues' | 'itself' | 'nobody'
   /** It doesn't depend on what the app declares. */
   skipsDeclarations?: true
+  /** Turns the caller's arguments into those of the handle. It starts before any wait, so the caller can reuse its objects. */
+  prepare?(...given: never[]): Promise<unknown[]>
 }
 
 /** Describes a member with calls of its own. With `assertArguments`, it is a function that returns a handle by name. */
@@ -108,13 +110,13 @@ function enter<Opened extends Target>(
   methodOf: (opened: Opened) => Method,
   given: unknown[],
 ): Promise<unknown> {
-  const options = call.options === undefined ? undefined : (given[call.options] as TxOption | undefined)
+  const options = optionsOf(call, given)
   const db = options?.tx
   if (db !== undefined && mayBeBatched(db)) {
     const copy = { ...options }
     return hold(db, (tx) => enter(path, call, methodOf, given.with(call.options!, { ...copy, tx })), path)
   }
-  const making = make(path, call, methodOf, given, options)
+  const making = make(path, call, methodOf, given)
   if (call.wakes === undefined || path.writes === undefined) return making
   path.writes.hasAny = true
   const { pending } = path.writes
@@ -129,19 +131,25 @@ async function make<Opened extends Target>(
   call: Call,
   methodOf: (opened: Opened) => Method,
   given: unknown[],
-  options: TxOption | undefined,
 ): Promise<unknown> {
   const opened = path.open()
   const { db, telling } = opened
   const { wakes } = call
+  let options = optionsOf(call, given)
   // after an `await`, nobody could tell that the call came from a batch
   if (wakes !== undefined && call.options !== undefined && options?.tx === undefined)
     assertJoined(db.drizzle, options)
-  const run = (): Promise<unknown> => methodOf(opened)(...given)
+  const prepared = call.prepare === undefined ? given : await call.prepare(...(given as never[]))
+  options = optionsOf(call, prepared)
+  const run = (): Promise<unknown> => methodOf(opened)(...prepared)
   const runAndWake =
     telling === undefined || wakes === undefined || wakes === 'nobody'
       ? run
       : () => telling.write(options, run, wakes)
   if (call.skipsDeclarations || path.afterDeclaring === undefined) return runAndWake()
   return path.afterDeclaring(opened, options, runAndWake)
+}
+
+function optionsOf({ options }: Call, given: unknown[]): TxOption | undefined {
+  return options === undefined ? undefined : (given[options] as TxOption | undefined)
 }

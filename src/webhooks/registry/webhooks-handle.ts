@@ -11,7 +11,6 @@ import type {
   WebhookInput,
   WebhookPage,
 } from '../../base/api/webhook.ts'
-import { assertJoined } from '../../postgres/db/open-transaction.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import {
@@ -215,7 +214,6 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
   }
   return {
     async create(input, given) {
-      assertJoined(db.drizzle, given)
       assertTenantSpelling(input, given)
       assertNoIdempotencyKey(given)
       const rules = { sealer: await sealerOf(), policy, formats }
@@ -224,7 +222,6 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
       return created
     },
     async import(stream, endpoints, given = {}) {
-      assertJoined(db.drizzle, given)
       assertNoTenant(given, 'give it to each endpoint')
       const request = { stream, endpoints, dryRun: given.dryRun }
       return importWebhooks(
@@ -240,7 +237,6 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     },
     get: async (id, given) => withPublicKey(db, await getWebhook(db, id, given), sealerOf, given),
     async update(id, change, given) {
-      assertJoined(db.drizzle, given)
       return updateWebhook(db, id, change, { sealer: await sealerOf(), policy }, given).catch(explainTarget)
     },
     delete: (id, given) => deleteWebhook(db, id, waiting(given)),
@@ -249,7 +245,6 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     test: async (id, given) => testWebhook(db, id, await probeParts(given)),
     challenge: async (id, given) => challengeWebhook(db, id, await probeParts(given)),
     async rotateSecret(id, { tx, ...rotation } = {}) {
-      assertJoined(db.drizzle, { tx })
       assertNoIdempotencyKey(rotation)
       return rotateSecret(db, id, rotation, { sealer: await sealerOf(), ...waiting({ tx }) })
     },
