@@ -7,6 +7,7 @@ import { fileURLToPath } from 'node:url'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const loader = 'src/postgres/db/drivers/node-load-drizzle.ts'
+const lender = 'src/postgres/db/drivers/node-lend-drivers.ts'
 
 /**
  * The module that stands for an entry of Drizzle, relative to the build.
@@ -18,20 +19,27 @@ export function drizzleModuleOf(entry) {
 }
 
 /**
- * The `imports` of package.json choose between them. Only Node itself and Jest have the condition `node-addons`, and with
- * it, they get the loader in the place of Drizzle. Bundlers and file tracers get Drizzle.
+ * The `imports` of package.json choose between them. File tracers and most bundlers lack the condition `node-addons`, and
+ * get Drizzle. Node and Jest get a module that leaves it to the loader. So does `bun build`, which has exactly Node's
+ * conditions. It follows the `require` in that module, where Node has none, or only the global one of `node -e`.
  *
  * @param {string} outDir
  */
 export async function writeDrizzleModules(outDir) {
-  const { code } = await transform(readFileSync(join(root, loader), 'utf8'), { loader: 'ts' })
-  const files = { 'drizzle/load.js': code }
+  const files = {
+    'drizzle/load.js': await compile(loader, 'esm'),
+    'commonjs/drizzle/lend-drivers.js': await compile(lender, 'cjs'),
+  }
   for (const [entry, names] of importedNames()) {
     const name = basename(entry)
     const list = [...names].join(', ')
     const commonJs = `commonjs/${drizzleModuleOf(entry)}`
     files[drizzleModuleOf(entry)] = `export { ${list} } from '#drizzle/${name}'\n`
     files[`drizzle/${name}.plain.js`] = `export { ${list} } from '${entry}'\n`
+    files[`drizzle/${name}.lazy.js`] = `export function fromBundle() {
+  if (typeof require === 'function' && require !== globalThis.require) return require('./${name}.plain.js')
+}
+`
     // without the `return`, @vercel/nft doesn't follow the URL
     files[`drizzle/${name}.node.js`] = `import * as found from '#drizzle-or-loader/${name}'
 import { loadDrizzle } from './load.js'
@@ -39,12 +47,21 @@ export const { ${list} } = loadDrizzle(found, './${name}.plain.js', () => {
   return new URL('../${commonJs}', import.meta.url)
 })
 `
-    files[commonJs] = `module.exports = require('${entry}')\n`
+    files[commonJs] = `module.exports = require('./lend-drivers.js').lendingDrivers(() => require('${entry}'))\n`
   }
   for (const [file, text] of Object.entries(files)) {
     mkdirSync(dirname(join(outDir, file)), { recursive: true })
     writeFileSync(join(outDir, file), text)
   }
+}
+
+/**
+ * @param {string} source
+ * @param {'esm' | 'cjs'} format
+ */
+async function compile(source, format) {
+  const { code } = await transform(readFileSync(join(root, source), 'utf8'), { loader: 'ts', format })
+  return code
 }
 
 /**

@@ -18,15 +18,22 @@ interface Hooks {
   registerHooks?(hooks: { resolve: typeof resolve }): { deregister(): void }
 }
 
+/** Stands in for an entry that isn't loaded yet. */
+interface Lazy {
+  /** The entry, if this code is in a bundle. */
+  fromBundle(): object | undefined
+}
+
 /**
  * Loads an entry of Drizzle: if possible, the very modules that the app imports, and otherwise their CommonJS copy.
  *
- * @param found this module on Node, or the entry itself if a bundler has resolved the import
+ * @param found its stand-in on Node, or the entry itself if a bundler has resolved the import
  * @param file our module that exports from the entry, relative to this one
  * @param copy the same as CommonJS. File tracers follow a URL, and bundlers don't put a second Drizzle into the bundle for it.
  */
-export function loadDrizzle(found: object, file: string, copy: () => URL): object {
-  if (!('loadDrizzle' in found)) return found
+export function loadDrizzle(found: object | Lazy, file: string, copy: () => URL): object {
+  const bundled = 'fromBundle' in found ? found.fromBundle() : found
+  if (bundled !== undefined) return bundled
   const modules = process.getBuiltinModule('node:module')
   const load = modules.createRequire(import.meta.url)
   let hooks: { deregister(): void } | undefined
