@@ -35,6 +35,11 @@ export class MillraceError extends Error {
     this.details = options.details ?? {}
     Object.defineProperty(this, brand, { value: true })
   }
+
+  /** `instanceof` also accepts the errors of another copy of the package. A subclass only accepts its own. */
+  static override [Symbol.hasInstance](value: unknown): boolean {
+    return (this === MillraceError && isMillraceError(value)) || super[Symbol.hasInstance](value)
+  }
 }
 
 /** Whether a value is a {@link MillraceError}, even one from another copy of the package. */

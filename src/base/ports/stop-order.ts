@@ -14,8 +14,12 @@ const afterGraceMs = {
   close: 1500,
 }
 
+/** Registered, because an adapter may come from another copy of the package than the app. */
+const brand = Symbol.for('millrace.stopOrder')
+
 /** The one deadline of `app.close()`. A worker gets it as the reason with which it is stopped. */
 export class StopOrder {
+  readonly [brand] = true
   readonly #clock: Clock
   readonly #graceEndsAt: number
 
@@ -43,5 +47,5 @@ export class StopOrder {
 
 /** The order that a signal was aborted with, if any. */
 export function orderOf({ reason }: AbortSignal): StopOrder | undefined {
-  return reason instanceof StopOrder ? reason : undefined
+  return brand in Object(reason) ? (reason as StopOrder) : undefined
 }

@@ -1,9 +1,10 @@
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
+import { sharedByCopies } from '../../base/ports/shared-by-copies.ts'
 import { whileMaking } from './part-of-batch.ts'
 import type { BatchResults, BatchWork, Db, DrizzlePg, Executor } from './port.ts'
 import { isCatalogueOutdated } from './translate-error.ts'
 
-const batches = new WeakSet<object>()
+const batches = sharedByCopies('batches', () => new WeakSet<object>())
 const ofCallers = new WeakSet<object>()
 
 /** How often event types can change while a batch is being sent, before it fails. */

@@ -1,23 +1,24 @@
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { sharedByCopies } from '../../base/ports/shared-by-copies.ts'
 
 /**
  * How many batches are creating their writes in this call stack: calls in the meantime come from one of them.
  */
-let making = 0
+const making = sharedByCopies('makingBatches', () => ({ count: 0 }))
 
 /** Lets a batch create its writes. Every call inside `work` has to be part of it. */
 export function whileMaking<T>(work: () => T): T {
-  making++
+  making.count++
   try {
     return work()
   } finally {
-    making--
+    making.count--
   }
 }
 
 /** Whether the caller is one of a batch's writes. */
 export function isMakingBatch(): boolean {
-  return making > 0
+  return making.count > 0
 }
 
 /**
@@ -27,6 +28,6 @@ export function isMakingBatch(): boolean {
  * @throws INVALID_INPUT
  */
 export function assertPartOfBatch(options: { tx?: unknown } | undefined): void {
-  if (making > 0 && options?.tx === undefined)
+  if (making.count > 0 && options?.tx === undefined)
     throw invalidInput('tx', 'is missing: in a batch, pass `{ tx }` to every call')
 }

@@ -9,8 +9,11 @@ export interface Span {
   url: string | null
 }
 
-/** A class, so that an event's data can't pose as one. */
+/** A symbol, so that an event's data can't pose as a rich text. Registered, for other copies of the package. */
+const brand = Symbol.for('millrace.richText')
+
 class RichText {
+  readonly [brand] = true
   readonly spans: readonly Span[]
 
   constructor(spans: readonly Span[]) {
@@ -22,6 +25,10 @@ class RichText {
   }
 }
 
+function isRich(value: unknown): value is RichText {
+  return typeof value === 'object' && value !== null && brand in value
+}
+
 /** A text with bold parts and links, made by {@link rich}. As a string, it is only the text. */
 export interface ChatMessage {
   /** Only exists for the compiler. */
@@ -30,8 +37,8 @@ export interface ChatMessage {
 
 /** Anything but a rich text is plain text. A list that is empty or has a rich text stands for its items. */
 export function spansOf(value: unknown): readonly Span[] {
-  if (value instanceof RichText) return joined(value.spans)
-  if (Array.isArray(value) && (value.length === 0 || value.some((item) => item instanceof RichText)))
+  if (isRich(value)) return joined(value.spans)
+  if (Array.isArray(value) && (value.length === 0 || value.some(isRich)))
     return joined(value.flatMap(spansOf))
   return joined([{ text: clean(textOf(value)), bold: false, url: null }])
 }
@@ -101,7 +108,7 @@ function webUrl(address: string): string | null {
 /** Not `String` for objects: it throws for data with a field `toString`. */
 function textOf(value: unknown): string {
   if (value === null || value === undefined) return ''
-  if (typeof value !== 'object' || value instanceof RichText || value instanceof URL) return String(value)
+  if (typeof value !== 'object' || isRich(value) || value instanceof URL) return String(value)
   return value instanceof Date ? (value.toJSON() ?? '') : JSON.stringify(value)
 }
 

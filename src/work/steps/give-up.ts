@@ -5,10 +5,11 @@ import {
   type MillraceErrorOptions,
 } from '../../base/errors/millrace-error.ts'
 import { someWrapped } from '../../base/errors/wrapped-errors.ts'
+import { sharedByCopies } from '../../base/ports/shared-by-copies.ts'
 import { savedError } from './saved-error.ts'
 
 /** The causes of steps that have failed for good. */
-const finalCauses = new WeakSet<object>()
+const finalCauses = sharedByCopies('finalCauses', () => new WeakSet<object>())
 const standsForCause = Symbol.for('millrace.standsForCause')
 
 /**
