@@ -61,7 +61,7 @@ describe('a machine without Postgres', () => {
 
   it.skipIf(existsSync('/usr/lib/postgresql/18'))('uses the package', async () => {
     vi.stubEnv('PATH', '/nowhere')
-    const programs = await obtainPostgres({ dataDir: root, identity: {} })
+    const programs = await obtainPostgres({ dataDir: root, clusterDir: root, identity: {} })
     expect(programs).toBe(programsIn((await findPostgresPackage())!.root))
   })
 })

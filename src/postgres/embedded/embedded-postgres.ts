@@ -114,7 +114,7 @@ function leaveAndStop(dataDir: string, stopServer: () => Promise<void>): () => P
 }
 
 async function stopCluster(dataDir: string, clusterDir: string, identity: Identity): Promise<void> {
-  const programs = await obtainPostgres({ dataDir, identity })
+  const programs = await obtainPostgres({ dataDir, clusterDir, identity })
   await stopByControl({ clusterDir, programs, identity })
 }
 
@@ -167,7 +167,7 @@ async function start(
   given: { password: string; identity: Identity; options: EmbeddedPostgresOptions },
 ): Promise<ServerProcess & { port: number }> {
   const { progress } = given.options
-  const programs = await obtainPostgres({ dataDir, identity: given.identity, progress })
+  const programs = await obtainPostgres({ dataDir, clusterDir, identity: given.identity, progress })
   await ensureCluster(clusterDir, { programs, password: given.password, identity: given.identity })
   await clearReusedPid(clusterDir)
   const base = {
