@@ -10,6 +10,7 @@ import type { Db } from '../postgres/db/port.ts'
 import { MillraceError } from '../base/errors/millrace-error.ts'
 import { checkCertificateFiles } from './certificate-files.ts'
 import { forDeploy, settingsIn } from './chosen-database.ts'
+import { hasDrizzle } from './has-drizzle.ts'
 import type { Io } from './io.ts'
 import { printable } from './printable.ts'
 import { createStyle } from './style.ts'
@@ -66,6 +67,10 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
     if (deploy && !dryRun) await checkOwner(io, db)
   })
   if (!dryRun && settingsIn(io).databases.length > 1) await join(io)
+  if (!hasDrizzle())
+    io.stdout.write(
+      `${createStyle(io.stdout, io.env).yellow('warning')} drizzle-orm is not installed, so an app that imports Millrace can't start: add it to the app's dependencies\n`,
+    )
 }
 
 /** A deploy that will run nothing says so. If that is production because of a preview, it fails. */

@@ -76,6 +76,7 @@ describe('millrace init', () => {
     [{ 'pnpm-lock.yaml': '' }, 'pnpm exec millrace migrate'],
     [{ 'bun.lock': '' }, 'bunx millrace migrate'],
     [{ 'yarn.lock': '' }, 'yarn add drizzle-orm'],
+    [{ 'yarn.lock': '', '.pnp.cjs': '' }, 'yarn add drizzle-orm pg @neondatabase/serverless'],
     [{ 'package.json': '{"packageManager":"yarn@4.0.0"}' }, '"start": "millrace migrate && node index.js"'],
   ])('uses the package manager of a workspace with %j', async (files, command) => {
     const root = folderWith({ ...files, 'apps/api/package.json': plain['package.json']! })

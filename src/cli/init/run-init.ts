@@ -1,4 +1,6 @@
+import { join } from 'node:path'
 import { ask } from '../confirm.ts'
+import { hasDrizzle } from '../has-drizzle.ts'
 import type { Io } from '../io.ts'
 import { printable } from '../printable.ts'
 import { counted } from '../../base/errors/text.ts'
@@ -6,6 +8,7 @@ import { createStyle, type Style } from '../style.ts'
 import { usageError } from '../usage-error.ts'
 import { addSchemaFilter } from './drizzle-kit.ts'
 import { createDraft, type Change } from './edits/draft.ts'
+import { foldersUp } from './folders-up.ts'
 import { findFramework } from './frameworks/find-framework.ts'
 import type { Framework } from './frameworks/framework.ts'
 import { checkFrameworkConfig } from './frameworks/obstacles.ts'
@@ -81,11 +84,16 @@ function planShared(project: Project, users: readonly string[]): Plan {
   return { name: 'a shared package', sections }
 }
 
-function installSteps({ has, manager, manifest }: Project, packages: readonly string[] = []): string[] {
-  // Yarn installs no peer dependencies
-  const missing = [...packages, ...(manager.name === 'yarn' ? ['drizzle-orm'] : [])].filter(
-    (name) => !has(name),
-  )
+/** Drizzle, if the package manager leaves it out. With Plug'n'Play, a bundler also needs the drivers that Drizzle imports. */
+function peersToInstall({ draft, manager }: Project): string[] {
+  const isPlugAndPlay = foldersUp(draft).some((folder) => draft.exists(join(folder, '.pnp.cjs')))
+  if (isPlugAndPlay) return ['drizzle-orm', 'pg', '@neondatabase/serverless']
+  return manager.name === 'yarn' || !hasDrizzle() ? ['drizzle-orm'] : []
+}
+
+function installSteps(project: Project, packages: readonly string[] = []): string[] {
+  const { has, manager, manifest } = project
+  const missing = [...packages, ...peersToInstall(project)].filter((name) => !has(name))
   return [
     ...(manifest.dependencies?.millrace ? [] : ["Add Millrace's package to the dependencies of this app."]),
     ...(missing.length === 0 ? [] : [`Install what it needs:\n${manager.add} ${missing.join(' ')}`]),
