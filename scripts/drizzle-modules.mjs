@@ -47,7 +47,8 @@ export const { ${list} } = loadDrizzle(found, './${name}.plain.js', () => {
   return new URL('../${commonJs}', import.meta.url)
 })
 `
-    files[commonJs] = `module.exports = require('./lend-drivers.js').lendingDrivers(() => require('${entry}'))\n`
+    files[commonJs] =
+      `module.exports = require('./lend-drivers.js').lendingDrivers(() => require('${entry}'))\n`
   }
   for (const [file, text] of Object.entries(files)) {
     mkdirSync(dirname(join(outDir, file)), { recursive: true })
