@@ -61,12 +61,13 @@ function shareErrors(ofCopy: Record<string, ErrorConstructor>): void {
 
 function resolve(name: string, context: { parentURL?: string }, next: Next): Resolved {
   const { parentURL = '' } = context
-  const isInside =
-    name.startsWith('.') &&
-    name.endsWith('.js') &&
-    parentURL.includes('/node_modules/drizzle-orm/') &&
-    parentURL.endsWith('.js')
-  return isInside
-    ? { url: new URL(name, parentURL).href, format: 'module', shortCircuit: true }
-    : next(name, context)
+  if (!parentURL.includes('/node_modules/drizzle-orm/') || !parentURL.endsWith('.js')) return next(name, context)
+  if (name.startsWith('.') && name.endsWith('.js'))
+    return { url: new URL(name, parentURL).href, format: 'module', shortCircuit: true }
+  try {
+    return next(name, context)
+  } catch {
+    // a driver that only Millrace depends on: node-lend-drivers.ts does the same for CommonJS
+    return next(name, { ...context, parentURL: import.meta.url })
+  }
 }
