@@ -13,24 +13,13 @@ it.for([
   { when: 'in transaction mode', port: 6543, drains: 4 },
   { when: 'in session mode', port: 5432, drains: 2 },
   { when: 'in session mode, if the setting allows it', port: 5432, most: '3', drains: 3 },
-  { when: 'after a refusal', port: 6543, most: '4', refusedMsAgo: 60_000, drains: 2 },
-  { when: 'long after a refusal', port: 6543, refusedMsAgo: 600_000, drains: 4 },
 ])(
   "Q9: $drains of 4 drains work through Supabase's pooler $when",
-  async ({ port, most, refusedMsAgo, drains }) => {
+  async ({ port, most, drains }) => {
     const platform = await start()
     const edge = warmEdge(platform)
     const env = { DATABASE_URL: supabase(port), MILLRACE_MAX_DRAINS: most }
     const drain = (): Promise<unknown> => edge.drainWakes(env, [{ all: true }], 50_000)
-    if (refusedMsAgo !== undefined) {
-      platform.fault = () => {
-        throw full
-      }
-      await expect(platform.time.finish(drain())).rejects.toThrow('EMAXCONNSESSION')
-      expect(platform.logs).toMatchObject([{ message: expect.stringContaining('port 6543') }])
-      platform.fault = () => undefined
-      await platform.advance(refusedMsAgo)
-    }
     platform.endpoints.answer = () => ({ afterMs: 1_000 })
     await platform.target('target')
     await platform.quietStore.queue('target').sendMany(numbered(16))
@@ -39,3 +28,14 @@ it.for([
     expect(mostAtOnce(platform.endpoints.arrivals)).toBe(4 * drains)
   },
 )
+
+it('Q9: a drain that a full pooler refuses says what to change, at any address', async () => {
+  const platform = await start()
+  platform.fault = () => {
+    throw full
+  }
+  const env = { DATABASE_URL: 'postgres://u:p@pooler.example/d' }
+  const drain = warmEdge(platform).drainWakes(env, [{ all: true }], 50_000)
+  await expect(platform.time.finish(drain)).rejects.toThrow('EMAXCONNSESSION')
+  expect(platform.logs).toMatchObject([{ message: expect.stringMatching(/port 6543.*MILLRACE_MAX_DRAINS/) }])
+})

@@ -72,8 +72,7 @@ export interface Invocation {
  *   second. The lowest limit counts: `max_connections` without the reserved ones, or the `CONNECTION LIMIT` of the
  *   role or the database. Your app keeps about half of the free connections, or a fifth if all drains open more at
  *   once. Millrace recognizes a pooler by its answers, and holds nothing back there.
- * - If Supabase's pooler refuses a drain with `EMAXCONNSESSION`, that instance allows at most two for ten minutes,
- *   whatever its settings are.
+ * - If Supabase's pooler refuses a drain with `EMAXCONNSESSION`, a warning says what to change.
  * - With several databases, a change of shared settings through the HTTP API is copied to the others after the
  *   response, or else by the cron.
  */

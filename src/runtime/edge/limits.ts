@@ -36,7 +36,7 @@ export interface PlatformLimits {
 export const cloudflareBudgetMs = 870_000
 
 /** Each opens up to four connections, which leaves the app about half of the 15 that a pooler in session mode admits. */
-export const sessionModeDrains = 2
+const sessionModeDrains = 2
 
 /** Whether this code runs in workerd, whichever runtime it was bundled for. */
 export function isOnCloudflare(): boolean {

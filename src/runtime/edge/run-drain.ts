@@ -11,7 +11,7 @@ import { createDelivery } from '../../webhooks/engine/attempt.ts'
 import { createSigner } from '../../webhooks/signing/sign.ts'
 import { advise } from './advise.ts'
 import type { DrainSetup } from './drain-setup.ts'
-import { allowedDrains, noteRefusal } from './session-pooler.ts'
+import { noteRefusal } from './session-pooler.ts'
 import { syncDeployment } from './sync-deployment.ts'
 import { leaveTimer, sendTimer } from './timers.ts'
 import { callForHelp, runEverything, runNow, type Timer } from './wake-queue.ts'
@@ -57,7 +57,7 @@ export async function runDrain(setup: DrainSetup, run: Run): Promise<CronReport>
   const deployment = await setup.deployment?.()
   const worker = deployment ? `drain:${deployment.hash.slice(0, 8)}` : 'drain'
   const db = aroundStatements({ ...setup.db, worker }, (statement) =>
-    inLine(statement).catch((error) => noteRefusal(setup, error)),
+    inLine(statement).catch((error) => noteRefusal(ports, error)),
   )
   const usedRequests =
     (run.usedRequests ?? 0) + (deployment ? await syncDeployment(setup, deployment, run) : 0)
@@ -73,7 +73,7 @@ export async function runDrain(setup: DrainSetup, run: Run): Promise<CronReport>
       maxRequests: limits.requests - usedRequests,
       maxConnections: limits.connections,
       invocation: currentScope()?.invocation,
-      maxDrains: allowedDrains(setup),
+      maxDrains: limits.drains,
       scalesAtOnce: queue?.scalesAtOnce === true,
       isTimeStopped: limits.isTimeStopped,
       callAnother: call && (() => void calls.push(inLine(call).catch(tell))),
