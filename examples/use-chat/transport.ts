@@ -16,6 +16,8 @@ export async function fetchChat(id: string, init?: RequestInit): Promise<Chat> {
 /** Lets `useChat` read its answers from runs. `onRestart`: the answer so far is void. */
 export function runTransport(onRestart: () => void): ChatTransport<UIMessage> {
   return {
+    // or `useChat` would add to an answer that has an open tool call
+    resumeStreamIsReplay: true,
     async sendMessages({ chatId, messages, abortSignal }) {
       const { token } = await fetchChat(chatId, {
         method: 'POST',
