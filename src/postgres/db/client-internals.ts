@@ -13,6 +13,8 @@ export interface ClientInternals {
   _queryable: boolean
   _connecting: boolean
   _poolUseCount?: number
+  /** Its options, together with those of its address and the driver's defaults. */
+  connectionParameters: Record<string, unknown>
   connection: {
     stream: {
       writableLength?: number
@@ -42,7 +44,7 @@ export interface PoolInternals {
   _remove(client: ClientInternals): void
   /** Serves the next caller who waits for a connection. */
   _pulseQueue(): void
-  on(event: 'acquire', listener: (client: ClientInternals) => void): unknown
+  prependListener(event: 'acquire', listener: (client: ClientInternals) => void): unknown
 }
 
 /** Whether a value is a pool with the fields that we know. */
@@ -61,6 +63,18 @@ export function cutSocket(client: object): void {
   const { stream } = (client as ClientInternals).connection
   if (stream.ws?.terminate === undefined) stream.destroy()
   else stream.ws.terminate()
+}
+
+const timeLimits = [
+  'query_timeout',
+  'statement_timeout',
+  'lock_timeout',
+  'idle_in_transaction_session_timeout',
+]
+
+/** Removes the time limits that a client has from its address or the driver's defaults. Call it before it connects. */
+export function dropTimeLimits(client: object): void {
+  for (const name of timeLimits) (client as ClientInternals).connectionParameters[name] = false
 }
 
 /** Fails a client's statements with DATABASE_UNAVAILABLE, and cuts its socket. */

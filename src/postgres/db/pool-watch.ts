@@ -47,7 +47,8 @@ class PoolWatch {
 
   constructor(pool: PoolInternals) {
     this.#pool = pool
-    pool.on('acquire', (client) => this.#listenTo(client))
+    // after `on`, Neon's pool would no longer send the app's queries over HTTP
+    pool.prependListener('acquire', (client) => this.#listenTo(client))
     for (const client of pool._clients) if (!client._connecting) this.#listenTo(client)
   }
 

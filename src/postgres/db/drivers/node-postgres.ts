@@ -11,7 +11,7 @@ import { guardPool } from './pool.ts'
 import { directSettings, factsOf, openPool, sourceOf, type PoolOptions } from './pool-options.ts'
 import { guardPoolSettings } from './pool-settings.ts'
 import { transactionsOn } from './pool-transaction.ts'
-import { createPoolerCheck } from './pooler-check.ts'
+import { poolerCheckOf } from './pooler-check.ts'
 import { prepareFixed } from './prepare-fixed.ts'
 import { openSession } from './session.ts'
 import { storeClosed } from './store-closed.ts'
@@ -66,7 +66,6 @@ export function createNodePostgresDb(options: NodePostgresOptions): Db {
     keepAlive: true,
     keepAliveInitialDelayMillis: keepAliveMs,
   }
-  const poolerCheck = createPoolerCheck()
   const pool = openPool<pg.Pool, pg.PoolClient>(
     options,
     (url) =>
@@ -83,6 +82,7 @@ export function createNodePostgresDb(options: NodePostgresOptions): Db {
       poolerCheck.watch(client)
     },
   )
+  const poolerCheck = poolerCheckOf(sourceOf(options, pool))
   const guarded = guardPool<pg.PoolClient>(pool as never, cutSocket)
   guardPoolSettings(pool, createSettingsGuard(schema, uncheckedRun))
   const base = { tables, schema, environment }

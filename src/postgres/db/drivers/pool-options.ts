@@ -74,6 +74,25 @@ function usableUrl(url: string | undefined): string {
 }
 
 /**
+ * The options of a pool that say where to connect, and as whom. A session of ours takes no others: they are about the
+ * app's queries. The server's `options` can name a role, or an endpoint of Neon.
+ */
+const connectionOptions = [
+  'connectionString',
+  'host',
+  'port',
+  'database',
+  'stream',
+  'ssl',
+  'sslnegotiation',
+  'user',
+  'password',
+  'enableChannelBinding',
+  'scramMaxIterations',
+  'options',
+]
+
+/**
  * How to connect without the pool.
  *
  * @throws INVALID_SETTING
@@ -88,12 +107,10 @@ export function directSettings<OwnPool extends object>(options: PoolOptions<OwnP
         directUrl === undefined ? directNeonUrl(connectionStringOf(url)) : connectionStringOf(directUrl),
     }
   }
-  const { options: settings } = given as { options: ConnectionSettings }
-  const { connectionString, host, password, ssl } = settings
+  const { options: settings } = given as { options: ConnectionSettings & Record<string, unknown> }
+  const { connectionString, host } = settings
   return {
-    ...settings,
-    // the pool hides them when its options are listed
-    ...{ password, ssl },
+    ...Object.fromEntries(connectionOptions.map((name) => [name, settings[name]])),
     ...(connectionString === undefined ? {} : { connectionString: directNeonUrl(connectionString) }),
     ...(host === undefined ? {} : { host: directNeonHost(host) }),
   }
@@ -102,8 +119,6 @@ export function directSettings<OwnPool extends object>(options: PoolOptions<OwnP
 interface ConnectionSettings {
   connectionString?: string
   host?: string
-  password?: string
-  ssl?: boolean
 }
 
 function givenPool<OwnPool extends object>(options: PoolOptions<OwnPool>): OwnPool | undefined {
@@ -119,22 +134,27 @@ function givenPool<OwnPool extends object>(options: PoolOptions<OwnPool>): OwnPo
   )
 }
 
+/** The pools of apps and their connections, once we have added to them. Any number of stores can share one. */
+const adopted = new WeakSet<object>()
+
 /** A view of the pool, so that the driver's changes, and closing it, don't affect the original. */
 function viewOf<OwnPool extends object, Client extends PooledClient>(
   given: OwnPool,
   prepare: (client: Client) => void,
 ): OwnPool {
   const pool = given as unknown as Pool<Client>
-  const seen = new WeakSet<Client>()
   const connectAlone = connectWithSpare<Client>(given)
+  // without a listener, the loss of an idle connection would end the process
+  if (!adopted.has(pool)) pool.on('error', ignore)
+  adopted.add(pool)
   const prepared = (client: Client): Client => {
-    if (!seen.has(client)) {
-      seen.add(client)
+    if (!adopted.has(client)) {
+      adopted.add(client)
       // the caller of the query gets the error; without a listener, it would also end the process
       client.on('error', ignore)
       prepare(client)
     }
-    return client
+    return withTextResults(client)
   }
   return Object.create(given, {
     connect: {
@@ -145,6 +165,18 @@ function viewOf<OwnPool extends object, Client extends PooledClient>(
     on: { value: ignore },
     end: { value: async () => {} },
   }) as OwnPool
+}
+
+/** Turns a pool's `binary` off until the client is released. Its parsers know few types in that format. */
+function withTextResults<Client extends PooledClient & { binary?: boolean }>(client: Client): Client {
+  if (!client.binary) return client
+  const release = client.release.bind(client)
+  client.binary = false
+  client.release = (destroy) => {
+    client.binary = true
+    release(destroy)
+  }
+  return client
 }
 
 function ignore(): void {}

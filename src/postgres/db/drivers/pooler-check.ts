@@ -27,3 +27,10 @@ export function createPoolerCheck(): WatchingPoolerCheck {
   }
   return check
 }
+
+const checks = new WeakMap<object, WatchingPoolerCheck>()
+
+/** The same for all stores that share a pool. */
+export function poolerCheckOf(pool: object): WatchingPoolerCheck {
+  return checks.get(pool) ?? checks.set(pool, createPoolerCheck()).get(pool)!
+}

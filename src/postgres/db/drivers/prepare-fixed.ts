@@ -5,6 +5,11 @@ export interface PreparingClient {
   query(config: never): unknown
   /** The process id of its backend, as reported by the server or a pooler. */
   processID?: number | null
+  /** `pg-native` has none. */
+  connection?: {
+    parsedStatements: Record<string, string>
+    on(event: 'commandComplete', listener: (message: { text: string }) => void): unknown
+  }
 }
 
 type Query = (config: unknown, values?: unknown, callback?: unknown) => unknown
@@ -24,11 +29,15 @@ export function prepareFixed(client: PreparingClient): void {
   const query = client.query.bind(client) as Query
   let own: boolean | undefined
   let seen = 0
+  // the app resets its sessions, and `pg` doesn't notice that the statements are gone
+  client.connection?.on('commandComplete', ({ text }) => {
+    if (text === 'DISCARD ALL' || text === 'DEALLOCATE ALL') own = false
+  })
 
   async function ask(): Promise<void> {
     try {
       const { rows } = (await query('select pg_backend_pid() as pid')) as { rows: [{ pid: number }] }
-      own = rows[0].pid === client.processID
+      own ??= rows[0].pid === client.processID
     } catch {
       // for example, in a failed transaction; the next statement will show whether the session is lost
       seen = 0
@@ -36,7 +45,7 @@ export function prepareFixed(client: PreparingClient): void {
   }
 
   const prepared: Query = (config, values, callback) => {
-    const name = isPlain(config) ? nameOfFixed(config.text) : undefined
+    const name = isPlain(config) ? freeName(client, config.text) : undefined
     if (name === undefined || own === false) return query(config, values, callback)
     if (own) return query({ ...(config as object), name }, values, callback)
     if (++seen < worthAsking) return query(config, values, callback)
@@ -46,6 +55,12 @@ export function prepareFixed(client: PreparingClient): void {
     return undefined
   }
   client.query = prepared as PreparingClient['query']
+}
+
+/** Undefined if a second copy of this package has taken the name in the app's pool, as after a reload. */
+function freeName({ connection }: PreparingClient, text: string): string | undefined {
+  const name = nameOfFixed(text)
+  return name !== undefined && (connection?.parsedStatements[name] ?? text) === text ? name : undefined
 }
 
 /** A statement with parameters from Drizzle that has no name yet. */

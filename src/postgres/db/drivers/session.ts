@@ -1,4 +1,5 @@
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
+import { dropTimeLimits } from '../client-internals.ts'
 import { watchOf } from '../pool-watch.ts'
 import type { DirectConnection } from '../port.ts'
 import { translated } from '../run.ts'
@@ -40,6 +41,8 @@ const farewellMs = 2000
  */
 export async function openSession(options: SessionOptions): Promise<DirectConnection> {
   const { client } = options
+  // they are meant for the app's queries, not for migrations or the checks below
+  dropTimeLimits(client)
   const ending = trackEnd(client)
   const startChecks = watchSession(client, () => watchOf(options.pool)?.doubt())
   await connect(options)

@@ -1,4 +1,4 @@
-import { endsWithin } from '../../../base/ports/deadline.ts'
+import { within } from '../../../base/ports/deadline.ts'
 import { systemClock } from '../../../base/ports/system-ports.ts'
 import { connectWatched } from '../pool-watch.ts'
 import type { Pool, PooledClient } from './pool.ts'
@@ -38,18 +38,31 @@ export function connectWithSpare<Client extends PooledClient>(given: object): ()
   return async () => {
     const isFull = pool.totalCount >= pool.options.max && pool.waitingCount >= pool.idleCount
     const usual = connect(pool)
-    if (!isFull || (overdue === 0 && (await endsWithin(systemClock, spareAfterMs, usual)))) return usual
+    if (!isFull || (overdue === 0 && (await isServedSoon(usual)))) return usual
     overdue++
     void Promise.allSettled([usual]).then(() => overdue--)
     return firstOf([usual, connect((spare ??= copyOf(pool)))])
   }
 }
 
+/** Also false if the pool gives up before that, with a short `connectionTimeoutMillis`. */
+function isServedSoon(asked: Promise<unknown>): Promise<boolean> {
+  return within(systemClock, { ms: spareAfterMs, what: 'the pool' }, asked).then(
+    () => true,
+    () => false,
+  )
+}
+
+/** The class of `pg-pool`, which Neon's pool extends too. The constructor of an app's subclass may take anything. */
+function baseClassOf(pool: object): unknown {
+  return Object.hasOwn(pool, '_pulseQueue') ? pool.constructor : baseClassOf(Object.getPrototypeOf(pool))
+}
+
 function copyOf<Client extends PooledClient>(pool: SharedPool<Client>): Pool<Client> {
   const { options, Client } = pool
   // the pool hides these two when its options are listed
   const settings = { ...options, password: options.password, ssl: options.ssl, Client, ...spareSettings }
-  const copy = new (pool.constructor as new (settings: object) => Pool<Client>)(settings)
+  const copy = new (baseClassOf(pool) as new (settings: object) => Pool<Client>)(settings)
   copy.on('error', () => {})
   // they may set a role, for example
   for (const listener of pool.listeners('connect')) copy.on('connect', listener)
