@@ -21,7 +21,6 @@ import { readSettings } from '../../src/admin/settings/settings.ts'
 import { purgeLocks } from '../../src/work/locks/purge-locks.ts'
 import { tryAcquireLock } from '../../src/work/locks/try-acquire.ts'
 import { ackAndLease, claimMessages } from '../../src/work/queues/claim-messages.ts'
-import { attachResult } from '../../src/work/queues/run-result.ts'
 import { sendMessages } from '../../src/work/queues/send-messages.ts'
 import { ackMessages } from '../../src/work/queues/settle-messages.ts'
 import { sweepQueues } from '../../src/work/queues/sweep-queues.ts'
@@ -116,8 +115,7 @@ it('runs and their steps run into no trap', async () => {
   expect(await job.queue.update(id, { data: 1 })).toBe(false)
   await job.signal(id, 'go')
   const done = await job.claim()
-  attachResult(done[0]!, { text: '1', durationMs: 1 })
-  await ackAndLease(db, job.name, done, { limit: 1 })
+  await ackAndLease(db, job.name, done, { limit: 1 }, [{ text: '1', durationMs: 1 }])
   expect([await job.get(id), await job.cancel(id), await job.retry(id)]).toMatchObject([
     { result: 1 },
     false,

@@ -3,6 +3,7 @@ import { AsyncLocalStorage } from 'node:async_hooks'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { createMillrace, type Millrace } from '../../src/millrace.ts'
 import { createSystemPorts } from '../../src/base/ports/system-ports.ts'
+import type { HandlerOutcome } from '../../src/work/queues/work/work-queue.ts'
 import { createRunHandler } from '../../src/work/steps/run-handler.ts'
 import { broken, createStop, ManualJob } from '../steps/support/manual-job.ts'
 import { createWorld, type World } from './support/world.ts'
@@ -146,7 +147,8 @@ describe('with OpenTelemetry', () => {
     const jobs = store.queue('jobs')
     await jobs.sendMany(['throws', 'refused'].map((type) => ({ type, data: 1 })))
     const worker = jobs.work(
-      (message, { signal }) => handler(message, { db: world.db, signal, mayContinue: () => true }),
+      (message, { signal }) =>
+        handler(message, { db: world.db, signal, mayContinue: () => true }) as Promise<HandlerOutcome>,
       { concurrency: 1 },
     )
     await expect.poll(() => jobs.deadLetters()).toHaveLength(2)

@@ -145,8 +145,7 @@ describe('R10: a limit that is broken is not retried', () => {
     )
     const id = await job.send()
     const [message] = await job.claim()
-    // a worker ignores what a handler returns after its timeout
-    const handling = job.handle(message!, { signal: limit.signal, hasTimeLimit: true })
+    const handling = job.process(message!, { signal: limit.signal, hasTimeLimit: true })
     await stop.reached.then(() => pause(5))
     limit.abort(new DOMException('too slow', 'TimeoutError'))
     await handling

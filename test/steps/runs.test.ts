@@ -8,7 +8,6 @@ import type { StandardSchema } from '../../src/base/json/standard-schema.ts'
 import { ackAndLease } from '../../src/work/queues/claim-messages.ts'
 import { nextSweepInMs, sweepIsDue } from '../../src/work/queues/next-sweep.ts'
 import { tenantHeader } from '../../src/work/queues/run-headers.ts'
-import { attachResult } from '../../src/work/queues/run-result.ts'
 import { sweepQueues } from '../../src/work/queues/sweep-queues.ts'
 import { giveUp } from '../../src/work/steps/give-up.ts'
 import type { RunContext, RunFailure } from '../../src/work/steps/job-code.ts'
@@ -74,8 +73,9 @@ describe('the history', () => {
     const job = await define(broken)
     const [first, second] = [await job.send({ key: 'k' }), await job.send({ key: 'k' })]
     const done = await job.claim()
-    attachResult(done[0]!, { text: '7', durationMs: 1 })
-    expect(await ackAndLease(job.db, job.name, done, { limit: 1 })).toMatchObject({
+    expect(
+      await ackAndLease(job.db, job.name, done, { limit: 1 }, [{ text: '7', durationMs: 1 }]),
+    ).toMatchObject({
       held: [true],
       messages: [{ id: second }],
     })

@@ -1,7 +1,7 @@
 import { describeError } from '../../base/errors/describe-error.ts'
 import { versionOf } from '../../work/jobs/deployment.ts'
 import { eventOf } from '../../work/jobs/event-of.ts'
-import type { LocalJob } from '../../work/jobs/local-job.ts'
+import type { JobHandler } from '../../work/jobs/local-job.ts'
 import { consoleJobLog, consoleLog } from '../../base/ports/console-log.ts'
 import type { ClaimedMessage } from '../../work/queues/message.ts'
 import { failureHeaders } from '../../work/queues/run-headers.ts'
@@ -23,13 +23,8 @@ interface Refused {
   refused: string
 }
 
-/** Not a `WeakMap`, whose values V8 only frees in a full collection. */
-const dataOfMessage = Symbol('data')
-
-type BeingRead = ClaimedMessage & { [dataOfMessage]: Promise<Arrived | Refused> }
-
-function readingOf({ message }: RunContext): Promise<Arrived | Refused> {
-  return (message as BeingRead)[dataOfMessage]
+function readingOf({ input }: RunContext): Promise<Arrived | Refused> {
+  return input as Promise<Arrived | Refused>
 }
 
 /**
@@ -42,7 +37,7 @@ export function handlerOf(
   { store, ports, env }: Opened,
   around: Around | undefined,
   leaveToNewer: LeaveToNewer,
-): LocalJob['handler'] {
+): JobHandler {
   const { run, onFailure, onEnd } = job
   const callOnFailure: JobCode['onFailure'] =
     onFailure &&
@@ -89,13 +84,12 @@ export function handlerOf(
   return async (message, context) => {
     const { [failureHeaders.id]: failedRun, [failureHeaders.key]: key = null } = message.headers ?? {}
     if (onEnd !== undefined && (await isOvertaken(context.db, job.declaration.name, message)))
-      return undefined
+      return { outcome: 'ack' }
     const reading = read(job, declared, failedRun === undefined ? message : { ...message, key })
-    ;(message as BeingRead)[dataOfMessage] = reading
     const refusal = await reading.then((arrived) => (arrived as Partial<Refused>).refused, describeError)
     const problem = failedRun !== undefined && hook === undefined ? 'the job has no onFailure' : refusal
     const left = problem === undefined ? undefined : await leaveToNewer(context.db, message, problem)
-    return left ?? handler(message, context)
+    return left ?? handler(message, context, reading)
   }
 }
 

@@ -38,7 +38,7 @@ export interface JobRun<
   Event = RunEvent | undefined,
   Chunk = unknown,
   Progress = unknown,
-> extends Omit<RunContext<Chunk, Progress>, 'message'> {
+> extends Omit<RunContext<Chunk, Progress>, 'message' | 'input'> {
   /** The input, or the data of the event. */
   readonly data: Data
   readonly event: Event

@@ -135,6 +135,7 @@ export class JobRunner {
       }),
       gate,
       cancelled: this.cancelled,
+      onKeyPassed: this.#options.onWork,
       room: () => (isOver() || gate?.isInLine === true ? 0 : this.#affordable(job)),
       limitTime: () => this.#limit(queue),
     }

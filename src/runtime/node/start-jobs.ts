@@ -232,7 +232,13 @@ async function work(
   })
   let claims = 0
   const inTurn: Around = (claim) => (claims++ === 0 ? setup.firstClaims(claim) : claim())
-  const ofJob = { onSettled: onWork, cancelled: cancelWatch.runs, inTurn, pace: new ClaimPace() }
+  const ofJob = {
+    onSettled: onWork,
+    onKeyPassed: onWork,
+    cancelled: cancelWatch.runs,
+    inTurn,
+    pace: new ClaimPace(),
+  }
   await runWorker({ db, queue, handler, options: { ...options, ...ofJob }, stopping }, waker)
   seat.leave()
 }

@@ -2,21 +2,25 @@ import { sql } from 'drizzle-orm'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { failureHeaders, undecidedHeader } from '../queues/run-headers.ts'
-import type { HandlerOutcome } from '../queues/work/work-queue.ts'
+import type { Outcome } from '../queues/work/outcome.ts'
 import { chooseOptions, chooseTimeoutMs, type CallParts } from './choose.ts'
 import { eventOf, type OfferedEvent } from './event-of.ts'
-import type { JobContext, LocalJob } from './local-job.ts'
+import type { JobContext, JobHandler, LocalJob } from './local-job.ts'
 
 /**
  * Makes a job's handler wait until a run has its options. A run lacks them if `runOptions` has failed and somebody has
  * retried it, or if its event couldn't be read (J6). This also applies to a job that no longer has that function.
  */
-export function decidingFirst(job: LocalJob, ports: CallParts['ports']): LocalJob['handler'] {
+export function decidingFirst(
+  job: LocalJob & { handler: JobHandler },
+  ports: CallParts['ports'],
+): JobHandler {
+  const handler: JobHandler = job.handler
   return (message, context) => {
     const { headers } = message
     const isUndecided = headers?.[undecidedHeader] !== undefined && headers[failureHeaders.id] === undefined
     const event = isUndecided ? eventOf(message) : undefined
-    if (event === undefined) return job.handler(message, context)
+    if (event === undefined) return handler(message, context)
     return decide(job, { ...event, data: JSON.parse(message.dataText) }, message, context, ports)
   }
 }
@@ -25,11 +29,12 @@ async function decide(
   job: LocalJob,
   event: OfferedEvent,
   message: ClaimedMessage,
-  { db, onWork }: JobContext,
+  { db, onWork, aroundWatch }: JobContext,
   ports: CallParts['ports'],
-): Promise<HandlerOutcome> {
+): Promise<Outcome> {
   let reporting: Promise<void> | undefined
-  const onFailure = (error: unknown): void => void (reporting = job.reportFailure?.(message, error, true))
+  const onFailure = (error: unknown): void =>
+    void (reporting = job.reportFailure?.(message, error, true, aroundWatch))
   const choice = await chooseOptions(job, event, { ports, timeoutMs: chooseTimeoutMs, onFailure })
   await reporting
   if (choice?.error !== undefined) return { outcome: 'fail', reason: choice.error }
@@ -45,5 +50,6 @@ async function decide(
     sql`select ${qualified(db, 'decide_run')}(${id}::bigint, ${lease}::uuid, ${json}::text::jsonb)::text`,
   )
   onWork()
-  return { outcome: 'settled' }
+  // that may have cancelled it, or found it cancelled
+  return { outcome: 'lost' }
 }

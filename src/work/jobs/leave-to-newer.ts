@@ -30,7 +30,8 @@ export function leavingToNewer(own: () => OwnDeployment, job: string): LeaveToNe
         returning 1 as found`,
     )
     if (left.length === 0) return undefined
-    return { outcome: 'retry', delayMs: pauseMs, error: `left to a newer deployment: ${problem}` }
+    const error = `left to a newer deployment: ${problem}`
+    return { outcome: 'retry', delayMs: pauseMs, error, overridesAbort: true }
   }
 }
 

@@ -1,6 +1,8 @@
 import type { Db } from '../../postgres/db/port.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
-import type { HandlerContext, MessageHandler } from '../queues/work/work-queue.ts'
+import type { Outcome } from '../queues/work/outcome.ts'
+import type { WorkerContext } from '../queues/work/work-queue.ts'
+import type { AroundWatch } from '../steps/around.ts'
 import type { SparePlaces } from '../steps/step-places.ts'
 import type { JobDeclaration } from './declarations.ts'
 import type { OfferedEvent } from './event-of.ts'
@@ -8,7 +10,7 @@ import type { LeaveToNewer } from '../steps/job-code.ts'
 import type { ReportFailure } from './report-failures.ts'
 
 /** What an attempt knows of the process or the drain that it runs in. */
-export interface JobContext extends HandlerContext {
+export interface JobContext extends WorkerContext {
   /** The same object for all attempts of a drain or a process. A drain counts its statements. */
   db: Db
   /**
@@ -25,6 +27,8 @@ export interface JobContext extends HandlerContext {
   requests?: { readonly spare: number } | undefined
   /** @internal For parallel steps. Undefined: any number may work at once. */
   sparePlaces?: SparePlaces | undefined
+  /** Undefined: the app has no `around`. */
+  aroundWatch?: AroundWatch | undefined
   /**
    * Reports that the attempt has made other work due, so that it starts at once.
    *
@@ -36,9 +40,12 @@ export interface JobContext extends HandlerContext {
 /** Checks an event, and returns the call of the user's function for it. Rejects if a later deployment may know better. */
 export type Chooser = (event: OfferedEvent) => Promise<(() => unknown) | { refused: string }>
 
+/** Makes one attempt at a run of an app's job. */
+export type JobHandler = (message: ClaimedMessage, context: JobContext) => Promise<Outcome>
+
 /** A job whose handler is in this process. */
 export interface LocalJob extends JobDeclaration {
-  handler(message: ClaimedMessage, context: JobContext): ReturnType<MessageHandler>
+  handler(message: ClaimedMessage, context: JobContext): Promise<Outcome | void> | Outcome | void
   runOptions?: Chooser | undefined
   cancelKey?: Chooser | undefined
   /** @internal An event of `cancelOn` has no key. */
@@ -75,22 +82,32 @@ export class AttemptContext implements JobContext {
   /** @internal */
   readonly sparePlaces: JobContext['sparePlaces']
   readonly onWork: JobContext['onWork']
-  readonly #worker: HandlerContext
+  aroundWatch: JobContext['aroundWatch']
+  readonly #worker: WorkerContext
+  readonly #signal: AbortSignal | undefined
 
-  constructor(
-    worker: HandlerContext,
-    { db, mayContinue, hasTimeLimit, requests, sparePlaces, onWork }: Omit<JobContext, 'signal'>,
-  ) {
-    this.hasTimeLimit = hasTimeLimit
-    this.requests = requests
-    this.sparePlaces = sparePlaces
+  /** @param signal default: the worker's */
+  constructor(worker: WorkerContext, host: Omit<JobContext, keyof WorkerContext>, signal?: AbortSignal) {
+    this.db = host.db
+    this.mayContinue = host.mayContinue
+    this.hasTimeLimit = host.hasTimeLimit
+    this.requests = host.requests
+    this.sparePlaces = host.sparePlaces
+    this.onWork = host.onWork
+    this.aroundWatch = host.aroundWatch
     this.#worker = worker
-    this.db = db
-    this.mayContinue = mayContinue
-    this.onWork = onWork
+    this.#signal = signal
   }
 
   get signal(): AbortSignal {
-    return this.#worker.signal
+    return this.#signal ?? this.#worker.signal
+  }
+
+  get isRepeatable(): boolean {
+    return this.#worker.isRepeatable
+  }
+
+  set isRepeatable(value: boolean) {
+    this.#worker.isRepeatable = value
   }
 }

@@ -3,22 +3,24 @@ import { isRefusedConnection } from '../../postgres/db/refused-connection.ts'
 import { loggable } from '../../base/errors/describe-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { aborted } from '../../base/ports/sleep.ts'
-import { runAround, watched, type Around, type AttemptParts } from '../steps/around.ts'
+import type { Outcome } from '../queues/work/outcome.ts'
+import { runAround, type Around, type AroundWatch, type AttemptParts } from '../steps/around.ts'
 import { giveUp } from '../steps/give-up.ts'
 import { hasTimedOut, isCutOff } from '../steps/perform-step.ts'
-import type { LocalJob } from './local-job.ts'
+import type { JobHandler } from './local-job.ts'
 
-/** Calls `around` with a `next` that rejects at once, unless it knows of this attempt's failure. Never rejects. */
+/** Calls `around` with a `next` that rejects at once, unless `watch` says that it knows. Never rejects. */
 export type ReportFailure = (
   message: AttemptParts['message'] & { attempt: number },
   error: unknown,
   isLast: boolean,
+  watch?: AroundWatch,
 ) => Promise<void>
 
 export function reportingTo(around: Around, job: string, log: Log): ReportFailure {
-  return async (message, error, isLast) => {
-    if (watched.has(message)) return
-    watched.add(message)
+  return async (message, error, isLast, watch = { isWatching: false }) => {
+    if (watch.isWatching) return
+    watch.isWatching = true
     const parts: AttemptParts = {
       ...{ job, message, step: null, attempt: message.attempt },
       hasAttemptsLeft: () => !isLast,
@@ -32,23 +34,25 @@ export function reportingTo(around: Around, job: string, log: Log): ReportFailur
 }
 
 /** Reports every failure of a handler, and its timeout. For example, a schema may hang, or the run's steps may not load. */
-export function reportingFailures(handler: LocalJob['handler'], report: ReportFailure): LocalJob['handler'] {
+export function reportingFailures(handler: JobHandler, report: ReportFailure): JobHandler {
   return async (message, context) => {
     const isLast = (): boolean => message.attempt >= message.maxAttempts
+    const watch = (context.aroundWatch = { isWatching: false })
     let reporting: Promise<void> | undefined
     if (context.hasTimeLimit)
       void aborted(context.signal).then(() => {
-        if (hasTimedOut(context)) reporting = report(message, context.signal.reason, isLast())
+        if (hasTimedOut(context)) reporting = report(message, context.signal.reason, isLast(), watch)
       })
+    let how: Outcome
     try {
-      const how = await handler(message, context)
-      if (how?.outcome === 'fail') await report(message, giveUp(how.reason ?? 'the run has failed'), true)
-      return how
+      how = await handler(message, context)
     } catch (error) {
-      if (!isCutOff(context) && !isRefusedConnection(error)) await report(message, error, isLast())
-      throw error
-    } finally {
-      await reporting
+      how = { outcome: 'threw', error }
     }
+    if (how.outcome === 'fail') await report(message, giveUp(how.reason), true, watch)
+    if (how.outcome === 'threw' && !isCutOff(context) && !isRefusedConnection(how.error))
+      await report(message, how.error, isLast(), watch)
+    await reporting
+    return how
   }
 }

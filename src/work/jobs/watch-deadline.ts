@@ -8,10 +8,9 @@ import type { Ports } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { timeLeftHeader } from '../queues/run-headers.ts'
-import { noteLoss } from '../queues/work/stopping-runs.ts'
-import { AttemptContext, type JobContext, type LocalJob } from './local-job.ts'
+import type { Outcome } from '../queues/work/outcome.ts'
+import { AttemptContext, type JobContext, type JobHandler } from './local-job.ts'
 
-type Handler = LocalJob['handler']
 type WatchPorts = Pick<Ports, 'clock' | 'log'>
 
 /** The pause after a check that has failed. */
@@ -23,7 +22,7 @@ const claimDelayMs = 1000
  * Cancels a run whose `finishWithinMs` ends while it is running here, and aborts its signal (R16). Only then does it send a
  * statement. The signal aborts after the cancellation, so that an error which it causes can't fail the run.
  */
-export function watchingDeadline(handler: Handler, ports: WatchPorts): Handler {
+export function watchingDeadline(handler: JobHandler, ports: WatchPorts): JobHandler {
   return (message, context) =>
     message.headers?.[timeLeftHeader] === undefined
       ? handler(message, context)
@@ -31,11 +30,11 @@ export function watchingDeadline(handler: Handler, ports: WatchPorts): Handler {
 }
 
 async function handleWithin(
-  handler: Handler,
+  handler: JobHandler,
   message: ClaimedMessage,
   context: JobContext,
   ports: WatchPorts,
-): Promise<Awaited<ReturnType<Handler>>> {
+): Promise<Outcome> {
   const own = new AbortController()
   const done = new AbortController()
   const { signal } = context
@@ -50,15 +49,14 @@ async function handleWithin(
   let hasEnded = false
   void untilEnded(context.db, message, ports, done.signal, own.signal).then((isOver) => {
     if (!(hasEnded = isOver)) return
-    noteLoss(message)
     own.abort(late())
     context.onWork()
   })
   try {
-    const outcome = await handler(message, new AttemptContext({ signal: own.signal }, context))
-    return hasEnded ? { outcome: 'settled' } : outcome
+    const outcome = await handler(message, new AttemptContext(context, context, own.signal))
+    return hasEnded ? { outcome: 'lost', stopped: outcome.stopped } : outcome
   } catch (error) {
-    if (hasEnded) return { outcome: 'settled' }
+    if (hasEnded) return { outcome: 'lost' }
     throw error
   } finally {
     done.abort()

@@ -3,7 +3,7 @@ import type { Ports, TimerHandle } from '../../base/ports/ports.ts'
 import type { AttachWaker, Waker } from '../../base/ports/waker.ts'
 import { startMessage } from '../queues/claim-messages.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
-import { createLeaseKeeper } from '../queues/work/lease-keeper.ts'
+import { createLeaseKeeper, type InHand } from '../queues/work/lease-keeper.ts'
 import { createReceiver, type Receiver } from '../queues/work/receiver.ts'
 import type { Settler } from '../queues/work/settler.ts'
 import { endsWithin } from '../../base/ports/deadline.ts'
@@ -116,7 +116,7 @@ async function giveBack(
   message: ClaimedMessage,
 ): Promise<void> {
   leases.settling(message)
-  await settler.settle(message, { kind: 'return' })
+  await settler.settle(message, { outcome: 'return' })
   leases.release(message)
   receiver.settled(message, false)
 }
@@ -147,7 +147,7 @@ function createLeases(
     limits.delete(message)
     receiver()?.released(message)
   }
-  const onLost = (message: ClaimedMessage): void => {
+  const onLost = ({ message }: InHand): void => {
     receiver()?.drop(message)
     forget(message)
     log.warn({ queue, message: message.id }, 'Lost the lease of a message')

@@ -128,9 +128,8 @@ async function run(
         : (await retryMessages(db, queue, [retry], { tx: scope.tx }))[0] !== 'lost',
     )
   }
-  const settlement = how.kind === 'ack' ? how : ({ kind: 'retry', ...delayAndError(how) } as const)
   // unknown: the settler has logged why, and the lease will expire
-  return (await settler.settle(message, settlement)) !== false
+  return (await settler.settle(message, { outcome: how.kind, ...delayAndError(how) })) !== false
 }
 
 function delayAndError(how: { delayMs?: number; reason?: string }): { delayMs?: number; error?: string } {

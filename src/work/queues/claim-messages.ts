@@ -9,7 +9,7 @@ import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { assertLabel } from '../../base/names/labels.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import type { ClaimedMessage, Held } from './message.ts'
-import { resultParameters, resultValues } from './run-result.ts'
+import { resultParameters, resultValues, type OfRuns, type RunResult } from './run-result.ts'
 import { toHeld } from './settle-messages.ts'
 import { tenantHeader } from './run-headers.ts'
 
@@ -110,6 +110,7 @@ export async function ackAndLease(
   queue: string,
   done: readonly ClaimedMessage[],
   request: LeaseRequest,
+  results?: OfRuns<RunResult>,
 ): Promise<PacedClaim & { held: boolean[] }> {
   const values = [
     ...valuesOf(db, queue, request),
@@ -118,9 +119,9 @@ export async function ackAndLease(
     arrayLiteral(done.flatMap(({ key }) => key ?? [])),
     Math.min(...done.map(({ leaseMs }) => leaseMs)),
   ]
-  const results = resultValues(done)
+  const ofRuns = resultValues(results)
   const statement =
-    results === undefined ? ackStatement(db, values) : ackRunsStatement(db, [...values, ...results])
+    ofRuns === undefined ? ackStatement(db, values) : ackRunsStatement(db, [...values, ...ofRuns])
   const [acked, ...rows] = await runQuery<ClaimRow & { o_held: unknown }>(db, statement)
   return { ...toClaim(rows, request), held: toHeld(done, acked?.o_held) }
 }

@@ -8,7 +8,14 @@ import { describeWithCauses } from '../../base/errors/describe-error.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import type { Held } from './message.ts'
-import { causeValues, passCauses, resultParameters, resultValues } from './run-result.ts'
+import {
+  causeValues,
+  passCauses,
+  resultParameters,
+  resultValues,
+  type OfRuns,
+  type RunResult,
+} from './run-result.ts'
 
 /** Split larger batches. */
 export const maxItems = 10_000
@@ -63,16 +70,10 @@ export async function ackMessages(
   queue: string,
   items: readonly Held[],
   options: SettleOptions = {},
+  results?: OfRuns<RunResult>,
 ): Promise<boolean[]> {
-  const results = resultValues(items)
-  return settle(
-    db,
-    options,
-    results === undefined ? statements.ack : statements.ackRuns,
-    queue,
-    items,
-    results,
-  )
+  const values = resultValues(results)
+  return settle(db, options, values ? statements.ackRuns : statements.ack, queue, items, values)
 }
 
 /**
@@ -123,13 +124,14 @@ export async function failMessages(
   queue: string,
   items: readonly Failure[],
   options: SettleOptions = {},
+  causes?: OfRuns<string>,
 ): Promise<boolean[]> {
   assertHeld(items)
   const reasons = arrayLiteral(items.map((item) => cleanText(item.reason ?? noReason)))
-  const causes = causeValues(items)
-  return settle(db, options, causes ? statements.failRuns : statements.fail, queue, items, [
+  const values = causeValues(causes)
+  return settle(db, options, values ? statements.failRuns : statements.fail, queue, items, [
     reasons,
-    ...(causes ?? []),
+    ...(values ?? []),
   ])
 }
 
@@ -144,6 +146,7 @@ export async function retryMessages(
   queue: string,
   items: readonly Retry[],
   options: SettleOptions = {},
+  causes?: OfRuns<string>,
 ): Promise<RetryOutcome[]> {
   const on = executorFor(db, options)
   const held = heldArguments(queue, items)
@@ -151,11 +154,11 @@ export async function retryMessages(
   if (items.length === 0) return []
   const delays = JSON.stringify(items.map(({ delayMs, atLeastMs = 0 }) => delayMs ?? (-atLeastMs || null)))
   const errors = JSON.stringify(items.map(({ error = null }) => (error === null ? null : cleanText(error))))
-  const causes = causeValues(items)
+  const values = causeValues(causes)
   const row = await runSettling<{ o_waiting: unknown; o_dead: unknown }>(
     on,
-    causes ? statements.retryRuns : statements.retry,
-    [...held, delays, errors, ...(causes ?? [])],
+    values ? statements.retryRuns : statements.retry,
+    [...held, delays, errors, ...(values ?? [])],
     options,
   )
   const waiting = new Set(toNumbers(row?.o_waiting))

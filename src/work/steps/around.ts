@@ -103,8 +103,8 @@ export async function runAround<Result>(
   return working
 }
 
-/**
- * The messages whose attempt `around` is watching, or has seen failing. Any other failure gets a call of its own: see
- * src/work/jobs/report-failures.ts.
- */
-export const watched: WeakSet<object> = new WeakSet()
+/** What `around` knows of an attempt of a handler. */
+export interface AroundWatch {
+  /** It sees a failure now, or has seen one. Otherwise, a failure gets a call of its own: see src/work/jobs/report-failures.ts. */
+  isWatching: boolean
+}

@@ -5,10 +5,10 @@ import { describeWithCauses, loggable } from '../../base/errors/describe-error.t
 import { invalidInput, isMillraceError, type MillraceError } from '../../base/errors/millrace-error.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
-import { forbidRepeat, notRepeated } from '../queues/started-once.ts'
+import { notRepeated } from '../queues/work/outcome.ts'
 import { giveUp } from './give-up.ts'
 import type { RunHost } from './job-code.ts'
-import { whileLeased, type LeaseParts } from './while-leased.ts'
+import { whileLeased, type LeaseParts } from '../queues/work/while-leased.ts'
 
 /** @throws INVALID_INPUT if it contradicts `atMostOnce` */
 export function assertOneAttempt(maxAttempts: unknown, field = 'maxAttempts'): void {
@@ -33,9 +33,10 @@ export function triedBefore(): MillraceError {
  */
 export async function recordStart(
   message: ClaimedMessage,
-  { db, signal }: RunHost,
+  host: RunHost,
   ports: LeaseParts['ports'],
-): Promise<{ how: 'yielded' | 'released' } | { how: 'threw'; error: unknown } | undefined> {
+): Promise<{ how: 'yielded' | 'lost' } | { how: 'threw'; error: unknown } | undefined> {
+  const { db, signal } = host
   if (message.attempt > 1) return { how: 'threw', error: triedBefore() }
   // no claim gives a last attempt that isn't provisional: see release_due.sql
   const statement = sql`update ${db.tables.messages} m set max_attempts = 1, provisional = false,
@@ -45,12 +46,12 @@ export async function recordStart(
     const held = await whileLeased({ message, ports, signal }, 'Could not record the start of a run', () =>
       runQuery(db, statement),
     )
-    if (held.length === 0) return { how: 'released' }
+    if (held.length === 0) return { how: 'lost' }
   } catch (error) {
     return isMillraceError(error) && error.retryable ? { how: 'yielded' } : { how: 'threw', error }
   }
   if (signal.aborted) return { how: 'yielded' }
   message.maxAttempts = 1
-  forbidRepeat(message)
+  host.isRepeatable = false
   return undefined
 }

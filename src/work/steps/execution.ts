@@ -5,7 +5,6 @@ import { Alarm } from '../../base/ports/alarm.ts'
 import { keepContext, type InContext } from '../../base/ports/keep-context.ts'
 import { activeTraceparent, validTraceparent } from '../../base/ports/tracing.ts'
 import { assertLabel } from '../../base/names/labels.ts'
-import { isRepeatForbidden } from '../queues/started-once.ts'
 import { assertOneAttempt } from './at-most-once.ts'
 import { BranchOrder } from './branch-order.ts'
 import { checkSignal } from './check-signal.ts'
@@ -22,14 +21,15 @@ import { StepPlaces } from './step-places.ts'
 import type { Plan, WorkPlan } from './plan.ts'
 import { StepPromise } from './step-promise.ts'
 
-/**
- * How the processing of a run's message ends. `yielded`: it continues elsewhere. `timedOut`: so does it, and the timeout
- * was saved as a failure of its steps. `released`: it was parked, or the lease is lost.
- */
+/** How an attempt of a run ends, for its steps, its record and `around`. */
 export type Ending =
   | { how: 'returned'; value: unknown }
-  | { how: 'threw'; error: unknown }
-  | { how: 'yielded' | 'timedOut' | 'released' }
+  /** `refused`: the function has returned something that can't be saved. */
+  | { how: 'threw' | 'refused'; error: unknown }
+  /** It continues elsewhere. `timedOut`: the timeout was saved as a failure of its steps. */
+  | { how: 'yielded' | 'timedOut' }
+  /** It no longer has its lease. */
+  | { how: 'parked' | 'lost' }
 
 /** What an {@link Execution} needs. */
 export interface ExecutionParts
@@ -37,7 +37,16 @@ export interface ExecutionParts
     Omit<JournalParts, 'signal' | 'onChange'>,
     Pick<
       Stage,
-      'job' | 'host' | 'around' | 'traps' | 'record' | 'unstored' | 'onAttempt' | 'onFailed' | 'inOwnContext'
+      | 'job'
+      | 'host'
+      | 'isOnce'
+      | 'around'
+      | 'traps'
+      | 'record'
+      | 'unstored'
+      | 'onAttempt'
+      | 'onFailed'
+      | 'inOwnContext'
     > {
   /**
    * A statement has shown that the run was cancelled, or that another worker has it.
@@ -126,6 +135,7 @@ export class Execution {
       journal,
       around,
       traps,
+      isOnce: parts.isOnce,
       inOwnContext: parts.inOwnContext,
       record: parts.record,
       unstored: parts.unstored,
@@ -170,7 +180,7 @@ export class Execution {
           'name',
           "is used twice in this run, and a signal's name gets no number: add a counter or an id to it",
         )
-      if ('work' in plan && isRepeatForbidden(this.#parts.message)) assertOneAttempt(plan.options.maxAttempts)
+      if ('work' in plan && this.#parts.isOnce) assertOneAttempt(plan.options.maxAttempts)
       if (this.#places !== undefined && 'work' in plan) plan.slots = this.#places.lineFor(name, plan.slots)
       const traceparent = activeTraceparent() ?? validTraceparent(this.#parts.message.headers?.traceparent)
       const step: Open = {
@@ -477,7 +487,7 @@ export class Execution {
     this.#slotWaits?.cancel()
     const steps = [...this.#busy.values()].flatMap((attempt) => attempt?.name ?? [])
     const isStop = (host.signal.reason as MillraceError | undefined)?.code === 'ABORTED'
-    if (steps.length > 0 && isStop && !isRepeatForbidden(message))
+    if (steps.length > 0 && isStop && !this.#parts.isOnce)
       ports.log.warn(
         { job, run: message.id, steps },
         'Cut off steps because the worker stops; they will run again',
@@ -504,7 +514,7 @@ export class Execution {
         Promise.all(Array.from(this.#busy.values(), (attempt) => attempt?.stopped())),
       )
     }
-    this.#end(state === 'broken' ? { how: 'threw', error } : { how: 'released' })
+    this.#end(state === 'broken' ? { how: 'threw', error } : { how: state === 'parked' ? 'parked' : 'lost' })
   }
 
   #end(ending: Ending): void {

@@ -2,8 +2,8 @@ import type { LogLevel } from '../../base/api/run-log.ts'
 import type { Db, DrizzlePg, PoolFacts } from '../../postgres/db/port.ts'
 import type { Log, Ports } from '../../base/ports/ports.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
-import type { HandlerOutcome } from '../queues/work/work-queue.ts'
-import type { Around } from './around.ts'
+import type { Outcome } from '../queues/work/outcome.ts'
+import type { Around, AroundWatch } from './around.ts'
 import type { SignalSchemas } from './check-signal.ts'
 import type { SparePlaces } from './step-places.ts'
 import type { Step } from './step.ts'
@@ -27,6 +27,8 @@ export type JobLog = Readonly<Record<LogLevel | 'log', (...values: unknown[]) =>
 /** What a job's function knows of its run. Its functions and its signal are created when they are first read. */
 export interface RunContext<Chunk = unknown, Progress = unknown> {
   readonly message: ClaimedMessage
+  /** What the caller of the run's handler has passed along. */
+  readonly input: unknown
   readonly tenant: string | null
   readonly step: Step
   readonly signal: AbortSignal
@@ -125,6 +127,9 @@ export interface RunHost {
   readonly requests?: { readonly spare: number } | undefined
   /** For parallel steps. Default: any number may work at once. */
   readonly sparePlaces?: SparePlaces | undefined
+  /** See `WorkerContext`. */
+  isRepeatable?: boolean
+  readonly aroundWatch?: AroundWatch | undefined
   /** Called after a step has started the run of another job. */
   onWork?(): void
 }
@@ -139,4 +144,4 @@ export type LeaveToNewer = (
   message: ClaimedMessage,
   problem: string,
   signal?: string,
-) => Promise<HandlerOutcome | undefined>
+) => Promise<Outcome | undefined>

@@ -17,7 +17,7 @@ import {
   type SaveRequest,
   type StepWrite,
 } from './save-steps.ts'
-import { whileLeased } from './while-leased.ts'
+import { whileLeased } from '../queues/work/while-leased.ts'
 
 /** What a {@link Journal} needs. */
 export interface JournalParts {

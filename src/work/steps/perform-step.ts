@@ -7,7 +7,6 @@ import type { InContext } from '../../base/ports/keep-context.ts'
 import { inSpan } from '../../base/ports/tracing.ts'
 import { askedDelayMs, failureFacts } from '../queues/asked-delay.ts'
 import { cleanText } from '../queues/settle-messages.ts'
-import { isRepeatForbidden } from '../queues/started-once.ts'
 import { runAround, type Around } from './around.ts'
 import { interrupted, triedBefore } from './at-most-once.ts'
 import { isFinal, originalOf, reasonOf } from './give-up.ts'
@@ -39,6 +38,8 @@ export interface Reached {
 export interface Stage extends Pick<JournalParts, 'message' | 'ports'> {
   job: string
   host: RunHost
+  /** No work may start twice (R23). */
+  isOnce: boolean
   journal: Journal
   around: Around | undefined
   traps: Traps
@@ -84,7 +85,7 @@ export async function performStep(
   plan: WorkPlan,
   attempt: StepAttempt,
 ): Promise<void> {
-  const { journal, host, ports } = stage
+  const { journal, host, ports, isOnce } = stage
   const { name, kind, seen } = step
   const startedAt = ports.clock.now()
   const outcome = (result: string | null): StepWrite => {
@@ -113,7 +114,6 @@ export async function performStep(
     if (kind !== 'transaction' && committed === undefined) text = textOf(stage, step, result)
     return result
   }
-  const isOnce = isRepeatForbidden(stage.message)
   stage.onAttempt(attempt)
   try {
     if (isOnce && attempt.attempt > 1) throw triedBefore()

@@ -1,6 +1,6 @@
 import type { RunError } from '../../base/api/run-log.ts'
 import { isRefusedConnection } from '../../postgres/db/refused-connection.ts'
-import type { Execution } from './execution.ts'
+import type { Ending, Execution } from './execution.ts'
 import { isFinal, originalOf } from './give-up.ts'
 import type { JobCode, JobLog, RunHost } from './job-code.ts'
 import { runLimits } from './limits.ts'
@@ -77,11 +77,12 @@ export class RunDiagnostics {
   }
 
   /** Call it before the record is closed. Never rejects. */
-  async ended(ending: { how: string; error?: unknown }): Promise<void> {
+  async ended(ending: Ending): Promise<void> {
     const { host, message, steps } = this.#parts
-    const { how, error } = ending
-    const counts = (): boolean => isFinal(error) || !(isCutOff(host) || isRefusedConnection(error))
-    if (how === 'refused' || (how === 'threw' && counts())) this.#handlerFailed(error)
+    const { how } = ending
+    const counts = (error: unknown): boolean =>
+      isFinal(error) || !(isCutOff(host) || isRefusedConnection(error))
+    if (how === 'refused' || (how === 'threw' && counts(ending.error))) this.#handlerFailed(ending.error)
     // without the mark, the next worker only repeats these lines
     if ((how === 'yielded' || how === 'timedOut') && this.#log?.hasNewLines === true)
       await markReached(host.db, message, steps()!.seen).catch(() => {})

@@ -6,19 +6,16 @@ import { keepContext } from '../../base/ports/keep-context.ts'
 import { aborted } from '../../base/ports/sleep.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { failureHeaders, outputHeader, stepsHeader, tenantHeader } from '../queues/run-headers.ts'
-import { attachCause, attachResult } from '../queues/run-result.ts'
-import { failMessages, returnMessages } from '../queues/settle-messages.ts'
-import { allowRepeat, isRepeatForbidden } from '../queues/started-once.ts'
-import { noteLoss } from '../queues/work/stopping-runs.ts'
-import type { HandlerOutcome } from '../queues/work/work-queue.ts'
-import { runAround, watched, type Around, type AttemptParts } from './around.ts'
+import type { RunResult } from '../queues/run-result.ts'
+import type { Outcome } from '../queues/work/outcome.ts'
+import { runAround, type Around, type AttemptParts } from './around.ts'
 import { interrupted, recordStart } from './at-most-once.ts'
 import { Execution, type Ending } from './execution.ts'
 import { isFinal, originalOf, reasonOf } from './give-up.ts'
 import type { JobCode, JobLog, RunContext, RunHost } from './job-code.ts'
 import { resultText, runLimits, savedText } from './limits.ts'
 import { hasLostLease, hasTimedOut, isCutOff } from './perform-step.ts'
-import { afterRefusals, refuseValue } from './refused-values.ts'
+import { afterRefusals, refuseValue, type Caller } from './refused-values.ts'
 import { RunDiagnostics } from './run-diagnostics.ts'
 import { RunOutput } from './run-output.ts'
 import { RunRecord } from './run-record.ts'
@@ -29,15 +26,10 @@ import { originalAttempt } from './step-attempt.ts'
 import type { Step } from './step.ts'
 import { loadOutput } from './stored-output.ts'
 import { Traps } from './traps.ts'
-import { whileLeased } from './while-leased.ts'
+import { whileLeased } from '../queues/work/while-leased.ts'
 
-/** Processes the message of a run. Its result is saved when that same object is acknowledged. */
-export type RunHandler = (message: ClaimedMessage, host: RunHost) => Promise<HandlerOutcome | undefined>
-
-/** `refused`: the function has returned something that can't be saved. */
-type Checked = Ending | { how: 'refused'; error: unknown }
-
-type CheckResult = (message: ClaimedMessage, ending: Ending, startedAt: number) => Checked
+/** Makes one attempt at a run. @param input becomes that of the {@link RunContext} */
+export type RunHandler = (message: ClaimedMessage, host: RunHost, input?: unknown) => Promise<Outcome>
 
 /** Creates the handler of a job's queue. It sends no statement for a run without steps, progress or entries. */
 export function createRunHandler(code: JobCode): RunHandler {
@@ -45,53 +37,17 @@ export function createRunHandler(code: JobCode): RunHandler {
   const saves = new WeakMap<Db, Save>()
   const saveFor = (db: Db): Save => saves.get(db) ?? saves.set(db, createSave(db)).get(db)!
 
-  function fail(
-    message: ClaimedMessage,
-    host: RunHost,
-    error: unknown,
-  ): HandlerOutcome & { outcome: 'fail' } {
-    if (!hasLostLease(host))
-      code.ports.log.error({ job: code.name, run: message.id, err: loggable(error) }, 'A run has failed')
-    attachCause(message, causeText(error))
-    return { outcome: 'fail', reason: reasonOf(error) }
-  }
-
-  /** Attaches the result. If that can't be saved, the run fails. */
-  function checkResult(message: ClaimedMessage, ending: Ending, startedAt: number): Checked {
-    if (ending.how !== 'returned') return ending
-    try {
-      const text = resultText(ending.value, 'the result of the job')
-      traps.checkResult(ending.value, message.id)
-      attachResult(message, { text, durationMs: code.ports.clock.now() - startedAt })
-      return ending
-    } catch (error) {
-      return { how: 'refused', error }
-    }
-  }
-
-  return async (message, host) => {
-    const startedAt = code.ports.clock.now()
-    const delivery = new Delivery(message, { code, host, traps, saveFor, startedAt })
-    const checked = await delivery.run(checkResult)
-    const closing = delivery.close(checked)
-    const ending = closing === undefined ? checked : await closing
-    if (ending.how === 'returned') return undefined
-    if (ending.how === 'threw' || ending.how === 'refused') {
-      // the worker would retry it because of the timeout
-      if (delivery.hasBrokenRule && hasTimedOut(host)) {
-        const { reason } = fail(message, host, ending.error)
-        await failMessages(host.db, code.name, [{ ...message, reason }])
-        return { outcome: 'settled' }
-      }
-      if (ending.how === 'refused' || isFinal(ending.error)) return fail(message, host, ending.error)
-      if (message.attempt >= message.maxAttempts) attachCause(message, causeText(ending.error))
-      throw ending.error
-    }
-    if (code.atMostOnce && ending.how !== 'released') allowRepeat(message)
-    // the worker would count the timeout a second time
-    if (ending.how === 'timedOut' && !(await returnMessages(host.db, code.name, [message]))[0])
-      noteLoss(message)
-    return delivery.left ?? { outcome: ending.how === 'yielded' ? 'return' : 'settled' }
+  return async (message, host, input) => {
+    const attempt = new RunAttempt(message, input, {
+      code,
+      host,
+      traps,
+      saveFor,
+      startedAt: code.ports.clock.now(),
+    })
+    const ending = await attempt.run()
+    const closing = attempt.close(ending)
+    return attempt.outcomeOf(closing === undefined ? ending : await closing)
   }
 }
 
@@ -108,7 +64,7 @@ function tellingOfCalls(save: Save, host: RunHost): Save {
       : save(request)
 }
 
-interface DeliveryParts {
+interface RunAttemptParts {
   code: JobCode
   host: RunHost
   traps: Traps
@@ -117,12 +73,12 @@ interface DeliveryParts {
 }
 
 /** One call of a job's function. It creates only what the function uses. */
-class Delivery implements RunContext {
+class RunAttempt implements RunContext, Caller {
   readonly message: ClaimedMessage
   readonly tenant: string | null
-  /** The outcome of a run that was left to a newer deployment. */
-  left: HandlerOutcome | undefined
-  readonly #parts: DeliveryParts
+  readonly input: unknown
+  refusal: Caller['refusal']
+  readonly #parts: RunAttemptParts
   readonly #inOwnContext = keepContext()
   readonly #ended: Promise<Ending>
   #resolve!: (ending: Ending) => void
@@ -133,6 +89,11 @@ class Delivery implements RunContext {
   #record: RunRecord | undefined
   #output: RunOutput | undefined
   #diagnostics: RunDiagnostics | undefined
+  #result: RunResult | undefined
+  /** The outcome of a run that was left to a newer deployment. */
+  #left: Outcome | undefined
+  /** See {@link Outcome}. */
+  #stopped: Promise<unknown> | undefined
   /** The job's function was called, and hasn't settled. */
   #isCalling = false
   /** After the lease was lost: the job's function has settled, or has reached a step, which never will. */
@@ -140,7 +101,8 @@ class Delivery implements RunContext {
   #isOver = false
   #isClosed = false
 
-  constructor(message: ClaimedMessage, parts: DeliveryParts) {
+  constructor(message: ClaimedMessage, input: unknown, parts: RunAttemptParts) {
+    this.input = input
     this.message = message
     this.tenant = message.headers?.[tenantHeader] ?? null
     this.#parts = parts
@@ -163,8 +125,12 @@ class Delivery implements RunContext {
     }))
   }
 
-  get hasBrokenRule(): boolean {
+  get #hasBrokenRule(): boolean {
     return this.#execution?.hasBrokenRule === true
+  }
+
+  get #isOnce(): boolean {
+    return this.#parts.code.atMostOnce === true && this.message.headers?.[failureHeaders.id] === undefined
   }
 
   get signal(): AbortSignal {
@@ -177,7 +143,7 @@ class Delivery implements RunContext {
       try {
         return savedText(checkProgress(value), 'progress', runLimits.progressBytes) ?? 'null'
       } catch (error) {
-        throw refuseValue(originalAttempt(this.message) ?? this.message, error)
+        throw refuseValue(originalAttempt(this.message) ?? this, error)
       }
     }
     return (value) => this.#execute()?.report(textOf(value))
@@ -203,53 +169,105 @@ class Delivery implements RunContext {
     return this.#record
   }
 
+  /** Call it after {@link close}. */
+  outcomeOf(ending: Ending): Outcome {
+    switch (ending.how) {
+      case 'returned':
+        return { outcome: 'ack', result: this.#result }
+      case 'threw':
+      case 'refused':
+        return this.#failure(ending.error, ending.how === 'refused')
+      case 'yielded':
+        return this.#left ?? { outcome: 'return' }
+      case 'timedOut':
+        return { outcome: 'return', overridesAbort: true }
+      case 'parked':
+        return { outcome: 'settled' }
+      case 'lost':
+        return { outcome: 'lost', stopped: this.#stopped }
+    }
+  }
+
+  #failure(error: unknown, isRefused: boolean): Outcome {
+    const { code, host } = this.#parts
+    const { id, attempt, maxAttempts } = this.message
+    const stopped = this.#stopped
+    // a timeout doesn't get a run that has broken a rule another attempt (R10)
+    const overridesAbort = this.#hasBrokenRule && hasTimedOut(host)
+    if (!overridesAbort && !isRefused && !isFinal(error))
+      return {
+        outcome: 'threw',
+        error,
+        cause: attempt >= maxAttempts ? causeText(error) : undefined,
+        stopped,
+      }
+    if (!hasLostLease(host))
+      code.ports.log.error({ job: code.name, run: id, err: loggable(error) }, 'A run has failed')
+    return { outcome: 'fail', reason: reasonOf(error), cause: causeText(error), stopped, overridesAbort }
+  }
+
+  /** Keeps the result. If that can't be saved, the run fails. */
+  #checkResult(ending: Ending): Ending {
+    if (ending.how !== 'returned') return ending
+    const { code, traps, startedAt } = this.#parts
+    try {
+      const text = resultText(ending.value, 'the result of the job')
+      traps.checkResult(ending.value, this.message.id)
+      this.#result = { text, durationMs: code.ports.clock.now() - startedAt }
+      return ending
+    } catch (error) {
+      return { how: 'refused', error }
+    }
+  }
+
   /** Stores the rest of the record; undefined: there is nothing to do. A run only succeeds with all of its output. */
-  close(ending: Checked): Promise<Checked> | undefined {
+  close(ending: Ending): Promise<Ending> | undefined {
+    const isReleased = ending.how === 'parked' || ending.how === 'lost'
     // after a failure, the held lines are written in any case
-    const adding =
-      ending.how === 'released' || ending.how === 'threw' ? undefined : this.#diagnostics?.addHeldLines()
+    const adding = isReleased || ending.how === 'threw' ? undefined : this.#diagnostics?.addHeldLines()
     if (adding !== undefined) return adding.then(() => this.close(ending) ?? ending)
     if (ending.how === 'returned') this.#output?.release()
-    if (ending.how === 'returned' || ending.how === 'released') return this.#closeRecord(ending)
+    if (ending.how === 'returned' || isReleased) return this.#closeRecord(ending)
     this.#output?.mark()
     return this.#diagnose()
       .ended(ending)
       .then(() => this.#closeRecord(ending) ?? ending)
   }
 
-  #closeRecord(ending: Checked): Promise<Checked> | undefined {
+  #closeRecord(ending: Ending): Promise<Ending> | undefined {
     this.#isClosed = true
     return this.#record?.close().then(
       () => ending,
-      (error: unknown): Checked => (ending.how === 'returned' ? { how: 'threw', error } : ending),
+      (error: unknown): Ending => (ending.how === 'returned' ? { how: 'threw', error } : ending),
     )
   }
 
-  async run(check: CheckResult): Promise<Checked> {
+  async run(): Promise<Ending> {
     const { around } = this.#parts.code
-    const { host, startedAt } = this.#parts
+    const { host } = this.#parts
     // after the steps have reacted
     if (host.hasTimeLimit)
       host.signal.addEventListener('abort', () => queueMicrotask(() => this.#diagnose().interrupted()))
     if (this.message.headers?.[outputHeader] !== undefined) await this.#resumeOutput()
     if (this.message.headers?.[stepsHeader] !== undefined && !(await this.#execute()?.load()))
       return this.#ended
-    if (this.#parts.code.atMostOnce && this.message.headers?.[failureHeaders.id] === undefined) {
+    if (this.#isOnce) {
       const instead = await recordStart(this.message, host, this.#parts.code.ports)
       if (instead !== undefined) return instead
     }
-    if (around !== undefined) return this.#runAround(around, check)
+    if (around !== undefined) return this.#runAround(around)
     void this.#start()
-    return check(this.message, await this.#ended, startedAt)
+    return this.#checkResult(await this.#ended)
   }
 
-  async #runAround(around: Around, check: CheckResult): Promise<Checked> {
+  async #runAround(around: Around): Promise<Ending> {
     const { message } = this
-    const { code, host, startedAt } = this.#parts
+    const { code, host } = this.#parts
     const { name: job, ports } = code
+    const { aroundWatch = { isWatching: false } } = host
     // that was reported while the run was loading
     if (hasTimedOut(host)) return { how: 'threw', error: host.signal.reason }
-    let ending: Checked | undefined
+    let ending: Ending | undefined
     let hasStarted = false
     const parts: AttemptParts = {
       ...{ job, message, step: null, attempt: message.attempt },
@@ -260,21 +278,21 @@ class Delivery implements RunContext {
       isInterrupted: (hasFailedForGood) =>
         hasLostLease(host) || (!hasFailedForGood && ending?.how !== 'refused' && isCutOff(host)),
     }
-    watched.add(message)
+    aroundWatch.isWatching = true
     try {
       await runAround(around, parts, async () => {
         if (hasTimedOut(host)) throw host.signal.reason
         hasStarted = true
         void this.#start()
-        ending = check(message, await this.#endedInTime(), startedAt)
+        ending = this.#checkResult(await this.#endedInTime())
         if (ending.how === 'threw' || ending.how === 'refused') throw ending.error
         if (ending.how !== 'returned') return undefined
         // it can still time out, or fail to store its output
-        watched.delete(message)
+        aroundWatch.isWatching = false
         return ending.value
       })
     } catch (error) {
-      watched.add(message)
+      aroundWatch.isWatching = true
       // the worker gives the function a moment to stop, so that it doesn't overlap with the next attempt
       if (ending === undefined && hasStarted) return this.#ended
       if (ending === undefined || ending.how === 'returned' || ending.how === 'threw')
@@ -294,7 +312,7 @@ class Delivery implements RunContext {
     if (!host.hasTimeLimit) return this.#ended
     return new Promise((resolve, reject) => {
       const timeOut = (): void => {
-        if (hasTimedOut(host) && !this.#execution?.hasTimedOutSteps && !this.hasBrokenRule)
+        if (hasTimedOut(host) && !this.#execution?.hasTimedOutSteps && !this.#hasBrokenRule)
           reject(host.signal.reason)
       }
       void this.#ended.then((ending) => (timeOut(), resolve(ending)))
@@ -321,8 +339,8 @@ class Delivery implements RunContext {
 
   #keptFinal(error: unknown): unknown {
     const costsNoAttempt = isCutOff(this.#parts.host) || isRefusedConnection(error)
-    if (!costsNoAttempt) return afterRefusals(this.message, error)
-    return isRepeatForbidden(this.message) && !isFinal(error) ? interrupted(error) : error
+    if (!costsNoAttempt) return afterRefusals(this, error)
+    return this.#isOnce && !isFinal(error) ? interrupted(error) : error
   }
 
   readonly #onEnd = (ending: Ending): void => {
@@ -338,8 +356,8 @@ class Delivery implements RunContext {
     const { code, host } = this.#parts
     try {
       if (!host.signal.aborted)
-        this.left = await code.leaveToNewer?.(host.db, this.message, reasonOf(rejection), signal)
-      return this.left === undefined ? { how: 'threw', error: rejection } : { how: 'yielded' }
+        this.#left = await code.leaveToNewer?.(host.db, this.message, reasonOf(rejection), signal)
+      return this.#left === undefined ? { how: 'threw', error: rejection } : { how: 'yielded' }
     } catch (error) {
       return { how: 'threw', error }
     }
@@ -356,7 +374,10 @@ class Delivery implements RunContext {
 
   #openOutput(): RunOutput {
     return (this.#output ??= new RunOutput({
-      ...{ message: this.message, record: this.record, check: this.#parts.code.checkChunk },
+      message: this.message,
+      handler: this,
+      record: this.record,
+      check: this.#parts.code.checkChunk,
       steps: () => this.#execution,
       ended: this.#ended,
     }))
@@ -378,9 +399,11 @@ class Delivery implements RunContext {
 
   /** The run ends here at once, but keeps its key's turn while any of its code goes on (R5). */
   #leaveBehind(reason: unknown, steps: Promise<unknown>): void {
-    noteLoss(this.message, steps)
-    if (this.#isCalling && !this.#execution!.hasOpenSteps)
-      noteLoss(this.message, new Promise<void>((resolve) => (this.#onStopped = resolve)))
+    const isInOwnCode = this.#isCalling && !this.#execution!.hasOpenSteps
+    this.#stopped = Promise.all([
+      steps,
+      isInOwnCode && new Promise<void>((resolve) => (this.#onStopped = resolve)),
+    ])
     this.#control().abort(reason)
   }
 
@@ -431,6 +454,7 @@ class Delivery implements RunContext {
       job,
       ports,
       host,
+      isOnce: this.#isOnce,
       message: this.message,
       save: this.#afterRecord(tellingOfCalls(saveFor(host.db), host)),
       record: () => this.record,

@@ -3,7 +3,7 @@ import type { ClaimedMessage } from '../queues/message.ts'
 import type { Execution } from './execution.ts'
 import { FinalChunks } from './final-chunks.ts'
 import { runLimits, savedText } from './limits.ts'
-import { refuseValue } from './refused-values.ts'
+import { refuseValue, type Caller } from './refused-values.ts'
 import type { RunRecord } from './run-record.ts'
 import { originalAttempt, trackAttempts, type StepAttempt } from './step-attempt.ts'
 import type { Chunks, StoredOutput } from './stored-output.ts'
@@ -11,6 +11,7 @@ import type { Chunks, StoredOutput } from './stored-output.ts'
 /** What a {@link RunOutput} needs. */
 export interface OutputParts {
   message: ClaimedMessage
+  handler: Caller
   record: RunRecord
   /** Returns the value to store, or throws. */
   check: ((chunk: unknown) => unknown) | undefined
@@ -118,7 +119,7 @@ export class RunOutput {
         this.#addOfHandler(data)
       } else this.#addChunk(attempt.name, attempt.attempt, data)
     } catch (error) {
-      throw refuseValue(attempt ?? this.#parts.message, error)
+      throw refuseValue(attempt ?? this.#parts.handler, error)
     }
     // beside open steps, a wait would change the order in which the code sees things (R1)
     const waits = record.hasBacklog && (attempt !== undefined || steps()?.hasOpenSteps !== true)

@@ -5,7 +5,7 @@ import { appendEntries, sizeOfEntry, type NewEntry, type NumberedEntry } from '.
 import { entryKinds, type EntryKind } from './entry-kinds.ts'
 import { writerOf, type EntryWriter } from './entry-writer.ts'
 import type { RunHost } from './job-code.ts'
-import { whileLeased, type LeaseParts } from './while-leased.ts'
+import { whileLeased, type LeaseParts } from '../queues/work/while-leased.ts'
 
 /** What a {@link RunRecord} needs. */
 export interface RecordParts extends Omit<LeaseParts, 'signal'> {

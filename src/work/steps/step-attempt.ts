@@ -1,7 +1,7 @@
 import { createAsyncContext } from '../../base/ports/async-context.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
-import { afterRefusals } from './refused-values.ts'
+import { afterRefusals, type Caller } from './refused-values.ts'
 import type { StepContext } from './step.ts'
 
 const context = createAsyncContext<StepAttempt | null>()
@@ -31,7 +31,7 @@ export function trackAttempts(until: Promise<unknown>): boolean {
 }
 
 /** One call of a step's function. */
-export class StepAttempt implements StepContext {
+export class StepAttempt implements StepContext, Caller {
   readonly message: ClaimedMessage
   readonly name: string
   readonly attempt: number
@@ -39,6 +39,7 @@ export class StepAttempt implements StepContext {
   isOver = false
   /** The function of a transaction or a batch was called. It may have had to wait for a connection. */
   hasBegun = false
+  refusal: Caller['refusal']
   #controller: AbortController | undefined
   readonly #onCutOff: ((reason: unknown) => void)[] = []
   readonly #calls: Promise<void>[] = []

@@ -4,7 +4,6 @@ import type { Db } from '../../../src/postgres/db/port.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { listChildren } from '../../../src/server/http/job-lists/list-children.ts'
 import { claimMessages } from '../../../src/work/queues/claim-messages.ts'
-import { attachCause } from '../../../src/work/queues/run-result.ts'
 import { sendMessages } from '../../../src/work/queues/send-messages.ts'
 import { ackMessages, failMessages } from '../../../src/work/queues/settle-messages.ts'
 import { sweepQueues } from '../../../src/work/queues/sweep-queues.ts'
@@ -48,8 +47,7 @@ export async function fanOuts(db: Db, step: Step): Promise<void> {
   const [first, second] = await claim()
   await step('fan-out: ack', (on) => ackMessages(on, 'fanning', [first!]))
   const failure = { ...second!, reason: 'no' }
-  attachCause(failure, '{}')
-  await step('fan-out: fail', (on) => failMessages(on, 'fanning', [failure]))
+  await step('fan-out: fail', (on) => failMessages(on, 'fanning', [failure], {}, ['{}']))
   const [parent, third] = (await claim()).toSorted((one, other) => one.id - other.id)
   await failMessages(db, 'fanning', [{ ...parent!, reason: 'no' }])
   await step('fan-out: list', (on) => listChildren(on, id, { step: 'all', cursor: undefined, limit: 2 }))

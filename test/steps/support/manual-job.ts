@@ -8,6 +8,8 @@ import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import type { ClaimedMessage } from '../../../src/work/queues/message.ts'
 import type { MessageOf, QueueHandle } from '../../../src/work/queues/queue-handle.ts'
+import { ackMessages, failMessages, retryMessages } from '../../../src/work/queues/settle-messages.ts'
+import type { Outcome } from '../../../src/work/queues/work/outcome.ts'
 import { cancelRun, retryRun, signalRun } from '../../../src/work/steps/control-runs.ts'
 import { getRun } from '../../../src/work/steps/get-run.ts'
 import type { JobCode, RunHost } from '../../../src/work/steps/job-code.ts'
@@ -94,15 +96,16 @@ export class ManualJob implements Callable<unknown, unknown> {
   }
 
   async process(message: ClaimedMessage, host: Partial<RunHost> = {}): Promise<void> {
-    const { queue } = this
-    try {
-      const how = await this.handle(message, host)
-      if (how === undefined) await queue.ack([message])
-      else if (how.outcome === 'fail') await queue.fail([{ ...message, ...how }])
-      else if (how.outcome === 'return') await queue.giveBack([message])
-    } catch (error) {
-      await queue.retry([{ ...message, error: describeError(error) }])
-    }
+    const { db, name } = this
+    const how = await this.handle(message, host).catch((error: unknown): Outcome => ({
+      outcome: 'threw',
+      error,
+    }))
+    if (how.outcome === 'ack') await ackMessages(db, name, [message], {}, [how.result])
+    else if (how.outcome === 'fail') await failMessages(db, name, [{ ...message, ...how }], {}, [how.cause])
+    else if (how.outcome === 'return') await this.queue.giveBack([message])
+    else if (how.outcome === 'threw')
+      await retryMessages(db, name, [{ ...message, error: describeError(how.error) }], {}, [how.cause])
   }
 
   /** Moves back the times of this job's runs. */

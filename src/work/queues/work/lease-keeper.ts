@@ -5,8 +5,9 @@ import type { Clock, Ports, TimerHandle } from '../../../base/ports/ports.ts'
 import type { ClaimedMessage } from '../message.ts'
 import { extendMessages } from '../settle-messages.ts'
 import type { CancelledRuns } from './cancelled-runs.ts'
+import type { Outcome } from './outcome.ts'
 import { PassingMap } from './passing-map.ts'
-import type { Call } from './stopping-runs.ts'
+import type { TimeLimit } from './time-limit.ts'
 
 /** The pause after a failed heartbeat. */
 const againMs = 1000
@@ -18,7 +19,10 @@ export interface InHand {
   readonly signal: AbortSignal
   abort(reason: unknown): void
   /** Undefined until its handler is called. */
-  call: Call | undefined
+  handling: Promise<Outcome> | undefined
+  limit: TimeLimit | undefined
+  /** False: work has started that must not start again (R23). */
+  isRepeatable: boolean
 }
 
 /** Extends the leases of messages that are being processed, all due ones in one statement. */
@@ -55,7 +59,7 @@ interface KeeperParts {
   db: Db
   queue: string
   ports: Pick<Ports, 'clock' | 'log'>
-  onLost(message: ClaimedMessage, call: Call | undefined, isCancelled: boolean): void
+  onLost(held: InHand, isCancelled: boolean): void
   /** Only for a job. */
   cancelled?: CancelledRuns | undefined
   /** The leases are long enough as they are. Default: false. */
@@ -84,7 +88,7 @@ export function createLeaseKeeper(parts: KeeperParts): LeaseKeeper {
     const { id } = entry.message
     const text = isCancelled ? `run ${id} was cancelled` : `the lease of message ${id} was lost`
     entry.abort(new MillraceError('LEASE_LOST', text))
-    parts.onLost(entry.message, entry.call, isCancelled)
+    parts.onLost(entry, isCancelled)
   }
   const loseCancelled = (among: Iterable<Entry>): void => {
     for (const entry of among) if (parts.cancelled?.has(entry.message)) lose(entry, true)
@@ -135,7 +139,9 @@ class LazyEntry implements Entry {
   endsAt = 0
   extendAt = 0
   settling = false
-  call: Call | undefined
+  handling: Promise<Outcome> | undefined
+  limit: TimeLimit | undefined
+  isRepeatable = true
   #controller: AbortController | undefined
 
   constructor(message: ClaimedMessage, claimedAt: number) {

@@ -3,6 +3,7 @@ import type { ClaimedMessage } from '../message.ts'
 import { ackAndFollow } from './ack-and-follow.ts'
 import { runClaimLoop } from './claim-loop.ts'
 import { createState, type ReceiverOptions } from './receiver-state.ts'
+import type { Ack } from './settler.ts'
 import { confirm, isTooLate } from './start-times.ts'
 import { freshMs } from './stock.ts'
 
@@ -22,7 +23,7 @@ export interface Receiver {
   /** One of `handlers` has finished a message. The receiver only claims ahead what they can start soon. */
   handled(durationMs: number, handlers: number): void
   /** Like `ackMessages`. If handlers wait, the same statement claims the next messages of the keys. One call at a time. */
-  ack(messages: readonly ClaimedMessage[]): Promise<boolean[]>
+  ack: Ack
   /**
    * A message was settled. That can make another one available without a wake, such as the next one with the same
    * key, so it claims again, now or after the claim in progress.
@@ -33,8 +34,8 @@ export interface Receiver {
   settled(message: ClaimedMessage, isDone: boolean): boolean
   /** Call it when a message is no longer held, for whatever reason. */
   released(message: ClaimedMessage): void
-  /** Drops a message, unless it was handed out. */
-  drop(message: ClaimedMessage): void
+  /** Drops a message, unless it was handed out. Returns whether it has. */
+  drop(message: ClaimedMessage): boolean
   /**
    * Stops claiming, gives back the messages that nobody took, and ends all calls of `next`. Resolves after the claims in
    * progress.
@@ -57,7 +58,7 @@ export function createReceiver(db: Db, queue: string, options: ReceiverOptions):
       const startSoon = handlers * Math.floor(freshMs / 2 / durationMs)
       state.prefetch = Math.min(state.prefetch + 1, options.prefetch, startSoon)
     },
-    ack: (messages) => ackAndFollow(state, messages),
+    ack: (messages, results) => ackAndFollow(state, messages, results),
     settled(message, isDone) {
       if (message.key !== null && state.followed.has(message)) return true
       state.freed = true

@@ -9,21 +9,14 @@ import {
   type Failure,
   type Retry,
 } from '../settle-messages.ts'
-import { heldWithCause } from '../run-result.ts'
+import type { OfRuns, RunResult } from '../run-result.ts'
 import { createBackoff } from '../../../base/ports/backoff.ts'
 import { afterError } from './options.ts'
+import type { Settlement } from './outcome.ts'
 import { sleep } from '../../../base/ports/sleep.ts'
 
 /** The maximum number of results that are saved together, whatever started the flush. */
 const maxBatch = 1000
-
-/** How to settle a message. */
-export type Settlement =
-  | { kind: 'ack' }
-  | { kind: 'retry'; delayMs?: number; atLeastMs?: number; error?: string }
-  | { kind: 'fail'; reason: string }
-  /** `refusal`: the error with which the database has refused the handler a connection. */
-  | { kind: 'return'; refusal?: unknown }
 
 /** Settles messages in batches: one statement for each kind. */
 export interface Settler {
@@ -49,7 +42,8 @@ export interface SettlerOptions {
   ack?: Ack
 }
 
-type Ack = (messages: readonly ClaimedMessage[]) => Promise<boolean[]>
+/** Like `ackMessages`. */
+export type Ack = (messages: readonly ClaimedMessage[], results: OfRuns<RunResult>) => Promise<boolean[]>
 
 interface Destination {
   db: Db
@@ -68,7 +62,7 @@ interface Item {
 /** Only one flush runs at a time. Messages that arrive in the meantime are part of the next one. */
 export function createSettler(db: Db, queue: string, options: SettlerOptions): Settler {
   const { clock, log, random } = options.ports
-  const { ack = (messages) => ackMessages(db, queue, messages) } = options
+  const { ack = (messages, results) => ackMessages(db, queue, messages, {}, results) } = options
   const hurrying = new AbortController()
   const pending: Item[] = []
   let timer: TimerHandle | undefined
@@ -121,7 +115,7 @@ async function settleBatch(
 ): Promise<Item[]> {
   const failed: Item[] = []
   for (const kind of ['ack', 'retry', 'fail', 'return'] as const) {
-    const items = batch.filter((item) => item.how.kind === kind)
+    const items = batch.filter((item) => item.how.outcome === kind)
     if (items.length === 0) continue
     try {
       const held = await settleKind(to, kind, items)
@@ -136,14 +130,19 @@ async function settleBatch(
 
 async function settleKind(
   { db, queue, ack }: Destination,
-  kind: Settlement['kind'],
+  kind: Settlement['outcome'],
   items: Item[],
 ): Promise<boolean[]> {
   const held = items.map((item) => item.message)
-  if (kind === 'ack') return ack(held)
+  if (kind === 'ack')
+    return ack(
+      held,
+      items.map(({ how }) => (how.outcome === 'ack' ? how.result : undefined)),
+    )
   if (kind === 'return') return returnMessages(db, queue, held)
-  const settled = items.map(({ message, how }) => ({ ...heldWithCause(message), ...how }))
-  if (kind === 'fail') return failMessages(db, queue, settled as Failure[])
-  const outcomes = await retryMessages(db, queue, settled as Retry[])
+  const settled = items.map(({ message: { id, lease }, how }) => ({ id, lease, ...how }))
+  const causes = items.map(({ how }) => (how.outcome === 'ack' ? undefined : how.cause))
+  if (kind === 'fail') return failMessages(db, queue, settled as Failure[], {}, causes)
+  const outcomes = await retryMessages(db, queue, settled as Retry[], {}, causes)
   return outcomes.map((outcome) => outcome !== 'lost')
 }

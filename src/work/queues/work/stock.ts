@@ -122,13 +122,13 @@ export class Stock {
     this.#handOut()
   }
 
-  /** Forgets a message, unless it was taken. */
-  drop(message: ClaimedMessage): void {
-    for (const items of [this.#early, this.#ready, this.#suspects]) {
-      const index = items.findIndex((item) => item.message === message)
-      if (index >= 0) this.#remove(items.splice(index, 1))
-    }
+  /** Forgets a message, unless it was taken. Returns whether it has. */
+  drop(message: ClaimedMessage): boolean {
+    const isIt = (item: Item): boolean => item.message === message
+    const items = [this.#early, this.#ready, this.#suspects].find((list) => list.some(isIt))
+    if (items !== undefined) this.#remove(items.splice(items.findIndex(isIt), 1))
     this.#handOut()
+    return items !== undefined
   }
 
   /** Hands out nothing until `work` has ended. */

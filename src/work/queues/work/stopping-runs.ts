@@ -5,42 +5,21 @@ import { qualified, runQuery } from '../../../postgres/db/run.ts'
 import type { Ports } from '../../../base/ports/ports.ts'
 import { sleep } from '../../../base/ports/sleep.ts'
 import type { ClaimedMessage } from '../message.ts'
-import type { TimeLimit } from './time-limit.ts'
+import { whileLeased } from './while-leased.ts'
 
 /** How long a cancelled run without a time limit keeps its key's turn at most. */
 const longestStopMs = 600_000
 /** Most code stops sooner than this, and needs no renewal. */
 const firstRenewalMs = 1000
-
-/** A call of a handler. */
-export interface Call {
-  /** Never rejects. */
-  handling: Promise<unknown>
-  limit: TimeLimit | undefined
-}
-
-const leftBehind = new WeakMap<ClaimedMessage, Promise<unknown>>()
-
-/**
- * For a handler that finds its lease lost, and may return before the job's code has stopped.
- *
- * @param stopped resolves when it has. Default: when the handler returns
- */
-export function noteLoss(message: ClaimedMessage, stopped?: Promise<unknown>): void {
-  leftBehind.set(message, Promise.all([leftBehind.get(message), stopped]))
-}
-
-/** Whether {@link noteLoss} was called. */
-export function hasNotedLoss(message: ClaimedMessage): boolean {
-  return leftBehind.has(message)
-}
+const warning = 'Could not update the lease of a cancelled run'
 
 interface StoppingParts {
   db: Db
   queue: string
-  ports: Pick<Ports, 'clock' | 'log'>
+  ports: Pick<Ports, 'clock' | 'random' | 'log'>
   /** The leases are long enough as they are. */
   fixedLeases: boolean | undefined
+  onKeyPassed: (() => void) | undefined
 }
 
 /**
@@ -49,23 +28,25 @@ interface StoppingParts {
  */
 export class StoppingRuns {
   readonly #parts: StoppingParts
-  readonly #known = new WeakSet<ClaimedMessage>()
   /** Each with the controller that ends its wait. */
   readonly #tasks = new Map<Promise<void>, AbortController>()
-  #isClosed = false
+  readonly #closing = new AbortController()
 
   constructor(parts: StoppingParts) {
     this.#parts = parts
   }
 
-  /** @param call undefined: its handler was never called */
-  add(message: ClaimedMessage, call: Call | undefined): void {
-    if (message.key === null || this.#known.has(message) || this.#isClosed) return
-    this.#known.add(message)
+  /**
+   * @param stopped resolves when the run's code has stopped. Undefined: none of it is running
+   * @param endsAt the local time of its timeout
+   */
+  add(message: ClaimedMessage, stopped: Promise<unknown> | undefined, endsAt?: number): void {
+    if (message.key === null || (stopped !== undefined && this.#closing.signal.aborted)) return
     const waiting = new AbortController()
-    const task: Promise<void> = this.#keepTurn(message, call, waiting).then(
-      () => void this.#tasks.delete(task),
-    )
+    void stopped?.then(() => waiting.abort())
+    const work =
+      stopped === undefined ? this.#passKey(message) : this.#keepTurn(message, waiting.signal, endsAt)
+    const task: Promise<void> = work.then(() => void this.#tasks.delete(task))
     this.#tasks.set(task, waiting)
   }
 
@@ -76,36 +57,35 @@ export class StoppingRuns {
 
   /** Runs that haven't stopped keep their turn until their leases end. */
   close(): void {
-    this.#isClosed = true
+    this.#closing.abort()
     for (const waiting of this.#tasks.values()) waiting.abort()
   }
 
-  async #keepTurn(message: ClaimedMessage, call: Call | undefined, waiting: AbortController): Promise<void> {
+  async #keepTurn(message: ClaimedMessage, waiting: AbortSignal, endsAt: number | undefined): Promise<void> {
     const { db, queue, ports, fixedLeases } = this.#parts
     const { clock, log } = ports
-    const { id, key, lease, leaseMs } = message
-    const warn = (err: unknown): void =>
-      log.warn({ queue, message: id, err }, 'Could not update the lease of a cancelled run')
-    const endsAt = call?.limit?.endsAt ?? clock.now() + longestStopMs
-    void Promise.resolve(call?.handling)
-      .then(() => leftBehind.get(message))
-      .then(() => waiting.abort())
+    const facts = { queue, message: message.id }
+    const warn = (err: unknown): void => log.warn({ ...facts, err }, warning)
+    endsAt ??= clock.now() + longestStopMs
     for (let ms = firstRenewalMs; ; ms = Infinity) {
-      await sleep(clock, Math.max(0, Math.min(ms, leaseMs / 4, endsAt - clock.now())), waiting.signal)
-      if (waiting.signal.aborted || clock.now() >= endsAt) break
+      await sleep(clock, Math.max(0, Math.min(ms, message.leaseMs / 4, endsAt - clock.now())), waiting)
+      if (waiting.aborted || clock.now() >= endsAt) break
       if (fixedLeases === true) continue
       if ((await pastThePool(db, clock, (on) => renew(on, queue, message)).catch(warn)) === false) return
     }
-    if (this.#isClosed) return
-    if (!waiting.signal.aborted)
-      log.warn(
-        { queue, message: id },
-        'A cancelled run ignores its signal; the next run of its key may start',
-      )
-    await runQuery(
-      db,
-      sql`select ${qualified(db, 'end_stopping')}(${queue}::text, ${key}::text, ${id}::bigint, ${lease}::text::uuid)`,
-    ).catch(warn)
+    if (this.#closing.signal.aborted) return
+    if (!waiting.aborted)
+      log.warn(facts, 'A cancelled run ignores its signal; the next run of its key may start')
+    await this.#passKey(message)
+  }
+
+  async #passKey(message: ClaimedMessage): Promise<void> {
+    const { db, queue, ports, onKeyPassed } = this.#parts
+    const { id, key, lease } = message
+    const statement = sql`select ${qualified(db, 'end_stopping')}(${queue}::text, ${key}::text, ${id}::bigint, ${lease}::text::uuid)`
+    await whileLeased({ message, ports, signal: this.#closing.signal }, warning, () =>
+      runQuery(db, statement),
+    ).then(onKeyPassed, (err: unknown) => ports.log.warn({ queue, message: id, err }, warning))
   }
 }
 

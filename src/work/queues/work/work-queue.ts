@@ -1,14 +1,12 @@
 import type { Db } from '../../../postgres/db/port.ts'
 import { isRefusedConnection, pauseAfterRefusal } from '../../../postgres/db/refused-connection.ts'
-import { describeError, describeWithCauses, loggable } from '../../../base/errors/describe-error.ts'
-import { invalidInput, MillraceError } from '../../../base/errors/millrace-error.ts'
+import { describeWithCauses, loggable } from '../../../base/errors/describe-error.ts'
+import { MillraceError } from '../../../base/errors/millrace-error.ts'
 import { assertSharedName } from '../../../base/names/names.ts'
 import { askedDelayMs, failureFacts } from '../asked-delay.ts'
 import type { ClaimedMessage } from '../message.ts'
 import { ensureQueue } from '../queue-settings.ts'
-import { hasLargeResult } from '../run-result.ts'
-import { assertDelay } from '../settle-messages.ts'
-import { isRepeatForbidden, notRepeated } from '../started-once.ts'
+import { isLarge } from '../run-result.ts'
 import { createBackoff } from '../../../base/ports/backoff.ts'
 import type { CancelledRuns } from './cancelled-runs.ts'
 import { createLeaseKeeper, type InHand, type LeaseKeeper } from './lease-keeper.ts'
@@ -20,11 +18,12 @@ import {
   type ResolvedOptions,
   type WorkOptions,
 } from './options.ts'
+import { notRepeated, checkOutcome, problemOf, type Outcome, type Settlement } from './outcome.ts'
 import { PassingMap } from './passing-map.ts'
 import type { ReceiverControls } from './receiver-state.ts'
 import { createReceiver, type Receiver } from './receiver.ts'
-import { createSettler, type Settlement, type Settler } from './settler.ts'
-import { hasNotedLoss, StoppingRuns, type Call } from './stopping-runs.ts'
+import { createSettler, type Settler } from './settler.ts'
+import { StoppingRuns } from './stopping-runs.ts'
 import { limitTo, type TimeLimit } from './time-limit.ts'
 import { endsWithin } from '../../../base/ports/deadline.ts'
 import { inSpan, isTracing, validTraceparent } from '../../../base/ports/tracing.ts'
@@ -78,6 +77,18 @@ export interface Worker {
   readonly stopped: Promise<void>
 }
 
+/** What Millrace's own handlers get. */
+export interface WorkerContext extends HandlerContext {
+  /**
+   * Set it to false when work starts that must not start again (R23). The worker then fails the message instead of giving
+   * it back. It is no part of the outcome, because a stop doesn't wait for that.
+   */
+  isRepeatable: boolean
+}
+
+/** An outcome whose error, if any, was judged. */
+type Judged = Exclude<Outcome, { outcome: 'threw' }>
+
 interface Parts extends WorkerParts {
   keeper: LeaseKeeper
   settler: Settler
@@ -87,7 +98,7 @@ interface Parts extends WorkerParts {
   /** The loops that run handlers. They start when they are needed, because a forwarder can have thousands of workers. */
   loops: Promise<void>[]
   /** The messages whose handlers are running. */
-  running: PassingMap<ClaimedMessage, ClaimedMessage>
+  running: PassingMap<ClaimedMessage, InHand>
   /** The grace period of a stop is over. */
   isInterrupted: boolean
 }
@@ -138,14 +149,21 @@ async function run(
   stopping: AbortController,
 ): Promise<void> {
   const waker = await attach(db, queue, options, stopping.signal)
-  if (waker !== undefined) await runWorker({ db, queue, handler, options, stopping }, waker)
+  if (waker !== undefined)
+    await runWorker({ db, queue, handler, check: checkOutcome, options, stopping }, waker)
 }
 
 /** The options of {@link runWorker}. */
 export interface WorkerParts {
   db: Db
   queue: string
-  handler: (message: ClaimedMessage, context: HandlerContext, limit?: TimeLimit) => ReturnType<MessageHandler>
+  handler: (
+    message: ClaimedMessage,
+    context: WorkerContext,
+    limit?: TimeLimit,
+  ) => Promise<Outcome | void> | Outcome | void
+  /** For the outcomes of a user's handler. */
+  check?: (given: Outcome) => Outcome
   options: ResolvedOptions &
     ReceiverControls & {
       /** Called at the start of each attempt. Default: `timeoutMs`. */
@@ -154,6 +172,8 @@ export interface WorkerParts {
       fixedLeases?: boolean
       /** Only for a job: its cancelled runs stop, and keep their keys until then. */
       cancelled?: CancelledRuns
+      /** Called when such a run has passed its key on. Only with LISTEN does the database tell those who wait (N6). */
+      onKeyPassed?: () => void
       /**
        * Called when the outcome of a message was saved, or could not be.
        *
@@ -178,17 +198,21 @@ function createParts(given: WorkerParts, waker: Waker): Parts {
   const { db, queue, options } = given
   const { ports } = options
   const loops: Promise<void>[] = []
-  const { cancelled, fixedLeases } = options
-  const stoppingRuns = cancelled && new StoppingRuns({ db, queue, ports, fixedLeases })
+  const { cancelled, fixedLeases, onKeyPassed } = options
+  const stoppingRuns = cancelled && new StoppingRuns({ db, queue, ports, fixedLeases, onKeyPassed })
   const keeper = createLeaseKeeper({
     db,
     queue,
     ports,
     fixedLeases,
     cancelled,
-    onLost(message, call, isCancelled) {
-      receiver.drop(message)
-      stoppingRuns?.add(message, call)
+    onLost({ message, handling, limit }, isCancelled) {
+      stoppingRuns?.add(
+        message,
+        handling?.then(({ stopped }) => stopped),
+        limit?.endsAt,
+      )
+      if (receiver.drop(message)) forget(parts, message)
       if (!isCancelled) ports.log.warn({ queue, message: message.id }, 'Lost the lease of a message')
     },
   })
@@ -256,51 +280,49 @@ async function handleAll(parts: Parts): Promise<void> {
   for (;;) {
     const message = await receiver.next()
     if (message === undefined) return
-    running.set(message, message)
+    const held = parts.keeper.inHand(message)
+    if (held === undefined) {
+      options.gate?.leave(message)
+      forget(parts, message)
+      continue
+    }
+    running.set(message, held)
     if (running.size === loops.length && loops.length < options.concurrency) loops.push(handleAll(parts))
     const startedAt = clock.now()
     const mayStart = receiver.mayStart(message)
     const how = await (typeof mayStart === 'boolean'
-      ? attempt(parts, message, mayStart)
-      : mayStart.then((confirmed) => attempt(parts, message, confirmed)))
-    if (how?.kind === 'return' && how.refusal !== undefined) {
+      ? attempt(parts, held, mayStart)
+      : mayStart.then((confirmed) => attempt(parts, held, confirmed)))
+    if (how.outcome === 'return' && how.refusal !== undefined) {
       const facts = { queue: parts.queue, message: message.id, err: how.refusal }
       await pauseAfterRefusal(options.ports, facts, parts.stopping.signal)
     }
     receiver.handled(clock.now() - startedAt, options.concurrency)
     options.gate?.leave(message)
     // otherwise, a stop has given it back
-    const settling = running.delete(message) ? finish(parts, message, how) : undefined
-    if (settling === undefined || !hasLargeResult(message)) continue
+    const settling = running.delete(message) ? finish(parts, held, how) : undefined
+    if (settling === undefined || how.outcome !== 'ack' || !isLarge(how.result)) continue
     // otherwise, handlers could return results faster than they are saved, until the memory is full
     void parts.settler.flush()
     await settling
   }
 }
 
-/** Undefined if there is nothing to settle. */
-function attempt(
-  parts: Parts,
-  message: ClaimedMessage,
-  mayStart: boolean,
-): Promise<Settlement | undefined> | Settlement | undefined {
-  const held = parts.keeper.inHand(message)
-  // lost since the claim: another worker has it now
-  if (held === undefined) return undefined
-  if (!mayStart || parts.isInterrupted) return { kind: 'return' }
+function attempt(parts: Parts, held: InHand, mayStart: boolean): Promise<Judged> | Judged {
+  if (parts.keeper.inHand(held.message) === undefined) return { outcome: 'lost' }
+  if (!mayStart || parts.isInterrupted) return { outcome: 'return' }
   const { timeoutMs, limitTime, ports } = parts.options
-  const limit = timeoutMs === undefined ? limitTime?.() : limitTo(ports.clock, timeoutMs)
-  const handling = handle(parts, message, held, limit)
-  held.call = { handling, limit }
+  const limit = (held.limit = timeoutMs === undefined ? limitTime?.() : limitTo(ports.clock, timeoutMs))
+  const handling = (held.handling = handle(parts, held))
   return limit === undefined ? handling : handleWithin(parts, held, handling, limit)
 }
 
 async function handleWithin(
   parts: Parts,
   held: InHand,
-  handling: Promise<Settlement | undefined>,
+  handling: Promise<Judged>,
   limit: TimeLimit,
-): Promise<Settlement | undefined> {
+): Promise<Judged> {
   const { clock, log } = parts.options.ports
   // the timer must not outlive a worker that has stopped
   const ended = Promise.race([handling, aborted(held.signal)])
@@ -308,129 +330,103 @@ async function handleWithin(
     ;({ endsAt } = limit)
     if (!(await endsWithin(clock, Math.max(1, endsAt - clock.now()), ended))) continue
     if (parts.isInterrupted || !held.signal.aborted) return handling
-    return (await endsWithin(clock, lastGraceMs, handling)) ? handling : undefined
+    return (await endsWithin(clock, lastGraceMs, handling)) ? handling : { outcome: 'lost' }
   }
   const error = limit.expire()
   log.warn({ queue: parts.queue, message: held.message.id, error }, 'The handler of a message timed out')
   held.abort(new DOMException(error, 'TimeoutError'))
-  const timedOut: Settlement = { kind: 'retry', error }
-  const how = (await endsWithin(clock, lastGraceMs, handling)) ? await handling : timedOut
-  return how === undefined || 'refusal' in how ? how : timedOut
+  if (!(await endsWithin(clock, lastGraceMs, handling))) return { outcome: 'retry', error }
+  const how = await handling
+  if (how.outcome === 'settled' || how.outcome === 'lost' || how.overridesAbort) return how
+  return { outcome: 'retry', error, cause: how.outcome === 'ack' ? undefined : how.cause }
 }
 
-function finish(
-  parts: Parts,
-  message: ClaimedMessage,
-  how: Settlement | undefined,
-): Promise<void> | undefined {
-  const { receiver } = parts
-  if (how === undefined || parts.options.cancelled?.has(message)) {
-    if (hasNotedLoss(message)) parts.stoppingRuns?.add(message, callOf(parts, message))
-    release(parts, message)
-    receiver.settled(message, false)
-    return void parts.options.onSettled?.(false)
-  }
-  const settling = settle(
-    parts,
-    message,
-    how.kind === 'retry' && parts.isInterrupted ? { kind: 'return' } : how,
-  )
-  const isAwaited = message.key !== null || !receiver.claims()
-  // no other result can join this one
-  if (isAwaited && parts.running.size === 0 && !receiver.hasStock()) void parts.settler.flush()
-  return settling
-}
-
-/** @param context creates the signal when the handler asks for it */
-async function handle(
-  parts: Parts,
-  message: ClaimedMessage,
-  context: HandlerContext,
-  limit?: TimeLimit,
-): Promise<Settlement | undefined> {
+/** Never rejects. */
+async function handle(parts: Parts, held: InHand): Promise<Judged> {
+  const { message, limit } = held
   try {
-    const returned: unknown = await (isTracing()
-      ? handleInSpan(parts, message, context, limit)
-      : parts.handler(message, context, limit))
-    return hasOutcome(returned) ? toSettlement(returned) : { kind: 'ack' }
+    const how = isTracing()
+      ? await handleInSpan(parts, held)
+      : outcomeOf(parts, await parts.handler(message, held, limit))
+    return how.outcome === 'threw' ? judge(parts, message, how) : how
   } catch (error) {
-    if (isRefusedConnection(error)) return { kind: 'return', refusal: loggable(error) }
-    const { queue, options } = parts
-    const delayMs = askedDelayMs(error, options.ports.clock)
-    const isLast = message.attempt >= message.maxAttempts
-    const facts = { queue, message: message.id, ...failureFacts(error, isLast ? undefined : delayMs) }
-    if (!parts.isInterrupted && !options.cancelled?.has(message))
-      options.ports.log.warn(facts, 'The handler of a message failed')
-    return { kind: 'retry', error: describeWithCauses(error), delayMs }
+    return judge(parts, message, { outcome: 'threw', error })
   }
+}
+
+function outcomeOf({ check }: Parts, returned: Outcome | void): Outcome {
+  if (typeof returned !== 'object' || returned === null || !('outcome' in returned)) return { outcome: 'ack' }
+  return check === undefined ? returned : check(returned)
+}
+
+function judge(parts: Parts, message: ClaimedMessage, threw: Outcome & { outcome: 'threw' }): Judged {
+  const { error, cause, stopped } = threw
+  if (isRefusedConnection(error))
+    return { outcome: 'return', refusal: loggable(error), cause, stopped, overridesAbort: true }
+  const { queue, options } = parts
+  const delayMs = askedDelayMs(error, options.ports.clock)
+  const isLast = message.attempt >= message.maxAttempts
+  const facts = { queue, message: message.id, ...failureFacts(error, isLast ? undefined : delayMs) }
+  if (!parts.isInterrupted && !options.cancelled?.has(message))
+    options.ports.log.warn(facts, 'The handler of a message failed')
+  return { outcome: 'retry', error: describeWithCauses(error), delayMs, cause, stopped }
 }
 
 /** Everything the handler does belongs to the message's trace. */
-function handleInSpan(
-  { queue, handler }: Parts,
-  message: ClaimedMessage,
-  context: HandlerContext,
-  limit?: TimeLimit,
-) {
+function handleInSpan(parts: Parts, held: InHand): Promise<Outcome> {
+  const { queue } = parts
+  const { message, limit } = held
   const attributes = {
     'messaging.system': 'millrace',
     'messaging.destination.name': queue,
     'messaging.message.id': String(message.id),
   }
   const parent = validTraceparent(message.headers?.traceparent)
-  const signal = limit && context.signal
+  const signal = limit && held.signal
   return inSpan(
     { name: `process ${queue}`, kind: 'consumer', parent, attributes, problemOf, signal },
-    async () => handler(message, context, limit),
+    async () => outcomeOf(parts, await parts.handler(message, held, limit)),
   )
 }
 
-function problemOf(returned: unknown): string | undefined {
-  if (!hasOutcome(returned)) return undefined
-  if (returned.outcome === 'fail') return returned.reason ?? 'the handler has failed the message'
-  return returned.outcome === 'retry' ? returned.error : undefined
-}
-
-function hasOutcome(returned: unknown): returned is HandlerOutcome {
-  return typeof returned === 'object' && returned !== null && 'outcome' in returned
-}
-
-/** @throws INVALID_INPUT if the outcome is unknown or invalid */
-function toSettlement(outcome: HandlerOutcome): Settlement | undefined {
-  switch (outcome.outcome) {
-    case 'ack':
-      return { kind: 'ack' }
-    case 'retry':
-      if (outcome.delayMs !== undefined) assertDelay(outcome.delayMs)
-      if (outcome.atLeastMs !== undefined) assertDelay(outcome.atLeastMs)
-      return { ...outcome, kind: 'retry' }
-    case 'fail':
-      return { kind: 'fail', reason: outcome.reason }
-    case 'return':
-      return { kind: 'return' }
-    case 'settled':
-      return undefined
-    default: {
-      const { outcome: other } = outcome as { outcome: unknown }
-      const words = typeof other === 'string' ? `"${other}"` : describeError(other)
-      throw invalidInput('outcome', `must be ack, retry, fail, return or settled, not ${words.slice(0, 100)}`)
-    }
+/** Undefined if there is nothing to save. */
+function finish(parts: Parts, held: InHand, how: Judged): Promise<void> | undefined {
+  const { receiver } = parts
+  const { message } = held
+  if (how.outcome === 'settled' || how.outcome === 'lost' || parts.options.cancelled?.has(message)) {
+    // otherwise, `onLost` has seen to its key
+    if (how.outcome === 'lost' && parts.keeper.inHand(message) !== undefined)
+      parts.stoppingRuns?.add(message, how.stopped, held.limit?.endsAt)
+    return void forget(parts, message)
   }
+  const isCutOff = how.outcome === 'retry' && parts.isInterrupted && !how.overridesAbort
+  const isRefused = how.outcome === 'return' && how.refusal !== undefined
+  const settling = settle(parts, message, isCutOff || isRefused ? cutOff(parts, held, how) : how, how.stopped)
+  const isAwaited = message.key !== null || !receiver.claims()
+  // no other result can join this one
+  if (isAwaited && parts.running.size === 0 && !receiver.hasStock()) void parts.settler.flush()
+  return settling
 }
 
-function settle(parts: Parts, message: ClaimedMessage, how: Settlement): Promise<void> {
-  if (how.kind === 'return' && isRepeatForbidden(message)) {
-    const reason = notRepeated(
-      how.refusal === undefined ? 'the worker stops' : describeWithCauses(how.refusal),
-    )
-    parts.options.ports.log.error({ job: parts.queue, run: message.id, error: reason }, 'A run has failed')
-    return settle(parts, message, { kind: 'fail', reason })
-  }
-  const call = callOf(parts, message)
+/** An attempt that a stop or a refused connection has ended doesn't count, if it may be repeated. */
+function cutOff(parts: Parts, held: InHand, how: { refusal?: unknown; cause?: string } = {}): Settlement {
+  if (held.isRepeatable) return { outcome: 'return' }
+  const reason = notRepeated(how.refusal === undefined ? 'the worker stops' : describeWithCauses(how.refusal))
+  parts.options.ports.log.error({ job: parts.queue, run: held.message.id, error: reason }, 'A run has failed')
+  return { outcome: 'fail', reason, cause: how.cause }
+}
+
+function settle(
+  parts: Parts,
+  message: ClaimedMessage,
+  how: Settlement,
+  stopped?: Promise<unknown>,
+): Promise<void> {
+  const endsAt = parts.keeper.inHand(message)?.limit?.endsAt
   parts.keeper.settling(message)
   return parts.settler.settle(message, how).then((held) => {
-    if (held === false) parts.stoppingRuns?.add(message, call)
-    const isFollowed = held === true && parts.receiver.settled(message, how.kind === 'ack')
+    if (held === false) parts.stoppingRuns?.add(message, stopped, endsAt)
+    const isFollowed = held === true && parts.receiver.settled(message, how.outcome === 'ack')
     release(parts, message)
     parts.options.onSettled?.(isFollowed)
     if (held === false) {
@@ -440,8 +436,11 @@ function settle(parts: Parts, message: ClaimedMessage, how: Settlement): Promise
   })
 }
 
-function callOf({ keeper }: Parts, message: ClaimedMessage): Call | undefined {
-  return keeper.inHand(message)?.call
+/** For a message of which there is nothing to save. */
+function forget(parts: Parts, message: ClaimedMessage): void {
+  release(parts, message)
+  parts.receiver.settled(message, false)
+  parts.options.onSettled?.(false)
 }
 
 function release(parts: Parts, message: ClaimedMessage): void {
@@ -460,7 +459,7 @@ async function windDown(parts: Parts): Promise<void> {
   const handlers = Promise.all(parts.loops).then(() => stoppingRuns?.ended())
   if (!(await endsWithin(clock, graceMs, handlers))) {
     parts.isInterrupted = true
-    const messages = [...parts.running.values()].filter((one) => !isRepeatForbidden(one)).map(({ id }) => id)
+    const messages = [...parts.running.values()].flatMap((held) => (held.isRepeatable ? held.message.id : []))
     if (order !== undefined && messages.length > 0)
       log.warn(
         { queue, messages },
@@ -469,7 +468,8 @@ async function windDown(parts: Parts): Promise<void> {
     keeper.abortAll(new MillraceError('ABORTED', 'the worker stops'))
     await endsWithin(clock, order?.leftMs('react') ?? lastGraceMs, handlers)
     stoppingRuns?.close()
-    giveBack(parts, [...parts.running.values()])
+    for (const held of parts.running.values())
+      void settle(parts, held.message, cutOff(parts, held), held.handling)
     parts.running.clear()
   }
   const settling = Promise.all([settler.flush(), claimsEnded.then(settler.flush)]).then(() =>
@@ -489,6 +489,6 @@ async function windDown(parts: Parts): Promise<void> {
 }
 
 function giveBack(parts: Parts, messages: readonly ClaimedMessage[]): void {
-  for (const message of messages) void settle(parts, message, { kind: 'return' })
+  for (const message of messages) void settle(parts, message, { outcome: 'return' })
   void parts.settler.flush()
 }

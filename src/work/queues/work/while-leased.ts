@@ -1,9 +1,9 @@
-import { isMillraceError } from '../../base/errors/millrace-error.ts'
-import { createBackoff } from '../../base/ports/backoff.ts'
-import type { Ports } from '../../base/ports/ports.ts'
-import { sleep } from '../../base/ports/sleep.ts'
-import type { ClaimedMessage } from '../queues/message.ts'
-import { afterError } from '../queues/work/options.ts'
+import { isMillraceError } from '../../../base/errors/millrace-error.ts'
+import { createBackoff } from '../../../base/ports/backoff.ts'
+import type { Ports } from '../../../base/ports/ports.ts'
+import { sleep } from '../../../base/ports/sleep.ts'
+import type { ClaimedMessage } from '../message.ts'
+import { afterError } from './options.ts'
 
 /** What {@link whileLeased} needs. */
 export interface LeaseParts {
