@@ -1,13 +1,17 @@
 // A run is cancelled right before a statement of its worker, which learns of it from the answer.
+import { once } from 'node:events'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
 import { giveUp, type JobRun } from '../../src/app/entries/node-app.ts'
+import { appWith } from '../app/support/apps.ts'
 import type { PlatformOptions } from '../edge/support/driven-platform.ts'
 import { usePlatform } from '../edge/support/use-platform.ts'
 import { installed, installsOf, removed, startEventApp } from '../jobs/support/event-app.ts'
-import { broken } from '../steps/support/manual-job.ts'
+import { uniqueName, useShop } from '../steps/support/app-hosts.ts'
+import { broken, createStop } from '../steps/support/manual-job.ts'
 
 const start = usePlatform()
+const shop = useShop()
 
 const ways: [string, PlatformOptions][] = [
   ['a started app', { forwarders: 1 }],
@@ -38,8 +42,8 @@ const scenes: Record<string, Scene> = {
   'begins to wait': { statement: 'save_steps', code: ({ step }) => step.sleep('long', 60_000) },
   'saves one of two steps': {
     statement: 'save_steps',
-    code: ({ step }) => Promise.all([step.run('a', () => 1), step.run('b', () => pause(2_500))]),
-    goesOnMs: 2_500,
+    code: ({ step }) => Promise.all([step.run('a', () => 1), step.run('b', () => pause(12_500))]),
+    goesOnMs: 12_500,
   },
   'is given back after a step has timed out': {
     statement: 'return_messages',
@@ -69,7 +73,7 @@ async function handOverMs(way: PlatformOptions, scene: Scene, waits: 'sync' | 'o
     const installs = installsOf(app)
     const limit = waits === 'other' ? app.limit('org', { keyConcurrency: 1 }) : undefined
     app.job('sync', { on: installs.on('installed'), input, limit, ...options }, (run) =>
-      run.data.n === 1 ? code(run as JobRun) : run.data.n === 2 ? pause(20_000) : follow(),
+      run.data.n === 1 ? code(run as JobRun) : run.data.n === 2 ? pause(25_000) : follow(),
     )
     app.job('other', { on: installs.on('removed'), limit }, follow)
   })
@@ -107,4 +111,22 @@ describe.each(ways)('in %s', (_name, way) => {
     'R5, N6: a run that is cancelled as it %s wakes a job that shares its key',
     async (_what, scene) => expect(await handOverMs(way, scene, 'other')).toSatisfy(isPrompt),
   )
+})
+
+it('R5: a run that is cancelled as its app closes passes its key on', async () => {
+  const app = appWith({ DATABASE_URL: shop.url(), MILLRACE_LISTEN: 'false' })
+  const stop = createStop()
+  const job = app.job(uniqueName(), {}, async ({ id, signal }) => {
+    void stop.here()
+    await once(signal, 'abort')
+    await shop.query('select millrace.cancel_runs(array[$1::bigint], null, true)', [id])
+    throw signal.reason
+  })
+  await app.start()
+  const { id } = await job.send(null, { key: 'a' })
+  await stop.reached
+  await app.close({ graceMs: 0 })
+  const held =
+    'select state, (select count(*)::int from millrace.stopping_runs) as keys from millrace.runs where id = $1'
+  expect(await shop.query(held, [id])).toEqual([{ state: 'cancelled', keys: 0 }])
 })

@@ -1,11 +1,18 @@
 import { afterAll, afterEach, beforeAll, describe, expect, it, vi } from 'vitest'
 import { claimMessages } from '../../src/work/queues/claim-messages.ts'
 import { listDeadLetters, purgeDeadLetters } from '../../src/work/queues/dead-letters.ts'
-import type { NewMessage } from '../../src/work/queues/message.ts'
+import { createWaker } from '../../src/base/ports/waker.ts'
+import { CancelledRuns } from '../../src/work/queues/work/cancelled-runs.ts'
+import { resolveOptions, type WorkOptions } from '../../src/work/queues/work/options.ts'
+import type { ClaimedMessage, NewMessage } from '../../src/work/queues/message.ts'
 import { sendMessages } from '../../src/work/queues/send-messages.ts'
 import { ackMessages } from '../../src/work/queues/settle-messages.ts'
-import type { WorkOptions } from '../../src/work/queues/work/options.ts'
-import { workQueue, type MessageHandler, type Worker } from '../../src/work/queues/work/work-queue.ts'
+import {
+  runWorker,
+  workQueue,
+  type MessageHandler,
+  type Worker,
+} from '../../src/work/queues/work/work-queue.ts'
 import { createJsonLog } from '../../src/runtime/node/log.ts'
 import { createSystemPorts } from '../../src/base/ports/system-ports.ts'
 import { awkward } from '../support/awkward-throws.ts'
@@ -46,6 +53,20 @@ function gate(): { opened: Promise<void>; open(): void } {
   const opened = new Promise<void>((resolve) => (open = resolve))
   return { opened, open }
 }
+
+it('R5: a worker that has stopped claiming ends when the last run that waited for its start is cancelled', async () => {
+  await send('gated', 1)
+  const cancelled = new CancelledRuns()
+  const enter = ({ id, lease }: ClaimedMessage): boolean => {
+    queueMicrotask(() => cancelled.learn(JSON.stringify([`${id} ${lease}`])))
+    return false
+  }
+  const gate = { isRemote: false, isFree: false, enter, leave() {} }
+  const options = { ...resolveOptions({ ports }), gate, cancelled, claimsAgain: () => false }
+  const [handler, stopping] = [vi.fn<() => void>(), new AbortController()]
+  await runWorker({ db: open.db, queue: 'gated', handler, options, stopping }, createWaker({ ports }))
+  expect(handler).not.toHaveBeenCalled()
+})
 
 describe('workQueue', () => {
   it('hands each message to one handler, so many at a time, and settles them in batches', async () => {
@@ -145,6 +166,7 @@ describe('workQueue', () => {
 
   it.each<[unknown, string]>([
     ['nonsense', '"nonsense"'],
+    ['lost', '"lost"'],
     [undefined, 'undefined'],
     [7, '7'],
   ])('takes the outcome %j, which there is not, for a failure', async (outcome, named) => {

@@ -29,12 +29,13 @@ async function decide(
   job: LocalJob,
   event: OfferedEvent,
   message: ClaimedMessage,
-  { db, onWork, aroundWatch }: JobContext,
+  context: JobContext,
   ports: CallParts['ports'],
 ): Promise<Outcome> {
+  const { db, onWork } = context
   let reporting: Promise<void> | undefined
   const onFailure = (error: unknown): void =>
-    void (reporting = job.reportFailure?.(message, error, true, aroundWatch))
+    void (reporting = job.reportFailure?.(message, error, true, context))
   const choice = await chooseOptions(job, event, { ports, timeoutMs: chooseTimeoutMs, onFailure })
   await reporting
   if (choice?.error !== undefined) return { outcome: 'fail', reason: choice.error }

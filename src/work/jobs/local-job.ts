@@ -2,15 +2,14 @@ import type { Db } from '../../postgres/db/port.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import type { Outcome } from '../queues/work/outcome.ts'
 import type { WorkerContext } from '../queues/work/work-queue.ts'
-import type { AroundWatch } from '../steps/around.ts'
 import type { SparePlaces } from '../steps/step-places.ts'
 import type { JobDeclaration } from './declarations.ts'
 import type { OfferedEvent } from './event-of.ts'
-import type { LeaveToNewer } from '../steps/job-code.ts'
+import type { LeaveToNewer, RunHost } from '../steps/job-code.ts'
 import type { ReportFailure } from './report-failures.ts'
 
 /** What an attempt knows of the process or the drain that it runs in. */
-export interface JobContext extends WorkerContext {
+export interface JobContext extends WorkerContext, Pick<RunHost, 'isWatched'> {
   /** The same object for all attempts of a drain or a process. A drain counts its statements. */
   db: Db
   /**
@@ -27,8 +26,6 @@ export interface JobContext extends WorkerContext {
   requests?: { readonly spare: number } | undefined
   /** @internal For parallel steps. Undefined: any number may work at once. */
   sparePlaces?: SparePlaces | undefined
-  /** Undefined: the app has no `around`. */
-  aroundWatch?: AroundWatch | undefined
   /**
    * Reports that the attempt has made other work due, so that it starts at once.
    *
@@ -82,25 +79,26 @@ export class AttemptContext implements JobContext {
   /** @internal */
   readonly sparePlaces: JobContext['sparePlaces']
   readonly onWork: JobContext['onWork']
-  aroundWatch: JobContext['aroundWatch']
+  isWatched = false
   readonly #worker: WorkerContext
-  readonly #signal: AbortSignal | undefined
+  #signal: AbortSignal | undefined
 
-  /** @param signal default: the worker's */
-  constructor(worker: WorkerContext, host: Omit<JobContext, keyof WorkerContext>, signal?: AbortSignal) {
+  constructor(worker: WorkerContext, host: Omit<JobContext, keyof WorkerContext>) {
     this.db = host.db
     this.mayContinue = host.mayContinue
     this.hasTimeLimit = host.hasTimeLimit
     this.requests = host.requests
     this.sparePlaces = host.sparePlaces
     this.onWork = host.onWork
-    this.aroundWatch = host.aroundWatch
     this.#worker = worker
-    this.#signal = signal
   }
 
   get signal(): AbortSignal {
     return this.#signal ?? this.#worker.signal
+  }
+
+  set signal(signal: AbortSignal) {
+    this.#signal = signal
   }
 
   get isRepeatable(): boolean {

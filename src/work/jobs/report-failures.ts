@@ -4,23 +4,23 @@ import { loggable } from '../../base/errors/describe-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { aborted } from '../../base/ports/sleep.ts'
 import type { Outcome } from '../queues/work/outcome.ts'
-import { runAround, type Around, type AroundWatch, type AttemptParts } from '../steps/around.ts'
+import { runAround, type Around, type AttemptParts } from '../steps/around.ts'
 import { giveUp } from '../steps/give-up.ts'
 import { hasTimedOut, isCutOff } from '../steps/perform-step.ts'
-import type { JobHandler } from './local-job.ts'
+import type { JobContext, JobHandler } from './local-job.ts'
 
-/** Calls `around` with a `next` that rejects at once, unless `watch` says that it knows. Never rejects. */
+/** Calls `around` with a `next` that rejects at once, unless it knows of this attempt's failure. Never rejects. */
 export type ReportFailure = (
   message: AttemptParts['message'] & { attempt: number },
   error: unknown,
   isLast: boolean,
-  watch?: AroundWatch,
+  context?: Pick<JobContext, 'isWatched'>,
 ) => Promise<void>
 
 export function reportingTo(around: Around, job: string, log: Log): ReportFailure {
-  return async (message, error, isLast, watch = { isWatching: false }) => {
-    if (watch.isWatching) return
-    watch.isWatching = true
+  return async (message, error, isLast, context = {}) => {
+    if (context.isWatched) return
+    context.isWatched = true
     const parts: AttemptParts = {
       ...{ job, message, step: null, attempt: message.attempt },
       hasAttemptsLeft: () => !isLast,
@@ -37,21 +37,18 @@ export function reportingTo(around: Around, job: string, log: Log): ReportFailur
 export function reportingFailures(handler: JobHandler, report: ReportFailure): JobHandler {
   return async (message, context) => {
     const isLast = (): boolean => message.attempt >= message.maxAttempts
-    const watch = (context.aroundWatch = { isWatching: false })
     let reporting: Promise<void> | undefined
     if (context.hasTimeLimit)
       void aborted(context.signal).then(() => {
-        if (hasTimedOut(context)) reporting = report(message, context.signal.reason, isLast(), watch)
+        if (hasTimedOut(context)) reporting = report(message, context.signal.reason, isLast(), context)
       })
-    let how: Outcome
-    try {
-      how = await handler(message, context)
-    } catch (error) {
-      how = { outcome: 'threw', error }
-    }
-    if (how.outcome === 'fail') await report(message, giveUp(how.reason), true, watch)
+    const how = await handler(message, context).catch((error: unknown): Outcome => ({
+      outcome: 'threw',
+      error,
+    }))
+    if (how.outcome === 'fail') await report(message, giveUp(how.reason), true, context)
     if (how.outcome === 'threw' && !isCutOff(context) && !isRefusedConnection(how.error))
-      await report(message, how.error, isLast(), watch)
+      await report(message, how.error, isLast(), context)
     await reporting
     return how
   }

@@ -9,7 +9,7 @@ import { sleep } from '../../base/ports/sleep.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { timeLeftHeader } from '../queues/run-headers.ts'
 import type { Outcome } from '../queues/work/outcome.ts'
-import { AttemptContext, type JobContext, type JobHandler } from './local-job.ts'
+import type { JobContext, JobHandler } from './local-job.ts'
 
 type WatchPorts = Pick<Ports, 'clock' | 'log'>
 
@@ -46,6 +46,7 @@ async function handleWithin(
     own.abort(signal.reason?.code === 'LEASE_LOST' && ports.clock.now() >= dueAt ? late() : signal.reason)
   if (signal.aborted) passOn()
   else signal.addEventListener('abort', passOn)
+  context.signal = own.signal
   let hasEnded = false
   void untilEnded(context.db, message, ports, done.signal, own.signal).then((isOver) => {
     if (!(hasEnded = isOver)) return
@@ -53,7 +54,7 @@ async function handleWithin(
     context.onWork()
   })
   try {
-    const outcome = await handler(message, new AttemptContext(context, context, own.signal))
+    const outcome = await handler(message, context)
     return hasEnded ? { outcome: 'lost', stopped: outcome.stopped } : outcome
   } catch (error) {
     if (hasEnded) return { outcome: 'lost' }

@@ -102,9 +102,3 @@ export async function runAround<Result>(
   if (working === undefined) throw giveUp('around has returned without calling next')
   return working
 }
-
-/** What `around` knows of an attempt of a handler. */
-export interface AroundWatch {
-  /** It sees a failure now, or has seen one. Otherwise, a failure gets a call of its own: see src/work/jobs/report-failures.ts. */
-  isWatching: boolean
-}

@@ -3,7 +3,7 @@ import type { Db, DrizzlePg, PoolFacts } from '../../postgres/db/port.ts'
 import type { Log, Ports } from '../../base/ports/ports.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import type { Outcome } from '../queues/work/outcome.ts'
-import type { Around, AroundWatch } from './around.ts'
+import type { Around } from './around.ts'
 import type { SignalSchemas } from './check-signal.ts'
 import type { SparePlaces } from './step-places.ts'
 import type { Step } from './step.ts'
@@ -129,7 +129,8 @@ export interface RunHost {
   readonly sparePlaces?: SparePlaces | undefined
   /** See `WorkerContext`. */
   isRepeatable?: boolean
-  readonly aroundWatch?: AroundWatch | undefined
+  /** `around` sees a failure of this attempt now, or has seen one. Otherwise, see src/work/jobs/report-failures.ts. */
+  isWatched?: boolean
   /** Called after a step has started the run of another job. */
   onWork?(): void
 }

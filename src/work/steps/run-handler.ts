@@ -38,13 +38,8 @@ export function createRunHandler(code: JobCode): RunHandler {
   const saveFor = (db: Db): Save => saves.get(db) ?? saves.set(db, createSave(db)).get(db)!
 
   return async (message, host, input) => {
-    const attempt = new RunAttempt(message, input, {
-      code,
-      host,
-      traps,
-      saveFor,
-      startedAt: code.ports.clock.now(),
-    })
+    const startedAt = code.ports.clock.now()
+    const attempt = new RunAttempt(message, input, { code, host, traps, saveFor, startedAt })
     const ending = await attempt.run()
     const closing = attempt.close(ending)
     return attempt.outcomeOf(closing === undefined ? ending : await closing)
@@ -194,16 +189,12 @@ class RunAttempt implements RunContext, Caller {
     const stopped = this.#stopped
     // a timeout doesn't get a run that has broken a rule another attempt (R10)
     const overridesAbort = this.#hasBrokenRule && hasTimedOut(host)
-    if (!overridesAbort && !isRefused && !isFinal(error))
-      return {
-        outcome: 'threw',
-        error,
-        cause: attempt >= maxAttempts ? causeText(error) : undefined,
-        stopped,
-      }
+    const isRetried = !overridesAbort && !isRefused && !isFinal(error)
+    const cause = isRetried && attempt < maxAttempts ? undefined : causeText(error)
+    if (isRetried) return { outcome: 'threw', error, cause, stopped }
     if (!hasLostLease(host))
       code.ports.log.error({ job: code.name, run: id, err: loggable(error) }, 'A run has failed')
-    return { outcome: 'fail', reason: reasonOf(error), cause: causeText(error), stopped, overridesAbort }
+    return { outcome: 'fail', reason: reasonOf(error), cause, stopped, overridesAbort }
   }
 
   /** Keeps the result. If that can't be saved, the run fails. */
@@ -264,7 +255,6 @@ class RunAttempt implements RunContext, Caller {
     const { message } = this
     const { code, host } = this.#parts
     const { name: job, ports } = code
-    const { aroundWatch = { isWatching: false } } = host
     // that was reported while the run was loading
     if (hasTimedOut(host)) return { how: 'threw', error: host.signal.reason }
     let ending: Ending | undefined
@@ -278,7 +268,7 @@ class RunAttempt implements RunContext, Caller {
       isInterrupted: (hasFailedForGood) =>
         hasLostLease(host) || (!hasFailedForGood && ending?.how !== 'refused' && isCutOff(host)),
     }
-    aroundWatch.isWatching = true
+    host.isWatched = true
     try {
       await runAround(around, parts, async () => {
         if (hasTimedOut(host)) throw host.signal.reason
@@ -288,11 +278,11 @@ class RunAttempt implements RunContext, Caller {
         if (ending.how === 'threw' || ending.how === 'refused') throw ending.error
         if (ending.how !== 'returned') return undefined
         // it can still time out, or fail to store its output
-        aroundWatch.isWatching = false
+        host.isWatched = false
         return ending.value
       })
     } catch (error) {
-      aroundWatch.isWatching = true
+      host.isWatched = true
       // the worker gives the function a moment to stop, so that it doesn't overlap with the next attempt
       if (ending === undefined && hasStarted) return this.#ended
       if (ending === undefined || ending.how === 'returned' || ending.how === 'threw')
