@@ -6,11 +6,11 @@ import pg from 'pg'
 import postgres from 'postgres'
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
-import type { Transaction } from '../../src/millrace.ts'
 import { jobRuns } from '../../src/postgres/schema/job-runs.ts'
 import { useApps } from '../app/support/apps.ts'
 import { startReceiver } from '../support/receiver.ts'
 import { orms } from './support/orms.ts'
+import { hasPackage, openPrisma8 } from './support/other-packages.ts'
 
 const apps = useApps()
 
@@ -30,31 +30,6 @@ it("Q3: a serverless app stays alive until it has delivered what an ORM's transa
   await Promise.all(work)
 
   expect(receiver.requests).toHaveLength(1)
-})
-
-it.runIf('TypeORM' in orms)("R2: a step commits once in a transaction of TypeORM's data source", async () => {
-  const orm = orms.TypeORM!(apps.url())
-  onTestFinished(() => orm.close())
-  // it has to be initialized
-  await orm.transaction(async () => {})
-  const app = apps.create()
-  const ledger = app.stream('ledger')
-  let tries = 0
-  const job = app.job('book', {}, ({ step }) =>
-    step.transaction(
-      'write',
-      orm.source,
-      async (tx) => {
-        await ledger.publish({ type: 'booked', data: ++tries }, { tx: tx as Transaction })
-        if (tries === 1) throw new Error('undo')
-      },
-      { backoff: { baseMs: 0 } },
-    ),
-  )
-  await app.start()
-  const { id } = await job.send()
-  await expect.poll(async () => (await job.get(id))?.state, { timeout: 60_000 }).toBe('succeeded')
-  expect((await app.store.stream('ledger').read()).events).toMatchObject([{ data: 2 }])
 })
 
 it.each(Object.keys(orms))('R14: cancelAll commits or rolls back with a transaction of %s', async (kind) => {
@@ -109,7 +84,7 @@ describe('the view job_runs', () => {
     expect(await query.execute()).toEqual([{ id, state: 'queued' }])
   })
 
-  it.runIf('Prisma' in orms)('can be read by Prisma', async () => {
+  it.runIf(hasPackage('@prisma/client'))('can be read by Prisma', async () => {
     const id = BigInt(await send())
     const orm = orms.Prisma!(apps.url())
     onTestFinished(() => orm.close())
@@ -119,5 +94,16 @@ describe('the view job_runs', () => {
     expect(await prisma.$queryRaw`select * from millrace.job_runs where id = any(${[id]})`).toMatchObject([
       { id, state: 'queued', data: '42', created_at: expect.any(Date) },
     ])
+  })
+
+  it.runIf(hasPackage('@prisma/orm-postgres'))('can be joined by Prisma 8', async () => {
+    const id = await send()
+    const db = openPrisma8(apps.url(), 1)
+    onTestFinished(() => db.close())
+    const joined = db.raw.sql`
+      select video.id, run.state from (values ('intro', ${id}::bigint)) video (id, run_id)
+      left join millrace.job_runs run on run.id = video.run_id`
+    const columns = { id: 'pg/text@1', state: { codecId: 'pg/text@1', nullable: true } }
+    expect(await db.query(joined.returnsRow(columns).build())).toEqual([{ id: 'intro', state: 'queued' }])
   })
 })

@@ -1,10 +1,10 @@
-// With Drizzle's neon-http database as `tx`, a call may be on its way into that database's `batch`. So it starts like a
+// With a database of Drizzle that has `batch` as `tx`, a call may be on its way into that batch. So it starts like a
 // query of Drizzle: when it is awaited, or when the batch takes it (Q3).
 import type { Ports } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
-import type { HttpDatabase } from './adapters/http-database.ts'
+import type { BatchDatabase } from './adapters/http-database.ts'
 import { retryingOutdated } from './batch.ts'
-import { cannotJoin, joinBatches, onItsOwn, type HeldCall } from './join-batch.ts'
+import { joinBatches, onItsOwn, refuseCalls, type HeldCall } from './join-batch.ts'
 
 /** What a call needs if nobody awaits it. */
 export interface HoldParts {
@@ -12,18 +12,18 @@ export interface HoldParts {
   waitUntil?: ((work: Promise<unknown>) => void) | undefined
 }
 
-/** The options of a call for `db.batch([…])`, where `db` is Drizzle's neon-http database. */
+/** The options of a call for `db.batch([…])`, where `db` is a database of Drizzle. */
 export interface InBatch {
-  tx: { $withAuth: unknown; batch: unknown }
+  tx: { $with: unknown; batch: unknown }
 }
 
 /** Options whose `tx` decides the type of the call's {@link Answer}. Overloads would hide what is wrong with a call. */
 export type WithTx<Options, Tx> = Omit<Options, 'tx'> & {
-  /** Your transaction: of Drizzle, Prisma, Kysely, Knex, postgres.js or `pg`. Drizzle's neon-http database: for its `batch`. */
+  /** Your transaction: of Drizzle, Prisma, Kysely, Knex, postgres.js or `pg`. A database of Drizzle: for its `batch`. */
   tx?: Tx
 }
 
-/** A promise. With Drizzle's neon-http database as `tx`, it can also be an item of that database's `batch`. */
+/** A promise. With a database of Drizzle that has `batch` as `tx`, it can also be an item of that batch. */
 export type Answer<Result, Tx> = [Tx] extends [InBatch['tx']] ? BatchItem<Result> : Promise<Result>
 
 /** A handle's calls without their types for `db.batch`. */
@@ -50,7 +50,7 @@ const holdMs = 2_000
 
 /** Holds a call until it is awaited, or the `batch` of `db` takes it. */
 export function hold(
-  db: HttpDatabase,
+  db: BatchDatabase,
   run: HeldCall['run'],
   { ports, waitUntil }: HoldParts,
 ): Promise<unknown> {
@@ -91,13 +91,12 @@ export function hold(
       queueMicrotask(runAlone)
       return result.then(...handlers)
     },
-    /** Only a batch that we haven't joined calls this. */
+    /** Only a list that we haven't joined calls this. */
     _prepare() {
-      const error = cannotJoin('otherDatabase')
-      take(() => Promise.reject(error))
-      throw error
+      throw refuseCalls('otherList', [call])
     },
   })
-  joinBatches(item, { db, run, take, taken: taken.signal })
+  const call: HeldCall = { db, run, take, taken: taken.signal }
+  joinBatches(item, call)
   return item
 }

@@ -2,17 +2,16 @@
 // declarations. So we wrap the `batch` of its session class. A list without a call of ours passes through as it is.
 import { invalidInput, type MillraceError } from '../../base/errors/millrace-error.ts'
 import { asDrizzle } from './adapters/as-drizzle.ts'
-import { hasMethod, senderOf } from './adapters/clients.ts'
-import type { HttpDatabase, HttpSession } from './adapters/http-database.ts'
+import { hasMethod, senderOf, type Transaction } from './adapters/clients.ts'
+import { isHttpDatabase, type BatchDatabase, type BatchSession } from './adapters/http-database.ts'
 import { cutAtParameters } from './adapters/statement-text.ts'
 import { asCallersBatch, retryingOutdated } from './batch.ts'
-import type { DrizzlePg } from './port.ts'
-import { translateError } from './translate-error.ts'
+import { causes, translateError } from './translate-error.ts'
 
 /** A call that waits for a batch, or to be awaited. */
 export interface HeldCall {
-  db: HttpDatabase
-  run(tx: DrizzlePg): Promise<unknown>
+  db: BatchDatabase
+  run(tx: Transaction): Promise<unknown>
   /** Decides where its result comes from. Only the first one counts. */
   take(outcome: () => Promise<unknown>): void
   taken: AbortSignal
@@ -27,16 +26,16 @@ let justMade: HeldCall[] = []
 export function joinBatches(item: object, call: HeldCall): void {
   held.set(item, call)
   if (justMade.push(call) === 1) queueMicrotask(() => (justMade = []))
-  const shared = Object.getPrototypeOf(call.db._.session) as HttpSession
+  const shared = Object.getPrototypeOf(call.db._.session) as BatchSession
   if (joined.has(shared)) return
   joined.add(shared)
   const { batch } = shared
-  shared.batch = function (this: HttpSession, items) {
+  shared.batch = function (this: BatchSession, items, options) {
     const calls = items.map((one) => held.get(one as object))
     const reason = reasonAgainst(this, items, calls)
-    if (reason !== undefined) return refuse(reason, calls)
-    if (calls.every((one) => one === undefined)) return batch.call(this, items)
-    const results = commit(items, calls, (queries) => batch.call(this, queries))
+    if (reason !== undefined) return Promise.reject(refuseCalls(reason, calls))
+    if (calls.every((one) => one === undefined)) return batch.call(this, items, options)
+    const results = commit(items, calls, (queries) => batch.call(this, queries, options))
     calls.forEach((one, at) => one?.take(async () => (await results)[at]))
     return results
   }
@@ -48,16 +47,14 @@ const reasons = {
   started:
     'of db.batch has already run. Make each call at the end of the list, after anything that is awaited, and use it once: `db.batch([…, events.publish(event, { tx: db })])`',
   otherDatabase: 'of db.batch has another `tx`. Pass the same `db` whose batch you call: `{ tx: db }`',
-}
-
-export function cannotJoin(reason: keyof typeof reasons): MillraceError {
-  return invalidInput('item', reasons[reason])
+  otherList:
+    'can only join db.batch, not `pipeline`, `parallel` or the batch of another `tx`. Pass the same `db` whose batch you call: `{ tx: db }`',
 }
 
 type Calls = readonly (HeldCall | undefined)[]
 
 function reasonAgainst(
-  session: HttpSession,
+  session: BatchSession,
   items: readonly unknown[],
   calls: Calls,
 ): keyof typeof reasons | undefined {
@@ -66,25 +63,28 @@ function reasonAgainst(
   if (hasPromise && ours.length + justMade.length > 0) return 'wrapped'
   if (new Set(ours).size < ours.length || ours.some(({ taken }) => taken.aborted)) return 'started'
   // `$withAuth` of Drizzle 0 wraps the session and its members in proxies, but not their prototypes
-  const clientOf = (of: HttpSession): unknown => Object.getOwnPropertyDescriptor(of, 'client')?.value
+  const clientOf = (of: BatchSession): unknown =>
+    (Object.getOwnPropertyDescriptor(of, 'client') ?? Object.getOwnPropertyDescriptor(of, 'httpClient'))?.value
   return ours.some(({ db }) => clientOf(db._.session) !== clientOf(session)) ? 'otherDatabase' : undefined
 }
 
-/** A promise in the list may hide a call that was just made, which must not commit without the batch. */
-async function refuse(reason: keyof typeof reasons, calls: Calls): Promise<never> {
-  const error = cannotJoin(reason)
-  for (const call of reason === 'wrapped' ? [...calls, ...justMade] : calls)
+/** Rejects the calls of a list. If we can't see all its items, any call that was just made may be one of them. */
+export function refuseCalls(reason: keyof typeof reasons, calls: Calls): MillraceError {
+  const error = invalidInput('item', reasons[reason])
+  for (const call of reason === 'wrapped' || reason === 'otherList' ? [...calls, ...justMade] : calls)
     call?.take(() => Promise.reject(error))
-  throw error
+  return error
 }
 
 /** The `tx` of a call that is awaited without a batch. */
-export function onItsOwn(db: HttpDatabase): DrizzlePg {
-  return asCallersBatch(asDrizzle({ query: async (text, values) => queryOf(db, text, values) }), false)
+export function onItsOwn(db: BatchDatabase): Transaction {
+  const tx = { query: async (text: string, values: unknown[]) => queryOf(db, text, values) }
+  // any other may be a connection on which the caller has begun a transaction
+  return isHttpDatabase(db) ? asCallersBatch(asDrizzle(tx), false) : tx
 }
 
 /** A query of the caller's database. It only runs if it is awaited. */
-function queryOf(db: HttpDatabase, text: string, values: unknown[]): PromiseLike<unknown> {
+function queryOf(db: BatchDatabase, text: string, values: unknown[]): PromiseLike<unknown> {
   return senderOf(db)(cutAtParameters(text, values))
 }
 
@@ -102,24 +102,26 @@ interface Item {
   result: Promise<unknown>
 }
 
-function commit(items: readonly unknown[], calls: Calls, send: HttpSession['batch']): Promise<unknown[]> {
+function commit(items: readonly unknown[], calls: Calls, send: BatchSession['batch']): Promise<unknown[]> {
   return retryingOutdated(async () => {
     const started = items.map((item, at) => (calls[at] ? startCall(calls[at]) : startQuery(item)))
     const results = started.map(({ result }) => result)
     const settled = Promise.allSettled(results)
+    let answers: unknown[] = []
     try {
       // if a call is rejected before it has its statement, nothing is sent
       const parts = (await Promise.all(started.map(({ part }) => part))).filter((part) => part !== undefined)
-      const answers = parts.length === 0 ? [] : await send(parts.map(({ query }) => query))
+      if (parts.length > 0) answers = await send(parts.map(({ query }) => query))
       parts.forEach(({ resolve }, at) => resolve(answers[at]))
     } catch (error) {
       await Promise.allSettled(started.map(async ({ part }) => (await part)?.reject(error)))
       // the errors of the caller's own queries stay as Drizzle throws them
-      throw String(Object(error).code).startsWith('MR') ? translateError(error) : error
+      throw [...causes(error)].some(({ code }) => String(code).startsWith('MR')) ? translateError(error) : error
     } finally {
       await settled
     }
-    return Promise.all(results)
+    const { metrics } = answers as { metrics?: object }
+    return Object.assign(await Promise.all(results), metrics && { metrics })
   })
 }
 

@@ -82,6 +82,8 @@ export interface Db extends Executor {
     url?: string | undefined
     gateway?: { host: string; port: number } | undefined
   }
+  /** @internal Only over HTTP. Gives a transaction on another connection the settings of the caller's Drizzle. */
+  readonly styled?: (tx: DrizzlePg) => DrizzlePg
   /** @internal The name of the process or drain whose attempts go through this object (O1). */
   readonly worker?: string | undefined
   /** @internal Absent over HTTP. */

@@ -132,6 +132,22 @@ export function translateError(error: unknown): MillraceError {
   })
 }
 
+/**
+ * Translates the error of statements that were sent together, of which some are the caller's. Postgres doesn't say
+ * which one has failed, so we only advise a migration if the error names our schema.
+ */
+export function translateSharedError(error: unknown, schema: string): MillraceError {
+  const translated = translateError(error)
+  const fromPostgres = findPostgresError(error)
+  if (translated.code !== 'NOT_MIGRATED' || fromPostgres === undefined) return translated
+  const { message, where } = fromPostgres
+  if (new RegExp(`(^|[\\s"])${schema}[."]`).test(`${message} ${where}`)) return translated
+  return new MillraceError('DATABASE_ERROR', `the database refused a statement (${message})`, {
+    details: translated.details,
+    cause: fromPostgres,
+  })
+}
+
 /** Whether a publish was rejected because its event types have changed since they were loaded. */
 export function isCatalogueOutdated(error: unknown): boolean {
   return isMillraceError(error) && error.details.sqlState === outdatedCatalogue
@@ -140,6 +156,8 @@ export function isCatalogueOutdated(error: unknown): boolean {
 interface PostgresError {
   code: string
   message: string
+  /** The functions in which it happened. */
+  where?: unknown
   table?: unknown
   constraint?: unknown
   /** As postgres.js names them. */
@@ -187,10 +205,24 @@ function connectionError(error: unknown): MillraceError {
   let innermost: unknown = error
   for (const cause of causes(error)) innermost = cause
   const words = describeError(innermost)
+  if (isMistake(error, innermost))
+    return new MillraceError('DATABASE_ERROR', `the database client failed: ${words}`, { cause: innermost })
   const isPrivate = innermost === error && error instanceof Error && words.startsWith('Failed query')
   return new MillraceError(
     'DATABASE_UNAVAILABLE',
     `the database gave no answer${isPrivate || words === '' ? '' : `: ${words}${connectionAdvice(innermost)}`}`,
     { cause: innermost },
   )
+}
+
+/** Whether it is a TypeError, apart from those with which `fetch` reports a failure of the network. */
+function isMistake(error: unknown, innermost: unknown): boolean {
+  const { name, code, message } = Object(innermost) as Record<string, unknown>
+  if (name !== 'TypeError') return false
+  // Node gives those a cause, Bun a code, and Neon's driver wraps them until it has the headers. Deno has only a message.
+  const isOfNetwork =
+    (typeof code === 'string' && !code.startsWith('ERR_')) ||
+    [...causes(error)].some((cause) => cause.name === 'NeonDbError') ||
+    /^(fetch failed|error sending request|error reading a body)/.test(String(message))
+  return !isOfNetwork
 }

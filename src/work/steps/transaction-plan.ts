@@ -1,6 +1,6 @@
 import { inTransactionOf, type TransactionSource } from '../../postgres/db/adapters/in-transaction-of.ts'
-import { isTransaction } from '../../postgres/db/adapters/clients.ts'
-import { inStyleOf, isHttpDatabase, type HttpDatabase } from '../../postgres/db/adapters/http-database.ts'
+import { isPrisma8, isTransaction } from '../../postgres/db/adapters/clients.ts'
+import { inStyleOf, isHttpDatabase, type BatchDatabase } from '../../postgres/db/adapters/http-database.ts'
 import { driverPoolOf, poolOf } from '../../postgres/db/adapters/pool-of.ts'
 import { isPrisma, prismaLimits } from '../../postgres/db/adapters/prisma-limits.ts'
 import { isKnownPool } from '../../postgres/db/client-internals.ts'
@@ -47,7 +47,7 @@ export function planTransaction(
     }
   }
   // Only these refuse statements after their rollback. With another `tx`, they would commit by themselves (R2).
-  const mayLeaveBehind = client === undefined || isPrisma(client)
+  const mayLeaveBehind = client === undefined || isPrisma(client) || isPrisma8(client)
   return {
     kind: 'transaction',
     slots,
@@ -77,8 +77,8 @@ export function planTransaction(
   }
 }
 
-/** Drizzle's neon-http database has no transactions, so one of Millrace's stands in. */
-function planOverHttp(parts: Parts, client: HttpDatabase, work: Parameters<typeof planTransaction>[2]): Work {
+/** Over HTTP, Drizzle has no transactions, so one of Millrace's stands in. */
+function planOverHttp(parts: Parts, client: BatchDatabase, work: Parameters<typeof planTransaction>[2]): Work {
   const plan = planTransaction(parts, undefined, (tx, context) =>
     work(inStyleOf(client, tx as DrizzlePg), context),
   )
@@ -87,7 +87,7 @@ function planOverHttp(parts: Parts, client: HttpDatabase, work: Parameters<typeo
     async work(attempt, checkpoint) {
       if (await hasSameLogin(client, parts.host.db)) return plan.work(attempt, checkpoint)
       throw giveUp(
-        "db has another database or role than Millrace, and Neon's HTTP driver has no transactions of its own: give both the same address, or pass a database of drizzle-orm/neon-serverless",
+        "db has another database or role than Millrace, and its HTTP driver has no transactions of its own: give both the same address, or pass a database of drizzle-orm/neon-serverless",
       )
     },
   }

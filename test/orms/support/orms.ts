@@ -1,16 +1,16 @@
-import { createRequire } from 'node:module'
 import { drizzle as drizzleOnPg } from 'drizzle-orm/node-postgres'
 import { drizzle as drizzleOnPostgresJs } from 'drizzle-orm/postgres-js'
 import knex from 'knex'
 import { CamelCasePlugin, CompiledQuery, Kysely, ParseJSONResultsPlugin, PostgresDialect } from 'kysely'
 import pg from 'pg'
 import postgres from 'postgres'
-import type { Transaction } from '../../../src/postgres/db/adapters/clients.ts'
+import type { QueryClient, Transaction } from '../../../src/postgres/db/adapters/clients.ts'
 import {
   inTransactionOf,
   type TransactionOf,
   type TransactionSource,
 } from '../../../src/postgres/db/adapters/in-transaction-of.ts'
+import { hasPackage, importDriver, load, openPrisma8 } from './other-packages.ts'
 
 type Work<T> = (tx: Transaction) => Promise<T>
 
@@ -150,11 +150,9 @@ interface TypeOrm {
   destroy(): Promise<void>
 }
 
-/** Set by versions.slow.test.ts. */
-const packages = process.env.TEST_ORM_PACKAGES
-if (packages !== undefined)
+if (hasPackage('typeorm'))
   orms.TypeORM = (url) => {
-    const { DataSource } = createRequire(`${packages}/`)('typeorm')
+    const { DataSource } = load('typeorm')
     const db: TypeOrm = new DataSource({ type: 'postgres', url, poolSize: 1, driver: pg })
     const ready = db.initialize()
     const own = orm(
@@ -164,9 +162,8 @@ if (packages !== undefined)
     )
     return { ...own, transaction: (work) => ready.then(() => own.transaction(work)) }
   }
-if (packages !== undefined)
+if (hasPackage('@prisma/client'))
   orms.Prisma = (url) => {
-    const load = createRequire(`${packages}/`)
     const adapter: unknown = new (load('@prisma/adapter-pg').PrismaPg)({ connectionString: url, max: 1 })
     const transactionOptions = { maxWait: 120_000, timeout: 120_000 }
     const db: Prisma = new (load('./client').PrismaClient)({ adapter, transactionOptions })
@@ -179,4 +176,48 @@ if (packages !== undefined)
           () => work(tx),
         ),
     )
+  }
+
+/** A client whose transactions have `transaction` for savepoints. */
+interface Nesting {
+  transaction(work: (tx: Nesting & QueryClient) => Promise<unknown>): Promise<unknown>
+}
+
+const nesting = (db: Nesting, close: Orm['close']): Orm => orm(db, close, (tx, work) => tx.transaction(work))
+
+if (hasPackage('@prisma/orm-postgres'))
+  orms.Prisma = (url) => {
+    const db = openPrisma8(url, 1)
+    return nesting(db, () => db.close())
+  }
+if (hasPackage('drizzle-orm/postgres')) {
+  const { drizzle } = await importDriver('postgres')
+  orms['Drizzle on its own driver'] = (url) => {
+    const db = drizzle({ connection: { url, max: 1 } })
+    return nesting(db, () => db.$client.end())
+  }
+}
+// these two as the manual teaches
+if (hasPackage('sequelize'))
+  orms.Sequelize = (url) => {
+    const db = new (load('sequelize').Sequelize)(url, { logging: false, pool: { max: 1 } })
+    const inside = (transaction?: object): Nesting & QueryClient => ({
+      transaction: (work) => db.transaction({ transaction }, (own: object) => work(inside(own))),
+      query: (text, bind) =>
+        db.query(text, { bind, transaction }).then(
+          ([rows]: unknown[]) => rows,
+          (error: { parent?: Error }) => Promise.reject(error.parent ?? error),
+        ),
+    })
+    return nesting({ transaction: inside().transaction }, () => db.close())
+  }
+if (hasPackage('@mikro-orm/postgresql'))
+  orms.MikroORM = (clientUrl) => {
+    const discovery = { warnWhenNoEntities: false }
+    const db = load('@mikro-orm/postgresql').MikroORM.initSync({ clientUrl, discovery, pool: { min: 0, max: 1 } })
+    return {
+      ...nesting(db.em.getKnex(), () => db.close()),
+      transaction: (work) =>
+        db.em.fork().transactional((em: typeof db.em) => work(em.getTransactionContext())),
+    }
   }

@@ -1,4 +1,3 @@
-import { createRequire } from 'node:module'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import knex from 'knex'
 import { Kysely, PostgresDialect } from 'kysely'
@@ -8,6 +7,7 @@ import { onTestFinished } from 'vitest'
 import { senderOf, type Transaction } from '../../../src/postgres/db/adapters/clients.ts'
 import type { TransactionSource } from '../../../src/postgres/db/adapters/in-transaction-of.ts'
 import type { Step, StepContext, StepOptions } from '../../../src/work/steps/step.ts'
+import { hasPackage, load, openPrisma8 } from '../../orms/support/other-packages.ts'
 
 function closing<Client>(client: Client, close: (client: Client) => Promise<unknown>): Client {
   onTestFinished(async () => void (await close(client)))
@@ -29,11 +29,10 @@ export const clients: Record<string, (url: string, max: number) => TransactionSo
   'postgres.js': (url, max) => closing(postgres(url, { max }), (sql) => sql.end()),
 }
 
-/** Set by test/orms/versions.slow.test.ts. */
-const packages = process.env.TEST_ORM_PACKAGES
-if (packages !== undefined)
+if (hasPackage('@prisma/orm-postgres'))
+  clients.Prisma = (url, max) => closing(openPrisma8(url, max), (db) => db.close())
+if (hasPackage('@prisma/client'))
   clients.Prisma = (connectionString, max) => {
-    const load = createRequire(`${packages}/`)
     const adapter: unknown = new (load('@prisma/adapter-pg').PrismaPg)({ connectionString, max })
     return closing(new (load('./client').PrismaClient)({ adapter }), (db) => db.$disconnect())
   }

@@ -2,7 +2,7 @@ import { entityKind } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/pg-proxy'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import type { DrizzlePg } from '../port.ts'
-import { hasMethod, senderOf, type Transaction } from './clients.ts'
+import { isDrizzle, senderOf, type Transaction } from './clients.ts'
 import { cutAtParameters, withIdRow, withJsonRows } from './statement-text.ts'
 import { noteId, wantsId } from './transaction-id.ts'
 
@@ -13,7 +13,7 @@ const adapters = new WeakMap<Transaction, DrizzlePg>()
 
 /** A transaction of any library as a Drizzle database. */
 export function asDrizzle(tx: Transaction): DrizzlePg {
-  return hasMethod(tx, 'execute') && !wantsId(tx) ? (tx as DrizzlePg) : adapterOf(tx)
+  return isDrizzle(tx) && !wantsId(tx) ? tx : adapterOf(tx)
 }
 
 /** Where to send raw statements. Drizzle evens out its drivers only for queries of its builder. */

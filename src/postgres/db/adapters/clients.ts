@@ -1,11 +1,11 @@
-// Clients are recognized by their methods, so that none of their packages is imported.
-import { sql } from 'drizzle-orm'
+// Clients are recognized by their shape, so that none of their packages is imported.
+import { entityKind, sql } from 'drizzle-orm'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { createTurns } from '../../../base/ports/in-turn.ts'
 import { isHttpBatch } from '../batch.ts'
 import type { DrizzlePg } from '../port.ts'
 import { transactionEnded } from '../transaction-ended.ts'
-import { isHttpDatabase, type HttpDatabase } from './http-database.ts'
+import type { BatchDatabase } from './http-database.ts'
 import { numbered, textCast, type Statement } from './statement-text.ts'
 
 /** A transaction of any other library. A client of `pg` and a transaction of PGlite are one already. */
@@ -21,6 +21,11 @@ export interface QueryClient {
 
 interface PrismaClient {
   $queryRawUnsafe(text: string, ...values: unknown[]): PromiseLike<unknown>
+}
+
+interface Prisma8Client {
+  raw: { sql(pieces: never, ...values: never[]): { returnsRow(columns: never): { build(): unknown } } }
+  query(plan: never): PromiseLike<unknown>
 }
 
 interface KyselyClient {
@@ -45,6 +50,7 @@ export interface PostgresJsClient {
 export type Transaction =
   | DrizzlePg
   | PrismaClient
+  | Prisma8Client
   | KyselyClient
   | KnexClient
   | PostgresJsClient
@@ -53,15 +59,16 @@ export type Transaction =
 /** Sends a statement, and resolves to its rows or to `{ rows }`. */
 export type Send = (statement: Statement) => PromiseLike<unknown>
 
-/** By the method that gives the client away. The first match counts. */
-const senders: [method: string, (client: never) => Send][] = [
-  ['execute', overDrizzle],
-  ['$queryRawUnsafe', overPrisma],
-  ['withoutPlugins', overKysely],
-  ['createQueryBuilder', overTypeOrm],
-  ['query', overQuery],
-  ['unsafe', overPostgresJs],
-  ['raw', overKnex],
+/** The first match counts. */
+const senders: [matches: (value: unknown) => boolean, (client: never) => Send][] = [
+  [isDrizzle, overDrizzle],
+  [isPrisma8, overPrisma8],
+  [(value) => hasMethod(value, '$queryRawUnsafe'), overPrisma],
+  [(value) => hasMethod(value, 'withoutPlugins'), overKysely],
+  [(value) => hasMethod(value, 'createQueryBuilder'), overTypeOrm],
+  [(value) => hasMethod(value, 'query'), overQuery],
+  [(value) => hasMethod(value, 'unsafe'), overPostgresJs],
+  [(value) => hasMethod(value, 'raw'), overKnex],
 ]
 
 /** Whether any value has a method. It doesn't use `in`, because clients can be proxies. */
@@ -69,24 +76,40 @@ export function hasMethod(value: unknown, name: string): boolean {
   return typeof (value as Record<string, unknown> | null | undefined)?.[name] === 'function'
 }
 
+/** The name that Drizzle gives to the class of one of its objects. Empty for all other values. */
+export function drizzleKind(value: unknown): string {
+  return Object(Object(value).constructor)[entityKind] ?? ''
+}
+
+/** Whether a value is a database or a transaction of Drizzle, or a caller's own object that passes on `execute`. */
+export function isDrizzle(value: unknown): value is DrizzlePg {
+  return hasMethod(value, 'execute') && (drizzleKind(value) !== '' || !hasMethod(value, 'query'))
+}
+
+/** Whether a value is a client or a transaction of Prisma 8, which shares no method with earlier versions. */
+export function isPrisma8(value: unknown): boolean {
+  return hasMethod(value, 'query') && hasMethod(Object(value).raw, 'sql')
+}
+
 /** The name of a client that we don't support, and whose methods would pass for those of another. */
 export function unsupportedClient(value: unknown): string | undefined {
   if (hasMethod(value, 'execute')) {
     if (hasMethod(value, 'getTransactionContext') && hasMethod(value, 'begin')) return 'MikroORM'
-    return hasMethod(value, 'query') && hasMethod(Object(value).raw, 'sql') ? 'Prisma 8' : undefined
+    return drizzleKind(value).includes('Effect') ? "Drizzle's drivers for Effect" : undefined
   }
   if (hasMethod(value, 'getQueryInterface')) return 'Sequelize'
   return hasMethod(value, 'beginDistributed') && !hasMethod(value, 'query') ? 'Bun.sql' : undefined
 }
 
 /** Whether a call with this `tx` may be on its way into that database's `batch`. */
-export function mayBeBatched(tx: unknown): tx is HttpDatabase {
-  return hasMethod(tx, 'batch') && isHttpDatabase(tx) && !isHttpBatch(tx)
+export function mayBeBatched(tx: unknown): tx is BatchDatabase {
+  if (!hasMethod(tx, 'batch') || !hasMethod(Object(tx)._?.session, 'batch')) return false
+  return isTransaction(tx) && !isHttpBatch(tx as object)
 }
 
 /** Whether a value can be passed as `tx`. */
 export function isTransaction(value: unknown): boolean {
-  return senders.some(([method]) => hasMethod(value, method)) && unsupportedClient(value) === undefined
+  return senders.some(([matches]) => matches(value)) && unsupportedClient(value) === undefined
 }
 
 /** @throws INVALID_INPUT if it can't be passed as `tx` */
@@ -103,7 +126,8 @@ export function assertTransaction(tx: unknown): void {
 
 /** Whether this object stands for one transaction only. A client of `pg` serves one after the other. */
 export function isSingleUse(tx: Transaction): boolean {
-  if (hasMethod(tx, 'execute')) return hasMethod(tx, 'setTransaction')
+  if (isDrizzle(tx)) return hasMethod(tx, 'setTransaction')
+  if (isPrisma8(tx)) return !hasMethod(tx, 'runtime')
   if (hasMethod(tx, '$queryRawUnsafe')) return !hasMethod(tx, '$connect')
   if (hasMethod(tx, 'query')) return false
   return hasMethod(tx, 'savepoint') || Reflect.get(tx, 'isTransaction') === true
@@ -111,7 +135,7 @@ export function isSingleUse(tx: Transaction): boolean {
 
 /** How to send statements in a transaction that {@link isTransaction} has accepted. */
 export function senderOf(tx: Transaction): Send {
-  const [, over] = senders.find(([method]) => hasMethod(tx, method))!
+  const [, over] = senders.find(([matches]) => matches(tx))!
   return over(tx as never)
 }
 
@@ -186,6 +210,21 @@ function overPrisma(tx: PrismaClient): Send {
       return await tx.$queryRawUnsafe(numbered(statement), ...statement.values)
     } catch (error) {
       throw fromPrisma(error as PrismaError)
+    }
+  }
+}
+
+function overPrisma8(tx: Prisma8Client): Send {
+  return async ({ pieces, values }) => {
+    // it takes no null as a parameter
+    const texts = [pieces[0]!]
+    for (const [at, value] of values.entries())
+      texts.push(value === null ? `${texts.pop()}null${pieces[at + 1]}` : pieces[at + 1]!)
+    const statement = tx.raw.sql(texts as never, ...(values.filter((value) => value !== null) as never[]))
+    try {
+      return await tx.query(statement.returnsRow({} as never).build() as never)
+    } catch (error) {
+      throw Object(error).code === 'RUNTIME.TRANSACTION_CLOSED' ? transactionEnded() : error
     }
   }
 }

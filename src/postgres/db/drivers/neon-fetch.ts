@@ -42,7 +42,7 @@ export function createNeonFetchDb(options: NeonFetchOptions): Db {
     transaction: refuseTransaction,
     batch: (work) =>
       sendBatch(
-        { query, transaction: (queries, config) => open().transaction(queries as never, config) },
+        { schema, query, transaction: (queries, config) => open().transaction(queries as never, config) },
         (recorder) => drizzleOver(async (text, values) => (await recorder.query(text, values, {})) as Answer),
         work,
       ),

@@ -1,9 +1,11 @@
 import { retryingOutdated, startBatch } from '../batch.ts'
 import type { BatchResults, BatchWork, DrizzlePg } from '../port.ts'
-import { translateError } from '../translate-error.ts'
+import { translateError, translateSharedError } from '../translate-error.ts'
 
 /** The part of Neon's query function that a batch needs. */
 export interface BatchClient {
+  /** The Postgres schema of Millrace. */
+  schema: string
   query(text: string, values: unknown[], config: object): unknown
   /** Sends queries as one request, which runs as one transaction. */
   transaction(queries: unknown[], config: { isolationLevel: 'ReadCommitted' }): Promise<unknown[]>
@@ -67,16 +69,22 @@ async function sendOnce<Items extends readonly unknown[]>(
     refused = { error }
     for (const { reject } of statements) reject(error)
     await Promise.allSettled(items)
-    throw translateError(error)
+    throw error
   }
 }
 
 async function answer(client: BatchClient, statements: readonly Statement[]): Promise<void> {
   if (statements.length === 0) return
-  const queries = statements.map(({ text, values, config }) => client.query(text, values, config))
-  // the same level as with the other drivers, whatever the database's default is
-  const answers = await client.transaction(queries, { isolationLevel: 'ReadCommitted' })
-  for (const [index, { resolve }] of statements.entries()) resolve(answers[index])
+  const { schema } = client
+  try {
+    const queries = statements.map(({ text, values, config }) => client.query(text, values, config))
+    // the same level as with the other drivers, whatever the database's default is
+    const answers = await client.transaction(queries, { isolationLevel: 'ReadCommitted' })
+    for (const [index, { resolve }] of statements.entries()) resolve(answers[index])
+  } catch (error) {
+    const areOurs = statements.every(({ text }) => text.includes(`"${schema}".`))
+    throw areOurs ? translateError(error) : translateSharedError(error, schema)
+  }
 }
 
 function ignore(): void {}

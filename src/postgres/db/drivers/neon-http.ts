@@ -2,6 +2,7 @@ import { types } from '@neondatabase/serverless'
 import { drizzle } from 'drizzle-orm/neon-http'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
+import { inStyleOf, type BatchDatabase } from '../adapters/http-database.ts'
 import type { Db, DrizzlePg } from '../port.ts'
 import { createSettingsGuard, type SettingsGuard } from '../settings-guard.ts'
 import { gatewayAddress, type GatewayAddress } from './gateway-address.ts'
@@ -13,7 +14,7 @@ import { storeClosed } from './store-closed.ts'
 
 /** How to connect to a Neon database over HTTP. */
 export interface NeonHttpOptions extends NeonFetchOptions {
-  /** Your own Drizzle database with `neon()`, to use instead of `url`. */
+  /** Your own Drizzle database with `neon()`, to use instead of `url`. The `tx` of batches and transactions has its schema, casing and logger. */
   drizzle?: DrizzlePg & { $client: NeonClient }
 }
 
@@ -54,6 +55,8 @@ export function createNeonHttpDb(options: NeonHttpOptions): Db {
     state,
     createSettingsGuard(schema),
   )
+  const styled = (tx: DrizzlePg): DrizzlePg =>
+    options.drizzle === undefined ? tx : inStyleOf(options.drizzle as DrizzlePg as BatchDatabase, tx)
   return {
     driver: 'neon-http',
     capabilities: { interactiveTx: false, listen: false, sessionLocks: false },
@@ -62,6 +65,7 @@ export function createNeonHttpDb(options: NeonHttpOptions): Db {
     schema,
     environment,
     httpAddress: () => ({ url, gateway }),
+    styled,
     async transaction() {
       throw new MillraceError(
         'TRANSACTION_UNSUPPORTED',
@@ -70,8 +74,8 @@ export function createNeonHttpDb(options: NeonHttpOptions): Db {
     },
     batch: (work) =>
       sendBatch(
-        client as never,
-        (recorder) => keepingTypeParsers(() => drizzle({ client: recorder as never })),
+        { ...client, schema } as never,
+        (recorder) => styled(keepingTypeParsers(() => drizzle({ client: recorder as never }))),
         work,
       ),
     async connectDirect() {
