@@ -16,7 +16,7 @@ import { otherValues, type Item, type Surface } from './surface.ts'
 const shared = new Set([
   ...['App', 'ClaimedWebhook', 'Db', 'Delivery', 'Forwarder', 'Metrics'],
   ...['MillraceError', 'Notifier', 'Sealer', 'Sender', 'Webhook'],
-  ...['KnexClient', 'KyselyClient', 'PostgresJsClient', 'PrismaClient'],
+  ...['KnexClient', 'KyselyClient', 'PostgresJsClient', 'PrismaClient', 'Prisma8Client'],
 ])
 /** The ends of paths that programs only pass on. What is below them is not public. */
 const opaque =

@@ -5,6 +5,7 @@ import { pgSchema, text } from 'drizzle-orm/pg-core'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import type { App, AppOptions } from '../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
+import { createMillrace } from '../../src/millrace.ts'
 import { createNeonFetchDb } from '../../src/postgres/db/drivers/neon-fetch.ts'
 import { createNeonHttpDb } from '../../src/postgres/db/drivers/neon-http.ts'
 import { createNeonWsDb } from '../../src/postgres/db/drivers/neon-ws.ts'
@@ -23,7 +24,7 @@ let restore: () => void
 beforeAll(async () => {
   gateway = await startGateway(shop.url())
   restore = useGateway(gateway)
-  await shop.query('create schema shop; create table shop.ledger (line text primary key)')
+  await shop.query('create schema shop; create table shop.ledger (line text primary key, booked_by text)')
 })
 afterAll(async () => {
   restore()
@@ -156,4 +157,46 @@ it('R2 R10: a neon-http database at another address fails the step at once, and 
     inFunction({ db: createNeonHttpDb({ drizzle: other }) }).store.transaction(async () => work()),
   ).rejects.toThrow('pass `url`')
   expect(work).not.toHaveBeenCalled()
+})
+
+it("R2: batches and transactions have the casing and the logger of the app's neon-http database", async () => {
+  vi.stubGlobal('WebSocket', neonConfig.webSocketConstructor)
+  onTestFinished(() => void vi.unstubAllGlobals())
+  const [name, logged] = [uniqueName(), [] as string[]]
+  const logger = { logQuery: (query: string) => void logged.push(query) }
+  const app = inFunction({ db: createNeonHttpDb({ drizzle: open(shop.url(), { casing: 'snake_case', logger }) }) })
+  // in Drizzle 1, tables have the casing
+  const hasCasing = !('defineRelations' in (await import('drizzle-orm')))
+  const cased = pgSchema('shop').table('ledger', { line: text(), bookedBy: hasCasing ? text() : text('booked_by') })
+  const book = (tx: DrizzlePg, n: number) => tx.insert(cased).values({ line: name + n, bookedBy: 'ada' })
+  const job = app.job(name, { maxAttempts: 1 }, async ({ step }) => {
+    await step.batch('batch', (tx) => [book(tx, 1)])
+    await step.transaction('transaction', async (tx) => void (await book(tx, 2)))
+  })
+  expect(await ended(job, (await job.send()).id)).toMatchObject({ error: null, state: 'succeeded' })
+  expect([await lines(name), logged.filter((query) => query.includes('"booked_by"')).length]).toEqual([2, 2])
+})
+
+it.each([
+  ['table', 'select from shop.nowhere'],
+  ['column', 'select nothing from shop.ledger'],
+  ['function', 'select shop.nothing()'],
+])("a batch advises no migration for a missing %s of the app's own", async (_, statement) => {
+  const job = inFunction().job(uniqueName(), {}, ({ step }) =>
+    step.batch('read', (tx) => [tx.execute(statement)], { maxAttempts: 1 }),
+  )
+  const { error } = await ended(job, (await job.send()).id)
+  expect(error).toContain('does not exist')
+  expect(error).not.toMatch(/migrate/i)
+})
+
+it("a batch with the app's own queries still advises a migration if Millrace's schema is missing", async () => {
+  const store = createMillrace({ db: createNeonHttpDb({ drizzle: open(), schema: 'absent' }) })
+  const sent = store.batch((tx) => [tx.execute('select 1'), store.queue('mail').send({ data: 1 }, { tx })])
+  await expect(sent).rejects.toMatchObject({ code: 'NOT_MIGRATED' })
+})
+
+it("an error of the app's own item rejects a batch as it is", async () => {
+  const own = new RangeError('no such order')
+  await expect(inFunction().store.batch(() => [Promise.reject(own)])).rejects.toBe(own)
 })

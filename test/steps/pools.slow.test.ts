@@ -7,6 +7,7 @@ import { inTransactionOf, type TransactionSource } from '../../src/postgres/db/a
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { createPostgresJsDb } from '../../src/postgres/db/drivers/postgres-js.ts'
 import { createSystemPorts } from '../../src/base/ports/system-ports.ts'
+import { hasPackage } from '../orms/support/other-packages.ts'
 import { ended, uniqueName, useShop, ways } from './support/app-hosts.ts'
 import { clients, poolFor, send, transact } from './support/clients.ts'
 import { createDrivenClock } from '../support/clock.ts'
@@ -32,7 +33,11 @@ const setups: Record<string, () => Setup> = {
   ...Object.fromEntries(
     Object.keys(clients)
       .filter((kind) => /Knex|postgres.js|Prisma/.test(kind))
-      .map((kind) => [`${kind} with 3`, () => ({ slots: 2, client: clients[kind]!(shop.url(), 3) })]),
+      .map((kind) => {
+        // Prisma 8 hides the size of its pool, so it counts as 10
+        const [size, slots] = kind === 'Prisma' && hasPackage('@prisma/orm-postgres') ? [10, 8] : [3, 2]
+        return [`${kind} with ${size}`, () => ({ slots, client: clients[kind]!(shop.url(), size) })]
+      }),
   ),
 }
 

@@ -219,7 +219,7 @@ function connectionError(error: unknown): MillraceError {
 function isMistake(error: unknown, innermost: unknown): boolean {
   const { name, code, message } = Object(innermost) as Record<string, unknown>
   if (name !== 'TypeError') return false
-  // Node gives those a cause, Bun a code, and Neon's driver wraps them until it has the headers. Deno has only a message.
+  // Those have a cause or a code, or Neon's driver has wrapped them. Deno's only have a message.
   const isOfNetwork =
     (typeof code === 'string' && !code.startsWith('ERR_')) ||
     [...causes(error)].some((cause) => cause.name === 'NeonDbError') ||

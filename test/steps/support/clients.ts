@@ -4,8 +4,9 @@ import { Kysely, PostgresDialect } from 'kysely'
 import pg from 'pg'
 import postgres from 'postgres'
 import { onTestFinished } from 'vitest'
-import { senderOf, type Transaction } from '../../../src/postgres/db/adapters/clients.ts'
+import { isPrisma8, senderOf, type Transaction } from '../../../src/postgres/db/adapters/clients.ts'
 import type { TransactionSource } from '../../../src/postgres/db/adapters/in-transaction-of.ts'
+import { withJsonRows } from '../../../src/postgres/db/adapters/statement-text.ts'
 import type { Step, StepContext, StepOptions } from '../../../src/work/steps/step.ts'
 import { hasPackage, load, openPrisma8 } from '../../orms/support/other-packages.ts'
 
@@ -39,7 +40,9 @@ if (hasPackage('@prisma/client'))
 
 /** Sends a statement in a transaction of any library. */
 export async function send(tx: Transaction, text: string): Promise<void> {
-  await senderOf(tx)({ pieces: [text], values: [] })
+  // Prisma 8 has to be told the columns of a result
+  const pieces = [isPrisma8(tx) ? (withJsonRows(text, 'objects') ?? text) : text]
+  await senderOf(tx)({ pieces, values: [] })
 }
 
 /** `step.transaction` with a client, or with Millrace's own. */

@@ -222,7 +222,8 @@ function overPrisma8(tx: Prisma8Client): Send {
       texts.push(value === null ? `${texts.pop()}null${pieces[at + 1]}` : pieces[at + 1]!)
     const statement = tx.raw.sql(texts as never, ...(values.filter((value) => value !== null) as never[]))
     try {
-      return await tx.query(statement.returnsRow({} as never).build() as never)
+      // the column of `withJsonRows`
+      return await tx.query(statement.returnsRow({ row: 'pg/text@1' } as never).build() as never)
     } catch (error) {
       throw Object(error).code === 'RUNTIME.TRANSACTION_CLOSED' ? transactionEnded() : error
     }

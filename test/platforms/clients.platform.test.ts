@@ -1,0 +1,22 @@
+import { expect, it } from 'vitest'
+import { useProject } from '../orms/support/other-project.ts'
+import { platformVersions } from '../orms/support/versions.ts'
+import { withNewerNode } from './support/newer-node.ts'
+
+const project = useProject(platformVersions, [], withNewerNode())
+
+it('Q3 R2: the newest clients pass the contract, and calls join the batch of each Drizzle driver', async () => {
+  const files = ['transactions', 'app', 'other-batches'].map((name) => `test/orms/${name}.test.ts`)
+  const printed = await project.runContract(files)
+  expect(printed).toMatch(/✓.*can be joined by Prisma 8/)
+  expect(printed).toMatch(/✓.*db.batch of drizzle-orm\/netlify-db/)
+})
+
+it('R2 R6: Prisma 8 works in transaction steps', async () => {
+  const files = ['test/steps/transactions.test.ts', 'test/steps/pools.slow.test.ts']
+  expect(await project.runTests([...files, '-t', 'Prisma'])).toMatch(/✓.*Prisma, serializable/)
+})
+
+it('they fit the published types', async () => {
+  expect(await project.compile('newest.ts')).toBe('')
+})
