@@ -110,7 +110,9 @@ describe.each(Object.keys(orms))('the contract of %s', (kind) => {
 
 it('the manual lists exactly the clients and versions that run the contract', () => {
   const tested = [checkoutVersions, ...slowVersions, platformVersions].flatMap((versions) =>
-    Object.entries(versions).map(([name, version]) => `${clientNames[name]} ${/^(0\.)?\d+/.exec(version)![0]}`),
+    Object.entries(versions).map(
+      ([name, version]) => `${clientNames[name]} ${/^(0\.)?\d+/.exec(version)![0]}`,
+    ),
   )
   const page = readFileSync(new URL('../../docs/operate/upgrade.md', import.meta.url), 'utf8')
   const rows = /^\| client .*\n.*\n((?:\|.*\n)+)/m.exec(page)![1]!.trim().split('\n')

@@ -164,10 +164,15 @@ it("R2: batches and transactions have the casing and the logger of the app's neo
   onTestFinished(() => void vi.unstubAllGlobals())
   const [name, logged] = [uniqueName(), [] as string[]]
   const logger = { logQuery: (query: string) => void logged.push(query) }
-  const app = inFunction({ db: createNeonHttpDb({ drizzle: open(shop.url(), { casing: 'snake_case', logger }) }) })
+  const app = inFunction({
+    db: createNeonHttpDb({ drizzle: open(shop.url(), { casing: 'snake_case', logger }) }),
+  })
   // in Drizzle 1, tables have the casing
   const hasCasing = !('defineRelations' in (await import('drizzle-orm')))
-  const cased = pgSchema('shop').table('ledger', { line: text(), bookedBy: hasCasing ? text() : text('booked_by') })
+  const cased = pgSchema('shop').table('ledger', {
+    line: text(),
+    bookedBy: hasCasing ? text() : text('booked_by'),
+  })
   const book = (tx: DrizzlePg, n: number) => tx.insert(cased).values({ line: name + n, bookedBy: 'ada' })
   const job = app.job(name, { maxAttempts: 1 }, async ({ step }) => {
     await step.batch('batch', (tx) => [book(tx, 1)])

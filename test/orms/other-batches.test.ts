@@ -101,12 +101,15 @@ describe.runIf(hasPackage('drizzle-orm/postgres')).each(Object.entries(drivers))
       expect(await shop.settled()).toEqual([[], [1]])
     })
 
-    it.runIf(driver !== 'netlify-db')('Q3: refuses all calls in `parallel`, which is not atomic', async () => {
-      const { db, pack, insert, settled } = shop
-      const list = [insert(1), pack.send(1, { tx: db }), pack.send(2, { tx: db })]
-      await expect(db.parallel(list)).rejects.toThrow('can only join db.batch')
-      expect(await settled()).toEqual([[], []])
-    })
+    it.runIf(driver !== 'netlify-db')(
+      'Q3: refuses all calls in `parallel`, which is not atomic',
+      async () => {
+        const { db, pack, insert, settled } = shop
+        const list = [insert(1), pack.send(1, { tx: db }), pack.send(2, { tx: db })]
+        await expect(db.parallel(list)).rejects.toThrow('can only join db.batch')
+        expect(await settled()).toEqual([[], []])
+      },
+    )
 
     it.runIf(driver === 'postgres')("keeps the batch's options and metrics", async () => {
       const { db, pack } = shop
@@ -125,8 +128,10 @@ describe.runIf(hasPackage('drizzle-orm/postgres')).each(Object.entries(drivers))
           await pack.send(1, { tx })
         }),
       )
-      await job.send()
-      expect(await settled()).toEqual([[{ id: 1 }], [1]])
+      const { id } = await job.send()
+      const stored = await settled()
+      expect(await job.get(id)).toMatchObject({ error: null, state: 'succeeded' })
+      expect(stored).toEqual([[{ id: 1 }], [1]])
     })
   },
 )

@@ -183,12 +183,15 @@ describe.each(Object.keys(orms))('a transaction of %s', (kind) => {
   })
 
   // Sequelize looks for parameters inside comments
-  it.skipIf(kind === 'Sequelize')('keeps quoted texts, comments, operators and the order of rows', async () => {
-    const statement = sql`with recursive n (i) as (select 1 union all select i + 1 from n where i < ${2}::integer) -- it's $9 )
+  it.skipIf(kind === 'Sequelize')(
+    'keeps quoted texts, comments, operators and the order of rows',
+    async () => {
+      const statement = sql`with recursive n (i) as (select 1 union all select i + 1 from n where i < ${2}::integer) -- it's $9 )
       (select i as row_1, '$1 ? (' as "Text", ${'{"a":1}'}::jsonb ? 'a' as has_a from n order by i desc) -- end`
-    const rows = await orm.transaction((tx) => runQuery(executorFor(db, { tx }), statement))
-    expect(rows).toEqual([2, 1].map((i) => ({ row_1: i, Text: '$1 ? (', has_a: true })))
-  })
+      const rows = await orm.transaction((tx) => runQuery(executorFor(db, { tx }), statement))
+      expect(rows).toEqual([2, 1].map((i) => ({ row_1: i, Text: '$1 ? (', has_a: true })))
+    },
+  )
 
   it('fails with the same errors as any other call', async () => {
     const again = (tx?: Transaction) =>
@@ -369,11 +372,17 @@ it('a TypeError of a client is no unavailable database', async () => {
 it.each([
   ['before', ''],
   ['during', 'HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{'],
-])("fetch's TypeError for a connection that ends %s the answer is an unavailable database", async (_, sent) => {
-  const server = createServer((socket) => socket.once('data', () => socket.end(sent))).listen(0, '127.0.0.1')
-  onTestFinished(() => void server.close())
-  await once(server, 'listening')
-  const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
-  const tx = { query: async () => (await fetch(url)).json() }
-  await expect(publish(tx)).rejects.toMatchObject({ code: 'DATABASE_UNAVAILABLE', retryable: true })
-})
+])(
+  "fetch's TypeError for a connection that ends %s the answer is an unavailable database",
+  async (_, sent) => {
+    const server = createServer((socket) => socket.once('data', () => socket.end(sent))).listen(
+      0,
+      '127.0.0.1',
+    )
+    onTestFinished(() => void server.close())
+    await once(server, 'listening')
+    const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+    const tx = { query: async () => (await fetch(url)).json() }
+    await expect(publish(tx)).rejects.toMatchObject({ code: 'DATABASE_UNAVAILABLE', retryable: true })
+  },
+)

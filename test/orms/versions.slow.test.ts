@@ -36,10 +36,13 @@ describe.each(slowVersions)('%j', { timeout }, (versions) => {
       expect(printed).toMatch(new RegExp(`✓.*the database port on ${driver}`))
   })
 
-  it.runIf(isLong || versions === slowVersions.at(-1))('R2 R6: Prisma works in transaction steps', async () => {
-    const files = ['test/steps/transactions.test.ts', 'test/steps/pools.slow.test.ts']
-    expect(await project.runTests([...files, '-t', 'Prisma'])).toMatch(/✓.*Prisma, serializable/)
-  })
+  it.runIf(isLong || versions === slowVersions.at(-1))(
+    'R2 R6: Prisma works in transaction steps',
+    async () => {
+      const files = ['test/steps/transactions.test.ts', 'test/steps/pools.slow.test.ts']
+      expect(await project.runTests([...files, '-t', 'Prisma'])).toMatch(/✓.*Prisma, serializable/)
+    },
+  )
 
   it('fit the published types', async () => {
     expect(await project.compile('main.ts')).toBe('')

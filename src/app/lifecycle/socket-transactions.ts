@@ -33,7 +33,9 @@ export function withSocketTransactions(
       try {
         if (own.url === undefined && !(await hasSameLogin(db.drizzle, socket)))
           throw lacksAddress('is for another database or role')
-        return await socket.transaction((tx) => work({ ...tx, drizzle: db.styled?.(tx.drizzle) ?? tx.drizzle }))
+        return await socket.transaction((tx) =>
+          work({ ...tx, drizzle: db.styled?.(tx.drizzle) ?? tx.drizzle }),
+        )
       } finally {
         await socket.close()
       }

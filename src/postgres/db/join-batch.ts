@@ -64,7 +64,8 @@ function reasonAgainst(
   if (new Set(ours).size < ours.length || ours.some(({ taken }) => taken.aborted)) return 'started'
   // `$withAuth` of Drizzle 0 wraps the session and its members in proxies, but not their prototypes
   const clientOf = (of: BatchSession): unknown =>
-    (Object.getOwnPropertyDescriptor(of, 'client') ?? Object.getOwnPropertyDescriptor(of, 'httpClient'))?.value
+    (Object.getOwnPropertyDescriptor(of, 'client') ?? Object.getOwnPropertyDescriptor(of, 'httpClient'))
+      ?.value
   return ours.some(({ db }) => clientOf(db._.session) !== clientOf(session)) ? 'otherDatabase' : undefined
 }
 
@@ -116,7 +117,9 @@ function commit(items: readonly unknown[], calls: Calls, send: BatchSession['bat
     } catch (error) {
       await Promise.allSettled(started.map(async ({ part }) => (await part)?.reject(error)))
       // the errors of the caller's own queries stay as Drizzle throws them
-      throw [...causes(error)].some(({ code }) => String(code).startsWith('MR')) ? translateError(error) : error
+      throw [...causes(error)].some(({ code }) => String(code).startsWith('MR'))
+        ? translateError(error)
+        : error
     } finally {
       await settled
     }

@@ -151,7 +151,7 @@ export interface Step {
    * The same in a transaction of your own client: Drizzle, Prisma, Kysely, Knex, postgres.js, or a pool of `pg`.
    * Wrap any other in an object whose `transaction(work)` passes a `tx` with `query(text, values)`, or the step fails at once.
    *
-   * It has to use Millrace's database. Kysely, and Prisma without a driver adapter, hide the size of their pool, so
+   * It has to use Millrace's database. Kysely, Prisma 8, and Prisma without a driver adapter hide their pool's size, so
    * it counts as 10. Prisma's default limits, 2 seconds for a connection and 5 for the transaction, don't apply.
    * Use `timeoutMs` instead. Your own `transactionOptions.timeout` and Accelerate's limits do apply.
    *

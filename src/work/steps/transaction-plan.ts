@@ -78,7 +78,11 @@ export function planTransaction(
 }
 
 /** Over HTTP, Drizzle has no transactions, so one of Millrace's stands in. */
-function planOverHttp(parts: Parts, client: BatchDatabase, work: Parameters<typeof planTransaction>[2]): Work {
+function planOverHttp(
+  parts: Parts,
+  client: BatchDatabase,
+  work: Parameters<typeof planTransaction>[2],
+): Work {
   const plan = planTransaction(parts, undefined, (tx, context) =>
     work(inStyleOf(client, tx as DrizzlePg), context),
   )
@@ -87,7 +91,7 @@ function planOverHttp(parts: Parts, client: BatchDatabase, work: Parameters<type
     async work(attempt, checkpoint) {
       if (await hasSameLogin(client, parts.host.db)) return plan.work(attempt, checkpoint)
       throw giveUp(
-        "db has another database or role than Millrace, and its HTTP driver has no transactions of its own: give both the same address, or pass a database of drizzle-orm/neon-serverless",
+        'db has another database or role than Millrace, and its HTTP driver has no transactions of its own: give both the same address, or pass a database of drizzle-orm/neon-serverless',
       )
     },
   }

@@ -214,7 +214,11 @@ if (hasPackage('sequelize'))
 if (hasPackage('@mikro-orm/postgresql'))
   orms.MikroORM = (clientUrl) => {
     const discovery = { warnWhenNoEntities: false }
-    const db = load('@mikro-orm/postgresql').MikroORM.initSync({ clientUrl, discovery, pool: { min: 0, max: 1 } })
+    const db = load('@mikro-orm/postgresql').MikroORM.initSync({
+      clientUrl,
+      discovery,
+      pool: { min: 0, max: 1 },
+    })
     return {
       ...nesting(db.em.getKnex(), () => db.close()),
       transaction: (work) =>

@@ -1,10 +1,9 @@
 import type { DrizzlePg } from '../port.ts'
 import { drizzleKind } from './clients.ts'
 
-/** What we use of a session of Drizzle that has `batch`. Version 1 has `relations` in the place of `schema`. */
+/** What we use of a session of Drizzle that has `batch`. */
 export interface BatchSession {
   schema?: object
-  relations?: object
   logger?: object
   cache?: object
   batch(items: readonly unknown[], options?: object): Promise<unknown[]>
@@ -22,7 +21,9 @@ type Maker = new (dialect: object, session: object, schema: object | undefined) 
 
 /** Returns one of our transactions or batches with the schema, casing, logger and cache of the caller's database. */
 export function inStyleOf(db: BatchDatabase, tx: DrizzlePg): DrizzlePg {
-  const { schema, relations, logger, cache } = db._.session
+  const { schema, logger, cache } = db._.session
+  // version 1 has them in the place of `schema`
+  const { relations } = db._ as { relations?: object }
   const { session } = tx._
   // in version 1, a dialect has no casing, but the decoders of its driver
   const isPortable = relations === undefined || drizzleKind(db) === drizzleKind(tx)
