@@ -13,6 +13,7 @@ import { createKeys, keyCalls } from './admin/keys/keys-handle.ts'
 import { createLockHandle, lockCalls } from './work/locks/lock-handle.ts'
 import { listLocks } from './work/locks/read-lock.ts'
 import { errorLog } from './base/ports/console-log.ts'
+import { logLockWaits } from './postgres/db/lock-retry.ts'
 import { completePorts } from './base/ports/given-ports.ts'
 import type { Ports } from './base/ports/ports.ts'
 import { pollsOf, type AttachWaker } from './base/ports/waker.ts'
@@ -101,6 +102,7 @@ export interface OpenedStore extends Target {
 export function openStore(options: MillraceOptions): OpenedStore {
   assertDriver(options.db)
   const ports = completePorts(options.ports ?? createSystemPorts(errorLog))
+  logLockWaits(options.db, ports)
   const telling = options.deliver && tellAfterCommit(options.db, options.deliver, ports)
   const db = telling?.db ?? options.db
   return { db, telling, ports, store: createStore({ ...options, db }, ports, telling?.tell) }

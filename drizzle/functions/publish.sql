@@ -19,6 +19,8 @@ CREATE OR REPLACE PROCEDURE "millrace"."publish"(
   p_catalogue text DEFAULT NULL
 )
 LANGUAGE plpgsql AS $$
+DECLARE
+  v_lock_timeout CONSTANT pg_catalog.text := pg_catalog.current_setting('lock_timeout');
 BEGIN
   IF pg_catalog.current_setting('transaction_isolation') OPERATOR(pg_catalog.<>) 'read committed' THEN
     COMMIT;
@@ -30,6 +32,10 @@ BEGIN
   END IF;
   IF pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) 'off' THEN
     SET LOCAL synchronous_commit = on;
+  END IF;
+  -- The call's arguments may have set it for the transaction, which a commit above has ended.
+  IF pg_catalog.current_setting('lock_timeout') OPERATOR(pg_catalog.<>) v_lock_timeout THEN
+    PERFORM pg_catalog.set_config('lock_timeout', v_lock_timeout, true);
   END IF;
   SELECT a.o_stream_id, a.o_offsets, a.o_replayed INTO o_stream_id, o_offsets, o_replayed
     FROM "millrace"."append"(p_stream, p_types, p_keys, p_data, p_headers, p_idempotency_key, p_content_hash,

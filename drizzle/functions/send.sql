@@ -22,6 +22,8 @@ CREATE OR REPLACE PROCEDURE "millrace"."send"(
   INOUT o_sent bigint[] DEFAULT NULL
 )
 LANGUAGE plpgsql AS $$
+DECLARE
+  v_lock_timeout CONSTANT pg_catalog.text := pg_catalog.current_setting('lock_timeout');
 BEGIN
   IF pg_catalog.current_setting('transaction_isolation') OPERATOR(pg_catalog.<>) 'read committed' THEN
     COMMIT;
@@ -33,6 +35,10 @@ BEGIN
   END IF;
   IF pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) 'off' THEN
     SET LOCAL synchronous_commit = on;
+  END IF;
+  -- The call's arguments may have set it for the transaction, which a commit above has ended.
+  IF pg_catalog.current_setting('lock_timeout') OPERATOR(pg_catalog.<>) v_lock_timeout THEN
+    PERFORM pg_catalog.set_config('lock_timeout', v_lock_timeout, true);
   END IF;
   SELECT s.o_queue_id, s.o_ids, s.o_sent INTO o_queue_id, o_ids, o_sent
     FROM "millrace"."send_messages"(p_queue, p_data, p_types, p_keys, p_headers, p_priorities, p_delays_ms,

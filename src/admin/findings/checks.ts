@@ -4,6 +4,7 @@ import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Sealer } from '../../webhooks/sealing/seal.ts'
+import { keyHolders } from './key-findings.ts'
 import { clockSkew, horizonHolders, offsets, sequences } from './order-findings.ts'
 import { postgresSettings } from './postgres-findings.ts'
 import { declaredJobs, disk, encryption, formats, restores, stalls } from './state-findings.ts'
@@ -34,6 +35,7 @@ export const tableChecks: readonly Check[] = [
   ['sequences', ({ db }) => sequences(db)],
   ['restores', ({ db }) => restores(db)],
   ['horizon', ({ db, isDeployed }) => horizonHolders(db, !isDeployed)],
+  ['transactions', ({ db, isDeployed }) => keyHolders(db, !isDeployed)],
   ['tables', ({ db }) => watchedTables(db)],
   ['encryption', async ({ db, sealer }) => (sealer === undefined ? [] : encryption(db, await sealer()))],
   ['jobs', ({ db }) => declaredJobs(db)],

@@ -12,7 +12,7 @@ import { qualified, runQuery } from '../../postgres/db/run.ts'
 const skewWarnMs = 2000
 const skewFailMs = 60_000
 /** An ordinary publish holds the horizon for milliseconds. */
-const holderWarnMs = 10_000
+export const holderWarnMs = 10_000
 
 /** How far this machine's clock is from the database's, to within half a round trip. */
 export async function clockSkew(db: Db, clock: Clock, machine: string): Promise<Finding[]> {
@@ -73,21 +73,22 @@ export async function horizonHolders(db: Db, showsStatements: boolean): Promise<
   }))
 }
 
-function describeHolder({
-  stream,
-  pid,
-  prepared,
-  ageMs,
-  application,
-  user,
-  state,
-  query,
-  ignored,
-}: LockHolder): string {
+function describeHolder(holder: LockHolder): string {
+  const { stream, pid, prepared, ignored } = holder
   const who = prepared === null ? `pid ${pid}` : `prepared transaction "${prepared}"`
-  const facts = [user, application, state, `for ${(ageMs / 1000).toFixed(1)} s`].filter(Boolean).join(', ')
-  const statement = query === '' ? '' : `: ${cutText(query.replace(/\s+/g, ' '), 120)}`
   return ignored
-    ? `${who} holds a lock on stream ${stream} without publishing. Readers ignore it, but only Millrace should take such locks (${facts})${statement}`
-    : `stream ${stream} is held back by ${who} (${facts})${statement}`
+    ? `${who} holds a lock on stream ${stream} without publishing. Readers ignore it, but only Millrace should take such locks ${describeSession(holder)}`
+    : `stream ${stream} is held back by ${who} ${describeSession(holder)}`
+}
+
+/** A session in a transaction. Null or empty: unknown. */
+interface Session extends Record<'user' | 'application' | 'state' | 'query', string | null> {
+  ageMs: number | null
+}
+
+/** Such as `(app, import, idle in transaction, for 16.0 s): select …`. */
+export function describeSession({ user, application, state, ageMs, query }: Session): string {
+  const age = ageMs !== null && `for ${(ageMs / 1000).toFixed(1)} s`
+  const facts = [user, application, state, age].filter(Boolean).join(', ') || 'prepared'
+  return query ? `(${facts}): ${cutText(query.replace(/\s+/g, ' '), 120)}` : `(${facts})`
 }

@@ -1,9 +1,10 @@
 import { sql } from 'drizzle-orm'
 import type { Calls } from '../../postgres/db/calls.ts'
+import { lockTimeout, retryWhileLocked } from '../../postgres/db/lock-retry.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { translated } from '../../postgres/db/run.ts'
 import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
-import type { NewSchedule, Schedule, Timing } from '../../work/schedules/schedule.ts'
+import type { Schedule } from '../../work/schedules/schedule.ts'
 import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { isObject } from '../../base/json/is-object.ts'
@@ -58,7 +59,15 @@ export function createJobSchedules(db: Db, job: string): PlainSchedules {
       const { schedules: s } = on.tables
       const isOwn = sql`${s.name} = ${await storedNameOf(job, name)}::text
         and ${s.targetKind} = 'queue' and ${s.target} = ${job}::text`
-      return (await translated(on.drizzle.delete(s).where(isOwn).returning({ name: s.name }))).length === 1
+      const rows = await retryWhileLocked(on, options, { job }, (timeoutMs) =>
+        translated(
+          on.drizzle
+            .delete(s)
+            .where(sql`${isOwn} and ${lockTimeout(timeoutMs)}`)
+            .returning({ name: s.name }),
+        ),
+      )
+      return rows.length === 1
     },
   }
 }

@@ -1,3 +1,4 @@
+import type { SQL } from 'drizzle-orm'
 import { arrayLiteral } from '../../postgres/db/array-literal.ts'
 import { isHttpBatch } from '../../postgres/db/batch.ts'
 import { wakeOrReturnId } from '../../postgres/db/burst-statements.ts'
@@ -5,7 +6,8 @@ import { writeAndWake, type BurstRow } from '../../postgres/db/burst-wakes.ts'
 import { toNumber, toNumbers } from '../../postgres/db/decode.ts'
 import { fixedStatement, type Value } from '../../postgres/db/fixed-statement.ts'
 import { jsonList, splitJsonList } from '../../postgres/db/json-list.ts'
-import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
+import { retryWhileLocked, withLockTimeoutText } from '../../postgres/db/lock-retry.ts'
+import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
 import { wakesAfterCommit } from '../../postgres/db/wake-after-commit.ts'
@@ -55,13 +57,9 @@ export async function appendEvents(
   const inTransaction = options.tx && isHttpBatch(options.tx) ? batchStatement : waking
   const statement = options.tx === undefined ? publishStatement : inTransaction
   const values = await publishValues(stream, events, options.idempotencyKey)
-  async function run(server?: string): Promise<AppendRow> {
-    const all = [...values, catalogue]
-    const query = server === undefined ? statement(on, all) : burstStatement(on, [...all, server])
-    const [row] = await runQuery<AppendRow>(on, query)
-    if (row === undefined) throw new Error('append returned no row')
-    return row
-  }
+  const all = [...values, catalogue]
+  const run = (server?: string): Promise<AppendRow> =>
+    appendRow(on, server === undefined ? statement(on, all) : burstStatement(on, [...all, server]))
   const row = await (statement === appendStatement
     ? writeAndWake(db, {
         tx: options.tx!,
@@ -69,7 +67,11 @@ export async function appendEvents(
         run,
         subjectOf: (added) => `s${added.o_stream_id}`,
       })
-    : run())
+    : statement === publishStatement && options.idempotencyKey !== undefined
+      ? retryWhileLocked(db, options, { stream }, (timeoutMs) =>
+          appendRow(on, keyedStatement(on, [...all, String(timeoutMs)])),
+        )
+      : run())
   if (row.o_offsets === null) return null
   wakes?.streams.add(toNumber(row.o_stream_id))
   return { offsets: toNumbers(row.o_offsets), replayed: row.o_replayed, streamId: toNumber(row.o_stream_id) }
@@ -81,12 +83,24 @@ interface AppendRow extends BurstRow {
   o_replayed: boolean
 }
 
-const parameters = `$1::text, $2::text::text[], ${splitJsonList('$3')}, ${splitJsonList('$4')}, ${splitJsonList('$5')},
+async function appendRow(on: Executor, statement: SQL): Promise<AppendRow> {
+  const [row] = await runQuery<AppendRow>(on, statement)
+  if (row === undefined) throw new Error('append returned no row')
+  return row
+}
+
+const parameters = `$2::text::text[], ${splitJsonList('$3')}, ${splitJsonList('$4')}, ${splitJsonList('$5')},
   $6::text, $7::text`
 const checked = `${splitJsonList('$8')}, $9::text`
 
 const publishStatement = fixedStatement(
-  (named) => `call ${named('publish')}(${parameters}, null, null, null, ${checked})`,
+  (named) => `call ${named('publish')}($1::text, ${parameters}, null, null, null, ${checked})`,
+)
+
+/** The same with an idempotency key, which an open transaction may hold. */
+const keyedStatement = fixedStatement(
+  (named) =>
+    `call ${named('publish')}(${withLockTimeoutText('$1::text', '$10')}, ${parameters}, null, null, null, ${checked})`,
 )
 
 /** The variant for a transaction. */
@@ -114,7 +128,7 @@ function appendIn(
 ): string {
   return `
     select a.o_stream_id, a.o_offsets, a.o_replayed, ${wake}
-    from ${named('append')}(${parameters}, ${checked}, ${mustMatch}) a`
+    from ${named('append')}($1::text, ${parameters}, ${checked}, ${mustMatch}) a`
 }
 
 async function publishValues(

@@ -1,7 +1,8 @@
 import { assertInteger } from '../../base/errors/assert.ts'
 import { and, eq, sql } from 'drizzle-orm'
 import { toNumber } from '../../postgres/db/decode.ts'
-import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
+import { lockTimeout, retryWhileLocked } from '../../postgres/db/lock-retry.ts'
+import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery, translated } from '../../postgres/db/run.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertLocalName, assertReadableName } from '../../base/names/names.ts'
@@ -52,7 +53,7 @@ export async function saveOffset(
   offset: number,
   options: TxOption = {},
 ): Promise<number> {
-  return writeOffset(executorFor(db, options), id, offset, 'forward')
+  return writeOffset(db, id, offset, 'forward', options)
 }
 
 /**
@@ -66,25 +67,33 @@ export async function seekOffset(
   offset: number,
   options: TxOption = {},
 ): Promise<number> {
-  return writeOffset(executorFor(db, options), id, offset, 'anywhere')
+  return writeOffset(db, id, offset, 'anywhere', options)
 }
 
 async function writeOffset(
-  on: Executor,
+  db: Db,
   id: ConsumerId,
   offset: number,
   direction: 'forward' | 'anywhere',
+  options: TxOption,
 ): Promise<number> {
+  const on = executorFor(db, options)
   assertConsumer(id)
   assertInteger(offset, 'offset', 0)
   const kept = direction === 'forward' ? sql`greatest(o."offset", excluded."offset")` : sql`excluded."offset"`
   const isResident =
     id.tenant === undefined ? sql`true` : sql`${qualified(on, 'hold_resident')}(${id.tenant}::text)`
-  const [row] = await runQuery<{ last: string; found: boolean; saved: string | null }>(
+  const [row] = await retryWhileLocked(
     on,
-    sql`with target as (
+    options,
+    { stream: id.stream, consumer: id.consumer },
+    (timeoutMs) =>
+      runQuery<{ last: string; found: boolean; saved: string | null }>(
+        on,
+        sql`with target as (
         select s.id, ${qualified(on, 'last_offset')}() as last from ${on.tables.streams} s
         where s.name = ${id.stream} and ${id.tenant === undefined ? sql`true` : isUsedBy(on, id.tenant)}
+          and ${lockTimeout(timeoutMs)}
       ), saved as (
         insert into ${on.tables.offsets} as o (stream_id, tenant, consumer, "offset")
         select t.id, ${id.tenant ?? ''}::text, ${id.consumer}::text, ${offset}::bigint from target t
@@ -93,6 +102,7 @@ async function writeOffset(
         returning o."offset"
       )
       select t.last::text, true as found, (select "offset"::text from saved) as saved from target t`,
+      ),
   )
   if (row === undefined) throw new MillraceError('NOT_FOUND', `there is no stream "${id.stream}"`)
   if (row.saved !== null) return toNumber(row.saved)

@@ -23,6 +23,9 @@ export function foreignDatabaseNamed(name: string | null): string {
 /** A read-only server: a standby, or one with a full disk. */
 export const readOnlyState = '25006'
 
+/** `lock_timeout` has ended a statement. */
+export const lockNotAvailable = '55P03'
+
 /** `append` raises this in a batch, where it can't return a result: see neon-http-batch.ts. */
 const outdatedCatalogue = 'MR007'
 
@@ -67,7 +70,10 @@ const byState: Record<string, { code: ErrorCode; message?: string }> = {
   // caused by concurrent transactions: trying again helps at once
   '40': { code: 'DATABASE_BUSY', message: 'the transaction conflicted with another' },
   '40P01': { code: 'DATABASE_BUSY', message: 'the transaction was the victim of a deadlock' },
-  '55P03': { code: 'DATABASE_BUSY', message: 'a lock was not available in time: see lock_timeout' },
+  [lockNotAvailable]: {
+    code: 'DATABASE_BUSY',
+    message: 'a lock was not available in time: see lock_timeout',
+  },
   '55006': { code: 'DATABASE_BUSY', message: 'an object is in use' },
   '57014': {
     code: 'DATABASE_BUSY',

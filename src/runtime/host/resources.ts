@@ -1,3 +1,4 @@
+import { logLockWaits } from '../../postgres/db/lock-retry.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import type { Settings } from '../../admin/settings/settings.ts'
@@ -37,6 +38,7 @@ export function createResources(setup: ResourcesSetup): Resources {
   const { settings, ports, db, formats, openSender = openFetchSender } = setup
   const { encryptionKey: current, previousEncryptionKeys: previous } = settings
   const policy = targetPolicyOf(settings)
+  logLockWaits(db, ports)
   // the result, never the promise: on Workers, that belongs to its request, and hangs when the request ends
   let { sealer } = setup
   return {

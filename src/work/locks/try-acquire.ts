@@ -3,6 +3,7 @@ import { assertInteger } from '../../base/errors/assert.ts'
 import { sql, type SQL } from 'drizzle-orm'
 import { toDate, toNumber } from '../../postgres/db/decode.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
+import { lockTimeout, retryWhileLocked, type LockTimeout } from '../../postgres/db/lock-retry.ts'
 import { executorFor, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import { maxTtlMs, minTtlMs, type Lock } from './lock.ts'
@@ -45,10 +46,11 @@ export async function attemptLock(
   assertInteger(options.ttlMs, 'ttlMs', minTtlMs, maxTtlMs)
   const on = executorFor(db, options)
   const token = crypto.randomUUID()
-  const { row, made } = await runOnce<AttemptRow, string>(
-    on,
-    attemptStatement(on, name, token, options.ttlMs),
-    { made: token, when: sql`r.fence is not null` },
+  const { row, made } = await retryWhileLocked(on, options, { lock: name }, (timeoutMs) =>
+    runOnce<AttemptRow, string>(on, attemptStatement(on, name, token, options.ttlMs, timeoutMs), {
+      made: token,
+      when: sql`r.fence is not null`,
+    }),
   )
   if (row === undefined) throw new Error('the attempt returned no row')
   if (row.fence === null) return { acquired: false, heldForMs: toNumber(row.held_for_ms) }
@@ -65,7 +67,13 @@ interface AttemptRow {
  * The clock is read again after the row was locked (`on conflict … where`), because that can take a while. The
  * first check only saves a write while the lock is held, and decides nothing.
  */
-function attemptStatement(on: Executor, name: string, token: string, ttlMs: number): SQL {
+function attemptStatement(
+  on: Executor,
+  name: string,
+  token: string,
+  ttlMs: number,
+  timeoutMs: LockTimeout,
+): SQL {
   const { locks, lockFence } = on.tables
   const fence = sql`nextval(${`"${on.schema}"."${lockFence.seqName}"`}::text::regclass)`
   const until = sql`clock_timestamp() + ${ttlMs}::double precision * interval '1 millisecond'`
@@ -74,7 +82,7 @@ function attemptStatement(on: Executor, name: string, token: string, ttlMs: numb
       select l.until from ${locks} l where l.name = ${name}::text and l.until > clock_timestamp()
     ), taken as (
       insert into ${locks} as l (name, token, fence, until)
-      select ${name}::text, ${token}::uuid, ${fence}, ${until} where not exists (select 1 from held)
+      select ${name}::text, ${token}::uuid, ${fence}, ${until} where not exists (select 1 from held) and ${lockTimeout(timeoutMs)}
       on conflict (name) do update
         set token = excluded.token, fence = ${fence}, until = ${until}, acquired_at = clock_timestamp()
         where l.until <= clock_timestamp()

@@ -1,6 +1,7 @@
 import { sql } from 'drizzle-orm'
 import { bigintArray } from '../../postgres/db/array-literal.ts'
 import { toNumbers } from '../../postgres/db/decode.ts'
+import { lockTimeout, retryWhileLocked } from '../../postgres/db/lock-retry.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
@@ -26,9 +27,12 @@ export async function cancelMessages(
   for (const id of ids) assertInteger(id, 'ids', 0, Number.MAX_SAFE_INTEGER)
   const on = executorFor(db, options)
   if (ids.length === 0) return []
-  const [row] = await runQuery<{ cancelled: unknown }>(
-    on,
-    sql`select ${qualified(on, 'cancel_messages')}(${queue}::text, ${bigintArray(ids)}) as cancelled`,
+  const [row] = await retryWhileLocked(on, options, { queue }, (timeoutMs) =>
+    runQuery<{ cancelled: unknown }>(
+      on,
+      sql`select ${qualified(on, 'cancel_messages')}(${queue}::text, ${bigintArray(ids)}) as cancelled
+        where ${lockTimeout(timeoutMs)}`,
+    ),
   )
   const cancelled = new Set(toNumbers(row?.cancelled))
   return ids.map((id) => cancelled.has(id))

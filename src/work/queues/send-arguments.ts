@@ -121,6 +121,11 @@ export function dedupeWindowOf({ dedupeWindowMs, maxDelayMs }: ReadyMessage): nu
   return maxDelayMs === null ? dedupeWindowMs : -maxDelayMs
 }
 
+/** Whether a send of these messages may have to wait for a transaction that holds one of their keys. */
+export function hasDedupeKey(messages: readonly ReadyMessage[]): boolean {
+  return messages.some(({ dedupeKey }) => dedupeKey !== null)
+}
+
 /** The tenant of all these messages; undefined: they have none, or several. */
 export function commonTenant(messages: readonly NewMessage[]): string | undefined {
   const [tenant, ...others] = new Set(messages.map(({ headers }) => headers?.[tenantHeader]))

@@ -2,6 +2,7 @@ import type { Transaction } from '../../postgres/db/adapters/clients.ts'
 import { writeAndWake, type BurstRow } from '../../postgres/db/burst-wakes.ts'
 import { toNumber, toNumbers } from '../../postgres/db/decode.ts'
 import { keyedShares } from '../../postgres/db/keyed-shares.ts'
+import { retryWhileLocked, type LockTimeout } from '../../postgres/db/lock-retry.ts'
 import { assertJoined } from '../../postgres/db/open-transaction.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { requestOf, runOnce } from '../../postgres/db/run-once.ts'
@@ -11,7 +12,7 @@ import { isOnesFault, maxOfStatement, mayShare } from '../../events/streams/shar
 import { inWriteSpan } from '../../base/ports/tracing.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import type { NewMessage } from './message.ts'
-import { commonTenant, readyMessages, type SendOptions } from './send-arguments.ts'
+import { commonTenant, hasDedupeKey, readyMessages, type SendOptions } from './send-arguments.ts'
 import { kindOf, sendStatement } from './send-statement.ts'
 import type { ReadyMessage } from './validate-message.ts'
 
@@ -67,8 +68,7 @@ export function sendToQueue(
     const ready = readyMessages(messages, traceparent, isStringified)
     if (options.tx !== undefined) return sendInTransaction(db, queue, ready, options.tx)
     if (requestOf(db)) return send(db, queue, ready, options, commonTenant(messages))
-    const alone = ready.some(({ dedupeKey }) => dedupeKey !== null)
-    if (alone || !mayShare(db, ready)) return send(db, queue, ready, options)
+    if (hasDedupeKey(ready) || !mayShare(db, ready)) return send(db, queue, ready, options)
     assertJoined(db.drizzle, options)
     return sendShared(db, queue, ready)
   })
@@ -101,7 +101,9 @@ async function send(
   tenant?: string,
 ): Promise<Sent> {
   const on = executorFor(db, options)
-  const { row } = await runOnce<SendRow>(on, sendStatement(on, queue, messages, options), { tenant })
+  const run = (timeoutMs: LockTimeout): Promise<{ row: SendRow | undefined }> =>
+    runOnce<SendRow>(on, sendStatement(on, queue, messages, options, undefined, timeoutMs), { tenant })
+  const { row } = await (hasDedupeKey(messages) ? retryWhileLocked(db, options, { queue }, run) : run(null))
   return sentOf(assertRow(row))
 }
 

@@ -1,6 +1,7 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { wakeOrReturnId } from '../../postgres/db/burst-statements.ts'
 import { fixedStatement, type FixedStatement } from '../../postgres/db/fixed-statement.ts'
+import { withLockTimeout, withLockTimeoutText, type LockTimeout } from '../../postgres/db/lock-retry.ts'
 import type { Executor, TxOption } from '../../postgres/db/port.ts'
 import { requestOf } from '../../postgres/db/run-once.ts'
 import { qualified } from '../../postgres/db/run.ts'
@@ -13,6 +14,8 @@ type Named = (name: string) => string
 /** The text of a statement, by how it wakes workers. */
 const texts = {
   alone: (named: Named, arrays: string) => `call ${named('send')}($1::text, ${arrays}, null, null, null)`,
+  withTimeout: (named: Named, arrays: string, timeout: string) =>
+    `call ${named('send')}(${withLockTimeoutText('$1::text', timeout)}, ${arrays}, null, null, null)`,
   inTransaction: (named: Named, arrays: string) =>
     sendIn(named, arrays, `${named('wake_queue')}(s.o_queue_id)`),
   inBurst: (named: Named, arrays: string, server: string) =>
@@ -33,6 +36,7 @@ const statements = new Map<string, FixedStatement>()
  * The statement that sends messages and wakes workers. Its row has `o_queue_id`, `o_ids` and `o_sent`.
  *
  * @param server given in a burst of transactions
+ * @param timeoutMs given outside a transaction, if a dedupe key may be held
  */
 export function sendStatement(
   on: Executor,
@@ -40,13 +44,14 @@ export function sendStatement(
   messages: readonly ReadyMessage[],
   { tx }: TxOption,
   server?: string,
+  timeoutMs: LockTimeout = null,
 ): SQL {
   // neither a procedure nor a fixed statement can be part of the statement that stores a receipt
   if (tx === undefined && requestOf(on))
     return sql`select s.o_queue_id, s.o_ids, s.o_sent,
         case when s.o_ids <> '{}' then ${qualified(on, 'wake_queue')}(s.o_queue_id)::text end
-      from ${qualified(on, 'send_messages')}(${queue}::text, ${sendArguments(messages)}) s`
-  const kind = server === undefined ? kindOf(tx, messages) : 'inBurst'
+      from ${qualified(on, 'send_messages')}(${withLockTimeout(queue, timeoutMs)}, ${sendArguments(messages)}) s`
+  const kind = server !== undefined ? 'inBurst' : timeoutMs !== null ? 'withTimeout' : kindOf(tx, messages)
   const { text, values } = sendParameters(messages)
   const key = kind + text
   let statement = statements.get(key)
@@ -55,7 +60,8 @@ export function sendStatement(
       key,
       (statement = fixedStatement((named) => texts[kind](named, text, `$${values.length + 2}`))),
     )
-  return statement(on, server === undefined ? [queue, ...values] : [queue, ...values, server])
+  const last = server ?? timeoutMs?.toString()
+  return statement(on, last === undefined ? [queue, ...values] : [queue, ...values, last])
 }
 
 /** How a send wakes workers, outside a burst. */

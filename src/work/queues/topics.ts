@@ -1,5 +1,6 @@
 import { and, asc, eq, sql, type SQL } from 'drizzle-orm'
 import { toNumber, toNumbers } from '../../postgres/db/decode.ts'
+import { retryWhileLocked, withLockTimeout, type LockTimeout } from '../../postgres/db/lock-retry.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { requestOf, runOnce } from '../../postgres/db/run-once.ts'
 import { qualified, runQuery, translated } from '../../postgres/db/run.ts'
@@ -7,7 +8,13 @@ import { wakesAfterCommit } from '../../postgres/db/wake-after-commit.ts'
 import { inWriteSpan } from '../../base/ports/tracing.ts'
 import { assertReadableName, assertSharedName } from '../../base/names/names.ts'
 import type { NewMessage } from './message.ts'
-import { commonTenant, readyMessages, sendArguments, type SendOptions } from './send-arguments.ts'
+import {
+  commonTenant,
+  hasDedupeKey,
+  readyMessages,
+  sendArguments,
+  type SendOptions,
+} from './send-arguments.ts'
 
 /** A queue that is bound to a topic. */
 export interface TopicBinding {
@@ -149,15 +156,13 @@ export async function publishToTopic(
   options: SendOptions = {},
 ): Promise<TopicPublished> {
   assertSharedName('topic', topic)
-  return inWriteSpan('publish', topic, options.traceparent, (traceparent) =>
-    publish(
-      db,
-      topic,
-      sendArguments(readyMessages(messages, traceparent)),
-      options,
-      requestOf(db) && commonTenant(messages),
-    ),
-  )
+  return inWriteSpan('publish', topic, options.traceparent, (traceparent) => {
+    const ready = readyMessages(messages, traceparent)
+    const tenant = requestOf(db) && commonTenant(messages)
+    const write = (timeoutMs: LockTimeout): Promise<TopicPublished> =>
+      publish(db, topic, sql`${withLockTimeout(topic, timeoutMs)}, ${sendArguments(ready)}`, options, tenant)
+    return hasDedupeKey(ready) ? retryWhileLocked(db, options, { topic }, write) : write(null)
+  })
 }
 
 async function publish(
@@ -175,9 +180,9 @@ async function publish(
       : sql`${qualified(on, 'announce_wake')}('topic', ${topic}::text)`
   const statement =
     options.tx === undefined && !requestOf(on)
-      ? sql`call ${qualified(on, 'publish_to_topic')}(${topic}::text, ${args}, null, null)`
+      ? sql`call ${qualified(on, 'publish_to_topic')}(${args}, null, null)`
       : sql`select s.o_queue_ids, s.o_sent, ${wake}
-        from ${qualified(on, 'send_to_topic')}(${topic}::text, ${args}) s`
+        from ${qualified(on, 'send_to_topic')}(${args}) s`
   const { row } = await runOnce<{ o_queue_ids: unknown; o_sent: unknown }>(on, statement, { tenant })
   if (row === undefined) throw new Error('publish returned no row')
   const queueIds = toNumbers(row.o_queue_ids)

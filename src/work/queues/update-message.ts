@@ -1,5 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { textArray } from '../../postgres/db/array-literal.ts'
+import { lockTimeout, retryWhileLocked } from '../../postgres/db/lock-retry.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
@@ -44,12 +45,13 @@ export async function updateMessage(
   const keepsInput = [change.dataText, change.type, change.headers].every((value) => value === undefined)
   const on = executorFor(db, options)
   const { queues, messages, jobs } = on.tables
-  const rows = await runQuery(
-    on,
-    sql`with changed as (
+  const rows = await retryWhileLocked(on, options, { queue }, (timeoutMs) =>
+    runQuery(
+      on,
+      sql`with changed as (
         update ${messages} m set ${sql.join(assignments, sql`, `)}
         from ${queues} q
-        where q.name = ${queue}::text and m.id = ${id}::bigint and m.queue_id = q.id
+        where q.name = ${queue}::text and m.id = ${id}::bigint and m.queue_id = q.id and ${lockTimeout(timeoutMs)}
           and m.state in ('ready', 'delayed', 'blocked')
           and (${keepsInput}::boolean or m.headers ->> ${stepsHeader}::text is null
             and (right(q.name, ${endHookSuffix.length}::integer) <> ${endHookSuffix}::text or m.headers ->> ${failureHeaders.id}::text is null)
@@ -60,6 +62,7 @@ export async function updateMessage(
           ${qualified(on, 'key_places')}(q.key_concurrency, q.key_order) as places
       ), noted as (${notePriority(on)})
       select ${qualified(on, 'wake_queue')}(c.queue_id), ${passOnPlace(on)} from changed c`,
+    ),
   )
   return rows.length > 0
 }

@@ -2,6 +2,7 @@ import { and, eq, sql } from 'drizzle-orm'
 import { toDate } from '../../postgres/db/decode.ts'
 import { assertNoBatch } from '../../postgres/db/batch.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
+import { lockTimeout, retryWhileLocked, type LockTimeout } from '../../postgres/db/lock-retry.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { translated } from '../../postgres/db/run.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
@@ -14,8 +15,13 @@ import { loadCalendar, nextBoundary } from './timing.ts'
 export async function deleteSchedule(db: Db, name: string, options: TxOption = {}): Promise<boolean> {
   const on = executorFor(db, options)
   const { schedules } = on.tables
-  const rows = await translated(
-    on.drizzle.delete(schedules).where(eq(schedules.name, name)).returning({ name: schedules.name }),
+  const rows = await retryWhileLocked(on, options, { schedule: name }, (timeoutMs) =>
+    translated(
+      on.drizzle
+        .delete(schedules)
+        .where(and(eq(schedules.name, name), lockTimeout(timeoutMs)))
+        .returning({ name: schedules.name }),
+    ),
   )
   return rows.length === 1
 }
@@ -28,12 +34,14 @@ export async function deleteSchedule(db: Db, name: string, options: TxOption = {
 export async function pauseSchedule(db: Db, name: string, options: TxOption = {}): Promise<Schedule> {
   const on = executorFor(db, options)
   const { schedules } = on.tables
-  const [row] = await translated(
-    on.drizzle
-      .update(schedules)
-      .set({ paused: true, revision: sql`gen_random_uuid()`, updatedAt: sql`clock_timestamp()` })
-      .where(eq(schedules.name, name))
-      .returning(scheduleColumns(on)),
+  const [row] = await retryWhileLocked(on, options, { schedule: name }, (timeoutMs) =>
+    translated(
+      on.drizzle
+        .update(schedules)
+        .set({ paused: true, revision: sql`gen_random_uuid()`, updatedAt: sql`clock_timestamp()` })
+        .where(and(eq(schedules.name, name), lockTimeout(timeoutMs)))
+        .returning(scheduleColumns(on)),
+    ),
   )
   if (row === undefined) throw noSchedule(name)
   return toSchedule(row)
@@ -56,11 +64,9 @@ export async function resumeSchedule(db: Db, name: string, options: TxOption = {
     const current = await readWithClock(on, name)
     if (current === undefined) throw noSchedule(name)
     if (!current.schedule.paused) return current.schedule
-    const resumed = await resumeAt(
-      on,
-      name,
-      current.revision,
-      nextBoundary(timingOf(current.schedule), current.now),
+    const nextAt = nextBoundary(timingOf(current.schedule), current.now)
+    const resumed = await retryWhileLocked(on, options, { schedule: name }, (timeoutMs) =>
+      resumeAt(on, name, current.revision, nextAt, timeoutMs),
     )
     if (resumed !== undefined) return resumed
   }
@@ -89,6 +95,7 @@ async function resumeAt(
   name: string,
   revision: string,
   nextAt: Date | null,
+  timeoutMs: LockTimeout,
 ): Promise<Schedule | undefined> {
   const { schedules } = on.tables
   const [row] = await translated(
@@ -103,7 +110,9 @@ async function resumeAt(
         retryAt: null,
         updatedAt: sql`clock_timestamp()`,
       })
-      .where(and(eq(schedules.name, name), eq(schedules.revision, sql`${revision}::uuid`)))
+      .where(
+        and(eq(schedules.name, name), eq(schedules.revision, sql`${revision}::uuid`), lockTimeout(timeoutMs)),
+      )
       .returning({ ...scheduleColumns(on), woken: wakeTimers(on) }),
   )
   if (row === undefined) return undefined

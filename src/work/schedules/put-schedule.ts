@@ -1,5 +1,6 @@
 import { eq, sql, type SQL } from 'drizzle-orm'
 import { assertNoBatch } from '../../postgres/db/batch.ts'
+import { retryWhileLocked, withLockTimeout } from '../../postgres/db/lock-retry.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { runQuery, translated } from '../../postgres/db/run.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
@@ -36,25 +37,27 @@ export async function putSchedule(
   const timing = await timingFor(on, name, schedule, now)
   const columns = { name, ...validate(schedule, timing, now), ...(isOfJob && { isOfJob }) }
   const { schedules } = on.tables
-  const [row] = await translated(
-    on.drizzle
-      .insert(schedules)
-      .values(columns)
-      .onConflictDoUpdate({
-        target: schedules.name,
-        set: {
-          ...columns,
-          paused: schedule.paused ?? sql`${schedules.paused}`,
-          nextAt: sql`case when ${keepsItsPlace(on, schedule.paused)} then ${schedules.nextAt} else excluded.next_at end`,
-          revision: sql`gen_random_uuid()`,
-          failures: 0,
-          lastError: null,
-          retryAt: null,
-          updatedAt: sql`clock_timestamp()`,
-        },
-        ...(isOfJob && { setWhere: hasSameOwner(on) }),
-      })
-      .returning({ ...scheduleColumns(on), woken: wakeTimers(on) }),
+  const [row] = await retryWhileLocked(on, options, { schedule: name }, (timeoutMs) =>
+    translated(
+      on.drizzle
+        .insert(schedules)
+        .values({ ...columns, name: withLockTimeout(name, timeoutMs) })
+        .onConflictDoUpdate({
+          target: schedules.name,
+          set: {
+            ...columns,
+            paused: schedule.paused ?? sql`${schedules.paused}`,
+            nextAt: sql`case when ${keepsItsPlace(on, schedule.paused)} then ${schedules.nextAt} else excluded.next_at end`,
+            revision: sql`gen_random_uuid()`,
+            failures: 0,
+            lastError: null,
+            retryAt: null,
+            updatedAt: sql`clock_timestamp()`,
+          },
+          ...(isOfJob && { setWhere: hasSameOwner(on) }),
+        })
+        .returning({ ...scheduleColumns(on), woken: wakeTimers(on) }),
+    ),
   )
   if (row === undefined)
     throw new MillraceError('CONFLICT', `the schedule "${name}" belongs to another tenant or target`, {

@@ -1,6 +1,7 @@
 import { sql } from 'drizzle-orm'
 import { toDate, toNumber, toNumbers } from '../../postgres/db/decode.ts'
 import { assertNoBatch } from '../../postgres/db/batch.ts'
+import { lockTimeout, retryWhileLocked } from '../../postgres/db/lock-retry.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 import { runOnce } from '../../postgres/db/run-once.ts'
@@ -28,18 +29,20 @@ export async function runNow(db: Db, name: string, options: TxOption = {}): Prom
   if (schedule === null) throw noSchedule(name)
   const { schedules } = on.tables
   const headers = sql`array[(select h.headers from header h)]`
-  const { row } = await runOnce<{ numbers: unknown; due_at: string }>(
-    on,
-    sql`with clock as materialized (
+  const { row } = await retryWhileLocked(on, options, { schedule: name }, (timeoutMs) =>
+    runOnce<{ numbers: unknown; due_at: string }>(
+      on,
+      sql`with clock as materialized (
         select ${isoText(sql`clock_timestamp()`)} as due_at
       ), header as materialized (
         select json_build_object(${scheduleHeader}::text, ${name}::text, ${dueAtHeader}::text, c.due_at)::text as headers
         from clock c
       ), wanted as (
         select s.target, s.type, s.key, s.data::text as data from ${schedules} s
-        where s.name = ${name} and s.target_kind = ${schedule.target.kind}
+        where s.name = ${name} and s.target_kind = ${schedule.target.kind} and ${lockTimeout(timeoutMs)}
       ), sent as materialized (${sendStatement(on, schedule.target.kind, sql`wanted`, headers)})
       select sent.numbers, c.due_at from sent, clock c`,
+    ),
   )
   if (row === undefined) throw noSchedule(name)
   const number = toNumber(toNumbers(row.numbers)[0])

@@ -1,5 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { CancelScope, RunAddress, RunSelection, SignalOutcome } from '../../base/api/run.ts'
+import { lockTimeout, retryWhileLocked } from '../../postgres/db/lock-retry.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { runOnce } from '../../postgres/db/run-once.ts'
 import { qualified } from '../../postgres/db/run.ts'
@@ -32,7 +33,8 @@ export async function signalRun(
   const value = valueText === null ? null : storableJson(valueText, 'value')
   const on = executorFor(db, options)
   const id = runIdOf(on, job, address)
-  return select(on, id, sql`${qualified(on, 'signal_run')}(${id}, ${name}::text, ${value}::text::json)`)
+  const signal = sql`${qualified(on, 'signal_run')}(${id}, ${name}::text, ${value}::text::json)`
+  return select(on, options, job, id, signal)
 }
 
 /**
@@ -48,7 +50,7 @@ export async function cancelRun(
 ): Promise<boolean> {
   const on = executorFor(db, options)
   const id = runIdOf(on, job, address)
-  return select(on, id, sql`${cancel(on, sql`array[${id}]`, options, false)} > 0`)
+  return select(on, options, job, id, sql`${cancel(on, sql`array[${id}]`, options, false)} > 0`)
 }
 
 /**
@@ -69,8 +71,10 @@ export async function cancelAllRuns(
   const { key = null, tenant = null } = selection
   const ids = sql`array(select ${qualified(on, 'unfinished_runs')}(q.id, ${key}::text, ${tenant}::text)
     from ${on.tables.queues} q where q.name = ${job}::text)`
-  const statement = sql`select ${cancel(on, ids, options, true)} as count`
-  const { row } = await runOnce<{ count: number }>(on, statement, { tenant })
+  const count = cancel(on, ids, options, true)
+  const { row } = await retryWhileLocked(on, options, { job }, (timeoutMs) =>
+    runOnce<{ count: number }>(on, sql`select ${count} as count where ${lockTimeout(timeoutMs)}`, { tenant }),
+  )
   if (row === undefined) throw new Error('the statement returned no row')
   return Number(row.count)
 }
@@ -108,14 +112,26 @@ export async function retryRun(
   const id = runIdOf(on, job, address)
   return select(
     on,
+    options,
+    job,
     id,
     sql`cardinality(${qualified(on, 'redrive_dead_letters')}(${job}::text, array[${id}], 1)) > 0`,
   )
 }
 
-async function select<Answer>(on: Executor, id: SQL, expression: SQL): Promise<Answer> {
+async function select<Answer>(
+  on: Executor,
+  options: TxOption,
+  job: string,
+  id: SQL,
+  expression: SQL,
+): Promise<Answer> {
   const tenant = tenantOfRun(on, id)
-  const { row } = await runOnce<{ answer: Answer }>(on, sql`select ${expression} as answer`, { tenant })
+  const { row } = await retryWhileLocked(on, options, { job }, (timeoutMs) =>
+    runOnce<{ answer: Answer }>(on, sql`select ${expression} as answer where ${lockTimeout(timeoutMs)}`, {
+      tenant,
+    }),
+  )
   if (row === undefined) throw new Error('the statement returned no row')
   return row.answer
 }

@@ -1,6 +1,7 @@
 import { endsWithin } from '../../../base/ports/deadline.ts'
 import { systemClock } from '../../../base/ports/system-ports.ts'
 import type { CloseLimit } from '../port.ts'
+import { lockNotAvailable } from '../translate-error.ts'
 import { storeClosed } from './store-closed.ts'
 
 /** What the pooled clients of `pg` and Neon have in common. */
@@ -123,7 +124,8 @@ function boundUse(client: PooledClient, answerMs: number, destroy: () => void): 
   const release = client.release.bind(client)
   client.release = (destroyed) => {
     clearTimeout(timer)
-    release(destroyed)
+    // `query` passes its error. A call that waits for a lock tries again, and must not cost a connection each time.
+    release(Object(destroyed).code === lockNotAvailable ? false : destroyed)
   }
 }
 

@@ -1,0 +1,158 @@
+// A statement that waits for a lock keeps its connection, so a few calls for a key that an open transaction holds would
+// fill the pool (D5). Instead, such a statement gives up after milliseconds, and the call waits here for its next try.
+//
+// The calls only share plain data, and each has its own timer: in workerd, one request can't wait for another.
+import { sql, type SQL } from 'drizzle-orm'
+import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
+import type { Ports } from '../../base/ports/ports.ts'
+import { sleep } from '../../base/ports/sleep.ts'
+import { createSystemPorts, systemClock } from '../../base/ports/system-ports.ts'
+import type { Executor, TxOption } from './port.ts'
+import { runQuery } from './run.ts'
+import { lockNotAvailable } from './translate-error.ts'
+
+/** How long a statement waits for a lock, in milliseconds; null: as long as the caller's transaction allows. */
+export type LockTimeout = number | null
+
+type Write<T> = (timeoutMs: LockTimeout) => Promise<T>
+
+/** Enough for another call with the same key to commit. */
+const firstTimeoutMs = 10
+const longestPauseMs = 1000
+/** As long as any single statement may take. */
+const longestWaitMs = 60_000
+const warnAfterMs = 1000
+/** A wait is logged again once no call has waited for this long. */
+const quietMs = 10_000
+
+/**
+ * Limits the retries of the calls that have waited for about equally long, and so probably for the same transaction. A
+ * thousand of them send no more statements than a few, and don't delay the retries of an older or a younger call.
+ */
+interface RetryBudget {
+  nextAt: number
+  /** Tries that needn't wait for `nextAt`. Each call that gets through lets two others try. */
+  extra: number
+}
+
+/** The calls that wait on one database. */
+interface Waits {
+  /** Without the clock: the transaction ends in real time, also in a test that drives its own. */
+  ports: Pick<Ports, 'log' | 'random'>
+  /** By the logarithm of the time waited. */
+  budgets: RetryBudget[]
+  quietAt: number
+  /** How long a call may wait in all; undefined: not asked yet. */
+  limitMs?: number
+}
+
+const waitsByDatabase = new WeakMap<object, Waits>()
+
+function waitsOf({ drizzle }: Executor): Waits {
+  if (!waitsByDatabase.has(drizzle))
+    waitsByDatabase.set(drizzle, { ports: createSystemPorts(), budgets: [], quietAt: 0 })
+  return waitsByDatabase.get(drizzle)!
+}
+
+/** Says where to report that calls on this database wait for an open transaction. */
+export function logLockWaits(db: Executor, ports: Ports): void {
+  waitsOf(db).ports = ports
+}
+
+/**
+ * Runs a write that may need a lock of somebody's open transaction, and repeats it until it gets that. With `{ tx }`, it
+ * runs once, and waits on the transaction's own connection.
+ *
+ * @param facts what the log says about the call
+ * @param write sends one statement, which applies the timeout with {@link lockTimeout} or {@link withLockTimeout}
+ * @throws DATABASE_BUSY after a minute, or after the database's own `lock_timeout` or `statement_timeout`
+ */
+export async function retryWhileLocked<T>(
+  db: Executor,
+  options: TxOption | undefined,
+  facts: object,
+  write: Write<T>,
+): Promise<T> {
+  if (options?.tx !== undefined) return write(null)
+  return (await attempt(write, firstTimeoutMs))?.outcome ?? retry(db, facts, write)
+}
+
+async function retry<T>(db: Executor, facts: object, write: Write<T>): Promise<T> {
+  const waits = waitsOf(db)
+  const startedAt = systemClock.now()
+  for (let pauseMs = firstTimeoutMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
+    await sleep(systemClock, (pauseMs * (1 + waits.ports.random())) / 2)
+    const waitedMs = systemClock.now() - startedAt
+    if (waitedMs >= (waits.limitMs ?? longestWaitMs)) throw waitedTooLong(waitedMs)
+    const budget = (waits.budgets[Math.floor(Math.log2(waitedMs + 1))] ??= { nextAt: 0, extra: 0 })
+    if (!spend(budget, pauseMs / 4)) continue
+    const tried = await attempt(write, Math.max(firstTimeoutMs, Math.round(pauseMs / 20)))
+    budget.extra = tried === undefined ? 0 : budget.extra + 2
+    if (tried !== undefined) return tried.outcome
+    waits.limitMs ??= await readLimitMs(db)
+    if (waitedMs >= warnAfterMs) warn(waits, facts)
+  }
+}
+
+/** Undefined: the statement didn't get a lock, and has changed nothing. Otherwise, its result or its error. */
+async function attempt<T>(write: Write<T>, timeoutMs: number): Promise<{ outcome: Promise<T> } | undefined> {
+  const outcome = write(timeoutMs)
+  return (await outcome.then(() => false, isLocked)) ? undefined : { outcome }
+}
+
+function spend(budget: RetryBudget, gapMs: number): boolean {
+  const now = systemClock.now()
+  if (budget.extra > 0) budget.extra--
+  else if (now >= budget.nextAt) budget.nextAt = now + gapMs
+  else return false
+  return true
+}
+
+/** A database or role that limits how long a statement waits also limits the call. */
+async function readLimitMs(db: Executor): Promise<number> {
+  const [row] = await runQuery<{ ms: number | null }>(
+    db,
+    sql`select min(nullif(s.setting::integer, 0)) as ms from pg_catalog.pg_settings s
+      where s.name in ('lock_timeout'::text, 'statement_timeout'::text)`,
+  )
+  return Math.min(row?.ms ?? longestWaitMs, longestWaitMs)
+}
+
+function waitedTooLong(waitedMs: number): MillraceError {
+  return new MillraceError(
+    'DATABASE_BUSY',
+    `the call waited ${waitedMs} ms for an open transaction, and changed nothing: \`millrace doctor\` names the transaction`,
+    { details: { sqlState: lockNotAvailable } },
+  )
+}
+
+function warn(waits: Waits, facts: object): void {
+  const now = systemClock.now()
+  if (now >= waits.quietAt)
+    waits.ports.log.warn(
+      facts,
+      'A call waits for an open transaction that has used the same key, run or name: `millrace doctor` names the transaction',
+    )
+  waits.quietAt = now + quietMs
+}
+
+function isLocked(error: unknown): boolean {
+  return isMillraceError(error) && error.details.sqlState === lockNotAvailable
+}
+
+/** A condition that is always true, and sets the timeout until the statement ends. Postgres checks it before it reads a row. */
+export function lockTimeout(timeoutMs: LockTimeout): SQL {
+  if (timeoutMs === null) return sql`true`
+  return sql`(select pg_catalog.set_config('lock_timeout', ${String(timeoutMs)}::text, true)) is not null`
+}
+
+/** The same as a text value, for statements that have no condition. */
+export function withLockTimeout(text: string, timeoutMs: LockTimeout): SQL {
+  if (timeoutMs === null) return sql`${text}::text`
+  return sql`pg_catalog.concat(${text}::text, pg_catalog.left(pg_catalog.set_config('lock_timeout', ${String(timeoutMs)}::text, true), 0))`
+}
+
+/** Like {@link withLockTimeout}, in a fixed statement. @param parameter the one with the timeout, such as `$3` */
+export function withLockTimeoutText(argument: string, parameter: string): string {
+  return `concat(${argument}, left(set_config('lock_timeout', ${parameter}::text, true), 0))`
+}

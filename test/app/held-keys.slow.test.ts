@@ -1,0 +1,204 @@
+import pg from 'pg'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { keyHolders } from '../../src/admin/findings/key-findings.ts'
+import type { App } from '../../src/app/entries/node-app.ts'
+import { silentLog } from '../../src/base/ports/system-ports.ts'
+import { createNeonHttpDb } from '../../src/postgres/db/drivers/neon-http.ts'
+import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
+import type { Db, TxOption } from '../../src/postgres/db/port.ts'
+import { startGateway, useGateway } from '../support/gateway.ts'
+import { hasPgBouncer, startPgBouncer } from '../support/pgbouncer.ts'
+import { useApps } from './support/apps.ts'
+
+const apps = useApps()
+const patience = { timeout: 30_000 }
+let count = 0
+let observer: Db
+beforeAll(() => void (observer = createNodePostgresDb({ url: apps.url() })))
+afterAll(() => observer.close())
+
+/** A pool of two that the app shares with Millrace. Its counts show what Millrace's calls have cost it. */
+function sharedPool(url = apps.url(), options?: string) {
+  const pool = new pg.Pool({ connectionString: url, max: 2, options }).on('error', () => {})
+  const counts = { connections: 0, uses: 0 }
+  pool.on('connect', () => counts.connections++).on('acquire', () => counts.uses++)
+  onTestFinished(() => pool.end())
+  return { pool, counts, db: createNodePostgresDb({ pool }) }
+}
+
+function declare(db: Db) {
+  const name = `held${++count}`
+  const warnings: string[] = []
+  const log = { ...silentLog, warn: (_facts: object, message: string) => void warnings.push(message) }
+  const app: App = apps.create({ db, log })
+  const job = app.job<number>(name, {}, () => {})
+  const events = app.stream<{ made: number }>(name)
+  const waits = (): string[] => warnings.filter((message) => message.includes('open transaction'))
+  return { name, store: app.store, job, events, waits }
+}
+
+async function begin() {
+  const tx = new pg.Client({ connectionString: apps.url(), application_name: 'import' })
+  await tx.connect()
+  onTestFinished(() => tx.end())
+  await tx.query('begin')
+  return tx
+}
+
+/** Starts calls, and counts those that have ended. */
+function start<T>(length: number, call: (index: number) => Promise<T>) {
+  const state = { ended: 0, results: Promise.resolve<T[]>([]) }
+  state.results = Promise.all(Array.from({ length }, (_, index) => call(index).finally(() => state.ended++)))
+  return state
+}
+
+type Declared = ReturnType<typeof declare>
+type Call = (options?: TxOption) => Promise<unknown>
+
+/** The call that a transaction makes first, what doctor says that it holds, and what the same call then returns. */
+const cases: Record<string, (declared: Declared) => Promise<[Call, held: string, result: unknown]>> = {
+  'a dedupe key': async ({ job }) => [
+    (options) => job.send(1, { dedupeKey: 'k', ...options }),
+    'dedupe keys',
+    expect.objectContaining({ duplicate: true }),
+  ],
+  'a dedupe key of a topic': async ({ store, name }) => {
+    await store.topic(name).bind(`${name}-bound`)
+    const publish: Call = (options) => store.topic(name).publish([{ data: 1, dedupeKey: 'k' }], options)
+    return [publish, 'dedupe keys', expect.objectContaining({ sent: 0 })]
+  },
+  'an idempotency key': async ({ events }) => [
+    (options) => events.publish({ type: 'made', data: 1 }, { idempotencyKey: 'k', ...options }),
+    'idempotency keys',
+    expect.objectContaining({ replayed: true }),
+  ],
+  signal: async ({ job }) => {
+    const { id } = await job.send(1)
+    return [(options) => job.signal(id, 'go', 1, options), 'runs', false]
+  },
+  cancel: async ({ job }) => {
+    const { id } = await job.send(1)
+    return [(options) => job.cancel(id, options), 'runs', false]
+  },
+  cancelAll: async ({ job }) => {
+    await job.send(1, { key: 'k' })
+    return [(options) => job.cancelAll({ key: 'k' }, options), 'runs', 0]
+  },
+  schedule: async ({ job }) => [
+    (options) => job.schedule('s', { everyMs: 3_600_000, data: 1 }, options),
+    'schedules',
+    expect.objectContaining({ everyMs: 3_600_000 }),
+  ],
+  unschedule: async ({ job }) => {
+    await job.schedule('s', { everyMs: 3_600_000, data: 1 })
+    return [(options) => job.unschedule('s', options), 'schedules', false]
+  },
+  'a change of a message': async ({ store, name }) => {
+    const queue = store.queue(`${name}-plain`)
+    const { id } = await queue.send({ data: 1 })
+    return [(options) => queue.update(id, { priority: 1 }, options), 'messages', true]
+  },
+  "a consumer's offset": async ({ store, name, events }) => {
+    const { offset } = await events.publish({ type: 'made', data: 1 })
+    return [(options) => store.stream(name).consumer('c').save(offset, options), 'offsets', offset]
+  },
+  'a lock': async ({ store, name }) => [
+    (options) => store.lock(name).tryAcquire({ ttlMs: 600_000, ...options }),
+    'locks',
+    null,
+  ],
+}
+
+describe('a key that an open transaction holds', () => {
+  it.each(Object.keys(cases))('holds up only its own calls, and doctor names it (D5): %s', async (kind) => {
+    const { pool, counts, db } = sharedPool()
+    const declared = declare(db)
+    const [call, held, result] = await cases[kind]!(declared)
+    await declared.job.send(0)
+    const tx = await begin()
+    await call({ tx })
+    const waiting = start(6, () => call())
+
+    await vi.waitUntil(() => declared.waits().length > 0, patience)
+    await pool.query('select 1')
+    await declared.job.send(2, { dedupeKey: 'another' })
+    const { rows } = await tx.query('select pg_backend_pid() as pid')
+    expect(await keyHolders(observer, true)).toContainEqual({
+      level: expect.any(String),
+      topic: 'transactions',
+      text: expect.stringMatching(`${held}.* held by pid ${rows[0].pid},.* import, idle in transaction`),
+    })
+    expect(waiting.ended).toBe(0)
+
+    await tx.query('commit')
+    expect(await waiting.results).toEqual(Array(6).fill(result))
+    expect(declared.waits()).toHaveLength(1)
+    expect(counts.connections).toBe(2)
+    expect((await pool.query('show lock_timeout')).rows).toEqual([{ lock_timeout: '0' }])
+  })
+
+  async function expectOneRunAfterRollback(db: Db): Promise<void> {
+    const { job, waits } = declare(db)
+    await job.send(0)
+    const tx = await begin()
+    await job.send(1, { dedupeKey: 'k', tx })
+    const waiting = start(20, () => job.send(2, { dedupeKey: 'k' }))
+    await vi.waitUntil(() => waits().length > 0, patience)
+    await job.send(3, { dedupeKey: 'another' })
+    await tx.query('rollback')
+    const sent = await waiting.results
+    expect(sent.filter(({ duplicate }) => !duplicate)).toHaveLength(1)
+    expect(new Set(sent.map(({ id }) => id)).size).toBe(1)
+  }
+
+  it('goes to one of the waiting calls after a rollback, whatever the default isolation level is (D5)', () =>
+    expectOneRunAfterRollback(sharedPool(apps.url(), '-c default_transaction_isolation=serializable').db))
+
+  it.skipIf(!hasPgBouncer)("leaves a pooler's two sessions to other calls (D5)", async () => {
+    const pooler = await startPgBouncer(apps.url())
+    onTestFinished(() => pooler.close())
+    const db = createNodePostgresDb({ url: pooler.through(apps.url()) })
+    await expectOneRunAfterRollback(db).finally(() => db.close())
+  })
+
+  it("leaves the connections behind Neon's HTTP endpoint to other calls (D5)", async () => {
+    const gateway = await startGateway(apps.url())
+    onTestFinished(() => gateway.close())
+    onTestFinished(useGateway(gateway))
+    await expectOneRunAfterRollback(createNeonHttpDb({ url: apps.url(), gateway }))
+  })
+
+  it('costs a thousand waiting calls few statements, and a later call only its own wait (D5)', async () => {
+    const { counts, db } = sharedPool()
+    const { job, waits } = declare(db)
+    await job.send(0)
+    const [long, short] = [await begin(), await begin()]
+    const runs = Array.from({ length: 1000 }, (_, index) => ({ data: index, dedupeKey: `k${index}` }))
+    await job.sendMany(runs, { tx: long })
+    await job.send(1, { dedupeKey: 'short', tx: short })
+    const waiting = start(1000, (index) => job.send(index, { dedupeKey: `k${index}` }))
+    await vi.waitUntil(() => counts.uses > 1000 && waits().length > 0, patience)
+
+    const before = counts.uses
+    const later = job.send(2, { dedupeKey: 'short' })
+    await vi.waitUntil(() => counts.uses > before + 5, patience)
+    await short.query('commit')
+    expect(await later).toMatchObject({ duplicate: true })
+    expect(waiting.ended).toBe(0)
+    expect(counts.uses).toBeLessThan(1500)
+
+    await long.query('commit')
+    expect((await waiting.results).every(({ duplicate }) => duplicate)).toBe(true)
+    expect(waits()).toHaveLength(1)
+  })
+
+  it("fails a call after the database's own lock_timeout (D5)", async () => {
+    const { job } = declare(sharedPool(apps.url(), '-c lock_timeout=200').db)
+    await job.send(0)
+    await job.send(1, { dedupeKey: 'k', tx: await begin() })
+    await expect(job.send(2, { dedupeKey: 'k' })).rejects.toMatchObject({
+      code: 'DATABASE_BUSY',
+      message: expect.stringContaining('open transaction'),
+    })
+  })
+})
