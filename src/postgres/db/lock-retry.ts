@@ -1,14 +1,17 @@
 // A statement that waits for a lock keeps its connection, so a few calls for a key that an open transaction holds would
 // fill the pool (D5). Instead, such a statement gives up after milliseconds, and the call waits here for its next try.
 //
-// The calls only share plain data, and each has its own timer: in workerd, one request can't wait for another.
+// Waiting calls only share plain data, and each has its own timer: in workerd, one request can't wait for another.
 import { sql, type SQL } from 'drizzle-orm'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
+import { endsWithin } from '../../base/ports/deadline.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
+import { createSlots } from '../../base/ports/slots.ts'
 import { createSystemPorts, systemClock } from '../../base/ports/system-ports.ts'
-import type { Executor, TxOption } from './port.ts'
+import type { Db, Executor, TxOption } from './port.ts'
 import { runQuery } from './run.ts'
+import { canShare } from './share-statement.ts'
 import { lockNotAvailable } from './translate-error.ts'
 
 /** How long a statement waits for a lock, in milliseconds; null: as long as the caller's transaction allows. */
@@ -16,9 +19,13 @@ export type LockTimeout = number | null
 
 type Write<T> = (timeoutMs: LockTimeout) => Promise<T>
 
-/** Enough for another call with the same key to commit. */
-const firstTimeoutMs = 10
+const retryTimeoutMs = 25
+const firstPauseMs = 10
 const longestPauseMs = 1000
+/** Between two retries of one {@link RetryBudget}. */
+const retryGapMs = 250
+/** While the database gives no answers, calls must fail together, and not a few at a time. */
+const slotWaitMs = 5000
 /** As long as any single statement may take. */
 const longestWaitMs = 60_000
 const warnAfterMs = 1000
@@ -39,6 +46,12 @@ interface RetryBudget {
 interface Waits {
   /** Without the clock: the transaction ends in real time, also in a test that drives its own. */
   ports: Pick<Ports, 'log' | 'random'>
+  /**
+   * Keeps a burst of calls out of the pool's queue, so that other statements pass it, and its later calls get the short
+   * timeout. Absent where calls can't wait for each other.
+   */
+  slots?: ReturnType<typeof createSlots> | undefined
+  count: number
   /** By the logarithm of the time waited. */
   budgets: RetryBudget[]
   quietAt: number
@@ -48,10 +61,14 @@ interface Waits {
 
 const waitsByDatabase = new WeakMap<object, Waits>()
 
-function waitsOf({ drizzle }: Executor): Waits {
-  if (!waitsByDatabase.has(drizzle))
-    waitsByDatabase.set(drizzle, { ports: createSystemPorts(), budgets: [], quietAt: 0 })
-  return waitsByDatabase.get(drizzle)!
+function waitsOf(db: Executor | Db): Waits {
+  let waits = waitsByDatabase.get(db.drizzle)
+  if (waits === undefined) {
+    const slots = 'pool' in db && db.pool && canShare(db) ? createSlots(2 * db.pool.size) : undefined
+    waits = { ports: createSystemPorts(), slots, count: 0, budgets: [], quietAt: 0 }
+    waitsByDatabase.set(db.drizzle, waits)
+  }
+  return waits
 }
 
 /** Says where to report that calls on this database wait for an open transaction. */
@@ -74,19 +91,35 @@ export async function retryWhileLocked<T>(
   write: Write<T>,
 ): Promise<T> {
   if (options?.tx !== undefined) return write(null)
-  return (await attempt(write, firstTimeoutMs))?.outcome ?? retry(db, facts, write)
+  const waits = waitsOf(db)
+  const first = await inSlot(waits, () => attempt(write, firstTimeoutMs(waits.count)))
+  if (first !== undefined) return first.outcome
+  waits.count++
+  return retry(db, facts, write).finally(() => waits.count--)
+}
+
+/** Enough for several other calls with the same key to commit. The more calls wait already, the less likely is that the reason. */
+function firstTimeoutMs(waiting: number): number {
+  return Math.ceil(500 / (10 + waiting))
+}
+
+async function inSlot<T>({ slots }: Waits, work: () => Promise<T>): Promise<T> {
+  let started: Promise<T> | undefined
+  const start = (): Promise<T> => (started ??= work())
+  if (slots !== undefined) await endsWithin(systemClock, slotWaitMs, slots(start))
+  return start()
 }
 
 async function retry<T>(db: Executor, facts: object, write: Write<T>): Promise<T> {
   const waits = waitsOf(db)
   const startedAt = systemClock.now()
-  for (let pauseMs = firstTimeoutMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
+  for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
     await sleep(systemClock, (pauseMs * (1 + waits.ports.random())) / 2)
     const waitedMs = systemClock.now() - startedAt
     if (waitedMs >= (waits.limitMs ?? longestWaitMs)) throw waitedTooLong(waitedMs)
     const budget = (waits.budgets[Math.floor(Math.log2(waitedMs + 1))] ??= { nextAt: 0, extra: 0 })
-    if (!spend(budget, pauseMs / 4)) continue
-    const tried = await attempt(write, Math.max(firstTimeoutMs, Math.round(pauseMs / 20)))
+    if (!spend(budget)) continue
+    const tried = await attempt(write, retryTimeoutMs)
     budget.extra = tried === undefined ? 0 : budget.extra + 2
     if (tried !== undefined) return tried.outcome
     waits.limitMs ??= await readLimitMs(db)
@@ -100,10 +133,10 @@ async function attempt<T>(write: Write<T>, timeoutMs: number): Promise<{ outcome
   return (await outcome.then(() => false, isLocked)) ? undefined : { outcome }
 }
 
-function spend(budget: RetryBudget, gapMs: number): boolean {
+function spend(budget: RetryBudget): boolean {
   const now = systemClock.now()
   if (budget.extra > 0) budget.extra--
-  else if (now >= budget.nextAt) budget.nextAt = now + gapMs
+  else if (now >= budget.nextAt) budget.nextAt = now + retryGapMs
   else return false
   return true
 }

@@ -63,4 +63,5 @@ export const migrationNames: readonly string[] = [
   '0058_list_workers',
   '0059_tell_how_runs_end',
   '0060_share_limits_and_pack_output',
+  '0061_keep_lock_timeout',
 ]

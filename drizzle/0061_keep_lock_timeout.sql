@@ -1,0 +1,160 @@
+-- Compatible with processes that know 0000_baseline.
+-- From drizzle/functions/publish.sql
+-- Publishes outside a transaction, in one round trip: append, COMMIT, and only then notify. A commit with a
+-- notification takes a global lock, which would otherwise be held while the data is written to disk. The second
+-- commit doesn't wait for the disk, because a notification doesn't survive a server crash anyway. Inside a
+-- transaction, this raises 2D000: call `append` and `wake_stream` instead.
+--
+-- Whatever the session's defaults are, the events are written at READ COMMITTED, and their commit waits for the disk.
+CREATE OR REPLACE PROCEDURE "millrace"."publish"(
+  p_stream text,
+  p_types text[],
+  p_keys text[],
+  p_data text[],
+  p_headers text[],
+  p_idempotency_key text,
+  p_content_hash text,
+  INOUT o_stream_id integer DEFAULT NULL,
+  INOUT o_offsets bigint[] DEFAULT NULL,
+  INOUT o_replayed boolean DEFAULT NULL,
+  p_tenants text[] DEFAULT NULL,
+  p_catalogue text DEFAULT NULL
+)
+LANGUAGE plpgsql AS $$
+DECLARE
+  v_lock_timeout CONSTANT pg_catalog.text := pg_catalog.current_setting('lock_timeout');
+BEGIN
+  IF pg_catalog.current_setting('transaction_isolation') OPERATOR(pg_catalog.<>) 'read committed' THEN
+    COMMIT;
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+  END IF;
+  IF "millrace"."announce_wake"('stream', p_stream) THEN
+    PERFORM pg_catalog.set_config('synchronous_commit', 'off', true);
+    COMMIT AND CHAIN;
+  END IF;
+  IF pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) 'off' THEN
+    SET LOCAL synchronous_commit = on;
+  END IF;
+  -- The call's arguments may have set it for the transaction, which a commit above has ended.
+  IF pg_catalog.current_setting('lock_timeout') OPERATOR(pg_catalog.<>) v_lock_timeout THEN
+    PERFORM pg_catalog.set_config('lock_timeout', v_lock_timeout, true);
+  END IF;
+  SELECT a.o_stream_id, a.o_offsets, a.o_replayed INTO o_stream_id, o_offsets, o_replayed
+    FROM "millrace"."append"(p_stream, p_types, p_keys, p_data, p_headers, p_idempotency_key, p_content_hash,
+      p_tenants, p_catalogue) a;
+  COMMIT AND CHAIN;
+  IF o_offsets IS NULL THEN
+    RETURN;
+  END IF;
+  -- Also for a repeated call, because the first one may have ended before this.
+  PERFORM pg_catalog.set_config('synchronous_commit', 'off', true);
+  PERFORM "millrace"."wake_stream"(o_stream_id);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/publish_to_topic.sql
+-- Publishes to a topic outside a transaction: send, COMMIT, and only then wake. See `send`.
+CREATE OR REPLACE PROCEDURE "millrace"."publish_to_topic"(
+  p_topic text,
+  p_data text[],
+  p_types text[],
+  p_keys text[],
+  p_headers text[],
+  p_priorities bigint[],
+  p_delays_ms bigint[],
+  p_times text[],
+  p_max_attempts bigint[],
+  p_lease_ms bigint[],
+  p_backoff_base_ms bigint[],
+  p_backoff_max_ms bigint[],
+  p_backoff_factors double precision[],
+  p_dedupe_keys text[],
+  p_dedupe_windows_ms bigint[],
+  p_dedupe_modes text[],
+  INOUT o_queue_ids bigint[] DEFAULT NULL,
+  INOUT o_sent bigint DEFAULT NULL
+)
+LANGUAGE plpgsql AS $$
+DECLARE
+  v_lock_timeout CONSTANT pg_catalog.text := pg_catalog.current_setting('lock_timeout');
+BEGIN
+  IF pg_catalog.current_setting('transaction_isolation') OPERATOR(pg_catalog.<>) 'read committed' THEN
+    COMMIT;
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+  END IF;
+  IF "millrace"."announce_wake"('topic', p_topic) THEN
+    PERFORM pg_catalog.set_config('synchronous_commit', 'off', true);
+    COMMIT AND CHAIN;
+  END IF;
+  IF pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) 'off' THEN
+    SET LOCAL synchronous_commit = on;
+  END IF;
+  -- The call's arguments may have set it for the transaction, which a commit above has ended.
+  IF pg_catalog.current_setting('lock_timeout') OPERATOR(pg_catalog.<>) v_lock_timeout THEN
+    PERFORM pg_catalog.set_config('lock_timeout', v_lock_timeout, true);
+  END IF;
+  SELECT s.o_queue_ids, s.o_sent INTO o_queue_ids, o_sent
+    FROM "millrace"."send_to_topic"(p_topic, p_data, p_types, p_keys, p_headers, p_priorities, p_delays_ms,
+      p_times, p_max_attempts, p_lease_ms, p_backoff_base_ms, p_backoff_max_ms, p_backoff_factors,
+      p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes) s;
+  COMMIT AND CHAIN;
+  PERFORM pg_catalog.set_config('synchronous_commit', 'off', true);
+  PERFORM "millrace"."wake_queues"(o_queue_ids);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/send.sql
+-- Sends messages outside a transaction, in one round trip: send, COMMIT, and only then wake. See `publish` for the
+-- reason. Inside a transaction, this raises 2D000: call `send_messages` and `wake_queue` instead.
+CREATE OR REPLACE PROCEDURE "millrace"."send"(
+  p_queue text,
+  p_data text[],
+  p_types text[],
+  p_keys text[],
+  p_headers text[],
+  p_priorities bigint[],
+  p_delays_ms bigint[],
+  p_times text[],
+  p_max_attempts bigint[],
+  p_lease_ms bigint[],
+  p_backoff_base_ms bigint[],
+  p_backoff_max_ms bigint[],
+  p_backoff_factors double precision[],
+  p_dedupe_keys text[],
+  p_dedupe_windows_ms bigint[],
+  p_dedupe_modes text[],
+  INOUT o_queue_id integer DEFAULT NULL,
+  INOUT o_ids bigint[] DEFAULT NULL,
+  INOUT o_sent bigint[] DEFAULT NULL
+)
+LANGUAGE plpgsql AS $$
+DECLARE
+  v_lock_timeout CONSTANT pg_catalog.text := pg_catalog.current_setting('lock_timeout');
+BEGIN
+  IF pg_catalog.current_setting('transaction_isolation') OPERATOR(pg_catalog.<>) 'read committed' THEN
+    COMMIT;
+    SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
+  END IF;
+  IF "millrace"."announce_wake"('queue', p_queue) THEN
+    PERFORM pg_catalog.set_config('synchronous_commit', 'off', true);
+    COMMIT AND CHAIN;
+  END IF;
+  IF pg_catalog.current_setting('synchronous_commit') OPERATOR(pg_catalog.=) 'off' THEN
+    SET LOCAL synchronous_commit = on;
+  END IF;
+  -- The call's arguments may have set it for the transaction, which a commit above has ended.
+  IF pg_catalog.current_setting('lock_timeout') OPERATOR(pg_catalog.<>) v_lock_timeout THEN
+    PERFORM pg_catalog.set_config('lock_timeout', v_lock_timeout, true);
+  END IF;
+  SELECT s.o_queue_id, s.o_ids, s.o_sent INTO o_queue_id, o_ids, o_sent
+    FROM "millrace"."send_messages"(p_queue, p_data, p_types, p_keys, p_headers, p_priorities, p_delays_ms,
+      p_times, p_max_attempts, p_lease_ms, p_backoff_base_ms, p_backoff_max_ms, p_backoff_factors,
+      p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes) s;
+  COMMIT AND CHAIN;
+  -- Also if there are only duplicates, because the call that sent them may have ended before this.
+  IF pg_catalog.cardinality(o_ids) OPERATOR(pg_catalog.>) 0 THEN
+    PERFORM pg_catalog.set_config('synchronous_commit', 'off', true);
+    PERFORM "millrace"."wake_queue"(o_queue_id);
+  END IF;
+END
+$$;
