@@ -136,7 +136,7 @@ describe.for(drivers)('D5: a pool of $name', ({ name, Pool, dbOn }) => {
     const app = shop.create({ db: dbOn(pool) })
     const runJob = declareJob(app, pool)
     await ways.drains!(app)
-    await runJob()
+    await expect(runJob()).resolves.toBeUndefined()
   })
 
   it.for(['options', 'address'])(

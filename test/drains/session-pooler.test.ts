@@ -13,21 +13,18 @@ it.for([
   { when: 'in transaction mode', port: 6543, drains: 4 },
   { when: 'in session mode', port: 5432, drains: 2 },
   { when: 'in session mode, if the setting allows it', port: 5432, most: '3', drains: 3 },
-])(
-  "Q9: $drains of 4 drains work through Supabase's pooler $when",
-  async ({ port, most, drains }) => {
-    const platform = await start()
-    const edge = warmEdge(platform)
-    const env = { DATABASE_URL: supabase(port), MILLRACE_MAX_DRAINS: most }
-    const drain = (): Promise<unknown> => edge.drainWakes(env, [{ all: true }], 50_000)
-    platform.endpoints.answer = () => ({ afterMs: 1_000 })
-    await platform.target('target')
-    await platform.quietStore.queue('target').sendMany(numbered(16))
-    await platform.time.finish(Promise.all(numbered(4).map(drain)))
-    expectEachOnce(platform.endpoints.arrivals, 16)
-    expect(mostAtOnce(platform.endpoints.arrivals)).toBe(4 * drains)
-  },
-)
+])("Q9: $drains of 4 drains work through Supabase's pooler $when", async ({ port, most, drains }) => {
+  const platform = await start()
+  const edge = warmEdge(platform)
+  const env = { DATABASE_URL: supabase(port), MILLRACE_MAX_DRAINS: most }
+  const drain = (): Promise<unknown> => edge.drainWakes(env, [{ all: true }], 50_000)
+  platform.endpoints.answer = () => ({ afterMs: 1_000 })
+  await platform.target('target')
+  await platform.quietStore.queue('target').sendMany(numbered(16))
+  await platform.time.finish(Promise.all(numbered(4).map(drain)))
+  expectEachOnce(platform.endpoints.arrivals, 16)
+  expect(mostAtOnce(platform.endpoints.arrivals)).toBe(4 * drains)
+})
 
 it('Q9: a drain that a full pooler refuses says what to change, at any address', async () => {
   const platform = await start()

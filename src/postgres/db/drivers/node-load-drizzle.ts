@@ -61,7 +61,8 @@ function shareErrors(ofCopy: Record<string, ErrorConstructor>): void {
 
 function resolve(name: string, context: { parentURL?: string }, next: Next): Resolved {
   const { parentURL = '' } = context
-  if (!parentURL.includes('/node_modules/drizzle-orm/') || !parentURL.endsWith('.js')) return next(name, context)
+  if (!parentURL.includes('/node_modules/drizzle-orm/') || !parentURL.endsWith('.js'))
+    return next(name, context)
   if (name.startsWith('.') && name.endsWith('.js'))
     return { url: new URL(name, parentURL).href, format: 'module', shortCircuit: true }
   try {

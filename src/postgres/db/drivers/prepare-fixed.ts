@@ -7,7 +7,7 @@ export interface PreparingClient {
   processID?: number | null
   /** `pg-native` has none. */
   connection?: {
-    parsedStatements: Record<string, string>
+    parsedStatements?: Record<string, string>
     on(event: 'commandComplete', listener: (message: { text: string }) => void): unknown
   }
 }
@@ -60,7 +60,7 @@ export function prepareFixed(client: PreparingClient): void {
 /** Undefined if a second copy of this package has taken the name in the app's pool, as after a reload. */
 function freeName({ connection }: PreparingClient, text: string): string | undefined {
   const name = nameOfFixed(text)
-  return name !== undefined && (connection?.parsedStatements[name] ?? text) === text ? name : undefined
+  return name !== undefined && (connection?.parsedStatements?.[name] ?? text) === text ? name : undefined
 }
 
 /** A statement with parameters from Drizzle that has no name yet. */
