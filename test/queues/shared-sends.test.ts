@@ -1,4 +1,4 @@
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import type { Db } from '../../src/postgres/db/port.ts'
 import type { NewMessage } from '../../src/work/queues/message.ts'
 import { sendMessages } from '../../src/work/queues/send-messages.ts'
@@ -104,13 +104,16 @@ describe('sends that are under way at once', () => {
       await holder.query('begin')
       await holder.query(`select from millrace.tenants for update`)
       const first = await sendMessages(db, 'locked', keyed, { tx: holder })
-      const waiting = sendMessages(db, 'locked', keyed)
+      const onSent = vi.fn<() => void>()
+      const waiting = sendMessages(db, 'locked', keyed).finally(onSent)
       await Promise.all(
         ['acme', 'leaving', 'acme'].map((tenant) =>
           sendMessages(db, 'locked', [message(1, { headers: { 'millrace-tenant': tenant } })]),
         ),
       )
       await holder.query('commit')
+      // this also moves the timers on, to the call's next try
+      await vi.waitUntil(() => onSent.mock.calls.length > 0, { timeout: 30_000 })
       expect((await waiting).messages).toEqual([{ id: first.messages[0]!.id, duplicate: true }])
     } finally {
       holder.release(true)

@@ -345,7 +345,14 @@ describe('the limits of the output', () => {
   ])('R19: count earlier attempts, but no withdrawn chunks: %s', (error, earlier) => {
     const record = { isOpen: true, add() {} } as never
     const message = { attempt: 2 } as never
-    const output = new RunOutput({ message, record, check: undefined, steps: () => undefined, ended: turn() })
+    const output = new RunOutput({
+      message,
+      handler: { refusal: undefined },
+      record,
+      check: undefined,
+      steps: () => undefined,
+      ended: turn(),
+    })
     const sources = ['a', null].map((step) => ({ step, isFinal: false, from: 1, ...earlier }))
     output.resume({ last: 1, markedUntil: 0, sources })
     const emit = output.connect()

@@ -130,17 +130,21 @@ export const operations = {
   park: followed('park', ['save_steps'], (held, { db }) =>
     saveSteps(db, firstStep(held, { name: 'rest', kind: 'sleep', state: 'waiting', waitMs: 500 })),
   ),
-  signal: followed('signal', ['signal_run'], ({ queue, id }, { db }) => signalRun(db, queue, id, 'go', '1')),
-  signalElse: followed('signal something else', ['signal_run'], ({ queue, id }, { db }) =>
-    signalRun(db, queue, id, 'else', '1'),
+  signal: followed('signal', ['signal_run'], ({ queue, id }, { db, tx }) =>
+    signalRun(db, queue, id, 'go', '1', { tx }),
   ),
-  signalOther: followed('signal the other', ['signal_run'], ({ other }, { db }) =>
-    signalRun(db, other!.queue, other!.id, 'else', '1'),
+  signalElse: followed('signal something else', ['signal_run'], ({ queue, id }, { db, tx }) =>
+    signalRun(db, queue, id, 'else', '1', { tx }),
   ),
-  cancelRun: followed('cancel the run', ['cancel_runs'], ({ queue, id }, { db }) => cancelRun(db, queue, id)),
+  signalOther: followed('signal the other', ['signal_run'], ({ other }, { db, tx }) =>
+    signalRun(db, other!.queue, other!.id, 'else', '1', { tx }),
+  ),
+  cancelRun: followed('cancel the run', ['cancel_runs'], ({ queue, id }, { db, tx }) =>
+    cancelRun(db, queue, id, { tx }),
+  ),
   cancelAll: followed(
     'cancel its tenant, with the called runs',
     ['cancel_runs'],
-    ({ queue, other }, { db }) => cancelAllRuns(db, other?.queue ?? queue, { tenant }),
+    ({ queue, other }, { db, tx }) => cancelAllRuns(db, other?.queue ?? queue, { tenant }, { tx }),
   ),
 } satisfies Record<string, MessageOperation>

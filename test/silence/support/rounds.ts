@@ -25,7 +25,7 @@ async function signal(
   const { clock } = stage.platform.time
   await sleep(clock, afterMs)
   const open = await stage.database.begin()
-  expect(await signalRun(open.db, 'job', id, name, null)).toBe('accepted')
+  expect(await signalRun(open.db, 'job', id, name, null, { tx: open.tx })).toBe('accepted')
   await sleep(clock, openMs)
   await open.end('commit')
   stage.store.deliver()
