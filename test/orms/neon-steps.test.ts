@@ -195,6 +195,21 @@ it.each([
   expect(error).not.toMatch(/migrate/i)
 })
 
+it.each([
+  ['an invalid uuid', "select 'a'::uuid", 'DATABASE_ERROR'],
+  ['an unsupported clause', 'select count(*) from shop.ledger for update', 'DATABASE_ERROR'],
+  [
+    'a missing grant',
+    'do $$ begin set local role pg_monitor; perform from shop.ledger; end $$',
+    'PERMISSION_DENIED',
+  ],
+])("a batch doesn't blame Millrace for %s in the app's own query", async (_, statement, code) => {
+  await expect(inFunction().store.batch((tx) => [tx.execute(statement)])).rejects.toMatchObject({
+    code,
+    message: expect.stringMatching(/^the database refused a statement/),
+  })
+})
+
 it("a batch with the app's own queries still advises a migration if Millrace's schema is missing", async () => {
   const store = createMillrace({ db: createNeonHttpDb({ drizzle: open(), schema: 'absent' }) })
   const sent = store.batch((tx) => [tx.execute('select 1'), store.queue('mail').send({ data: 1 }, { tx })])

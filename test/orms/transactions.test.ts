@@ -369,6 +369,41 @@ it('a TypeError of a client is no unavailable database', async () => {
   await expect(publish(tx)).rejects.toMatchObject({ code: 'DATABASE_ERROR', retryable: false })
 })
 
+it('an error of Bun.sql, as from a wrapper or from Drizzle on it, is read by its SQLSTATE', async () => {
+  const fields = { name: 'PostgresError', code: 'ERR_POSTGRES_SERVER_ERROR', errno: '23505', table: 'events' }
+  const tx = { query: () => Promise.reject(Object.assign(new Error('duplicate key'), fields)) }
+  await expect(publish(tx)).rejects.toMatchObject({
+    code: 'DATABASE_ERROR',
+    message: expect.stringContaining('duplicate key'),
+    details: { sqlState: '23505', table: 'events' },
+  })
+})
+
+it('refuses a transaction of Sequelize by name', async () => {
+  const tx = { afterCommit() {}, sequelize: { getQueryInterface() {} } }
+  await expect(publish(tx as never)).rejects.toThrow('is a client of Sequelize')
+})
+
+it.each(['pg', 'postgres.js'])(
+  "a commit advises no migration if the app's own deferred trigger misses a table, on %s",
+  async (driver) => {
+    const client = postgres(database.url, { max: 1 })
+    onTestFinished(() => client.end())
+    const own = driver === 'pg' ? db : createPostgresJsDb({ sql: client })
+    const committing = own.transaction(({ drizzle: tx }) =>
+      tx.execute(`do $do$ begin
+        create table public.audited (id integer);
+        create function public.audit() returns trigger language plpgsql
+          as 'begin insert into public.nowhere values (1); return null; end';
+        create constraint trigger audit after insert on public.audited initially deferred
+          for each row execute function public.audit();
+        insert into public.audited values (1);
+      end $do$`),
+    )
+    await expect(committing).rejects.toMatchObject({ code: 'DATABASE_ERROR', details: { sqlState: '42P01' } })
+  },
+)
+
 it.each([
   ['before', ''],
   ['during', 'HTTP/1.1 200 OK\r\ncontent-length: 100\r\n\r\n{'],

@@ -138,17 +138,21 @@ export function translateError(error: unknown): MillraceError {
   })
 }
 
+/** What `byState` says about these is only true of our own statements. */
+const ofOurStatements = new Set(['0A000', '22P02', '3F000', '42501', '42703', '42883', '42P01'])
+
 /**
- * Translates the error of statements that were sent together, of which some are the caller's. Postgres doesn't say
- * which one has failed, so we only advise a migration if the error names our schema.
+ * Translates an error that may come from the caller's SQL: that of a batch, or of a commit, which runs deferred
+ * triggers. Postgres doesn't say whose it is, so we only give our advice if the error names our schema.
  */
 export function translateSharedError(error: unknown, schema: string): MillraceError {
   const translated = translateError(error)
   const fromPostgres = findPostgresError(error)
-  if (translated.code !== 'NOT_MIGRATED' || fromPostgres === undefined) return translated
+  if (fromPostgres === undefined || !ofOurStatements.has(fromPostgres.code)) return translated
   const { message, where } = fromPostgres
   if (new RegExp(`(^|[\\s"])${schema}[."]`).test(`${message} ${where}`)) return translated
-  return new MillraceError('DATABASE_ERROR', `the database refused a statement (${message})`, {
+  const code = translated.code === 'PERMISSION_DENIED' ? translated.code : 'DATABASE_ERROR'
+  return new MillraceError(code, `the database refused a statement (${message})`, {
     details: translated.details,
     cause: fromPostgres,
   })
@@ -192,6 +196,9 @@ function findPostgresError(error: unknown): PostgresError | undefined {
     ) {
       return cause as unknown as PostgresError
     }
+    // Bun.sql has codes of its own
+    if (cause.code === 'ERR_POSTGRES_SERVER_ERROR' && typeof cause.errno === 'string')
+      return Object.assign(new Error(String(cause.message)), cause, { code: cause.errno })
     const fromNeon = readNeonError(cause)
     if (fromNeon !== undefined) return fromNeon
   }

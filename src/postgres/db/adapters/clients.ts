@@ -91,14 +91,17 @@ export function isPrisma8(value: unknown): boolean {
   return hasMethod(value, 'query') && hasMethod(Object(value).raw, 'sql')
 }
 
-/** The name of a client that we don't support, and whose methods would pass for those of another. */
+/** The name of a client that we know, but don't support. Its methods may pass for those of another. */
 export function unsupportedClient(value: unknown): string | undefined {
   if (hasMethod(value, 'execute')) {
     if (hasMethod(value, 'getTransactionContext') && hasMethod(value, 'begin')) return 'MikroORM'
     return drizzleKind(value).includes('Effect') ? "Drizzle's drivers for Effect" : undefined
   }
   if (hasMethod(value, 'getQueryInterface')) return 'Sequelize'
-  return hasMethod(value, 'beginDistributed') && !hasMethod(value, 'query') ? 'Bun.sql' : undefined
+  if (hasMethod(value, 'query')) return undefined
+  if (hasMethod(value, 'afterCommit') && hasMethod(Object(value).sequelize, 'getQueryInterface'))
+    return 'Sequelize'
+  return hasMethod(value, 'beginDistributed') ? 'Bun.sql' : undefined
 }
 
 /** Whether a call with this `tx` may be on its way into that database's `batch`. */

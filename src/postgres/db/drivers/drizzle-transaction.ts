@@ -1,5 +1,5 @@
 import type { DrizzlePg } from '../port.ts'
-import { translateError } from '../translate-error.ts'
+import { translateSharedError } from '../translate-error.ts'
 
 /**
  * Runs a transaction of a Drizzle database. Errors of `work` are passed on as they are, and failures of BEGIN and
@@ -7,6 +7,7 @@ import { translateError } from '../translate-error.ts'
  */
 export async function drizzleTransaction<T>(
   database: Pick<DrizzlePg, 'transaction'>,
+  schema: string,
   work: (tx: DrizzlePg) => Promise<T>,
 ): Promise<T> {
   let failure: { error: unknown } | undefined
@@ -21,6 +22,6 @@ export async function drizzleTransaction<T>(
       { isolationLevel: 'read committed' },
     )
   } catch (error) {
-    throw failure === undefined ? translateError(error) : failure.error
+    throw failure === undefined ? translateSharedError(error, schema) : failure.error
   }
 }

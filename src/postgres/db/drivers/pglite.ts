@@ -47,7 +47,9 @@ export function createPgliteDb(options: PgliteOptions = {}): Db {
   const client = guard(pglite, state, () => isInsideTransaction(db), createSettingsGuard(schema))
   const db: DrizzlePg = drizzle({ client })
   const transaction: Db['transaction'] = (work) =>
-    drizzleTransaction(options.drizzle ?? db, (tx) => work({ drizzle: tx, tables, schema, environment }))
+    drizzleTransaction(options.drizzle ?? db, schema, (tx) =>
+      work({ drizzle: tx, tables, schema, environment }),
+    )
   return {
     driver: 'pglite',
     capabilities: { interactiveTx: true, listen: true, sessionLocks: true },

@@ -3,7 +3,7 @@ import { isMillraceError } from '../../../base/errors/millrace-error.ts'
 import { createTurns } from '../../../base/ports/in-turn.ts'
 import { whileWatched } from '../pool-watch.ts'
 import { transactionEnded } from '../transaction-ended.ts'
-import { translateError } from '../translate-error.ts'
+import { translateError, translateSharedError } from '../translate-error.ts'
 import { createCommitWaker, type CommitWaker, type OpenWakes } from './commit-waker.ts'
 import { drizzleTransaction } from './drizzle-transaction.ts'
 import type { GuardedPool, PooledClient } from './pool.ts'
@@ -57,7 +57,7 @@ async function transactionOn<Client extends PooledClient, T>(
     reusable = true
     return result
   } catch (error) {
-    const thrown = failure === undefined ? translateError(error) : failure.error
+    const thrown = failure === undefined ? translateSharedError(error, base.schema) : failure.error
     // don't reuse it if the rollback failed too, or if the server is read-only or shutting down: after a failover,
     // only a new connection reaches the new primary
     reusable = failure !== undefined && error === failure.error && !isConnectionLoss(thrown)
@@ -88,7 +88,9 @@ export function transactionsOn<Client extends PooledClient>(
   if (own === undefined) return (work) => transactionOn(all, work)
   return async (work) => {
     if (pool.closed) throw storeClosed()
-    return whileWatched(own.$client, () => drizzleTransaction(own, (drizzle) => work({ ...base, drizzle })))
+    return whileWatched(own.$client, () =>
+      drizzleTransaction(own, base.schema, (drizzle) => work({ ...base, drizzle })),
+    )
   }
 }
 

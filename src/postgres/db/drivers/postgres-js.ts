@@ -72,7 +72,7 @@ export function createPostgresJsDb(options: PostgresJsOptions): Db {
   }
   const database = drizzleOnPool(pool, schema, use)
   const transaction: Db['transaction'] = (work) =>
-    use(() => drizzleTransaction(options.drizzle ?? database, (tx) => work({ ...base, drizzle: tx })))
+    use(() => drizzleTransaction(options.drizzle ?? database, schema, (tx) => work({ ...base, drizzle: tx })))
   return {
     ...base,
     driver: 'postgres-js',
