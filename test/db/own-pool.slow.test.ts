@@ -1,12 +1,16 @@
 import { Socket } from 'node:net'
 import { neonConfig, Pool as NeonPool } from '@neondatabase/serverless'
 import { sql } from 'drizzle-orm'
+import { drizzle as drizzleOnNeon } from 'drizzle-orm/neon-serverless'
+import { drizzle as drizzleOnPg } from 'drizzle-orm/node-postgres'
 import pg from 'pg'
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { App } from '../../src/app/entries/node-app.ts'
+import { inTransactionOf } from '../../src/postgres/db/adapters/in-transaction-of.ts'
+import type { ClientInternals } from '../../src/postgres/db/client-internals.ts'
 import { createNodeNeonWsDb } from '../../src/postgres/db/drivers/neon-ws-node.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
-import type { Db, DirectConnection } from '../../src/postgres/db/port.ts'
+import type { Db, DirectConnection, DrizzlePg } from '../../src/postgres/db/port.ts'
 import { runQuery } from '../../src/postgres/db/run.ts'
 import type { NeonGateway } from '../../src/postgres/gateway/neon-gateway.ts'
 import { ended, uniqueName, useShop, ways } from '../steps/support/app-hosts.ts'
@@ -51,7 +55,9 @@ const optionRows: Record<string, object> = {
   'binary results': { binary: true },
   pipelining: { pipeline: true },
   'its own parsers and promises': {
-    types: { getTypeParser: () => () => 'parsed by the app' },
+    types: {
+      getTypeParser: (type: number) => (type === pg.types.builtins.TEXT ? String : () => 'parsed by the app'),
+    },
     Promise: class extends Promise<unknown> {},
   },
   'settings of the session': {
@@ -247,6 +253,33 @@ describe.for(drivers)('D5: a pool of $name', ({ name, Pool, dbOn }) => {
     expect(await session()).toEqual(before)
   })
 })
+
+describe.for([
+  { name: 'pg', Pool: pg.Pool, drizzle: drizzleOnPg, createDb: createNodePostgresDb },
+  { name: 'Neon', Pool: NeonPool, drizzle: drizzleOnNeon, createDb: createNodeNeonWsDb } as never,
+])(
+  "D5: after `query_timeout` has ended a rollback, Drizzle's pool of $name",
+  ({ Pool, drizzle, createDb }) => {
+    it.for(['the store', 'a step'])('gets no connection back inside the transaction of %s', async (owner) => {
+      const pool = poolOf(Pool, { max: 1 })
+      const db = drizzle({ client: pool })
+      let client!: ClientInternals
+      pool.on('connect', (connected) => (client = connected as never))
+      async function work(tx: DrizzlePg): Promise<void> {
+        // only now, so that no other statement can time out
+        client.connectionParameters.query_timeout = 20
+        await tx.execute('select pg_sleep(60)')
+      }
+      const failing =
+        owner === 'a step'
+          ? inTransactionOf(db, work)
+          : createDb({ drizzle: db }).transaction((tx) => work(tx.drizzle))
+      await expect(failing).rejects.toThrow('Failed query')
+      const { rows } = await pool.query('select now() = statement_timestamp() as is_outside')
+      expect(rows).toEqual([{ is_outside: true }])
+    })
+  },
+)
 
 it("D5: Neon's pool keeps sending its queries over HTTP", async () => {
   neonConfig.poolQueryViaFetch = true

@@ -379,6 +379,20 @@ it('an error of Bun.sql, as from a wrapper or from Drizzle on it, is read by its
   })
 })
 
+it("D5: the app's pool gets no connection back whose rollback `query_timeout` has ended", async () => {
+  const pool = new pg.Pool({ connectionString: database.url, max: 1 })
+  onTestFinished(() => pool.end())
+  const connected = once(pool, 'connect')
+  const failing = createNodePostgresDb({ pool }).transaction(async ({ drizzle: tx }) => {
+    const [client] = await connected
+    // only now, so that no other statement can time out
+    client.connectionParameters.query_timeout = 20
+    await tx.execute('select pg_sleep(60)')
+  })
+  await expect(failing).rejects.toThrow('Failed query')
+  expect(pool.totalCount).toBe(0)
+})
+
 it('refuses a transaction of Sequelize by name', async () => {
   const tx = { afterCommit() {}, sequelize: { getQueryInterface() {} } }
   await expect(publish(tx as never)).rejects.toThrow('is a client of Sequelize')

@@ -77,6 +77,25 @@ export function dropTimeLimits(client: object): void {
   for (const name of timeLimits) (client as ClientInternals).connectionParameters[name] = false
 }
 
+/** Whether the server is still working on a statement of a client, even if the client has given up on it. */
+export function isBusy(client: object): boolean {
+  return (client as Partial<ClientInternals>).readyForQuery === false
+}
+
+/**
+ * Closes the connection of a transaction of Drizzle if it is still busy when Drizzle releases it. That happens when
+ * `query_timeout` has ended a statement and then its ROLLBACK, which was never sent. The pool's next queries would run
+ * inside that transaction.
+ *
+ * @param pool from which Drizzle has taken the connection. Any other client is left alone
+ */
+export function dropIfLeftOpen(pool: unknown, tx: unknown): void {
+  const client = Object(tx).session?.client as ClientInternals & { release(destroy?: unknown): void }
+  if (!isKnownPool(pool) || !pool._clients.includes(client)) return
+  const { release } = client
+  client.release = (destroy) => release(destroy || isBusy(client))
+}
+
 /** Fails a client's statements with DATABASE_UNAVAILABLE, and cuts its socket. */
 export function abandon(client: ClientInternals, reason: string): void {
   client.connection.emit('error', new MillraceError('DATABASE_UNAVAILABLE', reason))

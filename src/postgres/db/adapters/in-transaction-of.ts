@@ -1,4 +1,5 @@
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
+import { dropIfLeftOpen } from '../client-internals.ts'
 import { whileWatched } from '../pool-watch.ts'
 import { hasMethod, unsupportedClient, type QueryClient } from './clients.ts'
 import { driverPoolOf } from './pool-of.ts'
@@ -63,10 +64,11 @@ export async function inTransactionOf<Source extends TransactionSource, T>(
   const own = source as unknown as Begins
   if (hasMethod(source, 'withoutPlugins')) return own.transaction!().execute!(work)
   const begin = beginners.find((name) => hasMethod(source, name))
-  return whileWatched(driverPoolOf(source), () =>
+  const pool = driverPoolOf(source)
+  return whileWatched(pool, () =>
     begin === undefined
       ? onPool(source as Pool, work)
-      : own[begin]!((tx) => (outliveConnection(tx), work(tx)), ...options),
+      : own[begin]!((tx) => (outliveConnection(tx), dropIfLeftOpen(pool, tx), work(tx)), ...options),
   )
 }
 

@@ -1,6 +1,7 @@
 import type { Db, DrizzlePg, Executor } from '../port.ts'
 import { isMillraceError } from '../../../base/errors/millrace-error.ts'
 import { createTurns } from '../../../base/ports/in-turn.ts'
+import { dropIfLeftOpen, isBusy } from '../client-internals.ts'
 import { whileWatched } from '../pool-watch.ts'
 import { transactionEnded } from '../transaction-ended.ts'
 import { translateError, translateSharedError } from '../translate-error.ts'
@@ -61,6 +62,8 @@ async function transactionOn<Client extends PooledClient, T>(
     // don't reuse it if the rollback failed too, or if the server is read-only or shutting down: after a failover,
     // only a new connection reaches the new primary
     reusable = failure !== undefined && error === failure.error && !isConnectionLoss(thrown)
+    // Drizzle 1 doesn't report a rollback that has timed out
+    reusable &&= !isBusy(client)
     throw pool.cut && isConnectionLoss(thrown) ? storeClosed() : thrown
   } finally {
     // the caller doesn't wait for the wakes
@@ -89,7 +92,10 @@ export function transactionsOn<Client extends PooledClient>(
   return async (work) => {
     if (pool.closed) throw storeClosed()
     return whileWatched(own.$client, () =>
-      drizzleTransaction(own, base.schema, (drizzle) => work({ ...base, drizzle })),
+      drizzleTransaction(own, base.schema, (drizzle) => {
+        dropIfLeftOpen(own.$client, drizzle)
+        return work({ ...base, drizzle })
+      }),
     )
   }
 }
