@@ -2,7 +2,7 @@ import { neon, neonConfig } from '@neondatabase/serverless'
 import { sql } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/neon-http'
 import { pgSchema, text } from 'drizzle-orm/pg-core'
-import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
+import { afterAll, beforeAll, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import type { App, AppOptions } from '../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { createMillrace } from '../../src/millrace.ts'
@@ -214,6 +214,10 @@ it("a batch with the app's own queries still advises a migration if Millrace's s
   const store = createMillrace({ db: createNeonHttpDb({ drizzle: open(), schema: 'absent' }) })
   const sent = store.batch((tx) => [tx.execute('select 1'), store.queue('mail').send({ data: 1 }, { tx })])
   await expect(sent).rejects.toMatchObject({ code: 'NOT_MIGRATED' })
+})
+
+it('the types accept a Drizzle database on a plain `neon(url)`', () => {
+  expectTypeOf(createNeonHttpDb).toBeCallableWith({ drizzle: open() })
 })
 
 it("an error of the app's own item rejects a batch as it is", async () => {

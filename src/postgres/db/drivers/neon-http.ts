@@ -1,4 +1,4 @@
-import { types } from '@neondatabase/serverless'
+import { types, type NeonQueryFunction } from '@neondatabase/serverless'
 import { drizzle } from 'drizzle-orm/neon-http'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
@@ -15,7 +15,7 @@ import { storeClosed } from './store-closed.ts'
 /** How to connect to a Neon database over HTTP. */
 export interface NeonHttpOptions extends NeonFetchOptions {
   /** Your own Drizzle database with `neon()`, to use instead of `url`. The `tx` of batches and transactions has its schema, casing and logger. */
-  drizzle?: DrizzlePg & { $client: NeonClient }
+  drizzle?: DrizzlePg & { $client: NeonClient | NeonQueryFunction<false, false> }
 }
 
 /** How to connect to a Neon database with `fetch`. */
@@ -48,7 +48,7 @@ export function createNeonHttpDb(options: NeonHttpOptions): Db {
   const gateway = gatewayAddress(options.gateway)
   const tables = defineTables(schema)
   const state = { closed: false }
-  const own = options.drizzle?.$client
+  const own = options.drizzle?.$client as NeonClient | undefined
   if (gateway !== undefined) useGatewayForHttp(gateway)
   const client = guard(
     own === undefined ? lazyNeonClient(url, gateway) : () => own,
