@@ -192,6 +192,44 @@ describe('a key that an open transaction holds', () => {
     expect(waits()).toHaveLength(1)
   })
 
+  it('keeps the newest data of a debounce, also of a call right after the commit (D5, Q13)', async () => {
+    const { db } = sharedPool()
+    const { job, waits } = declare(db)
+    const debounce = { dedupeKey: 'k', dedupeMode: 'debounce', delayMs: 3_600_000 } as const
+    await job.send(0)
+    const tx = await begin()
+    await job.send(1, { ...debounce, tx })
+    const oldest = job.send(2, debounce)
+    await vi.waitUntil(() => waits().length > 0, patience)
+    const waiting = start(5, (index) => job.send(3 + index, debounce))
+    await tx.query('commit')
+    const newest = await job.send(8, debounce)
+
+    const ids = [await oldest, ...(await waiting.results), newest].map(({ id }) => id)
+    expect(ids).toEqual(ids.toSorted((a, b) => a - b))
+    expect(await job.get(newest.id)).toMatchObject({ endedAt: null })
+  })
+
+  it('gets a key that passes from one transaction straight to the next (D5)', async () => {
+    const db = createNodePostgresDb({ url: apps.url() })
+    onTestFinished(() => db.close())
+    const { job } = declare(db)
+    const { id } = await job.send(0, { dedupeKey: 'k' })
+    const transactions = [await begin(), await begin(), await begin()]
+    let turns = 0
+    let sent: unknown
+    const holding = transactions.map(async (tx) => {
+      for (; sent === undefined; turns++) {
+        await job.send(1, { dedupeKey: 'k', tx })
+        await tx.query('select pg_sleep(0.05); commit; begin')
+      }
+    })
+    await vi.waitUntil(() => turns > 1, patience)
+    sent = await job.send(2, { dedupeKey: 'k' }).catch((error: unknown) => error)
+    await Promise.all(holding)
+    expect(sent).toEqual({ id, duplicate: true })
+  })
+
   it("fails a call after the database's own lock_timeout (D5)", async () => {
     const { job } = declare(sharedPool(apps.url(), '-c lock_timeout=200').db)
     await job.send(0)

@@ -57,9 +57,10 @@ export function createJobSchedules(db: Db, job: string): PlainSchedules {
     async unschedule(name, options = {}) {
       const on = executorFor(db, options)
       const { schedules: s } = on.tables
-      const isOwn = sql`${s.name} = ${await storedNameOf(job, name)}::text
+      const schedule = await storedNameOf(job, name)
+      const isOwn = sql`${s.name} = ${schedule}::text
         and ${s.targetKind} = 'queue' and ${s.target} = ${job}::text`
-      const rows = await retryWhileLocked(on, options, { job }, (timeoutMs) =>
+      const rows = await retryWhileLocked(on, options, { schedule }, (timeoutMs) =>
         translated(
           on.drizzle
             .delete(s)

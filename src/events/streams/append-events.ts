@@ -68,7 +68,7 @@ export async function appendEvents(
         subjectOf: (added) => `s${added.o_stream_id}`,
       })
     : statement === publishStatement && options.idempotencyKey !== undefined
-      ? retryWhileLocked(db, options, { stream }, (timeoutMs) =>
+      ? retryWhileLocked(db, options, { stream, key: options.idempotencyKey }, (timeoutMs) =>
           appendRow(on, keyedStatement(on, [...all, String(timeoutMs)])),
         )
       : run())

@@ -86,7 +86,7 @@ async function writeOffset(
   const [row] = await retryWhileLocked(
     on,
     options,
-    { stream: id.stream, consumer: id.consumer },
+    { stream: id.stream, consumer: id.consumer, tenant: id.tenant },
     (timeoutMs) =>
       runQuery<{ last: string; found: boolean; saved: string | null }>(
         on,

@@ -1,7 +1,7 @@
 // A statement that waits for a lock keeps its connection, so a few calls for a key that an open transaction holds would
 // fill the pool (D5). Instead, such a statement gives up after milliseconds, and the call waits here for its next try.
 //
-// Waiting calls only share plain data, and each has its own timer: in workerd, one request can't wait for another.
+// In workerd, one request can't wait for another. So there, waiting calls only share plain data, and each has its own timer.
 import { sql, type SQL } from 'drizzle-orm'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import { endsWithin } from '../../base/ports/deadline.ts'
@@ -19,7 +19,14 @@ export type LockTimeout = number | null
 
 type Write<T> = (timeoutMs: LockTimeout) => Promise<T>
 
+/** What a call writes to. Calls with equal subjects need the same locks. The log shows all fields but `key`. */
+interface Subject {
+  key?: unknown
+  [fact: string]: unknown
+}
+
 const retryTimeoutMs = 25
+const firstLongTryAfterMs = 250
 const firstPauseMs = 10
 const longestPauseMs = 1000
 /** Between two retries of one {@link RetryBudget}. */
@@ -42,6 +49,14 @@ interface RetryBudget {
   extra: number
 }
 
+/** The waiting calls for one subject. Only the oldest tries, so that older data never replaces newer. */
+interface Line {
+  /** Resolves when the last of them has ended. */
+  ended?: Promise<void>
+  /** The latest try has got its locks. */
+  isMoving: boolean
+}
+
 /** The calls that wait on one database. */
 interface Waits {
   /** Without the clock: the transaction ends in real time, also in a test that drives its own. */
@@ -51,7 +66,11 @@ interface Waits {
    * timeout. Absent where calls can't wait for each other.
    */
   slots?: ReturnType<typeof createSlots> | undefined
+  /** By subject. Absent like `slots`. */
+  lines?: Map<string, Line> | undefined
   count: number
+  /** Only one call at a time waits long on a connection. */
+  longTryEndsAt: number
   /** By the logarithm of the time waited. */
   budgets: RetryBudget[]
   quietAt: number
@@ -64,8 +83,14 @@ const waitsByDatabase = new WeakMap<object, Waits>()
 function waitsOf(db: Executor | Db): Waits {
   let waits = waitsByDatabase.get(db.drizzle)
   if (waits === undefined) {
-    const slots = 'pool' in db && db.pool && canShare(db) ? createSlots(2 * db.pool.size) : undefined
-    waits = { ports: createSystemPorts(), slots, count: 0, budgets: [], quietAt: 0 }
+    const pool = 'pool' in db ? db.pool : undefined
+    // the transaction that holds the lock may have one of its connections, and other calls need one too
+    const longTryEndsAt = pool !== undefined && pool.size < 3 ? Infinity : 0
+    waits = { ports: createSystemPorts(), count: 0, longTryEndsAt, budgets: [], quietAt: 0 }
+    if (pool !== undefined && canShare(db as Db)) {
+      waits.slots = createSlots(2 * pool.size)
+      waits.lines = new Map()
+    }
     waitsByDatabase.set(db.drizzle, waits)
   }
   return waits
@@ -80,22 +105,39 @@ export function logLockWaits(db: Executor, ports: Ports): void {
  * Runs a write that may need a lock of somebody's open transaction, and repeats it until it gets that. With `{ tx }`, it
  * runs once, and waits on the transaction's own connection.
  *
- * @param facts what the log says about the call
  * @param write sends one statement, which applies the timeout with {@link lockTimeout} or {@link withLockTimeout}
  * @throws DATABASE_BUSY after a minute, or after the database's own `lock_timeout` or `statement_timeout`
  */
 export async function retryWhileLocked<T>(
   db: Executor,
   options: TxOption | undefined,
-  facts: object,
+  subject: Subject,
   write: Write<T>,
 ): Promise<T> {
   if (options?.tx !== undefined) return write(null)
   const waits = waitsOf(db)
-  const first = await inSlot(waits, () => attempt(write, firstTimeoutMs(waits.count)))
-  if (first !== undefined) return first.outcome
+  const name = JSON.stringify(subject)
+  const line = waits.lines?.get(name)
+  // without joining it, or the line of a busy key would never end
+  if (line?.isMoving) await line.ended
+  const first = await inSlot(waits, async () =>
+    waits.lines?.has(name) ? undefined : attempt(write, firstTimeoutMs(waits.count)),
+  )
+  return first?.outcome ?? joinLine(db, subject, name, write)
+}
+
+function joinLine<T>(db: Executor, subject: Subject, name: string, write: Write<T>): Promise<T> {
+  const waits = waitsOf(db)
+  const line = waits.lines?.get(name) ?? { isMoving: false }
+  const outcome = retry(db, subject, write, line, line.ended)
+  const leave = (): void => {
+    waits.count--
+    if (line.ended === ended) waits.lines?.delete(name)
+  }
+  const ended = (line.ended = outcome.then(leave, leave))
+  waits.lines?.set(name, line)
   waits.count++
-  return retry(db, facts, write).finally(() => waits.count--)
+  return outcome
 }
 
 /** Enough for several other calls with the same key to commit. The more calls wait already, the less likely is that the reason. */
@@ -110,21 +152,44 @@ async function inSlot<T>({ slots }: Waits, work: () => Promise<T>): Promise<T> {
   return start()
 }
 
-async function retry<T>(db: Executor, facts: object, write: Write<T>): Promise<T> {
+async function retry<T>(
+  db: Executor,
+  subject: Subject,
+  write: Write<T>,
+  line: Line,
+  ahead: Promise<void> | undefined,
+): Promise<T> {
   const waits = waitsOf(db)
   const startedAt = systemClock.now()
-  for (let pauseMs = firstPauseMs; ; pauseMs = Math.min(2 * pauseMs, longestPauseMs)) {
-    await sleep(systemClock, (pauseMs * (1 + waits.ports.random())) / 2)
+  if (ahead !== undefined) await endsWithin(systemClock, longestWaitMs, ahead)
+  let longTryAfterMs = firstLongTryAfterMs
+  for (let pauseMs = 0; ; pauseMs = Math.min(2 * pauseMs || firstPauseMs, longestPauseMs)) {
+    if (pauseMs > 0) await sleep(systemClock, (pauseMs * (1 + waits.ports.random())) / 2)
     const waitedMs = systemClock.now() - startedAt
     if (waitedMs >= (waits.limitMs ?? longestWaitMs)) throw waitedTooLong(waitedMs)
     const budget = (waits.budgets[Math.floor(Math.log2(waitedMs + 1))] ??= { nextAt: 0, extra: 0 })
-    if (!spend(budget)) continue
-    const tried = await attempt(write, retryTimeoutMs)
+    if (!line.isMoving && !spend(budget)) continue
+    const longMs = !line.isMoving && waitedMs >= longTryAfterMs ? startLongTry(waits, waitedMs) : undefined
+    if (longMs !== undefined) longTryAfterMs = 4 * waitedMs
+    const tried = await attempt(write, longMs ?? retryTimeoutMs)
+    line.isMoving = tried !== undefined
     budget.extra = tried === undefined ? 0 : budget.extra + 2
     if (tried !== undefined) return tried.outcome
     waits.limitMs ??= await readLimitMs(db)
-    if (waitedMs >= warnAfterMs) warn(waits, facts)
+    if (systemClock.now() - startedAt >= warnAfterMs) warn(waits, subject)
   }
+}
+
+/**
+ * A lock that passes from one transaction straight to the next is never free, so now and then a call has to queue for it in
+ * Postgres. Returns for how long; undefined: no connection can be spared for that.
+ */
+function startLongTry(waits: Waits, waitedMs: number): number | undefined {
+  const now = systemClock.now()
+  if (now < waits.longTryEndsAt) return undefined
+  const timeoutMs = Math.ceil(Math.min(waitedMs / 2, (waits.limitMs ?? longestWaitMs) - waitedMs))
+  waits.longTryEndsAt = now + timeoutMs
+  return timeoutMs
 }
 
 /** Undefined: the statement didn't get a lock, and has changed nothing. Otherwise, its result or its error. */
@@ -159,7 +224,7 @@ function waitedTooLong(waitedMs: number): MillraceError {
   )
 }
 
-function warn(waits: Waits, facts: object): void {
+function warn(waits: Waits, { key: _key, ...facts }: Subject): void {
   const now = systemClock.now()
   if (now >= waits.quietAt)
     waits.ports.log.warn(

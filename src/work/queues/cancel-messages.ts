@@ -27,7 +27,7 @@ export async function cancelMessages(
   for (const id of ids) assertInteger(id, 'ids', 0, Number.MAX_SAFE_INTEGER)
   const on = executorFor(db, options)
   if (ids.length === 0) return []
-  const [row] = await retryWhileLocked(on, options, { queue }, (timeoutMs) =>
+  const [row] = await retryWhileLocked(on, options, { queue, key: ids }, (timeoutMs) =>
     runQuery<{ cancelled: unknown }>(
       on,
       sql`select ${qualified(on, 'cancel_messages')}(${queue}::text, ${bigintArray(ids)}) as cancelled

@@ -121,9 +121,9 @@ export function dedupeWindowOf({ dedupeWindowMs, maxDelayMs }: ReadyMessage): nu
   return maxDelayMs === null ? dedupeWindowMs : -maxDelayMs
 }
 
-/** Whether a send of these messages may have to wait for a transaction that holds one of their keys. */
-export function hasDedupeKey(messages: readonly ReadyMessage[]): boolean {
-  return messages.some(({ dedupeKey }) => dedupeKey !== null)
+/** A send of these messages may have to wait for a transaction that holds one of these keys. */
+export function dedupeKeysOf(messages: readonly ReadyMessage[]): string[] {
+  return messages.flatMap(({ dedupeKey }) => dedupeKey ?? [])
 }
 
 /** The tenant of all these messages; undefined: they have none, or several. */

@@ -12,7 +12,7 @@ import { isOnesFault, maxOfStatement, mayShare } from '../../events/streams/shar
 import { inWriteSpan } from '../../base/ports/tracing.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import type { NewMessage } from './message.ts'
-import { commonTenant, hasDedupeKey, readyMessages, type SendOptions } from './send-arguments.ts'
+import { commonTenant, dedupeKeysOf, readyMessages, type SendOptions } from './send-arguments.ts'
 import { kindOf, sendStatement } from './send-statement.ts'
 import type { ReadyMessage } from './validate-message.ts'
 
@@ -68,7 +68,7 @@ export function sendToQueue(
     const ready = readyMessages(messages, traceparent, isStringified)
     if (options.tx !== undefined) return sendInTransaction(db, queue, ready, options.tx)
     if (requestOf(db)) return send(db, queue, ready, options, commonTenant(messages))
-    if (hasDedupeKey(ready) || !mayShare(db, ready)) return send(db, queue, ready, options)
+    if (dedupeKeysOf(ready).length > 0 || !mayShare(db, ready)) return send(db, queue, ready, options)
     assertJoined(db.drizzle, options)
     return sendShared(db, queue, ready)
   })
@@ -103,7 +103,8 @@ async function send(
   const on = executorFor(db, options)
   const run = (timeoutMs: LockTimeout): Promise<{ row: SendRow | undefined }> =>
     runOnce<SendRow>(on, sendStatement(on, queue, messages, options, undefined, timeoutMs), { tenant })
-  const { row } = await (hasDedupeKey(messages) ? retryWhileLocked(db, options, { queue }, run) : run(null))
+  const key = dedupeKeysOf(messages)
+  const { row } = await (key.length > 0 ? retryWhileLocked(db, options, { queue, key }, run) : run(null))
   return sentOf(assertRow(row))
 }
 

@@ -10,7 +10,7 @@ import { assertReadableName, assertSharedName } from '../../base/names/names.ts'
 import type { NewMessage } from './message.ts'
 import {
   commonTenant,
-  hasDedupeKey,
+  dedupeKeysOf,
   readyMessages,
   sendArguments,
   type SendOptions,
@@ -161,7 +161,8 @@ export async function publishToTopic(
     const tenant = requestOf(db) && commonTenant(messages)
     const write = (timeoutMs: LockTimeout): Promise<TopicPublished> =>
       publish(db, topic, sql`${withLockTimeout(topic, timeoutMs)}, ${sendArguments(ready)}`, options, tenant)
-    return hasDedupeKey(ready) ? retryWhileLocked(db, options, { topic }, write) : write(null)
+    const key = dedupeKeysOf(ready)
+    return key.length > 0 ? retryWhileLocked(db, options, { topic, key }, write) : write(null)
   })
 }
 

@@ -45,7 +45,7 @@ export async function updateMessage(
   const keepsInput = [change.dataText, change.type, change.headers].every((value) => value === undefined)
   const on = executorFor(db, options)
   const { queues, messages, jobs } = on.tables
-  const rows = await retryWhileLocked(on, options, { queue }, (timeoutMs) =>
+  const rows = await retryWhileLocked(on, options, { queue, message: id }, (timeoutMs) =>
     runQuery(
       on,
       sql`with changed as (

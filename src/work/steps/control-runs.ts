@@ -34,7 +34,7 @@ export async function signalRun(
   const on = executorFor(db, options)
   const id = runIdOf(on, job, address)
   const signal = sql`${qualified(on, 'signal_run')}(${id}, ${name}::text, ${value}::text::json)`
-  return select(on, options, job, id, signal)
+  return select(on, options, { job, key: address }, id, signal)
 }
 
 /**
@@ -50,7 +50,13 @@ export async function cancelRun(
 ): Promise<boolean> {
   const on = executorFor(db, options)
   const id = runIdOf(on, job, address)
-  return select(on, options, job, id, sql`${cancel(on, sql`array[${id}]`, options, false)} > 0`)
+  return select(
+    on,
+    options,
+    { job, key: address },
+    id,
+    sql`${cancel(on, sql`array[${id}]`, options, false)} > 0`,
+  )
 }
 
 /**
@@ -72,7 +78,7 @@ export async function cancelAllRuns(
   const ids = sql`array(select ${qualified(on, 'unfinished_runs')}(q.id, ${key}::text, ${tenant}::text)
     from ${on.tables.queues} q where q.name = ${job}::text)`
   const count = cancel(on, ids, options, true)
-  const { row } = await retryWhileLocked(on, options, { job }, (timeoutMs) =>
+  const { row } = await retryWhileLocked(on, options, { job, tenant, key }, (timeoutMs) =>
     runOnce<{ count: number }>(on, sql`select ${count} as count where ${lockTimeout(timeoutMs)}`, { tenant }),
   )
   if (row === undefined) throw new Error('the statement returned no row')
@@ -113,7 +119,7 @@ export async function retryRun(
   return select(
     on,
     options,
-    job,
+    { job, key: address },
     id,
     sql`cardinality(${qualified(on, 'redrive_dead_letters')}(${job}::text, array[${id}], 1)) > 0`,
   )
@@ -122,12 +128,12 @@ export async function retryRun(
 async function select<Answer>(
   on: Executor,
   options: TxOption,
-  job: string,
+  run: { job: string; key: RunAddress },
   id: SQL,
   expression: SQL,
 ): Promise<Answer> {
   const tenant = tenantOfRun(on, id)
-  const { row } = await retryWhileLocked(on, options, { job }, (timeoutMs) =>
+  const { row } = await retryWhileLocked(on, options, run, (timeoutMs) =>
     runOnce<{ answer: Answer }>(on, sql`select ${expression} as answer where ${lockTimeout(timeoutMs)}`, {
       tenant,
     }),
