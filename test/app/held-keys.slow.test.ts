@@ -230,6 +230,33 @@ describe('a key that an open transaction holds', () => {
     expect(sent).toEqual({ id, duplicate: true })
   })
 
+  it('lets other runs go on while those that a transaction has signalled wait to save (D5)', async () => {
+    const app: App = apps.create({ db: sharedPool().db })
+    let release!: () => void
+    const released = new Promise<void>((resolve) => (release = resolve))
+    const works = ['returns', 'throws', 'saves', 'emits']
+    let started = 0
+    const job = app.job<string>('signalled', { maxAttempts: 1 }, async ({ data, step, emit }) => {
+      if (data !== 'free') await (started++, released)
+      if (data === 'throws') throw new Error('broken')
+      if (data === 'saves' || data === 'free') await step.run('a', () => 1)
+      if (data === 'emits' || data === 'free') await emit('a')
+    })
+    await app.start()
+    const runs = await job.sendMany([...works, ...works].map((data, index) => ({ data, key: `k${index}` })))
+    await vi.waitUntil(() => started === runs.length, patience)
+    const tx = await begin()
+    for (const { id } of runs) await job.signal(id, 'go', 1, { tx })
+    release()
+
+    const free = await job.send('free')
+    const stateOf = async ({ id }: { id: number }) => (await job.get(id))?.state
+    await expect.poll(() => stateOf(free)).toBe('succeeded')
+    await tx.query('commit')
+    const states = ['succeeded', 'failed', 'succeeded', 'succeeded']
+    await expect.poll(() => Promise.all(runs.map(stateOf))).toEqual([...states, ...states])
+  })
+
   it("fails a call after the database's own lock_timeout (D5)", async () => {
     const { job } = declare(sharedPool(apps.url(), '-c lock_timeout=200').db)
     await job.send(0)

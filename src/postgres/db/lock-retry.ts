@@ -9,6 +9,7 @@ import type { Ports } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
 import { createSlots } from '../../base/ports/slots.ts'
 import { createSystemPorts, systemClock } from '../../base/ports/system-ports.ts'
+import { fixedStatement, type FixedStatement, type Value } from './fixed-statement.ts'
 import type { Db, Executor, TxOption } from './port.ts'
 import { runQuery } from './run.ts'
 import { canShare } from './share-statement.ts'
@@ -26,6 +27,8 @@ interface Subject {
 }
 
 const retryTimeoutMs = 25
+/** Far longer than workers make each other wait. */
+const batchTimeoutMs = 250
 const firstLongTryAfterMs = 250
 const firstPauseMs = 10
 const longestPauseMs = 1000
@@ -97,7 +100,7 @@ function waitsOf(db: Executor | Db): Waits {
 }
 
 /** Says where to report that calls on this database wait for an open transaction. */
-export function logLockWaits(db: Executor, ports: Ports): void {
+export function logLockWaits(db: Executor, ports: Waits['ports']): void {
   waitsOf(db).ports = ports
 }
 
@@ -234,8 +237,44 @@ function warn(waits: Waits, { key: _key, ...facts }: Subject): void {
   waits.quietAt = now + quietMs
 }
 
-function isLocked(error: unknown): boolean {
+/** Whether a statement has given up waiting for a lock. It has changed nothing. */
+export function isLocked(error: unknown): boolean {
   return isMillraceError(error) && error.details.sqlState === lockNotAvailable
+}
+
+/**
+ * The timeout of a worker's statement for several runs. After it, each goes on alone with {@link retryAlone}. Null: requests
+ * may be counted, as on Workers, so the statement waits.
+ */
+export function batchTimeoutOf(db: Db): LockTimeout {
+  return canShare(db) ? batchTimeoutMs : null
+}
+
+/** Catches that timeout: the statement has no answers. */
+export function noneIfLocked(error: unknown): [] {
+  if (isLocked(error)) return []
+  throw error
+}
+
+/** Like {@link retryWhileLocked}, for a worker's statement about a message that an open transaction has signalled or cancelled. */
+export function retryAlone<T>(db: Db, message: number, write: Write<T>): Promise<T> {
+  return canShare(db) ? retryWhileLocked(db, undefined, { message }, write) : write(null)
+}
+
+/** Like `fixedStatement`, for a `select` without `where` that takes a timeout. */
+export function timedStatement(
+  text: Parameters<typeof fixedStatement>[0],
+): (on: Executor, values: readonly Value[], timeoutMs?: LockTimeout) => SQL {
+  const plain = fixedStatement(text)
+  let timed: FixedStatement | undefined
+  return (on, values, timeoutMs = null) => {
+    if (timeoutMs === null) return plain(on, values)
+    timed ??= fixedStatement(
+      (named) =>
+        `${text(named)} where (select set_config('lock_timeout', $${values.length + 1}::text, true)) is not null`,
+    )
+    return timed(on, [...values, String(timeoutMs)])
+  }
 }
 
 /** A condition that is always true, and sets the timeout until the statement ends. Postgres checks it before it reads a row. */

@@ -1,3 +1,4 @@
+import { logLockWaits } from '../../postgres/db/lock-retry.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import {
   AttemptContext,
@@ -90,6 +91,7 @@ export class JobRunner {
       allowance.spend()
       return patience(statement())
     })
+    logLockWaits(this.#db, options.ports)
   }
 
   /** Whether the drain has the time and the requests to start a run. */

@@ -3,6 +3,7 @@ import { arrayLiteral, numbersLiteral } from '../../postgres/db/array-literal.ts
 import { asWorker } from '../../postgres/db/as-worker.ts'
 import { toDate, toNumber, toNumberOrNull } from '../../postgres/db/decode.ts'
 import { fixedStatement, type Value } from '../../postgres/db/fixed-statement.ts'
+import { timedStatement, type LockTimeout } from '../../postgres/db/lock-retry.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
@@ -111,6 +112,7 @@ export async function ackAndLease(
   done: readonly ClaimedMessage[],
   request: LeaseRequest,
   results?: OfRuns<RunResult>,
+  lockTimeoutMs?: LockTimeout,
 ): Promise<PacedClaim & { held: boolean[] }> {
   const values = [
     ...valuesOf(db, queue, request),
@@ -121,7 +123,9 @@ export async function ackAndLease(
   ]
   const ofRuns = resultValues(results)
   const statement =
-    ofRuns === undefined ? ackStatement(db, values) : ackRunsStatement(db, [...values, ...ofRuns])
+    ofRuns === undefined
+      ? ackStatement(db, values, lockTimeoutMs)
+      : ackRunsStatement(db, [...values, ...ofRuns], lockTimeoutMs)
   const [acked, ...rows] = await runQuery<ClaimRow & { o_held: unknown }>(db, statement)
   return { ...toClaim(rows, request), held: toHeld(done, acked?.o_held) }
 }
@@ -179,12 +183,12 @@ function wakeIfShorter(named: (name: string) => string): string {
 const claimStatement = fixedStatement(
   (named) => `select ${columns} from ${named('lease_messages')}(${parameters})`,
 )
-const ackStatement = fixedStatement(
+const ackStatement = timedStatement(
   (named) => `select ${columns}, o_held, ${wakeIfShorter(named)} from ${named('ack_and_lease')}(${parameters},
     $10::text::bigint[], $11::text::text[]::uuid[], $12::text::text[])`,
 )
 /** The claim gets an empty part of the acknowledgement's result, so that it runs after it. */
-const ackRunsStatement = fixedStatement(
+const ackRunsStatement = timedStatement(
   (named) => `select ${columns}, a.held as o_held, ${wakeIfShorter(named)}
     from ${named('ack_runs')}($1::text, $10::text::bigint[], $11::text::text[]::uuid[], ${resultParameters(14)}, true) a (held),
       ${named('ack_and_lease')}(${parameters}, a.held[1:0], '{}'::uuid[], $12::text::text[])`,

@@ -1,7 +1,8 @@
 import { assertInteger } from '../../base/errors/assert.ts'
 import { arrayLiteral, numbersLiteral } from '../../postgres/db/array-literal.ts'
 import { toNumbers } from '../../postgres/db/decode.ts'
-import { fixedStatement, type FixedStatement, type Value } from '../../postgres/db/fixed-statement.ts'
+import type { Value } from '../../postgres/db/fixed-statement.ts'
+import { timedStatement, type LockTimeout } from '../../postgres/db/lock-retry.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { describeWithCauses } from '../../base/errors/describe-error.ts'
@@ -53,6 +54,8 @@ export type RetryOutcome = 'waiting' | 'dead' | 'lost'
 export interface SettleOptions extends TxOption {
   /** Called if the queue has a target or a job, which may have a message to get now. Takes no extra statement. */
   onTarget?: () => unknown
+  /** Default: none. */
+  lockTimeoutMs?: LockTimeout
 }
 
 /**
@@ -181,16 +184,13 @@ const retryParameters = `${heldParameters},
       array(select json_array_elements_text($5::text::json))`
 
 /** A statement, and the same with the column `has_target`, which workers don't need to pay for. */
-interface Settling {
-  plain: FixedStatement
-  withTarget: FixedStatement
-}
+type Settling = Record<'plain' | 'withTarget', ReturnType<typeof timedStatement>>
 
 /** @param rest what follows `select` */
-function settling(rest: Parameters<typeof fixedStatement>[0]): Settling {
+function settling(rest: Parameters<typeof timedStatement>[0]): Settling {
   return {
-    plain: fixedStatement((named) => `select ${rest(named)}`),
-    withTarget: fixedStatement(
+    plain: timedStatement((named) => `select ${rest(named)}`),
+    withTarget: timedStatement(
       (
         named,
       ) => `select (select q.target_url is not null or exists (select 1 from ${named('jobs')} j where j.queue_id = q.id)
@@ -204,10 +204,13 @@ async function runSettling<Row extends object>(
   on: Executor,
   { plain, withTarget }: Settling,
   values: Value[],
-  { onTarget }: SettleOptions,
+  { onTarget, lockTimeoutMs }: SettleOptions,
 ): Promise<Row | undefined> {
   const statement = onTarget === undefined ? plain : withTarget
-  const [row] = await runQuery<Row & { has_target?: boolean | null }>(on, statement(on, values))
+  const [row] = await runQuery<Row & { has_target?: boolean | null }>(
+    on,
+    statement(on, values, lockTimeoutMs),
+  )
   if (row?.has_target === true) await onTarget?.()
   return row
 }

@@ -1,5 +1,5 @@
-import { fixedStatement } from '../../postgres/db/fixed-statement.ts'
 import { jsonList, splitJsonList } from '../../postgres/db/json-list.ts'
+import { timedStatement, type LockTimeout } from '../../postgres/db/lock-retry.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
@@ -42,6 +42,7 @@ export async function appendEntries(
   on: Executor,
   requests: readonly AppendRequest[],
   now: number,
+  lockTimeoutMs?: LockTimeout,
 ): Promise<AppendAnswer[]> {
   const runs = requests.map(({ message: { id, lease, leaseMs }, entries }) => {
     return { id, lease, leaseMs, emits: entries.some(({ kind }) => kind === 'output') }
@@ -53,11 +54,11 @@ export async function appendEntries(
   )
   const data = jsonList(requests.flatMap(({ entries }) => entries.map((entry) => entry.data)))
   const values = [JSON.stringify(runs), JSON.stringify(written), data, JSON.stringify(entryKinds)]
-  const [row] = await runQuery<{ answers: string }>(on, statement(on, values))
+  const [row] = await runQuery<{ answers: string }>(on, statement(on, values, lockTimeoutMs))
   return row!.answers.split(',') as AppendAnswer[]
 }
 
-const statement = fixedStatement(
+const statement = timedStatement(
   (named) =>
     `select ${named('append_entries')}($1::text::json, $2::text::json, ${splitJsonList('$3')}, $4::text::json) as answers`,
 )

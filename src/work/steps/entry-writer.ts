@@ -1,3 +1,4 @@
+import { batchTimeoutOf, noneIfLocked, retryAlone } from '../../postgres/db/lock-retry.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { shareStatement } from '../../postgres/db/share-statement.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
@@ -32,7 +33,7 @@ export class EntryWriter {
     this.#db = db
     this.#requests = requests
     this.#clock = clock
-    this.#shared = shareStatement((all) => appendEntries(db, all, clock.now()), {
+    this.#shared = shareStatement((all) => appendEntries(db, all, clock.now(), batchTimeoutOf(db)), {
       maxItems: 200,
       gathers: true,
       isOnesFault: (error) => isMillraceError(error) && !error.retryable,
@@ -47,9 +48,11 @@ export class EntryWriter {
   /** Returns whether the lease is held. */
   async append(request: AppendRequest): Promise<boolean> {
     const size = request.entries.reduce((sum, entry) => sum + sizeOfEntry(entry), 0)
-    let [answer] = size > maxSharedSize ? [] : await this.#shared([request])
+    let [answer] = size > maxSharedSize ? [] : await this.#shared([request]).catch(noneIfLocked)
     if (answer === undefined || answer === 'busy')
-      [answer] = await appendEntries(this.#db, [request], this.#clock.now())
+      [answer] = await retryAlone(this.#db, request.message.id, (timeoutMs) =>
+        appendEntries(this.#db, [request], this.#clock.now(), timeoutMs),
+      )
     return answer === 'held'
   }
 

@@ -1,7 +1,13 @@
 import type { StepKind, StepState } from '../../base/api/run.ts'
 import { toNumberOrNull } from '../../postgres/db/decode.ts'
-import { fixedStatement } from '../../postgres/db/fixed-statement.ts'
 import { jsonList, splitJsonList } from '../../postgres/db/json-list.ts'
+import {
+  batchTimeoutOf,
+  noneIfLocked,
+  retryAlone,
+  timedStatement,
+  type LockTimeout,
+} from '../../postgres/db/lock-retry.ts'
 import type { Db, Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { canShare, shareStatement } from '../../postgres/db/share-statement.ts'
@@ -89,16 +95,20 @@ const maxSharedSize = 32 * 1024
 
 /** For the runs of one job. Those that save at the same time share a statement, if the driver allows it. */
 export function createSave(db: Db): Save {
-  const alone: Save = async (request) => (await saveSteps(db, [request]))[0]!
+  const alone: Save = async (request) =>
+    (await retryAlone(db, request.run.id, (timeoutMs) => saveSteps(db, [request], false, timeoutMs)))[0]!
   if (!canShare(db)) return alone
-  const shared = shareStatement<SaveRequest, SaveAnswer>((requests) => saveSteps(db, requests), {
-    maxItems: 200,
-    isOnesFault: (error) => isMillraceError(error) && !error.retryable,
-  })
+  const shared = shareStatement<SaveRequest, SaveAnswer>(
+    (requests) => saveSteps(db, requests, false, batchTimeoutOf(db)),
+    {
+      maxItems: 200,
+      isOnesFault: (error) => isMillraceError(error) && !error.retryable,
+    },
+  )
   return async (request) => {
     if (request.steps.reduce((sum, step) => sum + sizeOf(step), 0) > maxSharedSize) return alone(request)
-    const [answer] = await shared([request])
-    return answer!.lease === 'busy' ? alone(request) : answer!
+    const [answer] = await shared([request]).catch(noneIfLocked)
+    return answer === undefined || answer.lease === 'busy' ? alone(request) : answer
   }
 }
 
@@ -121,6 +131,7 @@ export async function saveSteps(
   on: Executor,
   requests: readonly SaveRequest[],
   isStrict = false,
+  lockTimeoutMs?: LockTimeout,
 ): Promise<SaveAnswer[]> {
   const written: { inputs?: string | number | undefined }[] = []
   const results: (string | null)[] = []
@@ -142,7 +153,7 @@ export async function saveSteps(
   ]
   const answers = requests.map((): SaveAnswer => ({ lease: 'lost', last: 0, steps: [] }))
   const sent = requests.map(({ steps }) => new Map(steps.map(({ name, result }) => [name, result])))
-  for (const row of await runQuery<Row>(on, statement(on, values))) {
+  for (const row of await runQuery<Row>(on, statement(on, values, lockTimeoutMs))) {
     const answer = answers[row.run - 1]!
     if (row.name === null) {
       answer.lease = row.state
@@ -160,7 +171,7 @@ function decode(row: SavedStep, sent: ReadonlyMap<string, StepWrite['result']>):
   return row
 }
 
-const statement = fixedStatement(
+const statement = timedStatement(
   (
     named,
   ) => `select s.* from ${named('save_steps')}($1::text::json, $2::text::json, ${splitJsonList('$3')}, $4::boolean)

@@ -1,3 +1,4 @@
+import { batchTimeoutOf } from '../../../postgres/db/lock-retry.ts'
 import { endsWithin } from '../../../base/ports/deadline.ts'
 import { ackAndLease } from '../claim-messages.ts'
 import type { ClaimedMessage } from '../message.ts'
@@ -18,14 +19,16 @@ export async function ackAndFollow(
   const { db, queue, options, limitedBy, stock } = state
   const follows = stock.size === 0 && limitedBy !== 'rate' && options.mayFollow?.() !== false
   const limit = follows ? done.filter(({ key }) => key !== null).length : 0
-  if (limit === 0) return ackMessages(db, queue, done, {}, results)
+  const ack = (): Promise<boolean[]> =>
+    ackMessages(db, queue, done, { lockTimeoutMs: batchTimeoutOf(db) }, results)
+  if (limit === 0) return ack()
   const answer = follow(state, done, results, limit)
   state.following = { limit, answer }
   // whatever is wrong with claims must not keep results from being saved, and the loop reports it
   const held = await answer.catch(() => undefined)
   state.following = undefined
   checkDemand(state)
-  return held ?? ackMessages(db, queue, done, {}, results)
+  return held ?? ack()
 }
 
 /** Acknowledges and claims in one statement. Undefined if no message is wanted, and it did nothing. */
@@ -41,7 +44,7 @@ async function follow(
   const limit = Math.min(most, demandOf(state, state.claiming))
   if (limit === 0 || state.stopping.signal.aborted) return undefined
   const { messages, held } = await receive(state, limit, (request) =>
-    ackAndLease(db, queue, done, request, results),
+    ackAndLease(db, queue, done, request, results, batchTimeoutOf(db)),
   )
   options.onFollow?.(messages.length)
   const keys = new Set(messages.map(({ key }) => key))

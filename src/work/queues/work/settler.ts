@@ -1,3 +1,4 @@
+import { batchTimeoutOf, isLocked, retryAlone, type LockTimeout } from '../../../postgres/db/lock-retry.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import type { Ports, TimerHandle } from '../../../base/ports/ports.ts'
 import type { ClaimedMessage } from '../message.ts'
@@ -17,6 +18,7 @@ import { sleep } from '../../../base/ports/sleep.ts'
 
 /** The maximum number of results that are saved together, whatever started the flush. */
 const maxBatch = 1000
+const warning = 'Could not settle messages'
 
 /** Settles messages in batches: one statement for each kind. */
 export interface Settler {
@@ -48,7 +50,8 @@ export type Ack = (messages: readonly ClaimedMessage[], results: OfRuns<RunResul
 interface Destination {
   db: Db
   queue: string
-  ack: Ack
+  ack?: Ack | undefined
+  lockTimeoutMs: LockTimeout
 }
 
 interface Item {
@@ -62,9 +65,11 @@ interface Item {
 /** Only one flush runs at a time. Messages that arrive in the meantime are part of the next one. */
 export function createSettler(db: Db, queue: string, options: SettlerOptions): Settler {
   const { clock, log, random } = options.ports
-  const { ack = (messages, results) => ackMessages(db, queue, messages, {}, results) } = options
+  const to: Destination = { db, queue, ack: options.ack, lockTimeoutMs: batchTimeoutOf(db) }
   const hurrying = new AbortController()
   const pending: Item[] = []
+  /** The items of batches that met an open transaction. They don't hold up the next flush. */
+  const apart = new Set<Promise<void>>()
   let timer: TimerHandle | undefined
   let flushing: Promise<void> | undefined
 
@@ -73,9 +78,12 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
     while (pending.length > 0) {
       const batch = pending.splice(0, Math.max(options.batchSize, maxBatch))
       for (const item of batch) item.until ??= clock.now() + item.message.leaseMs
-      const failed = await settleBatch({ db, queue, ack }, batch, (error) =>
-        log.warn({ queue, messages: batch.length, err: error }, 'Could not settle messages'),
-      )
+      const failed: Item[] = []
+      await settleBatch(to, batch, (items, error) => {
+        if (isLocked(error) && to.lockTimeoutMs !== null) return items.forEach(settleApart)
+        log.warn({ queue, messages: batch.length, err: error }, warning)
+        failed.push(...items)
+      })
       const again = failed.filter((item) => worthAnother(item))
       for (const item of failed) if (!again.includes(item)) item.done('unknown')
       pending.unshift(...again)
@@ -83,6 +91,22 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
     }
     // synchronously after the last check, so that no message in between is left waiting
     flushing = undefined
+  }
+  function settleApart(item: Item): void {
+    const task: Promise<void> = retryAlone(db, item.message.id, (lockTimeoutMs) =>
+      settleKind({ db, queue, lockTimeoutMs }, item.how.outcome, [item]),
+    )
+      .then(
+        ([held]) => item.done(held ?? false),
+        (err: unknown) => {
+          log.warn({ queue, messages: 1, err }, warning)
+          if (!worthAnother(item)) return item.done('unknown')
+          pending.push(item)
+          void start()
+        },
+      )
+      .then(() => void apart.delete(task))
+    apart.add(task)
   }
   function worthAnother(item: Item): boolean {
     return item.until! > clock.now() && !hurrying.signal.aborted
@@ -102,18 +126,20 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
         else if (flushing === undefined) timer ??= clock.setTimeout(() => void start(), options.batchMs)
       })
     },
-    flush: start,
+    async flush() {
+      await start()
+      while (apart.size > 0) await Promise.all(apart).then(start)
+    },
     hurry: () => hurrying.abort(),
   }
 }
 
-/** Settles a batch, one statement for each kind in it. Returns the items whose statement failed. */
+/** Settles a batch, one statement for each kind in it. */
 async function settleBatch(
   to: Destination,
   batch: Item[],
-  onError: (error: unknown) => void,
-): Promise<Item[]> {
-  const failed: Item[] = []
+  onError: (items: Item[], error: unknown) => void,
+): Promise<void> {
   for (const kind of ['ack', 'retry', 'fail', 'return'] as const) {
     const items = batch.filter((item) => item.how.outcome === kind)
     if (items.length === 0) continue
@@ -121,28 +147,26 @@ async function settleBatch(
       const held = await settleKind(to, kind, items)
       items.forEach((item, index) => item.done(held[index] ?? false))
     } catch (error) {
-      onError(error)
-      failed.push(...items)
+      onError(items, error)
     }
   }
-  return failed
 }
 
 async function settleKind(
-  { db, queue, ack }: Destination,
+  { db, queue, ack, lockTimeoutMs }: Destination,
   kind: Settlement['outcome'],
   items: Item[],
 ): Promise<boolean[]> {
   const held = items.map((item) => item.message)
-  if (kind === 'ack')
-    return ack(
-      held,
-      items.map(({ how }) => (how.outcome === 'ack' ? how.result : undefined)),
-    )
-  if (kind === 'return') return returnMessages(db, queue, held)
+  const options = { lockTimeoutMs }
+  if (kind === 'ack') {
+    const results = items.map(({ how }) => (how.outcome === 'ack' ? how.result : undefined))
+    return ack?.(held, results) ?? ackMessages(db, queue, held, options, results)
+  }
+  if (kind === 'return') return returnMessages(db, queue, held, options)
   const settled = items.map(({ message: { id, lease }, how }) => ({ id, lease, ...how }))
   const causes = items.map(({ how }) => (how.outcome === 'ack' ? undefined : how.cause))
-  if (kind === 'fail') return failMessages(db, queue, settled as Failure[], {}, causes)
-  const outcomes = await retryMessages(db, queue, settled as Retry[], {}, causes)
+  if (kind === 'fail') return failMessages(db, queue, settled as Failure[], options, causes)
+  const outcomes = await retryMessages(db, queue, settled as Retry[], options, causes)
   return outcomes.map((outcome) => outcome !== 'lost')
 }
