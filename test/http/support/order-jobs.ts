@@ -2,9 +2,8 @@ import { expect, vi } from 'vitest'
 import type { RunState } from '../../../src/base/api/run.ts'
 import { defineApp } from '../../../src/app/entries/node-app.ts'
 import type { Runs } from '../../../src/app/jobs/job-types.ts'
-import { createRuns, runCalls } from '../../../src/app/jobs/runs.ts'
+import { createJob } from '../../../src/app/jobs/job-handle.ts'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
-import { expose } from '../../../src/postgres/db/calls.ts'
 import { createDeployment } from '../../../src/work/jobs/deployment.ts'
 import { startDelivery } from '../../../src/runtime/node/start-delivery.ts'
 import { startJobs } from '../../../src/runtime/node/start-jobs.ts'
@@ -56,8 +55,7 @@ export async function startOrderJobs(databaseUrl: string, rootKey: string): Prom
   }))
   const deployment = await createDeployment({ jobs, streams: [], ports, env })
   const running = await startJobs({ db, notifier: delivery.notifier, ports, deployment })
-  const { path, declared } = runtimeOf(app)
-  const order = expose(runCalls, path, (opened) => createRuns(opened.db, declared, 'order')) as Runs
+  const order = createJob(runtimeOf(app), { declaration: { name: 'order' } } as never)
   const reaches: OrderJobs['reaches'] = (id, state) =>
     vi.waitFor(async () => expect(await order.get(id)).toMatchObject({ state, progress: 'billed' }), {
       timeout: 60_000,
