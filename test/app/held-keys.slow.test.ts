@@ -257,6 +257,20 @@ describe('a key that an open transaction holds', () => {
     await expect.poll(() => Promise.all(runs.map(stateOf))).toEqual([...states, ...states])
   })
 
+  it('is blamed on its holder, and not on a transaction that waits for it (D5)', async () => {
+    const { job } = declare(sharedPool().db)
+    await job.send(0)
+    const [waiter, holder] = [await begin(), await begin()]
+    const { rows } = await holder.query('select pg_backend_pid() as pid')
+    await job.send(1, { dedupeKey: 'k', tx: holder })
+    const waiting = job.send(2, { dedupeKey: 'k', tx: waiter })
+    await expect
+      .poll(async () => (await keyHolders(observer, true)).map(({ text }) => text), patience)
+      .toEqual([expect.stringContaining(`pid ${rows[0].pid},`)])
+    await holder.query('commit')
+    expect(await waiting).toMatchObject({ duplicate: true })
+  })
+
   it("fails a call after the database's own lock_timeout (D5)", async () => {
     const { job } = declare(sharedPool(apps.url(), '-c lock_timeout=200').db)
     await job.send(0)

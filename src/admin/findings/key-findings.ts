@@ -9,8 +9,8 @@ import { describeSession, holderWarnMs } from './order-findings.ts'
 const noteMs = 1000
 
 /**
- * Postgres doesn't list the locks of rows, so this goes by the lock on their table. A waiting call is rarely to be seen there
- * either, because it waits without a connection.
+ * Postgres doesn't list the locks of rows, so this goes by the lock on their table. A transaction that waits for one of
+ * the others has that lock too, and is left out.
  */
 const signs = sql.raw(`values
   ('dedupe_keys', 'RowExclusiveLock', 'dedupe keys'),
@@ -37,7 +37,7 @@ interface HolderRow {
 export async function keyHolders(db: Db, showsStatements: boolean): Promise<Finding[]> {
   const holders = await runQuery<HolderRow>(
     db,
-    sql`select h.pid, h.held, h.age_ms::text as age_ms, h.application, h."user", h.state, h.query from (
+    sql`with holders as (
         select l.pid, string_agg(distinct s.held, ', '::text) as held, a.application_name as application,
           a.usename::text as "user", a.state, a.query,
           (date_part('epoch'::text, clock_timestamp() - a.xact_start) * 1000::double precision)::bigint as age_ms
@@ -49,8 +49,10 @@ export async function keyHolders(db: Db, showsStatements: boolean): Promise<Find
         left join pg_catalog.pg_stat_activity a on a.pid = l.pid
         where l.granted
         group by l.virtualtransaction, l.pid, a.application_name, a.usename, a.state, a.query, a.xact_start
-      ) h
-      where h.age_ms is null or h.age_ms >= ${noteMs}::bigint
+      )
+      select h.pid, h.held, h.age_ms::text as age_ms, h.application, h."user", h.state, h.query from holders h
+      where (h.age_ms is null or h.age_ms >= ${noteMs}::bigint)
+        and not exists (select from holders b where b.pid = any (pg_blocking_pids(h.pid)))
       order by h.age_ms desc nulls last limit 10`,
   )
   return holders.map(({ pid, held, age_ms, query, ...session }) => {

@@ -1,6 +1,7 @@
 import { sql } from 'drizzle-orm'
 import type { Calls } from '../../postgres/db/calls.ts'
-import { lockTimeout, retryWhileLocked } from '../../postgres/db/lock-retry.ts'
+import { retryWhileLocked } from '../../postgres/db/lock-retry.ts'
+import { lockTimeout } from '../../postgres/db/lock-timeout.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { translated } from '../../postgres/db/run.ts'
 import { sha256Hex } from '../../postgres/db/sha256-hex.ts'

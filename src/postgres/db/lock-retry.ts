@@ -2,21 +2,18 @@
 // fill the pool (D5). Instead, such a statement gives up after milliseconds, and the call waits here for its next try.
 //
 // In workerd, one request can't wait for another. So there, waiting calls only share plain data, and each has its own timer.
-import { sql, type SQL } from 'drizzle-orm'
-import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
+import { sql } from 'drizzle-orm'
+import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { endsWithin } from '../../base/ports/deadline.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
 import { createSlots } from '../../base/ports/slots.ts'
 import { createSystemPorts, systemClock } from '../../base/ports/system-ports.ts'
-import { fixedStatement, type FixedStatement, type Value } from './fixed-statement.ts'
+import { isLocked, type LockTimeout } from './lock-timeout.ts'
 import type { Db, Executor, TxOption } from './port.ts'
 import { runQuery } from './run.ts'
 import { canShare } from './share-statement.ts'
 import { lockNotAvailable } from './translate-error.ts'
-
-/** How long a statement waits for a lock, in milliseconds; null: as long as the caller's transaction allows. */
-export type LockTimeout = number | null
 
 type Write<T> = (timeoutMs: LockTimeout) => Promise<T>
 
@@ -108,7 +105,7 @@ export function logLockWaits(db: Executor, ports: Waits['ports']): void {
  * Runs a write that may need a lock of somebody's open transaction, and repeats it until it gets that. With `{ tx }`, it
  * runs once, and waits on the transaction's own connection.
  *
- * @param write sends one statement, which applies the timeout with {@link lockTimeout} or {@link withLockTimeout}
+ * @param write sends one statement, which applies the timeout as in lock-timeout.ts
  * @throws DATABASE_BUSY after a minute, or after the database's own `lock_timeout` or `statement_timeout`
  */
 export async function retryWhileLocked<T>(
@@ -237,11 +234,6 @@ function warn(waits: Waits, { key: _key, ...facts }: Subject): void {
   waits.quietAt = now + quietMs
 }
 
-/** Whether a statement has given up waiting for a lock. It has changed nothing. */
-export function isLocked(error: unknown): boolean {
-  return isMillraceError(error) && error.details.sqlState === lockNotAvailable
-}
-
 /**
  * The timeout of a worker's statement for several runs. After it, each goes on alone with {@link retryAlone}. Null: requests
  * may be counted, as on Workers, so the statement waits.
@@ -250,46 +242,7 @@ export function batchTimeoutOf(db: Db): LockTimeout {
   return canShare(db) ? batchTimeoutMs : null
 }
 
-/** Catches that timeout: the statement has no answers. */
-export function noneIfLocked(error: unknown): [] {
-  if (isLocked(error)) return []
-  throw error
-}
-
 /** Like {@link retryWhileLocked}, for a worker's statement about a message that an open transaction has signalled or cancelled. */
 export function retryAlone<T>(db: Db, message: number, write: Write<T>): Promise<T> {
   return canShare(db) ? retryWhileLocked(db, undefined, { message }, write) : write(null)
-}
-
-/** Like `fixedStatement`, for a `select` without `where` that takes a timeout. */
-export function timedStatement(
-  text: Parameters<typeof fixedStatement>[0],
-): (on: Executor, values: readonly Value[], timeoutMs?: LockTimeout) => SQL {
-  const plain = fixedStatement(text)
-  let timed: FixedStatement | undefined
-  return (on, values, timeoutMs = null) => {
-    if (timeoutMs === null) return plain(on, values)
-    timed ??= fixedStatement(
-      (named) =>
-        `${text(named)} where (select set_config('lock_timeout', $${values.length + 1}::text, true)) is not null`,
-    )
-    return timed(on, [...values, String(timeoutMs)])
-  }
-}
-
-/** A condition that is always true, and sets the timeout until the statement ends. Postgres checks it before it reads a row. */
-export function lockTimeout(timeoutMs: LockTimeout): SQL {
-  if (timeoutMs === null) return sql`true`
-  return sql`(select pg_catalog.set_config('lock_timeout', ${String(timeoutMs)}::text, true)) is not null`
-}
-
-/** The same as a text value, for statements that have no condition. */
-export function withLockTimeout(text: string, timeoutMs: LockTimeout): SQL {
-  if (timeoutMs === null) return sql`${text}::text`
-  return sql`pg_catalog.concat(${text}::text, pg_catalog.left(pg_catalog.set_config('lock_timeout', ${String(timeoutMs)}::text, true), 0))`
-}
-
-/** Like {@link withLockTimeout}, in a fixed statement. @param parameter the one with the timeout, such as `$3` */
-export function withLockTimeoutText(argument: string, parameter: string): string {
-  return `concat(${argument}, left(set_config('lock_timeout', ${parameter}::text, true), 0))`
 }

@@ -3,7 +3,7 @@ import { arrayLiteral, numbersLiteral } from '../../postgres/db/array-literal.ts
 import { asWorker } from '../../postgres/db/as-worker.ts'
 import { toDate, toNumber, toNumberOrNull } from '../../postgres/db/decode.ts'
 import { fixedStatement, type Value } from '../../postgres/db/fixed-statement.ts'
-import { timedStatement, type LockTimeout } from '../../postgres/db/lock-retry.ts'
+import { timedStatement, type LockTimeout } from '../../postgres/db/lock-timeout.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'

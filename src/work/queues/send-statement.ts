@@ -1,7 +1,7 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { wakeOrReturnId } from '../../postgres/db/burst-statements.ts'
 import { fixedStatement, type FixedStatement } from '../../postgres/db/fixed-statement.ts'
-import { withLockTimeout, withLockTimeoutText, type LockTimeout } from '../../postgres/db/lock-retry.ts'
+import { withLockTimeout, withLockTimeoutText, type LockTimeout } from '../../postgres/db/lock-timeout.ts'
 import type { Executor, TxOption } from '../../postgres/db/port.ts'
 import { requestOf } from '../../postgres/db/run-once.ts'
 import { qualified } from '../../postgres/db/run.ts'

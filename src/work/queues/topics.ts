@@ -1,6 +1,7 @@
 import { and, asc, eq, sql, type SQL } from 'drizzle-orm'
 import { toNumber, toNumbers } from '../../postgres/db/decode.ts'
-import { retryWhileLocked, withLockTimeout, type LockTimeout } from '../../postgres/db/lock-retry.ts'
+import { retryWhileLocked } from '../../postgres/db/lock-retry.ts'
+import { withLockTimeout, type LockTimeout } from '../../postgres/db/lock-timeout.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { requestOf, runOnce } from '../../postgres/db/run-once.ts'
 import { qualified, runQuery, translated } from '../../postgres/db/run.ts'

@@ -1,6 +1,7 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { textArray } from '../../postgres/db/array-literal.ts'
-import { lockTimeout, retryWhileLocked } from '../../postgres/db/lock-retry.ts'
+import { retryWhileLocked } from '../../postgres/db/lock-retry.ts'
+import { lockTimeout } from '../../postgres/db/lock-timeout.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { assertInteger } from '../../base/errors/assert.ts'

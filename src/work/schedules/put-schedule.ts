@@ -1,6 +1,7 @@
 import { eq, sql, type SQL } from 'drizzle-orm'
 import { assertNoBatch } from '../../postgres/db/batch.ts'
-import { retryWhileLocked, withLockTimeout } from '../../postgres/db/lock-retry.ts'
+import { retryWhileLocked } from '../../postgres/db/lock-retry.ts'
+import { withLockTimeout } from '../../postgres/db/lock-timeout.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { runQuery, translated } from '../../postgres/db/run.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'

@@ -1,5 +1,5 @@
 import { jsonList, splitJsonList } from '../../postgres/db/json-list.ts'
-import { timedStatement, type LockTimeout } from '../../postgres/db/lock-retry.ts'
+import { timedStatement, type LockTimeout } from '../../postgres/db/lock-timeout.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import type { ClaimedMessage } from '../queues/message.ts'

@@ -1,6 +1,7 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { CancelScope, RunAddress, RunSelection, SignalOutcome } from '../../base/api/run.ts'
-import { lockTimeout, retryWhileLocked } from '../../postgres/db/lock-retry.ts'
+import { retryWhileLocked } from '../../postgres/db/lock-retry.ts'
+import { lockTimeout } from '../../postgres/db/lock-timeout.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { runOnce } from '../../postgres/db/run-once.ts'
 import { qualified } from '../../postgres/db/run.ts'

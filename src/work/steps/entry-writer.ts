@@ -1,4 +1,5 @@
-import { batchTimeoutOf, noneIfLocked, retryAlone } from '../../postgres/db/lock-retry.ts'
+import { batchTimeoutOf, retryAlone } from '../../postgres/db/lock-retry.ts'
+import { noneIfLocked } from '../../postgres/db/lock-timeout.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { shareStatement } from '../../postgres/db/share-statement.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'

@@ -1,13 +1,8 @@
 import type { StepKind, StepState } from '../../base/api/run.ts'
 import { toNumberOrNull } from '../../postgres/db/decode.ts'
 import { jsonList, splitJsonList } from '../../postgres/db/json-list.ts'
-import {
-  batchTimeoutOf,
-  noneIfLocked,
-  retryAlone,
-  timedStatement,
-  type LockTimeout,
-} from '../../postgres/db/lock-retry.ts'
+import { batchTimeoutOf, retryAlone } from '../../postgres/db/lock-retry.ts'
+import { noneIfLocked, timedStatement, type LockTimeout } from '../../postgres/db/lock-timeout.ts'
 import type { Db, Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { canShare, shareStatement } from '../../postgres/db/share-statement.ts'

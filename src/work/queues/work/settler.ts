@@ -1,4 +1,5 @@
-import { batchTimeoutOf, isLocked, retryAlone, type LockTimeout } from '../../../postgres/db/lock-retry.ts'
+import { batchTimeoutOf, retryAlone } from '../../../postgres/db/lock-retry.ts'
+import { isLocked, type LockTimeout } from '../../../postgres/db/lock-timeout.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import type { Ports, TimerHandle } from '../../../base/ports/ports.ts'
 import type { ClaimedMessage } from '../message.ts'
