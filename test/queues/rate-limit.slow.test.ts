@@ -78,7 +78,7 @@ function createBusyQueue(clock: DrivenClock, random: Random, rate: number) {
         )
       })
     }
-    return { schema: 'millrace', environment: null, drizzle: { execute } } as unknown as Db
+    return { schema: 'millrace', environment: null, capabilities: {}, drizzle: { execute } } as unknown as Db
   }
   return {
     dbOf,

@@ -57,6 +57,14 @@ const deleteAll = `
   end $$`
 
 /**
+ * Postgres measures `lock_timeout` in real time, and a call that has given up pauses in real time, while driven time
+ * would race on. So here a statement waits until it has its lock.
+ */
+function withoutLockTimeout(config: pg.QueryConfig): pg.QueryConfig {
+  return { ...config, text: config.text.replace(/'lock_timeout'(?=, \$)/, "'driven.unused'") }
+}
+
+/**
  * @param url of a migrated database, as a superuser
  * @param sessions with one, statements run in the order in which they arrive; with more, they race
  */
@@ -83,7 +91,7 @@ export async function driveDatabase(url: string, sessions = 1): Promise<DrivenDa
     follow: (followed) => void ([time, set] = [followed, undefined]),
     open(route = (_text, run) => run()) {
       const query = (config: pg.QueryConfig, values: unknown[]): Promise<unknown> =>
-        route(config.text, () => onTime(() => pool.query(config, values)))
+        route(config.text, () => onTime(() => pool.query(withoutLockTimeout(config), values)))
       return {
         ...plain,
         capabilities: { ...plain.capabilities, interactiveTx: false },
