@@ -40,8 +40,9 @@ export async function writeDrizzleModules(outDir) {
   if (typeof require === 'function' && require !== globalThis.require) return require('./${name}.plain.js')
 }
 `
-    // without the `return`, @vercel/nft doesn't follow the URL
+    // @vercel/nft needs the second import to copy what Node resolves the first one to, and the `return` to follow the URL
     files[`drizzle/${name}.node.js`] = `import * as found from '#drizzle-or-loader/${name}'
+import './${name}.lazy.js'
 import { loadDrizzle } from './load.js'
 export const { ${list} } = loadDrizzle(found, './${name}.plain.js', () => {
   return new URL('../${commonJs}', import.meta.url)
