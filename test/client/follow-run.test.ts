@@ -25,6 +25,13 @@ function answer(...script: (object | number)[]): void {
   })
 }
 
+/** Counting timers would also count those that an earlier file of this process still sets. */
+async function laterRequests(): Promise<number> {
+  fetch.mockClear()
+  await vi.advanceTimersByTimeAsync(120_000)
+  return fetch.mock.calls.length
+}
+
 it('reports each change once, outlasts an outage and an expired token, and stops at the end', async () => {
   answer(waiting, new Error('offline'), 503, waiting, 401, ended)
   const tokens = ['first', 'second']
@@ -41,7 +48,7 @@ it.each([401, 404])('gives up on a lasting %i, and says so', async (status) => {
   followRun(options)
   await vi.advanceTimersByTimeAsync(60_000)
   expect(options.onError).toHaveBeenCalledOnce()
-  expect(vi.getTimerCount()).toBe(0)
+  expect(await laterRequests()).toBe(0)
 })
 
 it('gives up on an address that answers with a page, unless it has answered before', async () => {
@@ -54,7 +61,7 @@ it('gives up on an address that answers with a page, unless it has answered befo
   followRun(options)
   await vi.advanceTimersByTimeAsync(60_000)
   expect(options.onError.mock.calls).toMatchObject([[{ message: expect.stringContaining('/millrace') }]])
-  expect(vi.getTimerCount()).toBe(0)
+  expect(await laterRequests()).toBe(0)
 })
 
 it('sends nothing while the tab is hidden, slows down while the run waits, and can be stopped', async () => {
@@ -69,7 +76,7 @@ it('sends nothing while the tab is hidden, slows down while the run waits, and c
   await vi.advanceTimersByTimeAsync(60_000)
   expect(fetch).toHaveBeenCalledTimes(6)
   stop()
-  expect(vi.getTimerCount()).toBe(0)
+  expect(await laterRequests()).toBe(0)
 })
 
 const chunk = (position: number, value: string) => ({ type: 'chunk', position, step: 's', value })
@@ -147,7 +154,7 @@ it('looks at once on refresh, then soon again, and slows down as before', async 
   expect(fetch).toHaveBeenCalledTimes(6)
   stop()
   stop.refresh()
-  expect(vi.getTimerCount()).toBe(0)
+  expect(await laterRequests()).toBe(0)
 })
 
 it('aborts a request that hangs: on refresh, after 30 seconds, and when it is stopped', async () => {

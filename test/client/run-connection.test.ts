@@ -64,12 +64,8 @@ it('R19: gets chunks without further requests, continues where a stream broke, a
   streams[0]!.body.close()
   await pass(600)
   await send(answer(3, ['c'], { state: 'succeeded', endedAt: 'now' }))
-  expect([chunks, polls, states(), vi.getTimerCount()]).toEqual([
-    ['é', 'b', 'c'],
-    1,
-    ['0 closed', '2 closed'],
-    0,
-  ])
+  await pass(120_000)
+  expect([chunks, polls, states()]).toEqual([['é', 'b', 'c'], 1, ['0 closed', '2 closed']])
 })
 
 it('D1: starts again after a failover, and repeats no chunk', async () => {
