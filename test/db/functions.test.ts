@@ -81,6 +81,8 @@ const withoutSearchPath: Record<string, string> = {
   run_headers: 'is inlined',
   run_lock: 'is inlined',
   worker_lock: 'is inlined',
+  server_run: 'is inlined',
+  wake_after_write: 'is inlined',
   stream_lock_key: 'is inlined',
   most_bytes: 'is inlined',
   head_of_key: 'is inlined',
@@ -475,6 +477,29 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     )
     await call('publish_event', 'sql', 'a', `[${'[],'.repeat(600)}1]`, 'k', null, '{"a":"b"}', 'once')
     await call('send_message', 'sql', '1')
+    const [{ server_run: server }] = await call('server_run')
+    for (const waker of [null, '', server]) {
+      const options = [
+        null,
+        'k',
+        '{"millrace-tenant":"x"}',
+        0,
+        null,
+        null,
+        1,
+        1,
+        1,
+        1,
+        2,
+        'once',
+        1000,
+        'window',
+      ]
+      await call('send_one', 'sql', '1', ...options, waker)
+      await call('append_one', 'sql', 'a', null, '1', null, null, null, null, null, waker)
+      await call('wake_after_write', 'queue', 'sql', 1, waker)
+    }
+    await call('wake_committed', JSON.stringify([{ server, id: '1', subject: 'q1' }]), '["soon q1"]')
     await call('assert_origin', 'sql', null, ['{"source":"a"}'])
     await call('is_from', '[{"origin":"source:a"}]', 'unknown', 'a', '{"source":"b","source-id":"1"}')
     await owner.query(`create schema mine authorization ${role.role}`)

@@ -148,6 +148,23 @@ describe.each(formats)('a database that was filled in format %i', (format) => {
   })
 })
 
+it('lets a role with hand-picked grants publish in its transactions, where new functions are closed to PUBLIC', async () => {
+  const { db, addRole } = await createPlace()
+  await restore(db, 5)
+  const web = await addRole('web')
+  await runScript(
+    db,
+    `alter default privileges revoke execute on functions from public; grant usage on schema "millrace" to ${web.name};
+    grant execute on function "millrace".append, "millrace".wake_stream to ${web.name}`,
+  )
+  await migrate(db, { files: upgrade })
+  const { stream, transaction } = createMillrace({ db: web.db })
+  const published = await transaction((tx) =>
+    stream('orders').publish({ type: 'order.new', data: 1 }, { tx }),
+  )
+  expect(published).toMatchObject({ replayed: false })
+})
+
 describe('a database in format 1', () => {
   it('is explained by the commands, and changed by none but `migrate`', async () => {
     const { db, url, addRole } = await createPlace()

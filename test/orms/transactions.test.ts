@@ -279,7 +279,9 @@ describe('the wait for a commit', () => {
       const client = postgres(database.url)
       onTestFinished(() => client.end())
       const own = drizzle({ client, logger: { logQuery: (text) => void sent.push(text) } })
-      await own.transaction((tx) => publish(tx).then(() => Promise.all([publish(tx), publish(tx)])))
+      // the statement of a single event always returns the id
+      const publishTwo = (tx) => store.stream(name).publishMany([event, event], { tx })
+      await own.transaction((tx) => publishTwo(tx).then(() => Promise.all([publishTwo(tx), publishTwo(tx)])))
       expect(sent).toHaveLength(3)
       expect(sent.filter((text) => text.includes('pg_current_xact_id'))).toHaveLength(times)
     },

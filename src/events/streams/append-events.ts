@@ -1,8 +1,9 @@
 import type { SQL } from 'drizzle-orm'
+import type { Transaction } from '../../postgres/db/adapters/clients.ts'
 import { arrayLiteral } from '../../postgres/db/array-literal.ts'
 import { isHttpBatch } from '../../postgres/db/batch.ts'
-import { wakeOrReturnId } from '../../postgres/db/burst-statements.ts'
-import { writeAndWake, type BurstRow } from '../../postgres/db/burst-wakes.ts'
+import { writeAndWake, type Waker, type WriteResult } from '../../postgres/db/burst-wakes.ts'
+import { callFunction } from '../../postgres/db/call-function.ts'
 import { toNumber, toNumbers } from '../../postgres/db/decode.ts'
 import { fixedStatement, type Value } from '../../postgres/db/fixed-statement.ts'
 import { jsonList, splitJsonList } from '../../postgres/db/json-list.ts'
@@ -11,7 +12,6 @@ import { withLockTimeoutText } from '../../postgres/db/lock-timeout.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
-import { wakesAfterCommit } from '../../postgres/db/wake-after-commit.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { NewEvent } from './event.ts'
 
@@ -52,42 +52,80 @@ export async function appendEvents(
   catalogue: string | null,
   options: PublishOptions = {},
 ): Promise<Published | null> {
-  const on = executorFor(db, options)
-  const wakes = wakesAfterCommit(options.tx)
-  const waking = wakes === undefined ? appendStatement : announcingStatement
-  const inTransaction = options.tx && isHttpBatch(options.tx) ? batchStatement : waking
-  const statement = options.tx === undefined ? publishStatement : inTransaction
-  const values = await publishValues(stream, events, options.idempotencyKey)
-  const all = [...values, catalogue]
-  const run = (server?: string): Promise<AppendRow> =>
-    appendRow(on, server === undefined ? statement(on, all) : burstStatement(on, [...all, server]))
-  const row = await (statement === appendStatement
-    ? writeAndWake(db, {
-        tx: options.tx!,
-        name: `s${stream}`,
-        run,
-        subjectOf: (added) => `s${added.o_stream_id}`,
-      })
-    : statement === publishStatement && options.idempotencyKey !== undefined
-      ? retryWhileLocked(db, options, { stream, key: options.idempotencyKey }, (timeoutMs) =>
-          appendRow(on, keyedStatement(on, [...all, String(timeoutMs)])),
-        )
-      : run())
-  if (row.o_offsets === null) return null
-  wakes?.streams.add(toNumber(row.o_stream_id))
-  return { offsets: toNumbers(row.o_offsets), replayed: row.o_replayed, streamId: toNumber(row.o_stream_id) }
+  const { tx, idempotencyKey: key = null } = options
+  const hash = key === null ? null : await contentHash(key, events)
+  const publish: Publish = { stream, events, key, hash, catalogue }
+  const { id, offsets, replayed } = await (tx === undefined
+    ? appendAlone(db, publish, options)
+    : appendInTransaction(db, publish, tx))
+  return offsets && { offsets, replayed, streamId: id }
 }
 
-interface AppendRow extends BurstRow {
+interface Publish {
+  stream: string
+  events: readonly NewEvent[]
+  /** The idempotency key, and the hash of the content that it stands for. */
+  key: string | null
+  hash: string | null
+  catalogue: string | null
+}
+
+interface Appended extends WriteResult {
+  /** Null: the event types are outdated. */
+  offsets: number[] | null
+  replayed: boolean
+}
+
+function appendAlone(db: Db, publish: Publish, options: TxOption): Promise<Appended> {
+  const { stream, key } = publish
+  const on = executorFor(db, options)
+  const values = valuesOf(publish)
+  if (key === null) return appendWith(on, publishStatement(on, values))
+  return retryWhileLocked(db, options, { stream, key }, (timeoutMs) =>
+    appendWith(on, keyedStatement(on, [...values, String(timeoutMs)])),
+  )
+}
+
+function appendInTransaction(db: Db, publish: Publish, tx: Transaction): Promise<Appended> {
+  const mustMatch = isHttpBatch(tx)
+  function run(waker: Waker): Promise<Appended> {
+    if (publish.events.length === 1 && !mustMatch) return appendOne(db, publish, tx, waker)
+    const on = executorFor(db, { tx })
+    return appendWith(on, appendStatement(on, [...valuesOf(publish), mustMatch, waker]))
+  }
+  return writeAndWake(db, { tx, kind: 'stream', name: publish.stream, run })
+}
+
+async function appendOne({ schema }: Db, publish: Publish, tx: Transaction, waker: Waker): Promise<Appended> {
+  const event = publish.events[0]!
+  const [transactionId, id, offset, replayed] = await callFunction(tx, schema, 'append_one', [
+    ...[publish.stream, event.type, event.key ?? null, event.dataText, headersOf(event)],
+    ...[publish.key, publish.hash, event.tenant ?? null, publish.catalogue, waker],
+  ])
+  return {
+    id: toNumber(id),
+    transactionId: transactionId as string,
+    offsets: offset === null ? null : [toNumber(offset)],
+    replayed: replayed as boolean,
+  }
+}
+
+interface AppendRow {
   o_stream_id: number
   o_offsets: unknown
   o_replayed: boolean
+  transaction_id?: string
 }
 
-async function appendRow(on: Executor, statement: SQL): Promise<AppendRow> {
+async function appendWith(on: Executor, statement: SQL): Promise<Appended> {
   const [row] = await runQuery<AppendRow>(on, statement)
   if (row === undefined) throw new Error('append returned no row')
-  return row
+  return {
+    id: toNumber(row.o_stream_id),
+    transactionId: row.transaction_id ?? '',
+    offsets: row.o_offsets === null ? null : toNumbers(row.o_offsets),
+    replayed: row.o_replayed,
+  }
 }
 
 const parameters = `$2::text::text[], ${splitJsonList('$3')}, ${splitJsonList('$4')}, ${splitJsonList('$5')},
@@ -104,50 +142,30 @@ const keyedStatement = fixedStatement(
     `call ${named('publish')}(${withLockTimeoutText('$1::text', '$10')}, ${parameters}, null, null, null, ${checked})`,
 )
 
-/** The variant for a transaction. */
-const appendStatement = fixedStatement((named) => appendIn(named, false))
-
-/** The same, in a burst of transactions. */
-const burstStatement = fixedStatement((named) =>
-  appendIn(named, false, wakeOrReturnId(`${named('wake_stream')}(a.o_stream_id)`, '$10')),
+/** The variant for a transaction. `$10`: it is a batch over HTTP, where nothing can react to outdated types, so they fail it. */
+const appendStatement = fixedStatement(
+  (named) => `
+    select a.o_stream_id, a.o_offsets, a.o_replayed,
+      ${named('wake_after_write')}('stream', $1::text, a.o_stream_id, $11::text) as transaction_id
+    from ${named('append')}($1::text, ${parameters}, ${checked}, $10::boolean) a`,
 )
 
-/** The same, where the wake comes after the commit. */
-const announcingStatement = fixedStatement((named) =>
-  appendIn(named, false, `${named('announce_wake')}('stream', $1::text)`),
-)
-
-/**
- * The variant for a batch over HTTP. Nothing can react to its answer, so it fails where the others return null.
- */
-const batchStatement = fixedStatement((named) => appendIn(named, true))
-
-function appendIn(
-  named: (name: string) => string,
-  mustMatch: boolean,
-  wake = `${named('wake_stream')}(a.o_stream_id)`,
-): string {
-  return `
-    select a.o_stream_id, a.o_offsets, a.o_replayed, ${wake}
-    from ${named('append')}($1::text, ${parameters}, ${checked}, ${mustMatch}) a`
-}
-
-async function publishValues(
-  stream: string,
-  events: readonly NewEvent[],
-  idempotencyKey: string | undefined,
-): Promise<Value[]> {
-  const hash = idempotencyKey === undefined ? null : await contentHash(idempotencyKey, events)
+function valuesOf({ stream, events, key, hash, catalogue }: Publish): Value[] {
   return [
     stream,
     arrayLiteral(events.map((event) => event.type)),
     jsonList(events.map((event) => event.key ?? null)),
     jsonList(events.map((event) => event.dataText)),
-    jsonList(events.map((event) => (event.headers ? JSON.stringify(event.headers) : null))),
-    idempotencyKey ?? null,
+    jsonList(events.map(headersOf)),
+    key,
     hash,
     events.some((event) => event.tenant) ? jsonList(events.map((event) => event.tenant ?? null)) : null,
+    catalogue,
   ]
+}
+
+function headersOf({ headers }: NewEvent): string | null {
+  return headers ? JSON.stringify(headers) : null
 }
 
 /**

@@ -9,6 +9,7 @@ import { systemClock as clock } from '../../base/ports/system-ports.ts'
 import { wakeCommitted, type UnnotifiedWrite } from './burst-statements.ts'
 import type { Db, DirectConnection } from './port.ts'
 import { canShare } from './share-statement.ts'
+import { wakesAfterCommit } from './wake-after-commit.ts'
 
 /** It is a burst if this many writes overlap with another transaction's within `windowMs`. */
 const overlapsOfBurst = 10
@@ -18,7 +19,7 @@ const announceMs = 100
 /** How long writes rely on that, and how long a burst outlasts its last write. */
 const recentMs = 250
 /** While writes come, commits that are this close share a notification. */
-const pauseMs = 10
+const pauseMs = 25
 const retryMs = 1_000
 const answerMs = 5_000
 
@@ -31,19 +32,23 @@ interface Target {
   announcedAt: number
 }
 
+/** Who wakes for a write: see `wake_after_write.sql`. */
+export type Waker = string | null
+
 /** A write in a caller's transaction. */
-export interface Write<Row> {
+export interface Write<Result> {
   tx: object
-  /** Tells streams and queues apart. */
+  kind: 'stream' | 'queue'
   name: string
-  /** @param server for `wakeOrReturnId`; undefined: notify in the transaction */
-  run(server: string | undefined): Promise<Row>
-  subjectOf(row: Row): string
+  run(waker: Waker): Promise<Result>
 }
 
-/** Has the column of `wakeOrReturnId`, if that was used. */
-export interface BurstRow {
-  transaction_id?: string
+/** What waking has to know of a write. */
+export interface WriteResult {
+  /** Of the stream or the queue. */
+  id: number
+  /** What `wake_after_write` has returned. */
+  transactionId: string
 }
 
 class Burst {
@@ -61,7 +66,8 @@ class Burst {
     this.#db = db
   }
 
-  async write<Row extends BurstRow>({ tx, name, run, subjectOf }: Write<Row>): Promise<Row> {
+  async write<Result extends WriteResult>({ tx, kind, name: own, run }: Write<Result>): Promise<Result> {
+    const name = kind[0] + own
     if (this.#writing++ > 0 && tx !== this.#lastTx) this.#countOverlap()
     this.#lastTx = tx
     const known = this.#targets.get(name)
@@ -70,12 +76,12 @@ class Burst {
     if (target) target.pending++
     let id: string | undefined
     try {
-      const row = await run(server)
-      const subject = subjectOf(row)
-      id = row.transaction_id
+      const result = await run(server ?? null)
+      const subject = `${kind[0]}${result.id}`
+      id = result.transactionId
       if (id) this.#unnotified.set({ server: server!, id, subject }, target!)
       this.#noteWrite(name, subject)
-      return row
+      return result
     } finally {
       if (target && !id) target.pending--
       if (--this.#writing === 0) this.#lastTx = undefined
@@ -149,9 +155,18 @@ class Burst {
 const bursts = new WeakMap<object, Burst>()
 
 /** Runs a write in a caller's transaction, and sees to it that workers are woken when that commits. */
-export function writeAndWake<Row extends BurstRow>(db: Db, write: Write<Row>): Promise<Row> {
+export async function writeAndWake<Result extends WriteResult>(
+  db: Db,
+  write: Write<Result>,
+): Promise<Result> {
+  const wakes = wakesAfterCommit(write.tx)
+  if (wakes !== undefined) {
+    const result = await write.run('')
+    wakes[`${write.kind}s`].add(result.id)
+    return result
+  }
   let burst = bursts.get(db.drizzle)
   if (burst === undefined && canShare(db) && !db.pool?.hasOneSession)
     bursts.set(db.drizzle, (burst = new Burst(db)))
-  return burst !== undefined && db.capabilities.listen ? burst.write(write) : write.run(undefined)
+  return burst !== undefined && db.capabilities.listen ? burst.write(write) : write.run(null)
 }

@@ -1,20 +1,26 @@
 import type { Transaction } from '../../postgres/db/adapters/clients.ts'
-import { writeAndWake, type BurstRow } from '../../postgres/db/burst-wakes.ts'
+import { writeAndWake, type Waker, type WriteResult } from '../../postgres/db/burst-wakes.ts'
+import { callFunction } from '../../postgres/db/call-function.ts'
 import { toNumber, toNumbers } from '../../postgres/db/decode.ts'
 import { keyedShares } from '../../postgres/db/keyed-shares.ts'
 import { retryWhileLocked } from '../../postgres/db/lock-retry.ts'
 import type { LockTimeout } from '../../postgres/db/lock-timeout.ts'
 import { assertJoined } from '../../postgres/db/open-transaction.ts'
-import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
+import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { requestOf, runOnce } from '../../postgres/db/run-once.ts'
 import { runQuery } from '../../postgres/db/run.ts'
-import { wakesAfterCommit } from '../../postgres/db/wake-after-commit.ts'
 import { isOnesFault, maxOfStatement, mayShare } from '../../events/streams/share-publishes.ts'
 import { inWriteSpan } from '../../base/ports/tracing.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import type { NewMessage } from './message.ts'
-import { commonTenant, dedupeKeysOf, readyMessages, type SendOptions } from './send-arguments.ts'
-import { kindOf, sendStatement } from './send-statement.ts'
+import {
+  commonTenant,
+  dedupeKeysOf,
+  dedupeWindowOf,
+  readyMessages,
+  type SendOptions,
+} from './send-arguments.ts'
+import { sendInStatement, sendStatement } from './send-statement.ts'
 import type { ReadyMessage } from './validate-message.ts'
 
 /** The result of {@link sendMessages}. */
@@ -88,10 +94,11 @@ async function sendShared(db: Db, queue: string, messages: readonly ReadyMessage
   return { queueId: results[0]!.queueId, messages: results.map(({ message }) => message) }
 }
 
-interface SendRow extends BurstRow {
+interface SendRow {
   o_queue_id: number
   o_ids: unknown
   o_sent: unknown
+  transaction_id?: string | null
 }
 
 async function send(
@@ -103,7 +110,7 @@ async function send(
 ): Promise<Sent> {
   const on = executorFor(db, options)
   const run = (timeoutMs: LockTimeout): Promise<{ row: SendRow | undefined }> =>
-    runOnce<SendRow>(on, sendStatement(on, queue, messages, options, undefined, timeoutMs), { tenant })
+    runOnce<SendRow>(on, sendStatement(on, queue, messages, timeoutMs), { tenant })
   const key = dedupeKeysOf(messages)
   const { row } = await (key.length > 0 ? retryWhileLocked(db, options, { queue, key }, run) : run(null))
   return sentOf(assertRow(row))
@@ -115,14 +122,49 @@ async function sendInTransaction(
   messages: readonly ReadyMessage[],
   tx: Transaction,
 ): Promise<Sent> {
-  const on = executorFor(db, { tx })
-  const run = async (server?: string): Promise<SendRow> =>
-    assertRow((await runQuery<SendRow>(on, sendStatement(on, queue, messages, { tx }, server)))[0])
-  const row = await (kindOf(tx, messages) === 'inTransaction'
-    ? writeAndWake(db, { tx, name: `q${queue}`, run, subjectOf: (sent) => `q${sent.o_queue_id}` })
-    : run())
-  wakesAfterCommit(tx)?.queues.add(toNumber(row.o_queue_id))
-  return sentOf(row)
+  const run = (waker: Waker): Promise<SentInTransaction> =>
+    messages.length === 1
+      ? sendOne(db, queue, messages[0]!, tx, waker)
+      : sendSeveral(executorFor(db, { tx }), queue, messages, waker)
+  const sent = await (messages.length === 0
+    ? run(null)
+    : writeAndWake(db, { tx, kind: 'queue', name: queue, run }))
+  return { queueId: sent.id, messages: sent.messages }
+}
+
+type SentInTransaction = WriteResult & Pick<Sent, 'messages'>
+
+async function sendOne(
+  { schema }: Db,
+  queue: string,
+  message: ReadyMessage,
+  tx: Transaction,
+  waker: Waker,
+): Promise<SentInTransaction> {
+  const { dataText, type, key, headers, priority, delayMs, at, maxAttempts, leaseMs, backoff, dedupeKey } =
+    message
+  const dedupe =
+    dedupeKey === null ? [null, null, null] : [dedupeKey, dedupeWindowOf(message), message.dedupeMode]
+  const [transactionId, queueId, id, duplicate] = await callFunction(tx, schema, 'send_one', [
+    ...[queue, dataText, type, key, headers, priority, delayMs, at, maxAttempts, leaseMs],
+    ...[backoff.baseMs, backoff.maxMs, Number(backoff.factor), ...dedupe, waker],
+  ])
+  return {
+    id: toNumber(queueId),
+    transactionId: transactionId as string,
+    messages: [{ id: toNumber(id), duplicate: duplicate as boolean }],
+  }
+}
+
+async function sendSeveral(
+  on: Executor,
+  queue: string,
+  messages: readonly ReadyMessage[],
+  waker: Waker,
+): Promise<SentInTransaction> {
+  const row = assertRow((await runQuery<SendRow>(on, sendInStatement(on, queue, messages, waker)))[0])
+  const sent = sentOf(row)
+  return { id: sent.queueId, transactionId: row.transaction_id ?? '', messages: sent.messages }
 }
 
 function assertRow(row: SendRow | undefined): SendRow {

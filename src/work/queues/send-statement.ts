@@ -1,57 +1,67 @@
 import { sql, type SQL } from 'drizzle-orm'
-import { wakeOrReturnId } from '../../postgres/db/burst-statements.ts'
+import type { Waker } from '../../postgres/db/burst-wakes.ts'
 import { fixedStatement, type FixedStatement } from '../../postgres/db/fixed-statement.ts'
 import { withLockTimeout, withLockTimeoutText, type LockTimeout } from '../../postgres/db/lock-timeout.ts'
-import type { Executor, TxOption } from '../../postgres/db/port.ts'
+import type { Executor } from '../../postgres/db/port.ts'
 import { requestOf } from '../../postgres/db/run-once.ts'
 import { qualified } from '../../postgres/db/run.ts'
-import { wakesAfterCommit } from '../../postgres/db/wake-after-commit.ts'
 import { sendArguments, sendParameters } from './send-arguments.ts'
 import type { ReadyMessage } from './validate-message.ts'
 
 type Named = (name: string) => string
 
-/** The text of a statement, by how it wakes workers. */
+/** The text of a statement, by how it commits and waits. */
 const texts = {
   alone: (named: Named, arrays: string) => `call ${named('send')}($1::text, ${arrays}, null, null, null)`,
   withTimeout: (named: Named, arrays: string, timeout: string) =>
     `call ${named('send')}(${withLockTimeoutText('$1::text', timeout)}, ${arrays}, null, null, null)`,
-  inTransaction: (named: Named, arrays: string) =>
-    sendIn(named, arrays, `${named('wake_queue')}(s.o_queue_id)`),
-  inBurst: (named: Named, arrays: string, server: string) =>
-    sendIn(named, arrays, wakeOrReturnId(`${named('wake_queue')}(s.o_queue_id)`, server)),
-  afterCommit: (named: Named, arrays: string) =>
-    sendIn(named, arrays, `${named('announce_wake')}('queue', $1::text)`),
-  never: (named: Named, arrays: string) => sendIn(named, arrays, 'null'),
+  inTransaction: (named: Named, arrays: string, waker: string) =>
+    `select s.o_queue_id, s.o_ids, s.o_sent, case when s.o_ids <> '{}'
+        then ${named('wake_after_write')}('queue', $1::text, s.o_queue_id, ${waker}::text) end as transaction_id
+      from ${named('send_messages')}($1::text, ${arrays}) s`,
 }
 
-function sendIn(named: Named, arrays: string, wake: string): string {
-  return `select s.o_queue_id, s.o_ids, s.o_sent, ${wake} from ${named('send_messages')}($1::text, ${arrays}) s`
-}
-
-/** One for each way to wake and each combination of options that the process has used. */
+/** One for each text and each combination of options that the process has used. */
 const statements = new Map<string, FixedStatement>()
 
 /**
- * The statement that sends messages and wakes workers. Its row has `o_queue_id`, `o_ids` and `o_sent`.
+ * The statement that sends messages, commits and wakes workers. Its row has `o_queue_id`, `o_ids` and `o_sent`.
  *
- * @param server given in a burst of transactions
- * @param timeoutMs given outside a transaction, if a dedupe key may be held
+ * @param timeoutMs given if a dedupe key may be held
  */
 export function sendStatement(
   on: Executor,
   queue: string,
   messages: readonly ReadyMessage[],
-  { tx }: TxOption,
-  server?: string,
-  timeoutMs: LockTimeout = null,
+  timeoutMs: LockTimeout,
 ): SQL {
   // neither a procedure nor a fixed statement can be part of the statement that stores a receipt
-  if (tx === undefined && requestOf(on))
+  if (requestOf(on))
     return sql`select s.o_queue_id, s.o_ids, s.o_sent,
         case when s.o_ids <> '{}' then ${qualified(on, 'wake_queue')}(s.o_queue_id)::text end
       from ${qualified(on, 'send_messages')}(${withLockTimeout(queue, timeoutMs)}, ${sendArguments(messages)}) s`
-  const kind = server !== undefined ? 'inBurst' : timeoutMs !== null ? 'withTimeout' : kindOf(tx, messages)
+  return timeoutMs === null
+    ? fixedSend('alone', on, queue, messages, [])
+    : fixedSend('withTimeout', on, queue, messages, [String(timeoutMs)])
+}
+
+/** The same in a transaction. Its row also has the result of `wake_after_write`, as `transaction_id`. */
+export function sendInStatement(
+  on: Executor,
+  queue: string,
+  messages: readonly ReadyMessage[],
+  waker: Waker,
+): SQL {
+  return fixedSend('inTransaction', on, queue, messages, [waker])
+}
+
+function fixedSend(
+  kind: keyof typeof texts,
+  on: Executor,
+  queue: string,
+  messages: readonly ReadyMessage[],
+  last: readonly (string | null)[],
+): SQL {
   const { text, values } = sendParameters(messages)
   const key = kind + text
   let statement = statements.get(key)
@@ -60,13 +70,5 @@ export function sendStatement(
       key,
       (statement = fixedStatement((named) => texts[kind](named, text, `$${values.length + 2}`))),
     )
-  const last = server ?? timeoutMs?.toString()
-  return statement(on, last === undefined ? [queue, ...values] : [queue, ...values, last])
-}
-
-/** How a send wakes workers, outside a burst. */
-export function kindOf(tx: TxOption['tx'], messages: readonly ReadyMessage[]): keyof typeof texts {
-  if (tx === undefined) return 'alone'
-  if (messages.length === 0) return 'never'
-  return wakesAfterCommit(tx) === undefined ? 'inTransaction' : 'afterCommit'
+  return statement(on, [queue, ...values, ...last])
 }

@@ -70,10 +70,10 @@ export const operations = {
     leaseMessages(db, queue, { limit: 1, canStart: false }),
   ),
   sweep: followed('sweep', ['sweep_queues'], (_, { db }) => sweepQueues(db)),
-  send: operation('send another', ['send_messages'], ({ key }, { tx }, queue) =>
+  send: operation('send another', ['send_one'], ({ key }, { tx }, queue) =>
     queue.send({ data: 0, key, leaseMs }, { tx }),
   ),
-  replace: operation('replace', ['send_messages'], ({ key }, { tx }, queue) =>
+  replace: operation('replace', ['send_one'], ({ key }, { tx }, queue) =>
     queue.send({ data: 0, key, leaseMs, dedupeKey, dedupeMode: 'replace' }, { tx }),
   ),
   putOff: operation('put off', ['work/queues/update-message.ts'], ({ id }, { tx }, queue) =>

@@ -2,7 +2,7 @@ import { entityKind } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/pg-proxy'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import type { DrizzlePg } from '../port.ts'
-import { isDrizzle, senderOf, type Transaction } from './clients.ts'
+import { isDrizzle, senderOf, type Send, type Transaction } from './clients.ts'
 import { cutAtParameters, withIdRow, withJsonRows } from './statement-text.ts'
 import { noteId, wantsId } from './transaction-id.ts'
 
@@ -10,6 +10,7 @@ import { noteId, wantsId } from './transaction-id.ts'
 const familiarSession = /^(NodePg|Neon|NeonHttp|Pglite|PgRemote)Session$/
 
 const adapters = new WeakMap<Transaction, DrizzlePg>()
+const senders = new WeakMap<Transaction, Send>()
 
 /** A transaction of any library as a Drizzle database. */
 export function asDrizzle(tx: Transaction): DrizzlePg {
@@ -18,11 +19,24 @@ export function asDrizzle(tx: Transaction): DrizzlePg {
 
 /** Where to send raw statements. Drizzle evens out its drivers only for queries of its builder. */
 export function forRawRows(database: DrizzlePg): DrizzlePg {
+  return hasFamiliarRows(database) ? database : adapterOf(database)
+}
+
+/** Whether a transaction takes a statement with `$1` parameters through Drizzle's `execute`. */
+export function isFamiliarDrizzle(tx: Transaction): tx is DrizzlePg {
+  return isDrizzle(tx) && hasFamiliarRows(tx)
+}
+
+function hasFamiliarRows(database: DrizzlePg): boolean {
   // a caller's own `tx` may have nothing but `execute`
   const session = (database as Partial<DrizzlePg>)._?.session
-  const isFamiliar =
-    session === undefined || familiarSession.test(Reflect.get(session.constructor, entityKind))
-  return isFamiliar ? database : adapterOf(database)
+  return session === undefined || familiarSession.test(Reflect.get(session.constructor, entityKind))
+}
+
+/** The same sender for all statements of a transaction, because some take turns in it. */
+export function sharedSenderOf(tx: Transaction): Send {
+  if (!senders.has(tx)) senders.set(tx, senderOf(tx))
+  return senders.get(tx)!
 }
 
 function adapterOf(tx: Transaction): DrizzlePg {
@@ -31,7 +45,7 @@ function adapterOf(tx: Transaction): DrizzlePg {
 }
 
 function drizzleOver(tx: Transaction): DrizzlePg {
-  const send = senderOf(tx)
+  const send = sharedSenderOf(tx)
   return drizzle(async (text, values, method) => {
     const wrapped = withJsonRows(text, method === 'all' ? 'arrays' : 'objects')
     const withId = wrapped !== null && wantsId(tx) ? withIdRow(wrapped) : undefined
@@ -42,7 +56,8 @@ function drizzleOver(tx: Transaction): DrizzlePg {
   })
 }
 
-function textsOf(result: unknown): string[] {
+/** The one text of each row, from the answer of any client. */
+export function textsOf(result: unknown): string[] {
   const rows: unknown = Array.isArray(result) ? result : Object(result).rows
   const texts = Array.isArray(rows) ? Array.from(rows, (row) => Object.values(Object(row))[0]) : undefined
   if (!texts?.every((text) => typeof text === 'string'))

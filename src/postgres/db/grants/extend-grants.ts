@@ -33,6 +33,20 @@ const signsOfRuntime: Record<string, string[]> = {
   EXECUTE: ['append', 'trim_events'],
 }
 
+/**
+ * Where functions aren't open to PUBLIC, a role that writes in its own transactions was granted one of the first, and
+ * needs the others too. They run with the caller's privileges, so they allow nothing new.
+ */
+const wakeFunctions = ['wake_stream', 'wake_queue']
+const transactionFunctions = [
+  'send_one',
+  'append_one',
+  'wake_after_write',
+  'server_run',
+  'wake_committed',
+  'announce_wake',
+]
+
 /** Tells from their grants what the roles are for. */
 export function grantedRoles(grants: readonly HeldGrant[]): GrantedRole[] {
   const names = new Set(grants.flatMap(({ role }) => role ?? []))
@@ -72,7 +86,13 @@ export function extendGrants(
         ...routines.map((name) => `GRANT EXECUTE ON ROUTINE "${schema}"."${name}" TO ${quotedName(role)}`),
       ]
     const publishes = grants.some((grant) => grant.role === role && allowsPublishing(grant))
-    return publishes ? publishGrantStatements(role, schema) : []
+    const wakes = grants.some((grant) => grant.role === role && wakeFunctions.includes(grant.name))
+    return [
+      ...(publishes ? publishGrantStatements(role, schema) : []),
+      ...(wakes ? transactionFunctions : []).map(
+        (name) => `GRANT EXECUTE ON FUNCTION "${schema}"."${name}" TO ${quotedName(role)}`,
+      ),
+    ]
   }
   return grantedRoles(grants).flatMap(wanted).filter(namesObjects).map(ifItExists)
 }

@@ -64,4 +64,5 @@ export const migrationNames: readonly string[] = [
   '0059_tell_how_runs_end',
   '0060_share_limits_and_pack_output',
   '0061_keep_lock_timeout',
+  '0062_short_statements',
 ]

@@ -1,0 +1,19 @@
+-- Sees to it that workers are woken when the caller's transaction commits. p_waker says who does that:
+--
+-- - null: this transaction.
+-- - '': the process that has begun it. The wake is only announced, in case that process ends first.
+-- - a server_run: the session of a burst, if it is on this server (src/postgres/db/burst-wakes.ts). Only then does this return
+--   the transaction's id, which that session needs. Otherwise, the result is empty.
+--
+-- It is one expression, which Postgres puts in place of the call.
+--
+-- @param p_kind stream or queue
+CREATE OR REPLACE FUNCTION "millrace"."wake_after_write"(p_kind text, p_name text, p_id integer, p_waker text) RETURNS text
+LANGUAGE sql VOLATILE AS $$
+  SELECT CASE
+    WHEN p_waker OPERATOR(pg_catalog.=) "millrace"."server_run"() THEN pg_catalog.pg_current_xact_id()::pg_catalog.text
+    WHEN p_waker OPERATOR(pg_catalog.=) '' THEN CASE WHEN "millrace"."announce_wake"(p_kind, p_name) IS NOT NULL THEN '' END
+    WHEN p_kind OPERATOR(pg_catalog.=) 'queue' THEN "millrace"."wake_queue"(p_id)::pg_catalog.text
+    ELSE "millrace"."wake_stream"(p_id)::pg_catalog.text
+  END
+$$;
