@@ -9,6 +9,8 @@ export async function open({ handle, webhookUrl }: ToolSettings): Promise<Tool<T
   const tool: Tool<Transaction> = {
     start: () => app.start(),
     send: (order, tx) => receipt.send(order, { tx }),
+    sendKeyed: (order, tx) =>
+      receipt.send(order, { tx, tenant: `customer-${order.n % 100}`, dedupeKey: `order-${order.n}` }),
   }
   if (webhookUrl === undefined) return tool
 

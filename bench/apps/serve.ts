@@ -8,7 +8,7 @@ import type { Order, Tool, ToolSettings } from './tool.ts'
 /** One call of an application. */
 export interface Write {
   /** `insert` is the bare second INSERT. */
-  kind: 'send' | 'publish' | 'insert'
+  kind: 'send' | 'sendKeyed' | 'publish' | 'insert'
   /** In a business transaction of this client. */
   client?: Client
 }

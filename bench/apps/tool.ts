@@ -20,6 +20,8 @@ export interface Tool<Tx = pg.PoolClient> {
   /** Starts a worker with ten handlers. */
   start(): Promise<void>
   send(order: Order, tx?: Tx): Promise<unknown>
+  /** With the order's customer and a key against duplicates, as far as the tool has them. */
+  sendKeyed?(order: Order, tx: Tx): Promise<unknown>
   publish?(order: Order, tx: Tx): Promise<unknown>
   /** Makes a worker that polls look now, so that a short measurement doesn't end with its pause. */
   poll?(): void

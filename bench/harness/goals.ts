@@ -15,17 +15,20 @@ const installedQueues = [...jobQueues, 'graphile-worker, batching', 'bullmq']
 /** In the order of the table. */
 export const goals: readonly Goal[] = [
   one('P92', 'jobs sent one by one, and finished', 'jobs', installedQueues, 2),
-  one('P93', 'the same, each in a business transaction', 'jobs-tx', installedQueues, 2),
+  one('P93', 'the same, each in a business transaction', 'jobs-tx', installedQueues, 1.4),
+  one('P93', 'as above, by CPU time', 'jobs-tx', installedQueues, 1.6, 'perCpu'),
+  one('P93', 'as above, with a tenant and a dedupe key', 'jobs-keyed', ['pg-boss'], 1.3, 'perCpu'),
+  one('P93', 'a publish in a transaction, with a job and a webhook', 'event', installedQueues, 1.8),
   ...['send', 'publish'].flatMap((kind) => [
-    one('P94', `a business transaction of pg with \`${kind}\``, `tx-${kind}`, ['bare'], 0.75),
-    one('P94', 'as above, of Drizzle', `tx-${kind}-drizzle`, ['bare'], 0.75),
+    one('P94', `a business transaction of pg with \`${kind}\``, `tx-${kind}`, ['bare'], 0.6),
+    one('P94', 'as above, of Drizzle', `tx-${kind}-drizzle`, ['bare'], 0.6),
     figure('P94', `round trips that \`${kind}\` adds`, `tx-${kind}`, 'trips', 1),
   ]),
   {
     ...figure('P95', 'a started app until its first job has run: memory', 'first-job', 'rss', 1.3),
     against: ['pg-boss'],
   },
-  { ...figure('P96', 'as above, CPU time', 'first-job', 'cpu', 1.5), against: ['pg-boss'] },
+  { ...figure('P96', 'as above, CPU time', 'first-job', 'cpu', 1.35), against: ['pg-boss'] },
   figure('P97', 'connections a minute after a burst', 'connections', 'rest', 3),
   figure('P98', "a worker in a `callMany` of 100,000, with Node's defaults", 'fanning', 'rss', 200),
   one('P1', 'publish one event outside a transaction, 16 clients', 'publish-one', ['bare'], 2),

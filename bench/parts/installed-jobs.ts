@@ -3,10 +3,19 @@
 // Callers send for a second, or two if the database is far, and the clock runs until the last handler has. pg-boss is
 // then told to poll at once, so that its pause doesn't count. Each tool keeps its process and its database through the
 // rounds of a case. The time to start is measured with one job at a time, and a pause of 40 ms after each. The far
-// cases are measured once, after a warm-up.
+// cases are measured once, after a warm-up. Jobs with keys have one of 100 tenants and a dedupe key of their own. Those of
+// pg-boss have a `singletonKey`, in a queue with the default policy, which doesn't enforce it.
 import type { Write } from '../apps/serve.ts'
 import type { Case, Part, Sample } from '../harness/case.ts'
-import { builds, bullMq, graphile, graphileBatching, pgBoss, pgBossNotify } from '../harness/entrants.ts'
+import {
+  builds,
+  bullMq,
+  graphile,
+  graphileBatching,
+  pgBoss,
+  pgBossNotify,
+  type Entrant,
+} from '../harness/entrants.ts'
 import type { Lab } from '../harness/lab.ts'
 import type { RunOptions } from '../harness/options.ts'
 import { cpuUnits, measureLoad, siteCase } from '../harness/site-case.ts'
@@ -17,19 +26,36 @@ const withoutTrips = ({ rate, node, postgres }: Sample): Sample => ({
   rate: rate!,
   node: node!,
   postgres: postgres!,
+  perCpu: 1000 / (node! + postgres!),
 })
 
-function finishedCase(lab: Lab, options: RunOptions, place: Place, client?: 'pg'): Case {
-  const write: Write = { kind: 'send', client }
-  const about = client
-    ? { id: 'jobs-tx', title: 'jobs, each in a business transaction, sent and finished' }
-    : { id: 'jobs', title: 'jobs sent one by one, and finished' }
-  const entrants = [...builds(options), pgBoss, graphile, graphileBatching, ...(client ? [] : [bullMq])]
+const perCpu = 'per CPU second of Node and Postgres'
+
+const finished = {
+  jobs: {
+    title: 'jobs sent one by one, and finished',
+    write: { kind: 'send' },
+    peers: [pgBoss, graphile, graphileBatching, bullMq],
+  },
+  'jobs-tx': {
+    title: 'jobs, each in a business transaction, sent and finished',
+    write: { kind: 'send', client: 'pg' },
+    peers: [pgBoss, graphile, graphileBatching],
+  },
+  'jobs-keyed': {
+    title: 'jobs with a tenant and a dedupe key, each in a business transaction, sent and finished',
+    write: { kind: 'sendKeyed', client: 'pg' },
+    peers: [pgBoss],
+  },
+} satisfies Record<string, { title: string; write: Write; peers: Entrant[] }>
+
+function finishedCase(lab: Lab, options: RunOptions, place: Place, id: keyof typeof finished): Case {
+  const { title, write, peers } = finished[id]
   return siteCase(
     lab,
     place,
-    { ...about, units: { rate: 'jobs/s', ...cpuUnits } },
-    entrants,
+    { id, title, units: { rate: 'jobs/s', ...cpuUnits, perCpu } },
+    [...builds(options), ...peers],
     async (site) => {
       const program = await site.run()
       await program.ask('start')
@@ -45,7 +71,7 @@ function eventCase(lab: Lab, options: RunOptions, place: Place): Case {
   const about = {
     id: 'event',
     title: 'a publish in a business transaction, until its job and its webhook are done',
-    units: { rate: 'events/s', ...cpuUnits },
+    units: { rate: 'events/s', ...cpuUnits, perCpu },
   }
   return siteCase(lab, place, about, [...builds(options), pgBoss, graphileBatching], async (site) => {
     const program = await site.run({ webhookUrl: lab.receiver.url })
@@ -84,8 +110,9 @@ export const installedJobs: Part = {
   name: 'installed-jobs',
   open: async (lab, options) => ({
     cases: (['near', 'far'] as const).flatMap((place) => [
-      finishedCase(lab, options, place),
-      finishedCase(lab, options, place, 'pg'),
+      finishedCase(lab, options, place, 'jobs'),
+      finishedCase(lab, options, place, 'jobs-tx'),
+      ...(place === 'near' ? [finishedCase(lab, options, place, 'jobs-keyed')] : []),
       eventCase(lab, options, place),
       startCase(lab, options, place),
     ]),

@@ -35,6 +35,8 @@ export async function open({ handle, variant, webhookUrl }: ToolSettings): Promi
       if (webhookUrl !== undefined) await work('webhook', (order) => postSigned(webhookUrl, order))
     },
     send: (order, tx) => boss.send('receipt', order, inside(tx)),
+    sendKeyed: (order, tx) =>
+      boss.send('receipt', order, { ...inside(tx), singletonKey: `order-${order.n}` }),
     async publish(order, tx) {
       for (const queue of ['webhook', 'receipt']) await boss.send(queue, order, inside(tx))
     },

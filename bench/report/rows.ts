@@ -31,7 +31,7 @@ export function peerOf(contestant: string): string | undefined {
 }
 
 export function row(what: string, inCase: string, metric = 'rate'): Row {
-  return { what, case: inCase, metric, higherIsBetter: metric === 'rate' }
+  return { what, case: inCase, metric, higherIsBetter: metric === 'rate' || metric === 'perCpu' }
 }
 
 /** One row for each figure that has a goal. */

@@ -10,7 +10,12 @@ const jobRows = (far: string): Row[] => [
 
 /** The tables of bench/README.md that have a column for each job queue. */
 export const comparisons: Record<string, Row[]> = {
-  near: jobRows(''),
+  near: jobRows('').toSpliced(
+    2,
+    0,
+    row('the same, by CPU time', 'jobs-tx', 'perCpu'),
+    row('the same, with a tenant and a dedupe key', 'jobs-keyed', 'perCpu'),
+  ),
   far: jobRows('-far'),
   weight: [
     row('a started app until its first job has run: memory', 'first-job', 'rss'),
