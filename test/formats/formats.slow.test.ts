@@ -150,7 +150,7 @@ describe.each(formats)('a database that was filled in format %i', (format) => {
 
 it('lets a role with hand-picked grants publish in its transactions, where new functions are closed to PUBLIC', async () => {
   const { db, addRole } = await createPlace()
-  await restore(db, 5)
+  await restore(db, 4)
   const web = await addRole('web')
   await runScript(
     db,
