@@ -124,7 +124,7 @@ describe.each(formats)('a database that was filled in format %i', (format) => {
     for (const { name } of [app, limited]) await grantAsIn(db, format, name)
     await runScript(
       db,
-      `revoke execute on function "millrace".append from ${limited.name};
+      `revoke execute on function "millrace".append, "millrace".wake_stream, "millrace".wake_queue from ${limited.name};
       grant execute on function "millrace".trim_events to ${limited.name} with grant option;
       revoke execute on function "millrace".claim_messages from public;
       grant usage on schema "millrace" to ${web.name}; grant execute on function "millrace".append to ${web.name}`,
@@ -150,7 +150,7 @@ describe.each(formats)('a database that was filled in format %i', (format) => {
 
 it('lets a role with hand-picked grants publish in its transactions, where new functions are closed to PUBLIC', async () => {
   const { db, addRole } = await createPlace()
-  await restore(db, 4)
+  await restore(db, 5)
   const web = await addRole('web')
   await runScript(
     db,

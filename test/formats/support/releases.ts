@@ -16,10 +16,11 @@ const commits = {
   2: 'adc195da53ba9dd82a5c9b48699b475b19ec0505',
   3: '0198df02c8cd88efc00d562472f52dd1e87bd861',
   4: 'c7500492dc71362a8dec0386a9b0a090fe47b474',
+  5: 'deb67f3b218c6a9bbefdfbc620ffe85def9d29a1',
 }
 
 export type Format = keyof typeof commits
-export const formats: Format[] = [1, 2, 3, 4]
+export const formats: Format[] = [1, 2, 3, 4, 5]
 /** Those whose fixture has the jobs, sources and watched table of the shop. */
 export const formatsWithShop: Format[] = formats.filter((format) => format >= 3)
 

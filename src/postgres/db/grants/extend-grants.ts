@@ -7,7 +7,7 @@ export interface GrantedRole {
   name: string
   /**
    * `runtime` and `publisher` have what `millrace grants` prints, without and with `--publish-only`, and get what the
-   * new version needs. `custom` has another set, and gets nothing on new tables. If it could publish, it still can.
+   * new version needs. `custom` has another set, and gets nothing on new tables. If it could publish or send, it still can.
    */
   kind: 'runtime' | 'publisher' | 'custom'
 }
