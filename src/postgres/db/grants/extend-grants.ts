@@ -37,7 +37,7 @@ const signsOfRuntime: Record<string, string[]> = {
  * Where functions aren't open to PUBLIC, a role that writes in its own transactions was granted one of the first, and
  * needs the others too. They run with the caller's privileges, so they allow nothing new.
  */
-const wakeFunctions = ['wake_stream', 'wake_queue']
+const wakeFunctions = new Set(['wake_stream', 'wake_queue'])
 const transactionFunctions = [
   'send_one',
   'append_one',
@@ -86,7 +86,7 @@ export function extendGrants(
         ...routines.map((name) => `GRANT EXECUTE ON ROUTINE "${schema}"."${name}" TO ${quotedName(role)}`),
       ]
     const publishes = grants.some((grant) => grant.role === role && allowsPublishing(grant))
-    const wakes = grants.some((grant) => grant.role === role && wakeFunctions.includes(grant.name))
+    const wakes = grants.some((grant) => grant.role === role && wakeFunctions.has(grant.name))
     return [
       ...(publishes ? publishGrantStatements(role, schema) : []),
       ...(wakes ? transactionFunctions : []).map(
