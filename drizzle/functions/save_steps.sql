@@ -7,6 +7,9 @@
 -- step. The steps that ended after `known` follow, up to 3 MiB. An empty o_result stands for the one that was just sent.
 -- Their o_due_in_ms is the time of their end instead, in microseconds since 1970.
 --
+-- Usually, every run is held and there is nothing new but the steps that were sent. If the runs give the number of those
+-- in `sent`, the answer is then a single row without o_run, whose o_due_in_ms is the time of their end.
+--
 -- With several runs, it waits for none: one that somebody has locked is `busy`. With p_strict, it raises an error
 -- unless it saves every step, so that the caller's other writes roll back (R2).
 CREATE OR REPLACE FUNCTION "millrace"."save_steps"(p_runs json, p_steps json, p_results text[], p_strict boolean)
@@ -27,7 +30,8 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off S
 SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
-  v_is_alone boolean := json_array_length(p_runs) = 1;
+  v_is_alone boolean;
+  v_has_waited boolean := false;
   v_now timestamptz;
   v_queue_id integer;
   -- parallel to p_runs; the id is null unless the run is held
@@ -43,26 +47,30 @@ DECLARE
   v_parked bigint[];
   v_notes boolean;
   v_parks boolean;
+  v_sent integer;
   v_saved integer;
   v_keys text[];
 BEGIN
-  IF v_is_alone THEN
+  LOOP
+    v_now := clock_timestamp();
+    SELECT min(m.queue_id), array_agg(m.id), array_agg(r.known), array_agg(r."leaseMs"),
+        -- extend_messages skips a locked row, so this renews the lease well before that is due
+        array_agg(m.id) FILTER (WHERE r."ageMs" IS NOT NULL AND m.headers ->> 'millrace-steps' IS NULL
+          OR m.due_at < v_now + r."leaseMs" * interval '0.75 ms' OR r.advances AND (m.attempts > 1 OR m.lapses > 0 OR m.has_error)),
+        array_agg(m.id) FILTER (WHERE r.advances), array_agg(m.id) FILTER (WHERE r.waits), array_agg(m.id) FILTER (WHERE r.loads),
+        bool_or(r."ageMs" IS NOT NULL OR r.progress IS NOT NULL), bool_or(r.park IS NOT NULL), sum(r.sent)
+      INTO v_queue_id, v_ids, v_known, v_leases_ms, v_touched, v_advanced, v_waiting, v_loading, v_notes, v_parks, v_sent
+      FROM json_to_recordset(p_runs) AS r (id bigint, lease uuid, "leaseMs" integer, known integer, "ageMs" bigint,
+        advances boolean, waits boolean, loads boolean, progress text, park json, sent integer)
+      LEFT JOIN LATERAL (
+        SELECT m.id, m.queue_id, m.due_at, m.attempts, m.lapses, m.headers, m.last_error IS NOT NULL AS has_error
+          FROM "millrace"."messages" m
+          WHERE m.id = r.id AND m.lease_token = r.lease FOR UPDATE SKIP LOCKED) m ON true;
+    v_is_alone := cardinality(v_ids) = 1;
+    EXIT WHEN v_has_waited OR v_is_alone IS NOT TRUE OR v_ids[1] IS NOT NULL;
     PERFORM FROM "millrace"."messages" m WHERE m.id = (p_runs -> 0 ->> 'id')::bigint FOR UPDATE;
-  END IF;
-  v_now := clock_timestamp();
-  SELECT min(m.queue_id), array_agg(m.id), array_agg(r.known), array_agg(r."leaseMs"),
-      -- extend_messages skips a locked row, so this renews the lease well before that is due
-      array_agg(m.id) FILTER (WHERE r."ageMs" IS NOT NULL AND m.headers ->> 'millrace-steps' IS NULL
-        OR m.due_at < v_now + r."leaseMs" * interval '0.75 ms' OR r.advances AND (m.attempts > 1 OR m.lapses > 0 OR m.has_error)),
-      array_agg(m.id) FILTER (WHERE r.advances), array_agg(m.id) FILTER (WHERE r.waits), array_agg(m.id) FILTER (WHERE r.loads),
-      bool_or(r."ageMs" IS NOT NULL OR r.progress IS NOT NULL), bool_or(r.park IS NOT NULL)
-    INTO v_queue_id, v_ids, v_known, v_leases_ms, v_touched, v_advanced, v_waiting, v_loading, v_notes, v_parks
-    FROM json_to_recordset(p_runs) AS r (id bigint, lease uuid, "leaseMs" integer, known integer, "ageMs" bigint,
-      advances boolean, waits boolean, loads boolean, progress text, park json)
-    LEFT JOIN LATERAL (
-      SELECT m.id, m.queue_id, m.due_at, m.attempts, m.lapses, m.headers, m.last_error IS NOT NULL AS has_error
-        FROM "millrace"."messages" m
-        WHERE m.id = r.id AND m.lease_token = r.lease FOR UPDATE SKIP LOCKED) m ON true;
+    v_has_waited := true;
+  END LOOP;
 
   IF v_touched IS NOT NULL THEN
     -- the header tells later claims that there is something to load
@@ -110,6 +118,13 @@ BEGIN
   GET DIAGNOSTICS v_saved = ROW_COUNT;
   IF p_strict AND v_saved < json_array_length(p_steps) THEN
     RAISE EXCEPTION 'the run was cancelled, or another attempt has taken over the step' USING ERRCODE = 'MR005';
+  END IF;
+  -- only a run that waits can have a pending step, whose row would differ from what was sent
+  IF v_saved = v_sent AND v_lasts = v_known AND v_waiting IS NULL AND v_loading IS NULL AND NOT v_parks
+    AND array_position(v_ids, NULL) IS NULL THEN
+    o_due_in_ms := extract(epoch FROM v_now) * 1000000;
+    RETURN NEXT;
+    RETURN;
   END IF;
   -- a run that saves a wait also loads it
   IF v_loading IS NOT NULL THEN

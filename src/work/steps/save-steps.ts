@@ -1,5 +1,5 @@
 import type { StepKind, StepState } from '../../base/api/run.ts'
-import { toNumberOrNull } from '../../postgres/db/decode.ts'
+import { toNumber, toNumberOrNull } from '../../postgres/db/decode.ts'
 import { jsonList, splitJsonList } from '../../postgres/db/json-list.ts'
 import { batchTimeoutOf, retryAlone } from '../../postgres/db/lock-retry.ts'
 import { noneIfLocked, timedStatement, type LockTimeout } from '../../postgres/db/lock-timeout.ts'
@@ -141,14 +141,35 @@ export async function saveSteps(
   // inputs follow the results, because the JSON of the steps is parsed several times
   for (const row of written) if (typeof row.inputs === 'string') row.inputs = results.push(row.inputs)
   const values = [
-    JSON.stringify(requests.map(({ run }) => run)),
+    JSON.stringify(requests.map(({ run, steps }) => ({ sent: steps.length, ...run }))),
     JSON.stringify(written),
     jsonList(results),
     isStrict,
   ]
+  const rows = await runQuery<Row>(on, statement(on, values, lockTimeoutMs))
+  const [first] = rows
+  if (first?.run === null) return requests.map((request) => savedAsSent(request, toNumber(first.dueInMs)))
+  return answersOf(requests, rows as RunRow[])
+}
+
+type RunRow = { run: number } & (SavedStep | { name: null; state: SaveAnswer['lease']; position: number })
+type Row = RunRow | { run: null; dueInMs: unknown }
+
+/** @param endedAt in microseconds since 1970 */
+function savedAsSent({ run, steps }: SaveRequest, endedAt: number): SaveAnswer {
+  const saved = steps
+    .filter(isEnding)
+    .map(({ name, kind, state, seen, attempts, error = null, result = null }, index): SavedStep => {
+      const position = run.known + index + 1
+      return { name, kind, state, position, seen, attempts, dueInMs: endedAt, error, result }
+    })
+  return { lease: 'held', last: run.known + saved.length, steps: saved }
+}
+
+function answersOf(requests: readonly SaveRequest[], rows: readonly RunRow[]): SaveAnswer[] {
   const answers = requests.map((): SaveAnswer => ({ lease: 'lost', last: 0, steps: [] }))
   const sent = requests.map(({ steps }) => new Map(steps.map(({ name, result }) => [name, result])))
-  for (const row of await runQuery<Row>(on, statement(on, values, lockTimeoutMs))) {
+  for (const row of rows) {
     const answer = answers[row.run - 1]!
     if (row.name === null) {
       answer.lease = row.state
@@ -157,8 +178,6 @@ export async function saveSteps(
   }
   return answers
 }
-
-type Row = { run: number } & (SavedStep | { name: null; state: SaveAnswer['lease']; position: number })
 
 function decode(row: SavedStep, sent: ReadonlyMap<string, StepWrite['result']>): SavedStep {
   row.dueInMs = toNumberOrNull(row.dueInMs)
