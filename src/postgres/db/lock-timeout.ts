@@ -33,9 +33,11 @@ export function timedStatement(
   let timed: FixedStatement | undefined
   return (on, values, timeoutMs = null) => {
     if (timeoutMs === null) return plain(on, values)
+    // the closure stays, so it must not hold the values
+    const parameter = values.length + 1
     timed ??= fixedStatement(
       (named) =>
-        `${text(named)} where (select set_config('lock_timeout', $${values.length + 1}::text, true)) is not null`,
+        `${text(named)} where (select set_config('lock_timeout', $${parameter}::text, true)) is not null`,
     )
     return timed(on, [...values, String(timeoutMs)])
   }
