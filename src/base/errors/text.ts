@@ -18,6 +18,11 @@ export function isLongerThan(text: string, maxBytes: number): boolean {
   return new TextEncoder().encode(text).byteLength > maxBytes
 }
 
+/** The size of a text in UTF-8. Most texts are ASCII, and need no buffer. */
+export function byteLengthOf(text: string): number {
+  return /^[ -~]*$/.test(text) ? text.length : new TextEncoder().encode(text).length
+}
+
 /** `1 message`, `2 messages`. */
 export function counted(value: number, noun: string): string {
   return `${value} ${noun}${value === 1 ? '' : 's'}`

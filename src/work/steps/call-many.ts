@@ -1,6 +1,8 @@
 import { assertInteger } from '../../base/errors/assert.ts'
 import { describeSafely } from '../../base/errors/describe-error.ts'
 import { invalidInput, isMillraceError, MillraceError, tooLarge } from '../../base/errors/millrace-error.ts'
+import { byteLengthOf } from '../../base/errors/text.ts'
+import { endOfValue } from '../../base/json/scan.ts'
 import type { NewMessage } from '../queues/message.ts'
 import { checkedHeader } from '../queues/run-headers.ts'
 import { validateMessage } from '../queues/validate-message.ts'
@@ -26,7 +28,6 @@ const defaultConcurrency = 100
 const [betweenInputs, betweenParts] = ['\u001D', '\u001F']
 /** Inputs are joined early, because a string for each would take twice the memory. */
 const chunkSize = 256
-const encoder = new TextEncoder()
 
 /** One statement saves the step with all inputs, so either each gets a run or none does (R17). @throws INVALID_INPUT */
 export function planCallMany<Input>(
@@ -61,7 +62,7 @@ async function pack<Input>(
   inputs: Input[],
   messageFor: (input: Input, index: number) => Promise<NewMessage>,
 ): Promise<Pick<Wait, 'message' | 'inputs'> & { total: number }> {
-  const chunks: string[] = []
+  let packed = ''
   let chunk: string[] = []
   let message: Wait['message']
   let bytes = 0
@@ -71,7 +72,7 @@ async function pack<Input>(
       const ready = validateMessage(given)
       message ??= { ...ready, dataText: 'null', key: null }
       chunk.push([ready.key, given.headers?.[checkedHeader], ready.dataText].join(betweenParts))
-      bytes += encoder.encode(ready.dataText + (ready.key ?? '')).length
+      bytes += byteLengthOf(ready.dataText) + byteLengthOf(ready.key ?? '')
     } catch (error) {
       if (!isMillraceError(error)) throw error
       throw new MillraceError(error.code, `inputs[${index}]: ${error.message}`, { cause: error })
@@ -81,10 +82,11 @@ async function pack<Input>(
       throw new MillraceError(code, `${text}. Pass ids, and let the called job load the rest`, { details })
     }
     if (chunk.length < chunkSize && index < inputs.length - 1) continue
-    chunks.push(chunk.join(betweenInputs))
+    // unlike `join`, this copies nothing until the statement is sent
+    packed += (packed && betweenInputs) + chunk.join(betweenInputs)
     chunk = []
   }
-  return { message, inputs: chunks.join(betweenInputs), total: inputs.length }
+  return { message, inputs: packed, total: inputs.length }
 }
 
 /** The code may have changed its `allSettled` since the step began. @throws BODY_TOO_LARGE */
@@ -95,19 +97,25 @@ function settle(
 ): Iterable<Error> | void {
   if (state === 'failed' && result === 'null') throw new MillraceError('BODY_TOO_LARGE', error!)
   if (state === 'failed') return promise.fail(stepFailed(name, error, result))
-  const saved = JSON.parse(result!) as SavedOutcome[]
-  if (!allSettled && saved.every((outcome) => Array.isArray(outcome)))
-    return promise.fulfil(saved.map(([value]) => value))
   // equal failures share an error, because there can be 100,000
   const errors = new Map<string, MillraceError>()
-  const outcomes = saved.map((outcome): PromiseSettledResult<unknown> => {
-    if (Array.isArray(outcome)) return { status: 'fulfilled', value: outcome[0] }
+  const outcomes = Array.from(outcomesIn(result!), (outcome): unknown => {
+    if (Array.isArray(outcome)) return allSettled ? { status: 'fulfilled', value: outcome[0] } : outcome[0]
     const cause = outcome.cause === undefined ? null : JSON.stringify(outcome.cause)
     const text = `${cause}\n${outcome.error}`
     if (!errors.has(text)) errors.set(text, stepFailed(name, outcome.error, cause))
     return { status: 'rejected', reason: errors.get(text) }
   })
-  if (allSettled) promise.fulfil(outcomes)
+  if (allSettled || errors.size === 0) promise.fulfil(outcomes)
   else promise.fail(errors.values().next().value)
   return errors.values()
+}
+
+/** One at a time, so that the lists around the results are never in memory together. @param list has no white space of its own */
+function* outcomesIn(list: string): Generator<SavedOutcome> {
+  for (let start = 1; start < list.length - 1; ) {
+    const end = endOfValue(list, start)
+    yield JSON.parse(list.slice(start, end)) as SavedOutcome
+    start = end + 1
+  }
 }

@@ -1,6 +1,7 @@
 import type { StepKind } from '../../base/api/run.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { invalidInput, tooLarge } from '../../base/errors/millrace-error.ts'
+import { byteLengthOf } from '../../base/errors/text.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { stepFailed } from './give-up.ts'
@@ -39,7 +40,6 @@ type Named = Pick<SavedStep, 'name' | 'kind'>
 
 const maxRequestSize = 3 * 1024 * 1024
 const manyCalls = `: use step.callMany, which is one step for up to ${runLimits.inputs} inputs`
-const encoder = new TextEncoder()
 
 /** The steps of a run as its worker knows them, and the writes that are on their way. One statement at a time. */
 export class Journal {
@@ -147,8 +147,7 @@ export class Journal {
 
   /** Adds the result of a step to the size of the run. @throws BODY_TOO_LARGE */
   count(name: string, result: string | null): void {
-    const text = result ?? ''
-    const bytes = /^[ -~]*$/.test(text) ? text.length : encoder.encode(text).length
+    const bytes = byteLengthOf(result ?? '')
     const total = this.#bytes + bytes - (this.#sizes.get(name) ?? 0)
     if (total > runLimits.bytes) throw tooLarge('the sum of all results', runLimits.bytes)
     this.#bytes = total
