@@ -12,6 +12,7 @@ import { assertSharedName } from '../../base/names/names.ts'
 import type { ClaimedMessage, Held } from './message.ts'
 import { resultParameters, resultValues, type OfRuns, type RunResult } from './run-result.ts'
 import { toHeld } from './settle-messages.ts'
+import { shortLived } from './short-lived.ts'
 import { tenantHeader } from './run-headers.ts'
 
 /** The maximum number of messages in one claim. */
@@ -252,7 +253,7 @@ interface ClaimRow {
 }
 
 function toClaimed(row: ClaimRow, sentAt: (value: unknown) => Date): ClaimedMessage {
-  return {
+  return shortLived({
     id: toNumber(row.o_id),
     lease: row.o_lease,
     attempt: row.o_attempt,
@@ -265,7 +266,7 @@ function toClaimed(row: ClaimRow, sentAt: (value: unknown) => Date): ClaimedMess
     headers: row.o_headers === null ? null : (JSON.parse(row.o_headers) as Record<string, string>),
     sentAt: sentAt(row.o_sent_at),
     lastError: row.o_last_error,
-  }
+  })
 }
 
 /**

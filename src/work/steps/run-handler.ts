@@ -7,6 +7,7 @@ import { aborted } from '../../base/ports/sleep.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { failureHeaders, outputHeader, stepsHeader, tenantHeader } from '../queues/run-headers.ts'
 import type { RunResult } from '../queues/run-result.ts'
+import { shortLived } from '../queues/short-lived.ts'
 import type { Outcome } from '../queues/work/outcome.ts'
 import { runAround, type Around, type AttemptParts } from './around.ts'
 import { interrupted, recordStart } from './at-most-once.ts'
@@ -168,7 +169,7 @@ class RunAttempt implements RunContext, Caller {
   outcomeOf(ending: Ending): Outcome {
     switch (ending.how) {
       case 'returned':
-        return { outcome: 'ack', result: this.#result }
+        return shortLived({ outcome: 'ack', result: this.#result })
       case 'threw':
       case 'refused':
         return this.#failure(ending.error, ending.how === 'refused')
@@ -204,7 +205,7 @@ class RunAttempt implements RunContext, Caller {
     try {
       const text = resultText(ending.value, 'the result of the job')
       traps.checkResult(ending.value, this.message.id)
-      this.#result = { text, durationMs: code.ports.clock.now() - startedAt }
+      this.#result = shortLived({ text, durationMs: code.ports.clock.now() - startedAt })
       return ending
     } catch (error) {
       return { how: 'refused', error }

@@ -12,6 +12,7 @@ import {
   type Retry,
 } from '../settle-messages.ts'
 import type { OfRuns, RunResult } from '../run-result.ts'
+import { shortLived } from '../short-lived.ts'
 import { createBackoff } from '../../../base/ports/backoff.ts'
 import { afterError } from './options.ts'
 import type { Settlement } from './outcome.ts'
@@ -122,7 +123,7 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
   return {
     settle(message, how) {
       return new Promise((done) => {
-        pending.push({ message, how, done, until: undefined })
+        pending.push(shortLived({ message, how, done, until: undefined }))
         if (pending.length >= options.batchSize) void start()
         else if (flushing === undefined) timer ??= clock.setTimeout(() => void start(), options.batchMs)
       })
