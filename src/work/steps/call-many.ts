@@ -113,7 +113,7 @@ function settle(
 
 /** One at a time, so that the lists around the results are never in memory together. @param list has no white space of its own */
 function* outcomesIn(list: string): Generator<SavedOutcome> {
-  for (let start = 1; start < list.length - 1; ) {
+  for (let start = 1; start < list.length - 1;) {
     const end = endOfValue(list, start)
     yield JSON.parse(list.slice(start, end)) as SavedOutcome
     start = end + 1
