@@ -15,7 +15,11 @@ beforeAll(async () => void (open = await openDb()))
 afterAll(() => open.close())
 
 /** A worker whose clock stands still, and that no send wakes. @param arrivals how many messages come before each claim */
-function work(queue: string, arrivals: number[], hasKeys = false) {
+function work(
+  queue: string,
+  arrivals: number[],
+  { hasKeys = false, isListening = false, wakesDuringClaims = 0 } = {},
+) {
   const clock = createDrivenClock()
   const ports = { ...createSystemPorts(), clock }
   const spied = spyOn(open.db)
@@ -27,10 +31,12 @@ function work(queue: string, arrivals: number[], hasKeys = false) {
       key: hasKeys ? crypto.randomUUID() : undefined,
     }))
     if (messages.length > 0) await sendMessages(open.db, queue, messages)
-    return claim()
+    const claiming = claim()
+    if (wakesDuringClaims-- > 0) waker.wake()
+    return claiming
   }
   const usual = resolveOptions({ ports, concurrency: 10, prefetch: 10, pollMs: null })
-  const options = { ...usual, inTurn, pace: new ClaimPace() }
+  const options = { ...usual, inTurn, pace: new ClaimPace(), isListening: () => isListening }
   const handler = ({ id }: { id: number }): void => void handled.push(id)
   const ended = runWorker({ db: spied.db, queue, handler, options, stopping }, waker)
   const stop = (): Promise<void> => (stopping.abort(), ended)
@@ -59,13 +65,45 @@ it('lone messages never wait, however quickly they follow each other', async () 
   expect(handled).toHaveLength(5)
 })
 
+it('a worker that listens claims once for each wake, without a pause', async () => {
+  const { clock, waker, handled, claimed, arrivals } = work('woken', [4, 4, 4, 4, 4], { isListening: true })
+  for (let claims = 1; claims <= 5; claims++) {
+    await claimed(claims)
+    await clock.advance(0)
+    expect([handled.length, arrivals.length]).toEqual([4 * claims, 5 - claims])
+    waker.wake()
+  }
+})
+
+it('N6: a wake during a claim brings another claim', async () => {
+  const { handled, claimed } = work('overtaken', [1, 1], { isListening: true, wakesDuringClaims: 1 })
+  await claimed(2)
+  expect(handled).toHaveLength(2)
+})
+
+it('N6: a worker that listens comes back without a wake for a message that it had to skip', async () => {
+  const { clock, waker, handled, claimed } = work('skipped', [], { isListening: true })
+  await claimed(1)
+  await sendMessages(open.db, 'skipped', [{ dataText: '1' }, { dataText: '2' }])
+  const holder = await open.pool.connect()
+  onTestFinished(() => holder.release())
+  await holder.query('begin')
+  await holder.query('select from millrace.messages order by id desc limit 1 for update')
+  waker.wake()
+  await claimed(2)
+  await holder.query('rollback')
+  await clock.advance(50)
+  await claimed(3)
+  expect(handled).toHaveLength(2)
+})
+
 it('a backlog is claimed without a pause', async () => {
   const { handled } = work('backlog', [200])
   await expect.poll(() => handled.length).toBe(200)
 })
 
 it('messages with keys are claimed without a pause', async () => {
-  const { handled } = work('keyed', [3, 3, 3, 3, 3], true)
+  const { handled } = work('keyed', [3, 3, 3, 3, 3], { hasKeys: true })
   await expect.poll(() => handled.length).toBe(15)
 })
 

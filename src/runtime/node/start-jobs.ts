@@ -238,6 +238,7 @@ async function work(
     cancelled: cancelWatch.runs,
     inTurn,
     pace: new ClaimPace(),
+    isListening: () => notifier.mode === 'listening',
   }
   await runWorker({ db, queue, handler, options: { ...options, ...ofJob }, stopping }, waker)
   seat.leave()

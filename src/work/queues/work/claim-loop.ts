@@ -59,6 +59,7 @@ async function claim(state: ReceiverState, pace: HeldPace): Promise<'more' | num
   const limit = demandOf(state, state.following)
   // that can change while it waits for its turn
   if (limit === 0 || state.stopping.signal.aborted) return 'more'
+  const wasWoken = state.isWoken
   forgetWakes(state)
   const answer = receive(state, limit, async (request) => {
     const claimed = await leaseMessages(db, queue, request)
@@ -72,11 +73,24 @@ async function claim(state: ReceiverState, pace: HeldPace): Promise<'more' | num
   await gather(state, claimed)
   pace.saw({ held: hasSkipped, events: messages })
   if (limitedBy === 'concurrency') return state.freed ? 'more' : nextDueMs
-  if (nextDueMs === 0 || (messages.length > 0 && limitedBy === undefined)) return 'more'
+  if (nextDueMs === 0) return 'more'
+  if (messages.length > 0 && limitedBy === undefined) {
+    // A new message brings its wake, even if the claim has just missed it. One that has become due meanwhile doesn't.
+    if ((hasSkipped && !wasWoken) || (await mayHaveNew(state))) return 'more'
+    options.pace?.rest()
+  }
   return earlier(nextDueMs, pace.waitMs() ?? null)
 }
 
-/** The claim that follows needs no wake, because this one has found messages. */
+/** Whether messages may have been sent since the last claim began. */
+async function mayHaveNew(state: ReceiverState): Promise<boolean> {
+  const { waker, isListening } = state.options
+  if (!isListening?.()) return true
+  state.isWoken = (await waker.wait({ dueInMs: 0 })) === 'woken'
+  return state.isWoken
+}
+
+/** Wakes that arrive during the pause share the next claim. */
 function gather(state: ReceiverState, claimed: PacedClaim): Promise<void> | undefined {
   const { pace, ports } = state.options
   const gapMs = pace?.gapAfter(claimed) ?? 0

@@ -2,7 +2,7 @@ import type { PacedClaim } from '../claim-messages.ts'
 
 /** During a stream of sends, claims start this far apart. A distant database takes longer than that anyway. */
 const gapMs = 10
-/** This many claims in a row must have found new messages. A lone message is followed by an empty claim. */
+/** This many claims in a row must have found new messages. After a lone message, the worker rests. */
 const leastStreak = 3
 /** A pause that has gathered fewer messages wasn't worth it. */
 const leastGathered = 3
@@ -26,5 +26,11 @@ export class ClaimPace {
     this.#streak = isStream ? this.#streak + 1 : 0
     this.#hasPaused = !hasLeftSome && this.#streak >= leastStreak
     return this.#hasPaused ? gapMs : 0
+  }
+
+  /** Nothing has arrived since the last claim, so the stream has ended. */
+  rest(): void {
+    this.#streak = 0
+    this.#hasPaused = false
   }
 }

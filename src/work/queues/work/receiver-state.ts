@@ -22,6 +22,8 @@ export interface ReceiverControls extends Pick<PacedClaimOptions, 'targetVersion
   inTurn?: <T>(claim: () => Promise<T>) => Promise<T>
   /** Spaces out claims during a stream of sends. Default: it claims at once. */
   pace?: ClaimPace
+  /** Whether every new message brings a wake. Then a claim that has left nothing needs no second one. Default: no. */
+  isListening?: () => boolean
   /**
    * Called when the size of claimed messages that nobody has taken yet changes, with the difference in bytes.
    */
