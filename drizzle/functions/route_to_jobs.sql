@@ -12,6 +12,9 @@ DECLARE
   v_stream_id integer;
   v_horizon bigint;
 BEGIN
+  IF current_setting('transaction_isolation') NOT IN ('read committed', 'read uncommitted') THEN
+    RAISE EXCEPTION 'events are routed at READ COMMITTED only' USING ERRCODE = 'MR001';
+  END IF;
   o_routed := 0;
   o_more := false;
   o_held := false;

@@ -141,6 +141,11 @@ describe('J3: a run that shares the data of its event', () => {
     await expect(trimmer.query(trim(name))).rejects.toMatchObject({ code: '40001' })
   })
 
+  it('J3: is not routed with a snapshot that is older than the horizon', async () => {
+    const router = await begin('select 1', 'repeatable read')
+    await expect(router.query('select millrace.route_to_jobs()')).rejects.toMatchObject({ code: 'MR001' })
+  })
+
   it('leaves no copy after its retention, or when its tenant is erased', async () => {
     const [expired, erased] = [await share(), await share('acme')]
     await expired.queue.ack(await expired.take())
