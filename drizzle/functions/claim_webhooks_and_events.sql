@@ -24,7 +24,8 @@
 -- - o_more: there are more events to hand out right away
 -- - o_held: there are events above the horizon, or a webhook with work was locked. That transaction may never wake anybody,
 --   so look at the same streams again soon, and at those of p_ids that are in o_elsewhere.
--- - o_active: how many active webhooks without a tenant each of p_stream_ids has
+-- - o_active: how many active webhooks without a tenant each of p_stream_ids has. 0 is only listed for a stream that has
+--   no webhook at all, in any state.
 --
 -- Whether a webhook is free is checked again when its row is locked: another worker may have held it since the
 -- snapshot, and using the older state would break the order of its events (W3).
@@ -302,6 +303,11 @@ BEGIN
               WHERE w.stream_id = s.id AND "millrace"."format_key"(w.stream_id, w.format) = k.format AND w.tenant IS NULL
                 AND w.state = 'active' AND NOT w.suspended ORDER BY w.tenant) w
           GROUP BY s.id
+        UNION ALL
+        SELECT s.id, 0 FROM unnest(p_stream_ids) AS s (id)
+          WHERE (
+            SELECT w.id FROM "millrace"."webhooks" w WHERE w.stream_id BETWEEN s.id AND s.id ORDER BY w.stream_id, w.id LIMIT 1
+          ) IS NULL
       ) a;
   END IF;
   IF v_ended IS NOT NULL THEN

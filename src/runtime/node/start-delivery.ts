@@ -142,7 +142,8 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
     presence.learn(report.foreignEnvironment === null)
     setup.onClaim?.(report)
   }
-  const claiming = claimInLoop({ engine, waker, onWake: notifier.onWake, ports, onClaim })
+  const isListening = (): boolean => notifier.mode === 'listening'
+  const claiming = claimInLoop({ engine, waker, onWake: notifier.onWake, isListening, ports, onClaim })
   const housekeeping = startHousekeeping({ db, ports, notifier })
   const apps = serveApps({ db, ports, notifier, poll: settings.poll, rootKey: settings.rootKey, formatKeys })
   const push = startPush({

@@ -163,7 +163,10 @@ export interface Claim {
    * null: never.
    */
   nextDueInMs: number | null
-  /** The number of active webhooks without a tenant for each requested stream, no matter who works on them. */
+  /**
+   * The number of active webhooks without a tenant for each requested stream, no matter who works on them. 0 only if the
+   * stream has no webhook at all, in any state.
+   */
   activeOf: Map<number, number>
   installationId: string
   /** The environment the database belongs to. */

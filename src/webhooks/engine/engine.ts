@@ -85,6 +85,8 @@ export class Engine {
   readonly #patience: Patience
   /** Streams whose active webhooks were all being worked on here at the last claim, and still are. */
   readonly #whole = new Set<number>()
+  /** Streams in which a claim found no webhook. Each change starts a new set, which no earlier claim adds to. */
+  #withoutWebhooks = new Set<number>()
   readonly #routed: Routed
   /** Tenants' webhooks that were released since the last claim began. */
   readonly #givenBack = new Set<string>()
@@ -188,6 +190,7 @@ export class Engine {
   /** Like {@link wake}, for every stream: after a lost connection, anything may have happened. */
   wakeAll(): void {
     this.#routed.doubt()
+    this.#withoutWebhooks = new Set()
     this.#feed.pages.forget()
     for (const streamId of this.#feed.names.keys()) this.wake(streamId)
   }
@@ -202,12 +205,18 @@ export class Engine {
     return this.#whole.has(streamId)
   }
 
+  /** False can only be trusted if every new webhook reaches {@link recheck}. */
+  mayHaveWebhooks(streamId: number): boolean {
+    return !this.#withoutWebhooks.has(streamId)
+  }
+
   /**
    * A webhook was changed, or moved here with its tenant. If it has a lane, the lane asks the database for its
    * state.
    */
   recheck(webhookId: string): boolean {
     this.#feed.pages.forget()
+    this.#withoutWebhooks = new Set()
     const lane = this.#lanes.get(webhookId)
     if (lane === undefined) return false
     // the next flush asks for its state, even if there is nothing to write
@@ -233,6 +242,7 @@ export class Engine {
     const routed = this.#routed.begin()
     this.#givenBack.clear()
     const read = this.#readWithClaim()
+    const withoutWebhooks = this.#withoutWebhooks
     const request = { read, scope, routed, token, leaseMs, limit, tenantLimit, environment, keyIds }
     const [claim] = await Promise.all([this.#ask(() => claimWebhooks(db, request)), this.#readAhead(scope)])
     this.#options.onTime?.(claim.databaseMs, leasedAt)
@@ -247,7 +257,9 @@ export class Engine {
     const more = this.#routed.claimed(claim.routed, claim.more || tookAll)
     await this.start(claim, token, leasedAt)
     this.#passHeldUp()
-    for (const [streamId, active] of claim.activeOf) this.#noteWhole(streamId, active)
+    for (const [streamId, active] of claim.activeOf)
+      if (active === 0) withoutWebhooks.add(streamId)
+      else this.#noteWhole(streamId, active)
     // webhooks may have finished during the claim; if all did, no lane is left to report the free room
     const hasRoom = !this.#tenants.isFull && this.#tenantLanes > 0 && this.#shared < maxLanes
     return {

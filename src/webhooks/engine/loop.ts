@@ -14,6 +14,8 @@ export interface LoopOptions {
   waker: Waker
   /** Calls back with each wake; returns a function that stops this. */
   onWake(callback: (subject: WakeSubject | 'all') => void): () => void
+  /** Whether the wakes of other processes arrive. Then a stream without webhooks needs no claims. Default: no. */
+  isListening?: () => boolean
   ports: Pick<Ports, 'clock' | 'log'>
   /** Called with the result of every claim, for readiness and tests. */
   onClaim?: (report: ClaimReport) => void
@@ -41,7 +43,7 @@ export async function claimInLoop(options: LoopOptions): Promise<void> {
   const wanted = createWanted(ports.clock, engine.leaseMs)
   wanted.everything()
   const offWake = options.onWake((subject) => {
-    if (noteWake(subject, engine, wanted)) waker.wake()
+    if (noteWake(subject, options, wanted)) waker.wake()
   })
   engine.onLaneEnd((again, hasRoom) => {
     if (wanted.laneEnded(again, hasRoom)) waker.wake()
@@ -87,13 +89,18 @@ export async function claimInLoop(options: LoopOptions): Promise<void> {
 }
 
 /** Returns whether there is something to claim. */
-function noteWake(subject: WakeSubject | 'all', engine: Engine, wanted: Wanted): boolean {
+function noteWake(
+  subject: WakeSubject | 'all',
+  { engine, isListening }: LoopOptions,
+  wanted: Wanted,
+): boolean {
   const id = subject.slice(1)
   if (subject === 'all' || subject === 'f') {
     engine.wakeAll()
     wanted.everything()
   } else if (subject.startsWith('s')) {
     const any = engine.wake(Number(id))
+    if (!engine.mayHaveWebhooks(Number(id)) && isListening?.()) return false
     if (!any || engine.hasTenants(Number(id))) wanted.stream(Number(id))
     else if (engine.holdsAll(Number(id))) wanted.wholeStream(Number(id))
     else wanted.streamSoon(Number(id))

@@ -71,7 +71,7 @@ export function startMember({ name, db, delivery, settings, clock, pollMs, keyId
     polls: { minMs: pollMs ?? 0, maxMs: pollMs ?? 0 },
   })
   const { onWake, wake } = createSubjects()
-  const claiming = claimInLoop({ engine, waker, onWake, ports })
+  const claiming = claimInLoop({ engine, waker, onWake, isListening: () => pollMs === undefined, ports })
   return {
     name,
     engine,
