@@ -3,8 +3,9 @@ import type { Written } from '../../base/ports/written.ts'
 import { isSingleUse, isTransaction, type Transaction } from './adapters/clients.ts'
 import { askingForId } from './adapters/transaction-id.ts'
 import { isHttpBatch } from './batch.ts'
-import { awaitOutcome, transactionIdOf } from './foreign-commit.ts'
+import { CommitWatch, transactionIdOf } from './foreign-commit.ts'
 import type { BatchResults, BatchWork, Db, DrizzlePg, Executor, TxOption } from './port.ts'
+import { canShare } from './share-statement.ts'
 
 /** Called with what was written, after the commit. */
 export interface Deliver {
@@ -114,18 +115,19 @@ export function tellAfterCommit(db: Db, deliver: Deliver, ports: Ports): Telling
   }
 }
 
-/** Each transaction waits by itself, because in workerd one invocation can't wait for the statements of another. */
+/** Transactions wait together, except where one invocation can't wait for the statements of another, as in workerd. */
 function tellAfterForeignCommit(
   db: Db,
   deliver: Deliver,
   ports: Ports,
 ): { tell(written: Told, tx: Transaction): Promise<void>; stop(): void } {
   const open = new Map<string, { written: Told[]; stopping: AbortController }>()
+  const shared = canShare(db) ? new CommitWatch(db, ports) : undefined
 
   async function watch(id: string, written: Told[]): Promise<void> {
     const stopping = new AbortController()
     open.set(id, { written, stopping })
-    const outcome = await awaitOutcome(db, id, ports, stopping.signal)
+    const outcome = await (shared ?? new CommitWatch(db, ports)).outcomeOf(id, stopping)
     open.delete(id)
     // in doubt, deliver: a wake only finds what has committed
     if (outcome === 'aborted') return
