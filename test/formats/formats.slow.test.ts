@@ -1,6 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { missingGrants } from '../../src/postgres/db/grants/check-grants.ts'
+import { publishGrantStatements } from '../../src/postgres/db/grants/grant-statements.ts'
 import { heldGrants } from '../../src/postgres/db/grants/held-grants.ts'
 import { assertMigrated } from '../../src/postgres/db/migrate/check-migrations.ts'
 import { migrate } from '../../src/postgres/db/migrate/migrate.ts'
@@ -148,22 +149,32 @@ describe.each(formats)('a database that was filled in format %i', (format) => {
   })
 })
 
-it('lets a role with hand-picked grants publish in its transactions, where new functions are closed to PUBLIC', async () => {
-  const { db, addRole } = await createPlace()
-  await restore(db, 5)
-  const web = await addRole('web')
-  await runScript(
-    db,
-    `alter default privileges revoke execute on functions from public; grant usage on schema "millrace" to ${web.name};
-    grant execute on function "millrace".append, "millrace".wake_stream to ${web.name}`,
-  )
-  await migrate(db, { files: upgrade })
-  const { stream, transaction } = createMillrace({ db: web.db })
-  const published = await transaction((tx) =>
-    stream('orders').publish({ type: 'order.new', data: 1 }, { tx }),
-  )
-  expect(published).toMatchObject({ replayed: false })
-})
+it.for([
+  ['the documented grants', ''],
+  [
+    'hand-picked grants',
+    `revoke execute on function "millrace".wake_stream, "millrace".wake_queue from public;
+    grant execute on function "millrace".wake_stream to ROLE`,
+  ],
+])(
+  'lets a role with %s publish in its transactions, where new functions are closed to PUBLIC',
+  async ([, script]) => {
+    const { db, addRole } = await createPlace()
+    await restore(db, 5)
+    const web = await addRole('web')
+    await runScript(
+      db,
+      `alter default privileges revoke execute on functions from public;
+    ${publishGrantStatements(web.name).join(';')}; ${script!.replace('ROLE', web.name)}`,
+    )
+    await migrate(db, { files: upgrade })
+    const { stream, transaction } = createMillrace({ db: web.db })
+    const published = await transaction((tx) =>
+      stream('orders').publish({ type: 'order.new', data: 1 }, { tx }),
+    )
+    expect(published).toMatchObject({ replayed: false })
+  },
+)
 
 describe('a database in format 1', () => {
   it('is explained by the commands, and changed by none but `migrate`', async () => {

@@ -34,8 +34,9 @@ const signsOfRuntime: Record<string, string[]> = {
 }
 
 /**
- * Where functions aren't open to PUBLIC, a role that writes in its own transactions was granted one of the first, and
- * needs the others too. They run with the caller's privileges, so they allow nothing new.
+ * A write in a caller's transaction used to call one of the first, and now needs the others too. Default privileges may close
+ * new functions, so whoever has one of the first gets them, also PUBLIC. They run with the caller's privileges, so they
+ * allow nothing new.
  */
 const wakeFunctions = new Set(['wake_stream', 'wake_queue'])
 const transactionFunctions = [
@@ -86,15 +87,23 @@ export function extendGrants(
         ...routines.map((name) => `GRANT EXECUTE ON ROUTINE "${schema}"."${name}" TO ${quotedName(role)}`),
       ]
     const publishes = grants.some((grant) => grant.role === role && allowsPublishing(grant))
-    const wakes = grants.some((grant) => grant.role === role && wakeFunctions.has(grant.name))
-    return [
-      ...(publishes ? publishGrantStatements(role, schema) : []),
-      ...(wakes ? transactionFunctions : []).map(
-        (name) => `GRANT EXECUTE ON FUNCTION "${schema}"."${name}" TO ${quotedName(role)}`,
-      ),
-    ]
+    return publishes ? publishGrantStatements(role, schema) : []
   }
-  return grantedRoles(grants).flatMap(wanted).filter(namesObjects).map(ifItExists)
+  return [
+    ...grantedRoles(grants).flatMap(wanted).filter(namesObjects),
+    ...(routines.includes('wake_after_write') ? grantsForTransactions(grants, schema) : []),
+  ].map(ifItExists)
+}
+
+function grantsForTransactions(grants: readonly HeldGrant[], schema: string): string[] {
+  const roles = new Set(grants.filter(({ name }) => wakeFunctions.has(name)).map(granteeOf))
+  return [...roles].flatMap((to) =>
+    transactionFunctions.map((name) => `GRANT EXECUTE ON FUNCTION "${schema}"."${name}" TO ${to}`),
+  )
+}
+
+function granteeOf({ role }: HeldGrant): string {
+  return role === null ? 'PUBLIC' : quotedName(role)
 }
 
 /** Grants for the whole schema would let a role in that was locked out, or reach routines that aren't ours. */
@@ -103,11 +112,11 @@ function namesObjects(statement: string): boolean {
 }
 
 /** The statement that restores a grant after its object was dropped and created again. */
-export function grantAgain({ name, role, privilege, grantable }: HeldGrant, schema: string): string {
+export function grantAgain(grant: HeldGrant, schema: string): string {
+  const { name, privilege, grantable } = grant
   // TABLE also covers sequences
   const kind = privilege === 'EXECUTE' ? 'ROUTINE' : 'TABLE'
-  const to = role === null ? 'PUBLIC' : quotedName(role)
-  return `GRANT ${privilege} ON ${kind} "${schema}".${quotedName(name)} TO ${to}${grantable ? ' WITH GRANT OPTION' : ''}`
+  return `GRANT ${privilege} ON ${kind} "${schema}".${quotedName(name)} TO ${granteeOf(grant)}${grantable ? ' WITH GRANT OPTION' : ''}`
 }
 
 /** The object may be from a migration that is still to come. */
