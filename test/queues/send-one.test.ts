@@ -94,6 +94,18 @@ it('is one call, which Postgres has nothing to plan for', async () => {
   ])
 })
 
+it('has one text for any numbers, because some clients keep each text prepared', async () => {
+  const query = vi.spyOn(tx, 'query')
+  onTestFinished(() => query.mockRestore())
+  for (const n of [3, 4]) {
+    const backoff = { baseMs: n, maxMs: n, factor: n + 0.5 }
+    const numbers = { priority: n, delayMs: n, maxAttempts: n, leaseMs: n, backoff, dedupeWindowMs: n }
+    await store.queue('numbers').send({ data: 1, dedupeKey: 'd', ...numbers }, { tx })
+  }
+  const [first, second] = query.mock.calls.map(([text]) => text)
+  expect(first).toBe(second)
+})
+
 it('D1: checks the sequences again after DISCARD ALL, and marks them as ids grow', async () => {
   const queue = store.queue('sequences')
   await queue.send({ data: 1 }, { tx })
@@ -110,4 +122,29 @@ it('D1: checks the sequences again after DISCARD ALL, and marks them as ids grow
   expect(await marks()).toEqual(before)
   await queue.send({ data: 4 }, { tx })
   expect(await marks()).not.toEqual(before)
+})
+
+// The next two keep a message from landing before a queue's front, where no claim looks: see move_front.sql.
+it('locks the table before it takes an id', async () => {
+  const queue = store.queue('locked')
+  await queue.send({ data: 1 }, { tx })
+  const other = await open.pool.connect()
+  onTestFinished(() => other.release(true))
+  await other.query('begin; lock table millrace.messages in share mode')
+  const sent = queue.send({ data: 2 }, { tx })
+  const waiting = `select from pg_locks where relation = 'millrace.messages'::regclass and not granted
+    and database = (select oid from pg_database where datname = current_database())`
+  await expect.poll(async () => (await other.query(waiting)).rowCount).toBe(1)
+  const { rows: taken } = await other.query(`select nextval('millrace.messages_id_seq')::int as id`)
+  await other.query('commit')
+  expect((await sent).id).toBeGreaterThan(taken[0].id)
+})
+
+it("stamps a tenant's message if the snapshot may be too old to show a front", async () => {
+  const queue = store.queue('snapshot')
+  await queue.send({ data: 1 }, { tx })
+  await rows('begin isolation level repeatable read')
+  await queue.send({ data: 2, headers: { 'millrace-tenant': 'acme' } }, { tx })
+  await rows('commit')
+  expect(await stored(queue.name)).toMatchObject([{ is_stamped: false }, { is_stamped: true }])
 })

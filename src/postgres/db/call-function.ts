@@ -8,12 +8,14 @@ import { TextStatement } from './fixed-statement.ts'
 import { quotedName } from './sql-text.ts'
 import { translateError } from './translate-error.ts'
 
-/** A text is a parameter. Numbers and nulls are constants, which Postgres reads much faster than parameters with casts. */
-type Argument = string | number | null
+/** An argument of a function. */
+export type Argument = string | number | null
 
 /**
  * Calls a function of ours that writes, and returns a JSON list that begins with the transaction's id.
  *
+ * @param usual the numbers that most calls have in these places. They and nulls become constants, which Postgres reads much
+ *   faster than parameters with casts. Other values must not: some clients keep each text prepared for as long as a session lasts.
  * @returns the rest of that list
  * @throws MillraceError, translated from the client's error
  */
@@ -22,9 +24,10 @@ export async function callFunction(
   schema: string,
   name: string,
   args: readonly Argument[],
+  usual: readonly Argument[] = [],
 ): Promise<unknown[]> {
   assertTransaction(tx)
-  const statement = callOf(`${quotedName(schema)}.${name}`, args)
+  const statement = callOf(`${quotedName(schema)}.${name}`, args, usual)
   try {
     const result = await (isFamiliarDrizzle(tx)
       ? tx.execute(new TextStatement(numbered(statement), statement.values as string[]))
@@ -38,17 +41,18 @@ export async function callFunction(
   }
 }
 
-function callOf(name: string, args: readonly Argument[]): Statement {
+function callOf(name: string, args: readonly Argument[], usual: readonly Argument[]): Statement {
   const statement: Statement = { pieces: [], values: [] }
   let piece = `select ${name}(`
   for (const [at, value] of args.entries()) {
     if (at > 0) piece += ','
     if (value === null) piece += 'null'
-    else if (typeof value === 'number') piece += `'${value}'`
+    else if (typeof value === 'number' && value === usual[at]) piece += `'${value}'`
     else {
       statement.pieces.push(piece)
-      statement.values.push(value)
+      statement.values.push(String(value))
       piece = textCast
+      if (typeof value === 'number') piece += Number.isInteger(value) ? '::bigint' : '::double precision'
     }
   }
   // the name of the column in `withJsonRows`

@@ -1,4 +1,5 @@
 import { sql, type SQL } from 'drizzle-orm'
+import type { Argument } from '../../postgres/db/call-function.ts'
 import type { TxOption } from '../../postgres/db/port.ts'
 import { jsonList, splitJsonList } from '../../postgres/db/json-list.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
@@ -115,6 +116,20 @@ export function sendArguments(messages: readonly ReadyMessage[]): SQL {
   })
   return sql.join(parts, sql`, `)
 }
+
+/** The arguments of `send_one`, without the last one. */
+export function sendOneArguments(queue: string, message: ReadyMessage): Argument[] {
+  const { dataText, type, key, headers, priority, delayMs, at, maxAttempts, leaseMs, backoff, dedupeKey } =
+    message
+  return [
+    ...[queue, dataText, type, key, headers, priority, delayMs, at, maxAttempts, leaseMs],
+    ...[backoff.baseMs, backoff.maxMs, Number(backoff.factor)],
+    ...(dedupeKey === null ? [null, null, null] : [dedupeKey, dedupeWindowOf(message), message.dedupeMode]),
+  ]
+}
+
+/** The same with the default for each number. */
+export const usualArguments: readonly Argument[] = sendOneArguments('', { ...plainMessage, dedupeKey: '' })
 
 /** What `send_messages` takes as the dedupe window of a message. */
 export function dedupeWindowOf({ dedupeWindowMs, maxDelayMs }: ReadyMessage): number {

@@ -16,8 +16,9 @@ import type { NewMessage } from './message.ts'
 import {
   commonTenant,
   dedupeKeysOf,
-  dedupeWindowOf,
   readyMessages,
+  sendOneArguments,
+  usualArguments,
   type SendOptions,
 } from './send-arguments.ts'
 import { sendInStatement, sendStatement } from './send-statement.ts'
@@ -141,14 +142,14 @@ async function sendOne(
   tx: Transaction,
   waker: Waker,
 ): Promise<SentInTransaction> {
-  const { dataText, type, key, headers, priority, delayMs, at, maxAttempts, leaseMs, backoff, dedupeKey } =
-    message
-  const dedupe =
-    dedupeKey === null ? [null, null, null] : [dedupeKey, dedupeWindowOf(message), message.dedupeMode]
-  const [transactionId, queueId, id, duplicate] = await callFunction(tx, schema, 'send_one', [
-    ...[queue, dataText, type, key, headers, priority, delayMs, at, maxAttempts, leaseMs],
-    ...[backoff.baseMs, backoff.maxMs, Number(backoff.factor), ...dedupe, waker],
-  ])
+  const args = [...sendOneArguments(queue, message), waker]
+  const [transactionId, queueId, id, duplicate] = await callFunction(
+    tx,
+    schema,
+    'send_one',
+    args,
+    usualArguments,
+  )
   return {
     id: toNumber(queueId),
     transactionId: transactionId as string,
