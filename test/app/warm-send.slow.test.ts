@@ -11,6 +11,6 @@ it("a warm send in the caller's transaction executes at most 25 source files", a
   const env = { ...process.env, DATABASE_URL: apps.url() }
   const { stdout } = await promisify(execFile)(process.execPath, ['--import', 'tsx', script], { env })
   const files = JSON.parse(stdout)
-  expect(files).toContain('work/queues/send-statement.ts')
+  expect(files).toContain('postgres/db/call-function.ts')
   expect(files.length, files.join('\n')).toBeLessThanOrEqual(25)
 })
