@@ -69,8 +69,8 @@ async function open(kind: Kind) {
       await burst()
       await client.query('begin')
       await write(data, client as never)
-      if (/transaction_id\\":\\"\d/.test(JSON.stringify(query.mock.settledResults.at(-1)!.value.rows)))
-        return () => client.query('commit').finally(() => client.release())
+      const [, toldId] = JSON.parse(query.mock.settledResults.at(-1)!.value.rows[0].row)
+      if (toldId) return () => client.query('commit').finally(() => client.release())
       await client.query('rollback')
     }
   }
@@ -87,7 +87,7 @@ describe.each(['send', 'publish'] as const)("in a burst of callers' transactions
     const query = session.query.bind(session)
     const asked = vi
       .spyOn(session, 'query')
-      .mockImplementation((text, values) => query(text, values!.with(2, '[]')))
+      .mockImplementation((text, values) => query(text, values!.with(1, '[]')))
     await db.close()
     await vi.waitUntil(() => asked.mock.calls.length > 20, patience)
     await commit()
@@ -102,7 +102,7 @@ describe.each(['send', 'publish'] as const)("in a burst of callers' transactions
     const query = session.query.bind(session)
     await new Promise((ended) =>
       vi.spyOn(session, 'query').mockImplementation(async (text, values) => {
-        if (!values![2]!.includes('again')) return query(text, values)
+        if (!values![1]!.includes('again')) return query(text, values)
         await query(text, values)
         await Promise.all([commit(), db.close()]).then(ended)
         throw new Error('the process has ended')
