@@ -1,7 +1,7 @@
 // Edits a build in the format of Vercel's Build Output API, version 3.
 import { cpSync, existsSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
-import { pathBelow } from '../server/http/base-path.ts'
+import { pathBelow } from '../server/http/path-below.ts'
 import { wakesTrigger } from '../admin/settings/vercel-trigger.ts'
 import { usageError } from './usage-error.ts'
 import { traceServer, usesReactRouter } from './vercel-react-router.ts'

@@ -1,4 +1,5 @@
 // Apps that were written for `millrace/edge`, before there were adapters.
+import { neonConfig } from '@neondatabase/serverless'
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import type { Db } from '../../src/postgres/db/port.ts'
@@ -34,7 +35,7 @@ beforeAll(async () => {
   )
   gateway = await startGateway(database.url)
   // the library of the examples reaches the database of this test by the gateway, too
-  useGatewayForHttp(gateway)
+  useGatewayForHttp(neonConfig, gateway)
   vi.stubEnv('DATABASE_URL', throughGateway(database.url, gateway))
   vi.stubEnv('MILLRACE_NEON_GATEWAY', `${gateway.host}:${gateway.port}`)
   vi.stubEnv('MILLRACE_ROOT_KEY', rootKey)

@@ -1,6 +1,7 @@
 // The entry point of `millrace/express`.
 import type { IncomingMessage, ServerResponse } from 'node:http'
-import { isBelow, pathBelow } from '../../server/http/base-path.ts'
+import { isBelow } from '../../server/http/base-path.ts'
+import { pathBelow } from '../../server/http/path-below.ts'
 import { asMillraceError, logFailure, problemResponse } from '../../server/http/problem.ts'
 import { drainingListener } from '../../runtime/node/unread-bodies.ts'
 import type { App } from '../entries/define-app.ts'

@@ -1,6 +1,6 @@
 import type { QueueClient } from '@vercel/queue'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
-import { bearerToken } from '../../server/http/auth.ts'
+import { bearerToken } from '../../server/http/bearer-token.ts'
 import { problemResponse } from '../../server/http/problem.ts'
 import { sameText } from '../../webhooks/signing/same-text.ts'
 import type { RoutedApp } from '../lifecycle/platform.ts'

@@ -3,7 +3,7 @@ import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Noting, OnlyWith, OnlyWithout } from '../../base/errors/overloads.ts'
 import { alertStream, type JobAlerts } from '../../admin/health/alerts.ts'
-import { pathBelow } from '../../server/http/base-path.ts'
+import { assertBasePath } from '../../server/http/base-path.ts'
 import type { AsJson } from '../../base/json/as-json.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import type { Millrace } from '../../millrace.ts'
@@ -17,6 +17,7 @@ import { declareJob } from '../jobs/job.ts'
 import { lazyStore } from '../lifecycle/lazy-store.ts'
 import { declareLimit } from '../jobs/limit.ts'
 import { portalLink, type PortalLinkOptions } from '../streams/links.ts'
+import type { Parts } from '../lifecycle/parts.ts'
 import type { AppOptions, Platform } from '../lifecycle/platform.ts'
 import { Runtime, runtimeKey } from '../lifecycle/runtime.ts'
 import { declareSource, type SourceOptions } from '../streams/source.ts'
@@ -229,9 +230,13 @@ const alerts = {
 }
 
 /** `defineApp` for one JavaScript runtime. */
-export function defineAppOn<Env = Variables>(platform: Platform, options: AppOptions = {}): App<Env> {
+export function defineAppOn<Env = Variables>(
+  platform: Platform,
+  parts: Parts,
+  options: AppOptions = {},
+): App<Env> {
   assertOptions(options)
-  const runtime = new Runtime(platform, options)
+  const runtime = new Runtime(platform, parts, options)
   if (options.alertFormats !== undefined) declareAlertFormats(runtime.declared, options.alertFormats)
   const app: App<Env> = {
     stream: (name: string, given?: StreamOptions) => declareStream(runtime, name, given) as never,
@@ -277,5 +282,5 @@ function assertOptions(options: AppOptions): void {
   if (options.authorize !== undefined && typeof options.authorize !== 'function')
     throw invalidInput('authorize', 'must be a function that takes a request, and returns true to allow it')
   if (name !== undefined) assertSharedName('app', name)
-  if (basePath !== undefined) pathBelow(basePath)
+  if (basePath !== undefined) assertBasePath(basePath)
 }

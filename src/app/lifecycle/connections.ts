@@ -8,7 +8,6 @@ import { drainSetupOf } from '../../runtime/edge/drain-setup.ts'
 import type { PlatformLimits } from '../../runtime/edge/limits.ts'
 import { syncDeployment } from '../../runtime/edge/sync-deployment.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
-import { createApi } from '../../runtime/host/api.ts'
 import type { Dispatcher } from '../../runtime/host/dispatcher.ts'
 import { createResources, openForEach, type Resources } from '../../runtime/host/resources.ts'
 import { openStore } from '../../store.ts'
@@ -20,18 +19,19 @@ import { warnOfUnknownSettings } from '../../admin/settings/unknown-settings.ts'
 import type { WebhookOptions } from '../../webhooks/registry/webhooks-handle.ts'
 import { targetPolicyOf } from '../../webhooks/sending/allowed-targets.ts'
 import { createDeclaringRemote } from './declaring-remote.ts'
-import { addDoctorRoutes } from './doctor-routes.ts'
 import { detachedInInvocation, withDetachedWake } from './detach.ts'
 import { declaringFirst, type AfterDeclaring } from './first-call.ts'
 import { localFormatsOf } from '../streams/formats.ts'
 import { keepDeployment, type DeploymentSetup, type KeptDeployment } from './keep-deployment.ts'
 import { servedJob } from '../jobs/run-messages.ts'
 import { environmentOf, isInDevelopment } from './not-live.ts'
+import type { Parts } from './parts.ts'
 import type { AppOptions, Host, Opened, Platform } from './platform.ts'
 import { withSocketTransactions } from './socket-transactions.ts'
 
 export interface ConnectionsSetup extends Pick<DeploymentSetup, 'declared' | 'usesDrains' | 'standing'> {
   platform: Platform
+  parts: Parts
   options: Pick<AppOptions, 'db' | 'databaseUrl' | 'name' | 'around' | 'authorize'>
   basePath: string
   ports: Ports
@@ -82,7 +82,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
   const openDb = (isForFunctions: boolean): Db =>
     closingInTime(chooseDb(setup, { env, settings }, isForFunctions), stopping.signal, ports)
   // two pools, so that the app's transactions never keep a worker or a drain from saving its outcomes
-  const db = withSocketTransactions(openDb(isServerless), platform, { env, settings })
+  const db = withSocketTransactions(openDb(isServerless), setup, { env, settings })
   const resources = createResources({
     settings,
     ports,
@@ -132,6 +132,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
     },
     forProcess: () => (ofProcess ??= { ...resources, db: openDb(false) }),
     apiOf: onceFor(async (dispatcher: Dispatcher) => {
+      const { createApi, addDoctorRoutes } = await setup.parts.loadHttp()
       warnOfUnknownSettings(env, ports.log)
       const sources = {
         env,
@@ -178,13 +179,13 @@ function closingInTime(db: Db, stopping: AbortSignal, { log }: Ports): Db {
 
 /** Only a process's pool has to be closed. */
 function chooseDb(
-  { platform, options }: ConnectionsSetup,
+  { platform, parts, options }: ConnectionsSetup,
   { env, settings }: Pick<Opened, 'env' | 'settings'>,
   isForFunctions: boolean,
 ): Db {
   if (options.db !== undefined) return { ...options.db, environment: settings.environment, async close() {} }
   if (platform.process !== undefined && !isForFunctions) return platform.process.openDb(settings)
-  return openForFunctions(databaseOf(env, settings), platform.openOther)
+  return openForFunctions(databaseOf(env, settings), parts.openNeon, platform.openOther)
 }
 
 /** Options come before the variables that say the same. */

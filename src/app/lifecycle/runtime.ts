@@ -3,11 +3,9 @@ import type { CallPath, Writes } from '../../postgres/db/calls.ts'
 import { assertJoined } from '../../postgres/db/open-transaction.ts'
 import type { TxOption } from '../../postgres/db/port.ts'
 import type { DrainReport } from '../../runtime/drains/report.ts'
-import { servePages } from '../../runtime/edge/serve-pages.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Dispatcher } from '../../runtime/host/dispatcher.ts'
-import { pathBelow } from '../../server/http/base-path.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { consoleLog } from '../../base/ports/console-log.ts'
 import { createTurns } from '../../base/ports/in-turn.ts'
@@ -17,6 +15,7 @@ import { createSystemPorts } from '../../base/ports/system-ports.ts'
 import type { Connections } from './connections.ts'
 import { createDeclared, type Declared } from './declared.ts'
 import { warnOnLambda } from './frozen-workers.ts'
+import type { Parts } from './parts.ts'
 import type { AppOptions, Host, Opened, Platform } from './platform.ts'
 import { Wiring, type StandIn } from './wiring.ts'
 import { Workers } from './workers.ts'
@@ -39,6 +38,7 @@ export class Runtime {
   /** Handles the requests that belong to a platform, such as those of its cron. Undefined: it isn't one of them. */
   adapterRoutes: ((request: Request) => Promise<Response> | undefined) | undefined
   readonly #platform: Platform
+  readonly #parts: Parts
   readonly #wiring: Wiring
   readonly #workers: Workers
   /** Starts and stops take turns. */
@@ -48,16 +48,18 @@ export class Runtime {
   #closing: AbortController | undefined
   #willRestart = false
 
-  constructor(platform: Platform, options: AppOptions) {
+  constructor(platform: Platform, parts: Parts, options: AppOptions) {
     this.basePath = options.basePath ?? '/millrace'
     this.ports = createSystemPorts(options.log ?? consoleLog)
     this.#platform = platform
+    this.#parts = parts
     this.#workers = new Workers(platform)
     const { basePath, ports, declared } = this
     // on Workers, a promise belongs to one request
     this.#writes = { hasAny: false, pending: platform.process && new Set() }
     this.#wiring = new Wiring({
       platform,
+      parts,
       options,
       basePath,
       ports,
@@ -106,6 +108,7 @@ export class Runtime {
     const ofPlatform = this.adapterRoutes?.(request) ?? routes?.(this, request)
     if (ofPlatform !== undefined) return ofPlatform
     const { basePath } = this
+    const { servePages, pathBelow } = await this.#parts.loadHttp()
     const page = await servePages(request, { env: ofHost, basePath })
     if (page !== undefined) return page
     const { env, apiOf } = this.#wiring.open()

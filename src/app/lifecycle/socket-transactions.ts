@@ -1,9 +1,9 @@
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type { NeonFetchOptions } from '../../postgres/db/drivers/neon-http.ts'
-import { createNeonWsDb } from '../../postgres/db/drivers/neon-ws.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { hasSameLogin } from '../../postgres/db/same-login.ts'
 import { databaseOf } from '../../runtime/edge/open-database.ts'
+import type { Parts } from './parts.ts'
 import type { Opened, Platform } from './platform.ts'
 
 /**
@@ -12,24 +12,24 @@ import type { Opened, Platform } from './platform.ts'
  */
 export function withSocketTransactions(
   db: Db,
-  { process }: Platform,
+  { platform: { process }, parts }: { platform: Platform; parts: Parts },
   { env, settings }: Pick<Opened, 'env' | 'settings'>,
 ): Db {
   const { httpAddress, schema, environment } = db
   if (httpAddress === undefined) return db
 
-  function open({ url, gateway }: NeonFetchOptions): Db {
+  async function open({ url, gateway }: NeonFetchOptions): Promise<Db> {
     if (url === undefined) throw lacksAddress('is not set')
     // Node 20 has none, but it has TCP
     if (globalThis.WebSocket === undefined && process !== undefined)
       return process.openDb({ ...settings, databaseUrl: url, schema, environment })
-    return createNeonWsDb({ url, gateway, schema, environment, maxConnections: 1 })
+    return parts.openNeonSocket({ url, gateway, schema, environment, maxConnections: 1 })
   }
   return {
     ...db,
     async transaction(work) {
       const own = httpAddress()
-      const socket = open(own.url === undefined ? databaseOf(env, settings) : own)
+      const socket = await open(own.url === undefined ? databaseOf(env, settings) : own)
       try {
         if (own.url === undefined && !(await hasSameLogin(db.drizzle, socket)))
           throw lacksAddress('is for another database or role')

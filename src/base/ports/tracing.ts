@@ -1,13 +1,6 @@
-import {
-  context,
-  ProxyTracerProvider,
-  SpanKind,
-  SpanStatusCode,
-  trace,
-  type Span,
-  type SpanContext,
-} from '@opentelemetry/api'
+import type { Span, SpanContext } from '@opentelemetry/api'
 import { describeError } from '../errors/describe-error.ts'
+import { loadTracing } from './tracing-package.ts'
 
 /** What a span is about. */
 export interface SpanDetails<Result> {
@@ -54,6 +47,8 @@ export function inWriteSpan<Result>(
 
 /** Whether spans are recorded, for callers that would otherwise not even collect the details. */
 export function isTracing(): boolean {
+  if (!(registry in globalThis)) return false
+  const { trace, ProxyTracerProvider, noProvider } = loadTracing()
   const provider = trace.getTracerProvider()
   // a provider of another class was registered by another copy of the package
   return !(provider instanceof ProxyTracerProvider) || provider.getDelegate() !== noProvider
@@ -61,6 +56,8 @@ export function isTracing(): boolean {
 
 /** The `traceparent` of the active span. */
 export function activeTraceparent(): string | undefined {
+  if (!(registry in globalThis)) return undefined
+  const { trace, context } = loadTracing()
   const span = trace.getSpan(context.active())
   return span && validTraceparent(traceparentOf(span))
 }
@@ -72,19 +69,14 @@ export function validTraceparent(text: string | null | undefined): string | unde
 
 const pattern = /^[\da-f]{2}-(?!0{32})([\da-f]{32})-(?!0{16})([\da-f]{16})-([\da-f]{2})$/
 
-const kinds = {
-  client: SpanKind.CLIENT,
-  producer: SpanKind.PRODUCER,
-  consumer: SpanKind.CONSUMER,
-  internal: SpanKind.INTERNAL,
-}
-/** What the API delegates to until OpenTelemetry is set up. */
-const noProvider = new ProxyTracerProvider().getDelegate()
+/** Every copy of the API keeps there what has been registered. Without it, the package needn't be loaded. */
+const registry = Symbol.for('opentelemetry.js.api.1')
 
 async function record<Result>(
   { name, kind, parent, attributes, problemOf, signal }: SpanDetails<Result>,
   work: (traceparent: string | undefined) => Promise<Result>,
 ): Promise<Result> {
+  const { trace, context, kinds, errorCode } = loadTracing()
   const active = context.active()
   const above = parent === undefined ? active : trace.setSpanContext(active, remoteSpan(parent))
   const span = trace.getTracer('millrace').startSpan(name, { kind: kinds[kind], attributes }, above)
@@ -93,7 +85,7 @@ async function record<Result>(
   function end(problem: string | undefined): void {
     if (hasEnded) return
     hasEnded = true
-    if (problem !== undefined) span.setStatus({ code: SpanStatusCode.ERROR, message: problem })
+    if (problem !== undefined) span.setStatus({ code: errorCode, message: problem })
     span.end()
   }
   signal?.addEventListener('abort', () => {

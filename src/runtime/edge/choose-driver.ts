@@ -1,3 +1,4 @@
+import { createNeonHttpDb } from '../../postgres/db/drivers/neon-http.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { GivenPorts } from '../../base/ports/given-ports.ts'
 import { readSettings, type Environment } from '../../admin/settings/settings.ts'
@@ -37,7 +38,7 @@ function byAddress(openOther: OpenDb): OpenDb {
     const key = JSON.stringify(options)
     if (!known.has(key)) {
       if (known.size === maxKnown) known.clear()
-      known.set(key, openForFunctions(options, openOther))
+      known.set(key, openForFunctions(options, createNeonHttpDb, openOther))
     }
     return known.get(key)!
   }

@@ -1,4 +1,4 @@
-import { createNeonHttpDb, type NeonFetchOptions } from '../../postgres/db/drivers/neon-http.ts'
+import type { NeonFetchOptions } from '../../postgres/db/drivers/neon-http.ts'
 import type { Environment, Settings } from '../../admin/settings/settings.ts'
 import { isNeonHost } from '../../postgres/db/drivers/neon-url.ts'
 import type { Db } from '../../postgres/db/port.ts'
@@ -25,8 +25,8 @@ export function databaseOf(
 export type OpenDb = (options: NeonFetchOptions) => Db
 
 /** Over HTTP on Neon, and in the runtime's way anywhere else. Nobody closes it: work may go on after a response. */
-export function openForFunctions(options: NeonFetchOptions, openOther: OpenDb): Db {
-  const db = usesNeon(options) ? createNeonHttpDb(options) : openOther(options)
+export function openForFunctions(options: NeonFetchOptions, openNeon: OpenDb, openOther: OpenDb): Db {
+  const db = usesNeon(options) ? openNeon(options) : openOther(options)
   return { ...db, async close() {} }
 }
 

@@ -1,5 +1,5 @@
 import { routes } from '../../base/api/routes/routes.ts'
-import { pathBelow } from '../../server/http/base-path.ts'
+import { pathBelow } from '../../server/http/path-below.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
 import { consolePageBelow } from './console-page.ts'
 import { serveFile, servePortal } from './serve-portal.ts'

@@ -6,6 +6,7 @@ import { isSecret, type Grant } from '../../admin/keys/api-key.ts'
 import { findChanged } from '../../admin/keys/find-changed.ts'
 import type { Granted } from './access.ts'
 import { readAppLogin } from './app-login.ts'
+import { bearerToken } from './bearer-token.ts'
 import type { AppOptions } from './context.ts'
 import { createKeyWatch } from './key-watch.ts'
 import { createKnownKeys, knownMs } from './known-keys.ts'
@@ -118,11 +119,6 @@ export function createGate(
     },
     forget: known.forget,
   }
-}
-
-/** The key in a request. Source: RFC 6750, section 2.1; the scheme is case-insensitive. */
-export function bearerToken(header: string | undefined): string | undefined {
-  return /^bearer +(\S+) *$/i.exec(header ?? '')?.[1]
 }
 
 function tokenInUrl({ req }: Context): string | undefined {

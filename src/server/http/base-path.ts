@@ -1,30 +1,13 @@
 import type { MiddlewareHandler } from 'hono'
-import { getPath } from 'hono/utils/url'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 
-/**
- * Returns the path of a request without the base path. It also works if the host has already removed that, as
- * Express does. One slash at the end is ignored, because some frameworks redirect every address to that form.
- *
- * @throws INVALID_SETTING if the base path is invalid
- */
-export function pathBelow(basePath: string): (request: Request) => string {
-  if (basePath === '') return pathOf
-  if (!/^(?:\/[\w.~-]+)+$/.test(basePath))
+/** @throws INVALID_SETTING */
+export function assertBasePath(basePath: string): void {
+  if (basePath !== '' && !/^(?:\/[\w.~-]+)+$/.test(basePath))
     throw new MillraceError(
       'INVALID_SETTING',
       'basePath must look like /millrace, without a slash at the end',
     )
-  return (request) => {
-    const path = pathOf(request)
-    if (path === basePath) return '/'
-    return path.startsWith(`${basePath}/`) ? path.slice(basePath.length) : path
-  }
-}
-
-function pathOf(request: Request): string {
-  const path = getPath(request)
-  return path.length > 1 && path.endsWith('/') ? path.slice(0, -1) : path
 }
 
 /** The base path that browsers see, which a proxy may change into another one. */

@@ -1,7 +1,7 @@
 import type { Env, Hono } from 'hono'
 import { HonoBase } from 'hono/hono-base'
 import { TrieRouter } from 'hono/router/trie-router'
-import { pathBelow } from './base-path.ts'
+import { pathBelow } from './path-below.ts'
 
 /**
  * A Hono app below a base path, with the router that `findRoute` uses. Hono's default would add two more to the bundle,

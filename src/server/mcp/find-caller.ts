@@ -1,5 +1,5 @@
 import type { Context } from 'hono'
-import { bearerToken } from '../http/auth.ts'
+import { bearerToken } from '../http/bearer-token.ts'
 import { findTenant } from '../../admin/keys/find-grant.ts'
 import type { Caller, McpParts } from './call.ts'
 import type { Claims, TokenCheck } from './identity-provider.ts'

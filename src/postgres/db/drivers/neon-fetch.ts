@@ -1,3 +1,4 @@
+import { neon, neonConfig } from '@neondatabase/serverless'
 import { drizzle } from 'drizzle-orm/neon-serverless'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
@@ -23,7 +24,7 @@ export function createNeonFetchDb(options: NeonFetchOptions): Db {
   const { url, schema = defaultSchema, environment = null } = options
   const gateway = gatewayAddress(options.gateway)
   const state = { closed: false }
-  const client = lazyNeonClient(url, gateway)
+  const client = lazyNeonClient({ neon, neonConfig }, url, gateway)
   const open = (): NeonClient => {
     if (state.closed) throw storeClosed()
     return client()

@@ -1,5 +1,4 @@
-import { neonConfig } from '@neondatabase/serverless'
-import type { NeonConfigGlobalAndClient } from '@neondatabase/serverless'
+import type { neonConfig, NeonConfigGlobalAndClient } from '@neondatabase/serverless'
 import { notNeon, type GatewayAddress } from './gateway-address.ts'
 import { isNeonHost } from './neon-url.ts'
 
@@ -17,34 +16,39 @@ export function useGatewayFor(config: NeonConfigGlobalAndClient, gateway: Gatewa
  *
  * @throws INVALID_SETTING if the address is that of an ordinary Postgres
  */
-export function routeHttp({ hostname, port }: URL, gateway: GatewayAddress | undefined): void {
-  if (gateway !== undefined) return useGatewayForHttp(gateway)
+export function routeHttp(
+  config: GlobalConfig,
+  { hostname, port }: URL,
+  gateway: GatewayAddress | undefined,
+): void {
+  if (gateway !== undefined) return useGatewayForHttp(config, gateway)
   const host = hostname.toLowerCase()
   const guessed = `https://${host.replace(/^[^.]+\./, 'api.')}/sql`
   // any other endpoint was chosen on purpose, such as a proxy of the app
-  if (isNeonHost(host) || endpointOf(neonConfig.fetchEndpoint, host, port) !== guessed) return
+  if (isNeonHost(host) || endpointOf(config.fetchEndpoint, host, port) !== guessed) return
   if (!host.startsWith('ep-')) throw notNeon()
   // Neon's proxy under another domain also answers at the database's own host
-  setEndpoint(host, port, `https://${host}/sql`)
+  setEndpoint(config, host, port, `https://${host}/sql`)
 }
 
 /** Sends HTTP queries for the gateway's address to the gateway. */
-export function useGatewayForHttp({ host, port }: GatewayAddress): void {
-  setEndpoint(host, String(port), `http://${host}:${port}/sql`)
+export function useGatewayForHttp(config: GlobalConfig, { host, port }: GatewayAddress): void {
+  setEndpoint(config, host, String(port), `http://${host}:${port}/sql`)
 }
 
-type Endpoint = typeof neonConfig.fetchEndpoint
+type GlobalConfig = typeof neonConfig
+type Endpoint = GlobalConfig['fetchEndpoint']
 
 const endpoints = new Map<string, string>()
 let extended: Endpoint | undefined
 
 /** Neon's driver has a single setting for the whole process, so this extends it, and other hosts keep their endpoint. */
-export function setEndpoint(host: string, port: string, endpoint: string): void {
+export function setEndpoint(config: GlobalConfig, host: string, port: string, endpoint: string): void {
   endpoints.set(keyOf(host, port), endpoint)
-  const before = neonConfig.fetchEndpoint
+  const before = config.fetchEndpoint
   if (before === extended) return
   extended = (...asked) => endpoints.get(keyOf(asked[0], asked[1])) ?? endpointOf(before, ...asked)
-  neonConfig.fetchEndpoint = extended
+  config.fetchEndpoint = extended
 }
 
 /** The driver reads addresses as HTTP URLs, which changes how some hosts and ports are written. */

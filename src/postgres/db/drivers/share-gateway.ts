@@ -16,7 +16,7 @@ export function shareGateway(env: { DATABASE_URL?: unknown; MILLRACE_NEON_GATEWA
   const database = parseUrl(String(url).replace(/^\w+:/, 'http:'))
   if (database === undefined || isNeonHost(database.hostname)) return
   const { hostname, port } = database
-  setEndpoint(hostname, port, `http://${gateway}/sql`)
+  setEndpoint(neonConfig, hostname, port, `http://${gateway}/sql`)
 
   const { wsProxy, webSocketConstructor } = neonConfig
   const address = `${gateway}/v2`

@@ -1,0 +1,11 @@
+import { createNeonHttpDb } from '../../postgres/db/drivers/neon-http.ts'
+import { createNeonWsDb } from '../../postgres/db/drivers/neon-ws.ts'
+import { appHttp } from '../lifecycle/app-http.ts'
+import type { Parts } from '../lifecycle/parts.ts'
+
+/** For runtimes at the edge, where every app answers requests, and loading during one would count as its CPU time. */
+export const importedParts: Parts = {
+  loadHttp: async () => appHttp,
+  openNeon: createNeonHttpDb,
+  openNeonSocket: async (options) => createNeonWsDb(options),
+}
