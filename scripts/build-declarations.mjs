@@ -3,14 +3,13 @@ import { spawn } from 'node:child_process'
 import { once } from 'node:events'
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
-import { dirname, join, posix } from 'node:path'
+import { dirname, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { entries } from './bundle-entries.mjs'
+import { mergeDeclarations } from './merge-declarations.mjs'
+import { readDeclarations } from './read-declarations.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
-
-/** An import of one of our modules, as a statement or inside a type. */
-const relativeImport = /(?:from |import[ (])['"](\.\.?\/[^'"]+\.ts)['"]/g
 
 /**
  * Writes the declarations of the entries, and those that they import.
@@ -21,22 +20,26 @@ export async function buildDeclarations(outDir) {
   const all = mkdtempSync(join(tmpdir(), 'millrace-types-'))
   try {
     await compile(all)
-    // the loop also visits what it adds
-    const sources = new Set(entries)
-    for (const source of sources) {
-      const file = source.replace(/\.ts$/, '.d.ts')
-      const text = readFileSync(join(all, file), 'utf8')
-      // examples in comments have imports, too
-      const code = text.replace(/^ *\/?\*.*/gm, '')
-      for (const [, path] of code.matchAll(relativeImport))
-        sources.add(posix.join(posix.dirname(source), path))
-      mkdirSync(dirname(join(outDir, file)), { recursive: true })
+    const fileOf = (source) => source.replace(/\.ts$/, '.d.ts')
+    const modules = readDeclarations(entries, (source) => readFileSync(join(all, fileOf(source)), 'utf8'))
+    for (const [source, text] of mergeDeclarations(entries, modules)) {
+      const file = join(outDir, fileOf(source))
+      mkdirSync(dirname(file), { recursive: true })
       // before 5.7, TypeScript's `Uint8Array` had no type parameter for its buffer
-      writeFileSync(join(outDir, file), text.replaceAll('Uint8Array<ArrayBuffer>', 'Uint8Array'))
+      writeFileSync(file, withoutDeepLines(text.replaceAll('Uint8Array<ArrayBuffer>', 'Uint8Array')))
     }
   } finally {
     rmSync(all, { recursive: true, force: true })
   }
+}
+
+/**
+ * Joins deeply nested lines. The types of the tables have thousands, whose indentation would be half of their size.
+ *
+ * @param {string} text
+ */
+function withoutDeepLines(text) {
+  return text.replace(/\n {12,}(?=[\w}])/g, ' ')
 }
 
 /** @param {string} folder */
