@@ -14,6 +14,7 @@ import { bundleEntries, moduleWithPg } from './bundle-entries.mjs'
 import { inlinePackages } from './bundle-package.mjs'
 import { bundleProcesses } from './bundle-processes.mjs'
 import { writePageFiles } from './page-files.mjs'
+import { shrinkCopies } from './shrink-copies.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const { values, positionals } = parseArgs({
@@ -45,6 +46,7 @@ async function build() {
   // without its comments, because a Worker reads all of its code at each start
   await inlinePackages(moduleWithPg, outDir, { ...forWorkerd, minifyWhitespace: true })
   await bundleProcesses(outDir)
+  await shrinkCopies(outDir)
   await buildConsole(join(outDir, 'console'))
   writePageFiles(outDir)
   writeFileSync(stamp, builtFrom)

@@ -1,10 +1,12 @@
 // Bundles the modules that package.json exports. Node takes about a millisecond to find, read and link a file, and an
 // app would load more than six hundred.
 import { build } from 'esbuild'
-import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join, relative, sep } from 'node:path'
+import { readFileSync, writeFileSync } from 'node:fs'
+import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
-import { drizzleModuleOf, writeDrizzleModules } from './drizzle-modules.mjs'
+import { inBuild, leavePageFiles, writeBundled } from './build-imports.mjs'
+import { drizzleModuleOf, loadedByCall, writeDrizzleModules } from './drizzle-modules.mjs'
+import { mergeChunks } from './merge-chunks.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
@@ -26,9 +28,10 @@ export const moduleWithPg = 'src/postgres/db/drivers/workerd-pg.ts'
  * @param {string} outDir
  */
 export async function bundleEntries(outDir) {
-  const { outputFiles } = await build({
+  const entryPoints = [...entries, moduleWithJose, moduleWithPg]
+  const built = await build({
     absWorkingDir: root,
-    entryPoints: [...entries, moduleWithJose, moduleWithPg],
+    entryPoints,
     outbase: root,
     outdir: outDir,
     chunkNames: 'chunks/[name]-[hash]',
@@ -40,13 +43,11 @@ export async function bundleEntries(outDir) {
     packages: 'external',
     plugins: [leadToDrizzleModules, leavePageFiles],
     write: false,
+    metafile: true,
     logLevel: 'warning',
   })
-  for (const { path, text } of outputFiles) {
-    const toBuild = relative(dirname(path), outDir).replaceAll(sep, '/')
-    mkdirSync(dirname(path), { recursive: true })
-    writeFileSync(path, withAsciiComments(text.replaceAll(inBuild, toBuild)))
-  }
+  const files = await mergeChunks(built, { root, outDir, entries: entryPoints })
+  for (const { path, text } of files) writeBundled(outDir, path, withAsciiComments(text))
   // Node 22 and 24 parse the nearest package.json again for each import, and ours has many exports
   writeFileSync(join(outDir, 'chunks/package.json'), '{ "type": "module" }\n')
   await writeDrizzleModules(outDir)
@@ -62,33 +63,16 @@ function withAsciiComments(code) {
   return code.replace(/^ *(?:\/\/|\/?\*).*/gm, (line) => line.replace(/[\u0080-\uffff]/g, '?'))
 }
 
-/** Stands for the folder of the build in an import, until it is known which file has the import. */
-const inBuild = 'millrace-build:'
-
 /**
- * Keeps the imports of the modules that scripts/page-files.mjs writes.
- *
- * @type {import('esbuild').Plugin}
- */
-const leavePageFiles = {
-  name: 'leave-page-files',
-  setup({ onResolve }) {
-    onResolve({ filter: /\/(portal-files|console-files)\.ts$/ }, ({ path, resolveDir }) => {
-      const source = relative(root, join(resolveDir, path)).replaceAll(sep, '/')
-      return { path: `${inBuild}/${source.replace(/\.ts$/, '.js')}`, external: true }
-    })
-  },
-}
-
-/**
- * Leads the imports of Drizzle to the modules that scripts/drizzle-modules.mjs writes.
+ * Leads the imports of Drizzle and of `loadedByCall` to the modules that scripts/drizzle-modules.mjs writes.
  *
  * @type {import('esbuild').Plugin}
  */
 const leadToDrizzleModules = {
   name: 'lead-to-drizzle-modules',
   setup({ onResolve }) {
-    onResolve({ filter: /^drizzle-orm($|\/)/ }, ({ path }) => ({
+    const ours = Object.keys(loadedByCall).map((source) => `/${basename(source)}$`)
+    onResolve({ filter: new RegExp(['^drizzle-orm($|/)', ...ours].join('|')) }, ({ path }) => ({
       path: `${inBuild}/${drizzleModuleOf(path)}`,
       external: true,
       sideEffects: false,

@@ -3,6 +3,7 @@ import { build } from 'esbuild'
 import { chmodSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
+import { leavePageFiles, writeBundled } from './build-imports.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const manifest = JSON.parse(readFileSync(join(root, 'package.json'), 'utf8'))
@@ -19,14 +20,13 @@ export const processEntries = ['src/cli/main.ts', 'workers/forwarder.ts', 'worke
 const inlined = 'drizzle-orm'
 
 /**
- * Not minified, so that stack traces name each function, and the file shows each module's path above its code.
  * Modules that are imported only when needed stay separate files.
  *
  * @param {string} outDir
  */
 export async function bundleProcesses(outDir) {
   const packages = Object.keys({ ...manifest.dependencies, ...manifest.peerDependencies })
-  await build({
+  const { outputFiles } = await build({
     absWorkingDir: root,
     entryPoints: processEntries,
     outbase: root,
@@ -39,8 +39,11 @@ export async function bundleProcesses(outDir) {
     target: 'node20.19',
     external: packages.filter((name) => name !== inlined),
     legalComments: 'eof',
+    plugins: [leavePageFiles],
+    write: false,
     logLevel: 'warning',
   })
+  for (const { path, text } of outputFiles) writeBundled(outDir, path, text)
   chmodSync(join(outDir, 'src/cli/main.js'), 0o755)
   writeFileSync(join(outDir, 'processes', 'NOTICE'), notice())
 }

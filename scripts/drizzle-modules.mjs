@@ -10,12 +10,21 @@ const loader = 'src/postgres/db/drivers/node-load-drizzle.ts'
 const lender = 'src/postgres/db/drivers/node-lend-drivers.ts'
 
 /**
+ * Modules that import nothing but packages which many apps never use, with their only export. They take the same way, but
+ * Node loads each with the first call of that function. `import()` can't do that, because the callers are synchronous.
+ */
+export const loadedByCall = {
+  'src/postgres/db/drivers/neon-package.ts': 'loadNeon',
+  'src/base/ports/tracing-package.ts': 'loadTracing',
+}
+
+/**
  * The module that stands for an entry of Drizzle, relative to the build.
  *
- * @param {string} entry such as `drizzle-orm/pg-core`
+ * @param {string} entry such as `drizzle-orm/pg-core`, or a file of `loadedByCall`
  */
 export function drizzleModuleOf(entry) {
-  return `drizzle/${basename(entry)}.js`
+  return `drizzle/${basename(entry, '.ts')}.js`
 }
 
 /**
@@ -31,29 +40,53 @@ export async function writeDrizzleModules(outDir) {
     'commonjs/drizzle/lend-drivers.js': await compile(lender, 'cjs'),
   }
   for (const [entry, names] of importedNames()) {
-    const name = basename(entry)
     const list = [...names].join(', ')
-    const commonJs = `commonjs/${drizzleModuleOf(entry)}`
-    files[drizzleModuleOf(entry)] = `export { ${list} } from '#drizzle/${name}'\n`
-    files[`drizzle/${name}.plain.js`] = `export { ${list} } from '${entry}'\n`
-    files[`drizzle/${name}.lazy.js`] = `export function fromBundle() {
-  if (typeof require === 'function' && require !== globalThis.require) return require('./${name}.plain.js')
-}
-`
-    // @vercel/nft needs the second import to copy what Node resolves the first one to, and the `return` to follow the URL
-    files[`drizzle/${name}.node.js`] = `import * as found from '#drizzle-or-loader/${name}'
-import './${name}.lazy.js'
-import { loadDrizzle } from './load.js'
-export const { ${list} } = loadDrizzle(found, './${name}.plain.js', () => {
-  return new URL('../${commonJs}', import.meta.url)
-})
-`
-    files[commonJs] =
-      `module.exports = require('./lend-drivers.js').lendingDrivers(() => require('${entry}'))\n`
+    const plain = `export { ${list} } from '${entry}'\n`
+    const onNode = (load) => `export const { ${list} } = ${load}`
+    Object.assign(files, standIns(basename(entry), { list, plain, onNode, required: entry }))
+  }
+  for (const [source, name] of Object.entries(loadedByCall)) {
+    const base = basename(source, '.ts')
+    const plain = await compile(source, 'esm')
+    const onNode = (load) => `let loaded\nexport const ${name} = () => (loaded ??= ${load}).${name}()`
+    Object.assign(files, standIns(base, { list: name, plain, onNode, required: `./${base}.plain.js` }))
+    files[`commonjs/drizzle/${base}.plain.js`] = await compile(source, 'cjs')
   }
   for (const [file, text] of Object.entries(files)) {
     mkdirSync(dirname(join(outDir, file)), { recursive: true })
     writeFileSync(join(outDir, file), text)
+  }
+}
+
+/**
+ * The files for one module, by their paths in the build.
+ *
+ * @param {string} name
+ * @param {object} module
+ * @param {string} module.list its exports
+ * @param {string} module.plain its code for bundlers and other runtimes
+ * @param {(load: string) => string} module.onNode its exports on Node, given the call of the loader
+ * @param {string} module.required what its CommonJS copy requires
+ */
+function standIns(name, { list, plain, onNode, required }) {
+  const commonJs = `commonjs/${drizzleModuleOf(name)}`
+  // @vercel/nft needs the second import to copy what Node resolves the first one to, and the `return` to follow the URL
+  const load = `loadDrizzle(found, './${name}.plain.js', () => {
+  return new URL('../${commonJs}', import.meta.url)
+})`
+  return {
+    [drizzleModuleOf(name)]: `export { ${list} } from '#drizzle/${name}'\n`,
+    [`drizzle/${name}.plain.js`]: plain,
+    [`drizzle/${name}.lazy.js`]: `export function fromBundle() {
+  if (typeof require === 'function' && require !== globalThis.require) return require('./${name}.plain.js')
+}
+`,
+    [`drizzle/${name}.node.js`]: `import * as found from '#drizzle-or-loader/${name}'
+import './${name}.lazy.js'
+import { loadDrizzle } from './load.js'
+${onNode(load)}
+`,
+    [commonJs]: `module.exports = require('./lend-drivers.js').lendingDrivers(() => require('${required}'))\n`,
   }
 }
 

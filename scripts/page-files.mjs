@@ -1,6 +1,6 @@
 // Writes the built portal and console into the modules `portal-files` and `console-files` of src/runtime/edge, so that
 // apps can serve them without any files beside their code.
-import { readFileSync, writeFileSync } from 'node:fs'
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { extname, join } from 'node:path'
 
 const types = {
@@ -13,10 +13,17 @@ const types = {
 
 /** @param {string} outDir the folder of the build, with the console */
 export function writePageFiles(outDir) {
+  mkdirSync(join(outDir, 'pages'))
   for (const [page, files] of Object.entries(readPageFiles(join(outDir, 'console')))) {
-    const assignment = `${page}Files = ${hideFromBundlers(JSON.stringify(files))}\n`
-    writeFileSync(join(outDir, `src/runtime/edge/${page}-files.js`), `export const ${assignment}`)
-    writeFileSync(join(outDir, `commonjs/src/runtime/edge/${page}-files.js`), `exports.${assignment}`)
+    // the content is CommonJS, so that both kinds of modules can load the same file
+    const content = `pages/${page}.cjs`
+    const module = `src/runtime/edge/${page}-files.js`
+    writeFileSync(
+      join(outDir, content),
+      `exports.${page}Files = ${hideFromBundlers(JSON.stringify(files))}\n`,
+    )
+    writeFileSync(join(outDir, module), `export { ${page}Files } from '../../../${content}'\n`)
+    writeFileSync(join(outDir, 'commonjs', module), `module.exports = require('../../../../${content}')\n`)
   }
 }
 

@@ -153,19 +153,30 @@ describe('beside the package as npm would install it, without its sources', () =
     return JSON.parse(stdout.trim().split('\n').at(-1)!) as never
   }
 
-  it('runs a job without undici and the packages of the command line, in at most 450 modules', async () => {
+  it('runs a job without the packages that it does not use, in at most 300 modules, 60 of them ours', async () => {
     const { files } = await runStartedApp()
     const packages = new Set(files.map((file) => /.*node_modules\/((?:@[^/]+\/)?[^/]+)/.exec(file)![1]!))
     const ofPg = /^(pg|postgres-|xtend|split2)/
     expect([...packages].filter((name) => !ofPg.test(name)).sort()).toEqual([
-      '@neondatabase/serverless',
-      '@opentelemetry/api',
       'drizzle-orm',
-      'hono',
       'ipaddr.js',
       'millrace',
     ])
-    expect(new Set(files).size).toBeLessThanOrEqual(450)
+    expect(new Set(files).size).toBeLessThanOrEqual(300)
+    expect(files.filter((file) => file.includes('/node_modules/millrace/')).length).toBeLessThanOrEqual(60)
+  })
+
+  it("loads the app's own copy of Neon's driver when a serverless function first needs it", async () => {
+    const script = `
+      import { defineApp } from 'millrace/app'
+      globalThis.Netlify = { context: { deploy: { context: 'production', id: '1' }, site: {}, waitUntil() {} } }
+      const { db } = defineApp({ databaseUrl: 'postgres://u@127.0.0.1:1/d', env: { MILLRACE_NEON_GATEWAY: '127.0.0.1:1' } }).store
+      console.log(db.driver)
+      const { neonConfig } = await import('@neondatabase/serverless')
+      neonConfig.fetchFunction = (url) => process.stdout.write(url, () => process.exit()) && new Promise(() => {})
+      await db.drizzle.execute('select')`
+    const { stdout } = await run(process.execPath, ['--input-type=module', '-e', script], { cwd: folder })
+    expect(stdout).toBe('neon-http\nhttp://127.0.0.1:1/sql')
   })
 
   it('loads Drizzle by a call on Node, which keeps a started app small on every version', async () => {

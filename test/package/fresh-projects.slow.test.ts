@@ -88,9 +88,9 @@ describe('the packed package', { timeout: 20 * minutes }, () => {
     }
   }
 
-  it('has at most 1,600 files', async () => {
+  it('has at most 800 files', async () => {
     const listed = await runProgram(home, ['tar', '-tzf', tarball])
-    expect(listed.trim().split('\n').length).toBeLessThanOrEqual(1600)
+    expect(listed.trim().split('\n').length).toBeLessThanOrEqual(800)
   })
 
   describe('with nothing beside it', () => {
@@ -107,6 +107,17 @@ describe('the packed package', { timeout: 20 * minutes }, () => {
       expect(deadLinksIn(folder)).toEqual([])
       const others = /^(contributing|node_modules|\.vitepress|package.*\.json)$/
       expect(readdirSync(join(folder, 'docs')).filter((name) => others.test(name))).toEqual([])
+    })
+
+    it("has the console's and the portal's scripts only once", () => {
+      const folder = project('node_modules/millrace')
+      const scripts = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+        .filter((name) => /\.c?js$/.test(name))
+        .map((name) => ({ name, text: readFileSync(join(folder, name), 'utf8') }))
+      const having = (part: string): string[] =>
+        scripts.filter(({ text }) => text.includes(part)).map(({ name }) => name)
+      expect(having('__REACT_DEVTOOLS_GLOBAL_HOOK__')).toHaveLength(1)
+      expect(having('mantine-color-scheme-value')).toHaveLength(1)
     })
 
     it('works with CommonJS', async () => {

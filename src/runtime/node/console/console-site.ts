@@ -1,8 +1,10 @@
+import { existsSync } from 'node:fs'
 import { serveStatic } from '@hono/node-server/serve-static'
 import { Hono, type MiddlewareHandler } from 'hono'
 import { compress } from 'hono/compress'
 import { consolePageBelow } from '../../edge/console-page.ts'
 import { asPortal, portalAt } from '../../edge/portal-page.ts'
+import { serveFile } from '../../edge/serve-portal.ts'
 import { pageHeaders } from './page-headers.ts'
 
 /** Handles everything except pages, and knows its endpoints. */
@@ -34,7 +36,13 @@ export function consoleSite(
     !taken.has(new URL(request.url).pathname.split('/')[1])
   const site = new Hono({ strict: false })
   const files = serveStatic({ root: folder })
-  site.get('/assets/*', pageHeaders, kept(forEver), compress(), files)
+  site.get(
+    '/assets/*',
+    pageHeaders,
+    kept(forEver),
+    compress(),
+    existsSync(`${folder}/assets`) ? files : packagedAssets,
+  )
   site.get('/favicon.svg', pageHeaders, files)
   const portal = new Hono({ strict: false })
   portal.get('/portal', pageHeaders, kept('no-store'), serveStatic({ path: `${folder}/portal.html` }))
@@ -49,6 +57,17 @@ export function consoleSite(
   }
   site.all('*', (c) => (isPage(c.req.raw) ? showPage(c.req.raw, c.env) : api.fetch(c.req.raw, c.env)))
   return site
+}
+
+/** The package has the assets only once, in the modules that apps serve them from. */
+const packagedAssets: MiddlewareHandler = async (c, next) => {
+  const { portalFiles } = await import('../../edge/portal-files.ts')
+  const name = c.req.path.slice(1)
+  return (
+    serveFile(portalFiles, name) ??
+    serveFile((await import('../../edge/console-files.ts')).consoleFiles, name) ??
+    next()
+  )
 }
 
 /** How long browsers can cache the files. */
