@@ -51,12 +51,28 @@ async function install(
   return folder
 }
 
-/** What a project has installed. Megabytes are those on the disk, as `du` counts them. */
-export async function installedSize(project: string): Promise<{ packages: number; disk: number }> {
+/**
+ * What a project has installed. Megabytes are those on the disk, as `du` counts them. `own` is the tool without its
+ * dependencies.
+ */
+export async function installedSize(
+  project: string,
+): Promise<{ packages: number; disk: number; own: number }> {
   const modules = join(project, 'node_modules')
   const lock = JSON.parse(await readFile(join(modules, '.package-lock.json'), 'utf8')) as { packages: object }
-  const { stdout } = await run('du', ['-sk', modules])
-  return { packages: Object.keys(lock.packages).length, disk: Number.parseInt(stdout) / 1024 }
+  const manifest = JSON.parse(await readFile(join(project, 'package.json'), 'utf8')) as {
+    dependencies: object
+  }
+  const tool = Object.keys(manifest.dependencies).find((name) => name !== 'pg')!
+  return {
+    packages: Object.keys(lock.packages).length,
+    disk: await megabytesOf(modules),
+    own: await megabytesOf(join(modules, tool)),
+  }
+}
+
+async function megabytesOf(folder: string): Promise<number> {
+  return Number.parseInt((await run('du', ['-sk', folder])).stdout) / 1024
 }
 
 /** The bench's older programs import the source. */

@@ -91,7 +91,7 @@ export const installedWeight: Part = {
     const size: Case = {
       id: 'size',
       title: 'installed in an empty project',
-      units: { packages: 'packages', disk: 'MB' },
+      units: { packages: 'packages', disk: 'MB', own: 'MB without dependencies' },
       once: true,
       contestants: entrants.map(({ name, project }) => ({
         name,
