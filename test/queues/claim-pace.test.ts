@@ -18,7 +18,7 @@ afterAll(() => open.close())
 function work(
   queue: string,
   arrivals: number[],
-  { hasKeys = false, isListening = false, wakesDuringClaims = 0 } = {},
+  { hasKeys = false, isListening = false, wakesDuringClaims = 0, busyMs = 0 } = {},
 ) {
   const clock = createDrivenClock()
   const ports = { ...createSystemPorts(), clock }
@@ -37,7 +37,10 @@ function work(
   }
   const usual = resolveOptions({ ports, concurrency: 10, prefetch: 10, pollMs: null })
   const options = { ...usual, inTurn, pace: new ClaimPace(), isListening: () => isListening }
-  const handler = ({ id }: { id: number }): void => void handled.push(id)
+  function handler({ id }: { id: number }): void {
+    handled.push(id)
+    if (busyMs > 0) void clock.advance(busyMs)
+  }
   const ended = runWorker({ db: spied.db, queue, handler, options, stopping }, waker)
   const stop = (): Promise<void> => (stopping.abort(), ended)
   onTestFinished(stop)
@@ -95,6 +98,17 @@ it('N6: a worker that listens comes back without a wake for a message that it ha
   await clock.advance(50)
   await claimed(3)
   expect(handled).toHaveLength(2)
+})
+
+it('N6: a handler that blocks the process does not put off the claim for a delayed message', async () => {
+  await sendMessages(open.db, 'blocked', [{ dataText: '1', delayMs: 3_600_000 }])
+  // the lease ends after the delay
+  await sendMessages(open.db, 'blocked', [{ dataText: '2', leaseMs: 86_400_000 }])
+  const { clock, handled, claimed } = work('blocked', [], { isListening: true, busyMs: 3_000_000 })
+  await claimed(1)
+  expect(handled).toHaveLength(1)
+  await clock.advance(600_000)
+  await claimed(2)
 })
 
 it('a backlog is claimed without a pause', async () => {

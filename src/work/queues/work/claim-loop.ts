@@ -1,7 +1,6 @@
 // The loop of a receiver: it claims while there is demand, and otherwise waits.
 import { isMillraceError } from '../../../base/errors/millrace-error.ts'
 import { createBackoff } from '../../../base/ports/backoff.ts'
-import { earlier } from '../../../base/ports/earlier.ts'
 import { sleep } from '../../../base/ports/sleep.ts'
 import { createHeldPace, type HeldPace } from '../../../events/streams/held-pace.ts'
 import { leaseMessages, type PacedClaim } from '../claim-messages.ts'
@@ -27,7 +26,7 @@ export async function runClaimLoop(state: ReceiverState): Promise<void> {
         if ((await forDemand(state)) === 'woken') await state.stock.holdDuring(checkForPause(state))
         continue
       }
-      const nextDueMs = await (options.inTurn?.(() => claim(state, pace)) ?? claim(state, pace))
+      const dueAt = await (options.inTurn?.(() => claim(state, pace)) ?? claim(state, pace))
       if (!state.claims) return
       backoff.reset()
       if (foreign) {
@@ -35,13 +34,13 @@ export async function runClaimLoop(state: ReceiverState): Promise<void> {
         options.ports.log.info(facts, 'The database now belongs to this environment: claiming resumes')
       }
       foreign = false
-      if (nextDueMs !== 'more') await forReason(state, nextDueMs)
+      if (dueAt !== 'more') await forReason(state, dueAt)
     } catch (error) {
       if (isMillraceError(error) && error.code === 'WRONG_ENVIRONMENT') {
         // logged only once; adopting the database wakes everyone
         if (!foreign) options.ports.log.error({ queue: state.queue }, error.message)
         foreign = true
-        await forReason(state, null)
+        await forReason(state, Infinity)
         continue
       }
       logFailure(error)
@@ -51,18 +50,21 @@ export async function runClaimLoop(state: ReceiverState): Promise<void> {
 }
 
 /**
- * Claims once and hands out the messages. Returns `more` if another claim is worthwhile, otherwise when to claim
- * again without a wake. That is only null if the database has said that nothing is due (N6).
+ * Claims once and hands out the messages. Returns `more` if another claim is worthwhile, otherwise the local time
+ * to claim again without a wake. That is only Infinity if the database has said that nothing is due (N6).
  */
-async function claim(state: ReceiverState, pace: HeldPace): Promise<'more' | number | null> {
+async function claim(state: ReceiverState, pace: HeldPace): Promise<'more' | number> {
   const { db, queue, options } = state
   const limit = demandOf(state, state.following)
   // that can change while it waits for its turn
   if (limit === 0 || state.stopping.signal.aborted) return 'more'
   const wasWoken = state.isWoken
   forgetWakes(state)
+  let answeredAt = 0
   const answer = receive(state, limit, async (request) => {
     const claimed = await leaseMessages(db, queue, request)
+    // before the handlers start, which may block the process
+    answeredAt = options.ports.clock.now()
     state.limitedBy = claimed.limitedBy
     state.claims = options.claimsAgain?.(claimed) ?? true
     return claimed
@@ -72,14 +74,14 @@ async function claim(state: ReceiverState, pace: HeldPace): Promise<'more' | num
   const { messages, nextDueMs, limitedBy, hasSkipped = false } = claimed
   await gather(state, claimed)
   pace.saw({ held: hasSkipped, events: messages })
-  if (limitedBy === 'concurrency') return state.freed ? 'more' : nextDueMs
+  if (limitedBy === 'concurrency') return state.freed ? 'more' : answeredAt + (nextDueMs ?? Infinity)
   if (nextDueMs === 0) return 'more'
   if (messages.length > 0 && limitedBy === undefined) {
     // A new message brings its wake, even if the claim has just missed it. One that has become due meanwhile doesn't.
     if ((hasSkipped && !wasWoken) || (await mayHaveNew(state))) return 'more'
     options.pace?.rest()
   }
-  return earlier(nextDueMs, pace.waitMs() ?? null)
+  return answeredAt + Math.min(nextDueMs ?? Infinity, pace.waitMs() ?? Infinity)
 }
 
 /** Whether messages may have been sent since the last claim began. */
@@ -139,11 +141,11 @@ function forDemand(state: ReceiverState): Promise<'wanted' | 'woken'> {
  * Waits for a wake, the next due time, the next poll, a settled message, or the end. It doesn't react to new
  * demand.
  */
-async function forReason(state: ReceiverState, nextDueMs: number | null): Promise<void> {
+async function forReason(state: ReceiverState, nextDueAt: number): Promise<void> {
   const { options, stopping, limitedBy } = state
   const { signal } = stopping
   const { clock } = options.ports
-  const dueInMs = Math.min(nextDueMs ?? Infinity, options.pollMs ?? Infinity)
+  const dueInMs = Math.min(Math.max(0, nextDueAt - clock.now()), options.pollMs ?? Infinity)
   const dueAt = clock.now() + dueInMs
   // a wake for a new message can't help before this time, but one for a changed rate can, so it is only put off
   const inVainUntil = limitedBy === 'rate' ? Math.min(dueAt, clock.now() + 1000) : 0

@@ -9,7 +9,7 @@ import { freshMs } from './stock.ts'
 
 /**
  * One loop that claims messages for everyone who is waiting. However many there are, an idle queue gets one query
- * per poll or wake. A claim that found something is followed by another one right away.
+ * per poll or wake. A claim that found something is followed by another one right away, except with `isListening`.
  */
 export interface Receiver {
   /** Whether the loop still claims: see `claimsAgain`. */
