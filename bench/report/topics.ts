@@ -22,6 +22,7 @@ export const comparisons: Record<string, Row[]> = {
     row('a started app until its first job has run: CPU time', 'first-job', 'cpu'),
     row('installed', 'size', 'packages'),
     row('installed, on the disk', 'size', 'disk'),
+    row('the package alone', 'size', 'own'),
     row('right after a burst', 'connections', 'burst'),
     row('a minute after a burst', 'connections', 'rest'),
   ],
