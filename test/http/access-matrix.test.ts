@@ -1,3 +1,4 @@
+import { Hono } from 'hono'
 import { expect, it, onTestFinished } from 'vitest'
 import type { Scope } from '../../src/base/api/key.ts'
 import { createClient, type Client } from '../../src/client/client.ts'
@@ -46,42 +47,52 @@ async function createCallers(client: Client): Promise<Record<string, string | nu
 }
 
 // After you add a route, run this file with `--update`, and check the new line.
-it('each operation admits the callers that access-matrix.txt lists, and refuses the others', async () => {
-  const database = await createMigratedDatabase()
-  const db = createNodePostgresDb({ url: database.url })
-  onTestFinished(() => db.close().then(() => database.drop()))
-  const app = wholeApp({ db, metrics: async () => '' })
-  const client = createClient({
-    url: origin,
-    key: rootKey,
-    fetch: async (url, init) => app.request(url, init),
-  })
-  const callers = await createCallers(client)
-  const { id } = await client.webhooks.create({ ...own, url: 'https://example.com/' })
-  const values: Record<string, string> = { ...own, id, code: 'FORBIDDEN' }
-
-  /** An unknown parameter is refused with a 400 after the access check, so no request changes anything. */
-  async function outcome(method: string, path: string, key: string | null): Promise<string> {
-    const address = path.replace(/\{(\w+)\}/g, (_, name: string) => values[name] ?? '1')
-    const { status } = await app.request(`${origin}${address}?unknown=1`, {
-      method,
-      headers: { origin, 'content-type': 'application/json', ...(key && { authorization: `Bearer ${key}` }) },
-      body: method === 'GET' ? null : '{"id":1,"method":"ping"}',
+it.each(['', '/mounted'])(
+  'each operation at `%s/` admits the callers that access-matrix.txt lists, and refuses the others',
+  async (base) => {
+    const database = await createMigratedDatabase()
+    const db = createNodePostgresDb({ url: database.url })
+    onTestFinished(() => db.close().then(() => database.drop()))
+    const app = wholeApp({ db, metrics: async () => '' })
+    const client = createClient({
+      url: origin,
+      key: rootKey,
+      fetch: async (url, init) => app.request(url, init),
     })
-    return status <= 400 ? 'yes' : String(status)
-  }
+    const callers = await createCallers(client)
+    const { id } = await client.webhooks.create({ ...own, url: 'https://example.com/' })
+    const served = base === '' ? app : new Hono().route(base, app)
+    const values: Record<string, string> = { ...own, id, code: 'FORBIDDEN' }
 
-  const lines = [[...Object.keys(callers), 'operation']]
-  const { paths } = openApiDocument('1')
-  for (const path of Object.keys(paths).toSorted()) {
-    for (const method of Object.keys(paths[path]!)
-      .map((name) => name.toUpperCase())
-      .toSorted()) {
-      const cells = Object.entries(callers).map(async ([heading, key]) =>
-        (await outcome(method, path, key)).padEnd(heading.length),
-      )
-      lines.push([...(await Promise.all(cells)), `${method} ${path}`])
+    /** An unknown parameter is refused with a 400 after the access check, so no request changes anything. */
+    async function outcome(method: string, path: string, key: string | null): Promise<string> {
+      const address = path.replace(/\{(\w+)\}/g, (_, name: string) => values[name] ?? '1')
+      const { status } = await served.request(`${origin}${base}${address}?unknown=1`, {
+        method,
+        headers: {
+          origin,
+          'content-type': 'application/json',
+          ...(key && { authorization: `Bearer ${key}` }),
+        },
+        body: method === 'GET' ? null : '{"id":1,"method":"ping"}',
+      })
+      return status <= 400 ? 'yes' : String(status)
     }
-  }
-  await expect(lines.map((cells) => `${cells.join(' ')}\n`).join('')).toMatchFileSnapshot('access-matrix.txt')
-})
+
+    const lines = [[...Object.keys(callers), 'operation']]
+    const { paths } = openApiDocument('1')
+    for (const path of Object.keys(paths).toSorted()) {
+      for (const method of Object.keys(paths[path]!)
+        .map((name) => name.toUpperCase())
+        .toSorted()) {
+        const cells = Object.entries(callers).map(async ([heading, key]) =>
+          (await outcome(method, path, key)).padEnd(heading.length),
+        )
+        lines.push([...(await Promise.all(cells)), `${method} ${path}`])
+      }
+    }
+    await expect(lines.map((cells) => `${cells.join(' ')}\n`).join('')).toMatchFileSnapshot(
+      'access-matrix.txt',
+    )
+  },
+)

@@ -1,4 +1,4 @@
-import type { Context } from 'hono'
+import type { Context, MiddlewareHandler } from 'hono'
 import type { Scope } from '../../base/api/key.ts'
 import type { Route } from '../../base/api/routes/route.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
@@ -15,6 +15,8 @@ export interface Granted {
     places?: Places
     watchKey?: WatchKey
     grant?: Grant
+    /** Set if the path didn't look as if it needed a key. */
+    skippedGate?: MiddlewareHandler<Granted>
     isWebhookOf?: (id: string, owner: Owner) => Promise<boolean>
   }
 }

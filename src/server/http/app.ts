@@ -67,7 +67,7 @@ export function createApp(given: AppOptions | DeprecatedOptions): Hono {
   app.use(plainHeaders, crossOrigin(options.allowedOrigins ?? []))
   if (basePath !== '') app.use(problemsBelow(basePath))
   const gate = options.gate ?? createGate(options)
-  app.use(guard(gate))
+  app.use(guard(gate) as MiddlewareHandler)
   app.use('/v1/*', owners(options) as MiddlewareHandler, readablePath)
   resource(app, coreRoutes, coreHandlers(options, gate), options)
   options.workRoutes?.(app, options)
@@ -101,9 +101,13 @@ function coreHandlers(options: AppOptions, gate: Gate): Handlers<typeof coreRout
   }
 }
 
-/** Requires a key wherever {@link needsKey} says so. */
-function guard(gate: Gate): MiddlewareHandler {
-  return (c, next) => (needsKey(c.req.method, c.req.path) ? gate.middleware(c, next) : next())
+/** Requires a key wherever {@link needsKey} says so. Below another app's `route`, it can't tell: see `resource`. */
+function guard(gate: Gate): MiddlewareHandler<Granted> {
+  return (c, next) => {
+    if (needsKey(c.req.method, c.req.path)) return gate.middleware(c, next)
+    c.set('skippedGate', gate.middleware)
+    return next()
+  }
 }
 
 /**

@@ -1,7 +1,7 @@
 import type { Context, Hono } from 'hono'
 import { methodAndPath, type Route, type Routes } from '../../base/api/routes/route.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
-import { assertAccess } from './access.ts'
+import { assertAccess, type Granted } from './access.ts'
 import { notifyHost, type AppOptions } from './context.ts'
 import { problemResponse } from './problem.ts'
 import { assertKnown } from './query.ts'
@@ -65,6 +65,8 @@ export function resource<Declared extends Routes>(
     const isStrict = path.startsWith('/v1/') && route.callers !== 'everyone'
     const parameters = Object.keys(route.query ?? {})
     app.on(method, path, async (c) => {
+      const refusal = await refusalOf(c as Context<Granted>, route)
+      if (refusal) return refusal
       await assertAccess(c, route, path)
       const { searchParams } = new URL(c.req.url)
       if (isStrict) assertKnown(searchParams, parameters)
@@ -76,6 +78,11 @@ export function resource<Declared extends Routes>(
     allowed.set(path, [...(allowed.get(path) ?? []), method === 'GET' ? 'GET, HEAD' : method])
   }
   for (const [path, methods] of allowed) app.all(path, (c) => notAllowed(c.req.method, methods.join(', ')))
+}
+
+/** If another Hono app has mounted the routes below a path, only the route that has matched knows that it needs a key. */
+function refusalOf(c: Context<Granted>, { callers }: Route): Promise<Response | void> | undefined {
+  return callers === 'everyone' ? undefined : c.get('skippedGate')?.(c, async () => {})
 }
 
 function respond(context: Context, { wakes }: Route, result: AnyResult, host?: Host): Response {
