@@ -126,14 +126,17 @@ describe('where LISTEN is refused', () => {
     expect(notifier.lastError).toBe(refusal)
   })
 
-  it('makes no connection with `listen: false`', async () => {
-    const notifier = harness.notifier({ listen: false })
+  it('makes no connection with `listen: false`, and warns of nothing', async () => {
+    const warnings: unknown[] = []
+    const log = { ...harness.ports.log, warn: (fields: unknown) => void warnings.push(fields) }
+    const notifier = harness.notifier({ listen: false, ports: { ...harness.ports, log } })
     const listener = notifier.listen('c')
     notifier.start()
     expect(notifier.mode).toBe('polling')
     await expect(listener.ready).rejects.toEqual(unsupported)
     await notifier.close()
     expect(harness.proxy.accepted()).toBe(0)
+    expect(warnings).toEqual([])
   })
 })
 

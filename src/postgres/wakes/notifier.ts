@@ -345,7 +345,7 @@ function becomePolling(state: NotifierState, reason: MillraceError, retestAt: nu
   const slept = state.modes.mode === 'sleeping'
   state.lastError = reason
   state.interrupted = true
-  if (state.unsupported === undefined)
+  if (state.unsupported === undefined && state.options.listen !== false)
     state.options.ports.log.warn(
       { code: reason.code, reason: reason.message },
       'Notifications do not arrive on this connection: polling instead',
