@@ -46,5 +46,6 @@ async function toCommonJs(code) {
     define: { 'import.meta.url': 'moduleUrl' },
     banner: code.includes('import.meta.url') ? urlOfModule : '',
   })
-  return result.code
+  // here, `import()` has become `require`, so parts can load on demand
+  return result.code.replace('"#parts"', '"./node-parts.js"')
 }

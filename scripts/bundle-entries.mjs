@@ -20,6 +20,9 @@ export const entries = [...new Set(sourcesOf(manifest.exports)), ...workers]
 export const moduleWithJose = 'src/server/mcp/identity-provider.ts'
 export const moduleWithPg = 'src/postgres/db/drivers/workerd-pg.ts'
 
+/** What `#parts` in package.json chooses from. */
+const modulesWithParts = ['src/app/entries/node-parts.ts', 'src/app/entries/imported-parts.ts']
+
 /**
  * All entries are built together, so each module is in one file only, and they share their classes and their state.
  * No package is included: apps pass us Drizzle's objects and get ours, so it has to be their copy. Nothing is minified,
@@ -28,7 +31,7 @@ export const moduleWithPg = 'src/postgres/db/drivers/workerd-pg.ts'
  * @param {string} outDir
  */
 export async function bundleEntries(outDir) {
-  const entryPoints = [...entries, moduleWithJose, moduleWithPg]
+  const entryPoints = [...entries, ...modulesWithParts, moduleWithJose, moduleWithPg]
   const built = await build({
     absWorkingDir: root,
     entryPoints,
@@ -41,7 +44,7 @@ export async function bundleEntries(outDir) {
     platform: 'neutral',
     target: 'es2023',
     packages: 'external',
-    plugins: [leadToDrizzleModules, leavePageFiles],
+    plugins: [leadToDrizzleModules, leadToParts, leavePageFiles],
     write: false,
     metafile: true,
     logLevel: 'warning',
@@ -88,4 +91,17 @@ function sourcesOf(target) {
   if (typeof target !== 'string') return Object.values(target).flatMap(sourcesOf)
   const module = /^\.\/dist\/(src\/.*)\.js$/.exec(target)?.[1]
   return module === undefined ? [] : [`${module}.ts`]
+}
+
+/**
+ * In a CommonJS project, tsx converts our modules but keeps each `import()`, which would load second copies of our chunks
+ * and of Neon's driver. A converted module resolves `#parts` with `require`, and so gets the parts that are imported at once.
+ *
+ * @type {import('esbuild').Plugin}
+ */
+const leadToParts = {
+  name: 'lead-to-parts',
+  setup({ onResolve }) {
+    onResolve({ filter: /^\.\/node-parts\.ts$/ }, () => ({ path: '#parts', external: true }))
+  },
 }

@@ -3,8 +3,11 @@
 import { dirname, join } from 'node:path'
 import { rollup } from 'rollup'
 
+/** What `#parts` in package.json stands for on Node. */
+const nodeParts = 'src/app/entries/node-parts.ts'
+
 /** What a started app loads. */
-const startedApp = ['src/app/entries/node-app.ts', 'src/runtime/node/process.ts']
+const startedApp = ['src/app/entries/node-app.ts', nodeParts, 'src/runtime/node/process.ts']
 
 /**
  * These get no code that they don't import, because a program or a page may use them alone. Any other entry may load
@@ -38,7 +41,7 @@ export async function mergeChunks({ outputFiles, metafile }, { root, outDir, ent
   const texts = new Map(outputFiles.map(({ path, text }) => [path, text]))
   const fileOf = (source) =>
     join(root, Object.entries(metafile.outputs).find(([, { entryPoint }]) => entryPoint === source)[0])
-  const groups = groupsOf(importsOf(metafile, root), fileOf)
+  const groups = groupsOf(importsOf(metafile, root).set('#parts', [fileOf(nodeParts)]), fileOf)
   const bundle = await rollup({
     input: Object.fromEntries(entries.map((source) => [source.replace(/\.ts$/, ''), fileOf(source)])),
     external: (name) => !name.startsWith('.') && !texts.has(name),

@@ -179,6 +179,26 @@ describe('beside the package as npm would install it, without its sources', () =
     expect(stdout).toBe('neon-http\nhttp://127.0.0.1:1/sql')
   })
 
+  it.each([
+    ['as ES modules', 'main.mts'],
+    ['as CommonJS', 'main.cts'],
+  ])("follows the app's `neonConfig` under tsx, %s", async (_, file) => {
+    const script = `
+      import { neonConfig } from '@neondatabase/serverless'
+      import { defineApp } from 'millrace/app'
+      globalThis.Netlify = { context: { deploy: { context: 'production', id: '1' }, site: {}, waitUntil() {} } }
+      const noting = (name) => function () { console.log(name); throw new Error('not sent') }
+      globalThis.fetch = () => Promise.reject(new Error('not sent'))
+      globalThis.WebSocket = noting('global socket')
+      neonConfig.fetchFunction = noting('fetch')
+      neonConfig.webSocketConstructor = noting('socket')
+      const { db } = defineApp({ databaseUrl: 'postgres://u:p@127.0.0.1:1/d', env: { MILLRACE_NEON_GATEWAY: '127.0.0.1:1' } }).store
+      db.drizzle.execute('select').catch(() => db.transaction(async () => {})).catch(() => {})`
+    writeFileSync(join(folder, file), script)
+    const { stdout } = await run(process.execPath, ['--import', 'tsx', file], { cwd: folder })
+    expect(stdout).toBe('fetch\nsocket\n')
+  })
+
   it('loads Drizzle by a call on Node, which keeps a started app small on every version', async () => {
     const { peakMb, files } = await runStartedApp()
     expect(files).toContainEqual(expect.stringContaining('/dist/drizzle/load.js'))

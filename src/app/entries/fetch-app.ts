@@ -2,7 +2,7 @@
 import { createNeonHttpDb } from '../../postgres/db/drivers/neon-http.ts'
 import { isolate } from '../adapters/cloudflare-isolate.ts'
 import { defineAppOn, type App } from './define-app.ts'
-import { importedParts } from './imported-parts.ts'
+import { parts } from './imported-parts.ts'
 import type { AppOptions } from '../lifecycle/platform.ts'
 import { processHost } from './process-host.ts'
 
@@ -30,6 +30,6 @@ export * from './public.ts'
 export function defineApp<Env = Record<string, string | undefined>>(options?: AppOptions): App<Env> {
   return (
     isolate().defineApp?.<Env>(options) ??
-    defineAppOn<Env>({ host: processHost, openOther: createNeonHttpDb }, importedParts, options)
+    defineAppOn<Env>({ host: processHost, openOther: createNeonHttpDb }, parts, options)
   )
 }

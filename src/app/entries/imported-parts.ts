@@ -4,7 +4,7 @@ import { appHttp } from '../lifecycle/app-http.ts'
 import type { Parts } from '../lifecycle/parts.ts'
 
 /** For runtimes at the edge, where every app answers requests, and loading during one would count as its CPU time. */
-export const importedParts: Parts = {
+export const parts: Parts = {
   loadHttp: async () => appHttp,
   openNeon: createNeonHttpDb,
   openNeonSocket: async (options) => createNeonWsDb(options),

@@ -4,7 +4,7 @@ import { openProcessPool } from '../../runtime/edge/process-pool.ts'
 import { openWarningSender } from '../../webhooks/sending/node-warning-sender.ts'
 import { isolate } from '../adapters/cloudflare-isolate.ts'
 import { nextServer } from '../adapters/next-server.ts'
-import { nodeParts } from './node-parts.ts'
+import { parts } from './node-parts.ts'
 import { nodeProcess } from './node-process.ts'
 import { defineAppOn, type App } from './define-app.ts'
 import type { AppOptions } from '../lifecycle/platform.ts'
@@ -19,7 +19,7 @@ export function defineApp<Env = Record<string, string | undefined>>(options?: Ap
   if (inWorker !== undefined) return inWorker
   const app = defineAppOn<Env>(
     { host: processHost, openOther: openProcessPool, openSender: openWarningSender, process: nodeProcess },
-    nodeParts,
+    parts,
     options,
   )
   if (isOnCloudflare())

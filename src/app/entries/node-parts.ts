@@ -5,9 +5,10 @@ import type { AppHttp, Parts } from '../lifecycle/parts.ts'
 let http: AppHttp | undefined
 
 /** Loads each part with its first use. */
-export const nodeParts: Parts = {
+export const parts: Parts = {
   loadHttp: async () => (http ??= (await import('../lifecycle/app-http.ts')).appHttp),
-  openNeon: (options) => openNeonHttp(loadNeon(), options),
+  // under tsx and in Jest, `loadNeon` gives a copy without the app's `neonConfig`
+  openNeon: (options) => openNeonHttp(loadNeon(), options, () => import('@neondatabase/serverless')),
   openNeonSocket: async (options) =>
     (await import('../../postgres/db/drivers/neon-ws.ts')).createNeonWsDb(options),
 }

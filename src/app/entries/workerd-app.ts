@@ -7,7 +7,7 @@ import { cloudflareEnv } from '../adapters/cloudflare-env.ts'
 import { isolate } from '../adapters/cloudflare-isolate.ts'
 import { cloudflareStanding } from '../adapters/cloudflare-standing.ts'
 import { defineAppOn, type App } from './define-app.ts'
-import { importedParts } from './imported-parts.ts'
+import { parts } from './imported-parts.ts'
 import type { AppOptions, Platform } from '../lifecycle/platform.ts'
 
 export * from './public.ts'
@@ -24,5 +24,5 @@ const workerd: Platform = {
 export function defineApp<Env = Record<string, string | undefined>>(options?: AppOptions): App<Env> {
   isolate().defineApp ??= defineApp
   shareGateway(env)
-  return defineAppOn<Env>(workerd, importedParts, options)
+  return defineAppOn<Env>(workerd, parts, options)
 }

@@ -6,6 +6,7 @@ import { inStyleOf, type BatchDatabase } from '../adapters/http-database.ts'
 import type { Db, DrizzlePg } from '../port.ts'
 import { createSettingsGuard, type SettingsGuard } from '../settings-guard.ts'
 import { gatewayAddress } from './gateway-address.ts'
+import { awaitedClient } from './neon-awaited-client.ts'
 import { lazyNeonClient, type NeonClient, type NeonDriver } from './neon-client.ts'
 import { useGatewayForHttp } from './neon-gateway.ts'
 import type { NeonHttpOptions } from './neon-http.ts'
@@ -13,26 +14,42 @@ import { sendBatch } from './neon-http-batch.ts'
 import { guardedQuery } from './neon-settings.ts'
 import { storeClosed } from './store-closed.ts'
 
-/** What a database over HTTP takes from Neon's package and from Drizzle's. */
-export interface NeonPackage extends NeonDriver {
+/** What requests take from Neon's package. */
+interface HttpDriver extends NeonDriver {
   types: typeof types
+}
+
+/** What a database over HTTP takes from Neon's package and from Drizzle's. */
+export interface NeonPackage extends HttpDriver {
   drizzle: typeof drizzle
 }
 
-/** `createNeonHttpDb` with packages that the caller has loaded. */
-export function openNeonHttp(driver: NeonPackage, options: NeonHttpOptions): Db {
+/**
+ * `createNeonHttpDb` with packages that the caller has loaded.
+ *
+ * @param importDriver gives the app's own copy of Neon's package for the requests, if `driver` may be another
+ */
+export function openNeonHttp(
+  driver: NeonPackage,
+  options: NeonHttpOptions,
+  importDriver?: () => Promise<HttpDriver>,
+): Db {
   const { url, schema = defaultSchema, environment = null } = options
   const gateway = gatewayAddress(options.gateway)
   const tables = defineTables(schema)
   const state = { closed: false }
   const own = options.drizzle?.$client as NeonClient | undefined
   if (gateway !== undefined) useGatewayForHttp(driver.neonConfig, gateway)
-  const client = guard(
-    own === undefined ? lazyNeonClient(driver, url, gateway) : () => own,
-    state,
-    createSettingsGuard(schema),
-    datesAsText(driver),
-  )
+  const settings = createSettingsGuard(schema)
+  const clientOf = (used: HttpDriver): NeonClient =>
+    guard(
+      own === undefined ? lazyNeonClient(used, url, gateway) : () => own,
+      state,
+      settings,
+      datesAsText(used),
+    )
+  const client =
+    importDriver === undefined ? clientOf(driver) : awaitedClient(() => importDriver().then(clientOf))
   const styled = (tx: DrizzlePg): DrizzlePg =>
     options.drizzle === undefined ? tx : inStyleOf(options.drizzle as DrizzlePg as BatchDatabase, tx)
   return {
@@ -90,7 +107,7 @@ function guard(
 /** The types that Drizzle parses itself: dates, times and intervals, and arrays of them. */
 const textIds = [1184, 1114, 1082, 1186, 1231, 1115, 1185, 1187, 1182]
 
-function datesAsText({ types }: NeonPackage): object {
+function datesAsText({ types }: HttpDriver): object {
   return {
     getTypeParser: (id: number, format?: 'text' | 'binary') =>
       textIds.includes(id) ? (value: string) => value : types.getTypeParser(id, format as never),

@@ -37,6 +37,5 @@ export interface NeonFetchOptions {
  * @throws INVALID_SETTING if the schema's name or the gateway is invalid
  */
 export function createNeonHttpDb(options: NeonHttpOptions): Db {
-  // not `loadNeon`: under tsx and in Jest, that gives a copy without the app's `neonConfig`
   return openNeonHttp({ neon, neonConfig, types, drizzle }, options)
 }
