@@ -54,6 +54,6 @@ function notice() {
     readFileSync(join(root, 'node_modules', inlined, 'package.json'), 'utf8'),
   )
   return `The files in this folder contain parts of ${inlined} ${version} (https://github.com/drizzle-team/drizzle-orm),
-under the ${license} license, by its authors; only what is unused was left out.
+under the ${license} license, by its authors. What is unused was left out, and the rest was minified.
 `
 }
