@@ -11,6 +11,7 @@ export function awaitedClient(load: () => Promise<NeonClient>): NeonClient {
       const madeBy = (real: NeonClient): Query => real.query(...given)
       const send = (): Promise<unknown> => client().then(madeBy)
       const promise: Omit<Promise<unknown>, typeof Symbol.toStringTag> = {
+        // oxlint-disable-next-line unicorn/no-thenable -- a promise would send the query at once
         then: (...handlers) => send().then(...handlers),
         catch: (handler) => send().catch(handler),
         finally: (handler) => send().finally(handler),
