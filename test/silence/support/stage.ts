@@ -105,8 +105,9 @@ function stageOf(way: Way, platform: DrivenPlatform, database: ContendedDatabase
     },
     async wake() {
       if (way === 'drains') return platform.store.deliver()
+      // the wake of any webhook ends the rest of streams that had none
       await platform.sql(`select pg_notify('millrace.wake', s.subject) from (
-        select 'q' || id from millrace.queues union all select 's' || id from millrace.streams union all select 't') s (subject)`)
+        select 'q' || id from millrace.queues union all select 's' || id from millrace.streams union all values ('t'), ('wnone')) s (subject)`)
     },
   }
 }
