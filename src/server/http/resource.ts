@@ -65,7 +65,7 @@ export function resource<Declared extends Routes>(
     const isStrict = path.startsWith('/v1/') && route.callers !== 'everyone'
     const parameters = Object.keys(route.query ?? {})
     app.on(method, path, async (c) => {
-      const refusal = await refusalOf(c as Context<Granted>, route)
+      const refusal = await refusalOf(c, route)
       if (refusal) return refusal
       await assertAccess(c, route, path)
       const { searchParams } = new URL(c.req.url)
@@ -81,7 +81,8 @@ export function resource<Declared extends Routes>(
 }
 
 /** If another Hono app has mounted the routes below a path, only the route that has matched knows that it needs a key. */
-function refusalOf(c: Context<Granted>, { callers }: Route): Promise<Response | void> | undefined {
+function refusalOf(context: object, { callers }: Route): Promise<Response | void> | undefined {
+  const c = context as Context<Granted>
   return callers === 'everyone' ? undefined : c.get('skippedGate')?.(c, async () => {})
 }
 
