@@ -6,12 +6,11 @@ import { drizzle as drizzleOnPostgresJs } from 'drizzle-orm/postgres-js'
 import postgres from 'postgres'
 import type { DataSource } from 'typeorm'
 import type { PrismaClient } from './client/index.js'
-import { inTransactionOf } from './types/src/postgres/db/adapters/in-transaction-of.js'
 import { createNodePostgresDb } from './types/src/postgres/db/drivers/node-postgres.js'
 import { createPostgresJsDb } from './types/src/postgres/db/drivers/postgres-js.js'
 import { jobRuns } from './types/src/postgres/schema/job-runs.js'
 import { createMillrace, type Transaction } from './types/src/millrace.js'
-import type { Step } from './types/src/work/steps/step.js'
+import type { Step } from './types/src/app/entries/node-app.js'
 
 declare const url: string
 declare const prisma: PrismaClient
@@ -42,12 +41,12 @@ await store.transaction((tx) => tx.transaction(publish))
 export const found: { id: string }[][] = [
   await store.transaction((tx) => tx.insert(orders).values({ id: 'a' }).returning()),
   ...(await store.batch((tx) => [tx.select().from(orders)])),
-  await inTransactionOf(onPg, (tx) => tx.select().from(orders)),
-  await inTransactionOf(prisma, (tx) => tx.order.findMany()),
-  await inTransactionOf(prisma.$extends({}), (tx) => tx.order.findMany()),
+  await step.transaction('find', onPg, (tx) => tx.select().from(orders)),
+  await step.transaction('find', prisma, (tx) => tx.order.findMany()),
+  await step.transaction('find', prisma.$extends({}), (tx) => tx.order.findMany()),
   await step.transaction('find', typeorm, (tx) => tx.find(Order)),
   await step.transaction('find', typeorm.manager, (tx) => publish(tx).then(() => tx.find(Order))),
-  await inTransactionOf(sql, (tx) => tx<{ id: string }[]>`select id from orders`),
+  await step.transaction('find', sql, (tx) => tx<{ id: string }[]>`select id from orders`),
 ]
 
 export const joined: { job_runs: { state: string; endedAt: Date | null } | null }[] = await onPg

@@ -7,8 +7,7 @@ import { drizzle as onOwnDriver } from 'drizzle-orm/postgres'
 import { drizzle as overHttp } from 'drizzle-orm/postgres/http'
 import { drizzle as onNeon } from 'drizzle-orm/postgres/neon-http'
 import type { Kysely } from 'kysely'
-import { defineApp } from './types/src/app/entries/node-app.js'
-import type { Step } from './types/src/work/steps/step.js'
+import { defineApp, type Step } from './types/src/app/entries/node-app.js'
 
 declare const url: string
 declare const step: Step
