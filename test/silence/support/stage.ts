@@ -107,7 +107,7 @@ function stageOf(way: Way, platform: DrivenPlatform, database: ContendedDatabase
       if (way === 'drains') return platform.store.deliver()
       // the wake of any webhook ends the rest of streams that had none
       await platform.sql(`select pg_notify('millrace.wake', s.subject) from (
-        select 'q' || id from millrace.queues union all select 's' || id from millrace.streams union all values ('t'), ('wnone')) s (subject)`)
+        select 'q' || id from millrace.queues union all select 's' || id from millrace.streams union all values ('t'), ('wwh_none')) s (subject)`)
     },
   }
 }
