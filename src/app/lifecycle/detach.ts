@@ -19,6 +19,8 @@ const openNext = Symbol.for('__cloudflare-context__')
 /** Looked up instead of imported, because Workers without `nodejs_compat` don't have it. */
 const hooks = globalThis.process?.getBuiltinModule?.('node:async_hooks')
 let root = createRoot()
+// workerd runs pending promises when this is first read, which Neon's driver may do later at its top level
+Reflect.get(globalThis, 'Buffer')
 // not at the top level, because workerd would parse the whole Worker again for the stack trace of the check's error
 void Promise.resolve().then(() => {
   if (isInWorkerRequest()) root = undefined
