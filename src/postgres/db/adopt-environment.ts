@@ -260,5 +260,8 @@ async function wakeAll(tx: Executor): Promise<void> {
     tx,
     sql`select count(${qualified(tx, 'wake_queue')}(q.id)::text)::text as woken from ${queues} q`,
   )
-  await runQuery(tx, sql`select pg_notify(${`${tx.schema}.wake`}::text, 't')::text as woken`)
+  await runQuery(
+    tx,
+    sql`select pg_notify(${`${tx.schema}.wake`}::text, 't')::text as woken, ${qualified(tx, 'wake_forwarders')}()::text`,
+  )
 }
