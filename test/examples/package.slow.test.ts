@@ -180,9 +180,9 @@ describe('beside the package as npm would install it, without its sources', () =
   })
 
   it.each([
-    ['as ES modules', 'main.mts'],
-    ['as CommonJS', 'main.cts'],
-  ])("follows the app's `neonConfig` under tsx, %s", async (_, file) => {
+    ['as ES modules', 'module'],
+    ['as CommonJS', 'commonjs'],
+  ])("follows the app's `neonConfig` under tsx, %s", async (_, type) => {
     const script = `
       import { neonConfig } from '@neondatabase/serverless'
       import { defineApp } from 'millrace/app'
@@ -194,8 +194,10 @@ describe('beside the package as npm would install it, without its sources', () =
       neonConfig.webSocketConstructor = noting('socket')
       const { db } = defineApp({ databaseUrl: 'postgres://u:p@127.0.0.1:1/d', env: { MILLRACE_NEON_GATEWAY: '127.0.0.1:1' } }).store
       db.drizzle.execute('select').catch(() => db.transaction(async () => {})).catch(() => {})`
-    writeFileSync(join(folder, file), script)
-    const { stdout } = await run(process.execPath, ['--import', 'tsx', file], { cwd: folder })
+    const cwd = mkdtempSync(join(folder, 'project-'))
+    writeFileSync(join(cwd, 'package.json'), JSON.stringify({ type }))
+    writeFileSync(join(cwd, 'main.ts'), script)
+    const { stdout } = await run(process.execPath, ['--import', 'tsx', 'main.ts'], { cwd })
     expect(stdout).toBe('fetch\nsocket\n')
   })
 
