@@ -50,9 +50,10 @@ export function measuredRows(rows: readonly Row[], results: readonly PartResult[
     if (result === undefined) return []
     const found = result.cases.find(({ id }) => id === one.case)!
     const [own, ...rest] = figuresOf(found, one.metric)
+    if (own === undefined) return []
     const verdicts = goalsOf(one).flatMap((goal) => judge(goal, [result]) ?? [])
     const others = rest.map(({ name, figure }) => ({ name, median: figure.median }))
-    return [{ ...one, result, unit: found.units[one.metric]!, own: own!.figure, others, verdicts }]
+    return [{ ...one, result, unit: found.units[one.metric]!, own: own.figure, others, verdicts }]
   })
 }
 

@@ -2,7 +2,7 @@ import type { SQL } from 'drizzle-orm'
 import type { Transaction } from '../../postgres/db/adapters/clients.ts'
 import { arrayLiteral } from '../../postgres/db/array-literal.ts'
 import { isHttpBatch } from '../../postgres/db/batch.ts'
-import { writeAndWake, type Waker, type WriteResult } from '../../postgres/db/burst-wakes.ts'
+import { writeAndWake, type WhoWakes, type WriteResult } from '../../postgres/db/burst-wakes.ts'
 import { callFunction } from '../../postgres/db/call-function.ts'
 import { toNumber, toNumbers } from '../../postgres/db/decode.ts'
 import { fixedStatement, type Value } from '../../postgres/db/fixed-statement.ts'
@@ -88,7 +88,7 @@ function appendAlone(db: Db, publish: Publish, options: TxOption): Promise<Appen
 
 function appendInTransaction(db: Db, publish: Publish, tx: Transaction): Promise<Appended> {
   const mustMatch = isHttpBatch(tx)
-  function run(waker: Waker): Promise<Appended> {
+  function run(waker: WhoWakes): Promise<Appended> {
     if (publish.events.length === 1 && !mustMatch) return appendOne(db, publish, tx, waker)
     const on = executorFor(db, { tx })
     return appendWith(on, appendStatement(on, [...valuesOf(publish), mustMatch, waker]))
@@ -96,7 +96,12 @@ function appendInTransaction(db: Db, publish: Publish, tx: Transaction): Promise
   return writeAndWake(db, { tx, kind: 'stream', name: publish.stream, run })
 }
 
-async function appendOne({ schema }: Db, publish: Publish, tx: Transaction, waker: Waker): Promise<Appended> {
+async function appendOne(
+  { schema }: Db,
+  publish: Publish,
+  tx: Transaction,
+  waker: WhoWakes,
+): Promise<Appended> {
   const event = publish.events[0]!
   const [transactionId, id, offset, replayed] = await callFunction(tx, schema, 'append_one', [
     ...[publish.stream, event.type, event.key ?? null, event.dataText, headersOf(event)],

@@ -33,14 +33,14 @@ interface Target {
 }
 
 /** Who wakes for a write: see `wake_after_write.sql`. */
-export type Waker = string | null
+export type WhoWakes = string | null
 
 /** A write in a caller's transaction. */
 export interface Write<Result> {
   tx: object
   kind: 'stream' | 'queue'
   name: string
-  run(waker: Waker): Promise<Result>
+  run(waker: WhoWakes): Promise<Result>
 }
 
 /** What waking has to know of a write. */

@@ -1,4 +1,5 @@
 import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { byteLengthOf } from '../../base/errors/text.ts'
 
 /** NAMEDATALEN - 1: LISTEN silently truncates longer names, and pg_notify rejects them. */
 const maxChannelBytes = 63
@@ -19,15 +20,10 @@ export function assertChannelName(channel: string, schema: string): void {
   if (channel === '') refuse('must not be empty')
   if (channel.includes('\0')) refuse('must not contain a NUL')
   if (!channel.isWellFormed()) refuse('must be well-formed Unicode')
-  if (utf8Length(channel) > maxChannelBytes) refuse(`is longer than ${maxChannelBytes} bytes`)
+  if (byteLengthOf(channel) > maxChannelBytes) refuse(`is longer than ${maxChannelBytes} bytes`)
   if (channel === internalChannel(schema)) refuse('is taken by Millrace itself')
 }
 
 function refuse(problem: string): never {
   throw new MillraceError('INVALID_NAME', `the channel name ${problem}`, { details: { field: 'channel' } })
-}
-
-/** The length of a text in UTF-8 bytes. */
-export function utf8Length(text: string): number {
-  return new TextEncoder().encode(text).length
 }

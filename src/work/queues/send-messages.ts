@@ -1,5 +1,5 @@
 import type { Transaction } from '../../postgres/db/adapters/clients.ts'
-import { writeAndWake, type Waker, type WriteResult } from '../../postgres/db/burst-wakes.ts'
+import { writeAndWake, type WhoWakes, type WriteResult } from '../../postgres/db/burst-wakes.ts'
 import { callFunction } from '../../postgres/db/call-function.ts'
 import { toNumber, toNumbers } from '../../postgres/db/decode.ts'
 import { keyedShares } from '../../postgres/db/keyed-shares.ts'
@@ -123,7 +123,7 @@ async function sendInTransaction(
   messages: readonly ReadyMessage[],
   tx: Transaction,
 ): Promise<Sent> {
-  const run = (waker: Waker): Promise<SentInTransaction> =>
+  const run = (waker: WhoWakes): Promise<SentInTransaction> =>
     messages.length === 1
       ? sendOne(db, queue, messages[0]!, tx, waker)
       : sendSeveral(executorFor(db, { tx }), queue, messages, waker)
@@ -140,7 +140,7 @@ async function sendOne(
   queue: string,
   message: ReadyMessage,
   tx: Transaction,
-  waker: Waker,
+  waker: WhoWakes,
 ): Promise<SentInTransaction> {
   const args = [...sendOneArguments(queue, message), waker]
   const [transactionId, queueId, id, duplicate] = await callFunction(
@@ -161,7 +161,7 @@ async function sendSeveral(
   on: Executor,
   queue: string,
   messages: readonly ReadyMessage[],
-  waker: Waker,
+  waker: WhoWakes,
 ): Promise<SentInTransaction> {
   const row = assertRow((await runQuery<SendRow>(on, sendInStatement(on, queue, messages, waker)))[0])
   const sent = sentOf(row)

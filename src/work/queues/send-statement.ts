@@ -1,5 +1,5 @@
 import { sql, type SQL } from 'drizzle-orm'
-import type { Waker } from '../../postgres/db/burst-wakes.ts'
+import type { WhoWakes } from '../../postgres/db/burst-wakes.ts'
 import { fixedStatement, type FixedStatement } from '../../postgres/db/fixed-statement.ts'
 import { withLockTimeout, withLockTimeoutText, type LockTimeout } from '../../postgres/db/lock-timeout.ts'
 import type { Executor } from '../../postgres/db/port.ts'
@@ -50,7 +50,7 @@ export function sendInStatement(
   on: Executor,
   queue: string,
   messages: readonly ReadyMessage[],
-  waker: Waker,
+  waker: WhoWakes,
 ): SQL {
   return fixedSend('inTransaction', on, queue, messages, [waker])
 }

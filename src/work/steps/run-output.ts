@@ -1,4 +1,5 @@
 import { invalidInput, tooLarge } from '../../base/errors/millrace-error.ts'
+import { byteLengthOf } from '../../base/errors/text.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import type { Execution } from './execution.ts'
 import { FinalChunks } from './final-chunks.ts'
@@ -21,12 +22,7 @@ export interface OutputParts {
   ended: Promise<unknown>
 }
 
-const encoder = new TextEncoder()
 const goOn = Promise.resolve()
-
-function bytesOf(data: string): number {
-  return /^[ -~]*$/.test(data) ? data.length : encoder.encode(data).length
-}
 
 /**
  * Turns the calls of `emit` into entries, so that no chunk stands twice (R19).
@@ -164,7 +160,7 @@ export class RunOutput {
   }
 
   #fits(data: string): boolean {
-    return this.#count < runLimits.chunks && this.#bytes + bytesOf(data) <= runLimits.outputBytes
+    return this.#count < runLimits.chunks && this.#bytes + byteLengthOf(data) <= runLimits.outputBytes
   }
 
   #addOfHandler(data: string): void {
@@ -179,7 +175,7 @@ export class RunOutput {
   }
 
   #addChunk(step: string | null, attempt: number, data: string): void {
-    const bytes = bytesOf(data)
+    const bytes = byteLengthOf(data)
     if (this.#count >= runLimits.chunks)
       throw invalidInput('chunks', `are limited to ${runLimits.chunks} in a run`)
     if (this.#bytes + bytes > runLimits.outputBytes)
