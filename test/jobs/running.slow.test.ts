@@ -124,7 +124,7 @@ describe.each([
     const errors = started.map(({ message }) => message.lastError)
     expect(errors).toEqual([null, 'broken', 'the handler took longer than 1000 ms'])
     expect(platform.logs.map(({ message }) => message)).toEqual(
-      expect.arrayContaining(['The handler of a message failed', 'The handler of a message timed out']),
+      expect.arrayContaining(['The handler of a run failed', 'The handler of a run timed out']),
     )
     await platform.advance(600_000)
     platform.statements.length = 0

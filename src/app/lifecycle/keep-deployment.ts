@@ -2,6 +2,7 @@ import { decidingFirst } from '../../work/jobs/decide-run.ts'
 import { createDeployment, type Deployment, type DeploymentOptions } from '../../work/jobs/deployment.ts'
 import { hasNewer, leavingToNewer } from '../../work/jobs/leave-to-newer.ts'
 import { reportingFailures, reportingTo } from '../../work/jobs/report-failures.ts'
+import { portsOfJob } from '../../work/queues/log-facts.ts'
 import { watchingDeadline } from '../../work/jobs/watch-deadline.ts'
 import type { Around } from '../../work/steps/around.ts'
 import { choosersOf } from '../jobs/choosers.ts'
@@ -104,7 +105,10 @@ async function makeDeployment(
         leaveToNewer,
         reportFailure: around && reportingTo(around, job.declaration.name, ports.log),
       }
-      const handler = watchingDeadline(handlerOf(job, declared, opened, around, leaveToNewer), ports)
+      const handler = watchingDeadline(
+        handlerOf(job, declared, opened, around, leaveToNewer),
+        portsOfJob(ports, job.declaration.name),
+      )
       const deciding = decidingFirst({ ...local, handler }, ports)
       const plain = markingAlerts(
         local.reportFailure ? reportingFailures(deciding, local.reportFailure) : deciding,

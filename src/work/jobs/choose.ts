@@ -46,6 +46,8 @@ export interface Choice {
 export interface CallParts {
   ports: Pick<Ports, 'clock' | 'log'>
   timeoutMs: number
+  /** For the log, if the event already has a run. */
+  facts?: object
   /** The user's function has returned a promise, so it may have made a request. */
   onPromise?: (() => void) | undefined
   /** The event's run is going to fail. It gets what `runOptions` has thrown, or an error that says why. */
@@ -71,7 +73,7 @@ export async function chooseOptions(
   if ('value' in answer) return answer.value as Choice | null
   if (answer.isUnreadable) return { key, unreadable: cleanText(answer.problem) }
   parts.ports.log.error(
-    detailsOf(name, event, answer),
+    { ...detailsOf(name, event, answer), ...parts.facts },
     'Could not choose the options of a run, so it has failed',
   )
   parts.onFailure?.(answer.error ?? new Error(answer.problem))
@@ -106,10 +108,17 @@ export async function chooseCancelKey(
 
 function detailsOf(
   job: string,
-  { stream, offset }: JobEvent,
+  { stream, offset, tenant }: JobEvent,
   { problem, error }: { problem: string; error?: unknown },
 ): Record<string, unknown> {
-  return { job, stream, offset, problem, ...(error !== undefined && { err: loggable(error) }) }
+  return {
+    job,
+    stream,
+    offset,
+    problem,
+    ...(tenant !== null && { tenant }),
+    ...(error !== undefined && { err: loggable(error) }),
+  }
 }
 
 function ask(what: string, chooser: Chooser, event: OfferedEvent, parts: CallParts): Promise<Answer> {

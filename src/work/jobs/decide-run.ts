@@ -1,5 +1,6 @@
 import { sql } from 'drizzle-orm'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { runFacts } from '../queues/log-facts.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { failureHeaders, undecidedHeader } from '../queues/run-headers.ts'
 import type { Outcome } from '../queues/work/outcome.ts'
@@ -36,7 +37,12 @@ async function decide(
   let reporting: Promise<void> | undefined
   const onFailure = (error: unknown): void =>
     void (reporting = job.reportFailure?.(message, error, true, context))
-  const choice = await chooseOptions(job, event, { ports, timeoutMs: chooseTimeoutMs, onFailure })
+  const choice = await chooseOptions(job, event, {
+    ports,
+    timeoutMs: chooseTimeoutMs,
+    onFailure,
+    facts: runFacts(message),
+  })
   await reporting
   if (choice?.error !== undefined) return { outcome: 'fail', reason: choice.error }
   if (choice?.unreadable !== undefined) {

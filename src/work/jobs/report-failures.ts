@@ -3,6 +3,7 @@ import { isRefusedConnection } from '../../postgres/db/refused-connection.ts'
 import { loggable } from '../../base/errors/describe-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { aborted } from '../../base/ports/sleep.ts'
+import { runFacts } from '../queues/log-facts.ts'
 import type { Outcome } from '../queues/work/outcome.ts'
 import { runAround, type Around, type AttemptParts } from '../steps/around.ts'
 import { giveUp } from '../steps/give-up.ts'
@@ -28,7 +29,10 @@ export function reportingTo(around: Around, job: string, log: Log): ReportFailur
     }
     await runAround(around, parts, () => Promise.reject(error)).catch((thrown: unknown) => {
       if (thrown !== error && (thrown as Error | undefined)?.cause !== error)
-        log.warn({ job, run: message.id, err: loggable(thrown) }, 'around threw an error that is ignored')
+        log.warn(
+          { job, ...runFacts(message), err: loggable(thrown) },
+          'around threw an error that is ignored',
+        )
     })
   }
 }

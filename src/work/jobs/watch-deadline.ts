@@ -6,6 +6,7 @@ import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
+import { runFacts } from '../queues/log-facts.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { timeLeftHeader } from '../queues/run-headers.ts'
 import type { Outcome } from '../queues/work/outcome.ts'
@@ -67,10 +68,11 @@ async function handleWithin(
 /** Resolves with true once the run has ended at its deadline, and with false if one of the signals aborts first. */
 async function untilEnded(
   db: Db,
-  { id, headers }: ClaimedMessage,
+  message: ClaimedMessage,
   { clock, log }: WatchPorts,
   ...signals: AbortSignal[]
 ): Promise<boolean> {
+  const { id, headers } = message
   const stopping = new AbortController()
   for (const signal of signals) signal.addEventListener('abort', () => stopping.abort())
   let leftMs: number | null = Math.max(1, Number(headers?.[timeLeftHeader]) || 0)
@@ -78,7 +80,7 @@ async function untilEnded(
     await sleep(clock, leftMs, stopping.signal)
     if (stopping.signal.aborted) return false
     leftMs = await pastThePool(db, clock, (on) => checkDeadline(on, id)).catch((err: unknown) => {
-      log.warn({ run: id, err }, 'Could not check the deadline of a run; retrying')
+      log.warn({ ...runFacts(message), err }, 'Could not check the deadline of a run; retrying')
       return againMs
     })
   }

@@ -127,6 +127,8 @@ function throwFirst(results: PromiseSettledResult<void>[]): void {
 interface DueSchedule {
   name: string
   kind: ScheduleTarget['kind']
+  target: string
+  tenant: string | null
   cron: string | null
   time_zone: string | null
   every_ms: string | null
@@ -154,7 +156,7 @@ function readPage({ db, asOf }: Ticking, size: number): Promise<DueSchedule[]> {
     sql`lateral (select * from ${schedules} s where s.name = ${name} offset 0 ${lock})`
   return runQuery<DueSchedule>(
     db,
-    sql`select s.name, s.target_kind as kind, s.cron, s.time_zone, s.every_ms::text, s.catch_up,
+    sql`select s.name, s.target_kind as kind, s.target, s.tenant, s.cron, s.time_zone, s.every_ms::text, s.catch_up,
         s.revision::text, s.next_at
       from (
         select d.name from (
@@ -183,7 +185,7 @@ async function fireOne(ticking: Ticking, row: DueSchedule): Promise<void> {
     })
     if (sent?.length === 0 && due.fire.length > 0)
       ticking.ports.log.warn(
-        { schedule: row.name },
+        { schedule: row.name, job: row.target, ...(row.tenant !== null && { tenant: row.tenant }) },
         'A schedule was skipped, because its previous run has not ended',
       )
     ticking.progressed ||= sent !== null

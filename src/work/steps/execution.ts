@@ -5,6 +5,7 @@ import { Alarm } from '../../base/ports/alarm.ts'
 import { keepContext, type InContext } from '../../base/ports/keep-context.ts'
 import { activeTraceparent, validTraceparent } from '../../base/ports/tracing.ts'
 import { assertLabel } from '../../base/names/labels.ts'
+import { runFacts } from '../queues/log-facts.ts'
 import { assertOneAttempt } from './at-most-once.ts'
 import { BranchOrder } from './branch-order.ts'
 import { checkSignal } from './check-signal.ts'
@@ -489,7 +490,7 @@ export class Execution {
     const isStop = (host.signal.reason as MillraceError | undefined)?.code === 'ABORTED'
     if (steps.length > 0 && isStop && !this.#parts.isOnce)
       ports.log.warn(
-        { job, run: message.id, steps },
+        { job, ...runFacts(message), steps },
         'Cut off steps because the worker stops; they will run again',
       )
     for (const attempt of this.#busy.values()) {
@@ -526,7 +527,7 @@ export class Execution {
     if (ending.how === 'returned')
       traps.checkRemoved(
         this.#journal.awaitedSignals().filter((name) => !this.#names.has(name)),
-        message.id,
+        message,
       )
     else if (ending.how !== 'threw') traps.noteSuspension()
     if (ending.how === 'yielded' || this.#journal.state === 'parked') this.#journal.keep()
@@ -537,7 +538,7 @@ export class Execution {
     const { job, message, ports } = this.#parts
     if (this.#journal.state !== 'parked' && this.#journal.state !== 'parking') return
     ports.log.warn(
-      { job, run: message.id },
+      { job, ...runFacts(message) },
       'A run was suspended while its code awaited something other than a step: move that work into step.run',
     )
   }

@@ -5,6 +5,7 @@ import { loggable } from '../../base/errors/describe-error.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { InContext } from '../../base/ports/keep-context.ts'
 import { inSpan } from '../../base/ports/tracing.ts'
+import { runFacts } from '../queues/log-facts.ts'
 import { askedDelayMs, failureFacts } from '../queues/asked-delay.ts'
 import { cleanText } from '../queues/settle-messages.ts'
 import { runAround, type Around } from './around.ts'
@@ -143,7 +144,7 @@ export async function performStep(
     else if (step.lacksConnection)
       await pauseAfterRefusal(
         ports,
-        { job: stage.job, run: stage.message.id, step: name, err: error },
+        { job: stage.job, ...runFacts(stage.message), step: name, attempt: attempt.attempt, err: error },
         host.signal,
       )
     // if only the answer to a commit was lost, the database keeps the result, and answers this write with it
@@ -186,7 +187,7 @@ function textOf(stage: Stage, step: Reached, result: unknown): string | null {
   try {
     const text = resultText(result, 'result')
     stage.journal.count(step.name, text)
-    stage.traps.checkResult(result, stage.message.id, step.name)
+    stage.traps.checkResult(result, stage.message, step.name)
     return text
   } catch (error) {
     stage.refuse(step, error)
@@ -203,7 +204,7 @@ function failureOf(
   const { maxAttempts = message.maxAttempts, backoff = {} } = options
   const isLast = write.attempts >= maxAttempts || isFinal(err)
   const waitMs = isLast ? undefined : askedDelayMs(err, ports.clock)
-  const facts = { job, run: message.id, step: write.name, attempt: write.attempts }
+  const facts = { job, ...runFacts(message), step: write.name, attempt: write.attempts }
   ports.log.warn({ ...facts, ...failureFacts(err, waitMs) }, 'A step failed')
   const error = cleanText(reasonOf(err))
   if (isLast) return { ...write, state: 'failed', error, result: errorText(originalOf(err)) }

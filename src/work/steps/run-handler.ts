@@ -4,6 +4,7 @@ import { loggable } from '../../base/errors/describe-error.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import { keepContext } from '../../base/ports/keep-context.ts'
 import { aborted } from '../../base/ports/sleep.ts'
+import { portsOfJob, runFacts } from '../queues/log-facts.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { failureHeaders, outputHeader, stepsHeader, tenantHeader } from '../queues/run-headers.ts'
 import type { RunResult } from '../queues/run-result.ts'
@@ -33,7 +34,8 @@ import { whileLeased } from '../queues/work/while-leased.ts'
 export type RunHandler = (message: ClaimedMessage, host: RunHost, input?: unknown) => Promise<Outcome>
 
 /** Creates the handler of a job's queue. It sends no statement for a run without steps, progress or entries. */
-export function createRunHandler(code: JobCode): RunHandler {
+export function createRunHandler(given: JobCode): RunHandler {
+  const code = { ...given, ports: portsOfJob(given.ports, given.name) }
   const traps = new Traps(code)
   const saves = new WeakMap<Db, Save>()
   const saveFor = (db: Db): Save => saves.get(db) ?? saves.set(db, createSave(db)).get(db)!
@@ -51,6 +53,11 @@ export function createRunHandler(code: JobCode): RunHandler {
 function causeText(error: unknown): string {
   const safe = originalOf(loggable(error))
   return errorText(isMillraceError(safe) && safe.code === 'STEP_FAILED' ? (safe.cause ?? safe) : safe)
+}
+
+function failedStepOf(error: unknown): { step: unknown } | undefined {
+  const safe = loggable(error)
+  return isMillraceError(safe) && safe.code === 'STEP_FAILED' ? { step: safe.details.step } : undefined
 }
 
 function tellingOfCalls(save: Save, host: RunHost): Save {
@@ -186,7 +193,7 @@ class RunAttempt implements RunContext, Caller {
 
   #failure(error: unknown, isRefused: boolean): Outcome {
     const { code, host } = this.#parts
-    const { id, attempt, maxAttempts } = this.message
+    const { attempt, maxAttempts } = this.message
     const stopped = this.#stopped
     // a timeout doesn't get a run that has broken a rule another attempt (R10)
     const overridesAbort = this.#hasBrokenRule && hasTimedOut(host)
@@ -194,7 +201,10 @@ class RunAttempt implements RunContext, Caller {
     const cause = isRetried && attempt < maxAttempts ? undefined : causeText(error)
     if (isRetried) return { outcome: 'threw', error, cause, stopped }
     if (!hasLostLease(host))
-      code.ports.log.error({ job: code.name, run: id, err: loggable(error) }, 'A run has failed')
+      code.ports.log.error(
+        { ...runFacts(this.message), ...failedStepOf(error), err: loggable(error) },
+        'A run has failed',
+      )
     return { outcome: 'fail', reason: reasonOf(error), cause, stopped, overridesAbort }
   }
 
@@ -204,7 +214,7 @@ class RunAttempt implements RunContext, Caller {
     const { code, traps, startedAt } = this.#parts
     try {
       const text = resultText(ending.value, 'the result of the job')
-      traps.checkResult(ending.value, this.message.id)
+      traps.checkResult(ending.value, this.message)
       this.#result = shortLived({ text, durationMs: code.ports.clock.now() - startedAt })
       return ending
     } catch (error) {
@@ -290,7 +300,7 @@ class RunAttempt implements RunContext, Caller {
         return { how: 'threw', error }
       if (ending.how !== 'refused')
         ports.log.warn(
-          { job, run: message.id, err: loggable(error) },
+          { ...runFacts(message), err: loggable(error) },
           'around failed after the run was suspended',
         )
     }
@@ -417,7 +427,7 @@ class RunAttempt implements RunContext, Caller {
   #watch(): void {
     const { traps, host } = this.#parts
     if (this.#isOver) return
-    this.#stopWatching ??= traps.watchForStall(this.message.id, host.signal, () =>
+    this.#stopWatching ??= traps.watchForStall(this.message, host.signal, () =>
       this.#execution === undefined ? 0 : this.#execution.idleAt,
     )
   }

@@ -1,6 +1,7 @@
 import type { Executor } from '../../postgres/db/port.ts'
 import { loggable } from '../../base/errors/describe-error.ts'
 import type { InContext } from '../../base/ports/keep-context.ts'
+import { runFacts } from '../queues/log-facts.ts'
 import { appendEntries, sizeOfEntry, type NewEntry, type NumberedEntry } from './append-entries.ts'
 import { entryKinds, type EntryKind } from './entry-kinds.ts'
 import { writerOf, type EntryWriter } from './entry-writer.ts'
@@ -133,7 +134,7 @@ export class RunRecord {
         this.#parts.onLost()
       }
     } catch (error) {
-      ports.log.warn({ run: message.id, err: loggable(error) }, warning)
+      ports.log.warn({ ...runFacts(message), err: loggable(error) }, warning)
       if (entries.some(({ kind }) => entryKinds[kind].isRequired)) {
         this.#failure = { error }
         this.#giveUp()

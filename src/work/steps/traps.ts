@@ -1,5 +1,7 @@
 import { isObject } from '../../base/json/is-object.ts'
 import { Alarm } from '../../base/ports/alarm.ts'
+import { runFacts } from '../queues/log-facts.ts'
+import type { ClaimedMessage } from '../queues/message.ts'
 import type { JobCode } from './job-code.ts'
 
 /** A job's warning is repeated after this time, because each of its runs would give the same. */
@@ -24,22 +26,24 @@ export class Traps {
   }
 
   /** For what a handler or a step has returned. */
-  checkResult(value: unknown, run: number, step?: string): void {
+  checkResult(value: unknown, run: ClaimedMessage, step?: string): void {
     if (!isObject(value)) return
     if (value instanceof Error)
-      this.#warn({ run, step }, 'A job returned an error, which counts as a success: throw it instead')
+      this.#warn(run, { step }, 'A job returned an error, which counts as a success: throw it instead')
     else if (outcomes.has(value.outcome) && Object.keys(value).every((key) => outcomeFields.has(key)))
       this.#warn(
-        { run, step, outcome: value.outcome },
+        run,
+        { step, outcome: value.outcome },
         "A job returned the outcome of a queue's worker, which counts as a success: throw an error to retry, retryAfter(ms, reason) to choose the time, or giveUp(reason) to fail",
       )
   }
 
   /** @param steps the waits of a run that has succeeded which its code didn't reach */
-  checkRemoved(steps: readonly string[], run: number): void {
+  checkRemoved(steps: readonly string[], run: ClaimedMessage): void {
     if (steps.length > 0)
       this.#warn(
-        { run, steps },
+        run,
+        { steps },
         'A run had waited in a step.waitFor that its code no longer has. Other runs still wait there until their timeout: send them the signal',
       )
   }
@@ -54,12 +58,13 @@ export class Traps {
    *
    * @param idleAt a number that changes with each step; undefined while a step is under way
    */
-  watchForStall(run: number, signal: AbortSignal, idleAt: () => number | undefined): () => void {
+  watchForStall(run: ClaimedMessage, signal: AbortSignal, idleAt: () => number | undefined): () => void {
     let before = idleAt()
     const warn = (): void => {
       if (wasAnySuspended)
         this.#warn(
-          { run },
+          run,
+          {},
           'A run is stalled outside of its steps. A limiter or lock that runs share, such as p-limit, never gets its place back from a step that waits or retries: use it inside the step, or set the concurrency of the job. Move other slow work into step.run',
         )
     }
@@ -77,11 +82,11 @@ export class Traps {
     return () => alarm.cancel()
   }
 
-  #warn(facts: object, message: string): void {
+  #warn(run: ClaimedMessage, facts: object, message: string): void {
     const { name: job, ports } = this.#code
     const now = ports.clock.now()
     if (now - (this.#toldAt.get(message) ?? -Infinity) < quietMs) return
     this.#toldAt.set(message, now)
-    ports.log.warn({ job, ...facts }, message)
+    ports.log.warn({ job, ...runFacts(run), ...facts }, message)
   }
 }

@@ -2,6 +2,7 @@
 import type { Clock } from '../../../base/ports/ports.ts'
 import { sleep } from '../../../base/ports/sleep.ts'
 import { startMessage, type PacedClaim } from '../claim-messages.ts'
+import { messageFacts } from '../log-facts.ts'
 import type { ClaimedMessage } from '../message.ts'
 import type { ReceiverState } from './receiver-state.ts'
 
@@ -48,7 +49,7 @@ export function confirm(
   const confirmed = startMessage(db, message).then(
     (isHeld) => isHeld && clock.now() < lateAt,
     (error: unknown) => {
-      options.ports.log.warn({ queue, message: message.id, err: error }, 'Could not start a message')
+      options.ports.log.warn({ ...messageFacts(queue, message), err: error }, 'Could not start a message')
       return false
     },
   )

@@ -4,6 +4,7 @@ import type { Db } from '../../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../../postgres/db/run.ts'
 import type { Ports } from '../../../base/ports/ports.ts'
 import { sleep } from '../../../base/ports/sleep.ts'
+import { messageFacts } from '../log-facts.ts'
 import type { ClaimedMessage } from '../message.ts'
 import { whileLeased } from './while-leased.ts'
 
@@ -64,7 +65,7 @@ export class StoppingRuns {
   async #keepTurn(message: ClaimedMessage, waiting: AbortSignal, endsAt: number | undefined): Promise<void> {
     const { db, queue, ports, fixedLeases } = this.#parts
     const { clock, log } = ports
-    const facts = { queue, message: message.id }
+    const facts = messageFacts(queue, message)
     const warn = (err: unknown): void => log.warn({ ...facts, err }, warning)
     endsAt ??= clock.now() + longestStopMs
     for (let ms = firstRenewalMs; ; ms = Infinity) {
@@ -85,7 +86,7 @@ export class StoppingRuns {
     const statement = sql`select ${qualified(db, 'end_stopping')}(${queue}::text, ${key}::text, ${id}::bigint, ${lease}::text::uuid)`
     await whileLeased({ message, ports, signal: this.#closing.signal }, warning, () =>
       runQuery(db, statement),
-    ).then(onKeyPassed, (err: unknown) => ports.log.warn({ queue, message: id, err }, warning))
+    ).then(onKeyPassed, (err: unknown) => ports.log.warn({ ...messageFacts(queue, message), err }, warning))
   }
 }
 

@@ -2,6 +2,7 @@ import { isMillraceError } from '../../../base/errors/millrace-error.ts'
 import { createBackoff } from '../../../base/ports/backoff.ts'
 import type { Ports } from '../../../base/ports/ports.ts'
 import { sleep } from '../../../base/ports/sleep.ts'
+import { runFacts } from '../log-facts.ts'
 import type { ClaimedMessage } from '../message.ts'
 import { afterError } from './options.ts'
 
@@ -26,7 +27,7 @@ export async function whileLeased<Result>(
     } catch (error) {
       if (!isMillraceError(error) || !error.retryable || signal.aborted || ports.clock.now() >= until)
         throw error
-      ports.log.warn({ run: message.id, err: error }, warning)
+      ports.log.warn({ ...runFacts(message), err: error }, warning)
       backoff ??= createBackoff({ ...afterError, random: ports.random })
       await sleep(ports.clock, backoff.next(), signal)
     }

@@ -4,6 +4,7 @@ import { describeWithCauses, loggable } from '../../../base/errors/describe-erro
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
 import { assertSharedName } from '../../../base/names/names.ts'
 import { askedDelayMs, failureFacts } from '../asked-delay.ts'
+import { messageFacts, portsOfJob, runFacts } from '../log-facts.ts'
 import type { ClaimedMessage } from '../message.ts'
 import { ensureQueue } from '../queue-settings.ts'
 import { isLarge } from '../run-result.ts'
@@ -187,7 +188,9 @@ export interface WorkerParts {
 
 /** Processes a queue with an existing waker, until it is stopped, or has handled the messages of its last claim. */
 export async function runWorker(given: WorkerParts, waker: Waker): Promise<void> {
-  const parts = createParts(given, waker)
+  const { options, queue } = given
+  const ports = options.cancelled ? portsOfJob(options.ports, queue) : options.ports
+  const parts = createParts({ ...given, options: { ...options, ports } }, waker)
   parts.loops.push(handleAll(parts))
   await aborted(given.stopping.signal)
   await windDown(parts)
@@ -213,7 +216,7 @@ function createParts(given: WorkerParts, waker: Waker): Parts {
         limit?.endsAt,
       )
       if (receiver.drop(message)) forget(parts, message)
-      if (!isCancelled) ports.log.warn({ queue, message: message.id }, 'Lost the lease of a message')
+      if (!isCancelled) ports.log.warn(messageFacts(queue, message), `Lost the lease of a ${nounOf(given)}`)
     },
   })
   const receiver = createReceiver(db, queue, {
@@ -243,6 +246,11 @@ function createParts(given: WorkerParts, waker: Waker): Parts {
     isInterrupted: false,
   }
   return parts
+}
+
+/** What the log calls a message. */
+function nounOf({ options }: WorkerParts): string {
+  return options.cancelled ? 'run' : 'message'
 }
 
 function stopIfDone({ receiver, keeper, stopping }: Parts): void {
@@ -294,7 +302,7 @@ async function handleAll(parts: Parts): Promise<void> {
       ? attempt(parts, held, mayStart)
       : mayStart.then((confirmed) => attempt(parts, held, confirmed)))
     if (how.outcome === 'return' && how.refusal !== undefined) {
-      const facts = { queue: parts.queue, message: message.id, err: how.refusal }
+      const facts = { ...messageFacts(parts.queue, message), err: how.refusal }
       await pauseAfterRefusal(options.ports, facts, parts.stopping.signal)
     }
     receiver.handled(clock.now() - startedAt, options.concurrency)
@@ -333,7 +341,10 @@ async function handleWithin(
     return (await endsWithin(clock, lastGraceMs, handling)) ? handling : { outcome: 'lost' }
   }
   const error = limit.expire()
-  log.warn({ queue: parts.queue, message: held.message.id, error }, 'The handler of a message timed out')
+  log.warn(
+    { ...messageFacts(parts.queue, held.message), error },
+    `The handler of a ${nounOf(parts)} timed out`,
+  )
   held.abort(new DOMException(error, 'TimeoutError'))
   if (!(await endsWithin(clock, lastGraceMs, handling))) return { outcome: 'retry', error }
   const how = await handling
@@ -366,9 +377,9 @@ function judge(parts: Parts, message: ClaimedMessage, threw: Outcome & { outcome
   const { queue, options } = parts
   const delayMs = askedDelayMs(error, options.ports.clock)
   const isLast = message.attempt >= message.maxAttempts
-  const facts = { queue, message: message.id, ...failureFacts(error, isLast ? undefined : delayMs) }
+  const facts = { ...messageFacts(queue, message), ...failureFacts(error, isLast ? undefined : delayMs) }
   if (!parts.isInterrupted && !options.cancelled?.has(message))
-    options.ports.log.warn(facts, 'The handler of a message failed')
+    options.ports.log.warn(facts, `The handler of a ${nounOf(parts)} failed`)
   return { outcome: 'retry', error: describeWithCauses(error), delayMs, cause, stopped }
 }
 
@@ -412,7 +423,7 @@ function finish(parts: Parts, held: InHand, how: Judged): Promise<void> | undefi
 function cutOff(parts: Parts, held: InHand, how: { refusal?: unknown; cause?: string } = {}): Settlement {
   if (held.isRepeatable) return { outcome: 'return' }
   const reason = notRepeated(how.refusal === undefined ? 'the worker stops' : describeWithCauses(how.refusal))
-  parts.options.ports.log.error({ job: parts.queue, run: held.message.id, error: reason }, 'A run has failed')
+  parts.options.ports.log.error({ ...runFacts(held.message), error: reason }, 'A run has failed')
   return { outcome: 'fail', reason, cause: how.cause }
 }
 
@@ -430,8 +441,8 @@ function settle(
     release(parts, message)
     parts.options.onSettled?.(isFollowed)
     if (held === false) {
-      const facts = { queue: parts.queue, message: message.id }
-      parts.options.ports.log.warn(facts, 'A message was settled after its lease was lost')
+      const facts = messageFacts(parts.queue, message)
+      parts.options.ports.log.warn(facts, `A ${nounOf(parts)} was settled after its lease was lost`)
     }
   })
 }
@@ -462,7 +473,7 @@ async function windDown(parts: Parts): Promise<void> {
     const messages = [...parts.running.values()].flatMap((held) => (held.isRepeatable ? held.message.id : []))
     if (order !== undefined && messages.length > 0)
       log.warn(
-        { queue, messages },
+        { queue, messages, ...(options.cancelled && { runs: messages }) },
         'Cut off work at the end of graceMs; it will run again, at no cost in attempts',
       )
     keeper.abortAll(new MillraceError('ABORTED', 'the worker stops'))
