@@ -8,6 +8,7 @@ import type { Sources } from './webhooks/inbound/sources-handle.ts'
 import type { Keys } from './admin/keys/keys-handle.ts'
 import type { LockHandle } from './work/locks/lock-handle.ts'
 import type { LockState } from './work/locks/read-lock.ts'
+import { warnOfNested } from './base/errors/unknown-options.ts'
 import type { GivenPorts } from './base/ports/given-ports.ts'
 import type { PollOptions } from './base/ports/waker.ts'
 import type { QueueHandle } from './work/queues/queue-handle.ts'
@@ -150,6 +151,16 @@ export interface Millrace {
   close(): Promise<void>
 }
 
+const nestedOptions = {
+  webhooks: {
+    encryptionKey: true,
+    previousEncryptionKeys: true,
+    sender: true,
+    formats: true,
+    targets: { allowInsecure: true, allowedCidrs: true, egressProxy: true },
+  },
+} as const satisfies { webhooks: Record<keyof WebhookOptions, unknown> }
+
 /**
  * Creates a Millrace store on a database. It connects with the first call, and starts to listen with the first
  * subscription or `listen`.
@@ -158,6 +169,7 @@ export interface Millrace {
  */
 export function createMillrace(options: MillraceOptions): Millrace {
   const opened = openStore(options)
+  warnOfNested(opened.ports.log, 'createMillrace', options, nestedOptions)
   const { db, notifier, forwarder } = opened.store
   const path: CallPath<OpenedStore> = {
     open: () => opened,

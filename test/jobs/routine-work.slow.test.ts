@@ -77,9 +77,10 @@ describe.each(ways)('in %s', (_, options) => {
     await platform.store.queue('sync').sendMany(
       Array.from({ length: 220 }, (__, n) => ({
         ...{ data: null, delayMs: 3_600_000 },
-        ...{ dedupeKey: `millrace.schedule:sync:${n + 1}`, dedupeMode: 'untilDone' as const },
+        ...{ dedupeKey: `sync:${n + 1}`, dedupeMode: 'untilDone' as const },
       })),
     )
+    await platform.sql(`update millrace.dedupe_keys set key = 'millrace.schedule:' || key`)
     await wake(platform)
     await platform.advance(7_000)
     expect(

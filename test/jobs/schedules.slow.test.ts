@@ -50,7 +50,6 @@ it('J9: each customer has a schedule, which changes, ends, and is erased with th
   expect(await other.unschedule('daily')).toBe(false)
   for (const [attempt, message] of [
     [() => sync.schedule('a:daily', { ...hourly, data, tenant: 'two' }), /another tenant or target/],
-    [() => other.schedule('daily', hourly), /another tenant or target/],
     [() => sync.schedule('bad', { ...hourly, data: { bank: 1 } }), /job "sync": data at .*bank/],
     [() => sync.schedule('bad', { cron: 'often', data }), /cron/],
     [() => sync.schedule('bad', { ...hourly, data, tenantId: 'one' }), /tenantId/],
@@ -61,6 +60,33 @@ it('J9: each customer has a schedule, which changes, ends, and is erased with th
     await expect(attempt()).rejects.toThrow(message)
   const toStream = { ...hourly, target: { kind: 'stream', name: 'ticks' }, type: 'tick', data, tenant: 'one' }
   await expect(app.store.schedules.put('ticks', toStream)).rejects.toThrow(/tenant can only be used/)
+})
+
+it('J8, J9: no name that somebody picks takes the schedule of a job, or its turn', async () => {
+  const app = defineApp()
+  const ran: string[] = []
+  const note = (job: string) => (run: { data: unknown }) => void ran.push(`${job} ${run.data}`)
+  const short = app.job('a', {}, note('a'))
+  const long = app.job('a:b', { ...hourly, overlap: 'skip' }, note('a:b'))
+  const test = await openTestApp(app, { now: new Date('2030-01-01T00:10Z') })
+  const nextHour = async () => (await test.advance(hourMs), ran.splice(0).toSorted())
+  await short.schedule('b', { ...hourly, data: 'b' })
+  await short.schedule('b:c', { ...hourly, data: 'b:c' })
+  await long.schedule('c', { ...hourly, data: 'old' })
+  expect(await nextHour()).toEqual(['a b', 'a b:c', 'a:b null', 'a:b old'])
+
+  const put = (name: string, queue: string) =>
+    app.store.schedules.put(name, { ...hourly, data: 'put', target: { kind: 'queue', name: queue } })
+  for (const name of ['a:b', 'a:b:c'])
+    await expect(put(name, 'other')).rejects.toMatchObject({ code: 'CONFLICT' })
+  await expect(long.send(null, { dedupeKey: 'millrace.schedule:a:b' })).rejects.toThrow('is reserved')
+  // the job has no cron, so this name is free
+  for (const queue of ['a', 'other']) await put('a', queue)
+
+  // a schedule keeps its name after the usual one has become free
+  expect([await short.unschedule('b'), await short.unschedule('b:c')]).toEqual([true, true])
+  await long.schedule('c', { ...hourly, data: 'new' })
+  expect(await nextHour()).toEqual(['a:b new', 'a:b null'])
 })
 
 it("J8: a sender can't hold up a cron with the header of its schedule", async () => {

@@ -65,6 +65,9 @@ export interface App<Env = Variables> {
    *
    * If the job's queue has a push endpoint, the handler replaces it.
    *
+   * Declare each name once. Outside of development and tests, a second handler is refused. One with the same code replaces
+   * the first for all runs, with a warning.
+   *
    * @example
    * export const welcome = app.job('welcome', { input: User }, ({ data }) => sendEmail(data.email))
    * @throws INVALID_NAME; INVALID_INPUT
@@ -179,8 +182,8 @@ export interface App<Env = Variables> {
    * no statements.
    *
    * Two apps are copies if they have the same name. Without names, they need a job or a format in common, unless
-   * the old one has neither. A replacement is logged, as a warning if some of the old copy's jobs stop. Other apps
-   * run side by side.
+   * the old one has neither. A replacement is logged, as a warning if some of the old copy's jobs stop, or are
+   * replaced outside of development and tests. Other apps run side by side.
    *
    * @throws INVALID_SETTING; NOT_MIGRATED; DATABASE_UNAVAILABLE
    */

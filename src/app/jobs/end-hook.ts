@@ -7,7 +7,7 @@ import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { checkJob } from '../../work/jobs/declarations.ts'
 import type { ClaimedMessage } from '../../work/queues/message.ts'
 import { endHookSuffix } from '../../work/queues/run-headers.ts'
-import type { DeclaredJob } from '../lifecycle/declared.ts'
+import type { Declared, DeclaredJob } from '../lifecycle/declared.ts'
 import type { EndedRun } from './job-types.ts'
 
 /** The data of a hook's run. */
@@ -43,6 +43,25 @@ export function endHookOf(job: DeclaredJob, onEnd: DeclaredJob['onEnd']): Declar
     needsEvent,
     onEnd,
   }
+}
+
+/**
+ * Neither replaces the other, not even in development.
+ *
+ * @throws INVALID_INPUT if the job has the name of a hook, or its hook that of a job
+ */
+export function assertNoHookClash({ jobs }: Declared, name: string, hook: DeclaredJob | undefined): void {
+  if (jobs.get(name)?.onEnd !== undefined)
+    throw invalidInput(
+      'name',
+      `is taken: "${name}" runs the onEnd of "${name.slice(0, -endHookSuffix.length)}"`,
+    )
+  const other = hook && jobs.get(hook.declaration.name)
+  if (other !== undefined && other.onEnd === undefined)
+    throw invalidInput(
+      'onEnd',
+      `needs a name that is taken: the app already has a job "${other.declaration.name}"`,
+    )
 }
 
 /**

@@ -1,8 +1,9 @@
-import { sql } from 'drizzle-orm'
+import { inArray, sql } from 'drizzle-orm'
+import { assertNoBatch } from '../../postgres/db/batch.ts'
 import type { Calls } from '../../postgres/db/calls.ts'
 import { retryWhileLocked } from '../../postgres/db/lock-retry.ts'
 import { lockTimeout } from '../../postgres/db/lock-timeout.ts'
-import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
+import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { translated } from '../../postgres/db/run.ts'
 import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
 import type { Schedule } from '../../work/schedules/schedule.ts'
@@ -21,9 +22,12 @@ const scheduleFields = {
   ...{ data: true, key: true, tenant: true, paused: true },
 } as const satisfies Record<keyof JobSchedule, true>
 
+/** The usual name of a schedule, and the one that it gets if another target has that. */
+type StoredNames = [usual: string, spare: string]
+
 interface PlainSchedules {
   schedule(
-    storedName: string,
+    names: StoredNames,
     stored: Parameters<typeof putSchedule>[2],
     options?: TxOption,
   ): Promise<Schedule>
@@ -44,7 +48,7 @@ export function scheduleCallsOf(job: DeclaredJob): Calls<PlainSchedules> {
     const stored = { ...rest, target, dataText: await checkedText(job, data) }
     // a schedule has no dedupe key, and fires once for each time
     job.warnings?.checkSent?.({ key: schedule.key, dedupeKey: null })
-    return [await storedNameOf(target.name, name), stored, options]
+    return [await storedNamesOf(target.name, name), stored, options]
   }
   return {
     schedule: { options: 2, wakes: 'all', prepare },
@@ -54,12 +58,14 @@ export function scheduleCallsOf(job: DeclaredJob): Calls<PlainSchedules> {
 
 export function createJobSchedules(db: Db, job: string): PlainSchedules {
   return {
-    schedule: (storedName, stored, options) => putSchedule(db, storedName, stored, options, true),
+    async schedule(names, stored, options = {}) {
+      return putSchedule(db, await freeName(executorFor(db, options), job, names), stored, options, true)
+    },
     async unschedule(name, options = {}) {
       const on = executorFor(db, options)
       const { schedules: s } = on.tables
-      const schedule = await storedNameOf(job, name)
-      const isOwn = sql`${s.name} = ${schedule}::text
+      const [schedule, spare] = await storedNamesOf(job, name)
+      const isOwn = sql`${s.name} in (${schedule}::text, ${spare}::text)
         and ${s.targetKind} = 'queue' and ${s.target} = ${job}::text`
       const rows = await retryWhileLocked(on, options, { schedule }, (timeoutMs) =>
         translated(
@@ -69,7 +75,7 @@ export function createJobSchedules(db: Db, job: string): PlainSchedules {
             .returning({ name: s.name }),
         ),
       )
-      return rows.length === 1
+      return rows.length > 0
     },
   }
 }
@@ -83,10 +89,30 @@ async function checkedText({ input, declaration }: DeclaredJob, data: unknown): 
 }
 
 /** `JOB:NAME`. If that is no valid name of a schedule, as with an e-mail address, a hash keeps it apart from others. */
-async function storedNameOf(job: string, name: string): Promise<string> {
+async function storedNamesOf(job: string, name: string): Promise<StoredNames> {
   assertLabel(name, 'name', 256)
   const whole = `${job}:${name}`
   const valid = whole.replace(/[^\w.:-]/g, '_')
-  if (valid === whole && whole.length <= 128) return whole
-  return `${valid.slice(0, 100)}.${(await sha256Hex(whole)).slice(0, 24)}`
+  const hashed = async (text: string): Promise<string> =>
+    `${valid.slice(0, 100)}.${(await sha256Hex(text)).slice(0, 24)}`
+  return [
+    valid === whole && whole.length <= 128 ? whole : await hashed(whole),
+    await hashed(`${job}\n${name}`),
+  ]
+}
+
+/** `a:b:c` may be the cron of that job, a schedule of `a` or of `a:b`, or one that somebody has put. One statement. */
+async function freeName(on: Executor, job: string, names: StoredNames): Promise<string> {
+  assertNoBatch(on, 'putting a schedule')
+  const [usual, spare] = names
+  const { schedules: s } = on.tables
+  const rows = await translated(
+    on.drizzle
+      .select({ name: s.name, kind: s.targetKind, target: s.target })
+      .from(s)
+      .where(inArray(s.name, names)),
+  )
+  return rows.some(({ name, kind, target }) => name === spare || kind !== 'queue' || target !== job)
+    ? spare
+    : usual
 }

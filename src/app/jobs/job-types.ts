@@ -359,7 +359,7 @@ export interface JobSchedules<Input = unknown> {
    * Creates or changes a schedule that starts a run at each due time (J9). It keeps its next time unless its timing changes.
    *
    * - The name is unique within the job. The console and `app.store.schedules` list it as `JOB:NAME`. Characters
-   *   that such a name can't have are replaced, and a hash is added.
+   *   that such a name can't have are replaced. Then, or if another target has that name, a hash is added.
    * - The job's schema checks the data now, and again for each run.
    * - A due schedule waits up to a second for a lock, for example if your open transaction has created its target.
    *   Then it counts as failed, and is tried again after 1 to 60 seconds, so that other schedules go on.

@@ -7,7 +7,7 @@ import { isStandardSchema } from '../../base/json/standard-schema.ts'
 import { assertHandler } from '../../work/queues/work/options.ts'
 import { assertOneAttempt } from '../../work/steps/at-most-once.ts'
 import type { DeclaredJob } from '../lifecycle/declared.ts'
-import { endHookOf } from './end-hook.ts'
+import { assertNoHookClash, endHookOf } from './end-hook.ts'
 import { createJob } from './job-handle.ts'
 import { assertSignals } from './job-signals.ts'
 import type { Job, JobOptions } from './job-types.ts'
@@ -71,6 +71,8 @@ export function declareJob(
     warnings: createJobWarnings(runtime.ports.log, name, options),
   }
   const hook = onEnd && endHookOf(job, onEnd)
+  assertNoHookClash(runtime.declared, name, hook)
+  job.warnings.checkDeclared()
   runtime.declared.jobs.add(name, {
     ...job,
     declaration: { ...declaration, endHook: hook?.declaration.name },

@@ -20,6 +20,7 @@ export async function messageOf(
 ): Promise<MessageOf<unknown>> {
   if (needsEvent) throw onlyOnEvents(declaration.name)
   warnings?.checkSent?.(run)
+  if (run.backoff !== undefined) warnings?.checkNested(run)
   const {
     priority = declaration.priority,
     maxAttempts = declaration.maxAttempts,

@@ -41,7 +41,7 @@ export interface DeclaredJob extends Pick<
 
 /** The declarations of one kind, by name. */
 export interface Register<Item> {
-  /** @throws INVALID_INPUT if the name is taken */
+  /** Replaces an item of that name, if `OnRedeclared` allows it. @throws INVALID_INPUT if the name is taken */
   add(name: string, item: Item): void
   get(name: string): Item | undefined
   all(): Item[]
@@ -57,28 +57,36 @@ export interface Declared {
   streams: Register<DeclaredStream>
 }
 
-export function createDeclared(onChange: () => void): Declared {
+/** Called before a declaration replaces another. It throws to refuse that. */
+export type OnRedeclared = (kind: string, name: string, first: unknown, second: unknown) => void
+
+export function createDeclared(onChange: () => void, onRedeclared: OnRedeclared): Declared {
   function changed(): void {
     declared.revision++
     onChange()
   }
   const declared: Declared = {
     revision: 0,
-    jobs: createRegister('job', changed),
-    limits: createRegister('limit', changed),
-    sources: createRegister('source', changed),
-    streams: createRegister('stream', changed),
+    jobs: createRegister('job', changed, onRedeclared),
+    limits: createRegister('limit', changed, onRedeclared),
+    sources: createRegister('source', changed, onRedeclared),
+    streams: createRegister('stream', changed, onRedeclared),
   }
   return declared
 }
 
-/** A name that comes twice while the app loads is a mistake. Later, it comes from a hot reload, and replaces the first. */
-function createRegister<Item>(kind: string, onChange: () => void): Register<Item> {
+/** A name that comes twice without an `await` in between is a mistake. No hot reload is that fast. */
+function createRegister<Item>(
+  kind: string,
+  onChange: () => void,
+  onRedeclared: OnRedeclared,
+): Register<Item> {
   const items = new Map<string, Item>()
   const loading = new Set<string>()
   return {
     add(name, item) {
       if (loading.has(name)) throw invalidInput('name', `is taken: the app already has a ${kind} "${name}"`)
+      if (items.has(name)) onRedeclared(kind, name, items.get(name), item)
       if (loading.size === 0) void Promise.resolve().then(() => loading.clear())
       loading.add(name)
       items.set(name, item)

@@ -3,6 +3,7 @@ import type { Ports } from '../../base/ports/ports.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import type { Deployment } from '../../work/jobs/deployment.ts'
+import { mayReload } from './redeclared.ts'
 
 interface Started {
   deployment: Deployment
@@ -36,8 +37,10 @@ export async function replaceStarted(
     for (const other of others) {
       if (!other.isRunning() || !isSameApp(other.deployment, own.deployment)) continue
       const stoppedJobs = [...other.deployment.jobs.keys()].filter((job) => !own.deployment.jobs.has(job))
-      log[stoppedJobs.length > 0 ? 'warn' : 'info'](
-        { stoppedJobs },
+      const replacedJobs = [...other.deployment.jobs.keys()].filter((job) => own.deployment.jobs.has(job))
+      const isSuspect = replacedJobs.length > 0 && !mayReload({ env: {} })
+      log[stoppedJobs.length > 0 || isSuspect ? 'warn' : 'info'](
+        { stoppedJobs, ...(isSuspect && { replacedJobs }) },
         'Replaced an app that this process had started. If it was another app, give each app a name',
       )
       await other.stop()

@@ -17,6 +17,7 @@ import { createDeclared, type Declared } from './declared.ts'
 import { warnOnLambda } from './frozen-workers.ts'
 import type { Parts } from './parts.ts'
 import type { AppOptions, Host, Opened, Platform } from './platform.ts'
+import { guardRedeclaring, mayReload } from './redeclared.ts'
 import { Wiring, type StandIn } from './wiring.ts'
 import { Workers } from './workers.ts'
 
@@ -34,7 +35,7 @@ export function runtimeOf(app: object): Runtime {
 export class Runtime {
   readonly basePath: string
   readonly ports: Ports
-  readonly declared: Declared = createDeclared(() => this.#restartSoon())
+  readonly declared: Declared
   /** Handles the requests that belong to a platform, such as those of its cron. Undefined: it isn't one of them. */
   adapterRoutes: ((request: Request) => Promise<Response> | undefined) | undefined
   readonly #platform: Platform
@@ -51,6 +52,10 @@ export class Runtime {
   constructor(platform: Platform, parts: Parts, options: AppOptions) {
     this.basePath = options.basePath ?? '/millrace'
     this.ports = createSystemPorts(options.log ?? consoleLog)
+    this.declared = createDeclared(
+      () => this.#restartSoon(),
+      guardRedeclaring(this.ports.log, () => this.isInTest || mayReload(this.#wiring.host())),
+    )
     this.#platform = platform
     this.#parts = parts
     this.#workers = new Workers(platform)

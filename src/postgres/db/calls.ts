@@ -1,5 +1,6 @@
 // The path of every public call, for jobs, streams and the store. A handle only does the work. A table beside it describes
 // each of its calls, and `expose` does the rest, in the order of `enter` and `make`.
+import { warnOfNested, type Fields } from '../../base/errors/unknown-options.ts'
 import { mayBeBatched } from './adapters/clients.ts'
 import type { TellingDb } from './after-commit.ts'
 import { hold, type HoldParts } from './held-call.ts'
@@ -17,6 +18,8 @@ export interface Call {
   wakes?: 'all' | 'queues' | 'itself' | 'nobody'
   /** It doesn't depend on what the app declares. */
   skipsDeclarations?: true
+  /** The options with fields of their own, if nothing refuses unknown ones: the call's name, their argument, and the fields. */
+  nested?: readonly [call: string, position: number, known: Fields]
   /** Turns the caller's arguments into those of the handle. It starts before any wait, so the caller can reuse its objects. */
   prepare?(...given: never[]): Promise<unknown[]>
 }
@@ -134,7 +137,8 @@ async function make<Opened extends Target>(
 ): Promise<unknown> {
   const opened = path.open()
   const { db, telling } = opened
-  const { wakes } = call
+  const { wakes, nested } = call
+  if (nested !== undefined) warnOfNested(path.ports.log, nested[0], given[nested[1]], nested[2])
   let options = optionsOf(call, given)
   // after an `await`, nobody could tell that the call came from a batch
   if (wakes !== undefined && call.options !== undefined && options?.tx === undefined)

@@ -12,6 +12,7 @@ import type { Deployment } from '../../work/jobs/deployment.ts'
 import { completePorts, type GivenPorts } from '../../base/ports/given-ports.ts'
 import { onceFor } from '../../base/ports/once-for.ts'
 import { readSettings, required, type Environment, type McpSettings } from '../../admin/settings/settings.ts'
+import { warnOfNested } from '../../base/errors/unknown-options.ts'
 import { warnOfUnknownSettings } from '../../admin/settings/unknown-settings.ts'
 import type { Sender } from '../../webhooks/sending/sender.ts'
 import type { TargetPolicy } from '../../webhooks/sending/target-url.ts'
@@ -111,6 +112,7 @@ export interface Edge {
 export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
   const ports = completePorts(given)
   const { basePath = '', openDb = createNeonFetchDb, openSender, limits, deployment, portal } = options
+  warnOfNested(ports.log, 'createEdge', options, { limits: { waitUntilMs: true, timeLeftMs: true } })
 
   function open(env: Environment, database?: string): DrainSetup {
     const settings = readSettings(env)

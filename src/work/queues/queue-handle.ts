@@ -4,6 +4,7 @@ import type { CurrentFailure } from '../../base/api/failure.ts'
 import type { ConfiguredQueue, QueueChange } from '../../base/api/queue.ts'
 import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
+import { warnOfUnknown } from '../../base/errors/unknown-options.ts'
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { assertSharedName } from '../../base/names/names.ts'
@@ -38,7 +39,7 @@ import {
   type SettleOptions,
 } from './settle-messages.ts'
 import { createSharedAck, createSharedClaim } from './shared-calls.ts'
-import { warnOfUnknown } from './unknown-options.ts'
+import { nestedOptions } from './validate-message.ts'
 import { assertHandler, type WorkOptions } from './work/options.ts'
 import type { HandlerContext, HandlerOutcome, Worker } from './work/work-queue.ts'
 
@@ -229,8 +230,8 @@ export interface QueueParts {
 }
 
 export const queueCalls: Calls<QueueHandle<unknown>> = {
-  send: { options: 1, wakes: 'queues' },
-  sendMany: { options: 1, wakes: 'queues' },
+  send: { options: 1, wakes: 'queues', nested: ['queue.send', 0, nestedOptions] },
+  sendMany: { options: 1, wakes: 'queues', nested: ['queue.sendMany', 0, nestedOptions] },
   update: { options: 2, wakes: 'queues' },
   redrive: { options: 0, wakes: 'queues' },
   // frees a key

@@ -1,12 +1,13 @@
 import type { Calls } from '../../postgres/db/calls.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { assertNoIdempotencyKey } from '../../base/errors/assert.ts'
+import { warnOfUnknown } from '../../base/errors/unknown-options.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import { encodeMessages, sendFields, type MessageOf } from './queue-handle.ts'
 import type { SendOptions } from './send-arguments.ts'
 import { bindQueue, listBindings, publishToTopic, unbindQueue, type TopicPublished } from './topics.ts'
-import { warnOfUnknown } from './unknown-options.ts'
+import { nestedOptions } from './validate-message.ts'
 
 /** A topic. Its messages go to every queue that is bound to it. */
 export interface TopicHandle<Data> {
@@ -22,7 +23,7 @@ export interface TopicHandle<Data> {
 }
 
 export const topicCalls: Calls<TopicHandle<unknown>> = {
-  publish: { options: 1, wakes: 'queues' },
+  publish: { options: 1, wakes: 'queues', nested: ['topic.publish', 0, nestedOptions] },
   bind: { options: 1, wakes: 'nobody' },
   unbind: { options: 1, wakes: 'nobody' },
   queues: { options: 0 },

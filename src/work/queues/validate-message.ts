@@ -37,6 +37,14 @@ const modesOf: Record<'dedupeWindowMs' | 'maxDelayMs', readonly DedupeMode[]> = 
 const defaultBackoff = { baseMs: 1000, factor: 2, maxMs: 3 * 3_600_000 } as const
 const maxBackoffMs = 7 * day
 
+/** The options of a message that have fields of their own. */
+export const nestedOptions = {
+  backoff: { baseMs: true, factor: true, maxMs: true },
+} as const satisfies { backoff: Record<keyof Backoff, true> }
+
+/** With such a key, a sender could hold up a cron: see drizzle/functions/scheduled_options.sql. */
+const scheduleKeyPrefix = 'millrace.schedule:'
+
 /** A message in the form that the database functions take. */
 export interface ReadyMessage {
   dataText: string
@@ -87,11 +95,18 @@ export function validateMessage(message: NewMessage, at = '', isStringified = fa
     maxAttempts: number('maxAttempts'),
     leaseMs: number('leaseMs'),
     backoff: message.backoff ? validateBackoff(message.backoff, `${at}backoff`) : defaultBackoff,
-    dedupeKey: label(message.dedupeKey, `${at}dedupeKey`, 256),
+    dedupeKey: dedupeKeyOf(message, `${at}dedupeKey`),
     dedupeWindowMs: number('dedupeWindowMs'),
     dedupeMode,
     maxDelayMs: number('maxDelayMs') || null,
   }
+}
+
+function dedupeKeyOf({ dedupeKey }: NewMessage, field: string): string | null {
+  const key = label(dedupeKey, field, 256)
+  if (key?.startsWith(scheduleKeyPrefix))
+    throw invalidInput(field, `must not begin with "${scheduleKeyPrefix}", which is reserved`)
+  return key
 }
 
 function dedupeModeOf(message: NewMessage, at: string): DedupeMode {

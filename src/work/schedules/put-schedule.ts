@@ -20,7 +20,8 @@ import { isoText } from '../../postgres/db/sql-text.ts'
  * `timeZone` and `everyMs`, the schedule keeps its position, and missed times are still caught up on. So an app can
  * put its schedules at every start. Setting `paused` to false works like `resumeSchedule`.
  *
- * @param isOfJob for `job.schedule`, which never takes the schedule of another target or tenant
+ * @param isOfJob for `job.schedule`, which never takes the schedule of another target or tenant. Other callers only can't
+ *   take one away from a declared job
  * @throws INVALID_NAME, INVALID_INPUT, INVALID_JSON, JSON_TOO_DEEP; `details.field` names the field; CONFLICT
  */
 export async function putSchedule(
@@ -55,7 +56,7 @@ export async function putSchedule(
             retryAt: null,
             updatedAt: sql`clock_timestamp()`,
           },
-          ...(isOfJob && { setWhere: hasSameOwner(on) }),
+          setWhere: isOfJob ? hasSameOwner(on) : takesNoJobsSchedule(on),
         })
         .returning({ ...scheduleColumns(on), woken: wakeTimers(on) }),
     ),
@@ -71,6 +72,15 @@ export async function putSchedule(
 function hasSameOwner({ tables: { schedules: s } }: Executor): SQL {
   return sql`${s.targetKind} = excluded.target_kind and ${s.target} = excluded.target
     and (${s.tenant} is null or excluded.tenant is null or ${s.tenant} = excluded.tenant)`
+}
+
+/** A job's cron is named after the job, and its other schedules are named `JOB:NAME`. */
+function takesNoJobsSchedule({ tables: { schedules: s, queues, jobs } }: Executor): SQL {
+  return sql`(${s.targetKind} = excluded.target_kind and ${s.target} = excluded.target) or not exists (
+    select from ${queues} q join ${jobs} j on j.queue_id = q.id
+      where ${s.targetKind} = 'queue' and q.name = ${s.target} and j.retired_at is null
+        and (${s.isOfJob} and starts_with(${s.name}, left(concat(q.name, ':'), 100))
+          or ${s.name} = q.name and j.declaration ->> 'schedule' is not null))`
 }
 
 function keepsItsPlace(on: Executor, paused: boolean | undefined) {

@@ -41,7 +41,11 @@ const scheduleFields = {
 
 /** The schedules of a database. They fire in a forwarder, `millrace dev` or a serverless app. */
 export interface Schedules {
-  /** Creates or updates a schedule. You can call this each time your app starts. */
+  /**
+   * Creates or updates a schedule. You can call this each time your app starts.
+   *
+   * @throws CONFLICT if it would give a declared job's cron or schedule another target
+   */
   put(name: string, schedule: ScheduleInput, options?: TxOption): Promise<Schedule>
   get(name: string, options?: TxOption): Promise<Schedule | null>
   list(range?: { after?: string; limit?: number }): Promise<SchedulePage>
@@ -55,7 +59,7 @@ export interface Schedules {
 }
 
 export const scheduleCalls: Calls<Schedules> = {
-  put: { options: 2, wakes: 'all' },
+  put: { options: 2, wakes: 'all', nested: ['schedules.put', 1, { target: { kind: true, name: true } }] },
   resume: { options: 1, wakes: 'all' },
   runNow: { options: 1, wakes: 'all' },
   delete: { options: 1, wakes: 'nobody' },

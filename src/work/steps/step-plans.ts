@@ -9,7 +9,7 @@ import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { isStandardSchema } from '../../base/json/standard-schema.ts'
 import { tenantHeader } from '../queues/run-headers.ts'
-import { validateBackoff, validateMessage } from '../queues/validate-message.ts'
+import { nestedOptions, validateBackoff, validateMessage } from '../queues/validate-message.ts'
 import { planCallMany, type MessageFor } from './call-many.ts'
 import { schemaOfSignal } from './check-signal.ts'
 import { runLimits } from './limits.ts'
@@ -85,7 +85,7 @@ function checked(work: unknown, options: StepOptions = {}): StepOptions {
   if (maxAttempts !== undefined) assertInteger(maxAttempts, 'maxAttempts', 1, 1000)
   if (timeoutMs !== undefined) assertInteger(timeoutMs, 'timeoutMs', 1, 86_400_000)
   if (backoff === undefined) return options
-  assertOptions(backoff, { baseMs: true, factor: true, maxMs: true }, 'backoff')
+  assertOptions(backoff, nestedOptions.backoff, 'backoff')
   validateBackoff(backoff, 'backoff')
   return options
 }

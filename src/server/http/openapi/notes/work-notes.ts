@@ -92,6 +92,7 @@ export const workNotes = {
     'Pass `cron` or `everyMs`. `target.kind` is `queue` or `stream`. `catchUp` decides which times to ' +
       'catch up on if nothing was running: `last` (the default), `all` (up to 64) or `none`. The header ' +
       '`millrace-due-at` of each message has its due time.',
+    "409 `CONFLICT` if it would give a declared job's cron or schedule another target.",
   ],
   'DELETE /v1/schedules/:name': ['What it has sent stays.'],
   'POST /v1/schedules/:name/pause': ['Times that pass during a pause are skipped.'],
