@@ -67,8 +67,8 @@ it('Q9: cuts off every kind of work at one deadline, and names it in the log', a
     .poll(cutOff)
     .toEqual(
       expect.arrayContaining([
-        { job: name, run: run.id, steps: ['call', 'book'] },
-        { queue: `${name}-plain`, messages: [other.id] },
+        { job: name, run: run.id, attempt: 1, steps: ['call', 'book'] },
+        { job: `${name}-plain`, runs: [other.id], queue: `${name}-plain`, messages: [other.id] },
         { queue: `${name}-worked`, messages: [message.id] },
         { queue: `${name}-pushed`, requests: 1 },
         { webhooks: [webhook.id] },
@@ -126,7 +126,7 @@ describe('with the drain of a cron', () => {
       .catch(() => {})
     await working.reached
     await expectToCloseSoon(app)
-    await expect.poll(cutOff).toContainEqual({ queue: job.name, messages: [id] })
+    await expect.poll(cutOff).toContainEqual({ job: job.name, runs: [id], queue: job.name, messages: [id] })
     await cron
   })
 
