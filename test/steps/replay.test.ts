@@ -152,7 +152,7 @@ describe('a run that continues', () => {
     await taken.reached
     await clock.advance(90_000)
     expect(warn).toHaveBeenCalledExactlyOnceWith(
-      { job: job.name, run: id },
+      { job: job.name, run: id, attempt: 1 },
       expect.stringContaining('p-limit'),
     )
     taken.goOn()
