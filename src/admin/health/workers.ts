@@ -20,7 +20,8 @@ export interface WorkerCode {
   app?: string
   /** The platform's id of the deploy. */
   version?: string
-  jobs?: ReadonlyMap<string, unknown>
+  /** Those that it runs. */
+  jobs?: ReadonlyMap<string, unknown> | undefined
 }
 
 export function workerNote(name: string, code: WorkerCode = {}): WorkerNote {

@@ -17,6 +17,7 @@ import { declareJob } from '../jobs/job.ts'
 import { lazyStore } from '../lifecycle/lazy-store.ts'
 import { declareLimit } from '../jobs/limit.ts'
 import { portalLink, type PortalLinkOptions } from '../streams/links.ts'
+import type { StartOptions } from '../lifecycle/chosen-jobs.ts'
 import type { Parts } from '../lifecycle/parts.ts'
 import type { AppOptions, Platform } from '../lifecycle/platform.ts'
 import { Runtime, runtimeKey } from '../lifecycle/runtime.ts'
@@ -182,8 +183,14 @@ export interface App<Env = Variables> {
    * the old one has neither. A replacement is logged, as a warning if some of the old copy's jobs stop. Other apps
    * run side by side.
    *
-   * @throws INVALID_SETTING; NOT_MIGRATED; DATABASE_UNAVAILABLE
+   * If the app is started already, the `jobs` of the last call apply. The drains of a serverless app run all jobs.
+   *
+   * @example
+   * await app.start({ jobs: [video, tidy] })
+   * @throws INVALID_INPUT; INVALID_SETTING; NOT_MIGRATED; DATABASE_UNAVAILABLE
    */
+  start(options: StartOptions | undefined): Promise<void>
+  /** The same with all jobs. */
   start(): Promise<void>
   /**
    * Starts nothing new, lets running work finish, and closes the connections. What is still running after `graceMs` is cut
@@ -249,8 +256,8 @@ export function defineAppOn<Env = Variables>(
     alerts: createStream(runtime, alerts) as never,
     store: lazyStore(runtime),
     fetch: (request) => runtime.fetch(request),
-    start: () => runtime.start(),
-    // As a callback, it gets other arguments, such as a signal's name. With a parameter, Jest would wait for `done`.
+    // As callbacks, these get other arguments, such as a signal's name. With a parameter, Jest would wait for `done`.
+    start: async (...[given]: [StartOptions?]) => runtime.start(runtime.choose(given)),
     close: (...[given]: [CloseOptions?]) => runtime.close(given?.graceMs),
   }
   return Object.defineProperty(app, runtimeKey, { value: runtime })

@@ -13,12 +13,12 @@ export const nodeProcess: Platform['process'] = {
       // a script that only sends ends by itself
       allowExitOnIdle: true,
     }),
-  async start({ db, settings, ports, formats }, deployment) {
+  async start({ db, settings, ports, formats }, deployment, jobs) {
     // loaded on demand, so that they don't slow down the cold start of a serverless function
     const { processResources, startProcess } = await import('../../runtime/node/process.ts')
     const { openSealer } = await import('../../runtime/node/open-sealer.ts')
     const sealer = await openSealer(settings, ports.log)
     const resources = processResources({ db, settings, ports, formats, sealer })
-    return startProcess(resources, { deliver: true, deployment })
+    return startProcess(resources, { deliver: true, deployment, jobs })
   },
 }

@@ -31,4 +31,5 @@ export type {
 } from '../streams/stream-types.ts'
 export type { TableEvents, TableOptions } from '../streams/table.ts'
 export type { App, CloseOptions } from './define-app.ts'
+export type { StartOptions } from '../lifecycle/chosen-jobs.ts'
 export type { AppOptions } from '../lifecycle/platform.ts'

@@ -133,7 +133,8 @@ export interface Platform {
   process?: {
     /** Opens a pool without connecting. */
     openDb(settings: Settings): Db
-    start(resources: Resources, deployment: Deployment): Promise<Dispatcher>
+    /** @param jobs those of the deployment that it runs */
+    start(resources: Resources, deployment: Deployment, jobs: Deployment['jobs']): Promise<Dispatcher>
   }
 }
 

@@ -12,6 +12,7 @@ import { createTurns } from '../../base/ports/in-turn.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { defaultGraceMs, StopOrder } from '../../base/ports/stop-order.ts'
 import { createSystemPorts } from '../../base/ports/system-ports.ts'
+import { readChosenJobs, type ChosenJobs } from './chosen-jobs.ts'
 import type { Connections } from './connections.ts'
 import { createDeclared, type Declared } from './declared.ts'
 import { warnOnLambda } from './frozen-workers.ts'
@@ -147,8 +148,13 @@ export class Runtime {
     return (this.#closing ??= new AbortController()).signal
   }
 
-  start(): Promise<void> {
-    return this.#inTurn(() => this.#start())
+  /** Reads the options of `start`. @throws INVALID_INPUT */
+  choose(options: unknown): ChosenJobs {
+    return readChosenJobs(options, this.declared, this.ports.log)
+  }
+
+  start(chosen?: ChosenJobs): Promise<void> {
+    return this.#inTurn(() => this.#start(chosen))
   }
 
   /** Stops the workers, but keeps the connections. */
@@ -198,13 +204,13 @@ export class Runtime {
     )
   }
 
-  async #start(): Promise<void> {
+  async #start(chosen: ChosenJobs): Promise<void> {
     if (this.#wiring.isInTest) return
     const { insteadOfWorkers } = this.#wiring.host()
     if (insteadOfWorkers !== undefined) return insteadOfWorkers(this.ports.log)
     // they still start: a handler may wait for its jobs, and then close the app
     if (this.running === undefined) warnOnLambda(this.ports.log)
-    await this.#workers.start(this.declared.revision, () => this.#wiring.open())
+    await this.#workers.start(this.declared.revision, chosen, () => this.#wiring.open())
   }
 
   /** A started app also runs what is declared later. If that fails, it keeps trying. */
@@ -213,7 +219,7 @@ export class Runtime {
     this.#willRestart = true
     this.#inTurn(async () => {
       this.#willRestart = false
-      if (this.running !== undefined) await this.#start()
+      if (this.running !== undefined) await this.#start(this.#workers.chosen)
       this.#pauses.reset()
     }).catch((err: unknown) => {
       this.ports.log.error({ err }, 'Could not start what was declared after app.start()')

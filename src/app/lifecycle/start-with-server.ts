@@ -1,6 +1,7 @@
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { sleep } from '../../base/ports/sleep.ts'
 import type { App } from '../entries/define-app.ts'
+import type { ChosenJobs, StartOptions } from './chosen-jobs.ts'
 import { warnOnLambda } from './frozen-workers.ts'
 import { runtimeOf, type Runtime } from './runtime.ts'
 import { finishBeforeExit } from './signals.ts'
@@ -17,10 +18,14 @@ const startedKey = Symbol.for('millrace.started-with-server')
  * After a hot reload, the new code replaces the old workers. In development, every app with the same `basePath` counts
  * as an earlier copy, so give each of several apps its own.
  *
- * @throws INVALID_INPUT if it isn't an app
+ * @throws INVALID_INPUT if it isn't an app, or `jobs` has something else than its jobs
  */
-export async function startWithServer(app: App<unknown>): Promise<void> {
+export function startWithServer(app: App<unknown>, options: StartOptions | undefined): Promise<void>
+/** The same with all jobs. */
+export function startWithServer(app: App<unknown>): Promise<void>
+export async function startWithServer(app: App<unknown>, options?: StartOptions): Promise<void> {
   const runtime = runtimeOf(app)
+  const chosen = runtime.choose(options)
   if (runtime.isServerless) return
   if (!isInServer()) return warnOnLambda(runtime.ports.log)
   const started = startedApps()
@@ -32,7 +37,7 @@ export async function startWithServer(app: App<unknown>): Promise<void> {
   const tries = new AbortController()
   started.set(runtime, tries)
   const ended = AbortSignal.any([tries.signal, runtime.closed])
-  if (!(await tryStart(runtime))) void keepTrying(runtime, ended)
+  if (!(await tryStart(runtime, chosen))) void keepTrying(runtime, chosen, ended)
 }
 
 /** React Router and TanStack Start run the server's code to prerender pages, and Lambda freezes it between requests. */
@@ -59,15 +64,15 @@ function stop(started: Started, runtime: Runtime): Promise<void> {
     .finally(() => started.delete(runtime))
 }
 
-async function keepTrying(runtime: Runtime, ended: AbortSignal): Promise<void> {
+async function keepTrying(runtime: Runtime, chosen: ChosenJobs, ended: AbortSignal): Promise<void> {
   const backoff = createBackoff({ minMs: 1_000, maxMs: 30_000 })
   do await sleep(runtime.ports.clock, backoff.next(), ended)
-  while (!ended.aborted && !(await tryStart(runtime)))
+  while (!ended.aborted && !(await tryStart(runtime, chosen)))
 }
 
-async function tryStart(runtime: Runtime): Promise<boolean> {
+async function tryStart(runtime: Runtime, chosen: ChosenJobs): Promise<boolean> {
   try {
-    await runtime.start()
+    await runtime.start(chosen)
     return true
   } catch (err) {
     runtime.ports.log.error({ err }, 'Could not start jobs and webhooks; trying again')

@@ -19,6 +19,7 @@ export interface ListedWorker {
   app: string | null
   /** The platform's id of the deploy, or `MILLRACE_DEPLOYMENT`; null: it has none. */
   deployment: string | null
+  /** Those that it runs. */
   jobs: string[]
   /** Null for drains. */
   startedAt: string | null

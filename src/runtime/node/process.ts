@@ -14,6 +14,7 @@ import { notify } from '../../postgres/wakes/notify.ts'
 import { openWarningSender } from '../../webhooks/sending/node-warning-sender.ts'
 import { firstTurns } from './first-turns.ts'
 import { openNotifier } from './open-notifier.ts'
+import { passWakesOn } from './pass-wakes-on.ts'
 import { readiness } from './readiness.ts'
 import { startDelivery, type DeliverySetup, type RunningDelivery } from './start-delivery.ts'
 import { startJobs, type RunningJobs } from './start-jobs.ts'
@@ -26,6 +27,8 @@ export interface ProcessSetup extends Pick<DeliverySetup, 'onAttempt' | 'onPush'
   deliver: boolean
   /** Whose jobs it runs. Default: none. */
   deployment?: Deployment
+  /** The only jobs of the deployment that it runs. Default: all. */
+  jobs?: Deployment['jobs']
   /** Called when the tables are known to fit, before anything starts. If it throws, nothing does. */
   check?: () => Promise<void>
 }
@@ -55,7 +58,7 @@ export function processResources(
  */
 export async function startProcess(resources: Resources, setup: ProcessSetup): Promise<RunningProcess> {
   const { settings, ports, formats } = resources
-  const { deployment } = setup
+  const { deployment, jobs: own = deployment?.jobs } = setup
   const db = deployment ? { ...resources.db, worker: workerName('app') } : resources.db
   await assertMigratedByName(db)
   await setup.check?.()
@@ -66,6 +69,7 @@ export async function startProcess(resources: Resources, setup: ProcessSetup): P
   const background = deployment ? aroundStatements(db, firstTurns(startWaitMs, startStatements)) : db
   const delivery = startDelivery({
     ...setup,
+    deployment: deployment && { app: deployment.app, version: deployment.version, jobs: own },
     formatKeys: deployment?.formatKeys,
     db: background,
     settings,
@@ -73,7 +77,8 @@ export async function startProcess(resources: Resources, setup: ProcessSetup): P
     formats,
     sealer: await resources.sealer(),
   })
-  const loops = { db, ports, notifier: delivery.notifier, poll: settings.poll }
+  const passing = own?.size === deployment?.jobs.size ? undefined : passWakesOn(resources, delivery.notifier)
+  const loops = { db, ports, notifier: (passing ?? delivery).notifier, poll: settings.poll }
   const schedules = startSchedules({ ...loops, db: background })
   let jobs: RunningJobs | undefined
   const running = processOf(resources, delivery, async (order) => {
@@ -84,12 +89,12 @@ export async function startProcess(resources: Resources, setup: ProcessSetup): P
     ])
   })
   try {
-    jobs = deployment && (await startJobs({ ...loops, background, deployment, stopGraceMs: defaultGraceMs }))
+    jobs = deployment && (await startJobs({ ...loops, background, deployment, jobs: own, stopGraceMs: defaultGraceMs }))
   } catch (error) {
     await running.stop()
     throw error
   }
-  return running
+  return passing?.around(running) ?? running
 }
 
 /** A process that leaves all work to others. It doesn't wait for the database. */

@@ -36,6 +36,8 @@ export interface JobsSetup {
   /** That of `startDelivery`, which creates the runs for events. */
   notifier: Notifier
   deployment: Deployment
+  /** @internal The only jobs that get a worker. It still routes the events of all, and keeps their deadlines. Default: all. */
+  jobs?: Deployment['jobs'] | undefined
   /** How often to poll if no wakes arrive. Default: from a second to a minute. */
   poll?: Polls
   /** How long `stop` waits for handlers before it aborts their signals. Default: 30,000. */
@@ -61,7 +63,7 @@ const noPolls: Polls = { minMs: Infinity, maxMs: Infinity }
  * @throws what `Deployment.sync` throws
  */
 export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
-  const { db, ports, notifier, deployment, poll = defaultPolls, background = db } = setup
+  const { db, ports, notifier, deployment, poll = defaultPolls, background = db, jobs = deployment.jobs } = setup
   const stopping = new AbortController()
   const workers = new Map<string, Worker>()
   /** By the subject of their queue, whose number changes if the tables are created again. */
@@ -78,7 +80,7 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
         known ??
         startWorker(
           { ...setup, cancelWatch, firstClaims },
-          deployment.jobs.get(name)!,
+          jobs.get(name)!,
           deployment.routings?.has(name) ? routing.caughtUp : undefined,
         )
       workers.set(name, worker)
@@ -89,7 +91,7 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
 
   async function look(): Promise<TaskReport> {
     await deployment.sync(db)
-    const standing = await showLife(db, deployment)
+    const standing = await showLife(db, deployment.hash, jobs)
     const report = await actOn(standing)
     const { probeInMs = null } = standing
     if (probeInMs === null) return report
@@ -159,7 +161,7 @@ interface Standing {
   probeInMs?: number | null
 }
 
-async function showLife(db: Db, { hash, jobs }: Deployment): Promise<Standing> {
+async function showLife(db: Db, hash: string, jobs: Deployment['jobs']): Promise<Standing> {
   const [row] = await runQuery<{ standing: string }>(
     db,
     sql`select json_build_object('state', ${qualified(db, 'note_deployment')}(${hash}::text), 'queueIds', (
