@@ -1,9 +1,7 @@
-import { execFileSync } from 'node:child_process'
 import { existsSync, mkdirSync, symlinkSync } from 'node:fs'
-import { homedir } from 'node:os'
 import { join } from 'node:path'
 import type { TestProject } from 'vitest/node'
-import { canRun } from '../../support/installed.ts'
+import { installFromConda } from './conda.ts'
 
 declare module 'vitest' {
   interface ProvidedContext {
@@ -12,26 +10,11 @@ declare module 'vitest' {
   }
 }
 
-const conda = 'nodejs=22'
-
-/** The platforms' tools need Node 22. If this is an older one, micromamba installs it where `.ci/run` does. */
+/** The platforms' tools need Node 22. If this is an older one, micromamba installs it. */
 export default function setup(project: TestProject): void {
   if (Number.parseInt(process.versions.node) >= 22) return project.provide('newerNode', null)
-  const folder = join(process.getuid?.() === 0 ? '/var/cache' : join(homedir(), '.cache'), 'millrace', conda)
-  const links = join(folder, 'links')
+  const links = join(installFromConda('nodejs=22'), 'links')
   if (!existsSync(links)) {
-    if (!canRun('micromamba')) throw new Error('These tests need Node 22, or micromamba to install it.')
-    execFileSync('micromamba', [
-      'create',
-      '-y',
-      '-q',
-      '-p',
-      folder,
-      '--override-channels',
-      '-c',
-      'conda-forge',
-      conda,
-    ])
     mkdirSync(links)
     symlinkSync('../bin/node', join(links, 'node'))
   }
