@@ -87,8 +87,15 @@ describe('the manifests', () => {
     expect(lines).toHaveLength(3)
     const imports = `import type * as keda from '@kubernetes-models/keda/keda.sh/v1alpha1'`
     writeFileSync(join(image, 'keda.ts'), [imports, ...lines].join('\n'))
-    const tsc = [join(root, 'node_modules/.bin/tsc'), '--noEmit', '--strict', '--skipLibCheck']
-    await runProgram(image, [...tsc, '--module', 'nodenext', 'keda.ts'])
+    const tsc = [
+      join(root, 'node_modules/.bin/tsc'),
+      '--ignoreConfig',
+      '--noEmit',
+      '--strict',
+      '--skipLibCheck',
+    ]
+    const checking = runProgram(image, [...tsc, '--module', 'nodenext', 'keda.ts'])
+    expect(await checking.catch((error: Error & { stdout: string }) => error.message + error.stdout)).toBe('')
   })
 })
 
