@@ -105,7 +105,11 @@ export const sidebar: Section[] = [
         'Performance and costs',
         'measured rates, scaling, and what it costs to run',
       ),
-      page('/choosing/migrate-jobs', 'Migrate jobs', 'cut over from another tool, and replace its admin page'),
+      page(
+        '/choosing/migrate-jobs',
+        'Migrate jobs',
+        'cut over from another tool, and replace its admin page',
+      ),
       page('/choosing/migrate-bullmq', 'From BullMQ', 'what each option of BullMQ and Bull becomes'),
       page('/choosing/migrate-pg-boss', 'From pg-boss', 'what each option and policy becomes'),
       page('/choosing/migrate-graphile-worker', 'From Graphile Worker', 'tasks, job keys and the crontab'),

@@ -64,7 +64,9 @@ for (const tool of ['bullmq', 'pg-boss', 'graphile-worker'])
 
     function check(row: string): string[] {
       const sides = outcomes.filter((outcome) => outcome.row === row)
-      expect(sides.map((side) => [side.tool, side.gave])).toEqual(sides.map((side) => [side.tool, side.expected]))
+      expect(sides.map((side) => [side.tool, side.gave])).toEqual(
+        sides.map((side) => [side.tool, side.expected]),
+      )
       return sides.map((side) => side.tool)
     }
 

@@ -14,7 +14,9 @@ export async function runBlock(q, path, given) {
   const [, exports] = /^export \{([^}]*)\}/m.exec(code)
   const body = code.replaceAll(/^import .*|^export \{[^}]*\}/gm, '')
   const variables = { ...millrace, z, defineApp: () => quietApp(q.place.url), ...given }
-  const made = await new AsyncFunction(...Object.keys(variables), `${body}\nreturn {${exports}}`)(...Object.values(variables))
+  const made = await new AsyncFunction(...Object.keys(variables), `${body}\nreturn {${exports}}`)(
+    ...Object.values(variables),
+  )
   void q.ended.then(() => made.app?.close({ graceMs: 0 }))
   return made
 }

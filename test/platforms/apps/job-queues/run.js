@@ -12,9 +12,11 @@ const admin = new pg.Pool({ connectionString: process.env.ADMIN_URL, max: 2 })
 const sides = Object.entries(rows)
   .filter(([row]) => row.includes(only))
   .flatMap(([row, checks]) =>
-    [checks].flat().flatMap(({ story, gives, ...tools }) =>
-      Object.entries(tools).map(([tool, side]) => ({ row, tool, side: { story, gives, ...side } })),
-    ),
+    [checks]
+      .flat()
+      .flatMap(({ story, gives, ...tools }) =>
+        Object.entries(tools).map(([tool, side]) => ({ row, tool, side: { story, gives, ...side } })),
+      ),
   )
 
 async function play({ row, tool, side }, index) {
@@ -27,7 +29,8 @@ async function play({ row, tool, side }, index) {
   const gave = await side.story({ ...queue, ended }, side).catch((error) => error.stack)
   end()
   await queue.close()
-  if (needsDatabase) await admin.query(`drop database ${name} with (force)`)
+  // if a tool is still connected, the database goes with the test run's others
+  if (needsDatabase) await admin.query(`drop database ${name}`).catch(() => {})
   return { row, tool, gave, expected: side.gives }
 }
 

@@ -20,7 +20,8 @@ const isUnfinished = ({ state }) => state === 'waiting' || state === 'running'
 export function finish(q) {
   return until(async () => {
     const left = (await q.jobs()).filter(isUnfinished)
-    for (const { id, state, dueAt } of left) if (state === 'waiting' && dueAt > Date.now() + 1000) await q.promote(id)
+    for (const { id, state, dueAt } of left)
+      if (state === 'waiting' && dueAt > Date.now() + 1000) await q.promote(id)
     return left.length === 0
   })
 }
@@ -47,18 +48,24 @@ export async function waits(q, { gives, throws = fail }) {
       return failedAt.length > index + 1 ? 'started' : isOver && found.state === 'waiting' && found
     })
     // it failed between these two times, however slow the machine is
-    const [shortest, longest] = job === 'started' ? [0, failedAt[index + 1] - failedAt[index]] : [job.dueAt - Date.now(), job.dueAt - failedAt[index]]
-    seen.push(Math.max(longest, 0) >= least * 1000 - 5 && shortest <= most * 1000 ? [least, most] : longest / 1000)
+    const [shortest, longest] =
+      job === 'started'
+        ? [0, failedAt[index + 1] - failedAt[index]]
+        : [job.dueAt - Date.now(), job.dueAt - failedAt[index]]
+    seen.push(
+      Math.max(longest, 0) >= least * 1000 - 5 && shortest <= most * 1000 ? [least, most] : longest / 1000,
+    )
     if (job !== 'started' && job.dueAt > Date.now() + 5000) await q.promote(id)
   }
   return seen
 }
 
-/** How often a job is started whose first attempt hangs, and whose second succeeds. */
+/** How often a job is started whose first attempt hangs until its signal aborts, and whose second succeeds. */
 export async function hangs(q, { gives }) {
   let count = 0
   await q.send({})
-  await q.work(() => (++count === 1 ? q.ended : undefined))
+  const hang = (signal) => (signal ? Promise.race([once(signal, 'abort').then(fail), q.ended]) : q.ended)
+  await q.work((_, { signal }) => (++count === 1 ? hang(signal) : undefined))
   return settled(() => count, gives)
 }
 
@@ -137,9 +144,9 @@ export async function duplicates(q, { keyed, gives }) {
   const seen = {}
   const bring = await inPhases(q, (_, isFirst) => ran.push(isFirst))
   for (const phase of Object.keys(gives)) {
-    const release = await bring(phase, keyed(phase))
+    const release = await bring(phase, keyed(`key-${phase}`))
     ran.length = 0
-    await q.send({ phase, isFirst: false }, { ...keyed(phase), ...(phase === 'delayed' && q.later) })
+    await q.send({ phase, isFirst: false }, { ...keyed(`key-${phase}`), ...(phase === 'delayed' && q.later) })
     release()
     await finish(q)
     const isReplaced = ['delayed', 'retrying'].includes(phase) && !ran.includes(true)
@@ -153,8 +160,8 @@ export async function passes(q, { keyed, gives, task }) {
   const phases = ['failed', 'delayed', 'retrying', 'running']
   const passed = new Set()
   const bring = await inPhases(q, (phase, isFirst) => isFirst || passed.add(phase))
-  for (const phase of phases) await bring(phase, keyed(phase))
-  for (const phase of phases) await q.send({ phase, isFirst: false }, keyed(phase), task)
+  for (const phase of phases) await bring(phase, keyed(`key-${phase}`))
+  for (const phase of phases) await q.send({ phase, isFirst: false }, keyed(`key-${phase}`), task)
   return settled(() => phases.filter((phase) => passed.has(phase)), gives)
 }
 
@@ -167,7 +174,8 @@ export async function kept(q, { ageMs, gives }) {
   // BullMQ only deletes when another job ends
   for (const fails of [false, true]) await q.send({ fails }, q.once)
   await finish(q)
-  const read = async () => (await q.jobs()).flatMap(({ data, state }) => (data.isOld ? [state] : [])).toSorted()
+  const read = async () =>
+    (await q.jobs()).flatMap(({ data, state }) => (data.isOld ? [state] : [])).toSorted()
   return settled(read, gives)
 }
 
@@ -175,7 +183,7 @@ export async function kept(q, { ageMs, gives }) {
 export async function firesIn(q, { offset, gives }) {
   let hasFired = false
   const hour = new Date().getUTCHours() + offset
-  // pg-boss 9 takes no seconds, but fires at once for the present minute
+  // pg-boss fires at once for the present minute
   await q.schedule(`${q.tool.startsWith('boss') ? '' : '* '}* ${hour % 24},${(hour + 1) % 24} * * *`)
   await q.work(() => void (hasFired = true))
   return settled(() => hasFired, gives)

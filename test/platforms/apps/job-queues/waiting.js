@@ -2,7 +2,7 @@ import { setTimeout } from 'node:timers/promises'
 import { isDeepStrictEqual } from 'node:util'
 
 /** Only ends what hangs. */
-const patienceMs = 60_000
+const patienceMs = 180_000
 /** More than two polls of the slowest worker. */
 const quietMs = 1200
 

@@ -5,12 +5,20 @@ import { movedRuns, moveJobs, runBlock } from '../pages.js'
 import * as story from '../stories.js'
 import { settled, until } from '../waiting.js'
 
-const { attempts, atOnce, crashes, duplicates, fail, finish, firesIn, jobOf, kept, order, reaches, waits } = story
+const { attempts, atOnce, crashes, duplicates, fail, finish, firesIn, jobOf, kept, order, reaches, waits } =
+  story
 const delay = minutes(10)
 const single = { localConcurrency: 1 }
 const throwing = (error) => () => Promise.reject(error)
 const untilDone = { keyed: (dedupeKey) => ({ dedupeKey, dedupeMode: 'untilDone' }) }
-const whileUnfinished = { delayed: 'dropped', running: 'dropped', retrying: 'dropped', succeeded: 'added', failed: 'added', cancelled: 'added' }
+const whileUnfinished = {
+  delayed: 'dropped',
+  running: 'dropped',
+  retrying: 'dropped',
+  succeeded: 'added',
+  failed: 'added',
+  cancelled: 'added',
+}
 const always = { ...whileUnfinished, succeeded: 'dropped', failed: 'dropped' }
 
 /** What waiting for a success and for a failure gives. */
@@ -42,15 +50,25 @@ async function pilesUp(q, { gives }) {
 const flow = {
   async bullmq(q, { fails, opts, gives }) {
     const children = [1, 2].map((n) => ({ name: 'child', queueName: 'mail', data: { n }, opts }))
-    const { job } = await new FlowProducer(q.shared).add({ name: 'parent', queueName: 'mail', data: {}, children })
-    await q.work(async ({ n }, own) => (n ? (fails === n ? fail() : 2 * n) : Object.values(await own.getChildrenValues()).toSorted()))
+    const { job } = await new FlowProducer(q.shared).add({
+      name: 'parent',
+      queueName: 'mail',
+      data: {},
+      children,
+    })
+    await q.work(async ({ n }, own) =>
+      n ? (fails === n ? fail() : 2 * n) : Object.values(await own.getChildrenValues()).toSorted(),
+    )
     return settled(async () => (await q.queue.getJob(job.id)).returnvalue ?? job.getState(), gives)
   },
   async millrace(q, { fails, allSettled = false, gives }) {
     const id = await q.send({})
     await q.work(async ({ n }, { step }) => {
       if (n) return fails === n ? fail() : 2 * n
-      const values = await step.callMany('children', q.other, [{ n: 1 }, { n: 2 }], { allSettled, maxAttempts: 1 })
+      const values = await step.callMany('children', q.other, [{ n: 1 }, { n: 2 }], {
+        allSettled,
+        maxAttempts: 1,
+      })
       return allSettled ? values.flatMap(({ value }) => value ?? []) : values
     })
     return settled(() => q.job.get(id).then((run) => run.result ?? run.state), gives)
@@ -87,7 +105,33 @@ async function adminPage(q, { open }) {
   await q.send({})
   const between = await page.counts()
   await page.clear()
-  return [before, between, await page.counts()].map(({ waiting, delayed: later, active, failed: dead }) => [waiting, later, active, dead])
+  return [before, between, await page.counts()].map(({ waiting, delayed: later, active, failed: dead }) => [
+    waiting,
+    later,
+    active,
+    dead,
+  ])
+}
+
+const printedAdminPage = (q) => runBlock(q, 'admin.js', { app: q.app, mail: q.job, pool: q.pool })
+
+/** What "run now" does to a run that sleeps in a step, and what is left after "clear". */
+async function adminLimits(q) {
+  const page = await printedAdminPage(q)
+  let hasWoken = false
+  await q.work(async ({ sleeps }, { step }) => {
+    await (sleeps ? step.sleep('nap', hours(1)) : fail())
+    hasWoken = true
+  })
+  const [sleeping, failed] = [await q.send({ sleeps: true }), await q.send({}, q.once)]
+  await q.send({}, q.later)
+  const sleeps = () => until(async () => (await q.job.get(sleeping)).state === 'waiting')
+  await Promise.all([sleeps(), reaches(q, failed, 'failed')])
+  await page.runNow(sleeping)
+  await sleeps()
+  await page.clear()
+  const states = (await q.jobs()).map(({ state }) => state).toSorted()
+  return { hasWoken, states, isRetried: await page.runNow(failed) }
 }
 
 async function move(q) {
@@ -101,18 +145,39 @@ async function move(q) {
   await new FlowProducer(q.shared).add({ name: 'parent', queueName: 'mail', children: [child] })
   // the schema rejects this one, which stops the script halfway
   const wrong = await invoice('four', { delay: hours(3) })
-  const hasStopped = await moveJobs(q, 'bullmq').then(() => false, () => true)
+  const hasStopped = await moveJobs(q, 'bullmq').then(
+    () => false,
+    () => true,
+  )
   await wrong.updateData({ order: 4 })
   await moveJobs(q, 'bullmq')
-  const runs = (await movedRuns(q)).map((run) => [run.data.data.order, run.priority, run.minutes, run.attempts])
+  const runs = (await movedRuns(q)).map((run) => [
+    run.data.data.order,
+    run.priority,
+    run.minutes,
+    run.attempts,
+  ])
   const ran = []
-  const { app, mail } = await runBlock(q, 'bullmq/jobs.js', { sendInvoice: ({ order }) => void ran.push(order) })
+  const { app, mail } = await runBlock(q, 'bullmq/jobs.js', {
+    sendInvoice: ({ order }) => void ran.push(order),
+  })
   const isCancelled = await mail.cancel({ dedupeKey: postponed.id })
   await app.start()
   await mail.result({ dedupeKey: 'two' })
-  const again = await mail.send({ name: 'invoice', data: { order: 2 } }, { dedupeKey: 'two', dedupeMode: 'untilDone' })
+  const again = await mail.send(
+    { name: 'invoice', data: { order: 2 } },
+    { dedupeKey: 'two', dedupeMode: 'untilDone' },
+  )
   const left = (await q.queue.getJobs()).map(({ name }) => name).toSorted()
-  return { hasStopped, runs, isCancelled, isDuplicate: again.duplicate, ran: await settled(() => ran.toSorted(), [1, 2, 2]), left, isPaused: await q.queue.isPaused() }
+  return {
+    hasStopped,
+    runs,
+    isCancelled,
+    isDuplicate: again.duplicate,
+    ran: await settled(() => ran.toSorted(), [1, 2, 2]),
+    left,
+    isPaused: await q.queue.isPaused(),
+  }
 }
 
 export const rows = {
@@ -120,18 +185,36 @@ export const rows = {
     { story: attempts, gives: 1, bullmq: {}, bull: {}, millrace: { job: { maxAttempts: 1 } } },
     { story: attempts, gives: 25, millrace: { job: { backoff: { baseMs: 0 } } } },
   ],
-  'no backoff': { story: waits, gives: [[0, 0], [0, 0]], bullmq: { send: { attempts: 3 } }, millrace: { job: { backoff: { baseMs: 0 } } } },
+  'no backoff': {
+    story: waits,
+    gives: [
+      [0, 0],
+      [0, 0],
+    ],
+    bullmq: { send: { attempts: 3 } },
+    millrace: { job: { backoff: { baseMs: 0 } } },
+  },
   'no concurrency': [
     { story: atOnce, gives: 1, bullmq: {}, millrace: { job: single } },
     { story: atOnce, gives: 10, millrace: {} },
   ],
   // the test runs in Tokyo's time zone
   'no tz': [
-    { story: firesIn, gives: true, bullmq: { offset: 9 }, millrace: { offset: 9, schedule: { timeZone: 'Asia/Tokyo' } } },
+    {
+      story: firesIn,
+      gives: true,
+      bullmq: { offset: 9 },
+      millrace: { offset: 9, schedule: { timeZone: 'Asia/Tokyo' } },
+    },
     { story: firesIn, gives: true, millrace: { offset: 0 } },
   ],
   'no removeOnComplete': [
-    { story: kept, gives: ['failed', 'succeeded'], bullmq: { ageMs: days(8) }, millrace: { ageMs: days(8), job: { retainFinishedMs: days(365) } } },
+    {
+      story: kept,
+      gives: ['failed', 'succeeded'],
+      bullmq: { ageMs: days(8) },
+      millrace: { ageMs: days(8), job: { retainFinishedMs: days(365) } },
+    },
     { story: kept, gives: [], millrace: { ageMs: days(8) } },
   ],
 
@@ -148,8 +231,22 @@ export const rows = {
   },
   "backoff: { type: 'exponential', delay }": {
     story: waits,
-    bullmq: { send: { attempts: 4, backoff: { type: 'exponential', delay } }, gives: [[600, 600], [1200, 1200], [2400, 2400]] },
-    millrace: { send: { backoff: { baseMs: 2 * delay } }, gives: [[600, 1200], [1200, 2400], [2400, 4800]] },
+    bullmq: {
+      send: { attempts: 4, backoff: { type: 'exponential', delay } },
+      gives: [
+        [600, 600],
+        [1200, 1200],
+        [2400, 2400],
+      ],
+    },
+    millrace: {
+      send: { backoff: { baseMs: 2 * delay } },
+      gives: [
+        [600, 1200],
+        [1200, 2400],
+        [2400, 4800],
+      ],
+    },
   },
   "backoff: { type: 'fixed', delay }": {
     story: waits,
@@ -159,7 +256,10 @@ export const rows = {
   backoffStrategy: {
     story: waits,
     gives: [[600, 600]],
-    bullmq: { send: { attempts: 2, backoff: { type: 'own' } }, work: { settings: { backoffStrategy: () => delay } } },
+    bullmq: {
+      send: { attempts: 2, backoff: { type: 'own' } },
+      work: { settings: { backoffStrategy: () => delay } },
+    },
     millrace: { throws: throwing(retryAfter(delay, 'busy')) },
   },
   UnrecoverableError: {
@@ -187,7 +287,11 @@ export const rows = {
       },
       millrace: { handler: ({ step }) => step.sleep('later', 200) },
     },
-    { story: attempts, gives: 2, millrace: { job: { maxAttempts: 2 }, throws: throwing(retryAfter(1, 'later')) } },
+    {
+      story: attempts,
+      gives: 2,
+      millrace: { job: { maxAttempts: 2 }, throws: throwing(retryAfter(1, 'later')) },
+    },
   ],
   "on('failed')": {
     async story(q, { calls, gives }) {
@@ -237,13 +341,19 @@ export const rows = {
   'jobId with only removeOnComplete: true': {
     story: duplicates,
     gives: whileUnfinished,
-    bullmq: { keyed: (jobId) => ({ jobId, removeOnComplete: true }), gives: { ...whileUnfinished, failed: 'dropped' } },
+    bullmq: {
+      keyed: (jobId) => ({ jobId, removeOnComplete: true }),
+      gives: { ...whileUnfinished, failed: 'dropped' },
+    },
     millrace: untilDone,
   },
   'jobId of a job that is kept': {
     story: duplicates,
     bullmq: { keyed: (jobId) => ({ jobId }), gives: always },
-    millrace: { keyed: (dedupeKey) => ({ dedupeKey, dedupeWindowMs: days(30) }), gives: { ...always, cancelled: 'dropped' } },
+    millrace: {
+      keyed: (dedupeKey) => ({ dedupeKey, dedupeWindowMs: days(30) }),
+      gives: { ...always, cancelled: 'dropped' },
+    },
   },
   'deduplication: { id }': {
     story: duplicates,
@@ -260,8 +370,14 @@ export const rows = {
     },
     {
       story: duplicates,
-      bullmq: { keyed: (id) => ({ deduplication: { id, ttl: 1 } }), gives: { retrying: 'added', succeeded: 'added' } },
-      millrace: { keyed: (dedupeKey) => ({ dedupeKey, dedupeWindowMs: 1 }), gives: { retrying: 'dropped', succeeded: 'added' } },
+      bullmq: {
+        keyed: (id) => ({ deduplication: { id, ttl: 1 } }),
+        gives: { retrying: 'added', succeeded: 'added' },
+      },
+      millrace: {
+        keyed: (dedupeKey) => ({ dedupeKey, dedupeWindowMs: 1 }),
+        gives: { retrying: 'dropped', succeeded: 'added' },
+      },
     },
   ],
   'deduplication: { id, ttl, extend, replace }': {
@@ -270,7 +386,10 @@ export const rows = {
       keyed: (id) => ({ deduplication: { id, ttl: hours(1), extend: true, replace: true } }),
       gives: { delayed: 'replaces', running: 'dropped' },
     },
-    millrace: { keyed: (dedupeKey) => ({ dedupeKey, dedupeMode: 'debounce' }), gives: { delayed: 'replaces', running: 'added' } },
+    millrace: {
+      keyed: (dedupeKey) => ({ dedupeKey, dedupeMode: 'debounce' }),
+      gives: { delayed: 'replaces', running: 'added' },
+    },
   },
 
   'Worker with several job names': {
@@ -287,7 +406,10 @@ export const rows = {
       async open(q, run) {
         const handlers = { sendWelcome: () => run('welcome'), sendInvoice: () => run('invoice') }
         const { app, mail } = await runBlock(q, 'bullmq/jobs.js', handlers)
-        return { send: (name, data, priority) => mail.send({ name, data }, { priority }), start: () => app.start() }
+        return {
+          send: (name, data, priority) => mail.send({ name, data }, { priority }),
+          start: () => app.start(),
+        }
       },
     },
   },
@@ -323,7 +445,12 @@ export const rows = {
     bull: { priorities: [1_800_000_000_000, 32_768], gives: [1, 0] },
     millrace: { priorities: [32_768], gives: 'INVALID_INPUT' },
   },
-  delay: { story: story.delay, gives: 60, bullmq: { send: { delay: hours(1) } }, millrace: { send: { delayMs: hours(1) } } },
+  delay: {
+    story: story.delay,
+    gives: 60,
+    bullmq: { send: { delay: hours(1) } },
+    millrace: { send: { delayMs: hours(1) } },
+  },
   'queue.pause()': {
     async story(q, { pause, resume }) {
       let count = 0
@@ -336,7 +463,10 @@ export const rows = {
     },
     gives: [0, 1],
     bullmq: { pause: (queue) => queue.pause(), resume: (queue) => queue.resume() },
-    millrace: { pause: (queue) => queue.configure({ paused: true }), resume: (queue) => queue.configure({ paused: false }) },
+    millrace: {
+      pause: (queue) => queue.configure({ paused: true }),
+      resume: (queue) => queue.configure({ paused: false }),
+    },
   },
 
   waitUntilFinished: {
@@ -383,7 +513,11 @@ export const rows = {
     },
     millrace: { change: (queue, id) => queue.update(id, { delayMs: hours(2), data: { n: 2 } }) },
   },
-  remove: { story: story.cancels, bullmq: { gives: ['delayed'] }, millrace: { gives: ['delayed', 'running'] } },
+  remove: {
+    story: story.cancels,
+    bullmq: { gives: ['delayed'] },
+    millrace: { gives: ['delayed', 'running'] },
+  },
   retry: {
     async story(q, { retry }) {
       let count = 0
@@ -397,21 +531,32 @@ export const rows = {
     bullmq: { retry: async (q, id) => (await q.queue.getJob(id)).retry(), gives: 3 },
     millrace: { retry: (q, id) => q.job.retry(id), gives: 4 },
   },
-  'getJobCounts, drain, clean': {
-    story: adminPage,
-    gives: [[0, 3, 0, 2], [1, 1, 1, 1], [0, 0, 1, 0]],
-    bullmq: {
-      open: ({ queue }) => ({
-        counts: () => queue.getJobCounts(),
-        async runNow(id) {
-          const job = await queue.getJob(id)
-          await ((await job.isFailed()) ? job.retry() : job.promote())
-        },
-        clear: () => Promise.all([queue.drain(true), queue.clean(0, 0, 'failed')]),
-      }),
+  'getJobCounts, drain, clean': [
+    {
+      story: adminPage,
+      gives: [
+        [0, 3, 0, 2],
+        [1, 1, 1, 1],
+        [0, 0, 1, 0],
+      ],
+      bullmq: {
+        open: ({ queue }) => ({
+          counts: () => queue.getJobCounts(),
+          async runNow(id) {
+            const job = await queue.getJob(id)
+            await ((await job.isFailed()) ? job.retry() : job.promote())
+          },
+          clear: () => Promise.all([queue.drain(true), queue.clean(0, 0, 'failed')]),
+        }),
+      },
+      millrace: { job: { concurrency: 1 }, open: printedAdminPage },
     },
-    millrace: { job: { concurrency: 1 }, open: (q) => runBlock(q, 'admin.js', { app: q.app, mail: q.job, pool: q.pool }) },
-  },
+    {
+      story: adminLimits,
+      gives: { hasWoken: false, states: ['cancelled', 'failed', 'waiting'], isRetried: false },
+      millrace: {},
+    },
+  ],
   'removeOnComplete: { age }': {
     story: kept,
     bullmq: { ageMs: hours(2), send: { removeOnComplete: { age: 3600 } }, gives: ['failed'] },
@@ -441,9 +586,17 @@ export const rows = {
     { story: pilesUp, gives: false, bullmq: {}, millrace: { job: { ...single, overlap: 'skip' } } },
     { story: pilesUp, gives: true, millrace: { job: single } },
   ],
-  'FlowProducer, getChildrenValues': { gives: [2, 4], bullmq: { story: flow.bullmq }, millrace: { story: flow.millrace } },
+  'FlowProducer, getChildrenValues': {
+    gives: [2, 4],
+    bullmq: { story: flow.bullmq },
+    millrace: { story: flow.millrace },
+  },
   'a child that fails': [
-    { gives: 'failed', bullmq: { story: flow.bullmq, fails: 2, opts: { failParentOnFailure: true } }, millrace: { story: flow.millrace, fails: 2 } },
+    {
+      gives: 'failed',
+      bullmq: { story: flow.bullmq, fails: 2, opts: { failParentOnFailure: true } },
+      millrace: { story: flow.millrace, fails: 2 },
+    },
     { gives: 'waiting-children', bullmq: { story: flow.bullmq, fails: 2 } },
   ],
   ignoreDependencyOnFailure: {
@@ -456,7 +609,12 @@ export const rows = {
     bull: { story: results(async (q, id) => (await q.queue.getJob(id)).finished()), gives: [42, 'no'] },
     millrace: millraceResults,
   },
-  timeout: { story: story.hangs, gives: 2, bull: { send: { timeout: 500, attempts: 2 } }, millrace: { job: { timeoutMs: 500, maxAttempts: 2 } } },
+  timeout: {
+    story: story.hangs,
+    gives: 2,
+    bull: { send: { timeout: 500, attempts: 2 } },
+    millrace: { job: { timeoutMs: 500, maxAttempts: 2 } },
+  },
   'jobs with and without priority': {
     story: order,
     gives: [2, 1, 0],
@@ -471,15 +629,34 @@ export const rows = {
   },
   "backoff: { type: 'exponential' }": {
     story: waits,
-    bull: { send: { attempts: 4, backoff: { type: 'exponential', delay } }, gives: [[600, 600], [1800, 1800], [4200, 4200]] },
-    millrace: { send: { backoff: { baseMs: 2 * delay, factor: 3 } }, gives: [[600, 1200], [1800, 3600], [5400, 10_800]] },
+    bull: {
+      send: { attempts: 4, backoff: { type: 'exponential', delay } },
+      gives: [
+        [600, 600],
+        [1800, 1800],
+        [4200, 4200],
+      ],
+    },
+    millrace: {
+      send: { backoff: { baseMs: 2 * delay, factor: 3 } },
+      gives: [
+        [600, 1200],
+        [1800, 3600],
+        [5400, 10_800],
+      ],
+    },
   },
 
   'move-jobs.mjs': {
     story: move,
     gives: {
       hasStopped: true,
-      runs: [[1, 0, 0, 1], [2, 32_767, 0, 1], [3, 0, 120, 1], [4, 0, 180, 1]],
+      runs: [
+        [1, 0, 0, 1],
+        [2, 32_767, 0, 1],
+        [3, 0, 120, 1],
+        [4, 0, 180, 1],
+      ],
       isCancelled: true,
       isDuplicate: false,
       ran: [1, 2, 2],

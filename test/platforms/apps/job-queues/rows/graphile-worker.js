@@ -10,7 +10,13 @@ const inHours = (number) => new Date(Date.now() + hours(number))
 const inQueue = { work: { concurrency: 3 }, keyed: (queueName) => ({ queueName }) }
 const withKey = { job: { keyOrder: false }, keyed: (key) => ({ key }) }
 const replacing = { dedupeKey: 'key', dedupeMode: 'replace' }
-const whileUnfinished = { delayed: 'dropped', running: 'dropped', retrying: 'dropped', succeeded: 'added', failed: 'added' }
+const whileUnfinished = {
+  delayed: 'dropped',
+  running: 'dropped',
+  retrying: 'dropped',
+  succeeded: 'added',
+  failed: 'added',
+}
 /** The waits after the first 11 attempts, in seconds. */
 const backoff = Array.from({ length: 11 }, (_, index) => Math.exp(Math.min(index + 1, 10)))
 
@@ -40,7 +46,12 @@ async function move(q) {
 export const rows = {
   maxAttempts: [
     { story: attempts, gives: 25, graphile: {}, millrace: { job: { backoff: { baseMs: 0 } } } },
-    { story: attempts, gives: 2, graphile: { send: { maxAttempts: 2 } }, millrace: { send: { maxAttempts: 2 } } },
+    {
+      story: attempts,
+      gives: 2,
+      graphile: { send: { maxAttempts: 2 } },
+      millrace: { send: { maxAttempts: 2 } },
+    },
   ],
   'the backoff': {
     story: story.waits,
@@ -67,14 +78,24 @@ export const rows = {
     },
     { story: atOnce, gives: 3, millrace: { tasks: ['mail', 'other'], limit: { concurrency: 3 } } },
   ],
-  queueName: { story: passes, gives: ['failed', 'delayed', 'retrying'], graphile: inQueue, millrace: withKey },
+  queueName: {
+    story: passes,
+    gives: ['failed', 'delayed', 'retrying'],
+    graphile: inQueue,
+    millrace: withKey,
+  },
   'one queueName for several tasks': {
     story: passes,
     gives: ['failed', 'delayed', 'retrying'],
     graphile: { ...inQueue, task: 'other' },
     millrace: { ...withKey, task: 'other', limit: { keyConcurrency: 1 } },
   },
-  priority: { story: story.order, gives: [2, 1, 0], graphile: { priorities: [5, null, -5] }, millrace: { priorities: [5, null, -5], job: single } },
+  priority: {
+    story: story.order,
+    gives: [2, 1, 0],
+    graphile: { priorities: [5, null, -5] },
+    millrace: { priorities: [5, null, -5], job: single },
+  },
   runAt: {
     story: afterTwo,
     gives: [[[0], 60]],
@@ -82,29 +103,51 @@ export const rows = {
     millrace: { sends: () => [{ at: inHours(1) }] },
   },
   'finished jobs': [
-    { story: kept, graphile: { ageMs: 0, gives: ['failed'] }, millrace: { ageMs: days(6), gives: ['failed', 'succeeded'] } },
+    {
+      story: kept,
+      graphile: { ageMs: 0, gives: ['failed'] },
+      millrace: { ageMs: days(6), gives: ['failed', 'succeeded'] },
+    },
     { story: kept, gives: [], millrace: { ageMs: days(8) } },
   ],
 
   jobKey: {
     story: duplicates,
-    gives: { delayed: 'replaces', running: 'added', retrying: 'replaces', succeeded: 'added', failed: 'added' },
+    gives: {
+      delayed: 'replaces',
+      running: 'added',
+      retrying: 'replaces',
+      succeeded: 'added',
+      failed: 'added',
+    },
     graphile: { keyed: (jobKey) => ({ jobKey }) },
     millrace: { keyed: (dedupeKey) => ({ ...replacing, dedupeKey }) },
   },
   "jobKeyMode: 'preserve_run_at'": {
     story: afterTwo,
-    graphile: { sends: () => [1, 2].map((n) => ({ jobKey: 'key', jobKeyMode: 'preserve_run_at', runAt: inHours(n) })), gives: [[[0, 1], 60]] },
-    millrace: { sends: () => [1, 2].map((n) => ({ ...replacing, delayMs: hours(n), maxDelayMs: hours(1) })), gives: [[[1], 60]] },
+    graphile: {
+      sends: () => [1, 2].map((n) => ({ jobKey: 'key', jobKeyMode: 'preserve_run_at', runAt: inHours(n) })),
+      gives: [[[0, 1], 60]],
+    },
+    millrace: {
+      sends: () => [1, 2].map((n) => ({ ...replacing, delayMs: hours(n), maxDelayMs: hours(1) })),
+      gives: [[[1], 60]],
+    },
   },
   "jobKeyMode: 'unsafe_dedupe'": {
     story: duplicates,
-    graphile: { keyed: (jobKey) => ({ jobKey, jobKeyMode: 'unsafe_dedupe' }), gives: { ...whileUnfinished, failed: 'dropped' } },
+    graphile: {
+      keyed: (jobKey) => ({ jobKey, jobKeyMode: 'unsafe_dedupe' }),
+      gives: { ...whileUnfinished, failed: 'dropped' },
+    },
     millrace: { keyed: (dedupeKey) => ({ dedupeKey, dedupeMode: 'untilDone' }), gives: whileUnfinished },
   },
   'jobKey with an array as payload': {
     story: afterTwo,
-    graphile: { sends: () => [1, 2].map((n) => ({ jobKey: 'key', runAt: inHours(n) })), gives: [[[0, 1], 120]] },
+    graphile: {
+      sends: () => [1, 2].map((n) => ({ jobKey: 'key', runAt: inHours(n) })),
+      gives: [[[0, 1], 120]],
+    },
     millrace: { sends: () => [1, 2].map((n) => ({ ...replacing, at: inHours(n) })), gives: [[[1], 120]] },
   },
   remove_job: {
@@ -119,13 +162,26 @@ export const rows = {
     graphile: { send: { jobKey: 'key' }, remove: (q) => q.sql(`select graphile_worker.remove_job('key')`) },
     millrace: { send: replacing, remove: (q) => q.job.cancel({ dedupeKey: 'key' }) },
   },
-  'a line of the crontab': { story: missed, gives: 0, graphile: {}, millrace: { schedule: { catchUp: 'none' } } },
-  '?fill': { story: missed, gives: 3, graphile: { schedule: '?fill=6h' }, millrace: { schedule: { catchUp: 'all' } } },
+  'a line of the crontab': {
+    story: missed,
+    gives: 0,
+    graphile: {},
+    millrace: { schedule: { catchUp: 'none' } },
+  },
+  '?fill': {
+    story: missed,
+    gives: 3,
+    graphile: { schedule: '?fill=6h' },
+    millrace: { schedule: { catchUp: 'all' } },
+  },
 
   'move-jobs.mjs': {
     story: move,
     gives: {
-      runs: [['ready@example.com', -3, 0, 'acme'], ['delayed@example.com', 0, 120, null]],
+      runs: [
+        ['ready@example.com', -3, 0, 'acme'],
+        ['delayed@example.com', 0, 120, null],
+      ],
       left: ['failed@example.com', 'other@example.com', 'running@example.com'],
       replaced: ['ready@example.com', 'newer@example.com'],
     },

@@ -4,17 +4,44 @@ import { movedRuns, moveJobs, runBlock } from '../pages.js'
 import * as story from '../stories.js'
 import { settled, until } from '../waiting.js'
 
-const { attempts, atOnce, crashes, duplicates, fail, finish, firesIn, kept, missed, order, passes, reaches, waits } = story
+const {
+  attempts,
+  atOnce,
+  crashes,
+  duplicates,
+  fail,
+  finish,
+  firesIn,
+  kept,
+  missed,
+  order,
+  passes,
+  reaches,
+  waits,
+} = story
 const both = (side) => ({ boss: side, boss9: side })
 const single = { localConcurrency: 1 }
 const bySingletonKey = (singletonKey) => ({ singletonKey })
 const withPolicy = (policy) => ({ queue: { policy }, work: { localConcurrency: 3 }, keyed: bySingletonKey })
 const inMode = (dedupeMode) => ({ keyed: (dedupeKey) => ({ dedupeKey, dedupeMode }) })
-const whileUnfinished = { delayed: 'dropped', running: 'dropped', retrying: 'dropped', succeeded: 'added', failed: 'added', cancelled: 'added' }
+const whileUnfinished = {
+  delayed: 'dropped',
+  running: 'dropped',
+  retrying: 'dropped',
+  succeeded: 'added',
+  failed: 'added',
+  cancelled: 'added',
+}
 const whileWaiting = { delayed: 'dropped', running: 'added', retrying: 'added', succeeded: 'added' }
 const debounced = { ...whileWaiting, delayed: 'replaces' }
 const unlessRunning = ['failed', 'delayed', 'retrying']
-const stately = { job: { keyOrder: false }, keyed: (key) => ({ key, dedupeKey: key, dedupeMode: 'debounce' }) }
+const stately = {
+  job: { keyOrder: false },
+  keyed: (key) => ({ key, dedupeKey: key, dedupeMode: 'debounce' }),
+}
+/** So long that no test crosses from one slot to the next. */
+const slotSeconds = 1e9
+const throttled = { keyed: (singletonKey) => ({ singletonKey, singletonSeconds: slotSeconds }) }
 const atMostOnce = { job: { atMostOnce: true, leaseMs: 2000 } }
 
 /** What a hook hears of a success and of a job that fails twice. `listen` gives it to pg-boss. */
@@ -29,7 +56,11 @@ const hooked = (heard, side) => ({
     return settled(() => heard.toSorted(), gives)
   },
 })
-const withHook = (sideOf, heard = []) => hooked(heard, sideOf((n) => void heard.push(n)))
+const withHook = (sideOf, heard = []) =>
+  hooked(
+    heard,
+    sideOf((n) => void heard.push(n)),
+  )
 
 /** Whether a job that nobody has started for 15 days still runs. */
 async function runsLate(q, { gives }) {
@@ -65,7 +96,11 @@ async function move(q) {
   return { runs, left, isCancelled: await mail.cancel({ dedupeKey: stored }) }
 }
 const moved = {
-  runs: [['retrying@example.com', 0, 60, 3], ['urgent@example.com', -32_767, 0, 3], ['delayed@example.com', 1, 120, 3]],
+  runs: [
+    ['retrying@example.com', 0, 60, 3],
+    ['urgent@example.com', -32_767, 0, 3],
+    ['delayed@example.com', 1, 120, 3],
+  ],
   left: ['running@example.com'],
   isCancelled: true,
 }
@@ -92,17 +127,40 @@ export const rows = {
     { story: missed, gives: 1, boss: { schedule: { missed: 'once' } }, millrace: {} },
   ],
 
-  'retryLimit: 4': { story: attempts, gives: 5, ...both({ send: { retryLimit: 4 } }), millrace: { job: { maxAttempts: 5 } } },
-  'retryLimit: 0': { story: crashes, gives: 1, boss: { send: { retryLimit: 0, expireInSeconds: 2 } }, millrace: atMostOnce },
+  'retryLimit: 4': {
+    story: attempts,
+    gives: 5,
+    ...both({ send: { retryLimit: 4 } }),
+    millrace: { job: { maxAttempts: 5 } },
+  },
+  'retryLimit: 0': {
+    story: crashes,
+    gives: 1,
+    boss: { send: { retryLimit: 0, expireInSeconds: 2 } },
+    millrace: atMostOnce,
+  },
   retryDelay: {
     story: waits,
-    gives: [[600, 600], [600, 600]],
+    gives: [
+      [600, 600],
+      [600, 600],
+    ],
     ...both({ send: { retryLimit: 2, retryDelay: 600 } }),
-    millrace: { job: { backoff: { baseMs: seconds(1200), factor: 1 } }, gives: [[600, 1200], [600, 1200]] },
+    millrace: {
+      job: { backoff: { baseMs: seconds(1200), factor: 1 } },
+      gives: [
+        [600, 1200],
+        [600, 1200],
+      ],
+    },
   },
   retryBackoff: {
     story: waits,
-    gives: [[600, 1200], [1200, 2400], [2400, 4800]],
+    gives: [
+      [600, 1200],
+      [1200, 2400],
+      [2400, 4800],
+    ],
     ...both({ send: { retryLimit: 3, retryDelay: 600, retryBackoff: true } }),
     millrace: { job: { backoff: { baseMs: seconds(1200) } } },
   },
@@ -114,7 +172,10 @@ export const rows = {
   },
   deadLetter: {
     gives: [2],
-    boss: withHook((hear) => ({ queue: { deadLetter: 'dead' }, listen: (boss) => boss.work('dead', async ([job]) => hear(job.data.n)) })),
+    boss: withHook((hear) => ({
+      queue: { deadLetter: 'dead' },
+      listen: (boss) => boss.work('dead', async ([job]) => hear(job.data.n)),
+    })),
     millrace: withHook((hear) => ({ job: { onFailure: ({ data }) => hear(data.n) } })),
   },
 
@@ -124,28 +185,45 @@ export const rows = {
     boss: { keyed: bySingletonKey },
     millrace: { keyed: () => ({}) },
   },
-  'singletonSeconds, sendThrottled': [
-    {
-      story: duplicates,
-      gives: { delayed: 'dropped', succeeded: 'dropped', failed: 'dropped' },
-      ...both({ keyed: (singletonKey) => ({ singletonKey, singletonSeconds: 12 * 3600 }) }),
-      millrace: { keyed: (dedupeKey) => ({ dedupeKey, dedupeWindowMs: hours(12) }) },
+  'singletonSeconds, sendThrottled': {
+    story: duplicates,
+    gives: { delayed: 'dropped', succeeded: 'dropped', failed: 'dropped', cancelled: 'added' },
+    boss: throttled,
+    millrace: {
+      keyed: (dedupeKey) => ({ dedupeKey, dedupeWindowMs: days(30) }),
+      gives: { delayed: 'dropped', succeeded: 'dropped', failed: 'dropped', cancelled: 'dropped' },
     },
-  ],
+  },
   sendDebounced: {
     async story(q, { debounce }) {
       for (const n of [1, 2, 3]) await debounce(q, { n })
       const waiting = (await q.jobs()).filter(({ state }) => state === 'waiting')
       return waiting.map(({ data, dueAt }) => [data.n, dueAt > Date.now() ? 'later' : 'now']).toSorted()
     },
-    ...both({ debounce: (q, data) => q.boss.sendDebounced('mail', data, {}, 12 * 3600, 'key'), gives: [[1, 'now'], [2, 'later']] }),
+    ...both({
+      debounce: (q, data) => q.boss.sendDebounced('mail', data, {}, slotSeconds, 'key'),
+      gives: [
+        [1, 'now'],
+        [2, 'later'],
+      ],
+    }),
     millrace: {
-      debounce: (q, data) => q.send(data, { dedupeKey: 'key', dedupeMode: 'debounce', delayMs: hours(12), maxDelayMs: hours(12) }),
+      debounce: (q, data) =>
+        q.send(data, { dedupeKey: 'key', dedupeMode: 'debounce', delayMs: hours(12), maxDelayMs: hours(12) }),
       gives: [[3, 'later']],
     },
   },
-  "policy: 'exclusive'": { story: duplicates, gives: whileUnfinished, boss: withPolicy('exclusive'), millrace: inMode('untilDone') },
-  "policy: 'short'": { story: duplicates, boss: { ...withPolicy('short'), gives: whileWaiting }, millrace: { ...inMode('debounce'), gives: debounced } },
+  "policy: 'exclusive'": {
+    story: duplicates,
+    gives: whileUnfinished,
+    boss: withPolicy('exclusive'),
+    millrace: inMode('untilDone'),
+  },
+  "policy: 'short'": {
+    story: duplicates,
+    boss: { ...withPolicy('short'), gives: whileWaiting },
+    millrace: { ...inMode('debounce'), gives: debounced },
+  },
   "policy: 'singleton'": {
     story: passes,
     gives: unlessRunning,
@@ -153,8 +231,16 @@ export const rows = {
     millrace: { job: { keyOrder: false }, keyed: (key) => ({ key }) },
   },
   "policy: 'stately'": [
-    { story: duplicates, boss: { ...withPolicy('stately'), gives: whileWaiting }, millrace: { ...stately, gives: debounced } },
-    { story: passes, boss: { ...withPolicy('stately'), gives: ['failed', 'retrying'] }, millrace: { ...stately, gives: unlessRunning } },
+    {
+      story: duplicates,
+      boss: { ...withPolicy('stately'), gives: whileWaiting },
+      millrace: { ...stately, gives: debounced },
+    },
+    {
+      story: passes,
+      boss: { ...withPolicy('stately'), gives: ['failed', 'retrying'] },
+      millrace: { ...stately, gives: unlessRunning },
+    },
   ],
   "policy: 'key_strict_fifo'": {
     story: passes,
@@ -162,13 +248,23 @@ export const rows = {
     millrace: { keyed: (key) => ({ key }), gives: ['failed'] },
   },
 
-  'priority: 5': { story: order, gives: [2, 1, 0], ...both({ priorities: [-1, null, 5] }), millrace: { priorities: [1, null, -5], job: single } },
+  'priority: 5': {
+    story: order,
+    gives: [2, 1, 0],
+    ...both({ priorities: [-1, null, 5] }),
+    millrace: { priorities: [1, null, -5], job: single },
+  },
   'priority beyond ±32,767': {
     story: order,
     ...both({ priorities: [40_000, 2_000_000_000], gives: [1, 0] }),
     millrace: { priorities: [-40_000], gives: 'INVALID_INPUT' },
   },
-  'startAfter: 600': { story: story.delay, gives: 10, ...both({ send: { startAfter: 600 } }), millrace: { send: { delayMs: seconds(600) } } },
+  'startAfter: 600': {
+    story: story.delay,
+    gives: 10,
+    ...both({ send: { startAfter: 600 } }),
+    millrace: { send: { delayMs: seconds(600) } },
+  },
   localConcurrency: {
     story: atOnce,
     gives: 6,
@@ -219,10 +315,24 @@ export const rows = {
     { story: attempts, gives: 1, boss9: {}, millrace: atMostOnce },
     { story: crashes, gives: 1, boss9: { send: { expireInSeconds: 2 } } },
   ],
-  singletonKey: { story: duplicates, gives: whileUnfinished, boss9: { keyed: bySingletonKey }, millrace: inMode('untilDone') },
+  singletonKey: {
+    story: duplicates,
+    gives: whileUnfinished,
+    boss9: { keyed: bySingletonKey },
+    millrace: inMode('untilDone'),
+  },
+  singletonSeconds: {
+    story: duplicates,
+    gives: { delayed: 'dropped', succeeded: 'dropped', failed: 'added', cancelled: 'added' },
+    boss9: throttled,
+    millrace: { keyed: (dedupeKey) => ({ dedupeKey, dedupeMode: 'unlessFailed', dedupeWindowMs: days(30) }) },
+  },
   useSingletonQueue: {
     story: duplicates,
-    boss9: { keyed: (singletonKey) => ({ singletonKey, useSingletonQueue: true }), gives: { ...whileWaiting, retrying: 'dropped' } },
+    boss9: {
+      keyed: (singletonKey) => ({ singletonKey, useSingletonQueue: true }),
+      gives: { ...whileWaiting, retrying: 'dropped' },
+    },
     millrace: { ...inMode('debounce'), gives: debounced },
   },
   'teamSize, teamConcurrency': {
@@ -233,7 +343,10 @@ export const rows = {
   },
   onComplete: {
     gives: [1, 2],
-    boss9: withHook((hear) => ({ send: { onComplete: true }, listen: (boss) => boss.onComplete('mail', async ({ data }) => hear(data.request.data.n)) })),
+    boss9: withHook((hear) => ({
+      send: { onComplete: true },
+      listen: (boss) => boss.onComplete('mail', async ({ data }) => hear(data.request.data.n)),
+    })),
     millrace: withHook((hear) => ({ job: { onEnd: ({ data }) => hear(data.n) } })),
   },
 

@@ -14,7 +14,8 @@ export async function open(side, { url, sql }) {
     },
     once: { maxAttempts: 1 },
     twice: { maxAttempts: 2 },
-    send: async (data, options, task = 'mail') => (await utils.addJob(task, data, { ...side.send, ...options })).id,
+    send: async (data, options, task = 'mail') =>
+      (await utils.addJob(task, data, { ...side.send, ...options })).id,
     async work(handler) {
       const task = (payload, { job }) => handler(payload, job)
       const worker = { pollInterval: 200, minResetLockedInterval: 200, maxResetLockedInterval: 400 }
@@ -26,7 +27,8 @@ export async function open(side, { url, sql }) {
         case when locked_at is not null then 'running' when is_available then 'waiting' else 'failed' end as state from ${jobs}`),
     promote: (id) => utils.rescheduleJobs([id], { runAt: new Date() }),
     /** Its first backoff is under 3 seconds. This makes it hours, and is called during the attempt. */
-    prolongBackoff: ({ id }) => sql(`update ${jobs} set run_at = now() + interval '1 hour' where id = $1`, [id]),
+    prolongBackoff: ({ id }) =>
+      sql(`update ${jobs} set run_at = now() + interval '1 hour' where id = $1`, [id]),
     age: (ms) => sql(`update ${jobs} set locked_at = locked_at - $1::interval`, [`${ms} ms`]),
     async schedule(cron, since) {
       crontab = `${cron} mail ${side.schedule ?? ''}`

@@ -30,7 +30,9 @@ export async function open(side, { url, sql }) {
       await app.start()
     },
     async jobs() {
-      const rows = await sql(`select id::integer, data, state, due_at from millrace.job_runs where job = 'mail'`)
+      const rows = await sql(
+        `select id::integer, data, state, due_at from millrace.job_runs where job = 'mail'`,
+      )
       return rows.map((row) => ({ ...row, state: states[row.state] ?? row.state, dueAt: Number(row.due_at) }))
     },
     promote: (id) => queue.update(id, { delayMs: 0 }),
@@ -49,7 +51,8 @@ export async function open(side, { url, sql }) {
     },
     async schedule(cron, since) {
       await job.schedule('tick', { cron, data: {}, ...side.schedule })
-      if (since !== undefined) await sql(`update millrace.schedules set next_at = next_at - interval '24 hours'`)
+      if (since !== undefined)
+        await sql(`update millrace.schedules set next_at = next_at - interval '24 hours'`)
     },
     close: () => Promise.all([app.close({ graceMs: 0 }), restarted?.close()]),
   }

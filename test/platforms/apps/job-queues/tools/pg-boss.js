@@ -14,13 +14,16 @@ const everySecond = {
   monitorIntervalSeconds: 1,
   maintenanceIntervalSeconds: 1,
   cronMonitorIntervalSeconds: 1,
-  cronWorkerIntervalSeconds: 1,
 }
 
 export async function open(side, { tool, url, sql }) {
   const is9 = tool === 'boss9'
   const column = (name) => (is9 ? name.replace('_', '') : name)
-  const boss = new (is9 ? PgBoss9 : PgBoss)({ connectionString: url, max: 3, ...everySecond })
+  const options = { connectionString: url, max: 3, ...everySecond }
+  // version 9 throttles for no longer than it keeps jobs
+  const boss = is9
+    ? new PgBoss9({ ...options, cronWorkerIntervalSeconds: 1, archiveCompletedAfterSeconds: 1e9 })
+    : new PgBoss(options)
   await boss.on('error', () => {}).start()
   if (side.queue?.deadLetter) await boss.createQueue(side.queue.deadLetter)
   if (!is9) await boss.createQueue('mail', side.queue)
@@ -51,9 +54,10 @@ export async function open(side, { tool, url, sql }) {
       ),
     async schedule(cron, since) {
       await boss.schedule('mail', cron, {}, side.schedule)
-      if (since === undefined) return
-      await sql('update pgboss.schedule set created_on = $1', [since])
-      await sql('update pgboss.version set cron_on = $1', [since])
+      // otherwise it would only fire in the next minute
+      const from = since ?? new Date(Date.now() - 60_000)
+      await sql(`update pgboss.schedule set created_on = $1 ${is9 ? '' : ', sent_on = $1'}`, [from])
+      if (since !== undefined) await sql('update pgboss.version set cron_on = $1', [since])
     },
     close: () => boss.stop({ graceful: false, destroy: true }),
   }
