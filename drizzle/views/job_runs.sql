@@ -5,6 +5,7 @@
 -- - Postgres only passes a join's condition into a UNION ALL whose parts have one table and no WHERE. So `shown` filters them.
 -- - The key of an unfinished run is in `messages`, but its dedupe key and its tenant are in `runs`. So those two come from a
 --   second look at `runs`, where a query can also begin.
+-- - `due_at` is a constant for runs that have ended, so a condition on it leaves their part out.
 -- - Subqueries are inside the union, where Postgres counts their cost once for each lookup. Outside, they would set off JIT.
 --
 -- It calls none of our functions, because they would run with the reader's privileges.
@@ -14,14 +15,14 @@ SELECT u.id, q.name AS job, u.state, u.key, r.tenant, r.dedupe_key,
     CASE WHEN q.is_job AND q.id = u.queue_id THEN u.data END AS data,
     r.progress, r.result,
     CASE WHEN q.is_job AND q.id = u.queue_id THEN u.error END AS error,
-    u.attempts AS attempt, u.sent_at AS created_at, r.started_at, u.ended_at
+    u.attempts AS attempt, u.sent_at AS created_at, r.started_at, u.ended_at, u.due_at
   FROM (
     SELECT r.id, r.queue_id, r.state, r.key,
         -- a stand-in: see data_of
         coalesce(CASE WHEN pg_column_size(r.data) < 48 AND r.data::text ~ '^"Stored with its event: [0-9]{1,9} bytes"$' THEN (
           SELECT coalesce(n.data, (SELECT e.data FROM "millrace"."events" e WHERE e.stream_id = n.stream_id AND e."offset" = n."offset"))
             FROM "millrace"."run_events" n WHERE n.run_id = r.id) END, r.data) AS data,
-        r.error, r.attempts, r.sent_at, r.ended_at, r.ended_at IS NOT NULL AS shown
+        r.error, r.attempts, r.sent_at, r.ended_at, NULL::timestamptz AS due_at, r.ended_at IS NOT NULL AS shown
       FROM "millrace"."runs" r
     UNION ALL
     SELECT m.id, m.queue_id,
@@ -34,7 +35,9 @@ SELECT u.id, q.name AS job, u.state, u.key, r.tenant, r.dedupe_key,
         coalesce((
           SELECT concat('step "', s.name, '": ', s.error) FROM "millrace"."steps" s
             WHERE s.run_id = m.id AND s.position IS NULL AND s.error IS NOT NULL ORDER BY s.due_at LIMIT 1), m.last_error),
-        m.attempts, m.sent_at, NULL::timestamptz, m.state <> 'done'
+        m.attempts, m.sent_at, NULL::timestamptz,
+        -- a message forgets its time when it becomes ready
+        CASE m.state WHEN 'delayed' THEN m.due_at WHEN 'ready' THEN m.sent_at END, m.state <> 'done'
       FROM "millrace"."messages" m
   ) u
   JOIN "millrace"."queues" q ON q.id = u.queue_id

@@ -88,6 +88,46 @@ describe('the view job_runs', () => {
     expect(rows.at(-1)).toMatchObject({ attempt: 0, startedAt: null })
   })
 
+  it('says when a run is due, unless it waits for something other than a time or a worker', async () => {
+    const child = await define(() => null)
+    const job = await define(async ({ message: { type }, step }) => {
+      if (type === 'sleeps') await step.sleep('rest', day)
+      if (type === 'waits') await step.waitFor('go')
+      if (type === 'waits for a day') await step.waitFor('go', { timeoutMs: day })
+      if (type === 'calls') await step.call('child', child, null)
+      if (type === 'fails') broken()
+    })
+    const ids: Record<string, number> = {}
+    for (const type of ['succeeds', 'sleeps', 'waits', 'waits for a day', 'calls', 'fails'])
+      ids[type] = await job.send({ type, backoff: { baseMs: day, maxMs: day } })
+    ids.signalled = await job.send({ type: 'waits' })
+    await job.work()
+    ids.running = await job.send({ key: 'shared' })
+    ids.behind = await job.send({ key: 'shared' })
+    await job.claim()
+    await job.signal(ids.signalled, 'go')
+    ids.delayed = await job.send({ delayMs: day })
+    ids.ready = await job.send()
+    ids.overdue = await job.send({ delayMs: day })
+    await open().pool.query('update millrace.messages set due_at = now() where id = $1', [ids.overdue])
+
+    const where = async (condition: string): Promise<string[]> => {
+      const { rows } = await open().pool.query<{ id: number }>(
+        `select id::integer from millrace.job_runs where job = $1 and ${condition}`,
+        [job.name],
+      )
+      return Object.keys(ids).filter((name) => rows.some(({ id }) => id === ids[name]))
+    }
+    expect(await where('due_at <= now()')).toEqual(['signalled', 'ready', 'overdue'])
+    expect(await where(`due_at > now() + interval '1 hour'`)).toEqual([
+      'sleeps',
+      'waits for a day',
+      'fails',
+      'delayed',
+    ])
+    expect(await where('due_at is null')).toEqual(['succeeds', 'waits', 'calls', 'running', 'behind'])
+  })
+
   it("J3: shows an event's data that its run shares, also when the event is gone", async () => {
     const { db, pool } = open()
     const jobs = [{ name: 'shares', on: [{ stream: 'large' }], handler() {} }]

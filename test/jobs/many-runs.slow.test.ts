@@ -59,6 +59,19 @@ describe.each([
     expect((await readsOf(open.db, (db) => runQuery(db, page))).entries).toBeLessThan(50 * 8)
   })
 
+  it.each(['due_at <= now()', `ended_at is null and (state = 'running' or due_at <= now())`])(
+    'a count of the runs where %s reads none that has ended',
+    async (condition) => {
+      const count = sql.raw(
+        `select count(*)::integer from millrace.job_runs where job = 'render' and ${condition}`,
+      )
+      const { entries } = await readsOf(open.db, async (db) =>
+        expect(await runQuery(db, count)).toEqual([{ count: many / 20 }]),
+      )
+      expect(entries).toBeLessThan(many / 4)
+    },
+  )
+
   it('a page reads at most twice as much as among few', async () => {
     for (const [name, buffers] of Object.entries(await costOfPages()))
       expect.soft(buffers, name).toBeLessThanOrEqual(2 * before[name]!)

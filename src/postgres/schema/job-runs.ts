@@ -29,6 +29,8 @@ type Columns = {
   /** Null until the run saves a step or progress, or succeeds. */
   startedAt: Nullable<Date>
   endedAt: Nullable<Date>
+  /** When it can start or continue. Null if it is running, has ended, or waits for its key, a signal or a called run. */
+  dueAt: Nullable<Date>
 }
 
 /** Drivers parse JSON. Drizzle's own `json` would parse a string a second time, and turn the result "42" into a number. */
@@ -54,5 +56,6 @@ export const jobRuns: JobRunsView = pgSchema('millrace')
     createdAt: timestamp('created_at', { withTimezone: true }).notNull(),
     startedAt: timestamp('started_at', { withTimezone: true }),
     endedAt: timestamp('ended_at', { withTimezone: true }),
+    dueAt: timestamp('due_at', { withTimezone: true }),
   } satisfies Record<keyof Columns, unknown>)
   .existing() as unknown as JobRunsView
