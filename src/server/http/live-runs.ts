@@ -2,7 +2,7 @@ import type { OutputPage } from '../../base/api/output.ts'
 import type { Run } from '../../base/api/run.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Clock } from '../../base/ports/ports.ts'
-import { sleep } from '../../base/ports/sleep.ts'
+import { shareRead } from '../../postgres/db/share-read.ts'
 import { getRun, getRunStates, type RunWithOutput, type WantedRun } from '../../work/steps/get-run.ts'
 
 /** The time between two statements, once {@link burst} of them have come faster than that. */
@@ -15,10 +15,6 @@ const burst = 20
 const flowing = { process: { paceMs: 40, pauseMs: 50 }, function: { paceMs: 100, pauseMs: 200 } }
 /** How long output counts as flowing after a statement has found some. */
 const flowsForMs = 2_000
-/** How often a request looks whether another one has got its answer. */
-const lookMs = 10
-/** After this time, the request that has sent the statement has ended, or its connection hangs. */
-const takeOverMs = 2_000
 /** With the largest progress, that is 32 MiB. */
 const maxRuns = 500
 /** That of an `integer`. */
@@ -29,58 +25,36 @@ export type ReadLiveRun = (
   run: WantedRun & { withResult?: boolean; accepts?: (run: RunWithOutput) => boolean },
 ) => Promise<(Run & { output?: OutputPage }) | undefined>
 
-/** Requests that share a statement. Only data, because in workerd, a promise may end with the request that made it. */
-interface Batch {
-  runs: WantedRun[]
-  dueAt: number
-  sentAt?: number
-  outcome?: { found: (RunWithOutput | undefined)[] } | { error: unknown }
-}
-
 /**
  * Reads runs for the pages that poll them. With a few pages, each request has its own statement. With many, requests wait
  * for up to half a second and share one, or less long while output flows. The answer is never older than the request.
  */
 export function createLiveRuns(db: Db, clock: Clock, host: keyof typeof flowing = 'function'): ReadLiveRun {
   const fast = flowing[host]
-  let open: Batch | undefined
   /** When the statements so far would have been sent at the steady pace. */
   let pacedUntil = -Infinity
   let flowsUntil = -Infinity
   let lastSentAt = -Infinity
 
-  function openBatch(): Batch {
+  function dueAt(): number {
     const now = clock.now()
-    if (now < flowsUntil) return { runs: [], dueAt: lastSentAt + fast.paceMs }
-    const dueAt = Math.min(pacedUntil - burst * paceMs, now + paceMs)
+    if (now < flowsUntil) return lastSentAt + fast.paceMs
+    const at = Math.min(pacedUntil - burst * paceMs, now + paceMs)
     pacedUntil = Math.max(now, Math.min(pacedUntil, now + (burst + 1) * paceMs)) + paceMs
-    return { runs: [], dueAt }
+    return at
   }
 
-  async function send(batch: Batch): Promise<void> {
-    if (open === batch) open = undefined
-    batch.sentAt = lastSentAt = clock.now()
-    batch.outcome = await getRunStates(db, batch.runs).then(
-      (found) => {
-        if (found.some((run) => run?.endedAt === null && run.output?.parts.length))
-          flowsUntil = clock.now() + flowsForMs
-        return { found }
-      },
-      (error: unknown) => ({ error }),
-    )
+  async function read(runs: readonly WantedRun[]): Promise<(RunWithOutput | undefined)[]> {
+    lastSentAt = clock.now()
+    const found = await getRunStates(db, runs)
+    if (found.some((run) => run?.endedAt === null && run.output?.parts.length))
+      flowsUntil = clock.now() + flowsForMs
+    return found
   }
 
+  const readShared = shareRead({ clock, maxItems: maxRuns, dueAt, read })
   return async ({ withResult = true, accepts, ...run }) => {
-    if (open === undefined || open.runs.length === maxRuns) open = openBatch()
-    const batch = open
-    const index = batch.runs.push(run) - 1
-    if (batch.dueAt > clock.now()) await sleep(clock, batch.dueAt - clock.now())
-    while (batch.outcome === undefined) {
-      const isMine = batch.sentAt === undefined || clock.now() - batch.sentAt >= takeOverMs
-      await (isMine ? send(batch) : sleep(clock, lookMs))
-    }
-    if ('error' in batch.outcome) throw batch.outcome.error
-    const found = batch.outcome.found[index]
+    const found = await readShared(run)
     if (found === undefined || accepts?.(found) === false) return undefined
     const { output, ...state } = found
     // a result may be large, and a page only asks for it once
