@@ -40,6 +40,7 @@ export const sidebar: Section[] = [
       page('/jobs/steps', 'Steps', 'durable workflows that sleep, wait for signals and call other jobs'),
       page('/jobs/fan-out', 'Fan-out', 'start many runs, and collect their results'),
       page('/jobs/cancel', 'Cancel a run', 'by id, by event, or at a deadline'),
+      page('/jobs/result', 'Wait for a result', 'send a job, and await what it returns'),
       page('/jobs/status', 'Status of a run', "show a run's state and result in your app"),
       page('/jobs/progress', 'Progress and output', "stream a run's output to a page, also with React"),
       page('/jobs/testing', 'Testing', 'test jobs and webhooks with `millrace/testing`'),

@@ -239,3 +239,18 @@ it('J6, J7: takes options from events, and cancels what was sent or published be
   await test.advance(hourMs)
   expect(reminded).toEqual(['after', 'left'])
 })
+
+it('R24: `result` runs what is due, also in a handler, and ends with the test', async () => {
+  const app = defineApp()
+  const double = app.job('double', { input: z.number() }, ({ data }) => data * 2)
+  const order = app.job('order', {}, async () => 1 + (await double.result((await double.send(2)).id)))
+  const later = app.job('later', {}, ({ step }) => step.sleep('rest', dayMs).then(() => 'rested'))
+  const test = await openTestApp(app)
+  expect(await order.result((await order.send()).id)).toBe(5)
+  const rested = later.result((await later.send()).id)
+  await test.advance(dayMs)
+  expect(await rested).toBe('rested')
+  const never = later.result((await later.send()).id).catch((error: unknown) => error)
+  await test.close()
+  expect(await never).toMatchObject({ code: 'STORE_CLOSED' })
+})

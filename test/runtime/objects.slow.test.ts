@@ -69,6 +69,17 @@ it(
   },
 )
 
+it('R24: requests get the results of their runs, also if others have stopped waiting', slowly, async () => {
+  const gate = createGate()
+  platform.hold = (to) => (to === 'awaited' ? gate.opened : undefined)
+  const ask = async (ms: number): Promise<unknown> =>
+    (await platform.fetch(`http://worker/result?ms=${ms}`)).json()
+  const [hasty, patient] = [[ask(300), ask(600)], numbered(6).map(() => ask(300_000))]
+  expect(await Promise.all(hasty)).toEqual(['ABORTED', 'ABORTED'])
+  gate.open()
+  expect(await Promise.all(patient)).toEqual(Array(6).fill('done'))
+})
+
 it('R19: a page gets the chunks of a step while that runs in an object', slowly, async () => {
   const gate = createGate()
   platform.hold = () => gate.opened

@@ -12,6 +12,7 @@ import type { Job, RunOptions } from './job-types.ts'
 import { assertNoTx } from './misplaced-tx.ts'
 import { messageOf, type NewRun } from './run-messages.ts'
 import { createOutputs } from './run-outputs.ts'
+import { runResult } from './run-result.ts'
 import { runToken } from './run-token.ts'
 import { createRuns, runCalls } from './runs.ts'
 
@@ -19,9 +20,10 @@ import { createRuns, runCalls } from './runs.ts'
 export function createJob(runtime: Runtime, job: DeclaredJob): Job {
   const { name } = job.declaration
   const { path } = runtime
-  const withoutTx: Pick<Job, 'name' | 'token' | typeof callable> = {
+  const withoutTx: Pick<Job, 'name' | 'token' | 'result' | typeof callable> = {
     name,
     token: (run, options) => runToken(runtime, name, run, options),
+    result: (run, options) => runResult(runtime, name, run, options),
     [callable]: {
       message: async (data, options) => encodeMessages([await messageOf(job, { ...options, data }, '')])[0]!,
     },

@@ -248,6 +248,22 @@ export interface Runs<
   /** Undefined if the job has no such run, or no longer keeps it. */
   get(run: RunAddress, options?: TxOption): Promise<Run<Saved<Result>, Date, Progress> | undefined>
   /**
+   * Waits until a run has ended, and returns what its handler has returned, as JSON (R24). It waits through retries, sleeps
+   * and outages of the database, so pass a `signal` to limit the time. An abort doesn't cancel the run.
+   *
+   * - Waiting calls share their statements, and hold no connection of the pool. With LISTEN, they answer within 100 ms of
+   *   the end. Otherwise they poll, at least about once a second.
+   * - A dedupe key means the run that has it now, or had it last. If a later run replaces that one, the call rejects.
+   * - It finds the runs of all tenants.
+   * - In a handler, it holds the run's worker while it waits. `step.call` doesn't.
+   * - In `millrace/testing`, it first runs what is due.
+   *
+   * @throws RUN_FAILED if the run fails for good or is cancelled: `details.state` says which, and `cause` has the run's
+   *   `error` as its message; NOT_FOUND if the job has no such run, also if it isn't committed yet; ABORTED; STORE_CLOSED
+   *   if the app of a process closes; INVALID_INPUT, also inside `app.store.transaction` or `step.transaction`
+   */
+  result(run: RunAddress, options?: { signal?: AbortSignal | undefined }): Promise<Saved<Result>>
+  /**
    * A page of the runs that the job keeps, the newest first, without those of `onFailure`. With only the `state` of an ending,
    * those that have ended last come first. Go on until `next` is null, because a page can be short or empty.
    *

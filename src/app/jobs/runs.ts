@@ -11,7 +11,10 @@ import { listJobRuns } from './list-runs.ts'
 import { assertNoTx } from './misplaced-tx.ts'
 import type { Declared } from '../lifecycle/declared.ts'
 
-type PlainRuns = PlainCalls<Omit<Runs, keyof Outputs | 'token'>, 'signal' | 'cancel' | 'cancelAll' | 'retry'>
+type PlainRuns = PlainCalls<
+  Omit<Runs, keyof Outputs | 'token' | 'result'>,
+  'signal' | 'cancel' | 'cancelAll' | 'retry'
+>
 
 /** The writes also wake if nothing has changed: they may repeat a call that ended between its commit and its wake. */
 export const runCalls: Calls<PlainRuns> = {

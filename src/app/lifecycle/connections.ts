@@ -18,6 +18,7 @@ import { readSettings, type Environment, type Settings } from '../../admin/setti
 import { warnOfUnknownSettings } from '../../admin/settings/unknown-settings.ts'
 import type { WebhookOptions } from '../../webhooks/registry/webhooks-handle.ts'
 import { targetPolicyOf } from '../../webhooks/sending/allowed-targets.ts'
+import { BriefListener } from './brief-listener.ts'
 import { createDeclaringRemote } from './declaring-remote.ts'
 import { detachedInInvocation, withDetachedWake } from './detach.ts'
 import { declaringFirst, type AfterDeclaring } from './first-call.ts'
@@ -52,6 +53,8 @@ export interface Connections extends Opened, Target {
   waitUntil(call: Promise<unknown>): void
   /** `close` waits for these, or a script could exit before they have run. */
   held: ReadonlySet<Promise<unknown>>
+  /** For `job.result`. Undefined in a serverless function. */
+  listener: BriefListener | undefined
   /** The dispatcher of a web process or a script. */
   remote: Dispatcher
   /** The dispatcher of a serverless function; the same for the same object. */
@@ -109,6 +112,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
     ...{ store, clock: ports.clock, declared: setup.declared, deployment },
     mayDeclare: () => hasDatabase && setup.host().running?.() === undefined,
   })
+  const listener = platform.process && !isServerless ? new BriefListener(opened) : undefined
   const held = new Set<Promise<unknown>>()
   function waitUntil(call: Promise<unknown>): void {
     const ofHost = setup.host().waitUntil
@@ -119,6 +123,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
   return {
     ...{ ...opened, deployment, remote, hasDatabase, afterDeclaring, waitUntil, held },
     telling,
+    listener,
     identity: { address: options.db === undefined ? settings.databaseUrl : null, name: options.name },
     drainsWithin(limits = usualLimits) {
       if (!drains.has(limits)) {
@@ -152,7 +157,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
     async close(order) {
       if (order !== undefined) stopping.abort(order)
       await (order?.until('save', remote.stop?.()) ?? remote.stop?.())
-      await Promise.all([store.close(), ofProcess?.db.close()])
+      await Promise.all([listener?.close(), store.close(), ofProcess?.db.close()])
     },
   }
 }

@@ -192,6 +192,10 @@ export class Runtime {
     return this.#wiring.isInTest
   }
 
+  runDueInTest(): Promise<void> {
+    return this.#wiring.runDueInTest()
+  }
+
   #tryReady(): Promise<void> {
     return this.ready().catch((err: unknown) =>
       this.ports.log.error({ err }, 'Could not store the declarations of the app'),

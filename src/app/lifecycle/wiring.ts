@@ -16,6 +16,8 @@ export interface StandIn extends Pick<Host, 'env' | 'limits'>, Pick<Platform, 'o
   db: AppOptions['db']
   ports: Ports
   dispatcher: Dispatcher
+  /** Runs what is due. */
+  runDue(): Promise<void>
 }
 
 /** The options of {@link Wiring}. */
@@ -150,6 +152,11 @@ export class Wiring {
     this.#standIn = { ...standIn, connections }
     this.#fixedHost = undefined
     return () => connections.close().then(() => (this.#standIn = undefined))
+  }
+
+  /** In a test, nothing runs by itself. A handler doesn't ask for a drain, because its own takes what it has sent. */
+  async runDueInTest(): Promise<void> {
+    if (currentDrain(this.#setup.declared) === undefined) await this.#standIn?.runDue()
   }
 
   /** Tells the workers of `app.store`, and the drains of crons and queues, to stop. `close` waits for them. */

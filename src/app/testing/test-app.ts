@@ -56,7 +56,7 @@ export interface TestApp {
   readonly key: string
   /** The time of the database. */
   now(): Date
-  /** Runs the jobs and delivers the webhooks that are due, and those that they cause. */
+  /** Runs the jobs and delivers the webhooks that are due, and those that they cause. `job.result` does that too. */
   runUntilIdle(): Promise<void>
   /**
    * Moves the database's clock, and runs each sleep, retry and cron on the way at its own time. `Date` doesn't move.
@@ -123,7 +123,7 @@ export async function testApp(app: App<unknown>, options: TestOptions = {}): Pro
       .finally(() => database.db.close())
       .finally(() => database.pglite.close()))
   try {
-    giveBack = runtime.standIn(standIn)
+    giveBack = runtime.standIn({ ...standIn, runDue: () => advance(0) })
     await runtime.ready()
   } catch (error) {
     await close()
@@ -156,7 +156,7 @@ function standInOf(
   { db }: TestDatabase,
   options: TestOptions,
   delivered: DeliveredWebhook[],
-): StandIn {
+): Omit<StandIn, 'runDue'> {
   const own = Object.entries(process.env).filter(([name]) => !/^(?:MILLRACE_|DATABASE_URL)/.test(name))
   const keys = { MILLRACE_ROOT_KEY: randomHex(24), MILLRACE_ENCRYPTION_KEY: randomHex(24) }
   const sender = captureWebhooks(delivered, options.respond)

@@ -96,6 +96,11 @@ export const errorCodes = {
     retryable: false,
     title: 'A step of a job has failed for good. `details.step` is its name, and `cause` what it threw.',
   },
+  RUN_FAILED: {
+    status: 500,
+    retryable: false,
+    title: 'The run that `job.result` waited for has failed or was cancelled. `details.state` says which.',
+  },
   GIVEN_UP: {
     status: 500,
     retryable: false,

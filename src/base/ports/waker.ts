@@ -6,9 +6,19 @@ import { longestTimerMs } from './sleep.ts'
 /**
  * What a wake is about: a stream (`s` and its number), a queue (`q` and its number), a webhook (`w` and its id),
  * schedules and the targets of queues (`t`), a revoked API key (`k`), a forwarder that has stopped or died (`f`), a
- * run that was cancelled while a worker had it (`c`), or a run that emits after a silence (`o` and its id).
+ * run that was cancelled while a worker had it (`c`), a run that emits after a silence (`o` and its id), or the
+ * end of a run whose result is awaited (`r` and its id).
  */
-export type WakeSubject = `s${number}` | `q${number}` | `o${number}` | `wwh_${string}` | 't' | 'k' | 'f' | 'c'
+export type WakeSubject =
+  | `s${number}`
+  | `q${number}`
+  | `o${number}`
+  | `r${number}`
+  | `wwh_${string}`
+  | 't'
+  | 'k'
+  | 'f'
+  | 'c'
 
 /** The wake for a change in some queue that the database hasn't named. Real queues are numbered from 1. */
 export const anyQueue: WakeSubject = 'q0'

@@ -162,6 +162,8 @@ export function queueTables(schema: PgSchema) {
       started: boolean('started'),
       /** Who claimed it last. Claims only set it for jobs. */
       worker: text('worker'),
+      /** Somebody waits for its result, so its end notifies: see `mark_awaited.sql`. */
+      awaited: boolean('awaited'),
     },
     (t) => [
       // without tenants, exactly the order of a claim, which would otherwise sort all waiting messages; tenants come

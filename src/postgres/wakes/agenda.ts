@@ -39,7 +39,12 @@ export function createAgenda(clock: Clock): Agenda {
     activeAt = clock.now()
     changed()
   }
-  const nextDueAt = (): number => Math.min(Infinity, ...Array.from(seats, ({ dueAt }) => dueAt))
+  function nextDueAt(): number {
+    let next = Infinity
+    // there can be thousands of readers, which are all busy
+    for (const { dueAt } of seats) if ((next = Math.min(next, dueAt)) === -Infinity) break
+    return next
+  }
   return {
     join(kind = 'loop') {
       const state: State = { kind, dueAt: -Infinity }

@@ -315,7 +315,7 @@ function listenSteps(state: NotifierState): ListenSteps {
       if (from !== channel) fanOut.deliver(from, payload)
       else if (isWakeSubject(payload)) wake(state, payload)
       else if (/^(?:soon|again) /.test(payload)) state.announced.add(payload)
-      else if (payload.startsWith('output ')) state.subjects.wakeReaders(payload.split(' ').slice(1))
+      else if (/^(?:output|ended) /.test(payload)) state.subjects.wakeReaders(payload.split(' ').slice(1))
     },
     onSession: (session) => (state.session = session),
     onListening: () => becomeListening(state),

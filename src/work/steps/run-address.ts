@@ -8,22 +8,33 @@ import { isObject } from '../../base/json/is-object.ts'
 import { assertLabel } from '../../base/names/labels.ts'
 import { assertReadableName } from '../../base/names/names.ts'
 
+/** A checked address. One of its fields is null. */
+export interface RunKey {
+  id: number | null
+  dedupeKey: string | null
+}
+
+/** @throws INVALID_NAME, INVALID_INPUT */
+export function keyOfRun(job: string, address: RunAddress): RunKey {
+  assertReadableName('job', job)
+  if (typeof address === 'number')
+    return { id: assertInteger(address, 'id', 0, Number.MAX_SAFE_INTEGER), dedupeKey: null }
+  if (typeof address === 'string')
+    throw invalidInput('id', 'must be a number, not a string: pass `Number(id)`, or `{ dedupeKey }`')
+  if (!isObject(address)) throw invalidInput('id', 'must be a number, or `{ dedupeKey }`')
+  assertFields(address, { dedupeKey: true })
+  assertLabel(address.dedupeKey, 'dedupeKey', 256)
+  return { id: null, dedupeKey: address.dedupeKey }
+}
+
 /**
  * An SQL expression: the id of a job's run; null: there is none.
  *
  * @throws INVALID_NAME, INVALID_INPUT
  */
 export function runIdOf(on: Executor, job: string, address: RunAddress): SQL {
-  assertReadableName('job', job)
-  const find = (id: number | null, dedupeKey: string | null): SQL =>
-    sql`${qualified(on, 'find_run')}(${job}::text, ${id}::bigint, ${dedupeKey}::text)`
-  if (typeof address === 'number') return find(assertInteger(address, 'id', 0, Number.MAX_SAFE_INTEGER), null)
-  if (typeof address === 'string')
-    throw invalidInput('id', 'must be a number, not a string: pass `Number(id)`, or `{ dedupeKey }`')
-  if (!isObject(address)) throw invalidInput('id', 'must be a number, or `{ dedupeKey }`')
-  assertFields(address, { dedupeKey: true })
-  assertLabel(address.dedupeKey, 'dedupeKey', 256)
-  return find(null, address.dedupeKey)
+  const { id, dedupeKey } = keyOfRun(job, address)
+  return sql`${qualified(on, 'find_run')}(${job}::text, ${id}::bigint, ${dedupeKey}::text)`
 }
 
 /** An SQL expression: the tenant of the run with this id. */

@@ -57,6 +57,11 @@ export const calls: Record<string, Call> = {
   'job.send in a transaction': inOwn(({ job }, options) => job.send(null, { dedupeKey: 'new', ...options })),
   'job.sendMany': ({ job }) => job.sendMany([{ data: null, dedupeKey: 'run', dedupeMode: 'replace' }]),
   'job.get': ({ job }) => job.get({ dedupeKey: 'run' }),
+  'job.result': ({ job, run }) =>
+    job
+      .cancel(run)
+      .then(() => job.result(run))
+      .catch(({ code }) => code),
   'job.signal': ({ job, run }) => job.signal(run, 'go', 1),
   'job.cancel': ({ job, run }) => job.cancel(run),
   'job.cancel in a transaction': inOwn(({ job, run }, options) => job.cancel(run, options)),

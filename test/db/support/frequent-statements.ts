@@ -22,6 +22,7 @@ import { tickSchedules } from '../../../src/work/schedules/tick-schedules.ts'
 import { appendEntries } from '../../../src/work/steps/append-entries.ts'
 import { cancelAllRuns, cancelRun, signalRun } from '../../../src/work/steps/control-runs.ts'
 import { getRun, getRunStates } from '../../../src/work/steps/get-run.ts'
+import { readResults } from '../../../src/work/steps/read-results.ts'
 import { saveSteps, type StepWrite, type Wait } from '../../../src/work/steps/save-steps.ts'
 import { loadOutput } from '../../../src/work/steps/stored-output.ts'
 import { readTails } from '../../../src/events/streams/live/read-tails.ts'
@@ -136,6 +137,12 @@ async function runs(db: Db, step: Step): Promise<void> {
   )
   await step('runs: load output', (on) => loadOutput(on, claimed[0]!.id))
   await step('runs: read output', (on) => getRunStates(on, [{ job: 'steps', id: claimed[0]!.id, after: 0 }]))
+  await step('runs: await results', (on) =>
+    readResults(on, [
+      { job: 'steps', id: claimed[0]!.id, dedupeKey: null, wantsWake: true },
+      { job: 'steps', id: null, dedupeKey: 'd1', wantsWake: false },
+    ]),
+  )
   await save('save', 4, { kind: 'run', state: 'succeeded' })
   const message = validateMessage({ dataText: '1', priority: -2 })
   expect(

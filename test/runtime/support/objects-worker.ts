@@ -73,6 +73,7 @@ Object.assign(globalThis, {
 const app = defineApp({ basePath: '/millrace' })
 const tell = async (to: string, data: unknown) =>
   (await fetch(`https://${to}.example/`, { method: 'POST', body: JSON.stringify({ data }) })).text()
+const awaited = app.job('awaited', {}, () => tell('awaited', null).then(() => 'done'))
 app.job('long', { concurrency: 50 }, ({ data }) => tell('long', data))
 app.job('steps', {}, async ({ data, step }) => {
   await step.run('first', () => tell('first', data))
@@ -152,6 +153,11 @@ export default withMillrace(app, {
     const { pathname, searchParams } = new URL(url)
     if (pathname === '/order')
       return Response.json(await changeOrder(searchParams.get('action')!, Number(searchParams.get('order'))))
+    if (pathname === '/result') {
+      const signal = AbortSignal.timeout(Number(searchParams.get('ms')))
+      const result = awaited.result((await awaited.send()).id, { signal })
+      return Response.json(await result.catch(({ code }) => code))
+    }
     if (pathname === '/wake') return Response.json(app.store.deliver() ?? null)
     return Response.json(await (pathname === '/kill' ? kill(searchParams.get('sender')!) : activity()))
   },

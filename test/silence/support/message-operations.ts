@@ -4,6 +4,7 @@ import type { ClaimedMessage } from '../../../src/work/queues/message.ts'
 import type { QueueHandle } from '../../../src/work/queues/queue-handle.ts'
 import { sweepQueues } from '../../../src/work/queues/sweep-queues.ts'
 import { cancelAllRuns, cancelRun, signalRun } from '../../../src/work/steps/control-runs.ts'
+import { readResults } from '../../../src/work/steps/read-results.ts'
 import { saveSteps, type SaveRequest, type StepWrite } from '../../../src/work/steps/save-steps.ts'
 import type { OpenTransaction } from './contended-database.ts'
 import type { Operation } from './pairs.ts'
@@ -138,6 +139,9 @@ export const operations = {
   ),
   signalOther: followed('signal the other', ['signal_run'], ({ other }, { db, tx }) =>
     signalRun(db, other!.queue, other!.id, 'else', '1', { tx }),
+  ),
+  awaitResult: operation('await the result', ['mark_awaited'], ({ queue, id }, { db }) =>
+    readResults(db, [{ job: queue, id, dedupeKey: null, wantsWake: true }]),
   ),
   cancelRun: followed('cancel the run', ['cancel_runs'], ({ queue, id }, { db, tx }) =>
     cancelRun(db, queue, id, { tx }),

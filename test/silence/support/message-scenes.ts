@@ -181,7 +181,7 @@ export const messageScenes: Scene<Subject>[] = [
       const run = await send(stage, 'job', [{ delayMs: 1 }])
       return stage.platform.advance(2).then(() => run)
     },
-    operations: pick('lock', 'claim', 'sweep', 'signal'),
+    operations: pick('lock', 'claim', 'sweep', 'signal', 'awaitResult'),
   }),
   ofJob({
     name: 'a run that waits for a signal',
