@@ -44,12 +44,14 @@ BEGIN
           SELECT FROM "millrace"."deployments" d WHERE d.state = 'current' AND starts_with(d.hash, split_part(o.name, ':', 2)))
         FOR UPDATE SKIP LOCKED));
   ELSIF v_seen_at IS NULL THEN
-    -- A process that ends in its sleep can't say so, and one that starts on its host is probably its successor. If not, it
-    -- is back when it wakes. A row that was written since this call began is newer than what the locks have shown.
+    -- A process that ends in its sleep can't say so, and one that starts on its host with some of its jobs is probably its
+    -- successor. If not, it is back when it wakes.
+    -- A row that was written since this call began is newer than what the locks have shown.
     DELETE FROM "millrace"."workers" w WHERE w.name = ANY (ARRAY(
       SELECT o.name FROM "millrace"."workers" o LEFT JOIN "millrace"."present_workers"() p ON p.o_name = o.name
         WHERE o.kind <> 'drain' AND o.seen_at < v_now AND (p.o_name IS NULL
           OR p.o_state = 'sleeping' AND (o.kind, o.host, o.app) IS NOT DISTINCT FROM (v_own.kind, v_own.host, v_own.app)
+            AND (o.jobs && v_own.jobs OR o.jobs = v_own.jobs)
             AND o.seen_at < v_now - v_own."runsForMs" * interval '1 ms')
         FOR UPDATE OF o SKIP LOCKED));
   END IF;

@@ -3,7 +3,7 @@ import type { DatabaseState } from '../base/api/databases.ts'
 import type { JobStats, RunFilter, RunPage } from '../base/api/job.ts'
 import type { Matches } from '../base/api/matches.ts'
 import type { Overview } from '../base/api/overview.ts'
-import type { ListedWorker } from '../base/api/worker.ts'
+import type { ListedWorker, UnattendedJob } from '../base/api/worker.ts'
 import { assertNoTenant } from '../base/errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { createEventTypes, type EventTypesClient } from './event-types.ts'
@@ -11,7 +11,7 @@ import type { AnyJob, ChunkOf } from './job-types.ts'
 import { createJob, type JobClient } from './jobs.ts'
 import { createKeys, type KeysClient } from './keys.ts'
 import { createLock, listLocks, type LockClient } from './locks.ts'
-import { getActivity, getDatabases, getOverview, getWorkers } from './overview.ts'
+import { getActivity, getDatabases, getOverview, getUnattendedJobs, getWorkers } from './overview.ts'
 import { createQueue, listQueues, type QueueClient } from './queues.ts'
 import { createSend, jsonOf, segment } from './request.ts'
 import { createSchedules, type SchedulesClient } from './schedules.ts'
@@ -105,6 +105,8 @@ export interface Client {
   databases(options?: CallOptions): Promise<DatabaseState[]>
   /** The forwarders and started apps that work on the database, and when drains last ran. */
   workers(options?: CallOptions): Promise<ListedWorker[]>
+  /** The jobs that none of those runs. */
+  unattendedJobs(options?: CallOptions): Promise<UnattendedJob[]>
   /** Notifies a channel: at most 7999 bytes. @throws PAYLOAD_TOO_LARGE, INVALID_NAME */
   notify(channel: string, payload: string, options?: CallOptions): Promise<void>
   /** Deliveries to the built-in receiver of a development server. */
@@ -149,6 +151,7 @@ export function createClient(options: ClientOptions): Client {
     activity: (span, options) => getActivity(send, span, options),
     databases: (options) => getDatabases(send, options),
     workers: (options) => getWorkers(send, options),
+    unattendedJobs: (options) => getUnattendedJobs(send, options),
     overview: (options) => getOverview(send, options),
     search: async (q, { signal } = {}) => jsonOf(await send({ path: '/v1/search', query: { q }, signal })),
     async notify(channel, payload, { signal } = {}) {

@@ -2,7 +2,7 @@ import type { Activity, ActivitySpan } from '../base/api/activity.ts'
 import type { DatabaseState } from '../base/api/databases.ts'
 import type { CurrentFailure } from '../base/api/failure.ts'
 import type { Overview } from '../base/api/overview.ts'
-import type { ListedWorker } from '../base/api/worker.ts'
+import type { ListedWorker, UnattendedJob } from '../base/api/worker.ts'
 import { jsonOf, type Send } from './request.ts'
 import type { CallOptions } from './types.ts'
 
@@ -17,6 +17,14 @@ export async function getDatabases(send: Send, { signal }: CallOptions = {}): Pr
 
 export async function getWorkers(send: Send, { signal }: CallOptions = {}): Promise<ListedWorker[]> {
   return jsonOf<{ workers: ListedWorker[] }>(await send({ path: '/v1/workers', signal })).workers
+}
+
+export async function getUnattendedJobs(send: Send, { signal }: CallOptions = {}): Promise<UnattendedJob[]> {
+  // earlier servers don't tell
+  return (
+    jsonOf<{ unattendedJobs?: UnattendedJob[] }>(await send({ path: '/v1/workers', signal }))
+      .unattendedJobs ?? []
+  )
 }
 
 export async function getActivity(

@@ -11,6 +11,7 @@ import { assertMigrated } from '../../src/postgres/db/migrate/check-migrations.t
 import { readMigrationFiles } from '../../src/postgres/db/migrate/node-files.ts'
 import { declaredJobs } from '../../src/admin/findings/state-findings.ts'
 import { forgottenWaits } from '../../src/admin/findings/wait-findings.ts'
+import { findDroppedJobs } from '../../src/admin/health/dropped-jobs.ts'
 import { findUnattendedJobs } from '../../src/admin/health/unattended-jobs.ts'
 import { listWorkers } from '../../src/admin/health/workers.ts'
 import { createDeployment } from '../../src/work/jobs/deployment.ts'
@@ -185,6 +186,7 @@ describeOnEveryDriver(
       await listHorizonHolders(trapped)
       await listWorkers(trapped)
       await findUnattendedJobs(trapped)
+      await findDroppedJobs(trapped)
       await listAhead(trapped)
       expect(await continueOffsets(trapped)).toBeNull()
       expect(await missingGrants(trapped)).toEqual([])

@@ -44,6 +44,7 @@ afterEach(() => reader.close())
 
 const list = (): Promise<ListedWorker[]> => listWorkers(reader)
 const names = async (): Promise<string[]> => (await list()).map(({ name }) => name)
+const unattended = async (): Promise<string[]> => (await findUnattendedJobs(reader)).map(({ name }) => name)
 const drain = (app: App): Promise<unknown> => runtimeOf(app).drainAll(30_000)
 
 async function asOwner(text: string, url = role.ownerUrl): Promise<Record<string, unknown>[]> {
@@ -158,7 +159,7 @@ describe('O1: the list of workers', () => {
     expect(await listWorkers(world.db)).toMatchObject([{ state: 'polling' }])
   })
 
-  it('has a process that sleeps until it is overdue, or another one starts on its host', async (test) => {
+  it('has a process that sleeps until it is overdue, or another one with its jobs starts on its host', async (test) => {
     const { world } = await asleep(test)
     await expect.poll(() => listWorkers(world.db), patience).toMatchObject([{ state: 'sleeping' }])
     await world.sql(`update millrace.workers set sleeps_until = sleeps_until - interval '63 minutes'`)
@@ -166,9 +167,15 @@ describe('O1: the list of workers', () => {
     await world.sql(
       `update millrace.workers set sleeps_until = 'infinity', seen_at = seen_at - interval '1 minute'`,
     )
+    await world.sql(
+      `insert into millrace.workers select (jsonb_populate_record(w, '{"name": "pool", "jobs": ["video"]}')).* from millrace.workers w`,
+    )
     const successor = forwarder({}, world.url)
     await successor.notifier.waitFor('listening')
-    expect(await listWorkers(world.db)).toMatchObject([{ state: 'listening' }])
+    expect(await listWorkers(world.db)).toMatchObject([
+      { state: 'listening' },
+      { name: 'pool', state: 'sleeping' },
+    ])
     await successor.end()
   })
 
@@ -256,7 +263,7 @@ describe('O1: doctor', () => {
     await asOwner(`update millrace.workers set seen_at = now() - interval '1 year'`)
     await declare(['bill', 'mail'])
     await declare(['index'], 'search')
-    expect(await findUnattendedJobs(reader)).toEqual(['index'])
+    expect(await unattended()).toEqual(['index'])
   })
 
   it("doesn't miss the workers of the previous release, until one of this release has had the job", async () => {
@@ -269,15 +276,15 @@ describe('O1: doctor', () => {
       await declare(jobs).finally(() => spy.mockRestore())
     }
     await declareAsBefore(['bill'])
-    expect(await findUnattendedJobs(reader)).toEqual([])
+    expect(await unattended()).toEqual([])
     const app = appOf(['bill', 'mail'])
     await declare(['bill', 'mail'])
-    expect(await findUnattendedJobs(reader)).toEqual(['mail'])
+    expect(await unattended()).toEqual(['mail'])
     await app.start()
     await expect.poll(list, patience).toHaveLength(1)
     await app.close()
-    expect(await findUnattendedJobs(reader)).toEqual(['bill', 'mail'])
+    expect(await unattended()).toEqual(['bill', 'mail'])
     await declareAsBefore(['bill', 'mail'])
-    expect(await findUnattendedJobs(reader)).toEqual([])
+    expect(await unattended()).toEqual([])
   })
 })

@@ -10,7 +10,8 @@ import { sql } from 'drizzle-orm'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { readStalls } from '../health/stalls.ts'
 import type { Stall, Stalls } from '../../base/api/overview.ts'
-import { findUnattendedJobs } from '../health/unattended-jobs.ts'
+import { droppedAdvice, findDroppedJobs } from '../health/dropped-jobs.ts'
+import { findUnattendedJobs, type FoundJob } from '../health/unattended-jobs.ts'
 
 /** Smaller streams aren't worth a line. */
 const leastBytes = 1_000_000
@@ -65,7 +66,7 @@ function describeProblem({ stream, format, problem, webhooks, webhookId, error }
     : `${subject} fails for ${whom}: ${error}`
 }
 
-/** Jobs that no deployment declares any more. That is only worth a warning while they have runs left. */
+/** Jobs that no deployment declares any more. That is only worth a warning while they have runs left, or a process has them. */
 export async function declaredJobs(db: Db): Promise<Finding[]> {
   const topic = 'jobs'
   const jobs = await runQuery<{ name: string; state: 'declared' | 'left' | 'empty' }>(
@@ -76,14 +77,17 @@ export async function declaredJobs(db: Db): Promise<Finding[]> {
       order by 1`,
   )
   if (jobs.length === 0) return []
+  const dropped = await findDroppedJobs(db)
   const named = (wanted: string): string[] =>
-    jobs.filter(({ state }) => state === wanted).map(({ name }) => name)
+    jobs.filter(({ name, state }) => state === wanted && !dropped.includes(name)).map(({ name }) => name)
   const [empty, left] = [named('empty').join(', '), named('left').join(', ')]
   const text = `${counted(named('declared').length, 'job')} declared${empty && `; nobody handles ${empty} any more`}`
   const warning = `nobody handles ${left}, but runs are waiting. Declare the job again, or cancel its runs`
+  const stopped = `crons and events have stopped for ${dropped.join(', ')}: a running process has these jobs, but a later one doesn't declare them. ${droppedAdvice}`
   return [
     { level: 'ok', topic, text },
     ...(left === '' ? [] : [{ level: 'warn', topic, text: warning } as const]),
+    ...(dropped.length === 0 ? [] : [{ level: 'warn', topic, text: stopped } as const]),
   ]
 }
 
@@ -111,20 +115,55 @@ export async function restores(db: Db): Promise<Finding[]> {
 const stallScan = 100_000
 
 const nobody = 'No connected process has the job, and no drain of its app has run'
+const unchosen = 'Start the workers that have the job, or add it to a call of `app.start({ jobs })`'
 
 /**
  * Work that is due and doesn't move, and jobs that nobody is there for. A job that is both is named once.
  *
- * @param isProbed a probe will show whether anybody is there. A new serverless app has had no drain before it
+ * @param isProbed a probe will show whether anybody is there, but not for which jobs. A new serverless app has had no drain before it
  */
 export async function stalls(db: Db, isProbed = false): Promise<Finding[]> {
   const found = await readStalls(db, stallScan)
-  const unattended = new Set(isProbed ? [] : await findUnattendedJobs(db))
-  for (const stall of found.oldest)
-    if (stall.isJob && unattended.delete(stall.name)) stall.advice = `${nobody}. ${stall.advice}`
-  if (unattended.size === 0) return stallFindings(found)
-  const text = `nobody is there for ${[...unattended].join(', ')}. ${nobody}. Call \`app.start()\` in a process that stays, or set up your serverless app's cron. \`millrace workers\` lists who is there`
-  return [{ level: 'warn', topic: 'jobs', text }, ...stallFindings(found)]
+  const all = (await findUnattendedJobs(db)).filter(({ isAppStarted }) => isAppStarted || !isProbed)
+  const unattended = new Map(all.map((job) => [job.name, job]))
+  for (const stall of found.oldest) {
+    const job = stall.isJob ? unattended.get(stall.name) : undefined
+    if (job === undefined) continue
+    unattended.delete(job.name)
+    stall.advice = job.isAppStarted ? `No process runs it. ${unchosen}` : `${nobody}. ${stall.advice}`
+  }
+  return [...unattendedFindings([...unattended.values()]), ...stallFindings(found)]
+}
+
+/** While the app is started and nothing is due, the job's workers may just be scaled to zero. */
+function unattendedFindings(jobs: readonly FoundJob[]): Finding[] {
+  function about(
+    level: Finding['level'],
+    fits: (job: FoundJob) => boolean,
+    say: (names: string) => string,
+  ): Finding[] {
+    const names = jobs.filter(fits).map(({ name }) => name)
+    return names.length === 0 ? [] : [{ level, topic: 'jobs', text: say(names.join(', ')) }]
+  }
+  return [
+    ...about(
+      'warn',
+      (job) => !job.isAppStarted,
+      (names) =>
+        `nobody is there for ${names}. ${nobody}. Call \`app.start()\` in a process that stays, or set up your serverless app's cron. \`millrace workers\` lists who is there`,
+    ),
+    ...about(
+      'warn',
+      (job) => job.isAppStarted && job.isDue,
+      (names) => `no process runs ${names}, and runs are due. ${unchosen}`,
+    ),
+    ...about(
+      'note',
+      (job) => job.isAppStarted && !job.isDue,
+      (names) =>
+        `no process runs ${names} now, and nothing is due. That is fine if those workers start on demand`,
+    ),
+  ]
 }
 
 /** One finding for each cause. */

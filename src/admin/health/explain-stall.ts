@@ -48,7 +48,7 @@ const ownAdvice: Record<'environment' | NonNullable<FoundStall['cause']>, string
   'open-transaction':
     'An open transaction holds the stream back. Commit or end it: `millrace doctor` names its session.',
   'no-worker': 'No worker takes the messages. Start one or read its log, set a target, or pause the queue.',
-  job: "The app doesn't run this job. Read its log, and check that it calls `app.start()`, or that its cron and its queue consumer run. If it sleeps, writers have to ring its doorbell. After a rollback, see `millrace deployments --help`.",
+  job: "The app doesn't run this job. Read its log, and check that a process calls `app.start()` for this job, or that its cron and its queue consumer run. If it sleeps, writers have to ring its doorbell. After a rollback, see `millrace deployments --help`.",
   unrouted:
     "Events wait for the job's `runOptions` or `cancelOn`, which only the app that has declared them can run: no forwarder, and no other version. Start that app, or check that its cron and its queue consumer run, and read its log. An open transaction on one of the job's streams also holds them back.",
   format: formatAdvice.stalled,

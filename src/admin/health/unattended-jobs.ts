@@ -1,36 +1,52 @@
 import { sql } from 'drizzle-orm'
+import type { ListedWorker, UnattendedJob } from '../../base/api/worker.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { listWorkers } from './workers.ts'
 
-interface Row {
-  name: string
+/** The result of {@link findUnattendedJobs}. */
+export interface FoundJob extends UnattendedJob {
+  /** A process of its app runs other jobs or none, and so fires its cron and routes its events. */
+  isAppStarted: boolean
+}
+
+interface Row extends UnattendedJob {
   app: string
   /** JSON: all jobs of its deployment. */
   jobs: string
 }
 
 /**
- * The names of the jobs that no process has, and whose app has never had a drain (O1). A drain with earlier declarations
- * counts, because an idle app has none after a deploy. Jobs that are paused, or that an earlier release may run, are left out.
+ * The jobs that no process runs, and whose app has never had a drain (O1). A drain with earlier declarations counts, because
+ * an idle app has none after a deploy. Jobs that are paused, or that an earlier release may run, are left out.
+ *
+ * @param listed the workers, if the caller has them
  */
-export async function findUnattendedJobs(db: Db): Promise<string[]> {
+export async function findUnattendedJobs(db: Db, listed?: readonly ListedWorker[]): Promise<FoundJob[]> {
   const { jobs, queues, deployments } = db.tables
   const expecting = await runQuery<Row>(
     db,
-    sql`select q.name, d.app, to_json(${qualified(db, 'declared_jobs')}(d.declarations))::text as jobs
+    sql`select q.name, d.app, to_json(${qualified(db, 'declared_jobs')}(d.declarations))::text as jobs,
+        q.id = any (array(
+          select w.o_queue_id from ${qualified(db, 'waiting_queues')}(1, true) w where w.o_due_at <= clock_timestamp())) as "isDue"
       from ${jobs} j join ${queues} q on q.id = j.queue_id join ${deployments} d on d.id = j.deployment_id
       where j.expects_worker and j.retired_at is null and not q.paused order by q.name`,
   )
   if (expecting.length === 0) return []
-  const workers = await listWorkers(db)
-  const isAttended = ({ name, app, jobs: siblings }: Row): boolean => {
-    const ofApp = new Set(JSON.parse(siblings) as string[])
-    return workers.some((worker) =>
-      worker.kind === 'drain'
-        ? worker.app === app || worker.jobs.some((job) => ofApp.has(job))
-        : worker.jobs.includes(name),
-    )
-  }
-  return expecting.filter((job) => !isAttended(job)).map(({ name }) => name)
+  const workers = listed ?? (await listWorkers(db))
+  return expecting.flatMap((job) => {
+    const { name, isDue } = job
+    if (workers.some((worker) => worker.jobs.includes(name))) return []
+    const kinds = workers.filter(belongsToAppOf(job)).map(({ kind }) => kind)
+    return kinds.includes('drain') ? [] : [{ name, isDue, isAppStarted: kinds.includes('app') }]
+  })
+}
+
+/** Without a name, a process that runs no job may be of any app that has none. */
+function belongsToAppOf({ app, jobs }: Row): (worker: ListedWorker) => boolean {
+  const ofApp = new Set(JSON.parse(jobs) as string[])
+  return (worker) =>
+    worker.app === app ||
+    worker.jobs.some((job) => ofApp.has(job)) ||
+    (worker.kind === 'app' && app === '' && worker.app === null && worker.jobs.length === 0)
 }

@@ -1,7 +1,6 @@
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import type { Deployment } from '../../work/jobs/deployment.ts'
-import { warnOfUnknown } from '../../work/queues/unknown-options.ts'
 import type { Declared } from './declared.ts'
 
 /** The options of `app.start` and `startWithServer`. */
@@ -25,9 +24,9 @@ export type ChosenJobs = ReadonlySet<string> | undefined
  */
 export function readChosenJobs(given: unknown, declared: Declared, log: Log): ChosenJobs {
   if (typeof given !== 'object' || given === null) return undefined
-  if ([given].flat().some((item) => nameIn(declared, item) !== undefined))
-    log.warn({}, 'app.start ignores this argument, and runs all jobs. To choose some, pass `{ jobs: [video] }`')
-  else if (Object.getPrototypeOf(given) === Object.prototype) warnOfUnknown(log, 'app.start', given, { jobs: true })
+  const hasUnknown = given.constructor === Object && Object.keys(given).some((field) => field !== 'jobs')
+  if (hasUnknown || [given].flat().some((item) => nameIn(declared, item) !== undefined))
+    log.warn({}, 'app.start ignores everything but the option `jobs`, as in `app.start({ jobs: [video] })`')
   const { jobs } = given as StartOptions
   if (jobs === undefined) return undefined
   if (!Array.isArray(jobs)) throw invalidInput('jobs', 'must be a list of jobs, such as `[video]`')
@@ -44,6 +43,12 @@ export function readChosenJobs(given: unknown, declared: Declared, log: Log): Ch
 function nameIn({ jobs }: Declared, job: unknown): string | undefined {
   const name = (job as { name?: string } | null | undefined)?.name
   return name !== undefined && jobs.get(name) !== undefined ? name : undefined
+}
+
+/** For an app that starts no workers, because its platform is serverless. */
+export function warnOfDrains(chosen: ChosenJobs, log: Log): void {
+  if (chosen !== undefined)
+    log.warn({}, 'The option `jobs` has no effect here: a serverless app runs all jobs that it declares')
 }
 
 export function isSameChoice(one: ChosenJobs, other: ChosenJobs): boolean {

@@ -12,7 +12,7 @@ import { createTurns } from '../../base/ports/in-turn.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { defaultGraceMs, StopOrder } from '../../base/ports/stop-order.ts'
 import { createSystemPorts } from '../../base/ports/system-ports.ts'
-import { readChosenJobs, type ChosenJobs } from './chosen-jobs.ts'
+import { readChosenJobs, warnOfDrains, type ChosenJobs } from './chosen-jobs.ts'
 import type { Connections } from './connections.ts'
 import { createDeclared, type Declared } from './declared.ts'
 import { warnOnLambda } from './frozen-workers.ts'
@@ -207,7 +207,10 @@ export class Runtime {
   async #start(chosen: ChosenJobs): Promise<void> {
     if (this.#wiring.isInTest) return
     const { insteadOfWorkers } = this.#wiring.host()
-    if (insteadOfWorkers !== undefined) return insteadOfWorkers(this.ports.log)
+    if (insteadOfWorkers !== undefined) {
+      warnOfDrains(chosen, this.ports.log)
+      return insteadOfWorkers(this.ports.log)
+    }
     // they still start: a handler may wait for its jobs, and then close the app
     if (this.running === undefined) warnOnLambda(this.ports.log)
     await this.#workers.start(this.declared.revision, chosen, () => this.#wiring.open())

@@ -1,7 +1,7 @@
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { sleep } from '../../base/ports/sleep.ts'
 import type { App } from '../entries/define-app.ts'
-import type { ChosenJobs, StartOptions } from './chosen-jobs.ts'
+import { warnOfDrains, type ChosenJobs, type StartOptions } from './chosen-jobs.ts'
 import { warnOnLambda } from './frozen-workers.ts'
 import { runtimeOf, type Runtime } from './runtime.ts'
 import { finishBeforeExit } from './signals.ts'
@@ -26,7 +26,7 @@ export function startWithServer(app: App<unknown>): Promise<void>
 export async function startWithServer(app: App<unknown>, options?: StartOptions): Promise<void> {
   const runtime = runtimeOf(app)
   const chosen = runtime.choose(options)
-  if (runtime.isServerless) return
+  if (runtime.isServerless) return warnOfDrains(chosen, runtime.ports.log)
   if (!isInServer()) return warnOnLambda(runtime.ports.log)
   const started = startedApps()
   // after an edit, the old code must stop even if the new one can't start, or has another name

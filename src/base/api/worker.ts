@@ -1,4 +1,4 @@
-import { list, object, oneOf, orNull, text, time, type Schema } from './json-schema.ts'
+import { boolean, list, object, oneOf, orNull, text, time, type Schema } from './json-schema.ts'
 
 /** A process that works on the database, or all drains of one set of declarations. Times are ISO 8601, UTC. */
 export interface ListedWorker {
@@ -39,3 +39,12 @@ export const listedWorker: Schema<ListedWorker> = object({
   startedAt: orNull(time),
   lastSeenAt: time,
 })
+
+/** A job that no process runs. Paused jobs and those of serverless apps don't count. */
+export interface UnattendedJob {
+  name: string
+  /** Whether work waits for it now. If not, its workers may just be scaled to zero. */
+  isDue: boolean
+}
+
+export const unattendedJob: Schema<UnattendedJob> = object({ name: text, isDue: boolean })

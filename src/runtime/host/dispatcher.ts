@@ -11,7 +11,7 @@ export interface Work extends Ring {
 
 /**
  * Sees to it that new work gets done. Every write and every ring goes to exactly one:
- * - a started process wakes its own loops (`node/process.ts`);
+ * - a started process wakes its own loops (`node/process.ts`), and rings for the jobs that it doesn't run;
  * - a function with `waitUntil` starts a drain (`edge/drain-dispatcher.ts`);
  * - a job in a drain tells that drain (`app/lifecycle/inside-drain.ts`);
  * - everything else rings another process (`host/remote.ts`).

@@ -89,7 +89,9 @@ export async function startProcess(resources: Resources, setup: ProcessSetup): P
     ])
   })
   try {
-    jobs = deployment && (await startJobs({ ...loops, background, deployment, jobs: own, stopGraceMs: defaultGraceMs }))
+    jobs =
+      deployment &&
+      (await startJobs({ ...loops, background, deployment, jobs: own, stopGraceMs: defaultGraceMs }))
   } catch (error) {
     await running.stop()
     throw error

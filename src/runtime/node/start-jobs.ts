@@ -1,4 +1,5 @@
 import { sql } from 'drizzle-orm'
+import { droppedAdvice, findDroppedJobs } from '../../admin/health/dropped-jobs.ts'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
@@ -63,13 +64,22 @@ const noPolls: Polls = { minMs: Infinity, maxMs: Infinity }
  * @throws what `Deployment.sync` throws
  */
 export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
-  const { db, ports, notifier, deployment, poll = defaultPolls, background = db, jobs = deployment.jobs } = setup
+  const {
+    db,
+    ports,
+    notifier,
+    deployment,
+    poll = defaultPolls,
+    background = db,
+    jobs = deployment.jobs,
+  } = setup
   const stopping = new AbortController()
   const workers = new Map<string, Worker>()
   /** By the subject of their queue, whose number changes if the tables are created again. */
   const wakers = new Map<string, Waker>()
   const firstClaims = firstTurns(firstClaimWaitMs)
   let contestAt = -Infinity
+  let lastState: Standing['state']
 
   function attachWorkers(queueIds: Record<string, number>): void {
     const before = new Map(wakers)
@@ -93,6 +103,9 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
     await deployment.sync(db)
     const standing = await showLife(db, deployment.hash, jobs)
     const report = await actOn(standing)
+    // both the process that has come later and the one that it has replaced
+    if (standing.state && standing.state !== lastState) await warnOfDropped(background, deployment, ports)
+    lastState = standing.state
     const { probeInMs = null } = standing
     if (probeInMs === null) return report
     if (probeInMs <= 0) await answerDueProbes(db, deployment.version)
@@ -171,6 +184,15 @@ async function showLife(db: Db, hash: string, jobs: Deployment['jobs']): Promise
       where ${belongsToEnvironment(db)}`,
   )
   return JSON.parse(row?.standing ?? '{}') as Standing
+}
+
+async function warnOfDropped(db: Db, deployment: Deployment, { log }: Ports): Promise<void> {
+  const jobs = await findDroppedJobs(db, [...deployment.jobs.keys()])
+  if (jobs.length > 0)
+    log.warn(
+      { jobs },
+      `Crons and events have stopped for these jobs: a running process has them, but a later one doesn't declare them. ${droppedAdvice}`,
+    )
 }
 
 function startWorker(setup: WorkerSetup, job: LocalJob, after: Promise<unknown> | undefined): Worker {

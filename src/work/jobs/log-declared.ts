@@ -12,7 +12,7 @@ export function logDeclared(log: Log, { outcome, id, lacksId }: Declared, isGues
   if (outcome === 'replaced')
     log.warn(
       { deployment: id },
-      `A newer deployment has replaced these declarations. After a rollback, they apply again once this code is seen to be live, or when you run \`millrace deployments use ${id}\`. If it is another app, give each app a name`,
+      `A newer deployment has replaced these declarations. After a rollback, they apply again once this code is seen to be live, or when you run \`millrace deployments use ${id}\`. If your processes declare different jobs, declare all in each, and use \`app.start({ jobs })\`. If it is another app, give each app a name`,
     )
   if (outcome === 'partial')
     log.warn(

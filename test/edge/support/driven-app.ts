@@ -25,12 +25,13 @@ export interface AppSetup {
   db: Db
 }
 
-/** Calls `app.start()`, and returns `app.fetch`. */
+/** Calls `app.start()`, and returns `app.fetch`. The variable JOBS can list the names of those to run. */
 export function startApp(setup: AppSetup): App['fetch'] {
   const { globals, process, env } = setup
   return globals.inside(process, env, () => {
     const app = load(setup)
-    void process.boot(app.start())
+    const jobs = (env.JOBS as string[] | undefined)?.map((name) => ({ name }))
+    void process.boot(app.start({ jobs }))
     return AsyncResource.bind(app.fetch)
   })
 }

@@ -2,6 +2,7 @@ import { useQuery } from '@tanstack/react-query'
 import IconServer from '@tabler/icons-react/icons/IconServer'
 import type { ReactNode } from 'react'
 import { client, type ListedWorker } from '../../api.ts'
+import { Notice } from '../../parts/notice.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
@@ -14,6 +15,7 @@ export function WorkersPage(): ReactNode {
   const workers = useQuery({ queryKey: ['workers'], queryFn: ({ signal }) => client.workers({ signal }) })
   return (
     <Page title="Workers" lead="Forwarders and started apps, and the drains of serverless functions.">
+      <UnattendedJobs />
       <Panel>
         <Answer query={workers}>
           {(found) =>
@@ -41,6 +43,32 @@ export function WorkersPage(): ReactNode {
         </Answer>
       </Panel>
     </Page>
+  )
+}
+
+/** While nothing is due, that is no problem: their workers may be scaled to zero. */
+function UnattendedJobs(): ReactNode {
+  const { data: jobs = [] } = useQuery({
+    queryKey: ['workers', 'unattended'],
+    queryFn: ({ signal }) => client.unattendedJobs({ signal }),
+  })
+  const [due, idle] = [true, false].map((wanted) =>
+    jobs.flatMap(({ name, isDue }) => (isDue === wanted ? name : [])).join(', '),
+  )
+  return (
+    <>
+      {due && (
+        <Notice title={`No process runs ${due}`} tone="warn">
+          <p>
+            Runs are due. Start their workers, or add the jobs to a call of{' '}
+            <code>{'app.start({ jobs })'}</code>.
+          </p>
+        </Notice>
+      )}
+      {idle && (
+        <p className={`${table.quiet} ${css.facts}`}>No process runs {idle} now, and nothing is due.</p>
+      )}
+    </>
   )
 }
 

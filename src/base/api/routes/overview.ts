@@ -1,6 +1,6 @@
 import { list, named, object, text } from '../json-schema.ts'
 import { matches } from '../matches.ts'
-import { listedWorker } from '../worker.ts'
+import { listedWorker, unattendedJob } from '../worker.ts'
 import { ok, type Routes } from './route.ts'
 
 export const overviewRoutes = {
@@ -24,11 +24,12 @@ export const overviewRoutes = {
     answers: ok(matches),
   },
   'GET /v1/workers': {
-    summary: 'List the processes that work on the database, and when drains last ran',
+    summary:
+      'List the processes that work on the database, when drains last ran, and the jobs that nobody runs',
     scopes: ['read'],
     callers: ['keys'],
     database: 'home',
     wakes: 'nothing',
-    answers: ok(object({ workers: list(listedWorker) })),
+    answers: ok(object({ workers: list(listedWorker), unattendedJobs: list(unattendedJob) })),
   },
 } satisfies Routes

@@ -1,3 +1,4 @@
+import { findUnattendedJobs } from '../../../admin/health/unattended-jobs.ts'
 import { listWorkers } from '../../../admin/health/workers.ts'
 import type { overviewRoutes } from '../../../base/api/routes/overview.ts'
 import type { AppOptions } from '../context.ts'
@@ -12,7 +13,11 @@ export function overviewHandlers({ db }: AppOptions): Handlers<typeof overviewRo
     async 'GET /v1/overview'(c) {
       return c.json(await readOverview(db))
     },
-    'GET /v1/workers': async (c) => c.json({ workers: await listWorkers(db) }),
+    async 'GET /v1/workers'(c) {
+      const workers = await listWorkers(db)
+      const found = await findUnattendedJobs(db, workers)
+      return c.json({ workers, unattendedJobs: found.map(({ name, isDue }) => ({ name, isDue })) })
+    },
     async 'GET /v1/search'(c, query) {
       return c.json(await findMatches(db, single(query, 'q')?.trim() ?? ''))
     },
