@@ -1,4 +1,5 @@
 import { sql } from 'drizzle-orm'
+import { droppedAdvice, findDroppedJobs } from '../../admin/health/dropped-jobs.ts'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
@@ -36,6 +37,8 @@ export interface JobsSetup {
   /** That of `startDelivery`, which creates the runs for events. */
   notifier: Notifier
   deployment: Deployment
+  /** @internal The only jobs that get a worker. It still routes the events of all, and keeps their deadlines. Default: all. */
+  jobs?: Deployment['jobs'] | undefined
   /** How often to poll if no wakes arrive. Default: from a second to a minute. */
   poll?: Polls
   /** How long `stop` waits for handlers before it aborts their signals. Default: 30,000. */
@@ -61,13 +64,22 @@ const noPolls: Polls = { minMs: Infinity, maxMs: Infinity }
  * @throws what `Deployment.sync` throws
  */
 export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
-  const { db, ports, notifier, deployment, poll = defaultPolls, background = db } = setup
+  const {
+    db,
+    ports,
+    notifier,
+    deployment,
+    poll = defaultPolls,
+    background = db,
+    jobs = deployment.jobs,
+  } = setup
   const stopping = new AbortController()
   const workers = new Map<string, Worker>()
   /** By the subject of their queue, whose number changes if the tables are created again. */
   const wakers = new Map<string, Waker>()
   const firstClaims = firstTurns(firstClaimWaitMs)
   let contestAt = -Infinity
+  let lastState: Standing['state']
 
   function attachWorkers(queueIds: Record<string, number>): void {
     const before = new Map(wakers)
@@ -78,7 +90,7 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
         known ??
         startWorker(
           { ...setup, cancelWatch, firstClaims },
-          deployment.jobs.get(name)!,
+          jobs.get(name)!,
           deployment.routings?.has(name) ? routing.caughtUp : undefined,
         )
       workers.set(name, worker)
@@ -89,8 +101,11 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
 
   async function look(): Promise<TaskReport> {
     await deployment.sync(db)
-    const standing = await showLife(db, deployment)
+    const standing = await showLife(db, deployment.hash, jobs)
     const report = await actOn(standing)
+    // both the process that has come later and the one that it has replaced
+    if (standing.state && standing.state !== lastState) await warnOfDropped(background, deployment, ports)
+    lastState = standing.state
     const { probeInMs = null } = standing
     if (probeInMs === null) return report
     if (probeInMs <= 0) await answerDueProbes(db, deployment.version)
@@ -159,7 +174,7 @@ interface Standing {
   probeInMs?: number | null
 }
 
-async function showLife(db: Db, { hash, jobs }: Deployment): Promise<Standing> {
+async function showLife(db: Db, hash: string, jobs: Deployment['jobs']): Promise<Standing> {
   const [row] = await runQuery<{ standing: string }>(
     db,
     sql`select json_build_object('state', ${qualified(db, 'note_deployment')}(${hash}::text), 'queueIds', (
@@ -169,6 +184,15 @@ async function showLife(db: Db, { hash, jobs }: Deployment): Promise<Standing> {
       where ${belongsToEnvironment(db)}`,
   )
   return JSON.parse(row?.standing ?? '{}') as Standing
+}
+
+async function warnOfDropped(db: Db, deployment: Deployment, { log }: Ports): Promise<void> {
+  const jobs = await findDroppedJobs(db, [...deployment.jobs.keys()])
+  if (jobs.length > 0)
+    log.warn(
+      { jobs },
+      `Crons and events have stopped for these jobs: a running process has them, but a later one doesn't declare them. ${droppedAdvice}`,
+    )
 }
 
 function startWorker(setup: WorkerSetup, job: LocalJob, after: Promise<unknown> | undefined): Worker {
