@@ -35,6 +35,9 @@ export async function attempts(q, { throws = fail }) {
   return count
 }
 
+export const exactly = (...seconds) => seconds.map((wait) => [wait, wait])
+export const upToTwice = (...seconds) => seconds.map((wait) => [wait, 2 * wait])
+
 /** The waits between attempts, in seconds. One that is within its expected `[least, most]` is given as that range. */
 export async function waits(q, { gives, throws = fail }) {
   const failedAt = []

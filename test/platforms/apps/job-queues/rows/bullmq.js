@@ -5,8 +5,8 @@ import { movedRuns, moveJobs, runBlock } from '../pages.js'
 import * as story from '../stories.js'
 import { settled, until } from '../waiting.js'
 
-const { attempts, atOnce, crashes, duplicates, fail, finish, firesIn, jobOf, kept, order, reaches, waits } =
-  story
+const { attempts, atOnce, crashes, duplicates, fail, finish, firesIn, jobOf, kept, order, reaches } = story
+const { exactly, upToTwice, waits } = story
 const delay = minutes(10)
 const single = { localConcurrency: 1 }
 const throwing = (error) => () => Promise.reject(error)
@@ -187,10 +187,7 @@ export const rows = {
   ],
   'no backoff': {
     story: waits,
-    gives: [
-      [0, 0],
-      [0, 0],
-    ],
+    gives: exactly(0, 0),
     bullmq: { send: { attempts: 3 } },
     millrace: { job: { backoff: { baseMs: 0 } } },
   },
@@ -233,29 +230,21 @@ export const rows = {
     story: waits,
     bullmq: {
       send: { attempts: 4, backoff: { type: 'exponential', delay } },
-      gives: [
-        [600, 600],
-        [1200, 1200],
-        [2400, 2400],
-      ],
+      gives: exactly(600, 1200, 2400),
     },
     millrace: {
       send: { backoff: { baseMs: 2 * delay } },
-      gives: [
-        [600, 1200],
-        [1200, 2400],
-        [2400, 4800],
-      ],
+      gives: upToTwice(600, 1200, 2400),
     },
   },
   "backoff: { type: 'fixed', delay }": {
     story: waits,
-    bullmq: { send: { attempts: 4, backoff: { type: 'fixed', delay } }, gives: Array(3).fill([600, 600]) },
-    millrace: { send: { backoff: { baseMs: 2 * delay, factor: 1 } }, gives: Array(3).fill([600, 1200]) },
+    bullmq: { send: { attempts: 4, backoff: { type: 'fixed', delay } }, gives: exactly(600, 600, 600) },
+    millrace: { send: { backoff: { baseMs: 2 * delay, factor: 1 } }, gives: upToTwice(600, 600, 600) },
   },
   backoffStrategy: {
     story: waits,
-    gives: [[600, 600]],
+    gives: exactly(600),
     bullmq: {
       send: { attempts: 2, backoff: { type: 'own' } },
       work: { settings: { backoffStrategy: () => delay } },
@@ -631,19 +620,11 @@ export const rows = {
     story: waits,
     bull: {
       send: { attempts: 4, backoff: { type: 'exponential', delay } },
-      gives: [
-        [600, 600],
-        [1800, 1800],
-        [4200, 4200],
-      ],
+      gives: exactly(600, 1800, 4200),
     },
     millrace: {
       send: { backoff: { baseMs: 2 * delay, factor: 3 } },
-      gives: [
-        [600, 1200],
-        [1800, 3600],
-        [5400, 10_800],
-      ],
+      gives: upToTwice(600, 1800, 5400),
     },
   },
 

@@ -55,7 +55,7 @@ export const rows = {
   ],
   'the backoff': {
     story: story.waits,
-    graphile: { gives: backoff.map((wait) => [wait, wait]) },
+    graphile: { gives: story.exactly(...backoff) },
     millrace: {
       job: { backoff: { baseMs: 5437, factor: Math.E, maxMs: hours(12.3) } },
       gives: backoff.map((wait) => [wait, 2.02 * wait]),

@@ -4,21 +4,9 @@ import { movedRuns, moveJobs, runBlock } from '../pages.js'
 import * as story from '../stories.js'
 import { settled, until } from '../waiting.js'
 
-const {
-  attempts,
-  atOnce,
-  crashes,
-  duplicates,
-  fail,
-  finish,
-  firesIn,
-  kept,
-  missed,
-  order,
-  passes,
-  reaches,
-  waits,
-} = story
+const { attempts, atOnce, crashes, duplicates, fail, finish, firesIn, kept, missed, order, passes, reaches } =
+  story
+const { exactly, upToTwice, waits } = story
 const both = (side) => ({ boss: side, boss9: side })
 const single = { localConcurrency: 1 }
 const bySingletonKey = (singletonKey) => ({ singletonKey })
@@ -108,7 +96,7 @@ const moved = {
 export const rows = {
   'no retryLimit, no retryDelay': [
     { story: attempts, gives: 3, boss: {}, millrace: { job: { maxAttempts: 3, backoff: { baseMs: 0 } } } },
-    { story: waits, gives: [[0, 0]], boss: {}, millrace: { job: { backoff: { baseMs: 0 } } } },
+    { story: waits, gives: exactly(0), boss: {}, millrace: { job: { backoff: { baseMs: 0 } } } },
   ],
   'no expireInSeconds': [
     {
@@ -141,26 +129,16 @@ export const rows = {
   },
   retryDelay: {
     story: waits,
-    gives: [
-      [600, 600],
-      [600, 600],
-    ],
+    gives: exactly(600, 600),
     ...both({ send: { retryLimit: 2, retryDelay: 600 } }),
     millrace: {
       job: { backoff: { baseMs: seconds(1200), factor: 1 } },
-      gives: [
-        [600, 1200],
-        [600, 1200],
-      ],
+      gives: upToTwice(600, 600),
     },
   },
   retryBackoff: {
     story: waits,
-    gives: [
-      [600, 1200],
-      [1200, 2400],
-      [2400, 4800],
-    ],
+    gives: upToTwice(600, 1200, 2400),
     ...both({ send: { retryLimit: 3, retryDelay: 600, retryBackoff: true } }),
     millrace: { job: { backoff: { baseMs: seconds(1200) } } },
   },
