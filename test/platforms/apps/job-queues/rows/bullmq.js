@@ -7,6 +7,7 @@ import { settled, until } from '../waiting.js'
 
 const { attempts, atOnce, crashes, duplicates, fail, finish, firesIn, jobOf, kept, order, reaches } = story
 const { exactly, upToTwice, waits } = story
+const both = (side) => ({ bullmq: side, bull: side })
 const delay = minutes(10)
 const single = { localConcurrency: 1 }
 const throwing = (error) => () => Promise.reject(error)
@@ -182,17 +183,17 @@ async function move(q) {
 
 export const rows = {
   'no attempts': [
-    { story: attempts, gives: 1, bullmq: {}, bull: {}, millrace: { job: { maxAttempts: 1 } } },
+    { story: attempts, gives: 1, ...both({}), millrace: { job: { maxAttempts: 1 } } },
     { story: attempts, gives: 25, millrace: { job: { backoff: { baseMs: 0 } } } },
   ],
   'no backoff': {
     story: waits,
     gives: exactly(0, 0),
-    bullmq: { send: { attempts: 3 } },
+    ...both({ send: { attempts: 3 } }),
     millrace: { job: { backoff: { baseMs: 0 } } },
   },
   'no concurrency': [
-    { story: atOnce, gives: 1, bullmq: {}, millrace: { job: single } },
+    { story: atOnce, gives: 1, ...both({}), millrace: { job: single } },
     { story: atOnce, gives: 10, millrace: {} },
   ],
   // the test runs in Tokyo's time zone
@@ -223,7 +224,7 @@ export const rows = {
       await finish(q)
       return seen
     },
-    bullmq: { send: { attempts: 3 }, gives: [0, 1, 2] },
+    ...both({ send: { attempts: 3 }, gives: [0, 1, 2] }),
     millrace: { job: { maxAttempts: 3 }, gives: [1, 2, 3] },
   },
   "backoff: { type: 'exponential', delay }": {
@@ -239,7 +240,7 @@ export const rows = {
   },
   "backoff: { type: 'fixed', delay }": {
     story: waits,
-    bullmq: { send: { attempts: 4, backoff: { type: 'fixed', delay } }, gives: exactly(600, 600, 600) },
+    ...both({ send: { attempts: 4, backoff: { type: 'fixed', delay } }, gives: exactly(600, 600, 600) }),
     millrace: { send: { backoff: { baseMs: 2 * delay, factor: 1 } }, gives: upToTwice(600, 600, 600) },
   },
   backoffStrategy: {
@@ -324,21 +325,21 @@ export const rows = {
   'jobId with removeOnComplete: true, removeOnFail: true': {
     story: duplicates,
     gives: whileUnfinished,
-    bullmq: { keyed: (jobId) => ({ jobId, removeOnComplete: true, removeOnFail: true }) },
+    ...both({ keyed: (jobId) => ({ jobId, removeOnComplete: true, removeOnFail: true }) }),
     millrace: untilDone,
   },
   'jobId with only removeOnComplete: true': {
     story: duplicates,
     gives: whileUnfinished,
-    bullmq: {
+    ...both({
       keyed: (jobId) => ({ jobId, removeOnComplete: true }),
       gives: { ...whileUnfinished, failed: 'dropped' },
-    },
+    }),
     millrace: untilDone,
   },
   'jobId of a job that is kept': {
     story: duplicates,
-    bullmq: { keyed: (jobId) => ({ jobId }), gives: always },
+    ...both({ keyed: (jobId) => ({ jobId }), gives: always }),
     millrace: {
       keyed: (dedupeKey) => ({ dedupeKey, dedupeWindowMs: days(30) }),
       gives: { ...always, cancelled: 'dropped' },
@@ -405,7 +406,7 @@ export const rows = {
   concurrency: {
     story: atOnce,
     gives: 6,
-    bullmq: { processes: 2, work: { concurrency: 3 } },
+    ...both({ processes: 2, work: { concurrency: 3 } }),
     millrace: { processes: 2, job: { localConcurrency: 3 } },
   },
   setGlobalConcurrency: {
@@ -437,7 +438,7 @@ export const rows = {
   delay: {
     story: story.delay,
     gives: 60,
-    bullmq: { send: { delay: hours(1) } },
+    ...both({ send: { delay: hours(1) } }),
     millrace: { send: { delayMs: hours(1) } },
   },
   'queue.pause()': {
@@ -451,7 +452,7 @@ export const rows = {
       return [paused, await until(() => count)]
     },
     gives: [0, 1],
-    bullmq: { pause: (queue) => queue.pause(), resume: (queue) => queue.resume() },
+    ...both({ pause: (queue) => queue.pause(), resume: (queue) => queue.resume() }),
     millrace: {
       pause: (queue) => queue.configure({ paused: true }),
       resume: (queue) => queue.configure({ paused: false }),
@@ -483,7 +484,7 @@ export const rows = {
       return count
     },
     gives: 2,
-    bullmq: {},
+    ...both({}),
     millrace: {},
   },
   'changeDelay, updateData': {
@@ -504,7 +505,7 @@ export const rows = {
   },
   remove: {
     story: story.cancels,
-    bullmq: { gives: ['delayed'] },
+    ...both({ gives: ['delayed'] }),
     millrace: { gives: ['delayed', 'running'] },
   },
   retry: {

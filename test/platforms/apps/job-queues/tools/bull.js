@@ -1,5 +1,5 @@
 import Queue from 'bull'
-import { states } from './bullmq.js'
+import { sendOptions, states } from './bullmq.js'
 
 export async function open(side, { prefix }) {
   const queue = new Queue('mail', process.env.REDIS_URL, { prefix })
@@ -10,7 +10,7 @@ export async function open(side, { prefix }) {
   }
   return {
     queue,
-    once: { attempts: 1 },
+    ...sendOptions,
     send: async (data, options) => (await queue.add('mail', data, { ...side.send, ...options })).id,
     async work(handler) {
       const { names = ['mail'], concurrency = 1 } = side.work ?? {}
@@ -18,6 +18,7 @@ export async function open(side, { prefix }) {
     },
     jobs: async () => Promise.all((await queue.getJobs()).filter(Boolean).map(describe)),
     promote: async (id) => (await queue.getJob(id)).promote(),
+    cancel: async (id) => (await queue.getJob(id)).remove(),
     close: () => queue.close(),
   }
 }

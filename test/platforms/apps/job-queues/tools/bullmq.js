@@ -8,6 +8,11 @@ const { now } = Date
 Date.now = () => backdated.getStore() ?? now()
 
 export const states = { active: 'running', completed: 'succeeded', failed: 'failed' }
+export const sendOptions = {
+  later: { delay: 3_600_000 },
+  once: { attempts: 1 },
+  twice: { attempts: 2, backoff: 3_600_000 },
+}
 
 export async function open(side, { prefix }) {
   const redis = new Redis(process.env.REDIS_URL, { maxRetriesPerRequest: null })
@@ -23,9 +28,7 @@ export async function open(side, { prefix }) {
   return {
     queue,
     shared,
-    later: { delay: 3_600_000 },
-    once: { attempts: 1 },
-    twice: { attempts: 2, backoff: 3_600_000 },
+    ...sendOptions,
     send: async (data, options) => (await queue.add('mail', data, { ...side.send, ...options })).id,
     async work(handler) {
       const processor = (job) => handler(job.data, job)
