@@ -273,7 +273,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('replace_messages', 'q', id, 'now', [1], ['k'], [-1], ['debounce'], [0])
     await call('free_dedupe_keys', [1], false)
     for (const name of ['last_step', 'end_waits', 'lock_run', 'cancel_run']) await call(name, 0)
-    for (const name of ['answer_callers', 'reopen_runs', 'remove_runs']) await call(name, [0])
+    for (const name of ['answer_callers', 'mark_awaited', 'reopen_runs', 'remove_runs']) await call(name, [0])
     await call('declare_deadlines', id, '{"startWithinMs":1}')
     await call('declare_deadlines', id, '{}')
     for (const name of ['cancel_overdue', 'next_deadline']) await call(name)
@@ -550,7 +550,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     const [shared] = await call<{ export_shared: string }>('export_shared')
     await owner.query('update millrace.installation set home = false')
     await call('import_shared', shared!.export_shared)
-    called.add('refuse_elsewhere')
+    await client.query('update millrace.messages set awaited = true; delete from millrace.messages')
+    called.add('refuse_elsewhere').add('wake_awaiting')
     // a new function needs a call above
     expect([...called].toSorted()).toEqual(sources.map(({ name }) => name))
   })

@@ -45,14 +45,14 @@ export async function readResults(
   const rows = await runQuery<Row>(
     on,
     sql`with found as materialized (
-        select u.place, q.id is not null as known, f.id, ${runState} as state, r.result, r.error
+        select u.place, f.id, ${runState} as state, r.result, r.error,
+            q.id = coalesce(m.queue_id, case when r.state is not null then r.queue_id end) as known
           from rows from (unnest(${textArray(asked.map(({ job }) => job))}), unnest(${bigintArray(asked.map(({ id }) => id))}),
             unnest(${textArray(asked.map(({ dedupeKey }) => dedupeKey))})) with ordinality as u (job, id, key, place)
           cross join lateral (select coalesce(u.id, ${qualified(on, 'find_run')}(u.job, null::bigint, u.key)) as id offset 0) f
           left join lateral (select * from ${messages} m where m.id between f.id and f.id order by m.id limit 1) m on true
           left join lateral (select * from ${runs} r where r.id between f.id and f.id order by r.id limit 1) r on true
-          left join lateral (select q.id from ${queues} q
-            where q.id = coalesce(m.queue_id, case when r.state is not null then r.queue_id end) and q.name = u.job offset 0) q on true
+          left join lateral (select q.id from ${queues} q where q.name between u.job and u.job order by q.name limit 1) q on true
       )
       select f.place::text, case when f.known then f.id::text end as id, f.state, f.result::text, f.error,
           f.id in (select unnest(${qualified(on, 'mark_awaited')}(${bigintArray(toMark)}))) as "willWake"
