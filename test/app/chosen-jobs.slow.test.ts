@@ -149,19 +149,20 @@ it('O1: doctor and the list of workers name a job that no process runs, and only
 
 describe('J1: processes that declare different jobs', () => {
   const dropped = [
-    { jobs: ['mail'] },
+    { jobs: ['hooked', 'mail'] },
     expect.stringMatching(/^Crons and events have stopped .* `app.start\(\{ jobs \}\)`/),
   ]
 
   it('are told which crons have stopped and what to do, until the one with the removed job has ended', async () => {
     const [first, second] = [processOf('first', ['mail', 'shared']), processOf('second', ['video', 'shared'])]
+    first.app.job('hooked', { onEnd() {} }, () => {})
     await first.app.start()
-    await expectLists(first.app, ['mail', 'shared'])
+    await expectLists(first.app, ['hooked', 'hooked.onEnd', 'mail', 'shared'])
     await second.app.start()
     for (const { warn } of [first, second])
       await expect.poll(() => warn.mock.calls, patience).toContainEqual(dropped)
     expect(await findingsOf(second.app)).toContainEqual(
-      expect.stringMatching(/^warn: crons and events have stopped for mail:/),
+      expect.stringMatching(/^warn: crons and events have stopped for hooked, mail:/),
     )
     await first.app.close()
     await expect.poll(() => findingsOf(second.app), patience).toEqual([])

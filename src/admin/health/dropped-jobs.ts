@@ -2,7 +2,6 @@
 import { sql } from 'drizzle-orm'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
-import { endHookSuffix } from '../../work/queues/run-headers.ts'
 
 /** What to do about the result of {@link findDroppedJobs}. */
 export const droppedAdvice: string =
@@ -10,7 +9,7 @@ export const droppedAdvice: string =
 
 /**
  * The jobs that a started app still has, but whose crons and events have stopped, because later declarations lack them.
- * One statement.
+ * Their hooks aren't listed. One statement.
  *
  * @param own those of the caller, which may not be on the list of workers yet
  */
@@ -21,7 +20,8 @@ export async function findDroppedJobs(db: Db, own: readonly string[] = []): Prom
     sql`select q.name from ${jobs} j join ${queues} q on q.id = j.queue_id join ${deployments} d on d.id = j.deployment_id
       where j.retired_at is not null and d.state = 'replaced' and (${JSON.stringify(own)}::text::jsonb ? q.name or q.name in (
         select unnest(w.jobs) from ${qualified(db, 'present_workers')}() p join ${workers} w on w.name = p.o_name where w.kind = 'app'))
+        and not jsonb_path_query_array(d.declarations, '$.jobs[*].endHook') ? q.name
       order by q.name`,
   )
-  return dropped.map(({ name }) => name).filter((name) => !name.endsWith(endHookSuffix))
+  return dropped.map(({ name }) => name)
 }

@@ -37,8 +37,8 @@ export async function findUnattendedJobs(db: Db, listed?: readonly ListedWorker[
   return expecting.flatMap((job) => {
     const { name, isDue } = job
     if (workers.some((worker) => worker.jobs.includes(name))) return []
-    const kinds = workers.filter(belongsToAppOf(job)).map(({ kind }) => kind)
-    return kinds.includes('drain') ? [] : [{ name, isDue, isAppStarted: kinds.includes('app') }]
+    const kinds = new Set(workers.filter(belongsToAppOf(job)).map(({ kind }) => kind))
+    return kinds.has('drain') ? [] : [{ name, isDue, isAppStarted: kinds.has('app') }]
   })
 }
 

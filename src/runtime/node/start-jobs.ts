@@ -187,7 +187,10 @@ async function showLife(db: Db, hash: string, jobs: Deployment['jobs']): Promise
 }
 
 async function warnOfDropped(db: Db, deployment: Deployment, { log }: Ports): Promise<void> {
-  const jobs = await findDroppedJobs(db, [...deployment.jobs.keys()])
+  const jobs = await findDroppedJobs(db, [...deployment.jobs.keys()]).catch((err: unknown) => {
+    log.debug({ err }, 'Could not look for jobs that later declarations lack')
+    return []
+  })
   if (jobs.length > 0)
     log.warn(
       { jobs },

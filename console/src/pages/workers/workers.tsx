@@ -66,7 +66,7 @@ function UnattendedJobs(): ReactNode {
         </Notice>
       )}
       {idle && (
-        <p className={`${table.quiet} ${css.facts}`}>No process runs {idle} now, and nothing is due.</p>
+        <p className={`${table.quiet} ${css.facts}`}>Without a process, but with nothing due: {idle}</p>
       )}
     </>
   )
