@@ -4,7 +4,7 @@ import { chaos } from './chaos.ts'
 import { summaryOf } from './summary.ts'
 
 // What was broken here can be looked at for longer: npm run chaos -- --seed …
-it('S1 N6 W1 W2 W3 W4 W5 Q1 Q2 Q3 Q4 D1: hold while workers, API processes and Postgres are killed, in the silence after, and across lost commits', async () => {
+it('S1 N6 W1 W2 W3 W4 W5 Q1 Q2 Q3 Q4 D1 J11: hold while workers, API processes and Postgres are killed, in the silence after, and across lost commits', async () => {
   const seed = testSeed()
   const report = await chaos({ seed, durationMs: 5_000, rounds: 20 })
   expect(report.violations, `seed ${seed}\n${summaryOf(report)}`).toEqual([])

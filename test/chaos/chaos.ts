@@ -5,6 +5,7 @@ import { checkHistory } from './check/check-history.ts'
 import { loseCommits } from './failover/lose-commits.ts'
 import { emptyHistory, type Failure, type History, type Violation } from './history.ts'
 import { runUnderLoad } from './load/run-under-load.ts'
+import { killPools } from './pools/kill-pools.ts'
 import { runInWorkerd } from './serverless/run-in-workerd.ts'
 import { runOnPlatform, type PlatformChaos } from './serverless/run-on-platform.ts'
 import { roundsOnPlatform } from './silence/rounds-on-platform.ts'
@@ -49,8 +50,14 @@ export async function chaos({ seed, durationMs, rounds }: ChaosOptions): Promise
     await postgres.close()
   }
   // on servers of its own, because the other guarantees count on all that was committed
-  const { summary, violations } = await loseCommits(createRandom(`${seed} failover`))
-  return { history, violations: [...checkHistory(history), ...violations], runs: summary }
+  const failover = await loseCommits(createRandom(`${seed} failover`))
+  // and because started apps would deliver webhooks, too
+  const pools = await killPools(createRandom(`${seed} pools`), 3 + Math.floor(durationMs / 5_000))
+  return {
+    history,
+    violations: [...checkHistory(history), ...failover.violations, ...pools.violations],
+    runs: `${failover.summary}; ${pools.summary}`,
+  }
 }
 
 /** Like {@link chaos}, with the invocations of a platform in place of processes. */

@@ -3,19 +3,23 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { setTimeout } from 'node:timers/promises'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { defineApp } from '../../src/app/entries/node-app.ts'
 import { migrate } from '../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../src/postgres/db/migrate/node-files.ts'
 import { openDatabase } from '../../src/runtime/node/open-database.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../src/admin/settings/settings.ts'
 import { buildProgram, type BuiltProgram } from '../support/build-program.ts'
+import { compiled } from '../support/compiled.ts'
 import { isLong } from '../support/long-tests.ts'
+import { startMillraceProcess } from '../support/millrace-process.ts'
 import { startReceiver } from '../support/receiver.ts'
 import { untilStored, type Api } from './support/api.ts'
 import { createPlace, select } from './support/database.ts'
 import { fill, hourMs, type Claimed } from './support/fill.ts'
 import { grantAsIn, passTime, restore } from './support/fixture.ts'
 import { expectToGoOn } from './support/goes-on.ts'
+import { declarePools } from './support/pools.ts'
 import {
   checkOut,
   formats,
@@ -175,3 +179,55 @@ describe.each(formatsWithShop)('an app of format %i, with the grants it had', { 
     await expectShopToGoOn(shop.port, db)
   })
 })
+
+it(
+  'J1 J11: pools of this version take over from a process of the last release that runs all jobs',
+  { timeout },
+  async () => {
+    const { db, addRole } = await createPlace()
+    const role = await addRole('app')
+    await migrate(db, { files })
+    await grantAsIn(db, formats.at(-1)!, role.name)
+    const script = compiled('test/formats/support/pools-process.ts')
+    const old = startMillraceProcess({
+      script,
+      args: [releases[formats.at(-1)!].library],
+      env: { DATABASE_URL: role.url },
+    })
+    onTestFinished(old.kill)
+    await old.said('started')
+    /** Its own address keeps it from replacing the others, as a hot reload would. */
+    async function startPool(name: string): Promise<ReturnType<typeof declarePools>> {
+      const pool = declarePools(
+        defineApp({ databaseUrl: `${role.url}?application_name=${name}`, log: silentLog }),
+        name,
+      )
+      onTestFinished(() => pool.app.close())
+      await pool.app.start({ jobs: [pool.encode, pool.store].filter((job) => job.name === name) })
+      return pool
+    }
+    const { app } = await startPool('web')
+    const upload = (): Promise<unknown> =>
+      app.store
+        .stream('uploads')
+        .publishMany(Array.from({ length: 10 }, (_, data) => ({ type: 'uploaded', data })))
+    async function ranBy(uploads: number): Promise<unknown[]> {
+      const succeeded = `from millrace.runs r join millrace.queues q on q.id = r.queue_id where r.state = 'succeeded'`
+      await expect
+        .poll(() => select(db, `select count(*)::integer ${succeeded}`), { timeout: 60_000 })
+        .toEqual([3 * uploads])
+      return select(db, `select concat_ws(' ', q.name, r.result::jsonb #>> '{}') ${succeeded} order by r.id`)
+    }
+    await upload()
+    expect(new Set(await ranBy(10))).toEqual(new Set(['encode old', 'store old', 'encode.onEnd']))
+    await Promise.all([startPool('encode'), upload(), startPool('store'), upload()])
+    await Promise.all([upload(), old.stop()])
+    const own = ['encode encode', 'store store', 'encode.onEnd']
+    expect(
+      (await ranBy(40)).filter((run) => !own.includes(run as string) && !String(run).endsWith(' old')),
+    ).toEqual([])
+    await upload()
+    expect(new Set((await ranBy(50)).slice(120))).toEqual(new Set(own))
+    expect(await select(db, 'select next_at is not null from millrace.schedules')).toEqual([true])
+  },
+)
