@@ -273,6 +273,13 @@ export const goals: readonly Goal[] = [
   one('P73', 'as above, beside the database', 'run-options', ['without runOptions'], 0.8),
   one('P99', 'ten jobs under one limit, database 20 ms away', 'shared-limits-far', ['one job'], 0.7),
   one('P99', 'as above, beside the database', 'shared-limits', ['one job'], 0.7),
+  one(
+    'P100',
+    'four worker processes, with handlers that wait 50 ms',
+    'worker-processes',
+    ['one process'],
+    3.6,
+  ),
   one('P84', 'deliveries with filters of 1,000 ids', 'filters', ['one id'], 0.9),
   figure('P80', "slowest request of the console's pages, with 2 million runs", 'console', 'slowest', 200),
   {

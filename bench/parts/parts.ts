@@ -50,6 +50,7 @@ import { tenants } from './tenants.ts'
 import { upgrade } from './upgrade.ts'
 import { wakes } from './wakes.ts'
 import { workerJobs } from './worker-jobs.ts'
+import { workerProcesses } from './worker-processes.ts'
 import { bulkTables, tables, tableUpdate } from './tables.ts'
 
 /** All parts, in the order in which they run. */
@@ -89,6 +90,7 @@ export const parts: readonly Part[] = [
   runBytes,
   runOptions,
   sharedLimits,
+  workerProcesses,
   push,
   serverless,
   workerJobs,

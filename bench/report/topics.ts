@@ -51,6 +51,7 @@ export const topics: Record<string, string[]> = {
     'run-bytes',
     'run-options',
     'shared-limits',
+    'worker-processes',
     'steps',
     'sleeping-runs',
     'long-runs',
