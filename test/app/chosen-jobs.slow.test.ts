@@ -51,7 +51,7 @@ async function expectResult(job: Job, result: string): Promise<void> {
 
 async function findingsOf(app: App): Promise<string[]> {
   const { findings } = (await (await call(app, '/v1/doctor')).json()) as Diagnosis
-  return findings.filter(({ topic }) => topic === 'jobs').map(({ level, text }) => `${level}: ${text}`)
+  return findings!.filter(({ topic }) => topic === 'jobs').map(({ level, text }) => `${level}: ${text}`)
 }
 
 describe('J11: start({ jobs })', () => {
