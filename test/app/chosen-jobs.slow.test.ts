@@ -148,19 +148,12 @@ it('O1: doctor and the list of workers name a job that no process runs, and only
 })
 
 describe('J1: processes that declare different jobs', () => {
-  const dropped = [
-    { jobs: ['hooked', 'mail'] },
-    expect.stringMatching(/^Crons and events have stopped .* `app.start\(\{ jobs \}\)`/),
-  ]
-
-  it('are told which crons have stopped and what to do, until the one with the removed job has ended', async () => {
+  it('make doctor say which crons have stopped, until the one with the removed job has ended', async () => {
     const [first, second] = [processOf('first', ['mail', 'shared']), processOf('second', ['video', 'shared'])]
     first.app.job('hooked', { onEnd() {} }, () => {})
     await first.app.start()
     await expectLists(first.app, ['hooked', 'hooked.onEnd', 'mail', 'shared'])
     await second.app.start()
-    for (const { warn } of [first, second])
-      await expect.poll(() => warn.mock.calls, patience).toContainEqual(dropped)
     expect(await findingsOf(second.app)).toContainEqual(
       expect.stringMatching(/^warn: crons and events have stopped for hooked, mail:/),
     )
@@ -168,7 +161,7 @@ describe('J1: processes that declare different jobs', () => {
     await expect.poll(() => findingsOf(second.app), patience).toEqual([])
   })
 
-  it('keep their crons without a warning if they have no job in common', async () => {
+  it('keep their crons if they have no job in common', async () => {
     const [first, second] = [processOf('first', ['mail']), processOf('second', ['video'])]
     await first.app.start()
     await second.app.start()
@@ -176,6 +169,6 @@ describe('J1: processes that declare different jobs', () => {
     await expect
       .poll(async () => (await first.app.store.schedules.get('mail'))?.nextAt, patience)
       .toBeTruthy()
-    expect([first.warn.mock.calls, second.warn.mock.calls]).toEqual([[], []])
+    expect(await findingsOf(second.app)).toEqual([])
   })
 })

@@ -96,3 +96,22 @@ it('J11 Q14: the backlog of a pool at zero does not hold up a job with the same 
   await platform.advance(5_000)
   expect(ran).toBe(20)
 })
+
+it.each([
+  ['goes on', 2],
+  ['ends, as in a deploy', 0],
+])('J1: if a process lacks a job of an earlier one that %s, %i warn of its cron', async (_, count) => {
+  function declare(app: App): void {
+    for (const job of ['shared', process.env.POOL!]) app.job(job, { cron: '0 0 1 1 *' }, () => {})
+  }
+  const deployments = [{ POOL: 'mail' }]
+  const platform = await start({ forwarders: 2, deployments, app: declare })
+  await platform.advance(2_000)
+  deployments[0]!.POOL = 'video'
+  platform.running[0]!.kill()
+  await platform.advance(4_000)
+  if (count === 0) platform.running[0]!.kill()
+  await platform.advance(minuteMs)
+  const advice = /^Crons and events have stopped .* `app.start\(\{ jobs \}\)`/
+  expect(platform.logs.filter(({ message }) => advice.test(message))).toHaveLength(count)
+})

@@ -1,5 +1,4 @@
 import { sql } from 'drizzle-orm'
-import { droppedAdvice, findDroppedJobs } from '../../admin/health/dropped-jobs.ts'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
@@ -25,6 +24,7 @@ import { cancelOverdue } from './cancel-overdue.ts'
 import { firstTurns } from './first-turns.ts'
 import { recur, type TaskReport } from './recurring.ts'
 import { routeInApp } from './route-in-app.ts'
+import { warnOfDropped } from './warn-of-dropped.ts'
 import { watchCancelled, type CancelWatch } from './watch-cancelled.ts'
 import { watchJobs } from './watch-jobs.ts'
 
@@ -80,6 +80,7 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
   const firstClaims = firstTurns(firstClaimWaitMs)
   let contestAt = -Infinity
   let lastState: Standing['state']
+  let warning = Promise.resolve()
 
   function attachWorkers(queueIds: Record<string, number>): void {
     const before = new Map(wakers)
@@ -104,7 +105,8 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
     const standing = await showLife(db, deployment.hash, jobs)
     const report = await actOn(standing)
     // both the process that has come later and the one that it has replaced
-    if (standing.state && standing.state !== lastState) await warnOfDropped(background, deployment, ports)
+    if (standing.state && standing.state !== lastState)
+      warning = warning.then(() => warnOfDropped(background, deployment, task))
     lastState = standing.state
     const { probeInMs = null } = standing
     if (probeInMs === null) return report
@@ -144,7 +146,7 @@ export async function startJobs(setup: JobsSetup): Promise<RunningJobs> {
       offWake()
       for (const { ending } of workers.values()) ending.abort(order)
       await Promise.all([
-        looking,
+        looking.then(() => warning),
         watching,
         cancelling,
         routing.ended,
@@ -184,18 +186,6 @@ async function showLife(db: Db, hash: string, jobs: Deployment['jobs']): Promise
       where ${belongsToEnvironment(db)}`,
   )
   return JSON.parse(row?.standing ?? '{}') as Standing
-}
-
-async function warnOfDropped(db: Db, deployment: Deployment, { log }: Ports): Promise<void> {
-  const jobs = await findDroppedJobs(db, [...deployment.jobs.keys()]).catch((err: unknown) => {
-    log.debug({ err }, 'Could not look for jobs that later declarations lack')
-    return []
-  })
-  if (jobs.length > 0)
-    log.warn(
-      { jobs },
-      `Crons and events have stopped for these jobs: a running process has them, but a later one doesn't declare them. ${droppedAdvice}`,
-    )
 }
 
 function startWorker(setup: WorkerSetup, job: LocalJob, after: Promise<unknown> | undefined): Worker {
