@@ -65,4 +65,5 @@ export const migrationNames: readonly string[] = [
   '0060_share_limits_and_pack_output',
   '0061_keep_lock_timeout',
   '0062_short_statements',
+  '0063_awaited_runs',
 ]

@@ -1,0 +1,152 @@
+-- Compatible with processes that know 0000_baseline.
+ALTER TABLE "millrace"."messages" ADD COLUMN "awaited" boolean;
+--> statement-breakpoint
+-- From drizzle/functions/note_worker.sql
+-- Writes the row of a process or of an app's drains (O1). src/admin/health/workers.ts describes p_worker. Returns false, and
+-- removes the row, if the database belongs to another environment.
+--
+-- It waits for no other worker. Drains share a row, so they write it once a second at most, and not while another one does.
+-- Whoever adds a row removes those that have ended, so they never pile up.
+CREATE OR REPLACE FUNCTION "millrace"."note_worker"(p_worker json, p_environment text) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET jit = off AS $$
+DECLARE
+  v_now CONSTANT timestamptz := clock_timestamp();
+  v_own record;
+  v_seen_at timestamptz;
+BEGIN
+  SELECT r.*, split_part(r.name, ':', 1) AS kind INTO v_own FROM json_to_record(p_worker) AS r (
+    name text, host text, version text, app text, deployment text, jobs text[],
+    "runsForMs" double precision, "pollsForMs" double precision, "sleepsForMs" double precision);
+  IF NOT EXISTS (
+    SELECT FROM "millrace"."installation" i WHERE "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment)
+  ) THEN
+    DELETE FROM "millrace"."workers" w WHERE w.name = v_own.name;
+    RETURN false;
+  END IF;
+  SELECT w.seen_at INTO v_seen_at FROM "millrace"."workers" w WHERE w.name = v_own.name;
+  IF v_own.kind = 'drain' THEN
+    IF v_seen_at BETWEEN v_now - interval '1 second' AND v_now THEN
+      RETURN true;
+    ELSIF NOT pg_try_advisory_xact_lock("millrace"."worker_lock"(v_own.name)) THEN
+      RETURN true;
+    END IF;
+  END IF;
+  INSERT INTO "millrace"."workers" (
+      name, kind, host, version, app, deployment, jobs, database_identity, started_at, seen_at, polls_until, sleeps_until)
+    VALUES (v_own.name, v_own.kind, v_own.host, v_own.version, v_own.app, v_own.deployment, v_own.jobs,
+      "millrace"."database_identity"(), v_now - v_own."runsForMs" * interval '1 ms', v_now,
+      v_now + v_own."pollsForMs" * interval '1 ms', v_now + v_own."sleepsForMs" * interval '1 ms')
+    ON CONFLICT (name) DO UPDATE
+      SET version = excluded.version, deployment = excluded.deployment, database_identity = excluded.database_identity,
+          seen_at = v_now, polls_until = excluded.polls_until, sleeps_until = excluded.sleeps_until;
+
+  IF v_seen_at IS NULL AND v_own.kind = 'drain' THEN
+    -- the drains of a current deployment stay, however long their app is idle
+    DELETE FROM "millrace"."workers" w WHERE w.name = ANY (ARRAY(
+      SELECT o.name FROM "millrace"."workers" o
+        WHERE starts_with(o.name, 'drain:') AND o.seen_at < v_now - interval '24 hours' AND NOT EXISTS (
+          SELECT FROM "millrace"."deployments" d WHERE d.state = 'current' AND starts_with(d.hash, split_part(o.name, ':', 2)))
+        FOR UPDATE SKIP LOCKED));
+  ELSIF v_seen_at IS NULL THEN
+    -- A process that ends in its sleep can't say so, and one that starts on its host with some of its jobs is probably its
+    -- successor. If not, it is back when it wakes.
+    -- A row that was written since this call began is newer than what the locks have shown.
+    DELETE FROM "millrace"."workers" w WHERE w.name = ANY (ARRAY(
+      SELECT o.name FROM "millrace"."workers" o LEFT JOIN "millrace"."present_workers"() p ON p.o_name = o.name
+        WHERE o.kind <> 'drain' AND o.seen_at < v_now AND (p.o_name IS NULL
+          OR p.o_state = 'sleeping' AND (o.kind, o.host, o.app) IS NOT DISTINCT FROM (v_own.kind, v_own.host, v_own.app)
+            AND (o.jobs && v_own.jobs OR o.jobs = v_own.jobs)
+            AND o.seen_at < v_now - v_own."runsForMs" * interval '1 ms')
+        FOR UPDATE OF o SKIP LOCKED));
+  END IF;
+  IF v_own.jobs <> '{}' THEN
+    PERFORM "millrace"."expect_workers"(v_own.jobs, true);
+  END IF;
+  RETURN true;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/mark_awaited.sql
+-- Marks messages for whose end somebody waits (R24), and returns the marked ones. It skips those that are locked, because a
+-- transaction that is ending one would not see the mark. It renews a lease, for the same reason as lock_run.
+CREATE OR REPLACE FUNCTION "millrace"."mark_awaited"(p_ids bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+BEGIN
+  IF cardinality(p_ids) = 0 THEN
+    RETURN p_ids;
+  END IF;
+  UPDATE "millrace"."messages" m
+    SET awaited = true,
+      due_at = CASE WHEN m.state = 'leased' THEN greatest(m.due_at, clock_timestamp() + m.lease_ms * interval '1 ms') ELSE m.due_at END
+    WHERE m.id = ANY (ARRAY(
+      SELECT f.id FROM "millrace"."messages" f WHERE f.id = ANY (p_ids) AND f.awaited IS NULL FOR UPDATE SKIP LOCKED));
+  RETURN ARRAY(SELECT m.id FROM "millrace"."messages" m WHERE m.id = ANY (p_ids) AND m.awaited);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/wake_awaiting.sql
+-- Wakes those who wait for a run's result (R24). However a run ends, its message is deleted, so a trigger covers every way.
+-- Only marked messages notify, because commits that notify take turns.
+CREATE OR REPLACE FUNCTION "millrace"."wake_awaiting"() RETURNS trigger
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM pg_notify(btrim('"millrace"', '"') || '.wake', 'ended r' || OLD.id);
+  RETURN NULL;
+END
+$$;
+CREATE OR REPLACE TRIGGER wake_awaiting AFTER DELETE ON "millrace"."messages" FOR EACH ROW
+  WHEN (OLD.awaited)
+  EXECUTE FUNCTION "millrace"."wake_awaiting"();
+--> statement-breakpoint
+-- From drizzle/views/job_runs.sql
+-- Public: see docs/reference/sql.md. Apps build their own views on it, so never drop it, and only add columns at the end.
+-- src/work/steps/get-run.ts has the same rules for `state` and `error`, and src/postgres/schema/job-runs.ts the same columns.
+--
+-- Its shape lets a join use the indexes that the tables have, which test/jobs/many-runs.slow.test.ts checks:
+-- - Postgres only passes a join's condition into a UNION ALL whose parts have one table and no WHERE. So `shown` filters them.
+-- - The key of an unfinished run is in `messages`, but its dedupe key and its tenant are in `runs`. So those two come from a
+--   second look at `runs`, where a query can also begin.
+-- - `due_at` is a constant for runs that have ended, so a condition on it leaves their part out.
+-- - Subqueries are inside the union, where Postgres counts their cost once for each lookup. Outside, they would set off JIT.
+--
+-- It calls none of our functions, because they would run with the reader's privileges.
+CREATE OR REPLACE VIEW "millrace"."job_runs" AS
+SELECT u.id, q.name AS job, u.state, u.key, r.tenant, r.dedupe_key,
+    -- a reader's condition may run before the joins, and its errors must not quote the message of a plain queue
+    CASE WHEN q.is_job AND q.id = u.queue_id THEN u.data END AS data,
+    r.progress, r.result,
+    CASE WHEN q.is_job AND q.id = u.queue_id THEN u.error END AS error,
+    u.attempts AS attempt, u.sent_at AS created_at, r.started_at, u.ended_at, u.due_at
+  FROM (
+    SELECT r.id, r.queue_id, r.state, r.key,
+        -- a stand-in: see data_of
+        coalesce(CASE WHEN pg_column_size(r.data) < 48 AND r.data::text ~ '^"Stored with its event: [0-9]{1,9} bytes"$' THEN (
+          SELECT coalesce(n.data, (SELECT e.data FROM "millrace"."events" e WHERE e.stream_id = n.stream_id AND e."offset" = n."offset"))
+            FROM "millrace"."run_events" n WHERE n.run_id = r.id) END, r.data) AS data,
+        r.error, r.attempts, r.sent_at, r.ended_at, NULL::timestamptz AS due_at, r.ended_at IS NOT NULL AS shown
+      FROM "millrace"."runs" r
+    UNION ALL
+    SELECT m.id, m.queue_id,
+        CASE WHEN m.state = 'leased' THEN 'running'
+          WHEN m.state = 'delayed' AND (SELECT r.parked FROM "millrace"."runs" r WHERE r.id = m.id) THEN 'waiting' ELSE 'queued' END,
+        m.key,
+        coalesce(CASE WHEN pg_column_size(m.data) < 48 AND m.data::text ~ '^"Stored with its event: [0-9]{1,9} bytes"$' THEN (
+          SELECT coalesce(n.data, (SELECT e.data FROM "millrace"."events" e WHERE e.stream_id = n.stream_id AND e."offset" = n."offset"))
+            FROM "millrace"."run_events" n WHERE n.run_id = m.id) END, m.data),
+        coalesce((
+          SELECT concat('step "', s.name, '": ', s.error) FROM "millrace"."steps" s
+            WHERE s.run_id = m.id AND s.position IS NULL AND s.error IS NOT NULL ORDER BY s.due_at LIMIT 1), m.last_error),
+        m.attempts, m.sent_at, NULL::timestamptz,
+        -- a message forgets its time when it becomes ready
+        CASE m.state WHEN 'delayed' THEN m.due_at WHEN 'ready' THEN m.sent_at END, m.state <> 'done'
+      FROM "millrace"."messages" m
+  ) u
+  JOIN "millrace"."queues" q ON q.id = u.queue_id
+  LEFT JOIN "millrace"."runs" r ON r.id = u.id AND r.queue_id = u.queue_id
+  -- A union has no statistics, so Postgres takes a job for a 200th of all runs, and would rather read them all than look 50 up.
+  -- It expects 33 rows here, and gets one. With many more, a LIMIT would make it walk through the primary key.
+  JOIN json_array_elements_text('[1]') AS once (n) ON once.n > ''
+  -- IS NULL would make it expect too few rows until `runs` is analyzed
+  WHERE u.shown AND q.is_job AND num_nonnulls(r.hook_of) <> 1;
