@@ -59,6 +59,7 @@ describe('millrace init', () => {
 
   it.each([
     [['@prisma/client', 'drizzle-orm', 'pg'], 'Prisma', 'prisma.$transaction('],
+    [['@prisma/orm-postgres', 'prisma', 'pg'], 'Prisma', 'db.transaction('],
     [['typeorm', 'pg'], 'TypeORM', 'dataSource.transaction('],
     [['kysely', 'pg'], 'Kysely', 'db.transaction().execute('],
     [['knex', 'pg'], 'Knex', 'knex.transaction('],

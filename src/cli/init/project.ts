@@ -43,6 +43,7 @@ interface Orm {
 
 /** Drizzle may only be there for Millrace, and the drivers for an ORM, so they come last. */
 const orms: readonly Orm[] = [
+  { name: 'Prisma', packages: ['@prisma/orm-postgres'], transaction: 'db.transaction' },
   { name: 'Prisma', packages: ['@prisma/client', 'prisma'], transaction: 'prisma.$transaction' },
   { name: 'TypeORM', packages: ['typeorm'], transaction: 'dataSource.transaction' },
   { name: 'Kysely', packages: ['kysely'], transaction: 'db.transaction().execute' },
