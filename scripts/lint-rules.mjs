@@ -272,7 +272,7 @@ const config = {
     },
     {
       // NestJS injects by the types of parameters, and its modules are empty classes
-      files: ['test/platforms/apps/server-nest/**'],
+      files: ['examples/nestjs/**'],
       rules: { 'typescript/consistent-type-imports': 'off', 'typescript/no-extraneous-class': 'off' },
     },
   ],

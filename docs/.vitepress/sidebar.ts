@@ -78,6 +78,7 @@ export const sidebar: Section[] = [
       page('/deploy/cloudflare', 'Cloudflare Workers', 'bindings, Durable Objects and frameworks'),
       page('/deploy/vercel', 'Vercel and Next.js', 'routes, the queue and the cron'),
       page('/deploy/node', 'Node servers', 'Express, Hono and other frameworks; web and worker processes'),
+      page('/deploy/nestjs', 'NestJS', 'jobs in providers, Prisma, a worker, tests and shutdown'),
       page('/deploy/database', 'Your database', 'providers, poolers, TLS, and letting it sleep'),
       page('/deploy/environments', 'Environments', 'previews, database branches, deploys and rollbacks'),
     ],

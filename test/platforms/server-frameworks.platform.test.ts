@@ -1,4 +1,3 @@
-import { createHmac } from 'node:crypto'
 import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'
@@ -12,12 +11,12 @@ import {
   type Shop,
 } from '../package/support/shop.ts'
 import { freshProject } from './support/fresh-project.ts'
+import { expectSignedRequestToPass, gitSource } from './support/git-source.ts'
 import { withNewerNode } from './support/newer-node.ts'
 import { startServer, type Server } from './support/server.ts'
 
 const slowly = { interval: 300, timeout: 120_000 }
 
-const source = "\napp.source('git', { provider: 'github', secret: 'a secret' })\n"
 const slowJob = `app.job('restock', {}, async () => {
   await done.publish({ type: 'restock', data: 'began' })
   await new Promise((resolve) => setTimeout(resolve, 2_000))
@@ -26,20 +25,6 @@ const slowJob = `app.job('restock', {}, async () => {
 `
 
 describe('W1, Q2: after `millrace init`, a server has webhooks, jobs, a cron and the console', () => {
-  it('in NestJS, whose jobs use its providers until they have finished', async () => {
-    const env = { ...withNewerNode(), ...localTargets }
-    const shop = await shopIn(await freshProject('server-nest', env), 'src/millrace.ts', source)
-    expect(shop.said).toContain('Found NestJS, pg, npm.')
-    await runProgram(shop.cwd, ['npm', 'run', 'build'], env)
-    const server = await startServer(shop.cwd, 'npm run start:prod', env)
-    await expectToWork(shop, server)
-    await expectCleanStop(shop, server, async () =>
-      (await shop.query("select id from public.orders where id <> 'paid' order by id")).flatMap((row) =>
-        Object.values(row as object),
-      ),
-    )
-  })
-
   it('in Fastify, whose jobs are in another package of the workspace', async () => {
     const root = await freshProject('server-fastify')
     const said = await runProgram(join(root, 'packages/jobs'), ['npx', 'millrace', 'init', '--yes'])
@@ -112,32 +97,20 @@ describe('W1, Q2: after `millrace init`, a server has webhooks, jobs, a cron and
   )
 })
 
-async function shopIn(cwd: string, appFile: string, more = source + slowJob): Promise<Shop> {
+async function shopIn(cwd: string, appFile: string): Promise<Shop> {
   const shop = await setUpShop(cwd, '.env', appFile)
-  appendFileSync(join(cwd, appFile), more)
+  appendFileSync(join(cwd, appFile), gitSource + slowJob)
   return shop
 }
 
 async function expectToWork(shop: Shop, { origin }: Server): Promise<void> {
   await expectShopToWork(shop, origin)
-  // parsing and writing it again would change this body, and break its signature
-  const body = '{ "id": 12345678901234567890 }'
-  const headers = {
-    'content-type': 'application/json',
-    'x-github-event': 'push',
-    'x-github-delivery': 'one',
-    'x-hub-signature-256': `sha256=${createHmac('sha256', 'a secret').update(body).digest('hex')}`,
-  }
-  const response = await fetch(`${origin}/millrace/in/git`, { method: 'POST', headers, body })
-  expect(response.ok, await response.text()).toBe(true)
+  await expectSignedRequestToPass(origin)
 }
 
 /** A job that is running at SIGTERM finishes, and then the server ends. */
-async function expectCleanStop(
-  shop: Shop,
-  server: Server,
-  progress = () => reported(shop, 'restock'),
-): Promise<void> {
+async function expectCleanStop(shop: Shop, server: Server): Promise<void> {
+  const progress = (): Promise<unknown[]> => reported(shop, 'restock')
   await apiOf(shop, server.origin).queue('restock').send({ data: null })
   await expect.poll(progress, { ...slowly, interval: 50 }).toContain('began')
   await server.stop('SIGTERM')

@@ -11,19 +11,31 @@ import { root, runProgram } from '../../package/support/programs.ts'
  */
 export async function freshProject(app: string, env: NodeJS.ProcessEnv = {}, folder = app): Promise<string> {
   const tarball = inject('tarball')
-  const cwd = join(process.env.MILLRACE_TEST_PROJECTS ?? dirname(tarball), folder)
-  mkdirSync(cwd, { recursive: true })
-  for (const name of readdirSync(cwd))
-    if (name !== 'node_modules') rmSync(join(cwd, name), { recursive: true })
-  for (const name of ['millrace', '.vite', '.cache'])
-    rmSync(join(cwd, 'node_modules', name), { recursive: true, force: true })
   const source = join(root, 'test/platforms/apps', app)
-  cpSync(source, cwd, { recursive: true })
+  const cwd = copyProject(source, folder)
   for (const path of readdirSync(source, { recursive: true, encoding: 'utf8' }))
     if (path.endsWith('package.json')) {
       const text = readFileSync(join(cwd, path), 'utf8')
       writeFileSync(join(cwd, path), text.replace('"millrace": "*"', `"millrace": "file:${tarball}"`))
     }
   await runProgram(cwd, ['npm', 'install', '--ignore-scripts'], env)
+  return cwd
+}
+
+/** The same for a project in examples/, whose package.json leaves Millrace out. @param more further packages */
+export async function freshExample(name: string, env: NodeJS.ProcessEnv, more: string[]): Promise<string> {
+  const cwd = copyProject(join(root, 'examples', name), name)
+  await runProgram(cwd, ['npm', 'install', '--ignore-scripts', inject('tarball'), ...more], env)
+  return cwd
+}
+
+function copyProject(source: string, folder: string): string {
+  const cwd = join(process.env.MILLRACE_TEST_PROJECTS ?? dirname(inject('tarball')), folder)
+  mkdirSync(cwd, { recursive: true })
+  for (const name of readdirSync(cwd))
+    if (name !== 'node_modules') rmSync(join(cwd, name), { recursive: true })
+  for (const name of ['millrace', '.vite', '.cache'])
+    rmSync(join(cwd, 'node_modules', name), { recursive: true, force: true })
+  cpSync(source, cwd, { recursive: true })
   return cwd
 }

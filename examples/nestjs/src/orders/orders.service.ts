@@ -1,0 +1,35 @@
+import { Injectable } from '@nestjs/common'
+import { z } from 'zod'
+import { MailService } from './mail.service.js'
+import { app, events } from '../millrace.js'
+import { PrismaService } from '../prisma/prisma.service.js'
+
+@Injectable()
+export class OrdersService {
+  constructor(
+    private readonly prisma: PrismaService,
+    private readonly mail: MailService,
+  ) {}
+
+  readonly confirmJob = app.job(
+    'confirm-order',
+    { input: z.object({ id: z.string(), email: z.email() }) },
+    ({ data }) => this.confirm(data.id, data.email),
+  )
+
+  place(email: string) {
+    return this.prisma.db.transaction(async (tx) => {
+      const order = await tx.orm.public.Order.create({ email })
+      await this.confirmJob.send({ id: order.id, email }, { tx })
+      return order
+    })
+  }
+
+  private async confirm(id: string, email: string): Promise<void> {
+    await this.mail.send(email, `Thank you for order ${id}`)
+    await this.prisma.db.transaction(async (tx) => {
+      await tx.orm.public.Order.where({ id }).updateFirst({ confirmed: true })
+      await events.publish({ type: 'order.confirmed', data: { id, email } }, { tx })
+    })
+  }
+}
