@@ -1,5 +1,5 @@
 // Runs examples/nestjs, which docs/deploy/nestjs.md shows.
-import { appendFileSync, readFileSync, writeFileSync } from 'node:fs'
+import { appendFileSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parse } from 'dotenv'
 import pg from 'pg'
@@ -98,6 +98,7 @@ it('Q3: the web process sends in its transaction, the worker runs the jobs, and 
 
 it('on Fastify, with the lines that `init` adds, `nest start --watch` runs the jobs, and an edit replaces them', async () => {
   writeFileSync(join(cwd, 'src/main.ts'), mainOnFastify)
+  rmSync(join(cwd, 'src/worker.ts'))
   const { mail } = await setUp()
   await runProgram(cwd, ['npx', 'millrace', 'migrate'], node)
   const server = await startServer(cwd, 'npm run start:dev', node)

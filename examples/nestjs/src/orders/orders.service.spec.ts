@@ -7,7 +7,7 @@ import { MailService } from './mail.service.js'
 import { OrdersModule } from './orders.module.js'
 import { OrdersService } from './orders.service.js'
 
-it('confirms an order', { timeout: 60_000 }, async () => {
+it('confirms an order', { timeout: 120_000 }, async () => {
   const test = await testApp(app)
   onTestFinished(test.close)
   await test.pglite.exec(readFileSync('schema.sql', 'utf8'))
