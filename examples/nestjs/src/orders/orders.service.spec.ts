@@ -13,7 +13,7 @@ it('confirms an order', { timeout: 120_000 }, async () => {
   await test.pglite.exec(readFileSync('schema.sql', 'utf8'))
   vi.stubEnv('DATABASE_URL', await test.listen())
 
-  const mail = { send: vi.fn() }
+  const mail = { send: vi.fn<MailService['send']>() }
   const nest = await Test.createTestingModule({ imports: [OrdersModule] })
     .overrideProvider(MailService)
     .useValue(mail)
