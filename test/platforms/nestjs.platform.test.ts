@@ -96,6 +96,7 @@ it('Q3: the web process sends in its transaction, the worker runs the jobs, and 
   expect(web.said() + worker.said()).not.toMatch(/(WARN|ERROR).*\[Millrace\]/)
 })
 
+// last, because it edits the project
 it('on Fastify, with the lines that `init` adds, `nest start --watch` runs the jobs, and an edit replaces them', async () => {
   writeFileSync(join(cwd, 'src/main.ts'), mainOnFastify)
   rmSync(join(cwd, 'src/worker.ts'))
