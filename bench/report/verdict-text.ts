@@ -7,7 +7,7 @@ import type { Spread } from '../harness/stats.ts'
 export function verdictLine(verdict: Verdict): string {
   const { goal, met } = verdict
   const against = goal.against === null ? '' : ` against ${goal.against.join(', ')}`
-  return `${met ? 'met   ' : 'MISSED'} ${goal.row.padEnd(4)}${goal.what}${against}: ${valueText(verdict)} (${boundText(goal)})`
+  return `${met ? 'met   ' : 'MISSED'} ${goal.row.padEnd(5)}${goal.what}${against}: ${valueText(verdict)} (${boundText(goal)})`
 }
 
 /** The value with its ends: `0.93 (0.88 to 0.97)`. */
