@@ -1,5 +1,6 @@
 // The rows of docs/choosing/migrate-bullmq.md, by their first cell.
-import { DelayedError, FlowProducer, QueueEvents, UnrecoverableError } from 'bullmq'
+import { once } from 'node:events'
+import { DelayedError, FlowProducer, QueueEvents, UnrecoverableError, Worker } from 'bullmq'
 import { days, giveUp, hours, minutes, retryAfter } from 'millrace/app'
 import { movedRuns, moveJobs, runBlock } from '../pages.js'
 import * as story from '../stories.js'
@@ -135,21 +136,35 @@ async function adminLimits(q) {
   return { hasWoken, states, isRetried: await page.runNow(failed) }
 }
 
+/** A parent whose child has failed waits like any job, and only fails when a worker takes it. */
+async function addDoomedParent(q) {
+  const children = [{ name: 'child', queueName: 'other', opts: { failParentOnFailure: true } }]
+  await new FlowProducer(q.shared).add({ name: 'invoice', queueName: 'mail', data: { order: 5 }, children })
+  const worker = new Worker('other', fail, q.shared)
+  await once(worker, 'failed')
+  await worker.close()
+}
+
 async function move(q) {
   const invoice = (order, options) => q.queue.add('invoice', { order }, options)
-  await invoice(1)
+  const first = await invoice(1)
   await invoice(2, { priority: 2_000_000, jobId: 'two', removeOnComplete: true })
   const postponed = await invoice(3, { delay: minutes(5) })
   await postponed.changeDelay(hours(2))
   await q.queue.upsertJobScheduler('nightly', { pattern: '0 0 1 1 *' })
   const child = { name: 'child', queueName: 'mail' }
   await new FlowProducer(q.shared).add({ name: 'parent', queueName: 'mail', children: [child] })
-  // the schema rejects this one, which stops the script halfway
+  await addDoomedParent(q)
+  // the schema rejects this one
   const wrong = await invoice('four', { delay: hours(3) })
-  const hasStopped = await moveJobs(q, 'bullmq').then(
-    () => false,
-    () => true,
-  )
+  const ran = []
+  const { app, mail } = await runBlock(q, 'bullmq/jobs.js', {
+    sendInvoice: ({ order }) => void ran.push(order),
+  })
+  // as if the script had crashed before it removed this job
+  await mail.send({ name: 'invoice', data: first.data }, { dedupeKey: first.id })
+  const { stderr } = await moveJobs(q, 'bullmq').catch((error) => error)
+  const rejected = { isNamed: stderr.includes(`Job ${wrong.id} stays`), pauses: await q.queue.isPaused() }
   await wrong.updateData({ order: 4 })
   await moveJobs(q, 'bullmq')
   const runs = (await movedRuns(q)).map((run) => [
@@ -158,10 +173,6 @@ async function move(q) {
     run.minutes,
     run.attempts,
   ])
-  const ran = []
-  const { app, mail } = await runBlock(q, 'bullmq/jobs.js', {
-    sendInvoice: ({ order }) => void ran.push(order),
-  })
   const isCancelled = await mail.cancel({ dedupeKey: postponed.id })
   await app.start()
   await mail.result({ dedupeKey: 'two' })
@@ -171,7 +182,7 @@ async function move(q) {
   )
   const left = (await q.queue.getJobs()).map(({ name }) => name).toSorted()
   return {
-    hasStopped,
+    rejected,
     runs,
     isCancelled,
     isDuplicate: again.duplicate,
@@ -632,7 +643,7 @@ export const rows = {
   'move-jobs.mjs': {
     story: move,
     gives: {
-      hasStopped: true,
+      rejected: { isNamed: true, pauses: false },
       runs: [
         [1, 0, 0, 1],
         [2, 32_767, 0, 1],
@@ -642,7 +653,7 @@ export const rows = {
       isCancelled: true,
       isDuplicate: false,
       ran: [1, 2, 2],
-      left: ['child', 'nightly', 'parent'],
+      left: ['child', 'invoice', 'nightly', 'parent'],
       isPaused: false,
     },
     bullmq: { moves: true },
