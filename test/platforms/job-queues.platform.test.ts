@@ -1,12 +1,12 @@
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { delimiter, dirname, join } from 'node:path'
 import { transformSync } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest'
-import { startRedis, type Redis } from '../../bench/harness/redis.ts'
+import { hasRedis, startRedis, type Redis } from '../../bench/harness/redis.ts'
 import { recipeOf } from '../docs/support/run-recipe.ts'
 import { root, runProgram } from '../package/support/programs.ts'
-import { isInstalled } from '../support/installed.ts'
 import { createMigratedDatabase } from '../support/migrated.ts'
+import { installFromConda } from './support/conda.ts'
 import { freshProject } from './support/fresh-project.ts'
 import { withNewerNode } from './support/newer-node.ts'
 
@@ -33,6 +33,11 @@ function copyBlock(page: string, text: string, path: string): void {
   writeFileSync(file, text === script ? code : transformSync(code, { loader: 'ts', format: 'esm' }).code)
 }
 
+function installAndStartRedis(): Promise<Redis> {
+  if (!hasRedis) process.env.PATH += delimiter + join(installFromConda('redis-server=8'), 'bin')
+  return startRedis()
+}
+
 /** The first cell of each row in the tables of a page, without backticks. */
 function rowsOf(page: string): string[] {
   const text = readFileSync(join(root, 'docs/choosing', page), 'utf8').replaceAll(/^\|.*\n\| -.*/gm, '')
@@ -40,7 +45,7 @@ function rowsOf(page: string): string[] {
 }
 
 for (const tool of ['bullmq', 'pg-boss', 'graphile-worker'])
-  describe.runIf(tool !== 'bullmq' || isInstalled('redis-server'))(`the guide for ${tool}`, () => {
+  describe(`the guide for ${tool}`, () => {
     const page = `migrate-${tool}.md`
     const rows = rowsOf(page)
     let redis: Redis | undefined
@@ -49,7 +54,7 @@ for (const tool of ['bullmq', 'pg-boss', 'graphile-worker'])
     beforeAll(async () => {
       copyBlock(page, 'defineApp', `${tool}/jobs.js`)
       copyBlock(page, script, `${tool}/${script}`)
-      if (tool === 'bullmq') redis = await startRedis()
+      if (tool === 'bullmq') redis = await installAndStartRedis()
       const template = await createMigratedDatabase()
       const printed = await runProgram(project, ['node', 'run.js', tool], {
         ...withNewerNode(),
