@@ -158,6 +158,16 @@ export async function duplicates(q, { keyed, gives }) {
   return seen
 }
 
+/** What `duplicates` gives for a key that is taken until its job ends. */
+export const whileUnfinished = {
+  delayed: 'dropped',
+  running: 'dropped',
+  retrying: 'dropped',
+  succeeded: 'added',
+  failed: 'added',
+  cancelled: 'added',
+}
+
 /** The phases of a first job in which a second with the same `keyed` options may start. */
 export async function passes(q, { keyed, gives, task }) {
   const phases = ['failed', 'delayed', 'retrying', 'running']

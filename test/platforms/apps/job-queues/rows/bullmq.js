@@ -7,20 +7,12 @@ import * as story from '../stories.js'
 import { settled, until } from '../waiting.js'
 
 const { attempts, atOnce, crashes, duplicates, fail, finish, firesIn, jobOf, kept, order, reaches } = story
-const { exactly, upToTwice, waits } = story
+const { exactly, upToTwice, waits, whileUnfinished } = story
 const both = (side) => ({ bullmq: side, bull: side })
 const delay = minutes(10)
 const single = { localConcurrency: 1 }
 const throwing = (error) => () => Promise.reject(error)
 const untilDone = { keyed: (dedupeKey) => ({ dedupeKey, dedupeMode: 'untilDone' }) }
-const whileUnfinished = {
-  delayed: 'dropped',
-  running: 'dropped',
-  retrying: 'dropped',
-  succeeded: 'added',
-  failed: 'added',
-  cancelled: 'added',
-}
 const always = { ...whileUnfinished, succeeded: 'dropped', failed: 'dropped' }
 
 /** What waiting for a success and for a failure gives. */
@@ -117,7 +109,7 @@ async function adminPage(q, { open }) {
 
 const printedAdminPage = (q) => runBlock(q, 'admin.js', { app: q.app, mail: q.job, pool: q.pool })
 
-/** What "run now" does to a run that sleeps in a step, and what is left after "clear". */
+/** What "run now" does to a run that sleeps in a step, and what is left and counted after "clear". */
 async function adminLimits(q) {
   const page = await printedAdminPage(q)
   let hasWoken = false
@@ -133,7 +125,8 @@ async function adminLimits(q) {
   await sleeps()
   await page.clear()
   const states = (await q.jobs()).map(({ state }) => state).toSorted()
-  return { hasWoken, states, isRetried: await page.runNow(failed) }
+  const { delayed } = await page.counts()
+  return { hasWoken, states, delayed, isRetried: await page.runNow(failed) }
 }
 
 /** A parent whose child has failed waits like any job, and only fails when a worker takes it. */
@@ -554,7 +547,7 @@ export const rows = {
     },
     {
       story: adminLimits,
-      gives: { hasWoken: false, states: ['cancelled', 'failed', 'waiting'], isRetried: false },
+      gives: { hasWoken: false, states: ['cancelled', 'failed', 'waiting'], delayed: 1, isRetried: false },
       millrace: {},
     },
   ],

@@ -6,20 +6,12 @@ import { settled, until } from '../waiting.js'
 
 const { attempts, atOnce, crashes, duplicates, fail, finish, firesIn, kept, missed, order, passes, reaches } =
   story
-const { exactly, upToTwice, waits } = story
+const { exactly, upToTwice, waits, whileUnfinished } = story
 const both = (side) => ({ boss: side, boss9: side })
 const single = { localConcurrency: 1 }
 const bySingletonKey = (singletonKey) => ({ singletonKey })
 const withPolicy = (policy) => ({ queue: { policy }, work: { localConcurrency: 3 }, keyed: bySingletonKey })
 const inMode = (dedupeMode) => ({ keyed: (dedupeKey) => ({ dedupeKey, dedupeMode }) })
-const whileUnfinished = {
-  delayed: 'dropped',
-  running: 'dropped',
-  retrying: 'dropped',
-  succeeded: 'added',
-  failed: 'added',
-  cancelled: 'added',
-}
 const whileWaiting = { delayed: 'dropped', running: 'added', retrying: 'added', succeeded: 'added' }
 const debounced = { ...whileWaiting, delayed: 'replaces' }
 const unlessRunning = ['failed', 'delayed', 'retrying']
