@@ -82,7 +82,10 @@ it('Q9: cuts off every kind of work at one deadline, and names it in the log', a
   expect(await shop.query('select attempt from public.cut_off')).toEqual([{ attempt: 1 }])
 })
 
-it('lets a step of 20 seconds finish within a longer grace', async () => {
+it.each([
+  ['', false],
+  [', also after a signal to startWithServer', true],
+])('lets a step of 20 seconds finish within a longer grace%s', async (_, isStopping) => {
   const [{ app, cutOff }, clock, working] = [watchedApp(), createDrivenClock(), createStop()]
   Object.assign(runtimeOf(app).ports, { clock })
   const job = app.job(uniqueName(), {}, ({ step }) => step.transaction('long', working.here))
@@ -91,8 +94,10 @@ it('lets a step of 20 seconds finish within a longer grace', async () => {
   onTestFinished(() => clearInterval(ticking))
   await app.start()
   await working.reached
+  if (isStopping) void runtimeOf(app).stop()
+  await clock.advance(1_000)
   const closing = app.close({ graceMs: 25_000 })
-  await clock.advance(20_000)
+  await clock.advance(19_000)
   working.goOn()
   await closing
   expect([(await job.get(id))?.state, cutOff()]).toEqual(['succeeded', []])

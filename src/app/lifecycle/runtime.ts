@@ -48,6 +48,7 @@ export class Runtime {
   readonly #pauses = createBackoff({ minMs: 500, maxMs: 4_000 })
   readonly #writes: Writes
   #closing: AbortController | undefined
+  #lastStop: StopOrder | undefined
   #willRestart = false
 
   constructor(platform: Platform, parts: Parts, options: AppOptions) {
@@ -162,14 +163,16 @@ export class Runtime {
     return this.#inTurn(() => this.#start(chosen))
   }
 
-  /** Stops the workers, but keeps the connections. */
+  /** Stops the workers, but keeps the connections. A `close` that follows can give the jobs more time. */
   stop(): Promise<void> {
-    return this.#inTurn(() => this.#workers.stop(new StopOrder(this.ports.clock, defaultGraceMs)))
+    const order = (this.#lastStop = new StopOrder(this.ports.clock, defaultGraceMs))
+    return this.#inTurn(() => this.#workers.stop(order))
   }
 
   /** @throws INVALID_INPUT */
   async close(graceMs: number = defaultGraceMs): Promise<void> {
     const order = new StopOrder(this.ports.clock, assertInteger(graceMs, 'graceMs', 0, 86_400_000))
+    this.#lastStop?.extendTo(graceMs)
     this.#closing?.abort()
     this.#closing = undefined
     const closing = this.#inTurn(async () => {

@@ -13,7 +13,7 @@ const startedKey = Symbol.for('millrace.started-with-server')
 /**
  * `app.start()` for the process of a web framework. It resolves after the first try: if the database is down or not
  * migrated, it logs that and keeps trying, so the rest of your site works. On SIGTERM and SIGINT, running jobs get 8
- * seconds. In a build and on a serverless platform, it does nothing.
+ * seconds, or more if you call `app.close({ graceMs })` meanwhile. In a build and on a serverless platform, it does nothing.
  *
  * After a hot reload, the new code replaces the old workers. In development, every app with the same `basePath` counts
  * as an earlier copy, so give each of several apps its own.

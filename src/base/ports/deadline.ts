@@ -78,6 +78,13 @@ export async function endsWithin(clock: Clock, ms: number, work: Promise<unknown
   return inTime
 }
 
+/** Like {@link endsWithin}, for a deadline that may move. */
+export async function endsInTime(clock: Clock, leftMs: () => number, work: Promise<unknown>): Promise<boolean> {
+  do if (await endsWithin(clock, leftMs(), work)) return true
+  while (leftMs() > 0)
+  return false
+}
+
 /** A signal that aborts after a time, or with another one. */
 export interface Deadline {
   signal: AbortSignal

@@ -1,4 +1,4 @@
-import { endsWithin } from './deadline.ts'
+import { endsInTime } from './deadline.ts'
 import type { Clock } from './ports.ts'
 
 /** How long requests, handlers and deliveries have to finish: Docker kills after 10 s, systemd after 90. */
@@ -21,25 +21,30 @@ const brand = Symbol.for('millrace.stopOrder')
 export class StopOrder {
   readonly [brand] = true
   readonly #clock: Clock
-  readonly #graceEndsAt: number
+  readonly #givenAt: number
+  #graceMs: number
 
   constructor(clock: Clock, graceMs: number) {
     this.#clock = clock
-    this.#graceEndsAt = clock.now() + graceMs
+    this.#givenAt = clock.now()
+    this.#graceMs = graceMs
+  }
+
+  /** Makes the grace period at least that long. Deliveries that are already stopping keep their deadline. */
+  extendTo(graceMs: number): void {
+    this.#graceMs = Math.max(this.#graceMs, graceMs)
   }
 
   /** The time until the end of the grace period, or of a phase after it. */
   leftMs(phase?: keyof typeof afterGraceMs): number {
-    return Math.max(
-      0,
-      this.#graceEndsAt + (phase === undefined ? 0 : afterGraceMs[phase]) - this.#clock.now(),
-    )
+    const endsAt = this.#givenAt + this.#graceMs + (phase === undefined ? 0 : afterGraceMs[phase])
+    return Math.max(0, endsAt - this.#clock.now())
   }
 
   /** Awaits work until the end of a phase, and returns whether it has ended. Rejects if the work does so in time. */
   async until(phase: keyof typeof afterGraceMs, work: Promise<unknown> | undefined): Promise<boolean> {
     if (work === undefined) return true
-    const hasEnded = await endsWithin(this.#clock, this.leftMs(phase), work)
+    const hasEnded = await endsInTime(this.#clock, () => this.leftMs(phase), work)
     if (hasEnded) await work
     return hasEnded
   }

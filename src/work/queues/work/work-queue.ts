@@ -26,7 +26,7 @@ import { createReceiver, type Receiver } from './receiver.ts'
 import { createSettler, type Settler } from './settler.ts'
 import { StoppingRuns } from './stopping-runs.ts'
 import { limitTo, type TimeLimit } from './time-limit.ts'
-import { endsWithin } from '../../../base/ports/deadline.ts'
+import { endsInTime, endsWithin } from '../../../base/ports/deadline.ts'
 import { inSpan, isTracing, validTraceparent } from '../../../base/ports/tracing.ts'
 import { aborted, sleep } from '../../../base/ports/sleep.ts'
 import { orderOf } from '../../../base/ports/stop-order.ts'
@@ -464,11 +464,11 @@ async function windDown(parts: Parts): Promise<void> {
   const { queue, options, keeper, settler, stoppingRuns } = parts
   const { clock, log } = options.ports
   const order = orderOf(parts.stopping.signal)
-  const graceMs = order?.leftMs() ?? options.stopGraceMs
-  const graceEndsAt = clock.now() + graceMs
+  const graceEndsAt = clock.now() + options.stopGraceMs
+  const graceLeftMs = (): number => order?.leftMs() ?? Math.max(0, graceEndsAt - clock.now())
   const claimsEnded = parts.receiver.stop()
   const handlers = Promise.all(parts.loops).then(() => stoppingRuns?.ended())
-  if (!(await endsWithin(clock, graceMs, handlers))) {
+  if (!(await endsInTime(clock, graceLeftMs, handlers))) {
     parts.isInterrupted = true
     const messages = [...parts.running.values()].flatMap((held) => (held.isRepeatable ? held.message.id : []))
     if (order !== undefined && messages.length > 0)
@@ -486,7 +486,7 @@ async function windDown(parts: Parts): Promise<void> {
   const settling = Promise.all([settler.flush(), claimsEnded.then(settler.flush)]).then(() =>
     stoppingRuns?.ended(),
   )
-  const restMs = order?.leftMs('save') ?? Math.max(graceEndsAt - clock.now(), lastGraceMs)
+  const restMs = order?.leftMs('save') ?? Math.max(graceLeftMs(), lastGraceMs)
   if (!(await endsWithin(clock, restMs, settling))) {
     settler.hurry()
     const facts = { queue, messages: keeper.count() }
