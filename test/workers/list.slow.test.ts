@@ -266,6 +266,15 @@ describe('O1: doctor', () => {
     expect(await unattended()).toEqual(['index'])
   })
 
+  it('names the jobs of an app that has moved from drains to processes, after a day', async () => {
+    await drain(appOf(['bill']))
+    await appOf(['bill']).start({ jobs: [] })
+    await expect.poll(list, patience).toHaveLength(2)
+    expect(await unattended()).toEqual([])
+    await asOwner(`update millrace.workers set seen_at = now() - interval '25 hours' where kind = 'drain'`)
+    expect(await unattended()).toEqual(['bill'])
+  })
+
   it("doesn't miss the workers of the previous release, until one of this release has had the job", async () => {
     /** That release sends the same requests, but for one field. */
     async function declareAsBefore(jobs: string[]): Promise<void> {

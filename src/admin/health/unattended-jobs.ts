@@ -2,6 +2,7 @@ import { sql } from 'drizzle-orm'
 import type { ListedWorker, UnattendedJob } from '../../base/api/worker.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { isoText } from '../../postgres/db/sql-text.ts'
 import { listWorkers } from './workers.ts'
 
 /** The result of {@link findUnattendedJobs}. */
@@ -14,11 +15,14 @@ interface Row extends UnattendedJob {
   app: string
   /** JSON: all jobs of its deployment. */
   jobs: string
+  /** In the format of `lastSeenAt`. */
+  dayAgo: string
 }
 
 /**
  * The jobs that no process runs, and whose app has never had a drain (O1). A drain with earlier declarations counts, because
- * an idle app has none after a deploy. Jobs that are paused, or that an earlier release may run, are left out.
+ * an idle app has none after a deploy. Beside a started app, only drains of the last day count: it may have left its
+ * serverless platform. Jobs that are paused, or that an earlier release may run, are left out.
  *
  * @param listed the workers, if the caller has them
  */
@@ -27,6 +31,7 @@ export async function findUnattendedJobs(db: Db, listed?: readonly ListedWorker[
   const expecting = await runQuery<Row>(
     db,
     sql`select q.name, d.app, to_json(${qualified(db, 'declared_jobs')}(d.declarations))::text as jobs,
+        ${isoText(sql`(now() - interval '24 hours')`)} as "dayAgo",
         q.id = any (array(
           select w.o_queue_id from ${qualified(db, 'waiting_queues')}(1, true) w where w.o_due_at <= clock_timestamp())) as "isDue"
       from ${jobs} j join ${queues} q on q.id = j.queue_id join ${deployments} d on d.id = j.deployment_id
@@ -35,10 +40,13 @@ export async function findUnattendedJobs(db: Db, listed?: readonly ListedWorker[
   if (expecting.length === 0) return []
   const workers = listed ?? (await listWorkers(db))
   return expecting.flatMap((job) => {
-    const { name, isDue } = job
-    if (workers.some((worker) => worker.jobs.includes(name))) return []
-    const kinds = new Set(workers.filter(belongsToAppOf(job)).map(({ kind }) => kind))
-    return kinds.has('drain') ? [] : [{ name, isDue, isAppStarted: kinds.has('app') }]
+    const { name, isDue, dayAgo } = job
+    const ofApp = workers.filter(belongsToAppOf(job))
+    const isAppStarted = ofApp.some(({ kind }) => kind === 'app')
+    const isAttended = ofApp.some((worker) =>
+      worker.kind === 'drain' ? !isAppStarted || worker.lastSeenAt > dayAgo : worker.jobs.includes(name),
+    )
+    return isAttended ? [] : [{ name, isDue, isAppStarted }]
   })
 }
 
