@@ -108,23 +108,39 @@ describe('J11: start({ jobs })', () => {
     expect(warn).toHaveBeenCalledWith({}, expect.stringContaining('runs all jobs'))
   })
 
-  it('rings the doorbell for the jobs that it leaves to a worker that polls', async () => {
-    const polling = {
-      MILLRACE_LISTEN: '0',
-      MILLRACE_POLL_MIN_MS: '3600000',
-      MILLRACE_DOORBELL_SECRET: `doorbell-${rootKey}`,
-    }
-    const worker = processOf('worker', ['mail'], polling)
-    const server = serve({ fetch: worker.app.fetch, port: 0, hostname: '127.0.0.1' })
-    onTestFinished(() => void server.close())
-    await once(server, 'listening')
-    const MILLRACE_DOORBELL_URL = `http://127.0.0.1:${(server.address() as AddressInfo).port}/millrace/doorbell`
-    const web = processOf('web', ['mail'], { ...polling, MILLRACE_DOORBELL_URL })
-    await worker.app.start()
-    await web.app.start({ jobs: [] })
-    // the worker looks by itself at its start
-    for (let round = 0; round < 3; round++) await expectResult(web.mail, 'worker')
-  })
+  it.each([
+    ['polls', '0'],
+    ['listens', '1'],
+  ])(
+    'while it %s, rings the doorbell for the runs that it leaves to a worker that polls',
+    async (_, listen) => {
+      const polling = {
+        MILLRACE_LISTEN: '0',
+        MILLRACE_POLL_MIN_MS: '3600000',
+        MILLRACE_DOORBELL_SECRET: `doorbell-${rootKey}`,
+      }
+      const worker = processOf('worker', ['mail'], polling)
+      const server = serve({ fetch: worker.app.fetch, port: 0, hostname: '127.0.0.1' })
+      onTestFinished(() => void server.close())
+      await once(server, 'listening')
+      const MILLRACE_DOORBELL_URL = `http://127.0.0.1:${(server.address() as AddressInfo).port}/millrace/doorbell`
+      const web = processOf('web', ['mail'], { ...polling, MILLRACE_LISTEN: listen, MILLRACE_DOORBELL_URL })
+      const bill = vi.fn<() => void>()
+      const [, orders] = [worker, web].map(({ app }) => {
+        const stream = app.stream('orders')
+        app.job('bill', { on: stream.on() }, bill)
+        return stream
+      })
+      await worker.app.start()
+      await web.app.start({ jobs: [] })
+      // the worker looks by itself at its start
+      for (let round = 1; round <= 3; round++) {
+        await expectResult(web.mail, 'worker')
+        await orders!.publish({ type: 'paid', data: round })
+        await expect.poll(() => bill.mock.calls, patience).toHaveLength(round)
+      }
+    },
+  )
 })
 
 it('O1: doctor and the list of workers name a job that no process runs, and only warn when it is due', async () => {

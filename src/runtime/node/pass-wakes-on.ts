@@ -8,6 +8,7 @@ import type { Resources } from '../host/resources.ts'
 export interface PassingOn {
   /** For the loops that create runs. */
   notifier: Notifier
+  ringForRuns(): void
   /** For the writes of the app. */
   around<Process extends Required<Pick<Dispatcher, 'stop'>> & Dispatcher>(process: Process): Process
 }
@@ -22,7 +23,11 @@ export function passWakesOn(resources: Resources, notifier: Notifier): PassingOn
     notifier.ring(subject)
     void remote.wake({ ...allWork, isOnlyQueues: subject === anyQueue })
   }
+  const ringForRuns = (): void => void remote.wake({ ...allWork, isOnlyQueues: true })
+  // while it listens, its loops don't ring: the database names the queue, which a ring never does
+  notifier.onWake((subject) => void (subject !== anyQueue && subject.startsWith('q') && ringForRuns()))
   return {
+    ringForRuns,
     notifier: Object.create(notifier, { ring: { value: ring } }) as Notifier,
     around: (process) => ({
       ...process,

@@ -71,6 +71,7 @@ export async function startProcess(resources: Resources, setup: ProcessSetup): P
     ...setup,
     deployment: deployment && { app: deployment.app, version: deployment.version, jobs: own },
     formatKeys: deployment?.formatKeys,
+    onRouted: () => passing?.ringForRuns(),
     db: background,
     settings,
     ports,

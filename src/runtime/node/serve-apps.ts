@@ -20,6 +20,8 @@ export interface AppsSetup
   ports: Ports
   /** Signs the requests that wake an app. */
   rootKey: string | null
+  /** Events have become runs. */
+  onRouted?: (() => void) | undefined
 }
 
 /** An app starts a drain for its own writes, so it gets this long to do that. */
@@ -64,6 +66,7 @@ function routeInLoop(setup: AppsSetup): Promise<void> {
     } = (await routeEvents(db)) ?? {}
     if (!held || routed > 0) whileHeld.reset()
     if ((routed > 0 || forApps) && notifier.mode !== 'listening') notifier.ring(anyQueue)
+    if (routed > 0) setup.onRouted?.()
     if (alerts > 0 && notifier.mode !== 'listening') notifier.ring('all')
     const subjects = triggers.map(([id]) => `s${id}`)
     return { nextDueInMs: more ? 0 : held ? whileHeld.next() : null, active: routed > 0, subjects }

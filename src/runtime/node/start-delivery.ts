@@ -45,6 +45,8 @@ export interface DeliverySetup {
   onAttempt?: (report: AttemptReport & { webhook: WebhookAliases }) => void
   onPush?: PushSetup['onPush']
   onClaim?: (report: ClaimReport) => void
+  /** @internal Events have become runs. */
+  onRouted?: (() => void) | undefined
   /** What it shares with the deliveries of other databases. Default: nothing. */
   shared?: SharedDelivery | undefined
   /** @internal Those of the deployment whose formats it has. Default: none. */
@@ -145,10 +147,11 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
   const isListening = (): boolean => notifier.mode === 'listening'
   const claiming = claimInLoop({ engine, waker, onWake: notifier.onWake, isListening, ports, onClaim })
   const housekeeping = startHousekeeping({ db, ports, notifier })
-  const apps = serveApps({ db, ports, notifier, poll: settings.poll, rootKey: settings.rootKey, formatKeys })
+  const { poll, rootKey } = settings
+  const apps = serveApps({ db, ports, notifier, poll, rootKey, formatKeys, onRouted: setup.onRouted })
   const push = startPush({
     ...{ ...sending, db, notifier, bounds, onTime: clock.learn },
-    poll: settings.poll,
+    poll,
     leaseMs: settings.leaseMs,
     onPush: setup.onPush,
     onJobs: apps.start,
