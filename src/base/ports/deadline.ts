@@ -79,7 +79,11 @@ export async function endsWithin(clock: Clock, ms: number, work: Promise<unknown
 }
 
 /** Like {@link endsWithin}, for a deadline that may move. */
-export async function endsInTime(clock: Clock, leftMs: () => number, work: Promise<unknown>): Promise<boolean> {
+export async function endsInTime(
+  clock: Clock,
+  leftMs: () => number,
+  work: Promise<unknown>,
+): Promise<boolean> {
   do if (await endsWithin(clock, leftMs(), work)) return true
   while (leftMs() > 0)
   return false
