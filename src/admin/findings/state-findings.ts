@@ -83,7 +83,7 @@ export async function declaredJobs(db: Db): Promise<Finding[]> {
   const [empty, left] = [named('empty').join(', '), named('left').join(', ')]
   const text = `${counted(named('declared').length, 'job')} declared${empty && `; nobody handles ${empty} any more`}`
   const warning = `nobody handles ${left}, but runs are waiting. Declare the job again, or cancel its runs`
-  const stopped = `crons and events have stopped for ${dropped.join(', ')}: a running process has these jobs, but a later one doesn't declare them. ${droppedAdvice}`
+  const stopped = `crons and events have stopped for ${dropped.join(', ')}: a running process has these jobs, but later declarations lack them. ${droppedAdvice}`
   return [
     { level: 'ok', topic, text },
     ...(left === '' ? [] : [{ level: 'warn', topic, text: warning } as const]),

@@ -5,7 +5,7 @@ import { qualified, runQuery } from '../../postgres/db/run.ts'
 
 /** What to do about the result of {@link findDroppedJobs}. */
 export const droppedAdvice: string =
-  'If a deploy has removed them, nothing is wrong. If your processes declare different jobs, declare all jobs in each, and choose what it runs with `app.start({ jobs })`. If they are different apps, give each its own name'
+  'If a deploy has removed them, nothing is wrong. If your processes declare different jobs, declare all jobs in each, and choose what it runs with `app.start({ jobs })`. If all declare them by now, that counts as a rollback: finish it with `millrace deployments use`. If they are different apps, give each its own name'
 
 /**
  * The jobs that a started app still has, but whose crons and events have stopped, because later declarations lack them.

@@ -22,7 +22,7 @@ export async function warnOfDropped(
     if (jobs.length > 0)
       log.warn(
         { jobs },
-        `Crons and events have stopped for these jobs: a running process has them, but a later one doesn't declare them. ${droppedAdvice}`,
+        `Crons and events have stopped for these jobs: a running process has them, but later declarations lack them. ${droppedAdvice}`,
       )
   } catch (err) {
     log.debug({ err }, 'Could not look for jobs that later declarations lack')
