@@ -1,6 +1,6 @@
 // Writes one migration for all changes since the last one: to the tables in src/postgres/schema, to drizzle/tables.sql and to the
-// functions in drizzle/functions. It works on a copy, so a failure leaves nothing behind. It also completes a
-// migration that `drizzle-kit generate` wrote. The settings are in drizzle.config.ts.
+// functions in drizzle/functions, and a second one for drizzle/views. It works on a copy, so a failure leaves nothing behind.
+// It also completes a migration that `drizzle-kit generate` wrote. The settings are in drizzle.config.ts.
 //   --name NAME      what the migration does, for its file name
 //   --oldest NAME    needed if something is dropped: the first migration whose processes don't use it any more
 //   --check          write nothing, and fail if there are changes
@@ -107,12 +107,19 @@ function complete(folder, entry, ours) {
 function addMigrations(folder, name) {
   const { entries } = readJson(journalOf(folder))
   const earlier = entries.map((entry) => textOf(folder, entry))
-  const ours = changedParts(readSources(folder), earlier)
+  const parts = changedParts(readSources(folder), earlier)
+  const views = parts.filter((part) => part.startsWith('-- From drizzle/views/'))
+  const ours = parts.filter((part) => !views.includes(part))
   const drafts = entries.slice(Object.keys(readJson(hashesOf(folder))).length)
   const tables = generateTables(folder, entries.length, name)
   if (tables !== undefined) drafts.push(tables)
   if (drafts.length === 0 && ours.length > 0) drafts.push(addEntry(folder, name))
   for (const entry of drafts) complete(folder, entry, entry === drafts.at(-1) ? ours : [])
+  // Its readers hold the view while they wait for a table, so a migration that has locked one would hardly ever get it.
+  if (views.length > 0) {
+    drafts.push(addEntry(folder, drafts.length === 0 ? name : `${name}_view`))
+    complete(folder, drafts.at(-1), views)
+  }
   return drafts
 }
 

@@ -1,6 +1,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import type { MigrationFile } from '../../src/postgres/db/migrate/migration-file.ts'
 import { readMigrationFiles } from '../../src/postgres/db/migrate/node-files.ts'
+import { locksOf } from '../../src/postgres/db/migrate/table-locks.ts'
 import type { DirectConnection } from '../../src/postgres/db/port.ts'
 import { createPlace } from './support/database.ts'
 import { restore } from './support/fixture.ts'
@@ -37,6 +38,11 @@ describe('the migrations', () => {
     const later = files.filter(({ name }) => name >= firstChecked)
     // "Migrations and the running app" in CONTRIBUTING.md says what to do instead
     expect(await applyEach(await openRestored(4), later)).toEqual({})
+  })
+
+  it('D2: lock no table while they replace the view, whose readers would keep them from getting both', () => {
+    const both = files.slice(1).filter(({ sql }) => sql.includes('REPLACE VIEW') && locksOf(sql).length > 0)
+    expect(both.map(({ name }) => name)).toEqual(['0059_tell_how_runs_end'])
   })
 
   it('D2: up to format 4, only take locks that the migrator foresees, but some block while they scan', async () => {
