@@ -5,6 +5,7 @@ import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { giveUp, type App, type Job } from '../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
+import { readResults } from '../../src/work/steps/read-results.ts'
 import { appWith } from '../app/support/apps.ts'
 import { uniqueName, useShop, ways } from '../steps/support/app-hosts.ts'
 import { broken } from '../steps/support/manual-job.ts'
@@ -76,6 +77,27 @@ describe.each(Object.entries(ways))('in a web process beside %s', (_, start) => 
       },
       { code: 'RUN_FAILED', details: { state: 'cancelled' } },
     ])
+  })
+
+  it('R24: waits for the run that a committed event is about to start', async () => {
+    const name = uniqueName()
+    const declare = (app: App) => {
+      const parcels = app.stream(name, { events: { weighed: z.string() } })
+      const runOptions = ({ data }: { data: string }) => ({ dedupeKey: data })
+      return { parcels, quote: app.job(name, { on: parcels.on('weighed'), runOptions }, ({ data }) => data) }
+    }
+    const web = shop.create({ name })
+    const { parcels, quote } = declare(web)
+    await parcels.publish({ type: 'weighed', data: 'a' })
+    const outcomes = ['a', 'b'].map((dedupeKey) => outcomeOf(quote.result({ dedupeKey })))
+    // it shares their statement, and no event can start a run with a given id
+    await expect(quote.result(0)).rejects.toMatchObject({ code: 'NOT_FOUND' })
+    const older = { job: name, id: null, dedupeKey: 'b', wantsWake: false, waitedMs: 3_600_000 }
+    expect(await readResults(web.store.db, [older])).toEqual(['unknown'])
+    const worker = shop.create({ name })
+    declare(worker)
+    await start(worker)
+    expect(await Promise.all(outcomes)).toMatchObject(['a', { code: 'NOT_FOUND' }])
   })
 })
 

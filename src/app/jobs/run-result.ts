@@ -9,7 +9,12 @@ import { isInsideTransaction } from '../../postgres/db/open-transaction.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { shareRead } from '../../postgres/db/share-read.ts'
 import { savedValue } from '../../work/steps/limits.ts'
-import { readResults, type AwaitedRun, type RunResult } from '../../work/steps/read-results.ts'
+import {
+  readResults,
+  type AwaitedRun,
+  type FoundResult,
+  type RunResult,
+} from '../../work/steps/read-results.ts'
 import { keyOfRun, type RunKey } from '../../work/steps/run-address.ts'
 import type { Attached, BriefListener } from '../lifecycle/brief-listener.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
@@ -21,7 +26,7 @@ const listenAfterMs = 100
 /** Powers of two, so that the polls of all calls fall on the same instants. A function is billed for each request. */
 const pollMs = { process: 32, function: 128, longest: 1_024 }
 
-type Read = (run: AwaitedRun) => Promise<RunResult | 'unknown' | 'again' | 'outage'>
+type Read = (run: AwaitedRun) => Promise<FoundResult | 'outage'>
 
 /** So the calls of all jobs share their statements. */
 const readers = new WeakMap<Db, Read>()
@@ -87,17 +92,18 @@ async function awaitEnd(
       if (listener && key.id !== null && ageMs >= listenAfterMs)
         attached ??= attach(runtime, listener, key.id)
       const mode = attached?.mode()
-      const run = await readerOf(runtime)({ job, ...key, wantsWake: mode === 'listening' })
+      const run = await readerOf(runtime)({ job, ...key, wantsWake: mode === 'listening', waitedMs: ageMs })
       if (run === 'unknown') throw noRun(job)
       if (run === 'again') continue
-      if (run !== 'outage') {
+      const isFound = typeof run === 'object'
+      if (isFound) {
         if (run.state === 'succeeded' || run.state === 'failed' || run.state === 'cancelled') return run
         // a later run may take the dedupe key
         key = { id: run.id, dedupeKey: null }
       }
-      const expectsWakes = listener && run !== 'outage' && mode !== 'polling' && mode !== 'degraded'
+      const expectsWakes = listener && isFound && mode !== 'polling' && mode !== 'degraded'
       const pauseMs = expectsWakes ? pollMs.process : pauseAt(ageMs)
-      const willWake = mode === 'listening' && run !== 'outage' && run.willWake
+      const willWake = mode === 'listening' && isFound && run.willWake
       const dueInMs = willWake ? Infinity : pauseMs - (clock.now() % pauseMs)
       if (attached === undefined) await sleep(clock, dueInMs, signal)
       else if ((await attached.waker.wait({ dueInMs, signal })) === 'aborted') {

@@ -29,7 +29,7 @@ type Columns = {
   /** Null until the run saves a step or progress, or succeeds. */
   startedAt: Nullable<Date>
   endedAt: Nullable<Date>
-  /** When it can start or continue. Null if it is running, has ended, or waits for its key, a signal or a called run. */
+  /** When it can start or continue. Null if it is running, has ended, waits for its key, or waits without a timeout. */
   dueAt: Nullable<Date>
 }
 

@@ -13,6 +13,8 @@ export interface AwaitedRun extends RunKey {
   job: string
   /** Asks for a wake at its end. */
   wantsWake: boolean
+  /** How long ago the wait began. Default: 0. */
+  waitedMs?: number
 }
 
 /** How far such a run is. */
@@ -26,16 +28,22 @@ export interface RunResult {
   willWake: boolean
 }
 
-type Row = Omit<RunResult, 'id' | 'willWake'> & { place: string; id: string | null; willWake: boolean | null }
-
 /**
- * Reads the results of runs, in their order. `unknown`: the job has no such run. `again`: the results before it have filled the
- * page. One statement.
+ * - `unknown`: the job has no such run;
+ * - `unrouted`: no run has this dedupe key, but an event from before the wait may still start one;
+ * - `again`: the results before it have filled the page.
  */
-export async function readResults(
-  on: Executor,
-  awaited: readonly AwaitedRun[],
-): Promise<(RunResult | 'unknown' | 'again')[]> {
+export type FoundResult = RunResult | 'unknown' | 'unrouted' | 'again'
+
+interface Row extends Omit<RunResult, 'id' | 'willWake'> {
+  place: string
+  id: string | null
+  willWake: boolean | null
+  unroutedForMs: string | null
+}
+
+/** Reads the results of runs, in their order. One statement. */
+export async function readResults(on: Executor, awaited: readonly AwaitedRun[]): Promise<FoundResult[]> {
   const { messages, queues, runs } = on.tables
   const names = awaited.map(({ job, id, dedupeKey }) => JSON.stringify([job, id, dedupeKey]))
   // calls for the same run share a row
@@ -44,9 +52,10 @@ export async function readResults(
   const toMark = awaited.flatMap(({ id, wantsWake }) => (wantsWake ? [id] : []))
   const rows = await runQuery<Row>(
     on,
-    sql`with found as materialized (
+    sql`with unrouted as materialized (select * from ${qualified(on, 'unrouted_jobs')}()), found as materialized (
         select u.place, f.id, ${runState} as state, r.result, r.error,
-            q.id = coalesce(m.queue_id, case when r.state is not null then r.queue_id end) as known
+            q.id = coalesce(m.queue_id, case when r.state is not null then r.queue_id end) as known,
+            case when f.id is null then (select w.o_since from unrouted w where w.o_queue_id = q.id) end as since
           from rows from (unnest(${textArray(asked.map(({ job }) => job))}), unnest(${bigintArray(asked.map(({ id }) => id))}),
             unnest(${textArray(asked.map(({ dedupeKey }) => dedupeKey))})) with ordinality as u (job, id, key, place)
           cross join lateral (select coalesce(u.id, ${qualified(on, 'find_run')}(u.job, null::bigint, u.key)) as id offset 0) f
@@ -55,16 +64,20 @@ export async function readResults(
           left join lateral (select q.id from ${queues} q where q.name between u.job and u.job order by q.name limit 1) q on true
       )
       select f.place::text, case when f.known then f.id::text end as id, f.state, f.result::text, f.error,
-          f.id in (select unnest(${qualified(on, 'mark_awaited')}(${bigintArray(toMark)}))) as "willWake"
+          f.id in (select unnest(${qualified(on, 'mark_awaited')}(${bigintArray(toMark)}))) as "willWake",
+          ceil(date_part('epoch'::text, clock_timestamp() - f.since) * 1000::double precision)::bigint::text as "unroutedForMs"
         from found f where f.place in (select p.id from (${fittingRows(
           sql`select f.place as id, coalesce(f.result, 'null') as data, f.error as headers from found f`,
         )}) p)`,
   )
   const places = [...distinct.keys()]
   const byName = new Map(rows.map((row) => [places[toNumber(row.place) - 1], row]))
-  return names.map((name) => {
+  return names.map((name, at) => {
     const row = byName.get(name)
     if (row === undefined) return 'again'
-    return row.id === null ? 'unknown' : { ...row, id: toNumber(row.id), willWake: row.willWake === true }
+    if (row.id !== null) return { ...row, id: toNumber(row.id), willWake: row.willWake === true }
+    // later events don't count, or a busy stream would never let the wait end
+    const { waitedMs = 0 } = awaited[at]!
+    return row.unroutedForMs !== null && toNumber(row.unroutedForMs) >= waitedMs ? 'unrouted' : 'unknown'
   })
 }
