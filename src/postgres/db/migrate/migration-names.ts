@@ -66,4 +66,5 @@ export const migrationNames: readonly string[] = [
   '0061_keep_lock_timeout',
   '0062_short_statements',
   '0063_awaited_runs',
+  '0064_awaited_runs_view',
 ]
