@@ -48,9 +48,25 @@ describe.each([production, unset])('with %o', (env) => {
 it.each([
   ['({ data }) => sendMail(data)', '({ data }) => sendInvoice(data)'],
   ['({data:e})=>this.mailer.send(e)', '({data:t})=>this.texts.send(t)'],
+  ['({step:e})=>e.run("mail",t)', '({step:e})=>e.run("resize",n)'],
+  ['() => 1', '() => 2'],
+  ['() => this.sms.send()', '() => this.mail.send()'],
+  ['() => say("good morning")', '() => say("good night")'],
   ['({ sendMail() {} }).sendMail.bind({})', '({ resize() {} }).resize.bind({})'],
 ])('tells %s from %s', async (...texts) => {
   await expect(declareEach(open(production).app, ...texts.map(compile))).rejects.toThrow('another handler')
+})
+
+it.each([
+  ['({ data }) => mail(data, SUBJECT)', '({data:e})=>t(e,"welcome")'],
+  ['({ data }) => mail(data, SUBJECT)', '({ data }) => mail(data, "welcome")'],
+  ['({data:e})=>(0,t.toCents)(e)', '({data:e})=>Math.round(100*e)'],
+  ['() => (0, _mail.send)()', '() => { cov_1x2().f[0]++; return send() }'],
+  ['async () => { /* checked */ await send() }', '() => __async(this, null, function* () { yield send() })'],
+])('takes %s and %s for two bundles, and warns', async (...texts) => {
+  const { app, warned } = open(production)
+  await declareEach(app, ...texts.map(compile))
+  expect(warned()).toEqual([{ job: 'twice' }])
 })
 
 it('accepts one handler from bundles that are minified differently', async () => {

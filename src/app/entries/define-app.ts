@@ -66,8 +66,8 @@ export interface App<Env = Variables> {
    *
    * If the job's queue has a push endpoint, the handler replaces it.
    *
-   * Declare each name once. Outside of development and tests, a second handler is refused. One with the same code replaces
-   * the first for all runs, with a warning.
+   * Declare each name once. Outside of development and tests, a second handler is refused. One whose text may be the same
+   * code replaces the first for all runs, with a warning.
    *
    * @example
    * export const welcome = app.job('welcome', { input: User }, ({ data }) => sendEmail(data.email))

@@ -44,5 +44,5 @@ export function guardRedeclaring(log: Log, isReload: () => boolean): OnRedeclare
 function adviceFor(kind: string, isOther: boolean): string {
   if (isOther) return 'Unless this is a hot reload, rename one of them: production refuses a second handler'
   if (kind !== 'job') return 'Declare it once, and share its handle'
-  return "ALL its runs now use the new handler, and what that has captured, such as one user's request. Declare it once, and pass the rest as data"
+  return "ALL its runs now use the new handler, and what that has captured, such as one user's request. Declare it once, and pass the rest as data. If these are two jobs, rename one"
 }
