@@ -90,6 +90,8 @@ it('accepts one handler from bundles that are minified differently', async () =>
 it.each([
   { NODE_ENV: 'development' },
   { NODE_ENV: 'test' },
+  { NODE_ENV: 'testing' },
+  { NODE_ENV: 'local' },
   { ...unset, npm_lifecycle_event: 'start:dev' },
   { ...unset, NODE_TEST_CONTEXT: 'child-v8' },
 ])('with %o, a reload replaces a job, and only new code gets a warning', async (env) => {
@@ -100,6 +102,16 @@ it.each([
   await declareEach(app, edited)
   expect(runtimeOf(app).declared.jobs.get('twice')?.run).toBe(edited)
   expect(warned()).toEqual([{ job: 'twice' }])
+})
+
+it("replaces a job while the app's env can't be read yet", async () => {
+  const env = vi.fn<() => object>().mockImplementation(() => {
+    throw new Error('outside of a request')
+  })
+  const app = apps.create({ env })
+  const [old, edited] = [() => 'old', () => 'edited']
+  await declareEach(app, old, edited).finally(() => env.mockReturnValue({}))
+  expect(runtimeOf(app).declared.jobs.get('twice')?.run).toBe(edited)
 })
 
 it('warns of a stream, a source and a limit that are declared again', async () => {

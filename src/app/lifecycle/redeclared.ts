@@ -9,7 +9,7 @@ import type { Host } from './platform.ts'
 export function mayReload(host: Pick<Host, 'env' | 'isDevelopment'>): boolean {
   const env = { ...globalThis.process?.env, ...host.env }
   if (isInDevelopment({ ...host, env }) || globalThis.process?.execArgv?.includes('--hot')) return true
-  if (env.NODE_ENV) return env.NODE_ENV === 'test'
+  if (env.NODE_ENV) return /^(?:dev|local|test)/.test(String(env.NODE_ENV))
   return env.NODE_TEST_CONTEXT !== undefined || /^test\b/.test(String(env.npm_lifecycle_event))
 }
 

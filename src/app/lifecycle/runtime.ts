@@ -55,7 +55,7 @@ export class Runtime {
     this.ports = createSystemPorts(options.log ?? consoleLog)
     this.declared = createDeclared(
       () => this.#restartSoon(),
-      guardRedeclaring(this.ports.log, () => this.isInTest || mayReload(this.#wiring.host())),
+      guardRedeclaring(this.ports.log, () => this.#mayReload()),
     )
     this.#platform = platform
     this.#parts = parts
@@ -223,6 +223,15 @@ export class Runtime {
     // they still start: a handler may wait for its jobs, and then close the app
     if (this.running === undefined) warnOnLambda(this.ports.log)
     await this.#workers.start(this.declared.revision, chosen, () => this.#wiring.open())
+  }
+
+  #mayReload(): boolean {
+    try {
+      return this.isInTest || mayReload(this.#wiring.host())
+    } catch {
+      // the app's `env` may only be readable once the app is used
+      return mayReload(this.#platform.host({ basePath: this.basePath }))
+    }
   }
 
   /** A started app also runs what is declared later. If that fails, it keeps trying. */
