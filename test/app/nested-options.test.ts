@@ -82,7 +82,7 @@ it('has a case for each option of the app and the library that has fields', () =
     /^(?:shared App|millrace createMillrace)[\w.]*(?:\(\)[\w.]*)*\(\d\)(?:\[\])?\.(\w+)(?:\[\])?\.\w+: (?!function)/gm
   const names = new Set(Array.from(surface.matchAll(nested), ([, name]) => name!))
   // objects that may have more members
-  for (const name of ['ports', 'stream']) names.delete(name)
+  for (const name of ['jobs', 'ports', 'stream']) names.delete(name)
   expect([...names].toSorted()).toEqual(Object.keys(cases).toSorted())
 })
 
