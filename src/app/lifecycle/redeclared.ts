@@ -9,7 +9,7 @@ import type { Host } from './platform.ts'
 export function mayReload(host: Pick<Host, 'env' | 'isDevelopment'>): boolean {
   const env = { ...globalThis.process?.env, ...host.env }
   if (isInDevelopment({ ...host, env }) || globalThis.process?.execArgv?.includes('--hot')) return true
-  if (env.NODE_ENV) return env.NODE_ENV === 'test'
+  if (env.NODE_ENV) return /^(?:dev|local|test)/.test(String(env.NODE_ENV))
   return env.NODE_TEST_CONTEXT !== undefined || /^test\b/.test(String(env.npm_lifecycle_event))
 }
 
@@ -44,5 +44,5 @@ export function guardRedeclaring(log: Log, isReload: () => boolean): OnRedeclare
 function adviceFor(kind: string, isOther: boolean): string {
   if (isOther) return 'Unless this is a hot reload, rename one of them: production refuses a second handler'
   if (kind !== 'job') return 'Declare it once, and share its handle'
-  return "ALL its runs now use the new handler, and what that has captured, such as one user's request. Declare it once, and pass the rest as data"
+  return "ALL its runs now use the new handler, and what that has captured, such as one user's request. Declare it once, and pass the rest as data. If these are two jobs, rename one"
 }
