@@ -67,6 +67,19 @@ describe('J11: start({ jobs })', () => {
     await expectLists(app, ['mail'])
   })
 
+  it('does not take its own later declarations for a newer deployment', async () => {
+    const { app, warn } = processOf('one', ['mail'])
+    await app.start()
+    await expectLists(app, ['mail'])
+    for (const name of ['a', 'b', 'c'])
+      await expectResult(
+        app.job(name, { cron: '0 0 1 1 *' }, () => name),
+        name,
+      )
+    await app.close()
+    expect(warn.mock.calls).toEqual([])
+  })
+
   it('follows the last call, and warns of the jobs that stop', async () => {
     const { app, warn, mail, video } = processOf('one', ['mail', 'video'])
     await app.start({ jobs: [mail] })

@@ -62,7 +62,11 @@ export function keepDeployment(setup: DeploymentSetup): KeptDeployment {
       // the promise isn't shared: on Workers, it would belong to one request
       const made =
         state.deployment ??
-        (await makeDeployment(setup, { usedSince: state.usedSince, isPassive: () => isPassive }))
+        (await makeDeployment(setup, {
+          usedSince: state.usedSince,
+          isPassive: () => isPassive,
+          isOutdated: () => state.revision !== declared.revision,
+        }))
       return (state.deployment ??= made)
     },
     get isSynced() {
@@ -83,7 +87,7 @@ async function makeDeployment(
     standing,
     host,
   }: DeploymentSetup,
-  use: Pick<DeploymentOptions, 'usedSince' | 'isPassive'>,
+  use: Pick<DeploymentOptions, 'usedSince' | 'isPassive' | 'isOutdated'>,
 ): Promise<Deployment> {
   const { env, ports, settings } = opened
   const hasFormats = declared.streams.all().some(({ formats }) => (formats?.size ?? 0) > 0)

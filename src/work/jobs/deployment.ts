@@ -43,6 +43,8 @@ export interface DeploymentOptions {
   usedSince?: number | undefined
   /** Whether this is a web process or a script at the moment. If it lacks some of the app's jobs, they go on. Default: no. */
   isPassive?: (() => boolean) | undefined
+  /** @internal Whether the same app has declared more since. Then being replaced is no rollback. */
+  isOutdated?: (() => boolean) | undefined
 }
 
 /** The code that runs here: what it declares, and its handlers. */
@@ -170,7 +172,7 @@ export async function createDeployment(options: DeploymentOptions): Promise<Depl
   }
   /** For a deployment that serves the app. Without an id or a platform's word, it may be one of several that do. */
   function contest(db: Db, isProven: boolean): Promise<boolean> | false {
-    if (isSynced && !isReplaced && !isLeftToWorker) return false
+    if (isSynced && !isLeftToWorker && (!isReplaced || options.isOutdated?.())) return false
     return declare(db, 'contest', isProven ? rollbackMs : undefined)
   }
   /** The address is only asked if the database doesn't call this deployment the live one. */

@@ -156,8 +156,15 @@ async function move(q) {
   })
   // as if the script had crashed before it removed this job
   await mail.send({ name: 'invoice', data: first.data }, { dedupeKey: first.id })
+  // as if it came from another queue, with the same id
+  const twin = await invoice(6)
+  const other = await mail.send({ name: 'invoice', data: { order: 7 } }, { dedupeKey: twin.id })
   const { stderr } = await moveJobs(q, 'bullmq').catch((error) => error)
-  const rejected = { isNamed: stderr.includes(`Job ${wrong.id} stays`), pauses: await q.queue.isPaused() }
+  const rejected = {
+    areNamed: [wrong, twin].every(({ id }) => stderr.includes(`Job ${id} stays`)),
+    pauses: await q.queue.isPaused(),
+  }
+  await Promise.all([twin.remove(), mail.cancel(other.id)])
   await wrong.updateData({ order: 4 })
   await moveJobs(q, 'bullmq')
   const runs = (await movedRuns(q)).map((run) => [
@@ -636,7 +643,7 @@ export const rows = {
   'move-jobs.mjs': {
     story: move,
     gives: {
-      rejected: { isNamed: true, pauses: false },
+      rejected: { areNamed: true, pauses: false },
       runs: [
         [1, 0, 0, 1],
         [2, 32_767, 0, 1],
