@@ -108,11 +108,15 @@ export interface Edge {
   drainWakes(env: Environment, bodies: readonly unknown[], budgetMs: number): Promise<DrainReport>
 }
 
+const nestedOptions = {
+  limits: { waitUntilMs: true, timeLeftMs: true, connections: true },
+} as const satisfies { limits: Record<Exclude<keyof PlatformLimits, 'isTimeStopped'>, true> }
+
 /** Creates Millrace for serverless platforms, with a database over HTTP. */
 export function createEdge(given: GivenPorts, options: EdgeOptions = {}): Edge {
   const ports = completePorts(given)
   const { basePath = '', openDb = createNeonFetchDb, openSender, limits, deployment, portal } = options
-  warnOfNested(ports.log, 'createEdge', options, { limits: { waitUntilMs: true, timeLeftMs: true } })
+  warnOfNested(ports.log, 'createEdge', options, nestedOptions)
 
   function open(env: Environment, database?: string): DrainSetup {
     const settings = readSettings(env)
