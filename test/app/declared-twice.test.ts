@@ -50,6 +50,7 @@ it.each([
   ['({data:e})=>this.mailer.send(e)', '({data:t})=>this.texts.send(t)'],
   ['({step:e})=>e.run("mail",t)', '({step:e})=>e.run("resize",n)'],
   ['() => 1', '() => 2'],
+  ['() => send_mail()', '() => send_invoice()'],
   ['() => this.sms.send()', '() => this.mail.send()'],
   ['() => say("good morning")', '() => say("good night")'],
   ['({ sendMail() {} }).sendMail.bind({})', '({ resize() {} }).resize.bind({})'],
@@ -61,6 +62,7 @@ it.each([
   ['({ data }) => mail(data, SUBJECT)', '({data:e})=>t(e,"welcome")'],
   ['({ data }) => mail(data, SUBJECT)', '({ data }) => mail(data, "welcome")'],
   ['({data:e})=>(0,t.toCents)(e)', '({data:e})=>Math.round(100*e)'],
+  ['() => mail_send()', '() => (0, mail_1.send)()'],
   ['() => (0, _mail.send)()', '() => { cov_1x2().f[0]++; return send() }'],
   ['async () => { /* checked */ await send() }', '() => __async(this, null, function* () { yield send() })'],
 ])('takes %s and %s for two bundles, and warns', async (...texts) => {

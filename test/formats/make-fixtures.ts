@@ -76,7 +76,9 @@ for (const format of formats.filter((one) => chosen.length === 0 || chosen.inclu
     const client = new pg.Client(postgres.url)
     await client.connect()
     const fixture = await makeFixture(format, release, postgres.url, client).finally(() => client.end())
-    writeFileSync(fixturePath(`format-${format}.json`), `${JSON.stringify(fixture, null, 1)}\n`)
+    // stacks have the path of this checkout
+    const text = JSON.stringify(fixture, null, 1).replaceAll(`${process.cwd()}/`, '/app/')
+    writeFileSync(fixturePath(`format-${format}.json`), `${text}\n`)
     if (format === 1) await saveFormat1Migrations(release)
   } finally {
     await postgres.stop()

@@ -20,7 +20,7 @@ interface Row extends UnattendedJob {
 }
 
 /**
- * The jobs that no process runs, and whose app has never had a drain (O1). A drain with earlier declarations counts, because
+ * The jobs that no process or drain runs (O1). A drain with earlier declarations counts, because
  * an idle app has none after a deploy. Beside a started app, only drains of the last day count: it may have left its
  * serverless platform. Jobs that are paused, or that an earlier release may run, are left out.
  *

@@ -8,9 +8,9 @@ interface Words {
 
 /** A comment, a string, a name or a number. */
 const token = /\/\/.*|\/\*[^]*?\*\/|"(?:\\.|[^"\\\n])*"|'(?:\\.|[^'\\\n])*'|[\w$]+/g
-/** Compilers add and remove these. The names of their helpers and imports have an underscore. */
+/** Compilers add and remove these. */
 const unstable =
-  /_|^(?:.{0,2}|arguments|async|await|const|else|false|function|let|null|return|this|true|undefined|var|void|while|yield)$/
+  /__|_$|^(?:import|cov)_|^(?:.{0,2}|arguments|async|await|const|else|false|function|let|null|return|this|true|undefined|var|void|while|yield)$/
 
 /**
  * Whether two functions are certainly other code: each has a name that the other lacks, or each a value. Equal texts would
@@ -37,6 +37,8 @@ function wordsOf(code: Code): Words {
     // bundlers number the names that two modules have
     .map((name) => name.replace(/\$?\d+$/, ''))
     .filter((name) => !unstable.test(name))
+    // or put the module's name in front
+    .map((name) => name.replace(/.*_/, ''))
   const strings = like(/^["'][^\\]*$/).map((string) => string.slice(1, -1))
   // among other code, a number may be a folded product, or the id of a chunk
   const isBare = !isMinified && names.length + strings.length === 0

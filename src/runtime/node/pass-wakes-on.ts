@@ -24,7 +24,7 @@ export function passWakesOn(resources: Resources, notifier: Notifier): PassingOn
     void remote.wake({ ...allWork, isOnlyQueues: subject === anyQueue })
   }
   const ringForRuns = (): void => void remote.wake({ ...allWork, isOnlyQueues: true })
-  // while it listens, its loops don't ring: the database names the queue, which a ring never does
+  // While it listens, its loops don't ring. Only Postgres's notifications name a queue, so this never passes on a ring.
   notifier.onWake((subject) => void (subject !== anyQueue && subject.startsWith('q') && ringForRuns()))
   return {
     ringForRuns,

@@ -155,16 +155,9 @@ async function move(q) {
     sendInvoice: ({ order }) => void ran.push(order),
   })
   // as if the script had crashed before it removed this job
-  await mail.send({ name: 'invoice', data: first.data }, { dedupeKey: first.id })
-  // as if it came from another queue, with the same id
-  const twin = await invoice(6)
-  const other = await mail.send({ name: 'invoice', data: { order: 7 } }, { dedupeKey: twin.id })
+  await mail.send({ name: 'invoice', data: first.data }, { dedupeKey: `mail:${first.id}` })
   const { stderr } = await moveJobs(q, 'bullmq').catch((error) => error)
-  const rejected = {
-    areNamed: [wrong, twin].every(({ id }) => stderr.includes(`Job ${id} stays`)),
-    pauses: await q.queue.isPaused(),
-  }
-  await Promise.all([twin.remove(), mail.cancel(other.id)])
+  const rejected = { isNamed: stderr.includes(`Job ${wrong.id} stays`), pauses: await q.queue.isPaused() }
   await wrong.updateData({ order: 4 })
   await moveJobs(q, 'bullmq')
   const runs = (await movedRuns(q)).map((run) => [
@@ -173,7 +166,7 @@ async function move(q) {
     run.minutes,
     run.attempts,
   ])
-  const isCancelled = await mail.cancel({ dedupeKey: postponed.id })
+  const isCancelled = await mail.cancel({ dedupeKey: `mail:${postponed.id}` })
   await app.start()
   await mail.result({ dedupeKey: 'two' })
   const again = await mail.send(
@@ -643,7 +636,7 @@ export const rows = {
   'move-jobs.mjs': {
     story: move,
     gives: {
-      rejected: { areNamed: true, pauses: false },
+      rejected: { isNamed: true, pauses: false },
       runs: [
         [1, 0, 0, 1],
         [2, 32_767, 0, 1],
