@@ -7,6 +7,8 @@ import { withoutCreateSchema } from './create-schema.ts'
 import { recordOf, sqlFor, type MigrationFile } from './migration-file.ts'
 import { objectsOf, type MadeObject } from './objects.ts'
 
+const breakpoint = '--> statement-breakpoint'
+
 /** Whether a schema without any recorded migration has Millrace's objects all the same. */
 export async function isSchemaOnly(connection: DirectConnection, schema: string): Promise<boolean> {
   const signs = ['migrations', 'horizon_marks', 'event_offset'].map((name) => `"${schema}"."${name}"`)
@@ -48,7 +50,7 @@ export async function rebuildSchemaOnly(
     ...namesOf('function', 'procedure').map(dropIfUnused),
     `DROP TABLE ${tables.join(', ')}`,
     `DROP SEQUENCE IF EXISTS ${namesOf('sequence').join(', ')}`,
-    ...files.map((file) => withoutCreateSchema(sqlFor(file, schema))),
+    ...withLastViews(files).map((file) => withoutCreateSchema(sqlFor(file, schema))),
     ...(await Promise.all(files.map((file) => recordOf(file, schema)))),
     ...kept.map((grant) => ifItExists(grantAgain(grant, schema))),
   ]
@@ -74,6 +76,15 @@ function detachView(view: string): string {
       SELECT string_agg(format('NULL::%s AS %I', format_type(a.atttypid, a.atttypmod), a.attname), ', ' ORDER BY a.attnum)
         FROM pg_attribute a WHERE a.attrelid = '${view}'::regclass);
   END $$`
+}
+
+/** A view that stays may have more columns than its earlier definitions, which Postgres would refuse. */
+function withLastViews(files: readonly MigrationFile[]): Pick<MigrationFile, 'sql'>[] {
+  const viewOf = (part: string): string | undefined => /^CREATE OR REPLACE VIEW (\S+)/m.exec(part)?.[1]
+  const parts = files.map(({ sql }) => sql.split(breakpoint))
+  const last = new Map(parts.flat().map((part) => [viewOf(part), part]))
+  const isKept = (part: string): boolean => viewOf(part) === undefined || last.get(viewOf(part)) === part
+  return parts.map((ofFile) => ({ sql: ofFile.filter(isKept).join(breakpoint) }))
 }
 
 function filledText(schema: string): string {
