@@ -52,8 +52,8 @@ it('the package goes by the same names here as when it is installed', () => {
 /** The files of examples/ that a platform is given, by their platform. */
 const examples = readdirSync(join(root, 'examples'), { recursive: true, encoding: 'utf8' }).filter(
   (file) =>
-    // these don't use Millrace
-    file.endsWith('.ts') && !/(model|schema|drizzle\.config)\.ts$/.test(file),
+    // these don't use Millrace, and Nest's own tool builds its example in test/platforms
+    file.endsWith('.ts') && !/(model|schema|drizzle\.config)\.ts$|^nestjs\//.test(file),
 )
 
 describe('beside the package as npm would install it, without its sources', () => {

@@ -299,7 +299,7 @@ describe('step by step', () => {
       const code = { atMostOnce: false }
       const job = await define(({ step }) => (place === 'step' ? step.run('a', work) : work()), code)
       const { id } = await job.start()
-      job.code.atMostOnce = true
+      job.deploy(atMostOnce)
       expect(await job.resume(id, day)).toMatchObject(failedWith('an earlier attempt has failed'))
       expect(starts).toBe(1)
       await job.retry(id)

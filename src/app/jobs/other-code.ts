@@ -35,10 +35,10 @@ function wordsOf(code: Code): Words {
   // a minifier may rename or inline anything else
   const names = (isMinified ? (text.match(/(?<=\bthis\.)\w+/g) ?? []) : like(/^[a-z]/i))
     // bundlers number the names that two modules have
-    .map((name) => name.replace(/\$?\d+$/, ''))
+    .map((name) => name.replace(/(?<![\d$])\$?\d+$/, ''))
     .filter((name) => !unstable.test(name))
     // or put the module's name in front
-    .map((name) => name.replace(/.*_/, ''))
+    .map((name) => name.slice(name.lastIndexOf('_') + 1))
   const strings = like(/^["'][^\\]*$/).map((string) => string.slice(1, -1))
   // among other code, a number may be a folded product, or the id of a chunk
   const isBare = !isMinified && names.length + strings.length === 0

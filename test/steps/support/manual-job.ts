@@ -33,7 +33,7 @@ export class ManualJob implements Callable<unknown, unknown> {
   /** Replace it to deploy other code. */
   run: JobCode['run']
   readonly code: JobCode
-  readonly #handler: RunHandler
+  #handler: RunHandler
 
   private constructor(db: Db, run: JobCode['run'], code: Code) {
     this.db = db
@@ -59,6 +59,11 @@ export class ManualJob implements Callable<unknown, unknown> {
       .insert(db.tables.queues)
       .values({ name: job.name, isJob: true, hasFailureHook: 'onFailure' in code })
     return job
+  }
+
+  /** Deploys the same code with other options. */
+  deploy(code: Code): void {
+    this.#handler = createRunHandler({ ...this.code, ...code })
   }
 
   async send(message: Partial<MessageOf<unknown>> = {}): Promise<number> {
