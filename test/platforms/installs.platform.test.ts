@@ -3,11 +3,12 @@ import { dirname, join } from 'node:path'
 import { describe, expect, inject, it, onTestFinished } from 'vitest'
 import { root, runProgram, shellEnv, startProgram } from '../package/support/programs.ts'
 import { createTestDatabase } from '../support/database.ts'
+import { packageOf } from '../support/newest.ts'
 
 const tarball = inject('tarball')
 const home = dirname(tarball)
-const pnpm = 'npx --yes pnpm@12.30.1'
-const yarn = 'npx --yes --package=@yarnpkg/cli-dist@4.19.0 yarn'
+const pnpm = `npx --yes ${packageOf('pnpm@12.30.1')}`
+const yarn = `npx --yes --package=${packageOf('@yarnpkg/cli-dist@4.19.0')} yarn`
 const ran = 'result: 42'
 
 interface Project {
@@ -65,7 +66,7 @@ describe('Q2: a fresh project runs a job', () => {
     const bunPackage = `@oven/bun-${process.platform}-${process.arch.replace('arm64', 'aarch64')}`
     const tools = join(home, 'bun')
     mkdirSync(tools)
-    await runProgram(tools, ['npm', 'install', '--prefix', '.', `${bunPackage}@1.5.0`])
+    await runProgram(tools, ['npm', 'install', '--prefix', '.', packageOf(`${bunPackage}@1.5.0`)])
     const bun = join(tools, 'node_modules', bunPackage, 'bin/bun')
     await project.run(`${bun} build main.js --target=node --outfile=out/node.js`)
     await project.run(`${bun} build main.js --target=node --format=cjs --minify --outfile=out/node.cjs`)

@@ -9,6 +9,7 @@ import { createClient } from '../../src/client/client.ts'
 import { runProgram } from '../package/support/programs.ts'
 import { createTestDatabase } from '../support/database.ts'
 import { createGate, startReceiver, type Receiver } from '../support/receiver.ts'
+import { packageOf } from '../support/newest.ts'
 import { freshExample } from './support/fresh-project.ts'
 import { expectSignedRequestToPass, gitSource } from './support/git-source.ts'
 import { withNewerNode } from './support/newer-node.ts'
@@ -41,7 +42,7 @@ let cwd: string
 
 beforeAll(async () => {
   const version = manifest.dependencies['@nestjs/platform-express']
-  cwd = await freshExample('nestjs', node, [`@nestjs/platform-fastify@${version}`])
+  cwd = await freshExample('nestjs', node, [packageOf(`@nestjs/platform-fastify@${version}`)])
   appendFileSync(join(cwd, 'src/millrace.ts'), gitSource)
   await runProgram(cwd, ['npm', 'run', 'build'], node)
 })

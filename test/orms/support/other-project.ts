@@ -3,6 +3,7 @@ import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { afterAll, beforeAll, expect, inject } from 'vitest'
 import { root, runProgram } from '../../package/support/programs.ts'
+import { versionsOf } from '../../support/newest.ts'
 import { clientNames, type Versions } from './versions.ts'
 
 export const timeout = 1_200_000
@@ -32,7 +33,10 @@ export function useProject(dependencies: Versions, flags: string[], env: object 
     mkdirSync(join(root, '.build'), { recursive: true })
     folder = mkdtempSync(join(root, '.build/orms-'))
     cpSync(join(root, 'test/orms/project'), folder, { recursive: true })
-    writeFileSync(join(folder, 'package.json'), JSON.stringify({ type: 'module', dependencies }))
+    writeFileSync(
+      join(folder, 'package.json'),
+      JSON.stringify({ type: 'module', dependencies: versionsOf(dependencies) }),
+    )
     await runProgram(folder, ['npm', 'install', '--ignore-scripts', ...flags], { ...env })
   }, timeout)
   afterAll(() => rmSync(folder, { recursive: true, force: true }), timeout)

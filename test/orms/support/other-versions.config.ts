@@ -3,12 +3,12 @@ import { defineConfig, mergeConfig, type Plugin } from 'vitest/config'
 import { isLong } from '../../support/long-tests.ts'
 import base, { otherDrivers } from '../../../vitest.config.ts'
 
-/** Takes Drizzle, Kysely and postgres.js from the folder that other-project.ts has filled. */
+/** Takes the clients from the folder that other-project.ts has filled. */
 const otherVersions: Plugin = {
   name: 'other-versions',
   enforce: 'pre',
   resolveId(id) {
-    if (!/^(drizzle-orm|kysely|postgres)(\/|$)/.test(id)) return null
+    if (!/^(drizzle-orm|kysely|knex|pg|postgres)(\/|$)/.test(id)) return null
     return this.resolve(id, join(process.env.TEST_ORM_PACKAGES!, 'main.ts'))
   },
 }

@@ -38,6 +38,8 @@ export const platformVersions: Versions = {
   '@prisma/orm-postgres': '8.0.1',
   'drizzle-orm': '1.0.0-rc.6',
   kysely: '0.29.10',
+  knex: '3.3.0',
+  pg: '8.23.1',
   sequelize: '6.37.8',
   '@mikro-orm/postgresql': '6.6.17',
 }

@@ -2,6 +2,7 @@ import { cpSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } f
 import { dirname, join } from 'node:path'
 import { inject } from 'vitest'
 import { root, runProgram } from '../../package/support/programs.ts'
+import { isNewest, versionsOf } from '../../support/newest.ts'
 
 /**
  * Copies an app from ../apps to a folder of its own, installs its packages and the packed Millrace, and returns the folder.
@@ -13,11 +14,10 @@ export async function freshProject(app: string, env: NodeJS.ProcessEnv = {}, fol
   const tarball = inject('tarball')
   const source = join(root, 'test/platforms/apps', app)
   const cwd = copyProject(source, folder)
-  for (const path of readdirSync(source, { recursive: true, encoding: 'utf8' }))
-    if (path.endsWith('package.json')) {
-      const text = readFileSync(join(cwd, path), 'utf8')
-      writeFileSync(join(cwd, path), text.replace('"millrace": "*"', `"millrace": "file:${tarball}"`))
-    }
+  for (const path of manifestsIn(source)) {
+    const text = readFileSync(join(cwd, path), 'utf8')
+    writeFileSync(join(cwd, path), text.replace('"millrace": "*"', `"millrace": "file:${tarball}"`))
+  }
   await runProgram(cwd, ['npm', 'install', '--ignore-scripts'], env)
   return cwd
 }
@@ -37,5 +37,17 @@ function copyProject(source: string, folder: string): string {
   for (const name of ['millrace', '.vite', '.cache'])
     rmSync(join(cwd, 'node_modules', name), { recursive: true, force: true })
   cpSync(source, cwd, { recursive: true })
+  if (isNewest) manifestsIn(source).forEach((path) => updateVersions(join(cwd, path)))
   return cwd
+}
+
+function manifestsIn(source: string): string[] {
+  const paths = readdirSync(source, { recursive: true, encoding: 'utf8' })
+  return paths.filter((path) => path.endsWith('package.json'))
+}
+
+function updateVersions(file: string): void {
+  const manifest = JSON.parse(readFileSync(file, 'utf8'))
+  for (const field of ['dependencies', 'devDependencies']) manifest[field] &&= versionsOf(manifest[field])
+  writeFileSync(file, JSON.stringify(manifest, null, 2))
 }

@@ -12,10 +12,11 @@ import { expect } from 'vitest'
 import { runProgram } from '../../../package/support/programs.ts'
 import { expectShopToWork, localTargets, type Shop } from '../../../package/support/shop.ts'
 import { freshProject } from '../fresh-project.ts'
+import { packageOf } from '../../../support/newest.ts'
 import { withNewerNode } from '../newer-node.ts'
 import { deploy, systemVariables, type Deployment } from './deployment.ts'
 
-const cli = 'vercel@58.10.0'
+const cli = packageOf('vercel@58.10.0')
 const install = ['npm', 'install', '--ignore-scripts', '--save-exact']
 
 /**
@@ -31,7 +32,7 @@ export async function linkedProject(
 ): Promise<string> {
   const node = withNewerNode()
   const cwd = await freshProject(app, node, `${framework}-on-vercel`)
-  if (packages.length > 0) await runProgram(cwd, [...install, ...packages], node)
+  if (packages.length > 0) await runProgram(cwd, [...install, ...packages.map(packageOf)], node)
   const settings = { framework, nodeVersion: '22.x', installCommand: '' }
   mkdirSync(join(cwd, '.vercel'))
   writeFileSync(

@@ -1,0 +1,48 @@
+// The versions that tests install: the pinned ones, or with `npm run test:newest` the newest.
+import { execFileSync } from 'node:child_process'
+
+export const isNewest = process.env.MILLRACE_TEST_NEWEST === '1'
+
+/** Lines that tests keep on purpose, although a later one exists. */
+const keptLines = [
+  // the manual lists these clients, and not MikroORM 7, which has no Knex
+  '@mikro-orm/postgresql@6',
+  '@prisma/adapter-pg@6',
+  '@prisma/adapter-pg@7',
+  '@prisma/client@6',
+  '@prisma/client@7',
+  'prisma@6',
+  'prisma@7',
+  'drizzle-orm@0',
+  'postgres@3',
+  'typeorm@0',
+  // Netlify's adapter takes no other
+  '@sveltejs/kit@2',
+  // Next.js, NestJS and Vercel call the compiler's API, which version 7 lacks
+  'typescript@5',
+  'typescript@6',
+]
+
+/** What to give npm for a package. An alias or a path stays as it is. */
+function versionOf(name: string, pinned: string): string {
+  const version = /^\^?(\d.*)/.exec(pinned)?.[1]
+  if (!isNewest || version === undefined) return pinned
+  const major = Number.parseInt(version)
+  if (keptLines.includes(`${name}@${major}`)) return `^${version}`
+  const latest = execFileSync('npm', ['view', name, 'version'], { encoding: 'utf8' }).trim()
+  // a release candidate is ahead of `latest`
+  const newest = Number.parseInt(latest) >= major ? latest : `^${version}`
+  if (newest !== version) process.stderr.write(`${name} ${newest} instead of ${version}\n`)
+  return newest
+}
+
+/** The same for `name@version`. */
+export function packageOf(pinned: string): string {
+  const at = pinned.lastIndexOf('@')
+  return `${pinned.slice(0, at)}@${versionOf(pinned.slice(0, at), pinned.slice(at + 1))}`
+}
+
+/** The same for a list of dependencies. */
+export function versionsOf(pinned: Record<string, string>): Record<string, string> {
+  return Object.fromEntries(Object.entries(pinned).map(([name, version]) => [name, versionOf(name, version)]))
+}
