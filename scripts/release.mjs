@@ -1,26 +1,57 @@
-// Publishes the package with `npm run release`, in a job of GitHub Actions or GitLab CI that may request an
-// identity token: npm uses it to sign where the package was built (its provenance). `npm run release -- --dry-run`
-// publishes nothing, and works anywhere.
+// Publishes the package with `npm run release`, in .github/workflows/release.yml: npm uses that job's identity token
+// to sign where the package was built (its provenance). `npm run release -- --dry-run` publishes nothing, and works
+// anywhere.
 import { execFileSync } from 'node:child_process'
-import { readFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 
+const { env } = process
 const dryRun = process.argv.includes('--dry-run')
-const manifest = JSON.parse(readFileSync('package.json', 'utf8'))
-const run = (file, ...args) => execFileSync(file, args, { stdio: 'inherit' })
+const committed = readFileSync('package.json', 'utf8')
+const manifest = JSON.parse(committed)
+const outputOf = (file, ...args) => execFileSync(file, args, { encoding: 'utf8' }).trim()
 
-const missing = ['repository', 'homepage', 'bugs'].filter((field) => !manifest[field])
+/** npm refuses a provenance whose repository is not the one in package.json. */
+function addresses() {
+  if (!env.GITHUB_REPOSITORY) return {}
+  const page = `${env.GITHUB_SERVER_URL}/${env.GITHUB_REPOSITORY}`
+  return {
+    repository: { type: 'git', url: `git+${page}.git` },
+    homepage: manifest.homepage ?? `${page}#readme`,
+    bugs: manifest.bugs ?? `${page}/issues`,
+  }
+}
+
+/** Without a token, npm asks the registry whether it trusts this workflow. */
+function login() {
+  if (!env.NPM_TOKEN) return {}
+  const { host, pathname } = new URL(outputOf('npm', 'config', 'get', 'registry'))
+  return { [`npm_config_//${host}${pathname}:_authToken`]: env.NPM_TOKEN }
+}
+
+const tag = `v${manifest.version}`
 const released = new RegExp(`^## ${manifest.version.replaceAll('.', '\\.')} \\(\\d{4}-\\d\\d-\\d\\d\\)$`, 'm')
 
 const problems = [
-  missing.length > 0 &&
-    `package.json has no ${missing.join(', ')}. Add the public addresses: npm needs the repository for the provenance and for the links in the README.`,
+  !env.GITHUB_REPOSITORY &&
+    `Publishing needs a repository on GitHub and an account on npm. See "Release" in CONTRIBUTING.md, and push the tag ${tag}.`,
+  env.GITHUB_REPOSITORY &&
+    env.GITHUB_REF !== `refs/tags/${tag}` &&
+    `package.json has the version ${manifest.version}, so the tag has to be ${tag}.`,
   !released.test(readFileSync('CHANGELOG.md', 'utf8')) &&
     `CHANGELOG.md has no date for ${manifest.version}. Replace "(unreleased)" with "(YYYY-MM-DD)".`,
-  execFileSync('git', ['status', '--porcelain'], { encoding: 'utf8' }) !== '' &&
-    'There are uncommitted changes. Commit them first.',
+  outputOf('git', 'status', '--porcelain') !== '' && 'There are uncommitted changes. Commit them first.',
 ].filter(Boolean)
-for (const problem of problems) process.stderr.write(`${problem}\n`)
-if (problems.length > 0 && !dryRun) process.exit(1)
 
-run('npm', 'run', 'build')
-run('npm', 'publish', '--access', 'public', ...(dryRun ? ['--dry-run'] : ['--provenance']))
+if (dryRun || problems.length === 0) {
+  execFileSync('npm', ['run', 'build'], { stdio: 'inherit' })
+  writeFileSync('package.json', `${JSON.stringify({ ...manifest, ...addresses() }, null, 2)}\n`)
+  try {
+    const flags = ['--access', 'public', '--ignore-scripts', dryRun ? '--dry-run' : '--provenance']
+    execFileSync('npm', ['publish', ...flags], { stdio: 'inherit', env: { ...env, ...login() } })
+  } finally {
+    writeFileSync('package.json', committed)
+  }
+}
+// last, so that npm's list of files doesn't hide them
+for (const problem of problems) process.stderr.write(`${problem}\n`)
+if (problems.length > 0 && !dryRun) process.exitCode = 1

@@ -1,0 +1,65 @@
+name: CI
+
+on:
+  push:
+    branches: [main]
+  pull_request:
+  workflow_call:
+
+permissions:
+  contents: read
+
+jobs:
+  check:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    # `npm run check` installs programs from Debian, as root
+    container:
+      image: node:20-bookworm
+      options: --init --shm-size=4g
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          # the tests run earlier releases
+          fetch-depth: 0
+          persist-credentials: false
+      - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
+      - uses: mamba-org/setup-micromamba@v2
+        with:
+          init-shell: none
+      - run: npm run check
+
+  versions:
+    name: Node ${{ matrix.node }}, Postgres ${{ matrix.postgres }}
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    strategy:
+      fail-fast: false
+      matrix:
+        include:
+          - { node: 20, postgres: 14 }
+          - { node: 22, postgres: 15 }
+          - { node: 24, postgres: 16 }
+          - { node: 26, postgres: 17 }
+          - { node: 24, postgres: 18 }
+          - { node: 26, postgres: 19 }
+    steps:
+      - uses: actions/checkout@v6
+        with:
+          fetch-depth: 0
+          persist-credentials: false
+      - uses: actions/setup-node@v6
+        with:
+          node-version: ${{ matrix.node }}
+      # not a service, because it needs the settings of test/support/global-setup.ts
+      - name: Start Postgres
+        run: >-
+          docker run --detach --name postgres --shm-size=1g --publish 127.0.0.1:5432:5432
+          --env POSTGRES_PASSWORD=postgres postgres:${{ matrix.postgres }}
+          -c fsync=off -c max_connections=300 -c max_prepared_transactions=50
+          -c shared_preload_libraries=pg_stat_statements -c pg_stat_statements.track=none -c pg_stat_statements.max=100000
+      - run: npm ci
+      - run: docker exec postgres pg_isready --host=127.0.0.1 --timeout=30
+      - run: npm test
+        env:
+          MILLRACE_TEST_DATABASE_URL: postgres://postgres:postgres@127.0.0.1:5432/postgres
