@@ -12,12 +12,15 @@ export type Copy = (url: string) => Promise<TestDatabase>
 
 /** The ways there are on this machine; says why where the second is not one. */
 export async function waysToCopy(): Promise<[string, Copy][]> {
-  const server = await serverVersion()
-  const canDump = isInstalled(`pg_dump ${server} or newer`, (await dumpVersion()) >= server)
   return [
     ['a branch (CREATE DATABASE … TEMPLATE)', copyDatabase],
-    ...(canDump ? [['a restored pg_dump', dumpAndRestore] satisfies [string, Copy]] : []),
+    ...((await canDump()) ? [['a restored pg_dump', dumpAndRestore] satisfies [string, Copy]] : []),
   ]
+}
+
+export async function canDump(): Promise<boolean> {
+  const server = await serverVersion()
+  return isInstalled(`pg_dump ${server} or newer`, (await dumpVersion()) >= server)
 }
 
 async function serverVersion(): Promise<number> {
