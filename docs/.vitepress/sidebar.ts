@@ -83,6 +83,11 @@ export const sidebar: Section[] = [
       page('/deploy/kubernetes', 'Kubernetes', 'manifests, pools of workers, and scaling to zero with KEDA'),
       page('/deploy/database', 'Your database', 'providers, poolers, TLS, and letting it sleep'),
       page('/deploy/environments', 'Environments', 'previews, database branches, deploys and rollbacks'),
+      page(
+        '/deploy/footprint',
+        'What it puts into a database',
+        'for whoever approves it: contents, rights, idle cost and removal',
+      ),
     ],
   },
   {
@@ -96,7 +101,7 @@ export const sidebar: Section[] = [
       page('/operate/monitoring', 'Monitoring', 'alerts, metrics, logs and traces'),
       page('/operate/troubleshooting', 'Troubleshooting', 'symptoms and error messages, with their fixes'),
       page('/operate/failovers', 'Failovers and restores', 'also moves to another server'),
-      page('/operate/upgrade', 'Upgrade', 'the steps for each release, and what stays compatible'),
+      page('/operate/upgrade', 'Upgrade', 'the steps, and what stays compatible'),
     ],
   },
   {
@@ -161,6 +166,11 @@ export const sidebar: Section[] = [
       page('/advanced/serverless', 'Serverless building blocks', '`createEdge`, and how invocations work'),
       page('/advanced/several-databases', 'Several databases', 'spread tenants over databases'),
       page('/advanced/node-ts-bus', '@node-ts/bus', 'Millrace as its transport'),
+      page(
+        '/advanced/upgrade-from-0-1',
+        'Upgrade from 0.1.0',
+        'the further steps for the three earliest releases',
+      ),
     ],
   },
 ]
