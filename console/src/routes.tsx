@@ -104,7 +104,7 @@ const routeTree = root.addChildren([
   }),
   createRoute({
     ...under('/jobs/$job'),
-    validateSearch: texts('state', 'key', 'tenant'),
+    validateSearch: texts('state', 'key', 'tenant', 'contains'),
     component: lazyPage(() => import('./pages/jobs/job.tsx'), 'JobPage'),
   }),
   createRoute({

@@ -52,7 +52,7 @@ export interface JobClient<Chunk = unknown> {
   start(run: NewRun, options?: CreateOptions): Promise<number>
   /** A run, by its id or by `{ dedupeKey }`. `dataText` is its input as it was sent. */
   get(run: RunAddress, options?: RunOptions): Promise<RunDetails & { dataText: string }>
-  /** A page of the runs, the newest first, without their data and results. It can be short or empty and still have a `next`. */
+  /** A page of the runs, the newest first, without their results and with only the start of their input. It can be short or empty and still have a `next`. */
   list(query?: RunQuery & CallOptions): Promise<{ runs: ListedRun[]; next: string | null }>
   /** The steps in the order in which they began, or only the one with a `name`, in full. */
   steps(run: RunAddress, options?: RunOptions & { name?: string }): Promise<RunStep[]>

@@ -77,6 +77,34 @@ describe.skipIf(!hasBrowser)('jobs in the console', { timeout }, () => {
     expectClean(page)
   })
 
+  it('finds runs by a text in their input, and opens the only one at once', async () => {
+    const ids = [await jobs.waiting(), await jobs.waiting()]
+    await site.world.sql(
+      `update millrace.messages set data = json_build_object('file', 'Doc-' || id) where id in (${ids})`,
+    )
+    const page = await site.open('/')
+    async function search(text: string): Promise<void> {
+      await page.getByRole('searchbox', { name: 'Search' }).fill(text)
+      await page.keyboard.press('Enter')
+    }
+    await search('doc-')
+    for (const id of ids)
+      await page
+        .getByRole('row')
+        .filter({ hasText: `Doc-${id}` })
+        .waitFor()
+    await expectAccessible(page)
+    await search(`doc-${ids[0]}`)
+    await page.waitForURL(`**/jobs/order/runs/${ids[0]}`)
+    await page.getByRole('link', { name: 'order', exact: true }).click()
+    await page.getByText(`Doc-${ids[0]}`).waitFor()
+    await page.getByLabel('Text in the input').fill(`doc-${ids[1]}`)
+    await button(page, 'Find').click()
+    await page.getByText(`Doc-${ids[0]}`).waitFor({ state: 'detached' })
+    await page.getByText(`Doc-${ids[1]}`).waitFor()
+    expectClean(page)
+  })
+
   it("starts a run only after a confirmation, because this server doesn't have the job's schema", async () => {
     const page = await site.open('/jobs/invoice')
     await button(page, 'Start a run').click()

@@ -4,6 +4,7 @@ import { bigint, getViewConfig, pgTable, type PgColumn } from 'drizzle-orm/pg-co
 import pg from 'pg'
 import { describe, expect, expectTypeOf, it, onTestFinished } from 'vitest'
 import { listJobRuns } from '../../src/app/jobs/list-runs.ts'
+import type { RunFilter, RunPage } from '../../src/base/api/job.ts'
 import { runStates, type RunQuery, type RunState } from '../../src/base/api/run.ts'
 import { createSystemPorts } from '../../src/base/ports/system-ports.ts'
 import { createMillrace } from '../../src/millrace.ts'
@@ -256,6 +257,75 @@ describe('job.list', () => {
     expect(await idsOf(bothOf(job)[0]!, {})).toEqual(ids)
   })
 
+  it('continues a list over HTTP with its own `next`, in `cursor` and in `after`', async () => {
+    const { job } = await inEveryState()
+    const { runs } = checkedClient(job.db)
+    const filters = [
+      {},
+      { state: 'queued' },
+      { state: 'failed' },
+      { tenant: 'acme' },
+      { key: 'shared' },
+      { contains: '1' },
+    ]
+    for (const filter of filters)
+      for (const start of [{}, { after: '0' }]) {
+        async function page(more: object): Promise<RunPage> {
+          const found = await runs({ job: job.name, ...filter, ...more } as RunFilter)
+          // only `cursor` lists the runs of onFailure
+          return { ...found, runs: found.runs.filter(({ hookOf }) => hookOf === null) }
+        }
+        const all = (await page({ ...start, limit: 100 })).runs.map(({ id }) => id)
+        for (const name of ['cursor', 'after']) {
+          const list: List = ({ after }) => page({ limit: 3, ...(after ? { [name]: after } : start) })
+          expect(await idsOf(list, {}), JSON.stringify([filter, start, name])).toEqual(all)
+        }
+      }
+  })
+
+  it('finds a text in the input, in either case and however it was escaped', async () => {
+    const job = await define(() => null)
+    const inputs = {
+      'doc-1': ['{"id":"DOC-1"}', '["doc\\u002D1","\\u0000",1e999999]'],
+      MÜLLER: ['"Müller"', '"m\\u00fcller"', '"M\\u00DCLLER"'],
+      'a/"b\\': ['"a/\\"b\\\\"', '"a\\/\\u0022b\\\\"'],
+      '😀': ['"😀"', '"\\ud83d\\ude00"'],
+      '"n":7': ['{"n":7}'],
+      '(.*)%_[': ['"(.*)%_["'],
+      ['ü'.repeat(256)]: [`"${'Ü'.repeat(256)}"`],
+      '.*x': [],
+    }
+    const sent = new Map<string, number[]>()
+    for (const [contains, texts] of Object.entries(inputs)) {
+      sent.set(contains, [])
+      for (const text of texts) {
+        const id = await job.send()
+        await open().pool.query('update millrace.messages set data = $1 where id = $2', [text, id])
+        sent.get(contains)!.unshift(id)
+      }
+      // so that some have ended
+      if (contains === 'doc-1') await job.cancel(sent.get(contains)![1]!)
+    }
+    const { runs } = checkedClient(job.db)
+    const ofAllJobs: List = ({ after, ...query }) => runs({ ...query, cursor: after })
+    for (const [contains, ids] of sent)
+      for (const list of [...bothOf(job), ofAllJobs])
+        expect(await idsOf(list, { contains, limit: 1 }), contains).toEqual(ids)
+    expect((await runs({ contains: '"n":7' })).runs).toMatchObject([{ dataPreview: '{"n":7}' }])
+  })
+
+  it('ends a page of `contains` early if the inputs are large, although they are compressed', async () => {
+    const job = await define(() => null)
+    const ids: number[] = []
+    while (ids.length < 20)
+      ids.unshift(await job.send({ data: `${'x'.repeat(250_000)}-${ids.length % 19}-` }))
+    expect(await listJobRuns(job.db, job.name, { contains: '-1-' })).toEqual({
+      runs: [],
+      next: expect.any(String),
+    })
+    expect(await idsOf(bothOf(job)[0]!, { contains: '-0-' })).toEqual([ids[0], ids[19]])
+  })
+
   it('refuses what is misspelled, null or out of range, instead of listing more', async () => {
     const job = await define(() => null)
     const queries = [
@@ -266,6 +336,8 @@ describe('job.list', () => {
         { tenant: null },
         { tenant: '' },
         { key: '' },
+        { contains: '' },
+        { contains: 'x'.repeat(257) },
       ],
       ...[{ state: 'done' }, { limit: 0 }, { limit: 101 }, { after: null }, { after: 'x' }],
     ]

@@ -5,14 +5,16 @@ import table from './table.module.css'
 /** Leads to the next page of a list, where there is one. */
 export function More({
   query,
+  label = 'Show more',
 }: {
+  label?: string | undefined
   query: Pick<UseInfiniteQueryResult, 'hasNextPage' | 'isFetchingNextPage' | 'fetchNextPage'>
 }) {
   if (!query.hasNextPage) return null
   return (
     <div className={table.more}>
       <Button variant="default" loading={query.isFetchingNextPage} onClick={() => void query.fetchNextPage()}>
-        Show more
+        {label}
       </Button>
     </div>
   )

@@ -109,6 +109,8 @@ export interface ListedRun {
   /** When it continues, if it waits for a time. */
   dueAt: string | null
   endedAt: string | null
+  /** Only in lists: the first 200 characters of its input's JSON. */
+  dataPreview?: string
 }
 
 /** A run with its input and result. */
@@ -135,7 +137,7 @@ export interface RunReference {
   id: number
 }
 
-/** Which runs to list. `job`, `tenant` or an event is required. */
+/** Which runs to list. `job`, `tenant`, `contains` or an event is required. */
 export interface RunFilter {
   job?: string | undefined
   tenant?: string | undefined
@@ -145,6 +147,8 @@ export interface RunFilter {
   /** Matches `key` and `dedupeKey`. */
   key?: string | undefined
   state?: RunState | undefined
+  /** A text in their input's JSON, in either case: up to 256 characters. A page checks at most 1,000 runs. */
+  contains?: string | undefined
   /** The `next` of the previous page. */
   cursor?: string | undefined
   /** 1 to 100, default 20. */
@@ -262,6 +266,7 @@ const listedRun = {
   startedAt: someTime,
   dueAt: someTime,
   endedAt: someTime,
+  'dataPreview?': text,
 } satisfies Fields<ListedRun>
 
 export const runPage: Schema<RunPage> = object({

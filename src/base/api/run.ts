@@ -43,6 +43,8 @@ export interface RunQuery {
   key?: string | undefined
   tenant?: string | undefined
   state?: RunState | undefined
+  /** A text in their input's JSON, in either case: up to 256 characters. A page checks at most 1,000 runs. */
+  contains?: string | undefined
   /** 1 to 100, default 20. */
   limit?: number | undefined
   /** The `next` of the previous page, which had the same filters. */

@@ -14,6 +14,7 @@ To pause a job or start a run, use \`millrace queues\` with the job's name.
 
 Examples:
   $ millrace jobs runs reply --state failed
+  $ millrace jobs runs --contains ticket-7
   $ millrace jobs steps reply 42
   $ millrace jobs retry-all reply --error 'timed out'
   $ millrace jobs signal reply key:ticket-7 approval '{"approved":true}'`
@@ -32,6 +33,7 @@ export function addJobs(program: Command, cli: Cli): void {
     .option('--state <state>', runStates.join(', '), oneOf(...runStates))
     .option('--key <key>', 'only those with this key or dedupe key')
     .option('--tenant <tenant>', 'only those of this tenant')
+    .option('--contains <text>', 'only those with this text in their input; by itself, of all jobs')
     .option('-n, --limit <n>', 'at most this many', wholeNumber(1, 100_000), 20)
   serverCommand(jobs, cli, 'failures <job>', listFailures).description(
     'Group the failed and retrying runs of a job by their error.',
@@ -69,11 +71,19 @@ async function listRuns(
     },
     items: (page) => page.runs,
     limit: flags.limit,
-    head: ['id', 'job', 'state', 'tenant', 'key', 'dedupe key', 'sent', 'error'],
+    head: ['id', 'job', 'state', 'tenant', 'key', 'dedupe key', 'sent', 'input', 'error'],
     row: (run) =>
-      [run.id, run.job, run.state, run.tenant, run.key, run.dedupeKey, run.sentAt, shortError(run.error)].map(
-        cell,
-      ),
+      [
+        run.id,
+        run.job,
+        run.state,
+        run.tenant,
+        run.key,
+        run.dedupeKey,
+        run.sentAt,
+        shortError(run.dataPreview ?? null),
+        shortError(run.error),
+      ].map(cell),
     none: 'No run matches.',
   })
   if (isCapped)

@@ -28,7 +28,7 @@ const states = Object.keys(runStates) as Run['state'][]
 /** A job: how it does, why it fails, and its runs. */
 export function JobPage(): ReactNode {
   const { job } = route.useParams()
-  const { key, tenant, ...search } = route.useSearch()
+  const { key, tenant, contains, ...search } = route.useSearch()
   const state = states.find((known) => known === search.state)
   const stats = useQuery({
     queryKey: ['job', job],
@@ -55,12 +55,12 @@ export function JobPage(): ReactNode {
           <>
             <Summary job={found} />
             <Failures job={job} />
-            <JobActivity job={job} />
             <States job={found} />
-            <Filter key={[key, tenant].join('\n')} job={job} />
+            <Filter key={[key, tenant, contains].join('\n')} job={job} />
             <Panel>
-              <RunList filter={{ job, state, key, tenant, limit: 50 }} />
+              <RunList filter={{ job, state, key, tenant, contains, limit: 50 }} />
             </Panel>
+            <JobActivity job={job} />
           </>
         )}
       </Answer>
@@ -111,8 +111,8 @@ function Summary({ job }: { job: JobDetails }): ReactNode {
 }
 
 function States({ job }: { job: JobStats }): ReactNode {
-  const { key, tenant } = route.useSearch()
-  const counts: Partial<Record<Run['state'], number>> = (key ?? tenant) === undefined ? job : {}
+  const { key, tenant, contains } = route.useSearch()
+  const counts: Partial<Record<Run['state'], number>> = (key ?? tenant ?? contains) === undefined ? job : {}
   return (
     <Views label="Runs by state">
       {[undefined, ...states].map((state) => (
@@ -120,7 +120,7 @@ function States({ job }: { job: JobStats }): ReactNode {
           key={state ?? ''}
           to="/jobs/$job"
           params={{ job: job.name }}
-          search={{ state, key, tenant }}
+          search={{ state, key, tenant, contains }}
           resetScroll={false}
           activeOptions={{ exact: true }}
         >
@@ -133,7 +133,7 @@ function States({ job }: { job: JobStats }): ReactNode {
 }
 
 function Filter({ job }: { job: string }): ReactNode {
-  const { state, key, tenant } = route.useSearch()
+  const { state, key, tenant, contains } = route.useSearch()
   const navigate = route.useNavigate()
   const search = (form: FormData): void => {
     const { text, number } = formValues(form)
@@ -142,12 +142,19 @@ function Filter({ job }: { job: string }): ReactNode {
     else
       void navigate({
         to: '.',
-        search: { state, key: text('key'), tenant: text('tenant') },
+        search: { state, key: text('key'), tenant: text('tenant'), contains: text('input') },
         resetScroll: false,
       })
   }
   return (
     <form className={css.filter} role="search" action={search}>
+      <TextInput
+        name="input"
+        defaultValue={contains}
+        placeholder="Text in the input"
+        aria-label="Text in the input"
+        maxLength={256}
+      />
       <TextInput name="id" placeholder="Run id" aria-label="Run id" inputMode="numeric" pattern="\d{1,15}" />
       <TextInput
         name="key"
@@ -159,7 +166,7 @@ function Filter({ job }: { job: string }): ReactNode {
       <Button type="submit" variant="default" size="sm">
         Find
       </Button>
-      {(key ?? tenant) !== undefined && (
+      {(key ?? tenant ?? contains) !== undefined && (
         <Button variant="subtle" size="sm" onClick={() => search(new FormData())}>
           Clear
         </Button>

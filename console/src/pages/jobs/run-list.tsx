@@ -11,11 +11,28 @@ import table from '../../parts/table.module.css'
 import { When } from '../../parts/when.tsx'
 import css from './jobs.module.css'
 
-/** The runs of a job or a tenant, the latest first. */
-export function RunList({ filter }: { filter: Parameters<typeof client.runs>[0] }): ReactNode {
+type Filter = Parameters<typeof client.runs>[0]
+
+/** How many pages without a run are skipped before the operator is asked. */
+const maxEmptyPages = 50
+
+async function nextRuns(filter: Filter): ReturnType<typeof client.runs> {
+  let page = await client.runs(filter)
+  for (let left = filter.contains === undefined ? 0 : maxEmptyPages; left > 0; left--) {
+    if (page.runs.length > 0 || page.next === null) break
+    page = await client.runs({ ...filter, cursor: page.next })
+  }
+  return page
+}
+
+/** The runs of a job, a tenant or a search, the latest first. */
+export function RunList({ filter }: { filter: Filter }): ReactNode {
+  const isSearch = filter.contains !== undefined
   const query = useInfiniteQuery({
     queryKey: ['runs', filter],
-    queryFn: ({ pageParam, signal }) => client.runs({ ...filter, cursor: pageParam, signal }),
+    queryFn: ({ pageParam, signal }) => nextRuns({ ...filter, cursor: pageParam, signal }),
+    // a search reads too much to be repeated, and the runs of an earlier one would pass for its matches
+    ...(isSearch && { refetchInterval: false, refetchOnWindowFocus: false, placeholderData: undefined }),
     initialPageParam: undefined as string | undefined,
     getNextPageParam: ({ next }) => next ?? undefined,
   })
@@ -27,16 +44,20 @@ export function RunList({ filter }: { filter: Parameters<typeof client.runs>[0] 
         <>
           {runs.size > 0 ? (
             <Table runs={[...runs.values()]} other={filter.job === undefined ? 'job' : 'tenant'} />
+          ) : query.hasNextPage ? (
+            <Empty title="No match among the latest runs">
+              Older runs may match. A filter by job, state, key or tenant reaches them sooner.
+            </Empty>
           ) : (
-            <Empty title={query.hasNextPage ? 'No match among the latest runs' : 'No runs found'}>
+            <Empty title="No runs found">
               Runs show up when they are sent. By default, they are kept for 7 days after they end.
             </Empty>
           )}
-          <More query={query} />
+          <More query={query} label={isSearch ? 'Search older runs' : undefined} />
           {pages[0]?.capped && (
             <p className={`${table.more} ${table.quiet}`}>
-              Thousands of runs are unfinished, and only some are listed. You can find any of them by id, key
-              or tenant.
+              Thousands of runs are unfinished, and only some are listed. You can find any of them by id, key,
+              tenant or input.
             </p>
           )}
         </>
@@ -67,6 +88,7 @@ function Table({ runs, other }: { runs: ListedRun[]; other: 'job' | 'tenant' }):
                   {run.hookOf === null ? (run.dedupeKey ?? run.key) : `failure hook of ${run.hookOf}`}
                 </span>
               </Link>
+              {run.dataPreview !== 'null' && <code>{run.dataPreview}</code>}
               {run.error !== null && (
                 <small className={run.state === 'cancelled' ? undefined : table.error}>{run.error}</small>
               )}

@@ -6,6 +6,7 @@ import { Page, Panel } from '../../parts/page.tsx'
 import { linkToRun } from '../../parts/link-to-run.ts'
 import { pastedId } from '../../parts/pasted-id.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
+import { RunList } from '../jobs/run-list.tsx'
 import css from '../overview/overview.module.css'
 
 const route = getRouteApi('/search')
@@ -32,7 +33,7 @@ export function SearchPage(): ReactNode {
   const q = pastedId(route.useSearch().q ?? '')
   const results = useQuery({
     queryKey: ['search', q],
-    queryFn: async ({ signal }) => resultsOf(await client.search(q, { signal })),
+    queryFn: ({ signal }) => search(q, signal),
     // an earlier answer could lead to the wrong page
     placeholderData: undefined,
     gcTime: 0,
@@ -40,15 +41,51 @@ export function SearchPage(): ReactNode {
   })
   return (
     <Page title={`Search for “${q}”`}>
-      <Panel>
-        <Answer query={results}>{(found) => <Results q={q} results={found} />}</Answer>
-      </Panel>
+      <Answer query={results}>{(found) => <Found q={q} {...found} />}</Answer>
     </Page>
   )
 }
 
+interface Findings {
+  results: Result[]
+  /** The only match. */
+  only: Result['link'] | undefined
+  /** Inputs have the text, or older ones may. */
+  listsRuns: boolean
+}
+
+async function search(q: string, signal: AbortSignal): Promise<Findings> {
+  const inputs = q === '' ? { runs: [], next: null } : client.runs({ contains: q, limit: 2, signal })
+  const [matches, { runs, next }] = await Promise.all([client.search(q, { signal }), inputs])
+  const results = resultsOf(matches)
+  const others = runs.filter(({ id }) => !matches.runs.some((run) => run.id === id))
+  // nobody means an input by the id of a delivery or a webhook
+  const isOwnId = matches.events.length + matches.webhooks.length > 0
+  const all = isOwnId ? results : [...results, ...others.map(resultOfRun)]
+  const isOnly = all.length === 1 && !all[0]!.isInList && (results.length === 1 || next === null)
+  return { results, only: isOnly ? all[0]!.link : undefined, listsRuns: others.length > 0 || next !== null }
+}
+
+function Found({ q, results, only, listsRuns }: Findings & { q: string }): ReactNode {
+  if (only !== undefined) return <Navigate {...only} replace />
+  return (
+    <>
+      {(results.length > 0 || !listsRuns) && (
+        <Panel>
+          <Results q={q} results={results} />
+        </Panel>
+      )}
+      {listsRuns && (
+        <Panel title="Runs with this text in their input">
+          <RunList filter={{ contains: q }} />
+        </Panel>
+      )}
+    </>
+  )
+}
+
 function Results({ q, results }: { q: string; results: Result[] }): ReactNode {
-  const [first, second] = results
+  const [first] = results
   const message = /^msg_\d+_(\d+)$/.exec(q)?.[1]
   if (first === undefined && message !== undefined)
     return (
@@ -60,11 +97,11 @@ function Results({ q, results }: { q: string; results: Result[] }): ReactNode {
   if (first === undefined)
     return (
       <Empty title="Nothing found in this database">
-        Search for a tenant’s name or description, the id of a webhook or a run, a dedupe key, or the whole{' '}
-        <code>webhook-id</code> header of a delivery. Test events and deleted events can’t be found.
+        Search for a tenant’s name or description, the id of a webhook or a run, a dedupe key, a text in a
+        run’s input, or the whole <code>webhook-id</code> header of a delivery. Test events and deleted events
+        can’t be found.
       </Empty>
     )
-  if (second === undefined && !first.isInList) return <Navigate {...first.link} replace />
   return (
     <ul className={css.rows}>
       {results.map(({ name, about, link }) => (
@@ -78,6 +115,10 @@ function Results({ q, results }: { q: string; results: Result[] }): ReactNode {
       ))}
     </ul>
   )
+}
+
+function resultOfRun({ job, id }: Matches['runs'][number]): Result {
+  return { name: `Run ${id}`, about: job, link: linkToRun({ job, id }) }
 }
 
 function resultsOf({ tenants, events, messages, webhooks, runs }: Matches): Result[] {
@@ -109,7 +150,7 @@ function resultsOf({ tenants, events, messages, webhooks, runs }: Matches): Resu
       about: 'Webhook',
       link: { to: '/webhooks/$id', params: { id } },
     })),
-    ...runs.map(({ job, id }): Result => ({ name: `Run ${id}`, about: job, link: linkToRun({ job, id }) })),
+    ...runs.map(resultOfRun),
     ...tenants.map(({ name, description }): Result => ({
       name,
       about: description ?? 'Tenant',

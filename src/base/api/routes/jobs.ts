@@ -47,6 +47,10 @@ export const jobRoutes = {
       stream: text,
       offset: integer,
       state: runState,
+      contains: {
+        ...text,
+        description: 'A text in the input, in either case. By itself, it searches all jobs.',
+      },
       after: {
         ...text,
         description:

@@ -18,7 +18,7 @@ import type { AppOptions } from '../context.ts'
 import { issueRunToken } from '../issue-token.ts'
 import { getJobStats, listJobs } from '../job-lists/job-stats.ts'
 import { listChildren } from '../job-lists/list-children.ts'
-import { listRuns, listRunsAfter } from '../job-lists/list-runs.ts'
+import { listRuns } from '../job-lists/list-runs.ts'
 import { locateRun, readRunText, readStepsText } from '../job-lists/run-details.ts'
 import { readAttempts, readLogs } from '../job-lists/run-logs.ts'
 import { createLiveRuns, maxPosition } from '../live-runs.ts'
@@ -40,13 +40,18 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
       return c.json({ ...(await getJobStats(db, job)), input: options.jobs?.(job)?.input ?? 'unknown' })
     },
     async 'GET /v1/runs'(c, query) {
-      const [job, tenant, key, cursor] = ['job', 'tenant', 'key', 'cursor'].map((name) => single(query, name))
+      const [job, tenant, key, contains, cursor, after] = [
+        'job',
+        'tenant',
+        'key',
+        'contains',
+        'cursor',
+        'after',
+      ].map((name) => single(query, name))
       const state = single(query, 'state') as RunState | undefined
       const event = { stream: single(query, 'stream'), offset: integer(query, 'offset') }
-      const filter = { tenant, key, ...event, state, cursor, limit: integer(query, 'limit') }
-      const after = single(query, 'after')
-      if (after === undefined) return c.json(await listRuns(db, { job, ...filter }))
-      return c.json(await listRunsAfter(db, job, { ...filter, after: after === '0' ? undefined : after }))
+      const filter = { job, tenant, key, ...event, state, contains, cursor, limit: integer(query, 'limit') }
+      return c.json(await listRuns(db, filter, after))
     },
     async 'GET /v1/jobs/:job/runs/:run'(c, query) {
       const { id } = await findRun(db, c, query)

@@ -11,19 +11,13 @@ import { pageOf } from '../../../postgres/db/page-of.ts'
 import type { Executor } from '../../../postgres/db/port.ts'
 import { runQuery } from '../../../postgres/db/run.ts'
 import { runState } from '../../../work/steps/get-run.ts'
-import { firstRows, joinRun, placeOf, unfinished, type Place } from './run-rows.ts'
+import { firstRows, joinRun, placeOf, unfinished, type FoundRuns, type Place } from './run-rows.ts'
+import { searchInputs } from './search-inputs.ts'
 
 /** How many entries of an index a page reads at most. */
 const scan = 2_000
 const queueId = sql`(select j.id from job j)`
 const endings = new Set<RunState>(['succeeded', 'failed', 'cancelled'])
-
-/** The runs of a page, each with the cursor that continues after it. */
-export interface FoundRuns {
-  hasJob: boolean
-  page: { id: number; cursor: string }[]
-  next: string | null
-}
 
 /** A way to the unfinished runs, or to those that have ended. */
 interface Source {
@@ -34,14 +28,19 @@ interface Source {
 }
 
 /**
- * Finds a job's runs, without those of `onFailure`. One statement, which reads a few thousand rows at most.
+ * Finds a job's runs, without those of `onFailure`. One statement, which reads a few thousand rows at most, and another
+ * for `contains`.
  *
  * @throws INVALID_INPUT, INVALID_NAME
  */
 export async function findRuns(on: Executor, job: string, query: RunQuery): Promise<FoundRuns> {
   assertReadableName('job', job)
   assertQuery(query)
-  const { state, limit = 20 } = query
+  return searchInputs(on, query, (limit) => findPage(on, job, query, limit))
+}
+
+async function findPage(on: Executor, job: string, query: RunQuery, limit: number): Promise<FoundRuns> {
+  const { state } = query
   const before = placeOf(query.after, 'after')
   const hasEnded = state && endings.has(state)
   const sources = [
@@ -65,7 +64,7 @@ export async function findRuns(on: Executor, job: string, query: RunQuery): Prom
 
 function assertQuery(query: RunQuery): void {
   if (!isObject(query as unknown)) throw invalidInput('filter', 'must be an object')
-  assertFields(query, { key: true, tenant: true, state: true, limit: true, after: true })
+  assertFields(query, { key: true, tenant: true, state: true, contains: true, limit: true, after: true })
   const { key, tenant, state, limit = 20 } = query
   if (key !== undefined) assertLabel(key, 'key', 1024)
   if (tenant !== undefined) assertTenant(tenant)

@@ -1,6 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { ListedRun, RunFilter, RunPage } from '../../../base/api/job.ts'
-import { runStates, type RunQuery } from '../../../base/api/run.ts'
+import { runStates } from '../../../base/api/run.ts'
 import { bigintArray } from '../../../postgres/db/array-literal.ts'
 import { pageOf } from '../../../postgres/db/page-of.ts'
 import type { Db } from '../../../postgres/db/port.ts'
@@ -19,12 +19,16 @@ import {
   lastEnded,
   listedRun,
   placeOf,
+  runInput,
   unfinished,
+  type FoundRuns,
   type Place,
 } from './run-rows.ts'
+import { searchInputs } from './search-inputs.ts'
 
 /** How many entries of an index a page reads. */
 const scan = 2_000
+const previewLength = 200
 const queueId = sql`(select j.id from job j)`
 
 /** How a list finds its runs. */
@@ -39,27 +43,58 @@ interface Search {
 
 interface Found {
   hasJob: boolean
-  lines: { run: ListedRun; cursor: string }[] | null
+  lines: FoundRuns['page'] | null
   /** The lowest id of a source that has more; null: all were read to their end. */
   stoppedAt: number | null
 }
 
 /**
- * Lists runs. One statement, which reads a few thousand rows at most.
+ * Lists runs. One statement finds them among a few thousand rows at most, one checks `contains`, and one reads them.
+ *
+ * With `after`, these are the pages of `job.list`, which have another order. A `next` continues its own list in either
+ * parameter: the ids in the cursors of `findLatest` begin with a zero, which earlier releases ignore.
  *
  * @throws INVALID_INPUT, INVALID_NAME, NOT_FOUND
  */
-export async function listRuns(db: Db, filter: RunFilter): Promise<RunPage> {
-  const { job, tenant, key, stream, cursor, limit = 20 } = filter
+export async function listRuns(db: Db, filter: RunFilter, after?: string): Promise<RunPage> {
+  if (after !== undefined && filter.cursor !== undefined)
+    throw invalidInput('cursor', 'must not be given with `after`')
+  const { hasJob, page, next, capped = false } = await findPage(db, filter, after)
+  if (filter.job !== undefined && !hasJob) throw noJob(filter.job)
+  // a run may have moved on between the statements
+  const [row] = await runQuery<{ runs: string }>(
+    db,
+    sql`select coalesce(json_agg(l order by p.place), '[]')::text as runs
+      from unnest(${bigintArray(page.map(({ id }) => id))}) with ordinality p (id, place) ${joinRun(db, sql`p.id`)},
+        lateral (select ${listedRun(db)}, left(${runInput(db)}::text, ${previewLength}::integer) as "dataPreview") l
+      where l.id is not null and l.state = coalesce(${filter.state ?? null}::text, l.state)`,
+  )
+  return { runs: JSON.parse(row!.runs) as ListedRun[], next, capped }
+}
+
+function findPage(db: Db, filter: RunFilter, after: string | undefined): Promise<FoundRuns> {
+  const { job, cursor = after, ...query } = filter
+  if (after !== undefined && !after.includes('.0')) {
+    if (job === undefined) throw invalidInput('job', 'must be given with `after`')
+    return findRuns(db, job, { ...query, after: after === '0' ? undefined : after })
+  }
   assertFilter(filter)
-  assertInteger(limit, 'limit', 1, 100)
+  // `byState` would leave unfinished runs out of a search, and has no cursor without a time
+  const isByState = job !== undefined && (query.stream ?? query.tenant ?? query.key) === undefined
+  if (isByState && (query.contains !== undefined || cursor?.startsWith('0.')))
+    return findRuns(db, job, { ...query, after: cursor })
+  return searchInputs(db, filter, (limit) => findLatest(db, { ...filter, cursor }, limit))
+}
+
+async function findLatest(db: Db, filter: RunFilter, limit: number): Promise<FoundRuns> {
+  const { job, tenant, key, stream, cursor } = filter
   const before = placeOf(cursor)
   const { sources, at, continues } =
     stream !== undefined
       ? byEvent(db, filter)
-      : (tenant ?? key) === undefined
+      : job !== undefined && (tenant ?? key) === undefined
         ? byState(db, filter, before, limit)
-        : byLabel(db, filter, before)
+        : byId(db, filter, before)
   const numbered = sources.map((source, n) => sql`select s.id, ${n}::integer as source from ${source} s`)
   const [row] = await runQuery<{ found: string }>(
     db,
@@ -71,45 +106,28 @@ export async function listRuns(db: Db, filter: RunFilter): Promise<RunPage> {
         order by 2 desc, 1 desc limit ${limit + 1}::integer)
       select json_build_object('hasJob', exists (select from job),
         'stoppedAt', (select min(s.id) from seen s group by s.source having count(*) >= ${scan}::integer limit 1),
-        'lines', json_agg(json_build_object('run', l,
-          'cursor', concat((extract(epoch from p.at) * 1000000::numeric)::bigint, '.', p.id)) order by p.at desc, p.id desc)
-      )::text as found from page p ${joinRun(db, sql`p.id`)}, lateral (select ${listedRun(db)}) l`,
+        'lines', json_agg(json_build_object('id', p.id,
+          'cursor', concat((extract(epoch from p.at) * 1000000::numeric)::bigint, '.0', p.id)) order by p.at desc, p.id desc)
+      )::text as found from page p`,
   )
   const { hasJob, lines, stoppedAt } = JSON.parse(row!.found) as Found
-  if (job !== undefined && !hasJob) throw noJob(job)
   const { page, next } = pageOf(lines ?? [], limit, (line) => line.cursor)
   return {
-    runs: page.map(({ run }) => run),
-    next: next ?? (continues && stoppedAt !== null ? `0.${stoppedAt}` : null),
+    hasJob,
+    page,
+    next: next ?? (continues && stoppedAt !== null ? `0.0${stoppedAt}` : null),
     capped: !continues && stoppedAt !== null,
   }
 }
 
-/**
- * The same pages as `job.list`. One statement finds the runs, and a second one reads them.
- *
- * @throws INVALID_INPUT, INVALID_NAME, NOT_FOUND
- */
-export async function listRunsAfter(db: Db, job: string | undefined, query: RunQuery): Promise<RunPage> {
-  if (job === undefined) throw invalidInput('job', 'must be given with `after`')
-  const { hasJob, page, next } = await findRuns(db, job, query)
-  if (!hasJob) throw noJob(job)
-  const [row] = await runQuery<{ runs: string }>(
-    db,
-    sql`select coalesce(json_agg(l order by p.place), '[]')::text as runs
-      from unnest(${bigintArray(page.map(({ id }) => id))}) with ordinality p (id, place) ${joinRun(db, sql`p.id`)},
-        lateral (select ${listedRun(db)}) l
-      where l.id is not null and l.state = coalesce(${query.state ?? null}::text, l.state)`,
-  )
-  return { runs: JSON.parse(row!.runs) as ListedRun[], next, capped: false }
-}
-
-function assertFilter({ job, tenant, key, stream, offset, state }: RunFilter): void {
+function assertFilter({ job, tenant, key, stream, offset, state, contains, limit = 20 }: RunFilter): void {
+  assertInteger(limit, 'limit', 1, 100)
   if ((stream ?? offset) !== undefined) {
     if (stream === undefined) throw invalidInput('stream', 'must be given with an offset')
     assertReadableName('stream', stream)
     assertInteger(offset!, 'offset', 0, Number.MAX_SAFE_INTEGER)
-  } else if ((job ?? tenant) === undefined) throw invalidInput('job', 'or tenant must be given')
+  } else if ((job ?? tenant ?? contains) === undefined)
+    throw invalidInput('job', 'or tenant or contains must be given')
   if (job !== undefined) assertReadableName('job', job)
   if (tenant !== undefined) assertTenant(tenant)
   if (key !== undefined) assertLabel(key, 'key', 1024)
@@ -165,7 +183,7 @@ function byEvent({ tables: { runEvents, streams } }: Db, { stream, offset }: Run
   return { sources: [source], at: sql`timestamptz 'epoch'`, continues: false }
 }
 
-function byLabel({ tables: { runs, messages } }: Db, { job, tenant, key }: RunFilter, before: Place): Search {
+function byId({ tables: { runs, messages } }: Db, { job, tenant, key }: RunFilter, before: Place): Search {
   // with `=`, Postgres could walk through the primary key instead of the label's index
   const labelled = (from: SQL, column: SQL, value?: string): SQL =>
     firstRows(
@@ -174,12 +192,18 @@ function byLabel({ tables: { runs, messages } }: Db, { job, tenant, key }: RunFi
       scan,
     )
   const ofJob = sql`x where x.queue_id = ${queueId}`
-  const source =
-    job === undefined || key === undefined
-      ? labelled(sql`${runs} x where true`, sql`x.tenant`, tenant)
-      : sql`(${labelled(sql`${runs} ${ofJob}`, sql`x.key`, key)}
-        union ${labelled(sql`${runs} ${ofJob}`, sql`x.dedupe_key`, key)}
-        union ${labelled(sql`${messages} ${ofJob} and x.state <> 'done'`, sql`x.key`, key)}
-        order by 1 desc limit ${scan}::integer)`
+  const newest = (table: typeof runs | typeof messages): SQL =>
+    firstRows(sql`select x.id from ${table} x where x.id < ${before.id} order by x.id desc`, scan)
+  const parts =
+    job !== undefined && key !== undefined
+      ? [
+          labelled(sql`${runs} ${ofJob}`, sql`x.key`, key),
+          labelled(sql`${runs} ${ofJob}`, sql`x.dedupe_key`, key),
+          labelled(sql`${messages} ${ofJob} and x.state <> 'done'`, sql`x.key`, key),
+        ]
+      : tenant === undefined
+        ? [newest(runs), newest(messages)]
+        : [labelled(sql`${runs} x where true`, sql`x.tenant`, tenant)]
+  const source = sql`(select * from (${sql.join(parts, sql` union `)}) u order by 1 desc limit ${scan}::integer)`
   return { sources: [source], at: sql`timestamptz 'epoch'`, continues: true }
 }

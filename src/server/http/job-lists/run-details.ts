@@ -8,7 +8,7 @@ import { childCounts } from '../../../work/steps/child-counts.ts'
 import { runWorkerName } from '../../../work/steps/get-run.ts'
 import { runIdOf } from '../../../work/steps/run-address.ts'
 import { maxNumberedLength } from '../../../work/steps/step-names.ts'
-import { jobOfRun, joinRun, listedRun } from './run-rows.ts'
+import { jobOfRun, joinRun, listedRun, runInput } from './run-rows.ts'
 
 /** How much of a result or an error a list shows, so that a thousand steps fit into one response. */
 const listedSize = 500
@@ -33,11 +33,10 @@ export async function readRunText(db: Db, id: number): Promise<string | undefine
   const parent = sql`coalesce((select s.run_id from ${steps} s where s.child_id = ${id}::bigint limit 1),
     (select o.run_id from ${fanOuts} o
       where o.id = (select c.fan_out_id from ${fanOutChildren} c where c.child_id = ${id}::bigint limit 1)))`
-  const data = sql`${qualified(db, 'data_of')}(${id}::bigint, coalesce(m.data, r.data))`
   const [row] = await runQuery<{ run: string }>(
     db,
     sql`select ${withChildren(childCounts(db, sql`l.id`))}::text as run from (
-        select ${listedRun(db)}, ${data} as data, r.result, r.progress, ${reference(db, parent)} as parent,
+        select ${listedRun(db)}, ${runInput(db)} as data, r.result, r.progress, ${reference(db, parent)} as parent,
           ${eventOfRun(db)} as event, ${runWorkerName(db)} as worker, ${awaitedLimit(db)} as "waitsForLimit"
         from (select) one ${joinRun(db, sql`${id}::bigint`)}) l
       where l.id is not null`,

@@ -2,6 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { isoText } from '../../../postgres/db/sql-text.ts'
 import type { Db, Executor } from '../../../postgres/db/port.ts'
+import { qualified } from '../../../postgres/db/run.ts'
 import { runError, runState } from '../../../work/steps/get-run.ts'
 
 /**
@@ -21,6 +22,11 @@ export function joinRun({ tables: { messages, runs } }: Executor, id: SQL): SQL 
 /** The name of the job of `m` and `r`; null if there is no such run. */
 export function jobOfRun({ tables: { queues } }: Db): SQL {
   return sql`(select q.name from ${queues} q where q.id = coalesce(r.queue_id, m.queue_id) and q.is_job)`
+}
+
+/** The input of `m` and `r`, as it was sent. */
+export function runInput(on: Executor): SQL {
+  return sql`${qualified(on, 'data_of')}(coalesce(m.id, r.id), coalesce(m.data, r.data))`
 }
 
 /** The columns of a `ListedRun`, from `m` and `r`. */
@@ -55,6 +61,14 @@ export function lastEnded(db: Db, queueId: SQL, state: string, most: number, whi
       order by r.ended_at desc, r.id desc`,
     most,
   )
+}
+
+/** The runs of a page, each with the cursor that continues after it. */
+export interface FoundRuns {
+  hasJob: boolean
+  page: { id: number; cursor: string }[]
+  next: string | null
+  capped?: boolean
 }
 
 /** A place in a list, which is ordered by time and id. */
