@@ -7,6 +7,7 @@ import { Notice } from '../../parts/notice.tsx'
 import { Panel } from '../../parts/page.tsx'
 import { Problem } from '../../parts/states.tsx'
 import { When } from '../../parts/when.tsx'
+import { foldAttempts, type EqualAttempts } from './fold-attempts.ts'
 import { causeAmong, failingLine } from './frames.ts'
 import css from './record.module.css'
 import page from './run.module.css'
@@ -31,11 +32,11 @@ export function Attempts({ run }: { run: Run }): ReactNode {
       {attempts.length > 0 && (
         <Panel title="Failed attempts">
           <ol className={`${page.rows} ${css.attempts}`}>
-            {attempts.toReversed().map((attempt) => (
+            {foldAttempts(attempts).map(({ last, first, count }) => (
               <Attempt
-                key={[attempt.endedAt, attempt.step, attempt.attempt].join()}
-                attempt={attempt}
-                isOpen={attempt === cause}
+                key={[first.endedAt, first.step, first.attempt].join()}
+                {...{ last, first, count }}
+                isOpen={last === cause}
               />
             ))}
           </ol>
@@ -61,10 +62,11 @@ function Reason({ run: { state, error }, line }: { run: Run; line: string | unde
   )
 }
 
-function Attempt({ attempt: given, isOpen }: { attempt: FailedAttempt; isOpen: boolean }): ReactNode {
-  const { step, attempt, ending, startedAt, endedAt, deployment, worker, error } = given
+function Attempt({ last, first, count, isOpen }: EqualAttempts & { isOpen: boolean }): ReactNode {
+  const { step, attempt, ending, startedAt, endedAt, deployment, worker, error } = last
   const facts = [
-    `Ended ${fullTime(new Date(endedAt))}`,
+    count > 1 && `The first ended ${fullTime(new Date(first.endedAt))}`,
+    `${count > 1 ? 'the last ended' : 'Ended'} ${fullTime(new Date(endedAt))}`,
     startedAt && `took ${span(Date.parse(endedAt) - Date.parse(startedAt))}`,
     deployment && `deployment ${deployment}`,
     worker && `worker ${worker}`,
@@ -76,7 +78,11 @@ function Attempt({ attempt: given, isOpen }: { attempt: FailedAttempt; isOpen: b
           <IconChevronRight size={14} aria-hidden />
           <span className={page.name}>
             <strong>{step ?? 'The handler'}</strong>
-            <small>{[`attempt ${attempt}`, endings[ending]].filter(Boolean).join(' · ')}</small>
+            <small>
+              {[count > 1 ? `${count} equal attempts` : `attempt ${attempt}`, endings[ending]]
+                .filter(Boolean)
+                .join(' · ')}
+            </small>
           </span>
           <span className={css.message}>{error.message}</span>
           <span className={page.took}>
