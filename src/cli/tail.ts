@@ -76,8 +76,12 @@ async function printEvents(io: Io, flags: TailFlags, events: AsyncIterable<ReadE
   }
 }
 
+function filterOf({ types, tenant }: TailFlags): Pick<TailFlags, 'types' | 'tenant'> {
+  return { types, ...(tenant !== undefined && { tenant }) }
+}
+
 async function following(io: Io, stream: StreamClient, flags: TailFlags): Promise<AsyncIterable<ReadEvent>> {
-  const { from = 'now', types, tenant } = flags
+  const { from = 'now' } = flags
   const after = from === 'now' ? await stream.head({ signal: io.signal }) : startOf(from)
   const style = createStyle(io.stderr, io.env)
   const say = (text: string): void => io.stderr.write(`${style.dim(text)}\n`)
@@ -88,8 +92,7 @@ async function following(io: Io, stream: StreamClient, flags: TailFlags): Promis
   }
   return stream.follow({
     after,
-    types,
-    tenant,
+    ...filterOf(flags),
     limit: pageSize,
     signal: io.signal,
     onInterrupted: (error) => say(`${explainError(error, io)}; trying again …`),
@@ -103,7 +106,7 @@ async function* present(
   stream: StreamClient,
   flags: TailFlags,
 ): AsyncGenerator<ReadEvent, void, undefined> {
-  const { from = 'start', types, tenant } = flags
+  const { from = 'start' } = flags
   const { signal } = io
   const end = await stream.head({ signal })
   // a customer's key doesn't see the stream itself, and gets opaque offsets, which have no order
@@ -111,7 +114,7 @@ async function* present(
   let found = false
   let after = from === 'now' ? end : startOf(from)
   for (let more = true; more;) {
-    const page = await stream.read({ after, types, tenant, limit: pageSize, signal })
+    const page = await stream.read({ after, ...filterOf(flags), limit: pageSize, signal })
     for (const event of page.events) {
       if (exists && event.offset > end) return
       found = true

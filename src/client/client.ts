@@ -39,6 +39,7 @@ import type {
   StreamListOptions,
 } from './types.ts'
 import { createWebhooks, type WebhooksClient } from './webhooks.ts'
+import { warnOfTenant } from './check-options.ts'
 
 export type { ImportedEndpoint, ImportResult } from '../base/api/webhook-import.ts'
 export type { OutputChunk, OutputPage, OutputPart, OutputRestart } from '../base/api/output.ts'
@@ -136,7 +137,10 @@ export function createClient(options: ClientOptions): Client {
     tenants: createTenants(send),
     job: (name) => createJob(send, name),
     jobs: async ({ signal, ...query } = {}) => jsonOf(await send({ path: '/v1/jobs', query, signal })),
-    runs: async ({ signal, ...query }) => jsonOf(await send({ path: '/v1/runs', query, signal })),
+    async runs({ signal, ...query }) {
+      warnOfTenant('runs', query)
+      return jsonOf(await send({ path: '/v1/runs', query, signal }))
+    },
     queue: (name) => createQueue(send, name),
     queues: (options) => listQueues(send, options),
     topic: (name) => createTopic(send, name),

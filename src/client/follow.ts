@@ -5,6 +5,7 @@ import { aborted, sleep } from '../base/ports/sleep.ts'
 import { systemClock } from '../base/ports/system-ports.ts'
 import type { EventPage, FollowOptions, ReadEvent, ReadOptions } from './types.ts'
 import { isHidden, onVisibility } from './visibility.ts'
+import { warnOfTenant } from './check-options.ts'
 
 /** Less than the 30 s that the server allows, and less than the idle timeout of most proxies. */
 const defaultWaitSeconds = 25
@@ -28,6 +29,7 @@ export async function* follow<Events extends object>(
   options: FollowOptions,
 ): AsyncGenerator<ReadEvent<Events>, void, undefined> {
   assertTenantSpelling(options)
+  warnOfTenant('stream.follow', options)
   const { signal, pollMs = defaultPollMs } = options
   const ask = createAsking(read, options)
   let after: Place = options.from === undefined ? (options.after ?? 0) : undefined

@@ -21,6 +21,7 @@ import { bodyOf, objectWithData } from './data.ts'
 import { followOutput, type OutputOptions } from './follow-output.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions } from './types.ts'
+import { warnOfTenant } from './check-options.ts'
 
 /** The options of a call about one run. */
 export interface RunOptions extends CallOptions {
@@ -149,6 +150,7 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
       ),
     get: async (run, options) => objectWithData(await call(run, '', options)),
     async list({ signal, after = '0', ...filter } = {}) {
+      warnOfTenant('job.list', filter)
       // a query leaves null out, and more runs would match
       for (const [field, value] of Object.entries({ ...filter, after }))
         if (value === null) throw invalidInput(field, 'must not be null')

@@ -3,6 +3,7 @@ import { assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
+import { pageQuery, warnOfTenant } from './check-options.ts'
 
 export type { ApiKey, CreatedKey, NewKey, Scope } from '../base/api/key.ts'
 
@@ -32,6 +33,7 @@ export function createKeys(send: Send): KeysClient {
   return {
     async create(input, options = {}) {
       assertTenantSpelling(input, options)
+      warnOfTenant('keys.create', input)
       const { signal, idempotencyKey } = options
       return jsonOf(
         await send({ method: 'POST', path: collection, body: bodyOf(input), signal, idempotencyKey }),
@@ -39,8 +41,9 @@ export function createKeys(send: Send): KeysClient {
     },
     async list(options = {}) {
       assertTenantSpelling(options)
-      const { limit, cursor, tenant, signal } = options
-      return jsonOf(await send({ path: collection, query: { limit, cursor, tenant }, signal }))
+      warnOfTenant('keys.list', options)
+      const { tenant, signal } = options
+      return jsonOf(await send({ path: collection, query: { ...pageQuery(options), tenant }, signal }))
     },
     async revoke(id, { signal } = {}) {
       await send({ method: 'DELETE', path: `${collection}/${segment('key', id)}`, signal })

@@ -1,6 +1,7 @@
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
+import { pageQuery } from './check-options.ts'
 
 /** A lock that you hold. */
 export interface HeldLock {
@@ -64,7 +65,7 @@ export function createLock(send: Send, name: string): LockClient {
 /** Lists locks that are held, by name. */
 export async function listLocks(
   send: Send,
-  { limit, cursor, signal }: PageOptions = {},
+  { signal, ...range }: PageOptions = {},
 ): Promise<{ locks: LockState[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/locks', query: { limit, cursor }, signal }))
+  return jsonOf(await send({ path: '/v1/locks', query: pageQuery(range), signal }))
 }

@@ -5,6 +5,7 @@ import { bodyOf, bodyWithData, listWithData, objectWithData, type DataInput } fr
 import { getFailure } from './overview.ts'
 import { deleteAll, jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
+import { pageQuery } from './check-options.ts'
 
 /** A message to send. Units and defaults are the same as in the library. */
 export type NewMessage = DataInput & {
@@ -220,8 +221,8 @@ export function createQueue(send: Send, name: string): QueueClient {
     },
     configure: async (change, { signal, idempotencyKey } = {}) =>
       jsonOf(await send({ method: 'PATCH', path, body: bodyOf(change), signal, idempotencyKey })),
-    async deadLetters({ limit, cursor, signal } = {}) {
-      const answer = await send({ path: `${path}/dead`, query: { limit, cursor }, signal })
+    async deadLetters({ signal, ...range } = {}) {
+      const answer = await send({ path: `${path}/dead`, query: pageQuery(range), signal })
       return {
         dead: listWithData<DeadLetter>(answer, 'dead'),
         next: jsonOf<{ next: number | null }>(answer).next,
@@ -245,9 +246,9 @@ export function createQueue(send: Send, name: string): QueueClient {
 /** A page of the queues of a server, by name. */
 export async function listQueues(
   send: Send,
-  { limit, cursor, signal }: PageOptions = {},
+  { signal, ...range }: PageOptions = {},
 ): Promise<{ queues: QueueStats[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/queues', query: { limit, cursor }, signal }))
+  return jsonOf(await send({ path: '/v1/queues', query: pageQuery(range), signal }))
 }
 
 function chosenOf(item: object, fields: readonly string[]): object {

@@ -2,6 +2,7 @@ import type { Answer } from './answer-error.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 import { bodyWithData, listWithData, objectWithData, type DataInput } from './data.ts'
+import { pageQuery } from './check-options.ts'
 
 /** The settings of a schedule. Use either `cron` (with `timeZone`) or `everyMs`. */
 export type ScheduleInput = DataInput & {
@@ -81,8 +82,8 @@ export function createSchedules(send: Send): SchedulesClient {
       return scheduleOf(await send({ method: 'PUT', path: item(name), body: bodyWithData(schedule), signal }))
     },
     get: async (name, { signal } = {}) => scheduleOf(await send({ path: item(name), signal })),
-    async list({ limit, cursor, signal } = {}) {
-      const answer = await send({ path: collection, query: { limit, cursor }, signal })
+    async list({ signal, ...range } = {}) {
+      const answer = await send({ path: collection, query: pageQuery(range), signal })
       return {
         ...jsonOf<{ next: string | null }>(answer),
         schedules: listWithData<Schedule>(answer, 'schedules'),

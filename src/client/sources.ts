@@ -3,6 +3,7 @@ import { assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, PageOptions } from './types.ts'
+import { pageQuery } from './check-options.ts'
 
 /** The sources of the server, which receive the webhooks of providers. */
 export interface SourcesClient {
@@ -26,8 +27,8 @@ export function createSources(send: Send): SourcesClient {
       )
     },
     get: async (name, { signal } = {}) => jsonOf(await send({ path: item(name), signal })),
-    list: async ({ limit, cursor, signal } = {}) =>
-      jsonOf(await send({ path: '/v1/sources', query: { limit, cursor }, signal })),
+    list: async ({ signal, ...range } = {}) =>
+      jsonOf(await send({ path: '/v1/sources', query: pageQuery(range), signal })),
     delete: async (name, { signal } = {}) =>
       void (await send({ method: 'DELETE', path: item(name), signal })),
   }

@@ -29,6 +29,8 @@ import type {
   StreamListOptions,
   StreamSummary,
 } from './types.ts'
+import { pageQuery, warnOfTenant } from './check-options.ts'
+import { assertNextIn } from '../base/errors/misplaced-next.ts'
 
 /** A stream on the server. */
 export interface StreamClient<Events extends object = AnyEvents> {
@@ -116,7 +118,10 @@ export function createStream<Events extends object>(send: Send, name: string): S
       const body = { text, contentType: 'application/x-ndjson' }
       return toPublishedMany(await postEvents(send, name, body, options))
     },
-    read,
+    async read(options) {
+      warnOfTenant('stream.read', options)
+      return read(options)
+    },
     follow: (options = {}) => follow(read, options),
     // every page contains the horizon, and the smallest one is the cheapest
     head: async (options = {}) => (await read({ ...options, limit: 1 })).horizon ?? 0,
@@ -131,6 +136,8 @@ export function createStream<Events extends object>(send: Send, name: string): S
     },
     async search(options = {}) {
       assertTenantSpelling(options)
+      assertNextIn('before', options)
+      warnOfTenant('stream.search', options)
       const { before, limit, types, key, tenant, signal } = options
       const query = { before, limit, type: typeList(types), key, tenant }
       const answer = await send({ path: `${path}/search`, query, signal })
@@ -174,6 +181,7 @@ function createConsumer<Events extends object>(
     offset: async ({ signal } = {}) => jsonOf<{ offset: number }>(await send({ path, signal })).offset,
     async read(options = {}) {
       assertTenantSpelling(options)
+      warnOfTenant('consumer.read', options)
       const { limit, types, tenant, signal } = options
       return getEvents(send, `${path}/events`, { limit, types, tenant, signal })
     },
@@ -185,7 +193,7 @@ function createConsumer<Events extends object>(
 /** A page of the streams of a server, by name. */
 export async function listStreams(
   send: Send,
-  { limit, cursor, prefix, signal }: StreamListOptions = {},
+  { prefix, signal, ...range }: StreamListOptions = {},
 ): Promise<{ streams: StreamSummary[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/streams', query: { limit, cursor, prefix }, signal }))
+  return jsonOf(await send({ path: '/v1/streams', query: { ...pageQuery(range), prefix }, signal }))
 }

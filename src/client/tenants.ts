@@ -2,6 +2,7 @@ import type { Erasure, Tenant, TenantInput, TenantPage } from '../base/api/tenan
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions } from './types.ts'
+import { pageQuery } from './check-options.ts'
 
 export type { Erasure, Tenant, TenantInput, TenantPage }
 
@@ -34,8 +35,8 @@ const collection = '/v1/tenants'
 export function createTenants(send: Send): TenantsClient {
   const item = (tenant: string): string => `${collection}/${segment('tenant', tenant)}`
   return {
-    async list({ limit, cursor, signal } = {}) {
-      return jsonOf(await send({ path: collection, query: { limit, cursor }, signal }))
+    async list({ signal, ...range } = {}) {
+      return jsonOf(await send({ path: collection, query: pageQuery(range), signal }))
     },
     async get(tenant, { signal } = {}) {
       return jsonOf(await send({ path: item(tenant), signal }))

@@ -3,6 +3,7 @@ import { assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, type Send } from './request.ts'
 import type { CreateOptions } from './types.ts'
+import { warnOfTenant } from './check-options.ts'
 
 export type { CreatedToken, NewPortalLink, NewToken, PortalLink }
 
@@ -12,6 +13,7 @@ export async function createToken(
   options: CreateOptions = {},
 ): Promise<CreatedToken> {
   assertTenantSpelling(input, options)
+  warnOfTenant('createToken', input)
   const { signal, idempotencyKey } = options
   return jsonOf(
     await send({ method: 'POST', path: '/v1/tokens', body: bodyOf(input), signal, idempotencyKey }),

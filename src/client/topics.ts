@@ -2,6 +2,7 @@ import { bodyWithData } from './data.ts'
 import type { NewMessage } from './queues.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
+import { pageQuery } from './check-options.ts'
 
 /** A topic on the server. Its messages go to every queue that is bound to it. */
 export interface TopicClient {
@@ -32,9 +33,9 @@ export function createTopic(send: Send, name: string): TopicClient {
     async unbind(queue, { signal } = {}) {
       await send({ method: 'DELETE', path: binding(queue), signal })
     },
-    async queues({ limit, cursor, signal } = {}) {
+    async queues({ signal, ...range } = {}) {
       const { queues, next } = jsonOf<{ queues: string[]; next: string | null }>(
-        await send({ path, query: { limit, cursor }, signal }),
+        await send({ path, query: pageQuery(range), signal }),
       )
       return { queues, next }
     },
@@ -44,7 +45,7 @@ export function createTopic(send: Send, name: string): TopicClient {
 /** A page of the topics with bound queues, by name. */
 export async function listTopics(
   send: Send,
-  { limit, cursor, signal }: PageOptions = {},
+  { signal, ...range }: PageOptions = {},
 ): Promise<{ topics: { topic: string; queues: number }[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/topics', query: { limit, cursor }, signal }))
+  return jsonOf(await send({ path: '/v1/topics', query: pageQuery(range), signal }))
 }

@@ -15,6 +15,7 @@ import { getFailure } from './overview.ts'
 import { redriveInSteps, type WebhookRedriveOptions } from './redrive.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, Webhook } from './types.ts'
+import { warnOfTenant } from './check-options.ts'
 
 export type { DeliveredEvent, EventDelivery, RotatedSecret, TestOutcome, WebhookAttempt, WebhookDelivery }
 
@@ -179,6 +180,7 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       return withDataText(await send({ path: `${item(id)}/deliveries/${offset}`, signal }))
     },
     async eventDeliveries(stream, offset, { signal, ...query } = {}) {
+      warnOfTenant('webhooks.eventDeliveries', query)
       const path = `/v1/streams/${segment('stream', stream)}/events/${offset}/deliveries`
       return jsonOf(await send({ path, query, signal }))
     },

@@ -14,6 +14,7 @@ import type {
   WebhookListOptions,
   WebhookPage,
 } from './types.ts'
+import { pageQuery, warnOfTenant } from './check-options.ts'
 
 /** The webhooks of the server. */
 export interface WebhooksClient extends WebhookActions {
@@ -54,6 +55,7 @@ export function createWebhooks(send: Send): WebhooksClient {
     ...createWebhookActions(send, item),
     async create(input, options = {}) {
       assertTenantSpelling(input, options)
+      warnOfTenant('webhooks.create', input)
       const { signal, idempotencyKey } = options
       return jsonOf(
         await send({ method: 'POST', path: collection, body: bodyOf(input), signal, idempotencyKey }),
@@ -68,11 +70,18 @@ export function createWebhooks(send: Send): WebhooksClient {
     },
     async list(options = {}) {
       assertTenantSpelling(options)
-      const { limit, cursor, stream, tenant, agents, failing, signal } = options
+      warnOfTenant('webhooks.list', options)
+      const { stream, tenant, agents, failing, signal } = options
       return jsonOf(
         await send({
           path: collection,
-          query: { limit, cursor, stream, tenant, agents: agents?.toString(), failing: failing?.toString() },
+          query: {
+            ...pageQuery(options),
+            stream,
+            tenant,
+            agents: agents?.toString(),
+            failing: failing?.toString(),
+          },
           signal,
         }),
       )

@@ -1,5 +1,6 @@
-import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
+import { createClient } from '../../src/client/client.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { createMillrace, type Millrace } from '../../src/millrace.ts'
 import { appWith } from '../app/support/apps.ts'
@@ -118,4 +119,72 @@ it.each<[string, (store: Millrace, fields: object) => Promise<{ id: string }>]>(
   const { id } = await create(app.store, { tenant: undefined })
   await create(app.store, { tenant: undefined })
   expect(warn.mock.calls).toEqual([[{ [kind]: id }, expect.stringContaining('ALL tenants')]])
+})
+
+it('a read with `tenant: undefined` goes on, and warns once for each call', async () => {
+  const warn = vi.fn<(facts: object, message: string) => void>()
+  const app = appWith({ DATABASE_URL: server.databaseUrl }, { log: { ...silentLog, warn } })
+  const [job, stream] = [app.job('render', {}, () => {}), app.store.stream('orders')]
+  const reads: Calls = {
+    'render.list': job.list,
+    'stream.read': stream.read,
+    'stream.search': stream.search,
+    'stream.subscribe': async (fields) => stream.subscribe(fields).tryNext(),
+    'webhooks.list': app.store.webhooks.list,
+    'webhooks.eventDeliveries': (fields) => app.store.webhooks.eventDeliveries('orders', 1, fields),
+    'keys.list': app.store.keys.list,
+  }
+  for (const read of Object.values(reads)) await Promise.all([read({}), read({ tenant: 'acme' })])
+  expect(warn).not.toHaveBeenCalled()
+  for (const read of Object.values(reads))
+    await Promise.all([read({ tenant: undefined }), read({ tenant: undefined })])
+  expect(warn.mock.calls.map(([, message]) => message.split(' ')[0])).toEqual(Object.keys(reads))
+})
+
+it('so does the client, but not for the command line', async () => {
+  const warn = vi.spyOn(console, 'warn').mockReturnValue()
+  onTestFinished(() => warn.mockRestore())
+  for (const command of ['tail orders --no-follow', 'webhooks list', 'keys list', 'jobs runs --contains x'])
+    expect(await run(command.split(' '), { env: envOf(server) })).toMatchObject({ code: 0 })
+  const stream = createClient({ url: server.url, key: server.rootKey }).stream('orders')
+  await stream.follow().next()
+  expect(warn).not.toHaveBeenCalled()
+  expect((await stream.read({ tenant: undefined })).events).toHaveLength(2)
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('ALL tenants'), { option: 'tenant' }]])
+})
+
+it('a list refuses a `next` in the option of other lists, instead of returning its first page again', async () => {
+  const client = createClient({ url: server.url, key: server.rootKey })
+  const { streams, queues, topics, locks, tenants, schedules, sources, keys, webhooks } = client
+  const lists: Record<string, Calls[string][]> = {
+    after: [
+      ...[
+        streams,
+        queues,
+        topics,
+        locks,
+        tenants.list,
+        schedules.list,
+        sources.list,
+        keys.list,
+        webhooks.list,
+      ],
+      ...[
+        client.queue('q').deadLetters,
+        client.topic('t').queues,
+        client.stream('orders').search,
+        client.jobs,
+      ],
+      ...[store.streams, store.tenants.list, store.webhooks.list, orders().search],
+      (range) => store.webhooks.deliveries('wh_1', range),
+      (range) => store.webhooks.attempts('wh_1', range),
+      (range) => store.webhooks.eventDeliveries('orders', 1, range),
+    ],
+    cursor: [
+      ...[store.queues, store.topics, store.locks, store.schedules.list, store.sources.list, store.keys.list],
+      ...[store.queue('q').deadLetters, orders().read, client.stream('orders').read],
+    ],
+  }
+  for (const [name, calls] of Object.entries(lists))
+    for (const list of calls) await expect(list({ [name]: '1' })).rejects.toMatchObject(refusal(name))
 })

@@ -10,6 +10,7 @@ import { assertNoIdempotencyKey } from '../../base/errors/assert.ts'
 import { createKey } from './create-key.ts'
 import { listKeys, type KeyPage, type KeyRange } from './list-keys.ts'
 import { revokeKey } from './revoke-key.ts'
+import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
 
 /** The API keys of a database, for its HTTP API. */
 export interface Keys {
@@ -24,7 +25,7 @@ export interface Keys {
 export const keyCalls: Calls<Keys> = {
   create: { options: 1, wakes: 'nobody', skipsDeclarations: true },
   revoke: { options: 1, wakes: 'nobody', skipsDeclarations: true },
-  list: { skipsDeclarations: true },
+  list: { paged: [0, 'after'], skipsDeclarations: true },
 }
 
 /** Sends no statement. */
@@ -40,6 +41,7 @@ export function createKeys(db: Db, log: Warner): Keys {
     },
     async list({ limit = 100, ...range } = {}) {
       assertTenantSpelling(range)
+      warnOfUndefinedTenant(log, 'keys.list', range)
       return listKeys(db, { ...range, limit })
     },
     revoke: (id, options) => revokeKey(db, id, options),

@@ -46,7 +46,7 @@ export const tenantCalls: Calls<Tenants> = {
   put: { options: 2, wakes: 'nobody' },
   suspend: { options: 1, wakes: 'nobody' },
   get: { options: 1 },
-  list: {},
+  list: { paged: [0, 'cursor'] },
 }
 
 /** Sends no statement. */

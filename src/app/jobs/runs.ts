@@ -10,6 +10,8 @@ import type { Outputs, Runs } from './job-types.ts'
 import { listJobRuns } from './list-runs.ts'
 import { assertNoTx } from './misplaced-tx.ts'
 import type { Declared } from '../lifecycle/declared.ts'
+import type { Warner } from '../../base/errors/misspelled-tenant.ts'
+import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
 
 type PlainRuns = PlainCalls<
   Omit<Runs, keyof Outputs | 'token' | 'result'>,
@@ -26,10 +28,13 @@ export const runCalls: Calls<PlainRuns> = {
   list: { options: 1, skipsDeclarations: true },
 }
 
-export function createRuns(db: Db, { jobs }: Declared, job: string): PlainRuns {
+export function createRuns(db: Db, log: Warner, { jobs }: Declared, job: string): PlainRuns {
   return {
     get: (run, options) => getRun(db, job, run, options),
-    list: (query, options) => listJobRuns(db, job, query, options),
+    list(query, options) {
+      warnOfUndefinedTenant(log, `${job}.list`, query)
+      return listJobRuns(db, job, query, options)
+    },
     async signal(run, name, value, options) {
       assertNoTx(value, 'value', 'signal(run, name, ')
       assertNoIdempotencyKey(options)

@@ -109,12 +109,12 @@ export interface ListedRun {
   /** When it continues, if it waits for a time. */
   dueAt: string | null
   endedAt: string | null
-  /** Only in lists: the first 200 characters of its input's JSON. */
+  /** The first 200 characters of its input's JSON. Earlier releases leave it out. */
   dataPreview?: string
 }
 
 /** A run with its input and result. */
-export interface RunDetails extends ListedRun {
+export interface RunDetails extends Omit<ListedRun, 'dataPreview'> {
   data: unknown
   /** Null until it has succeeded. */
   result: unknown
@@ -266,11 +266,10 @@ const listedRun = {
   startedAt: someTime,
   dueAt: someTime,
   endedAt: someTime,
-  'dataPreview?': text,
-} satisfies Fields<ListedRun>
+} satisfies Fields<Omit<ListedRun, 'dataPreview'>>
 
 export const runPage: Schema<RunPage> = object({
-  runs: list(object(listedRun)),
+  runs: list(object({ ...listedRun, 'dataPreview?': text })),
   next: someText,
   capped: boolean,
 })

@@ -26,6 +26,7 @@ import {
 } from './subscribe.ts'
 import { trimStream } from './trim-stream.ts'
 import { assertEvent } from './validate-event.ts'
+import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
 
 /** Event types of a stream and the data of each: `{ 'order.created': { total: number } }`. */
 export type EventMap = Record<string, unknown>
@@ -143,8 +144,8 @@ export const streamCalls: Calls<StreamHandle<EventMap>> = {
   configure: { options: 1, wakes: 'all' },
   trim: { options: 1, wakes: 'nobody' },
   openToAgents: { options: 1, wakes: 'nobody' },
-  read: { options: 1 },
-  search: {},
+  read: { options: 1, paged: [0, 'after'] },
+  search: { paged: [0, 'before'] },
   info: { options: 0 },
   subscribe: 'direct',
   consumer: { calls: consumerCalls, assertArguments: (name) => assertLocalName('consumer', name) },
@@ -182,6 +183,7 @@ export function createStreamHandle<Events extends EventMap>(
     },
     read: (range, options) => readDecoded<Events>(parts, name, range, options),
     async search(search) {
+      warnOfUndefinedTenant(log, 'stream.search', search)
       const { events, next } = await searchEvents(db, name, search)
       return { events: events.map((event) => decode<Events>(event, codec)), next }
     },
@@ -234,13 +236,14 @@ function decode<Events extends EventMap>(event: StoredEvent, codec: Codec = json
 }
 
 async function readDecoded<Events extends EventMap>(
-  { db, codec, assertOpen }: StreamParts,
+  { db, log, codec, assertOpen }: StreamParts,
   stream: string,
   range?: ReadRange,
   options?: TxOption,
 ): Promise<PageOf<Events>> {
   assertOpen?.()
   assertTenantSpelling(range, options)
+  warnOfUndefinedTenant(log, 'stream.read', range)
   const page = await readEvents(db, stream, range, options)
   return { ...page, events: page.events.map((event) => decode<Events>(event, codec)) }
 }

@@ -2,7 +2,7 @@ import { assertInteger } from '../../base/errors/assert.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertTenantSpelling } from '../../base/errors/misspelled-tenant.ts'
-import type { Clock } from '../../base/ports/ports.ts'
+import type { Clock, Log } from '../../base/ports/ports.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { createTurns } from '../../base/ports/in-turn.ts'
 import { sleep } from '../../base/ports/sleep.ts'
@@ -15,6 +15,7 @@ import { assertStart, newestOffset } from './newest-offset.ts'
 import { readEvents, type ReadRange } from './read-events.ts'
 import { eq } from 'drizzle-orm'
 import { translated } from '../../postgres/db/run.ts'
+import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
 
 /** Options of {@link follow}. */
 export interface FollowOptions {
@@ -65,6 +66,7 @@ export interface SubscribeParts {
   db: Db
   attach: AttachWaker
   clock: Clock
+  log?: Log
   /** Throws STORE_CLOSED if the store was closed. */
   assertOpen?: () => void
 }
@@ -114,6 +116,7 @@ export function follow<Event>(
 ): Following<Event> {
   assertStart(options)
   assertTenantSpelling(options)
+  warnOfUndefinedTenant(parts.log, 'stream.subscribe', options)
   const state: State = {
     ...{ parts, stream, options, start, stop: new AbortController(), storeClosed: false },
     ...{ buffer: [], after: null, position: null, waker: null, known: false },

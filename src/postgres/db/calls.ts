@@ -1,5 +1,6 @@
 // The path of every public call, for jobs, streams and the store. A handle only does the work. A table beside it describes
 // each of its calls, and `expose` does the rest, in the order of `enter` and `make`.
+import { assertNextIn, type NextOption } from '../../base/errors/misplaced-next.ts'
 import { warnOfNested, type Fields } from '../../base/errors/unknown-options.ts'
 import { mayBeBatched } from './adapters/clients.ts'
 import type { TellingDb } from './after-commit.ts'
@@ -20,6 +21,8 @@ export interface Call {
   skipsDeclarations?: true
   /** The options with fields of their own, if nothing refuses unknown ones: the call's name, their argument, and the fields. */
   nested?: readonly [call: string, position: number, known: Fields]
+  /** For a list: the argument that selects a page, and its option for the `next` of the previous one. */
+  paged?: readonly [position: number, option: NextOption]
   /** Turns the caller's arguments into those of the handle. It starts before any wait, so the caller can reuse its objects. */
   prepare?(...given: never[]): Promise<unknown[]>
 }
@@ -137,7 +140,8 @@ async function make<Opened extends Target>(
 ): Promise<unknown> {
   const opened = path.open()
   const { db, telling } = opened
-  const { wakes, nested } = call
+  const { wakes, nested, paged } = call
+  if (paged !== undefined) assertNextIn(paged[1], given[paged[0]])
   if (nested !== undefined) warnOfNested(path.ports.log, nested[0], given[nested[1]], nested[2])
   let options = optionsOf(call, given)
   // after an `await`, nobody could tell that the call came from a batch

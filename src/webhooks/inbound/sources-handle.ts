@@ -21,7 +21,7 @@ export const sourceCalls: Calls<Sources> = {
   put: { wakes: 'nobody' },
   delete: { wakes: 'nobody' },
   get: {},
-  list: {},
+  list: { paged: [0, 'after'] },
 }
 
 /** Sends no statement. */

@@ -44,6 +44,7 @@ import { seekWebhook, type SeekTarget } from './seek-webhook.ts'
 import { pauseWebhook, resumeWebhook } from './set-state.ts'
 import { testWebhook, type ProbeParts } from './test-webhook.ts'
 import { updateWebhook } from './update-webhook.ts'
+import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
 
 /** How to create webhooks. Use the same settings as the processes that deliver. */
 export interface WebhookOptions {
@@ -182,13 +183,13 @@ export const webhookCalls: Calls<Webhooks> = {
   delete: { options: 1, wakes: 'nobody' },
   pause: { options: 1, wakes: 'nobody' },
   get: { options: 1 },
-  list: {},
+  list: { paged: [0, 'cursor'] },
   test: {},
   challenge: {},
-  deliveries: {},
+  deliveries: { paged: [1, 'cursor'] },
   delivery: {},
-  eventDeliveries: {},
-  attempts: {},
+  eventDeliveries: { paged: [2, 'cursor'] },
+  attempts: { paged: [1, 'cursor'] },
   failure: {},
 }
 
@@ -233,6 +234,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     },
     async list(range) {
       assertTenantSpelling(range)
+      warnOfUndefinedTenant(ports.log, 'webhooks.list', range)
       return listWebhooks(db, range)
     },
     get: async (id, given) => withPublicKey(db, await getWebhook(db, id, given), sealerOf, given),
@@ -257,6 +259,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     delivery: (id, offset) => getDelivery(db, id, offset),
     async eventDeliveries(stream, offset, range) {
       assertTenantSpelling(range)
+      warnOfUndefinedTenant(ports.log, 'webhooks.eventDeliveries', range)
       if (range?.tenant !== undefined) assertTenant(range.tenant)
       return listEventDeliveries(db, stream, offset, range)
     },

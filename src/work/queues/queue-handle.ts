@@ -249,7 +249,7 @@ export const queueCalls: Calls<QueueHandle<unknown>> = {
   peek: { options: 1 },
   get: { options: 1 },
   stats: { options: 0 },
-  deadLetters: { options: 0 },
+  deadLetters: { options: 0, paged: [0, 'after'] },
   failure: {},
   work: 'direct',
 }

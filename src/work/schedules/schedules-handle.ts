@@ -65,7 +65,7 @@ export const scheduleCalls: Calls<Schedules> = {
   delete: { options: 1, wakes: 'nobody' },
   pause: { options: 1, wakes: 'nobody' },
   get: { options: 1 },
-  list: {},
+  list: { paged: [0, 'after'] },
 }
 
 /** Sends no statement. */
