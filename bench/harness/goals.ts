@@ -259,6 +259,20 @@ export const goals: readonly Goal[] = [
     ...figure('P91', `a page of \`job.list\` among two million runs: ${by}`, 'job-runs', `list, ${by}`, 2),
     against: ['among two thousand'],
   })),
+  ...['stale', 'fresh'].flatMap((statistics) =>
+    ['all jobs', 'job', 'failed', 'queued', 'tenant']
+      .flatMap((by) => [`${by}, all match`, `${by}, none matches`])
+      .map((metric) => ({
+        ...figure(
+          'P101',
+          `a page of \`contains\` among two million runs, ${statistics} statistics: ${metric}`,
+          `contains-${statistics}`,
+          metric,
+          2,
+        ),
+        against: ['among twenty thousand'],
+      })),
+  ),
   figure('P77', 'from `emit` to a page, in a started app, p50', 'output-started', 'p50', 150),
   figure('P78', 'as above, in serverless functions', 'output-serverless', 'p50', 400),
   figure('P79', 'statements for a chunk, with 200 runs and their pages', 'output-many', 'statements', 0.05),

@@ -25,6 +25,7 @@ import { installedJobs } from './installed-jobs.ts'
 import { installedTransactions } from './installed-transactions.ts'
 import { installedWeight } from './installed-weight.ts'
 import { internetPart } from './internet.ts'
+import { containsPart } from './contains.ts'
 import { jobRunsPart } from './job-runs.ts'
 import { latency } from './latency.ts'
 import { longJobs } from './long-jobs.ts'
@@ -104,6 +105,7 @@ export const parts: readonly Part[] = [
   callMany,
   cancelPart,
   jobRunsPart,
+  containsPart,
   pagesPart,
   outputPart,
   consolePart,

@@ -59,6 +59,7 @@ export const topics: Record<string, string[]> = {
     'installed-weight',
     'cancel',
     'job-runs',
+    'contains',
   ],
   serverless: ['serverless', 'worker-jobs', 'drain-cost', 'wakes', 'long-jobs', 'bundle', 'app-start'],
   pages: ['pages', 'output', 'console'],

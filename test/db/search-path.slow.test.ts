@@ -71,7 +71,14 @@ it('the jobs of an app run into no trap', async () => {
   await Promise.all([running.stop(), delivery.stop({ withinMs: 5_000 })])
   const client = checkedClient(db)
   const { id } = await client.queue('job').send({ data: 1 })
-  for (const filter of [{}, { key: 'k' }, { tenant: 't' }]) await client.runs({ job: 'job', ...filter })
+  for (const filter of [
+    {},
+    { key: 'k' },
+    { tenant: 't' },
+    { contains: 'x' },
+    { job: undefined, contains: 'x' },
+  ])
+    await client.runs({ job: 'job', ...filter })
   for (const label of [{}, { key: 'k' }, { tenant: 't' }])
     for (const state of [undefined, 'running', 'failed'] as const)
       await client.job('job').list({ ...label, state })

@@ -1,12 +1,14 @@
 import { sql } from 'drizzle-orm'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { listJobRuns } from '../../src/app/jobs/list-runs.ts'
+import type { RunFilter } from '../../src/base/api/job.ts'
 import type { RunQuery } from '../../src/base/api/run.ts'
 import { runQuery } from '../../src/postgres/db/run.ts'
+import { listRuns } from '../../src/server/http/job-lists/list-runs.ts'
 import { analyze, stopAutovacuum } from '../db/support/statistics.ts'
 import { openDb, type OpenDb } from '../queues/support.ts'
 import { readsOf } from '../support/reads-of.ts'
-import { addRuns, addVideos, joins, lists } from './support/many-runs.ts'
+import { addRuns, addVideos, joins, lists, searches } from './support/many-runs.ts'
 
 const [few, many] = [2_000, 40_000]
 let open: OpenDb
@@ -77,6 +79,16 @@ describe.each([
       expect.soft(buffers, name).toBeLessThanOrEqual(2 * before[name]!)
   })
 
+  it.each(Object.entries(searches))(
+    'a page of `contains` reads a bounded number of runs: %s',
+    async (_name, { filter, found }) => {
+      const { entries } = await readsOf(open.db, async (db) =>
+        expect((await listRuns(db, filter)).runs).toHaveLength(found),
+      )
+      expect(entries).toBeLessThan(many / 2)
+    },
+  )
+
   it.each<RunQuery>([{ state: 'running' }, { tenant: 'tenant-1', key: 'shared', state: 'cancelled' }])(
     'a page that finds nothing stops early: %j',
     async (query) => {
@@ -112,4 +124,20 @@ it('continues after a short page, and skips no run', async () => {
   const pages = await pagesOf('old', { limit: 100 })
   expect(pages[0]!.length).toBeLessThan(100)
   expect(pages.flat()).toEqual(ids)
+})
+
+it('finds a text in pages, however far back it is', async () => {
+  // at the ends of the first page, in a queued run and in the oldest one
+  const ids = [many - 999, many - 1_000, 30_060, 20_000, 2]
+  for (const table of ['messages', 'runs'])
+    await open.pool.query(
+      `update millrace.${table} set data = '"needle"' where id in (${ids}) and data is not null`,
+    )
+  async function search(filter: RunFilter): Promise<number[]> {
+    const { runs, next } = await listRuns(open.db, { ...filter, contains: 'needle' })
+    return [...runs.map(({ id }) => id), ...(next === null ? [] : await search({ ...filter, cursor: next }))]
+  }
+  expect(await search({})).toEqual(ids)
+  expect(await search({ job: 'render' })).toEqual(ids.slice(1))
+  expect(await search({ tenant: 'tenant-0' })).toEqual(ids.slice(0, 4))
 })

@@ -1,5 +1,6 @@
 // A history of any size, and the reads whose cost must not depend on it. The bench uses them too.
 import { sql, type SQL } from 'drizzle-orm'
+import type { RunFilter } from '../../../src/base/api/job.ts'
 import type { RunQuery } from '../../../src/base/api/run.ts'
 
 /**
@@ -51,3 +52,19 @@ export const lists: Record<string, RunQuery> = {
   queued: { state: 'queued' },
   'tenant and state': { tenant: 'tenant-1', state: 'succeeded' },
 }
+
+const searched: Record<string, RunFilter> = {
+  'all jobs': {},
+  job: { job: 'render' },
+  failed: { job: 'render', state: 'failed' },
+  queued: { job: 'render', state: 'queued' },
+  tenant: { job: 'render', tenant: 'tenant-1' },
+}
+
+/** Pages of `contains`, and how many runs each finds. */
+export const searches: Record<string, { filter: RunFilter; found: number }> = Object.fromEntries(
+  Object.entries(searched).flatMap(([name, filter]) => [
+    [`${name}, all match`, { filter: { ...filter, contains: 'videoId' }, found: 20 }],
+    [`${name}, none matches`, { filter: { ...filter, contains: 'document-42' }, found: 0 }],
+  ]),
+)
