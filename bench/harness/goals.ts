@@ -260,7 +260,7 @@ export const goals: readonly Goal[] = [
     against: ['among two thousand'],
   })),
   ...['stale', 'fresh'].flatMap((statistics) =>
-    ['all jobs', 'job', 'failed', 'queued', 'tenant']
+    ['all jobs', 'failed, of all jobs', 'job', 'failed', 'queued', 'tenant']
       .flatMap((by) => [`${by}, all match`, `${by}, none matches`])
       .map((metric) => ({
         ...figure(

@@ -1,5 +1,6 @@
 import { afterAll, describe, expect, it } from 'vitest'
 import { startOrderJobs, type OrderJobs } from '../http/support/order-jobs.ts'
+import { addRuns } from '../jobs/support/many-runs.ts'
 import { button, expectAccessible, expectClean, hasBrowser, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 
@@ -23,6 +24,7 @@ describe.skipIf(!hasBrowser)('jobs in the console', { timeout }, () => {
     expect(await steps.innerText()).toMatch(
       /quote[^]*bill[^]*approval[^]*ship[^]*2 attempts[^]*the carrier is down/,
     )
+    await page.getByRole('region', { name: 'Failed attempts' }).getByText('2 equal attempts').waitFor()
     await steps.getByText('quote').click()
     await steps.getByText('Small print.').waitFor()
     await steps.getByText('bill').click()
@@ -102,6 +104,17 @@ describe.skipIf(!hasBrowser)('jobs in the console', { timeout }, () => {
     await button(page, 'Find').click()
     await page.getByText(`Doc-${ids[0]}`).waitFor({ state: 'detached' })
     await page.getByText(`Doc-${ids[1]}`).waitFor()
+    expectClean(page)
+  })
+
+  it('finds a failed run behind thousands of others at once', async () => {
+    const id = await jobs.failed({})
+    await site.world.sql(
+      `update millrace.runs set data = '"last-night"' where id = ${id}; ${addRuns(1e9, 2_000)}`,
+    )
+    const page = await site.open('/search?q=last-night')
+    await page.getByRole('link', { name: `Run ${id}` }).waitFor()
+    await page.getByRole('row').filter({ hasText: 'last-night' }).waitFor()
     expectClean(page)
   })
 

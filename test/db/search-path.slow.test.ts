@@ -77,6 +77,7 @@ it('the jobs of an app run into no trap', async () => {
     { tenant: 't' },
     { contains: 'x' },
     { job: undefined, contains: 'x' },
+    { job: undefined, contains: 'x', state: 'failed' as const },
   ])
     await client.runs({ job: 'job', ...filter })
   for (const label of [{}, { key: 'k' }, { tenant: 't' }])

@@ -10,6 +10,7 @@ import { publishEvents } from '../../src/events/streams/publish-events.ts'
 import { notify } from '../../src/postgres/wakes/notify.ts'
 import { removeOldAttempts } from '../../src/webhooks/registry/attempt-retention.ts'
 import { withSentRequest } from '../../src/webhooks/sending/sent-request.ts'
+import { addRuns } from '../jobs/support/many-runs.ts'
 import { startApiServer, type ApiServer } from '../support/api-server.ts'
 
 let server: ApiServer
@@ -102,6 +103,7 @@ async function keptOf(log: 'attempts' | 'successes', count: number, stepMs = 0):
 
 /** Each asks for an amount, in bytes or milliseconds if it has a unit. */
 const refused: Record<string, (amount: number) => Promise<unknown>> = {
+  contains: (n) => client.runs({ contains: text(n) }),
   'data over HTTP': (n) => publish({ data: text(n - 2) }),
   'data from the library or SQL': (n) => fill(1, `"${text(n - 2)}"`),
   'nesting of data': (n) => publish({ data: JSON.parse('['.repeat(n) + ']'.repeat(n)) as unknown }),
@@ -186,6 +188,12 @@ async function read(stream: string, limit: number): Promise<number> {
 
 /** Each asks for too much, and returns how much it got. */
 const capped: Record<string, (amount: number) => Promise<number>> = {
+  async 'inputs that a page searches'(n) {
+    const after = 1e9
+    for (const statement of addRuns(after, n).split(';')) await runQuery(server.db, sql.raw(statement))
+    const { next } = await client.runs({ contains: 'nothing' })
+    return after + n + 1 - Number(next!.split('.')[1])
+  },
   'events in a read': async (n) => read(await fill(n), n),
   'size of a read': async (n) => 65_536 * (await read(await fill(n / 65_536, `"${text(65_534)}"`), 1000)),
   async 'logged successes of a webhook'(n) {

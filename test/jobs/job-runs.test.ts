@@ -144,8 +144,11 @@ describe('the view job_runs', () => {
     expect((await pool.query('select from millrace.run_events where data is null')).rowCount).toBeGreaterThan(
       0,
     )
-    const expectAll = async (state: RunState): Promise<void> =>
+    async function expectAll(state: RunState): Promise<void> {
       expect(await rowsOf('shares')).toMatchObject(sent.map((data) => ({ data, state })))
+      const { runs } = await checkedClient(db).runs({ job: 'shares', contains: 'yyy' })
+      expect(runs).toMatchObject([{ dataPreview: `"${'y'.repeat(199)}` }])
+    }
     await expectAll('queued')
     const { messages } = await store.queue('shares').claim({ limit: 10 })
     await expectAll('running')

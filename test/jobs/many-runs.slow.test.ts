@@ -127,8 +127,8 @@ it('continues after a short page, and skips no run', async () => {
 })
 
 it('finds a text in pages, however far back it is', async () => {
-  // at the ends of the first page, in a queued run and in the oldest one
-  const ids = [many - 999, many - 1_000, 30_060, 20_000, 2]
+  // at the ends of the first page, in a queued, a failed and the oldest run
+  const ids = [many - 999, many - 1_000, 30_060, 20_000, 10_100, 2]
   for (const table of ['messages', 'runs'])
     await open.pool.query(
       `update millrace.${table} set data = '"needle"' where id in (${ids}) and data is not null`,
@@ -139,5 +139,6 @@ it('finds a text in pages, however far back it is', async () => {
   }
   expect(await search({})).toEqual(ids)
   expect(await search({ job: 'render' })).toEqual(ids.slice(1))
-  expect(await search({ tenant: 'tenant-0' })).toEqual(ids.slice(0, 4))
+  expect(await search({ tenant: 'tenant-0' })).toEqual(ids.slice(0, 5))
+  expect(await search({ state: 'failed' })).toEqual([10_100])
 })

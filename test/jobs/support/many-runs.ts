@@ -55,6 +55,7 @@ export const lists: Record<string, RunQuery> = {
 
 const searched: Record<string, RunFilter> = {
   'all jobs': {},
+  'failed, of all jobs': { state: 'failed' },
   job: { job: 'render' },
   failed: { job: 'render', state: 'failed' },
   queued: { job: 'render', state: 'queued' },

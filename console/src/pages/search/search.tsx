@@ -1,7 +1,7 @@
 import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link, Navigate, type LinkProps } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import { client, type Matches } from '../../api.ts'
+import { client, type ListedRun, type Matches } from '../../api.ts'
 import { Page, Panel } from '../../parts/page.tsx'
 import { linkToRun } from '../../parts/link-to-run.ts'
 import { pastedId } from '../../parts/pasted-id.ts'
@@ -15,8 +15,8 @@ interface Result {
   name: string
   about: string
   link: Pick<LinkProps, 'to' | 'params' | 'search'>
-  /** The link leads to a list, so the result has to be read first. */
-  isInList?: boolean
+  /** The result has to be read first: its link leads to a list, or there may be more. */
+  mustBeRead?: boolean
 }
 
 const messageStates: Record<Matches['messages'][number]['state'], string> = {
@@ -55,15 +55,29 @@ interface Findings {
 }
 
 async function search(q: string, signal: AbortSignal): Promise<Findings> {
-  const inputs = q === '' ? { runs: [], next: null } : client.runs({ contains: q, limit: 2, signal })
-  const [matches, { runs, next }] = await Promise.all([client.search(q, { signal }), inputs])
-  const results = resultsOf(matches)
-  const others = runs.filter(({ id }) => !matches.runs.some((run) => run.id === id))
+  const inputs = (filter: { limit: number; state?: 'failed' }) =>
+    q === '' ? { runs: [], next: null } : client.runs({ ...filter, contains: q, signal })
+  const [matches, { runs, next }] = await Promise.all([client.search(q, { signal }), inputs({ limit: 5 })])
+  const isNew = ({ id }: ListedRun): boolean => !matches.runs.some((run) => run.id === id)
   // nobody means an input by the id of a delivery or a webhook
   const isOwnId = matches.events.length + matches.webhooks.length > 0
-  const all = isOwnId ? results : [...results, ...others.map(resultOfRun)]
-  const isOnly = all.length === 1 && !all[0]!.isInList && (results.length === 1 || next === null)
-  return { results, only: isOnly ? all[0]!.link : undefined, listsRuns: others.length > 0 || next !== null }
+  const latest = isOwnId ? [] : runs.filter(isNew)
+  // the list could take long to reach last night's failure
+  const failed =
+    isOwnId || next === null || runs.length > 0
+      ? []
+      : (await inputs({ limit: 5, state: 'failed' })).runs.filter(isNew)
+  const results = [
+    ...resultsOf(matches),
+    ...failed.map((run) => ({
+      ...resultOfRun(run),
+      about: `Failed in ${run.job}, with this text in its input`,
+      mustBeRead: true,
+    })),
+  ]
+  const all = [...results, ...latest.map(resultOfRun)]
+  const isOnly = all.length === 1 && !all[0]!.mustBeRead && (results.length === 1 || next === null)
+  return { results, only: isOnly ? all[0]!.link : undefined, listsRuns: latest.length > 0 || next !== null }
 }
 
 function Found({ q, results, only, listsRuns }: Findings & { q: string }): ReactNode {
@@ -143,7 +157,7 @@ function resultsOf({ tenants, events, messages, webhooks, runs }: Matches): Resu
               params: { queue },
               search: { state: state === 'done' ? undefined : state },
             },
-      isInList: true,
+      mustBeRead: true,
     })),
     ...webhooks.map(({ id, url }): Result => ({
       name: url,

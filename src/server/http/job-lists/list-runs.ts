@@ -92,7 +92,7 @@ async function findLatest(db: Db, filter: RunFilter, limit: number): Promise<Fou
   const { sources, at, continues } =
     stream !== undefined
       ? byEvent(db, filter)
-      : job !== undefined && (tenant ?? key) === undefined
+      : (tenant ?? key) === undefined && (job !== undefined || filter.state === 'failed')
         ? byState(db, filter, before, limit)
         : byId(db, filter, before)
   const numbered = sources.map((source, n) => sql`select s.id, ${n}::integer as source from ${source} s`)
@@ -154,13 +154,19 @@ function matching(db: Db, { job, tenant, key, state }: RunFilter): SQL {
  * Unfinished runs have no index by time, which would slow down every queue. So these are the ones that come up next, and
  * those among the newest messages.
  */
-function byState(db: Db, { state }: RunFilter, before: Place, limit: number): Search {
+function byState(db: Db, { job, state }: RunFilter, before: Place, limit: number): Search {
   const { ready, blocked, timed } = unfinished(db, queueId, scan)
   // fewer than `scan`, because the messages of other queues don't make this list incomplete
   const newest = firstRows(sql`select m.id from ${db.tables.messages} m order by m.id desc`, scan / 4)
-  const ended = (how: string): SQL[] => [
-    lastEnded(db, queueId, how, limit + 1, sql`(r.ended_at, r.id) < (${before.at}, ${before.id})`),
-  ]
+  function ended(how: string): SQL[] {
+    const last = (id: SQL): SQL =>
+      lastEnded(db, id, how, limit + 1, sql`(r.ended_at, r.id) < (${before.at}, ${before.id})`)
+    if (job !== undefined) return [last(queueId)]
+    return [
+      sql`(select r.id from ${db.tables.queues} q, lateral ${last(sql`q.id`)} r where q.is_job
+        order by r.ended_at desc, r.id desc limit ${limit + 1}::integer)`,
+    ]
+  }
   const sources = {
     queued: [ready, blocked, timed, newest],
     running: [timed, newest],
