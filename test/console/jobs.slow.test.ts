@@ -1,5 +1,6 @@
 import { afterAll, describe, expect, it } from 'vitest'
 import { startOrderJobs, type OrderJobs } from '../http/support/order-jobs.ts'
+import { addRuns } from '../jobs/support/many-runs.ts'
 import { button, expectAccessible, expectClean, hasBrowser, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 
@@ -23,6 +24,7 @@ describe.skipIf(!hasBrowser)('jobs in the console', { timeout }, () => {
     expect(await steps.innerText()).toMatch(
       /quote[^]*bill[^]*approval[^]*ship[^]*2 attempts[^]*the carrier is down/,
     )
+    await page.getByRole('region', { name: 'Failed attempts' }).getByText('2 equal attempts').waitFor()
     await steps.getByText('quote').click()
     await steps.getByText('Small print.').waitFor()
     await steps.getByText('bill').click()
@@ -74,6 +76,45 @@ describe.skipIf(!hasBrowser)('jobs in the console', { timeout }, () => {
     await button(page, 'End the run').click()
     await page.getByText('Stopped').waitFor()
     await jobs.reaches(cancelled, 'cancelled')
+    expectClean(page)
+  })
+
+  it('finds runs by a text in their input, and opens the only one at once', async () => {
+    const ids = [await jobs.waiting(), await jobs.waiting()]
+    await site.world.sql(
+      `update millrace.messages set data = json_build_object('file', 'Doc-' || id) where id in (${ids})`,
+    )
+    const page = await site.open('/')
+    async function search(text: string): Promise<void> {
+      await page.getByRole('searchbox', { name: 'Search' }).fill(text)
+      await page.keyboard.press('Enter')
+    }
+    await search('doc-')
+    for (const id of ids)
+      await page
+        .getByRole('row')
+        .filter({ hasText: `Doc-${id}` })
+        .waitFor()
+    await expectAccessible(page)
+    await search(`doc-${ids[0]}`)
+    await page.waitForURL(`**/jobs/order/runs/${ids[0]}`)
+    await page.getByRole('link', { name: 'order', exact: true }).click()
+    await page.getByText(`Doc-${ids[0]}`).waitFor()
+    await page.getByLabel('Text in the input').fill(`doc-${ids[1]}`)
+    await button(page, 'Find').click()
+    await page.getByText(`Doc-${ids[0]}`).waitFor({ state: 'detached' })
+    await page.getByText(`Doc-${ids[1]}`).waitFor()
+    expectClean(page)
+  })
+
+  it('finds a failed run behind thousands of others at once', async () => {
+    const id = await jobs.failed({})
+    await site.world.sql(
+      `update millrace.runs set data = '"last-night"' where id = ${id}; ${addRuns(1e9, 2_000)}`,
+    )
+    const page = await site.open('/search?q=last-night')
+    await page.getByRole('link', { name: `Run ${id}` }).waitFor()
+    await page.getByRole('row').filter({ hasText: 'last-night' }).waitFor()
     expectClean(page)
   })
 
