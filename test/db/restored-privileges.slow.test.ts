@@ -238,7 +238,8 @@ it("`migrate` leaves grants that were given on purpose, and others' functions", 
 it.each([
   ['trigger on millrace.events', roles.web, /TRIGGER.*own code/],
   ['create on schema millrace', roles.web, /CREATE.*own code/],
-  ['select, delete on millrace.events', 'public', /PUBLIC.*DELETE, SELECT/],
+  ['update, delete on millrace.events', 'public', /PUBLIC.*DELETE, UPDATE/],
+  ['select on millrace.events', 'public', /PUBLIC.*through millrace.events/],
 ])('doctor warns of `grant %s`', async (privilege, role, text) => {
   await query(original.url, `grant ${privilege} to ${role}`)
   const findings = await findingsOf(original.url)

@@ -57,7 +57,7 @@ export type RiskyGrant = {
 }
 
 /**
- * Finds PUBLIC's privileges on the tables, and roles that can have their code run with the owner's privileges: in a
+ * Finds PUBLIC's privileges to change the tables, and roles that can have their code run with the owner's privileges: in a
  * trigger, or in a function that has the name of one of ours. Only reads the catalog.
  */
 export function riskyGrants(on: Executor, files: readonly MigrationFile[]): Promise<RiskyGrant[]> {
@@ -66,7 +66,8 @@ export function riskyGrants(on: Executor, files: readonly MigrationFile[]): Prom
     sql`select distinct r.rolname::text as role, a.privilege_type as privilege
       from pg_catalog.pg_namespace n join pg_catalog.pg_class c on c.relnamespace = n.oid
       cross join lateral (
-        select t.* from pg_catalog.aclexplode(c.relacl) t where t.grantee = 0::oid or t.privilege_type = 'TRIGGER'::text
+        select t.* from pg_catalog.aclexplode(c.relacl) t
+          where t.grantee = 0::oid and t.privilege_type <> 'SELECT'::text or t.privilege_type = 'TRIGGER'::text
         union all
         select s.* from pg_catalog.aclexplode(n.nspacl) s where s.privilege_type = 'CREATE'::text and s.grantee <> n.nspowner
       ) a
@@ -78,6 +79,6 @@ export function riskyGrants(on: Executor, files: readonly MigrationFile[]): Prom
 }
 
 /** Only Millrace's objects, because others may share the schema. */
-function namesOf(files: readonly MigrationFile[], ...kinds: MadeObject['kind'][]): SQL {
+export function namesOf(files: readonly MigrationFile[], ...kinds: MadeObject['kind'][]): SQL {
   return textArray(objectsOf(files).flatMap((object) => (kinds.includes(object.kind) ? object.name : [])))
 }
