@@ -218,3 +218,32 @@ it('reports a long file in a few lines, with one request for each 1,000', async 
   expect(err).toMatch(/^1190 more lines: it has no secret.*\n1200 endpoints with warnings\n$/)
   expect(requests).toBe(2)
 })
+
+it('warns of types that the stream does not declare, and prints none that could be a secret', async () => {
+  const stream = freshName('events')
+  const types = ['order.paid', 'order.*', '*', 'order.paid,order.payed', 'invoice.*', secret]
+  const file = `id,url,tenant,secret,types\n${types.map((one, at) => `${at},${url}${at},acme,${secret},"${one}"`).join('\n')}`
+  expect((await cli(stream, file, '--dry-run')).out).not.toContain('warning')
+  await client.eventTypes.set(stream, 'order.paid')
+  const { code, out } = await cli(stream, file)
+  expect({ code, warnings: out.match(/warning: .*/g) }).toEqual({
+    code: 0,
+    warnings: [
+      'warning: types has "order.payed", which the stream does not declare (line 5)',
+      'warning: types has "invoice.*", which the stream does not declare (line 6)',
+      'warning: types has an entry that the stream does not declare (line 7)',
+    ],
+  })
+  const svix = { id: 'ep_1', url, app: 'acme', secret, filterTypes: ['order.payed'] }
+  expect((await cli(stream, JSON.stringify(svix), '--dry-run')).out).toContain('"order.payed"')
+})
+
+it.each(['', '\n', '[]'])(
+  'says that the file %j is empty, also with the options for a table',
+  async (file) => {
+    expect(await cli('events', file, '--format', 'raw', '--ignore', 'name')).toMatchObject({
+      code: 0,
+      err: 'The file has no endpoints.\n',
+    })
+  },
+)

@@ -7,12 +7,12 @@ import { list } from '../options.ts'
 import { createProgress } from '../publish/progress.ts'
 import { serverCommand, type Call } from '../server-command.ts'
 import { counted } from '../../base/errors/text.ts'
-import { usageError } from '../usage-error.ts'
 import { inParts } from './batches.ts'
 import { createImporter, type ImportFlags } from './importer.ts'
 import { csvLines, jsonLines, type Line } from './lines.ts'
 import { mapAhead } from './map-ahead.ts'
 import { createReport, type Outcome } from './report.ts'
+import { createTypeCheck } from './undeclared-types.ts'
 
 const help = `
 Your own table is a CSV file, or NDJSON with --table. Its columns are id, url, tenant,
@@ -57,8 +57,6 @@ async function importAll(call: Call<ImportFlags>, stream: string, file: string):
   const { io } = call.cli
   const { isJson, source } = await sniffJson(await openSource(io, file))
   const isTable = !isJson || flags.table === true
-  if (!isTable && (flags.format ?? flags.ignore) !== undefined)
-    throw usageError('--format and --ignore are for your own table: add --table if the file is one')
   const lines = isJson ? jsonLines(source, flags) : csvLines(source, flags)
   const progress = createProgress(io, { name: stream, total: source.totalBytes, unit: 'endpoints' })
   const report = createReport(call, isTable)
@@ -91,6 +89,7 @@ function outcomesOf(
   lines: AsyncIterable<Line>,
 ): AsyncIterable<{ outcome: Outcome; end: number }[]> {
   const importOne = createImporter(call, stream)
+  const checkTypes = createTypeCheck(call, stream)
   async function* limited(): AsyncIterable<Line> {
     let read = 0
     for await (const line of lines) {
@@ -107,7 +106,10 @@ function outcomesOf(
     part.map(async ({ line, end, endpoint }) => {
       const { origin, tenant, url } = endpoint
       const { result, id, problem, warnings: stored = [] } = await importOne(endpoint)
-      const all = result === 'failed' ? [] : [...stored, ...endpoint.warnings]
+      const all =
+        result === 'failed'
+          ? []
+          : [...stored, ...endpoint.warnings, ...(await checkTypes(endpoint.input?.types))]
       const warnings = all.length > 0 ? all : undefined
       return { end, outcome: { line, origin, tenant, url, result, id, problem, warnings } }
     }),

@@ -5,6 +5,7 @@ import { readCsv, type CsvRow } from '../files/csv.ts'
 import { placeName, readEntries, type Entry } from '../files/entries.ts'
 import { causeOfInvalidJson } from '../files/other-files.ts'
 import type { Source } from '../files/source.ts'
+import { usageError } from '../usage-error.ts'
 import { columnsOf, isField, type Columns } from './columns.ts'
 import { readEndpoint, type ForeignEndpoint } from './endpoints.ts'
 import type { ImportFlags } from './importer.ts'
@@ -22,6 +23,8 @@ type Lines = AsyncGenerator<Line, void, undefined>
 export async function* jsonLines(source: Source, flags: ImportFlags): Lines {
   const readRow = createJsonRows(flags)
   for await (const entry of readEntries(source)) {
+    if (!flags.table && (flags.format ?? flags.ignore) !== undefined)
+      throw usageError('--format and --ignore are for your own table: add --table if the file is one')
     const { line, skip, end } = entry
     const value = valueOf(entry)
     const endpoint = flags.table ? readRow(value, entry) : readEndpoint(value, flags.allowNoTenant ?? false)
