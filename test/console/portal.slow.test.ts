@@ -133,16 +133,55 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     const arrivals = () => site.world.receiver.requests.filter(({ path }) => path === '/webhooks').length
     for (const [choice, time, count] of [
       ['All failed events', undefined, 1],
-      ['All events since a certain time', '2020-01-01T00:00', 4],
+      ['All events since a certain time', 'Choose a time', 4],
+      ['All events since a certain time', 'Last 24 hours', 4],
     ] as const) {
       const before = arrivals()
       await button(page, 'Resend events').click()
       await page.getByText(choice).click()
-      if (time !== undefined) await page.getByRole('textbox', { name: 'Since' }).fill(time)
+      if (time !== undefined)
+        await page.getByRole('dialog').getByLabel('Time', { exact: true }).selectOption(time)
+      if (time === 'Choose a time')
+        await page.getByRole('textbox', { name: 'Since' }).fill('2020-01-01T00:00')
       await button(page.getByRole('dialog'), 'Send again').click()
       await page.getByRole('dialog').waitFor({ state: 'detached' })
       await expect.poll(arrivals).toBeGreaterThanOrEqual(before + count)
     }
+    expectClean(page)
+  })
+
+  it('filters deliveries by type and time, and says what a waiting one waits for', async () => {
+    const { receiver, sql } = site.world
+    const [stream, tenant] = ['parcels', 'initech']
+    const input = { stream, tenant, url: `${receiver.url}/old`, scheduleMs: [0, 3_600_000] }
+    const { id } = await site.client.webhooks.create(input)
+    const types = ['packed', 'shipped', 'arrived']
+    await site.client.stream(stream).publishMany(types.map((type) => ({ type, tenant, key: 'p1', data: 1 })))
+    await expect.poll(async () => (await site.client.webhooks.get(id)).retrying).toBe(1)
+    await sql(`update millrace.events set published_at = now() - interval '48 hours' where type = 'packed'`)
+    const page = await open({ stream, tenant })
+    await goTo(page, `#/endpoints/${id}`)
+    const lists = (...wanted: string[]) =>
+      expect
+        .poll(async () => (await page.locator('summary').allInnerTexts()).map((text) => text.split(' ')[0]))
+        .toEqual(wanted)
+    const [type, time] = [page.getByLabel('Event type'), page.getByLabel('Time', { exact: true })]
+    await time.selectOption('Last 24 hours')
+    await lists('arrived', 'shipped')
+    await time.selectOption('Choose a time')
+    const yesterday = await page.evaluate(() => new Date(Date.now() - 86_400_000).toLocaleString('sv'))
+    await page.getByLabel('Until').fill(yesterday.slice(0, 16).replace(' ', 'T'))
+    await lists('packed')
+    await expectReadable(page)
+    await time.selectOption('Any time')
+    await type.selectOption('arrived')
+    await lists('arrived')
+    await page.locator('summary').click()
+    const reason = page.getByRole('status').filter({ hasText: 'earlier event with the same key' })
+    await reason.getByText('packed').waitFor()
+    await reason.getByText('Next attempt: in').waitFor()
+    await site.client.webhooks.pause(id)
+    await page.getByText('It waits until the endpoint is resumed.').waitFor()
     expectClean(page)
   })
 

@@ -1,25 +1,24 @@
 import { useInfiniteQuery } from '@tanstack/react-query'
-import { useState } from 'react'
+import { useState, type ReactNode } from 'react'
 import { findDeliveries, restOf } from '../../parts/find-deliveries.ts'
 import { pastedId } from '../../parts/pasted-id.ts'
 import { Status, type Tone } from '../../parts/status.tsx'
 import { useAccess, type Delivery, type Endpoint } from '../api.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Button } from '../parts/button.tsx'
-import { Choices } from '../parts/fields.tsx'
+import { Choices, Select } from '../parts/fields.tsx'
 import fields from '../parts/fields.module.css'
 import list from '../parts/list.module.css'
+import { PeriodFields, type Period } from '../parts/period.tsx'
 import { Answer, Empty, More } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import { DeliveryDetails } from './delivery-details.tsx'
 import css from './endpoint.module.css'
+import { useEventTypes } from './types-field.tsx'
 
+/** The server keeps skipped events from a portal. */
 type State = Exclude<Delivery['state'], 'skipped'>
 export const tones: Record<State, Tone> = { delivered: 'good', waiting: 'off', retrying: 'warn', dead: 'bad' }
-
-function isWanted(delivery: Delivery): delivery is Delivery & { state: State } {
-  return delivery.state !== 'skipped'
-}
 
 /** A key can begin with `evt_`, too, but hardly goes on like a `webhook-id`. */
 function filterOf(search: string): { messageId?: string; key?: string } {
@@ -37,24 +36,27 @@ export function Deliveries(props: {
   const { id } = endpoint
   const t = useTexts()
   const { client } = useAccess()
-  const [state, setState] = useState<'' | 'delivered' | 'retrying' | 'dead'>('')
+  const [state, setState] = useState<'' | State>('')
+  const [type, setType] = useState('')
+  const [period, setPeriod] = useState<Period>({})
   const [search, setSearch] = useState('')
   const deliveries = useInfiniteQuery({
-    queryKey: ['endpoint', id, 'deliveries', state, search],
+    queryKey: ['endpoint', id, 'deliveries', state, search, type, period],
     queryFn: ({ pageParam, signal }) =>
-      findDeliveries(async (cursor) => {
-        const page = await client.webhooks.deliveries(id, {
-          ...{ state: state || undefined, cursor, limit: 100, signal },
-          ...filterOf(search),
-        })
-        // what the endpoint did not ask for is no news to its owner
-        return { ...page, deliveries: page.deliveries.filter(isWanted) }
-      }, pageParam),
+      findDeliveries(
+        (cursor) =>
+          client.webhooks.deliveries(id, {
+            ...{ state: state || undefined, cursor, limit: 100, signal },
+            ...{ types: type === '' ? undefined : [type], ...period, ...filterOf(search) },
+          }),
+        pageParam,
+      ),
     initialPageParam: undefined as number | undefined,
     getNextPageParam: ({ next }) => next ?? undefined,
     refetchInterval: (query) => restOf(query.state.data?.pages),
   })
   const found = (deliveries.data?.pages ?? []).flatMap((page) => page.deliveries)
+  const isFiltered = [state, search, type, period.since, period.until].some(Boolean)
   return (
     <>
       <div className={css.tools}>
@@ -66,12 +68,17 @@ export function Deliveries(props: {
           of={[
             ['', t.all],
             ['delivered', t.delivered],
+            ['waiting', t.waiting],
             ['retrying', t.retrying],
             ['dead', t.dead],
           ]}
         />
       </div>
-      <Search onSearch={setSearch} />
+      <div className={css.filters}>
+        <Search onSearch={setSearch} />
+        <TypeFilter endpoint={endpoint} listed={found} value={type} onChange={setType} />
+        <PeriodFields value={period} onChange={setPeriod} isFilter />
+      </div>
       <div className={list.list}>
         <Answer query={deliveries}>
           {() =>
@@ -79,18 +86,50 @@ export function Deliveries(props: {
               found.map((delivery) => (
                 <Row key={delivery.offset} endpoint={endpoint} delivery={delivery} isSending={isSending} />
               ))
-            ) : search !== '' ? (
-              <Empty title={t.noneFound}>{deliveries.hasNextPage ? t.olderLeft : t.noneFoundHelp}</Empty>
-            ) : state === '' ? (
-              <Empty title={t.noDeliveries}>{t.noDeliveriesHelp}</Empty>
+            ) : isFiltered || deliveries.hasNextPage ? (
+              <Empty title={t.noneFound}>
+                {deliveries.hasNextPage ? t.olderLeft : search !== '' && t.noneFoundHelp}
+              </Empty>
             ) : (
-              <Empty title={t.noneInState} />
+              <Empty title={t.noDeliveries}>{t.noDeliveriesHelp}</Empty>
             )
           }
         </Answer>
       </div>
       <More query={deliveries} />
     </>
+  )
+}
+
+/** Offers the described types that the endpoint takes, and the listed ones, because a stream needn't describe any. */
+function TypeFilter(props: {
+  endpoint: Endpoint
+  listed: Delivery[]
+  value: string
+  onChange: (type: string) => void
+}): ReactNode {
+  const { endpoint, listed, value, onChange } = props
+  const t = useTexts()
+  const taken = endpoint.types ?? ['*']
+  const described = (useEventTypes().data ?? []).filter(({ type }) =>
+    taken.some((one) => (one.endsWith('*') ? type.startsWith(one.slice(0, -1)) : type === one)),
+  )
+  const [met, setMet] = useState<string[]>([])
+  const types = [...new Set([...met, ...[...described, ...listed].flatMap(({ type }) => type ?? [])])]
+  return (
+    <Select
+      label={t.eventType}
+      value={value}
+      onChange={(chosen) => {
+        setMet(types)
+        onChange(chosen)
+      }}
+    >
+      <option value="">{t.all}</option>
+      {types.toSorted().map((type) => (
+        <option key={type}>{type}</option>
+      ))}
+    </Select>
   )
 }
 
@@ -120,11 +159,11 @@ function Search({ onSearch }: { onSearch: (text: string) => void }) {
   )
 }
 
-function Row(props: { endpoint: Endpoint; delivery: Delivery & { state: State }; isSending: boolean }) {
+function Row(props: { endpoint: Endpoint; delivery: Delivery; isSending: boolean }) {
   const { delivery } = props
   const { type, key, publishedAt, trouble } = delivery
   // to the customer, an event whose format fails only waits
-  const state = trouble?.formatError === undefined ? delivery.state : 'waiting'
+  const state = trouble?.formatError === undefined ? (delivery.state as State) : 'waiting'
   const t = useTexts()
   const [isOpen, setOpen] = useState(false)
   return (

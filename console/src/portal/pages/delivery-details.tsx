@@ -13,6 +13,7 @@ import { Snippet } from '../parts/snippet.tsx'
 import { Loading, problemText } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import css from './endpoint.module.css'
+import { WaitsFor } from './waits-for.tsx'
 
 const tones: Record<Attempt['outcome'], Tone> = {
   delivered: 'good',
@@ -51,6 +52,9 @@ export function DeliveryDetails(props: { endpoint: Endpoint; delivery: Delivery;
         <Notice tone="warn" title={t.notPrepared}>
           <p>{t.keptTrying}</p>
         </Notice>
+      )}
+      {(state === 'waiting' || (state === 'retrying' && !isSending)) && (
+        <WaitsFor endpoint={endpoint} delivery={delivery} />
       )}
       {!isOwn && messageId !== null && (
         <section>

@@ -3,9 +3,10 @@ import { useState } from 'react'
 import { useRedrive } from '../../parts/redrive.tsx'
 import { refresh, useAccess } from '../api.ts'
 import { Dialog } from '../parts/dialog.tsx'
-import { Choices, TextField } from '../parts/fields.tsx'
+import { Choices } from '../parts/fields.tsx'
 import fields from '../parts/fields.module.css'
 import type { NoticeProps } from '../parts/notice.tsx'
+import { hoursAgo, PeriodFields, type Period } from '../parts/period.tsx'
 import { problemText } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 
@@ -19,10 +20,11 @@ export function ResendDialog(props: {
   const t = useTexts()
   const { client } = useAccess()
   const [which, setWhich] = useState<'failed' | 'since'>('failed')
+  const [period, setPeriod] = useState<Period>({})
   const redrive = useRedrive(client, id, t)
   const { mutateAsync, isPending, error } = useMutation({
-    mutationFn: (since: string): Promise<unknown> =>
-      which === 'failed' ? redrive.run() : client.webhooks.seek(id, { time: new Date(since) }),
+    mutationFn: (): Promise<unknown> =>
+      which === 'failed' ? redrive.run() : client.webhooks.seek(id, { time: period.since! }),
     onSuccess() {
       tell({ title: t.resent })
       refresh()
@@ -33,20 +35,26 @@ export function ResendDialog(props: {
       title={t.resend}
       confirm={t.sendAgain}
       isBusy={isPending}
-      onSubmit={(given) => mutateAsync(String(given.get('since')))}
+      onSubmit={() => mutateAsync()}
       onClose={onClose}
     >
       <Choices
         label={t.resend}
         value={which}
-        onChange={setWhich}
+        onChange={(chosen) => {
+          setWhich(chosen)
+          setPeriod({ since: hoursAgo(1) })
+        }}
         of={[
           ['failed', t.resendFailed],
           ['since', t.resendSince],
         ]}
       />
       {which === 'since' && (
-        <TextField label={t.since} name="since" type="datetime-local" required help={t.resendHelp} />
+        <>
+          <PeriodFields value={period} onChange={setPeriod} />
+          <p className={fields.help}>{t.resendHelp}</p>
+        </>
       )}
       {redrive.progress}
       {error !== null && (

@@ -9,7 +9,7 @@ export function Dialog(props: {
   confirm: string
   danger?: boolean
   isBusy: boolean
-  onSubmit: (given: FormData) => Promise<unknown>
+  onSubmit: () => Promise<unknown>
   /** It has closed. */
   onClose: () => void
   children: ReactNode
@@ -27,7 +27,7 @@ export function Dialog(props: {
         onSubmit={(event) => {
           event.preventDefault()
           // whoever called says what went wrong
-          onSubmit(new FormData(event.currentTarget)).then(close, () => {})
+          onSubmit().then(close, () => {})
         }}
       >
         {children}

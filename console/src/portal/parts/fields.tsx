@@ -52,6 +52,27 @@ export function TextField(
   )
 }
 
+/** One of many. Its children are the options. */
+export function Select(props: {
+  label: string
+  value: string
+  onChange: (value: string) => void
+  children: ReactNode
+}): ReactNode {
+  const { label, value, onChange, children } = props
+  const id = useId()
+  return (
+    <div className={css.field}>
+      <label className={css.label} htmlFor={id}>
+        {label}
+      </label>
+      <select id={id} className={css.input} value={value} onChange={({ target }) => onChange(target.value)}>
+        {children}
+      </select>
+    </div>
+  )
+}
+
 /** One of a few, side by side. */
 export function Choices<Value extends string>(props: {
   label: string
