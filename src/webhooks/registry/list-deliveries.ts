@@ -34,6 +34,7 @@ export async function listDeliveries(
   db: Db,
   id: string,
   range: DeliveryListRange = {},
+  reader: DeliveryReader = {},
 ): Promise<{ deliveries: WebhookDelivery[]; next: number | null }> {
   const { limit = 20, state, types, key, messageId } = range
   assertInteger(limit, 'limit', 1, 100)
@@ -45,6 +46,7 @@ export async function listDeliveries(
   const isOfType = typeMatcher(types)
   const found = seen.filter(
     (one) =>
+      isShown(one, reader) &&
       (state === undefined || one.state === state) &&
       (types === undefined || (one.type !== null && isOfType(one.type))) &&
       (key === undefined || one.key === key),
@@ -70,9 +72,13 @@ export async function getDelivery(
   const {
     seen: [newest],
   } = await readFates(db, id, { cursor: offset + 1 }, 1)
-  if (newest?.offset !== offset) throw noEvent(offset)
+  if (newest?.offset !== offset || !isShown(newest, reader)) throw noEvent(offset)
   const [delivery] = await withTrouble(db, id, [newest])
   return { ...delivery!, ...(await readContent(db, id, newest, reader)) }
+}
+
+function isShown({ state }: Fate, { isPortal = false }: DeliveryReader): boolean {
+  return !isPortal || state !== 'skipped'
 }
 
 /** The error for an event that doesn't exist, or that the caller may not see. */

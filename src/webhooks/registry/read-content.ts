@@ -10,6 +10,8 @@ import type { Fate } from './read-fates.ts'
 export interface DeliveryReader {
   /** A customer doesn't get the data if the webhook has a format in code, which may have left some of it out. */
   isCustomer?: boolean
+  /** A portal doesn't get skipped events: a filter or a format may be there to keep them from the customer. */
+  isPortal?: boolean
 }
 
 /** The data of an event, and the body that a built-in format always makes of it. One statement. */

@@ -75,5 +75,7 @@ export async function seekWebhook(
 
 function placeOf(on: Executor, target: SeekTarget): SQL {
   if ('offset' in target) return sql`${target.offset}::bigint`
-  return sql`${qualified(on, 'offset_at')}(f.stream_id, ${dateText(target.time, 'time')}::timestamptz)`
+  const place = sql`${qualified(on, 'offset_at')}(f.stream_id, ${dateText(target.time, 'time')}::timestamptz)`
+  // a customer who resends the last hour in the portal must not lose an older backlog
+  return 'isResend' in target ? sql`least(f."from", ${place})` : place
 }

@@ -89,9 +89,10 @@ function probeParts({ delivery, ports }: AppOptions, signal: AbortSignal): Probe
   return { delivery, ports, signal }
 }
 
-function targetOf({ offset, time }: Described<typeof seekBody>, { offsets }: View): SeekTarget {
+function targetOf({ offset, time }: Described<typeof seekBody>, { offsets, isPortal }: View): SeekTarget {
   if (offset !== undefined && time === undefined) return { offset: offsets.find(offset) }
-  if (time !== undefined && offset === undefined) return { time: timeOf('time', time) }
+  if (time !== undefined && offset === undefined)
+    return { time: timeOf('time', time), ...(isPortal && { isResend: true }) }
   throw invalidInput('offset', 'or time is required, not both')
 }
 

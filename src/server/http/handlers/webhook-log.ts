@@ -27,7 +27,7 @@ function deliveries({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/deliverie
   return async (c, query) => {
     const view = viewOf(c)
     const state = single(query, 'state')
-    const page = await (state === 'blocked' ? listBlocked : listDeliveries)(db, c.req.param('id'), {
+    const range = {
       ...times(query),
       cursor: view.offsets.find(integer(query, 'cursor')),
       limit: integer(query, 'limit'),
@@ -35,7 +35,13 @@ function deliveries({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/deliverie
       types: list(query, 'type'),
       key: single(query, 'key'),
       messageId: single(query, 'messageId'),
-    })
+    }
+    const page = await (state === 'blocked' ? listBlocked : listDeliveries)(
+      db,
+      c.req.param('id'),
+      range,
+      view,
+    )
     return c.json({
       deliveries: page.deliveries.map((one) => shown(view, one)),
       next: page.next && view.offsets.show(page.next),
@@ -49,6 +55,7 @@ function delivery({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/deliveries/
     const offset = view.offsets.find(integerOf(c.req.param('offset'), 'offset', 0))
     const { dataText, ...one } = await getDelivery(db, c.req.param('id'), offset, {
       isCustomer: view.tenant !== null,
+      isPortal: view.isPortal,
     })
     return jsonText(c, withData({ ...shown(view, one), dataText: dataText ?? 'null' }))
   }
