@@ -402,10 +402,10 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     await page.getByRole('dialog', { name: 'Resend events' }).waitFor()
     await press('Escape')
     expect(await page.evaluate(() => document.activeElement?.textContent)).toBe('Resend events')
-    await press('Tab', 'Tab', 'ArrowRight', 'ArrowRight', 'ArrowRight')
+    await press('Tab', 'Tab', 'ArrowRight', 'ArrowRight', 'ArrowRight', 'ArrowRight')
     await expect.poll(() => page.locator('summary').count()).toBe(1)
-    // past the search and its button
-    await press('Tab', 'Tab', 'Tab', 'Enter')
+    // past the search, its button and the filters
+    await press('Tab', 'Tab', 'Tab', 'Tab', 'Tab', 'Enter')
     await page.getByText('Event data').waitFor()
     expectClean(page)
   })

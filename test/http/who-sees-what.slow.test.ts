@@ -8,7 +8,6 @@ import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { createClient, type Client } from '../../src/client/client.ts'
 import { openApiDocument } from '../../src/server/http/openapi/document.ts'
 import { rootKey } from '../app/support/apps.ts'
-import { eventually } from '../contract/support/eventually.ts'
 import { createWorld, type World } from '../delivery/support/world.ts'
 
 /** A value that shows in a response wherever it goes. */
@@ -70,7 +69,10 @@ beforeAll(async () => {
   await client.keys.create({ name: mark('key'), scopes: ['read'], tenant })
   await client.keys.create({ name: mark('other-key'), scopes: ['read'] })
   await world.until('select from millrace.job_runs where ended_at is not null', (rows) => rows.length === 2)
-  await eventually(async () => expect((await client.webhooks.attempts(hooks[0]!)).attempts).toHaveLength(1))
+  await world.until(
+    `select from millrace.webhooks where id = '${hooks[0]}' and "offset" > 0`,
+    (rows) => rows.length > 0,
+  )
   // a customer has other offsets than the operator
   const pages = [rootKey, await key(['read', 'manage'], { tenant })()].map((one) =>
     clientOf(one).webhooks.deliveries(hooks[0]!),

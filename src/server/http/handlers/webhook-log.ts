@@ -36,12 +36,10 @@ function deliveries({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/deliverie
       key: single(query, 'key'),
       messageId: single(query, 'messageId'),
     }
-    const page = await (state === 'blocked' ? listBlocked : listDeliveries)(
-      db,
-      c.req.param('id'),
-      range,
-      view,
-    )
+    const id = c.req.param('id')
+    const page = await (state === 'blocked'
+      ? listBlocked(db, id, range)
+      : listDeliveries(db, id, range, view))
     return c.json({
       deliveries: page.deliveries.map((one) => shown(view, one)),
       next: page.next && view.offsets.show(page.next),
