@@ -1,5 +1,5 @@
--- Whether the fan-outs of a run have to stop: it was cancelled, or its tenant is being erased. After any other end of the
--- run they go on, like a called run.
+-- Whether the fan-outs of a run have to stop: it has failed or was cancelled, or its tenant is being erased. After its
+-- success they go on, like a called run.
 CREATE OR REPLACE FUNCTION "millrace"."is_abandoned"(p_id bigint) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
@@ -7,7 +7,7 @@ SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 BEGIN
   RETURN NOT EXISTS (
-    SELECT FROM "millrace"."runs" r WHERE r.id = p_id AND r.state IS DISTINCT FROM 'cancelled'
+    SELECT FROM "millrace"."runs" r WHERE r.id = p_id AND coalesce(r.state, '') NOT IN ('failed', 'cancelled')
       AND (SELECT t.erases_runs FROM "millrace"."tenants" t WHERE t.name = r.tenant) IS NOT TRUE);
 END
 $$;

@@ -1,6 +1,6 @@
 -- Lets runs whose dead letters were redriven continue at their failed steps (R7). A failure stays if the job's code has
 -- started another step after it, because that step may have undone earlier ones. A run of bury_late also continues at the
--- steps that were being retried, and at the fan-outs that its cancellation has stopped.
+-- steps that were being retried. Fan-outs that the end of their run has stopped go on.
 CREATE OR REPLACE FUNCTION "millrace"."reopen_runs"(p_ids bigint[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
@@ -13,6 +13,9 @@ DECLARE
   v_child record;
 BEGIN
   UPDATE "millrace"."runs" r SET state = NULL, ended_at = NULL, error = NULL, key = NULL, data = NULL WHERE r.id = ANY (p_ids);
+  -- in the order of note_children, because children may be ending
+  PERFORM FROM "millrace"."fan_outs" f
+    WHERE f.id = ANY (ARRAY(SELECT o.id FROM "millrace"."fan_outs" o WHERE o.run_id = ANY (p_ids))) ORDER BY f.id FOR UPDATE;
   -- They are unfinished again, so they get their dedupe keys back, unless other runs have them. With IS NOT NULL, Postgres 14
   -- would read the whole index of dedupe keys.
   INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done)
@@ -37,7 +40,7 @@ BEGIN
       SELECT s.ctid AS row, s.run_id, s.name, s.kind, s.child_id, s.state, s.position, max(s.seen) OVER (PARTITION BY s.run_id) AS seen
         FROM "millrace"."steps" s WHERE s.run_id = ANY (p_ids)) s
       WHERE s.state = 'failed' AND s.position > s.seen
-        OR s.run_id = ANY (v_late) AND (s.state = 'pending' OR s.state = 'waiting' AND s.kind = 'callMany')
+        OR s.run_id = ANY (v_late) AND s.state = 'pending' OR s.state = 'waiting' AND s.kind = 'callMany'
   LOOP
     UPDATE "millrace"."steps" s
       SET state = CASE WHEN s.kind IN ('call', 'callMany') THEN 'waiting' ELSE 'pending' END, position = NULL, attempts = 0,

@@ -1,5 +1,6 @@
--- Continues a `callMany` that has failed, for a retry of its run (R7). Children that have succeeded stay, those that have
--- failed continue, and those that were cancelled or removed are sent again.
+-- Continues a `callMany` that has failed or was stopped, for a retry of its run (R7). Children that have succeeded stay, those
+-- that have failed continue, and those that were cancelled or removed are sent again. With `allSettled`, one that is still open
+-- was only held up by its run's failure, and keeps all outcomes.
 CREATE OR REPLACE FUNCTION "millrace"."resume_fan_out"(p_id bigint, p_name text) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
@@ -10,9 +11,10 @@ DECLARE
   v_ids bigint[];
   v_gone integer[];
 BEGIN
-  UPDATE "millrace"."fan_outs" f SET is_open = true WHERE f.run_id = p_id AND f.name = p_name RETURNING f.* INTO v_fan_out;
+  SELECT * INTO v_fan_out FROM "millrace"."fan_outs" f WHERE f.run_id = p_id AND f.name = p_name FOR UPDATE;
+  UPDATE "millrace"."fan_outs" f SET is_open = true WHERE f.id = v_fan_out.id;
   -- over its limit, it only fails again
-  IF v_fan_out.bytes <= 16777216 THEN
+  IF v_fan_out.bytes <= 16777216 AND NOT (v_fan_out.is_open AND v_fan_out.all_settled) THEN
     v_ids := ARRAY(
       SELECT c.child_id FROM "millrace"."fan_out_children" c WHERE c.state IN ('failed', 'cancelled') AND c.fan_out_id = v_fan_out.id);
     PERFORM FROM "millrace"."dead_letters" d WHERE d.id = ANY (v_ids) FOR UPDATE;

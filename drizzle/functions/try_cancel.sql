@@ -30,6 +30,13 @@ BEGIN
     v_ids := ARRAY(
       SELECT m.id FROM "millrace"."messages" m
         WHERE m.id = ANY (p_ids) AND m.state || '' <> 'done' AND (p_running OR m.lease_token IS NULL) ORDER BY m.id);
+    -- A run that somebody cancels by its id may have ended before its called runs. It keeps its state, and they end.
+    IF v_ids = '{}' AND cardinality(p_ids) = 1 AND p_reason IS NULL AND p_running THEN
+      v_tree := ("millrace"."run_tree"(p_ids, p_called)).o_ids;
+      IF EXISTS (SELECT FROM "millrace"."messages" m WHERE m.id = ANY (v_tree) AND m.state || '' <> 'done') THEN
+        v_ids := p_ids;
+      END IF;
+    END IF;
     SELECT t.o_ids, t.o_ends INTO v_tree, v_ends FROM "millrace"."run_tree"(v_ids, p_called) t;
     EXIT WHEN v_tree = v_locked;
     o_busy_run := "millrace"."try_lock_children"(v_tree, p_tries);
@@ -53,6 +60,9 @@ BEGIN
   END IF;
   IF v_ids <> '{}' THEN
     PERFORM "millrace"."note_stopping"(v_tree);
+    -- or those of a run that has succeeded would replace each cancelled child with the next
+    UPDATE "millrace"."fan_outs" f SET is_open = false
+      WHERE f.run_id = ANY (v_tree) AND f.is_open AND f.started > f.succeeded + f.failed + f.cancelled;
     PERFORM "millrace"."end_cancelled"(v_ids, v_tree, p_reason, v_queue_ids, v_keys);
   END IF;
   o_ids := v_ids;

@@ -81,7 +81,7 @@ export interface JobClient<Chunk = unknown> {
     value?: unknown,
     options?: RunOptions & CreateOptions,
   ): Promise<Exclude<SignalOutcome, 'unknown'>>
-  /** False: the run had already ended. */
+  /** False: the run had already ended, and left no children to cancel. */
   cancel(run: RunAddress, options?: RunOptions & CancelScope): Promise<boolean>
   /** Cancels all unfinished runs with a key, a tenant, or both, and the runs that they have called. Returns how many matched. */
   cancelAll(selection: RunSelection, options?: CancelScope & CreateOptions): Promise<number>

@@ -27,6 +27,31 @@ describeBothWays((open) => {
     expect(texts.map((text) => thrown.filter((one) => one === text).length)).toEqual([2, 1, 2])
   })
 
+  it('R17: a parent that fails in another branch starts no more children until it is retried', async () => {
+    const { app, start, until } = open()
+    const child = app.job(uniqueName(), {}, ({ data, step }) => (data === 0 ? step.waitFor('go') : data))
+    let isBroken = true
+    const parent = app.job(uniqueName(), {}, ({ step }) =>
+      Promise.all([
+        step.callMany('all', child, [0, 1, 2], { concurrency: 1, allSettled: true }),
+        step
+          .waitFor('on')
+          .then(() => step.run('other', () => (isBroken ? Promise.reject(giveUp('broken')) : null))),
+      ]),
+    )
+    await start()
+    const run = await until(parent, await parent.send(), 'waiting')
+    await parent.signal(run.id, 'on')
+    await until(parent, run, 'failed')
+    const first = (await child.list()).runs[0]!
+    await child.signal(first.id, 'go')
+    await until(child, first)
+    expect((await parent.get(run.id))!.children).toMatchObject({ started: 1, succeeded: 1 })
+    isBroken = false
+    await parent.retry(run.id)
+    expect((await until(parent, run, 'succeeded')).children).toMatchObject({ started: 3, succeeded: 3 })
+  })
+
   it('R17: callMany checks each input once, and shows its counts and children over HTTP', async () => {
     const { app, start, until } = open()
     const input = z.number().transform((n) => n + 1)

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { listChildren } from '../../src/server/http/job-lists/list-children.ts'
 import { tenantHeader } from '../../src/work/queues/run-headers.ts'
 import { sweepQueues } from '../../src/work/queues/sweep-queues.ts'
+import { cancelRun } from '../../src/work/steps/control-runs.ts'
 import { giveUp } from '../../src/work/steps/give-up.ts'
 import type { RunContext } from '../../src/work/steps/job-code.ts'
 import { saveSteps } from '../../src/work/steps/save-steps.ts'
@@ -288,6 +289,71 @@ describe('R17: callMany', () => {
     expect([calls.inputs, await storedRows(id)]).toEqual([[0, 1, 2], 4])
     await sweepQueues(parent.db)
     expect([await parent.get(id), await storedRows(id)]).toEqual([undefined, 0])
+  })
+
+  /** A family whose parent has failed in another branch, with two children unfinished. */
+  async function failedBeside(allSettled: boolean, bad: number[] = []): Promise<Family & { id: number }> {
+    const made = await family([], {}, failing(bad))
+    const other = [1]
+    made.parent.run = async ({ step }) => {
+      const [outcomes] = await Promise.all([
+        step.callMany('all', made.child, range(5), { concurrency: 2, allSettled: allSettled as true }),
+        step.sleep('wait', day).then(() => step.run('other', () => failing(other.splice(0))(1))),
+      ])
+      return outcomes.map((outcome) => outcome.status ?? outcome)
+    }
+    const { id } = await made.parent.start()
+    await made.parent.pass(day)
+    expect((await made.parent.resume(id)).state).toBe('failed')
+    return { ...made, id }
+  }
+
+  it.each([
+    [true, ['fulfilled', 'rejected', 'fulfilled', 'fulfilled', 'fulfilled'], [0, 1, 2, 3, 4]],
+    [false, [0, 2, 4, 6, 8], [0, 1, 1, 2, 3, 4]],
+  ])('R7: starts no more while its run has failed (allSettled: %s)', async (allSettled, result, inputs) => {
+    const bad = [1]
+    const { parent, child, calls, id } = await failedBeside(allSettled, bad)
+    await child.work()
+    expect(calls.inputs).toEqual([0, 1])
+    bad.length = 0
+    await parent.retry(id)
+    await child.work()
+    expect([(await parent.resume(id)).result, calls.inputs.toSorted()]).toEqual([result, inputs])
+  })
+
+  it('R7: is cancelled after its run has failed, and a retry sends those children again', async () => {
+    const { parent, child, id } = await failedBeside(true)
+    expect([await parent.cancel(id), await parent.cancel(id), await child.work()]).toEqual([true, false, 0])
+    expect(await parent.get(id)).toMatchObject({ state: 'failed', children: { started: 2, cancelled: 2 } })
+    await parent.retry(id)
+    await child.work()
+    expect((await parent.resume(id)).result).toEqual(Array(5).fill('fulfilled'))
+  })
+
+  it('R9: is removed with a run that has failed', async () => {
+    const { parent, child, id } = await failedBeside(true)
+    await child.work()
+    await parent.pass(40 * day)
+    await sweepQueues(parent.db)
+    expect([await parent.get(id), await storedRows(id)]).toEqual([undefined, 0])
+  })
+
+  it.each(['run', 'caller'])('R15: is cancelled through its %s after its run has succeeded', async (way) => {
+    const { parent, child } = await family([])
+    parent.run = ({ step }) =>
+      Promise.race([
+        step.callMany('all', child, range(5), { concurrency: 2, allSettled: true }),
+        step.sleep('enough', 0),
+      ])
+    const caller = await define(({ step }) => step.call('call', parent, null))
+    const { id } = await (way === 'run' ? parent : caller).start()
+    await parent.work()
+    const job = way === 'run' ? parent : caller
+    expect([
+      await cancelRun(job.db, job.name, id, { calledRuns: way !== 'run' }),
+      await child.work(),
+    ]).toEqual([true, 0])
   })
 
   it('R9: is erased with its tenant, without starting further children', async () => {

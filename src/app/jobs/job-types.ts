@@ -295,7 +295,8 @@ export interface Runs<
     options?: WithTx<TxOption, Tx>,
   ): Answer<boolean, Tx>
   /**
-   * Ends a run. A step that is running may finish, but isn't saved (R5). Returns false if it is unknown or has ended.
+   * Ends a run. A step that is running may finish, but isn't saved (R5). A run that has ended keeps its state, but its
+   * unfinished children are cancelled (R17). Returns false if there was nothing to cancel.
    *
    * With `tx`, it locks the run until the transaction ends, so keep that short. At the latest, the run's worker
    * notices with its next save or lease renewal.

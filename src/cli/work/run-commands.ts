@@ -35,7 +35,7 @@ export function addRunCommands(jobs: Command, cli: Cli): void {
     .argument('<name>', 'as in step.waitFor')
     .argument('[value]', 'JSON', 'null')
   add('cancel', cancel)
-    .description('Cancel a run.')
+    .description('Cancel a run, or the children that it has left behind.')
     .option('--called-runs', 'also the runs of its step.call, at any depth')
   serverCommand(jobs, cli, 'cancel-all <job>', cancelAll)
     .description('Cancel the unfinished runs of a key or a tenant, and the runs that they have called.')

@@ -39,7 +39,7 @@ export async function signalRun(
 }
 
 /**
- * Cancels a run (R5). Returns false if it has ended, or is unknown. One statement.
+ * Cancels a run (R5), or the children that it has left behind (R17). Returns false if there was nothing to cancel. One statement.
  *
  * @throws INVALID_NAME, INVALID_INPUT, ISOLATION_LEVEL
  */

@@ -2,6 +2,7 @@ import { useInfiniteQuery } from '@tanstack/react-query'
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import { client, type Run, type RunStep } from '../../api.ts'
+import { Action } from '../../parts/action.tsx'
 import { count } from '../../parts/format.ts'
 import { linkToRun } from '../../parts/link-to-run.ts'
 import { More } from '../../parts/more.tsx'
@@ -15,7 +16,7 @@ type Counts = NonNullable<RunStep['children']>
 
 /** The runs of a `callMany`: how many are in each state, and a list that begins with those that have failed. */
 export function Children({
-  run: { job, id },
+  run: { job, id, endedAt },
   step,
   counts,
 }: {
@@ -53,6 +54,20 @@ export function Children({
             {count(number)} {words}
           </Status>
         ))}
+        {endedAt !== null && underWay > 0 && (
+          <Action
+            run={() => client.job(job).cancel(id)}
+            done="No children are left."
+            ask={{
+              title: `Cancel the children of run ${id}?`,
+              body: 'The unfinished runs of its step.callMany end, and no more start.',
+              confirm: 'End them',
+              danger: true,
+            }}
+          >
+            Cancel children
+          </Action>
+        )}
       </div>
       <Answer query={children} rows={2}>
         {({ pages }) => (

@@ -64,7 +64,9 @@ export const workNotes = {
   ],
   'GET /v1/jobs/:job/runs/:run/logs': ['To poll for new lines, pass the last `cursor` as `after`.'],
   'GET /v1/jobs/:job/runs/:run/attempts': ['The last 20.'],
-  'POST /v1/jobs/:job/runs/:run/cancel': ['`cancelled` is false if it had ended.'],
+  'POST /v1/jobs/:job/runs/:run/cancel': [
+    '`cancelled` is false if it had ended, and left no children to cancel.',
+  ],
   'POST /v1/jobs/:job/runs/:run/retry': ['Also continues a run that was failing at its deadline.'],
   'GET /v1/jobs/:job/failures': [
     'A group is the runs that are `retrying` or have `failed` permanently, and whose errors only differ ' +
