@@ -6,7 +6,7 @@ import {
   type WebhookDelivery,
 } from '../base/api/delivery.ts'
 import type { RedriveProgress, RedriveRange } from '../base/api/redrive.ts'
-import type { Webhook } from '../base/api/webhook.ts'
+import type { SeekTarget, Webhook } from '../base/api/webhook.ts'
 import { isOwnFormat } from '../base/api/webhook-format.ts'
 import { commandText } from './command-text.ts'
 import type { Cli } from './io.ts'
@@ -22,7 +22,6 @@ const hourMs = 3_600_000
 const anyOffset = wholeNumber(0, Number.MAX_SAFE_INTEGER)
 
 type ListedState = WebhookDelivery['state'] | 'blocked'
-type Place = { offset: number } | { time: Date }
 
 /** `millrace webhooks pause | resume | test | challenge | rotate-secret | seek | redrive | retry | deliveries | attempts | trace` */
 export function addWebhookActions(webhooks: Command, cli: Cli): void {
@@ -67,7 +66,9 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     'seek',
     'Move a webhook to another place in its stream. It sends every event after that place, even if it was sent before.',
     seek,
-  ).argument('<place>', 'start, an offset to continue after, or a time such as 2026-01-15T12:00:00Z', place)
+  )
+    .argument('<place>', 'start, an offset to continue after, or a time such as 2026-01-15T12:00:00Z', place)
+    .option('--skip-retries', 'earlier events that wait for a retry become dead letters')
   action('redrive', 'Send dead letters again, with a new set of attempts.', redrive)
     .option('--since <time>', 'only events that became dead letters at or after this time', time)
     .option('--until <time>', 'only those that became dead letters before this time (default: now)', time)
@@ -155,9 +156,17 @@ async function readHoldLines({ client, options, json, style }: Call, id: string)
   return json ? '' : holdLines(await client.webhooks.get(id, options), style)
 }
 
-async function seek(call: Call, id: string, to: Place): Promise<void> {
-  const offset = await call.client.webhooks.seek(id, to, call.options)
-  call.done({ offset }, `${id} continues after offset ${offset}${await readHoldLines(call, id)}`)
+async function seek(call: Call<{ skipRetries?: true }>, id: string, to: SeekTarget): Promise<void> {
+  const { client, options, flags, style } = call
+  const offset = await client.webhooks.seek(id, { ...to, skipRetries: flags.skipRetries }, options)
+  const webhook = await client.webhooks.get(id, { ...options, countTo: 1_000_000 })
+  const waiting = flags.skipRetries ? 0 : webhook.retrying + webhook.blocked
+  const left = `\n${style.yellow('!')} ${counted(waiting, 'earlier event')} will still be retried: add --skip-retries to prevent that`
+  const dead = flags.skipRetries ? `, and has ${counted(webhook.dead, 'dead letter')}` : ''
+  call.done(
+    { offset, waiting },
+    `${id} continues after offset ${offset}${dead}${waiting > 0 ? left : ''}${holdLines(webhook, style)}`,
+  )
 }
 
 async function redrive(call: Call<RedriveRange>, id: string): Promise<void> {
@@ -293,7 +302,7 @@ function deliveryState(text: string): ListedState {
   return text === 'blocked' ? text : oneOf(...deliveryStates)(text)
 }
 
-function place(text: string): Place {
+function place(text: string): SeekTarget {
   if (text === 'start') return { offset: 0 }
   if (/^\d+$/.test(text)) return { offset: anyOffset(text) }
   return { time: timeIn(text, 'start, an offset or a time') }

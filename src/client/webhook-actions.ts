@@ -9,6 +9,7 @@ import type {
   WebhookDelivery,
 } from '../base/api/delivery.ts'
 import type { CurrentFailure } from '../base/api/failure.ts'
+import type { SeekTarget } from '../base/api/webhook.ts'
 import { bodyOf, withDataText } from './data.ts'
 import { typeList } from './events.ts'
 import { getFailure } from './overview.ts'
@@ -73,11 +74,12 @@ export interface WebhookActions {
     options?: CreateOptions & { secret?: string | undefined; overlapMs?: number | undefined },
   ): Promise<RotatedSecret>
   /**
-   * Moves the webhook to an offset, or to the first event published at or after a time. Returns the offset.
+   * Moves the webhook to an offset, or to the first event published at or after a time. Returns the offset. Afterwards,
+   * `retrying` and `blocked` of `get` count the earlier events that still wait.
    *
    * @throws INVALID_INPUT, OFFSET_AHEAD
    */
-  seek(id: string, place: { offset: number } | { time: Date }, options?: CallOptions): Promise<number>
+  seek(id: string, place: SeekTarget, options?: CallOptions): Promise<number>
   /**
    * Sends dead letters again, with a new set of attempts: all, or those of a period, 5,000 in each request. Returns
    * how many.
@@ -153,7 +155,8 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       return jsonOf(await post(id, 'rotate-secret', { signal, idempotencyKey }, rotation))
     },
     async seek(id, place, options) {
-      const body = 'time' in place ? { time: place.time.toISOString() } : place
+      const body =
+        'time' in place ? { time: place.time.toISOString(), skipRetries: place.skipRetries } : place
       return jsonOf<{ offset: number }>(await post(id, 'seek', options, body)).offset
     },
     async redrive(id, { signal, onProgress, ...range } = {}) {

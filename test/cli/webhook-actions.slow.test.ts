@@ -177,6 +177,25 @@ describe('millrace webhooks', () => {
     expect((await webhooks('seek', id, String(offset))).code).toBe(0)
   })
 
+  it('says how many retries a seek leaves, and skips them', async () => {
+    receiver.answer({ status: 500 })
+    const { id } = await client.webhooks.create({
+      stream: 'outage',
+      url: receiver.url,
+      scheduleMs: [0, 3_600_000],
+    })
+    const { offset } = await client.stream('outage').publish({ type: 'a', data: 1 })
+    await until(async () => (await client.webhooks.get(id)).retrying === 1)
+    receiver.answer({})
+    const moved = `✓ ${id} continues after offset ${offset}`
+    expect((await webhooks('seek', id, '2999-01-01T00:00:00Z')).out).toBe(
+      `${moved}\n! 1 earlier event will still be retried: add --skip-retries to prevent that\n`,
+    )
+    expect((await webhooks('seek', id, '2999-01-01T00:00:00Z', '--skip-retries')).out).toBe(
+      `${moved}, and has 1 dead letter\n`,
+    )
+  })
+
   it('says what keeps a webhook from sending, and how to end it', async () => {
     const { id } = await client.webhooks.create({ stream: 'held', url: receiver.url, tenant: 'Acme Inc.' })
     const { offset } = await client.stream('held').publish({ type: 'a', tenant: 'Acme Inc.', data: 1 })

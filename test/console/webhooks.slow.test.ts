@@ -49,6 +49,34 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     expectClean(page)
   })
 
+  it('says how many retries a seek leaves, and skips them', async () => {
+    const { client, world } = site
+    world.receiver.answer({ status: 500 })
+    const { id } = await client.webhooks.create({
+      stream: 'outage',
+      url: world.receiver.url,
+      scheduleMs: [0, 3_600_000],
+    })
+    for (const data of [1, 2]) await client.stream('outage').publish({ type: 'a', key: 'k', data })
+    await expect.poll(() => client.webhooks.get(id)).toMatchObject({ retrying: 1, blocked: 1 })
+    world.receiver.answer({ status: 200 })
+    const page = await site.open(`/webhooks/${id}`)
+    for (const [skips, said] of [
+      [false, /2 events still wait for a retry. The webhook continues/],
+      [true, /Earlier retries are dead letters now/],
+    ] as const) {
+      await button(page, 'More').click()
+      await page.getByRole('menuitem', { name: 'Send again or skip…' }).click()
+      await page.getByLabel('Published since').fill('2999-01-01T00:00')
+      await page.getByLabel('Skip earlier retries').setChecked(skips)
+      await button(page, 'Start from there').click()
+      await page.getByText(said).waitFor()
+    }
+    expect(await client.webhooks.get(id)).toMatchObject({ retrying: 0, blocked: 0, dead: 2 })
+    await client.webhooks.delete(id)
+    expectClean(page)
+  })
+
   it('finds the webhooks that fail, and says what to do about one that was disabled', async () => {
     const { sql, receiver } = site.world
     const at = (path: string): string => `${receiver.url}/${path}`

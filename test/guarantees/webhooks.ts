@@ -40,6 +40,33 @@ export function testWebhooks(start: () => Promise<DrivenPlatform>): void {
     ])
   })
 
+  it.for([false, true])('W13: after an outage, a seek with skipRetries: %s', async (skipRetries) => {
+    const platform = await start()
+    const { webhooks } = platform.store
+    const { id } = await platform.webhook('acme', { scheduleMs: [0, 5 * minute] })
+    platform.endpoints.answer = () => ({ status: 503 })
+    await platform.publish(numbered(6, (n) => ({ key: `k${n % 2}` })))
+    await platform.advance(10_000)
+    await platform.time.finish(webhooks.pause(id))
+    platform.endpoints.answer = () => ({})
+    await platform.publish([{ data: 6, key: 'k0' }])
+    await webhooks.seek(id, { time: new Date('2999-01-01'), skipRetries })
+    expect(await webhooks.get(id)).toMatchObject(
+      skipRetries ? { retrying: 0, blocked: 0, dead: 6 } : { retrying: 2, blocked: 4, dead: 0 },
+    )
+    await webhooks.resume(id)
+    await platform.publish([{ data: 7, key: 'k0' }])
+    await platform.advance(10 * minute)
+    const arrived = (): number[] => dataOf(platform.endpoints.arrivals.slice(2)).toSorted()
+    expect(arrived()).toEqual(skipRetries ? [7] : [0, 1, 2, 3, 4, 5, 7])
+    expect(
+      (await platform.store.stream('millrace.webhooks').read({ types: ['webhook.exhausted'] })).events,
+    ).toEqual([])
+    await webhooks.redrive(id)
+    await platform.advance(minute)
+    expect(arrived()).toEqual([0, 1, 2, 3, 4, 5, 7])
+  })
+
   it('W1 W2: after a failure and after a crash, an event comes with the same id and body', async () => {
     const platform = await start()
     const { secret } = await platform.webhook('moody', { scheduleMs: [0, 2_000] })

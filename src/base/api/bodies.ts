@@ -26,7 +26,7 @@ export const retentionBody = body({
 })
 
 export const rotationBody = body({ 'secret?': text, 'overlapMs?': integer })
-export const seekBody = body({ 'offset?': integer, 'time?': time })
+export const seekBody = body({ 'offset?': integer, 'time?': time, 'skipRetries?': boolean })
 export const webhookRedriveBody = body({
   'since?': time,
   'until?': time,

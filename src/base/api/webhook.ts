@@ -368,6 +368,12 @@ function shown(fields: Record<string, Schema>): Record<string, Schema> {
   )
 }
 
+/** Where to move a webhook: to an offset, or to the first event published at or after a time. */
+export type SeekTarget = ({ offset: number } | { time: Date }) & {
+  /** Earlier events that wait for a retry, or behind one, become dead letters. Default: they are still sent. */
+  skipRetries?: boolean | undefined
+}
+
 /** How far to count when one webhook is read. */
 export interface CountOption {
   /**

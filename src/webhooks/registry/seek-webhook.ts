@@ -1,22 +1,20 @@
+import type { SeekTarget } from '../../base/api/webhook.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
 import { sql, type SQL } from 'drizzle-orm'
 import { toNumber } from '../../postgres/db/decode.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { dateText } from '../../base/errors/date-text.ts'
-import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { forgetSpans } from './forget-spans.ts'
 import { noWebhook } from './get-webhook.ts'
 import { isWebhookId } from './webhook-id.ts'
 
-/** Where to move a webhook: to an offset, or to the first event published at or after a time. */
-export type SeekTarget = { offset: number } | { time: Date }
-
 /**
  * Moves a webhook in its stream, back or forward. Events after that place are delivered, even if they were before.
  * Failed deliveries and dead letters after it are deleted, because their events are sent again. Those before it
- * continue. The current lease ends, although requests in flight can still arrive. Returns the offset. One
- * statement.
+ * continue, unless they are skipped (W13). The current lease ends, although requests in flight can still arrive. Returns
+ * the offset, and how many earlier events still wait. One statement.
  *
  * @throws NOT_FOUND, INVALID_INPUT, OFFSET_AHEAD
  */
@@ -25,13 +23,14 @@ export async function seekWebhook(
   id: string,
   target: SeekTarget,
   options: TxOption = {},
-): Promise<number> {
+): Promise<{ offset: number; waiting: number; isBack: boolean }> {
   if (!isWebhookId(id)) throw noWebhook()
   if ('offset' in target) assertInteger(target.offset, 'offset', 0)
+  const { skipRetries = false } = target
+  if (typeof skipRetries !== 'boolean') throw invalidInput('skipRetries', 'must be true or false')
   const on = executorFor(db, options)
-  const { webhooks, webhookSpans, deliveries } = on.tables
-  // `due_at` stays until the next flush: if this waits for the lock, its snapshot lacks the retries that were just written
-  const [row] = await runQuery<{ to: string; last: string; moved: boolean }>(
+  const { webhooks, webhookSpans } = on.tables
+  const [row] = await runQuery<{ to: string; last: string; is_back: boolean; waiting: string | null }>(
     on,
     sql`with found as (
         select w.id, w.stream_id, w.types, w.filter, w."offset" as "from", ${qualified(on, 'last_offset')}() as last
@@ -43,9 +42,6 @@ export async function seekWebhook(
           lease_version = w.lease_version + 1, saturated = false, settled = null,
           updated_at = clock_timestamp()
         from place p where w.id = p.id and p."to" <= p.last returning w.id
-      ), forgotten as (
-        delete from ${deliveries} d using place p, moved m
-        where d.webhook_id = p.id and m.id = p.id and d."offset" > p."to"
       ), outdated as (
         delete from ${webhookSpans} s using place p, moved m
         where s.webhook_id = p.id and m.id = p.id and s.after > p."to"
@@ -58,12 +54,14 @@ export async function seekWebhook(
           filter = excluded.filter
         returning webhook_id, after
       ), ${forgetSpans(on, sql`select t.webhook_id as id, min(t.after) as place from taking t group by t.webhook_id`)}
-      select p."to"::text, p.last::text, exists (select 1 from moved) as moved,
+      select p."to"::text, p.last::text, p."to" < p."from" as is_back,
+        (select ${qualified(on, 'seek_deliveries')}(m.id, p."to", ${skipRetries}::boolean) from moved m)::text as waiting,
         ${qualified(on, 'wake_webhook')}(p.id), ${qualified(on, 'wake_stream')}(p.stream_id)
       from place p`,
   )
   if (row === undefined) throw noWebhook()
-  if (row.moved) return toNumber(row.to)
+  if (row.waiting !== null)
+    return { offset: toNumber(row.to), waiting: toNumber(row.waiting), isBack: row.is_back }
   throw new MillraceError(
     'OFFSET_AHEAD',
     `offset ${row.to} is beyond ${row.last}, the last one of this database`,

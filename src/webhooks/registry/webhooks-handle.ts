@@ -10,6 +10,7 @@ import type {
   WebhookChange,
   WebhookInput,
   WebhookPage,
+  SeekTarget,
 } from '../../base/api/webhook.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
@@ -40,7 +41,7 @@ import { listWebhooks, type WebhookListRange } from './list-webhooks.ts'
 import { withPublicKey } from './public-key.ts'
 import { redriveWebhook, retryDelivery, retryWebhook } from './redrive.ts'
 import { rotateSecret, type Rotation } from './rotate-secret.ts'
-import { seekWebhook, type SeekTarget } from './seek-webhook.ts'
+import { seekWebhook } from './seek-webhook.ts'
 import { pauseWebhook, resumeWebhook } from './set-state.ts'
 import { testWebhook, type ProbeParts } from './test-webhook.ts'
 import { updateWebhook } from './update-webhook.ts'
@@ -123,7 +124,10 @@ export interface Webhooks {
    * The old secret expires by the database's clock.
    */
   rotateSecret(id: string, rotation?: Rotation & TxOption): Promise<RotatedSecret>
-  /** Moves the webhook to an offset, or to the first event at or after a time. Returns the offset. */
+  /**
+   * Moves the webhook to an offset, or to the first event at or after a time. Returns the offset. If you move it forward
+   * without `skipRetries`, a warning says how many earlier events still wait.
+   */
   seek(id: string, target: SeekTarget, options?: TxOption): Promise<number>
   /**
    * Sends dead letters again, with a new set of attempts: all, or those of a period. Returns how many.
@@ -248,7 +252,15 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
       assertNoIdempotencyKey(rotation)
       return rotateSecret(db, id, rotation, { sealer: await sealerOf(), ...waiting({ tx }) })
     },
-    seek: (id, target, given) => seekWebhook(db, id, target, given),
+    async seek(id, target, given) {
+      const { offset, waiting: left, isBack } = await seekWebhook(db, id, target, given)
+      if (left > 0 && !isBack && target.skipRetries === undefined)
+        ports.log.warn(
+          { webhookId: id, waiting: left },
+          'Events before this seek still wait for a retry, and will be sent. To make them dead letters, pass skipRetries: true',
+        )
+      return offset
+    },
     redrive: (id, given) => redriveWebhook(db, id, given),
     retry: (id, offset, given) => retryDelivery(db, id, offset, given),
     retryAll: (id, given) => retryWebhook(db, id, given),

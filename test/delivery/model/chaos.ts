@@ -3,6 +3,7 @@ import type { Act } from '../support/script.ts'
 import { publishEvents } from '../../../src/events/streams/publish-events.ts'
 import { resumeTenant, suspendTenant } from '../../../src/admin/tenants/change-tenant.ts'
 import { eraseTenant } from '../../../src/admin/tenants/erase-tenant.ts'
+import { seekWebhook } from '../../../src/webhooks/registry/seek-webhook.ts'
 import type { Crew } from './crew.ts'
 
 export const orderings = ['stream', 'key', 'none'] as const
@@ -22,6 +23,7 @@ export type Step = { waitMs: number } & (
   | { kind: 'kill' | 'stop' | 'outage' | 'loseAnswer'; member: number }
   | { kind: 'steal' | 'pause' | 'resume'; webhook: number }
   | { kind: 'trim'; share: number }
+  | { kind: 'skip'; webhook: number; share: number }
   | { kind: 'suspend' | 'resumeTenant' | 'erase' }
 )
 
@@ -49,6 +51,10 @@ const step = fc.oneof(
   { weight: 3, arbitrary: fc.record({ kind: fc.constantFrom('steal', 'pause', 'resume'), webhook }) },
   { weight: 2, arbitrary: fc.record({ kind: fc.constantFrom('suspend', 'resumeTenant') }) },
   { weight: 1, arbitrary: fc.record({ kind: fc.constant('erase' as const) }) },
+  {
+    weight: 2,
+    arbitrary: fc.record({ kind: fc.constant('skip' as const), webhook, share: fc.constantFrom(0.5, 1) }),
+  },
   {
     weight: 1,
     arbitrary: fc.record({
@@ -95,6 +101,15 @@ export const firstHistory: [Step[], Act[][]] = (() => {
   return [happenings, [['bad', 'ok']]]
 })()
 
+/** A history in which retries are skipped while some are being sent, and others wait behind them. */
+export const skippingHistory: [Step[], Act[][]] = (() => {
+  const events = [...'abababab'].map((key) => ({ tenant: null, key, even: false }))
+  const publish: Step = { kind: 'publish', events, waitMs: 8 }
+  const skips = (share: number): Step[] =>
+    orderings.map((_, webhook) => ({ kind: 'skip', webhook, share, waitMs: 0 }))
+  return [[publish, publish, ...skips(0.5), publish, ...skips(1), publish], [['bad', 'bad', 'slow']]]
+})()
+
 /** How the attempts of events go: one list per event, in turn. */
 export const plans = fc.array(
   fc.array(fc.constantFrom<Act>('ok', 'ok', 'ok', 'slow', 'bad', 'busy', 'reset', 'timeout', 'gone'), {
@@ -127,6 +142,8 @@ export interface Chaos {
   isGone(event: Published): boolean
   /** Between which ticks of the endpoint the tenant `acme` was suspended. */
   suspensions: { from: number; to: number }[]
+  /** The seeks with `skipRetries`: the endpoint's tick before each, and the stored deliveries up to `to` right after it. */
+  skips: { webhookId: string; to: number; tick: number; stored: number[] }[]
   /** Lets a step happen. */
   take(step: Step): Promise<void>
   /** Heals everything, and waits until nothing is left to do. */
@@ -163,6 +180,7 @@ export async function startChaos(crew: Crew, stream: string): Promise<Chaos> {
     published: [],
     isGone: ({ offset, tenant }) => offset <= trimmed || (tenant === erased && offset <= erasedTo),
     suspensions: [],
+    skips: [],
     async take(one) {
       await act(one)
       await crew.wait(one.waitMs)
@@ -206,6 +224,8 @@ export async function startChaos(crew: Crew, stream: string): Promise<Chaos> {
         return crew[one.kind](one.member)
       case 'trim':
         return trim(one.share)
+      case 'skip':
+        return skip(webhooks[one.webhook]!.id, one.share)
       case 'suspend':
         await crew.finish(suspendTenant(crew.db, suspended, { clock }))
         if (chaos.suspensions.at(-1)?.to !== Infinity)
@@ -241,6 +261,22 @@ export async function startChaos(crew: Crew, stream: string): Promise<Chaos> {
     const last = chaos.suspensions.at(-1)
     if (last?.to === Infinity) last.to = endpoint.tick
     await resumeTenant(crew.db, suspended)
+    crew.wake()
+  }
+
+  /** It may move back, but not before an earlier skip. */
+  async function skip(webhookId: string, share: number): Promise<void> {
+    const to = Math.max(
+      chaos.published[Math.ceil(chaos.published.length * share) - 1]?.offset ?? 0,
+      chaos.skips.findLast((one) => one.webhookId === webhookId)?.to ?? 0,
+    )
+    const tick = Math.floor(endpoint.tick)
+    await seekWebhook(crew.db, webhookId, { offset: to, skipRetries: true })
+    const rows = await crew.sql(
+      'select "offset"::integer from millrace.deliveries where webhook_id = $1 and "offset" <= $2',
+      [webhookId, to],
+    )
+    chaos.skips.push({ webhookId, to, tick, stored: rows.map(({ offset }) => offset as number) })
     crew.wake()
   }
 

@@ -42,7 +42,12 @@ function unwanted(chaos: Chaos, webhook: Subject, arrivals: readonly Arrival[]):
   ]
 }
 
-/** W1: delivered at least once, or dead; and the log says so. */
+/** From which tick on a seek has skipped an event. */
+function skippedAt({ skips }: Chaos, { id }: Subject, offset: number): number {
+  return skips.find(({ webhookId, to }) => webhookId === id && offset <= to)?.tick ?? Infinity
+}
+
+/** W1: delivered at least once, dead, or skipped by a seek; and the log says so. W13: skipped retries stay dead. */
 function missing(
   chaos: Chaos,
   webhook: Subject,
@@ -51,10 +56,15 @@ function missing(
 ): string[] {
   const delivered = new Set(arrivals.filter(({ verdict }) => verdict === 'ok').map(({ offset }) => offset))
   const states = new Map(log.map(({ offset, state }) => [offset, state]))
+  const buried = new Set(
+    chaos.skips.flatMap(({ webhookId, stored }) => (webhookId === webhook.id ? stored : [])),
+  )
   const isTold = (event: Published): boolean => {
     const state = states.get(event.offset)
     // what is none of a tenant's is not in its log
     if (!isFor(webhook, event)) return state === (webhook.tenant === null ? 'skipped' : undefined)
+    if (buried.has(event.offset)) return state === 'dead'
+    if (state === 'skipped') return skippedAt(chaos, webhook, event.offset) < Infinity
     return state === 'dead' || (state === 'delivered' && delivered.has(event.offset))
   }
   return chaos.published
@@ -65,7 +75,7 @@ function missing(
     })
 }
 
-/** W3: when an attempt begins, everything before it in its unit has succeeded or died. */
+/** W3: when an attempt begins, everything before it in its unit has succeeded, died or was skipped. */
 function disordered(chaos: Chaos, webhook: Subject, arrivals: readonly Arrival[]): string[] {
   const { ordering } = webhook
   const unitOf = (key: string | null): string | null =>
@@ -90,6 +100,7 @@ function disordered(chaos: Chaos, webhook: Subject, arrivals: readonly Arrival[]
         isFor(webhook, before) &&
         !chaos.isGone(before) &&
         unitOf(before.key) === unit &&
+        skippedAt(chaos, webhook, before.offset) > begun &&
         (throughAt.get(before.offset) ?? Infinity) > begun,
     )
     for (const before of early) faults.push(`${offset} was sent before ${before.offset} was through`)

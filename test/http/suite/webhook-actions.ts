@@ -139,7 +139,7 @@ export function webhookActionSuite(api: Api): void {
       const { id, stream } = await make()
       const offsets = await publish(stream, 3)
       for (const offset of [offsets[2]!, 0, offsets[0]!]) {
-        expect(await expectJson(await post(id, 'seek', { offset }), 200)).toEqual({ offset })
+        expect(await expectJson(await post(id, 'seek', { offset }), 200)).toEqual({ offset, waiting: 0 })
         expect((await read(id)).offset).toBe(offset)
       }
     })
@@ -172,7 +172,21 @@ export function webhookActionSuite(api: Api): void {
       expect(deliveries.map(({ state }) => state)).toEqual(['waiting', 'dead', 'dead'])
     })
 
+    it('W13: says how many earlier events still wait, and skips them if it is told to', async () => {
+      const { id, offsets } = await troubled('dead', 'retrying', 'blocked', 'blocked')
+      const offset = offsets[2]!
+      expect(await expectJson(await post(id, 'seek', { offset }), 200)).toEqual({ offset, waiting: 2 })
+      expect(await expectJson(await post(id, 'seek', { offset, skipRetries: true }), 200)).toEqual({
+        offset,
+        waiting: 0,
+      })
+      const skipped = 'skipped by a seek; last error: answered 500'
+      const { deliveries } = await listed(id, 'state=dead')
+      expect(deliveries.map(({ trouble }) => trouble!.error)).toEqual([skipped, skipped, 'answered 500'])
+    })
+
     it.each([
+      [{ offset: 0, skipRetries: 'yes' }, 'INVALID_INPUT', 'skipRetries'],
       [{}, 'INVALID_INPUT', 'offset'],
       [{ offset: 1, time: '2026-01-01T00:00:00Z' }, 'INVALID_INPUT', 'offset'],
       [{ offset: -1 }, 'INVALID_INPUT', 'offset'],

@@ -1,5 +1,5 @@
 import '@mantine/core/styles/Menu.layer.css'
-import { Button, Group, Menu, Modal, SegmentedControl, Stack, TextInput } from '@mantine/core'
+import { Button, Checkbox, Group, Menu, Modal, SegmentedControl, Stack, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { useNavigate } from '@tanstack/react-router'
 import IconChevronDown from '@tabler/icons-react/icons/IconChevronDown'
@@ -51,7 +51,7 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
         <Menu.Dropdown>
           {may('read') && (
             <>
-              <Menu.Item onClick={() => setOpen('replay')}>Send events again…</Menu.Item>
+              <Menu.Item onClick={() => setOpen('replay')}>Send again or skip…</Menu.Item>
               {!isChat(webhook) && <Menu.Item onClick={() => setOpen('secret')}>Rotate secret…</Menu.Item>}
             </>
           )}
@@ -60,7 +60,7 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
           </Menu.Item>
         </Menu.Dropdown>
       </Menu>
-      <Modal opened={open === 'replay'} onClose={close} title="Send events again">
+      <Modal opened={open === 'replay'} onClose={close} title="Send events again, or skip them">
         <Replay webhook={webhook} close={close} />
       </Modal>
       <Modal opened={open === 'secret'} onClose={close} title="Rotate secret">
@@ -109,15 +109,15 @@ function Replay({ webhook, close }: { webhook: Webhook; close: () => void }) {
   const { id } = webhook
   const standstill = useStandstill(webhook)
   const [by, setBy] = useState('time')
+  const [skipRetries, setSkipRetries] = useState(false)
   const { mutate, isPending, error } = useMutation({
-    mutationFn: (place: string) =>
-      client.webhooks.seek(id, by === 'time' ? { time: new Date(place) } : { offset: Number(place) }),
-    onSuccess(offset) {
-      say(
-        standstill === null
-          ? `Everything after offset ${count(offset)} is delivered again.`
-          : `The next event is the one after offset ${count(offset)}.`,
-      )
+    async mutationFn(place: string) {
+      const target = by === 'time' ? { time: new Date(place) } : { offset: Number(place) }
+      const offset = await client.webhooks.seek(id, { ...target, skipRetries })
+      const earlier = skipRetries
+        ? 'Earlier retries are dead letters now.'
+        : stillWaiting(await client.webhooks.get(id))
+      say(`${earlier} The webhook continues after offset ${count(offset)}.`)
       close()
     },
   })
@@ -160,6 +160,12 @@ function Replay({ webhook, close }: { webhook: Webhook; close: () => void }) {
             required
           />
         )}
+        <Checkbox
+          label="Skip earlier retries"
+          description={`They become dead letters, which you can send later. ${stillWaiting(webhook)}`}
+          checked={skipRetries}
+          onChange={(event) => setSkipRetries(event.currentTarget.checked)}
+        />
         {error !== null && (
           <p className={form.problem} role="alert">
             {sentence(error.message)}
@@ -170,12 +176,18 @@ function Replay({ webhook, close }: { webhook: Webhook; close: () => void }) {
             Cancel
           </Button>
           <Button type="submit" loading={isPending}>
-            Send again
+            Start from there
           </Button>
         </Group>
       </Stack>
     </form>
   )
+}
+
+function stillWaiting({ retrying, blocked, deliveriesCapped }: Webhook): string {
+  const waiting = retrying + blocked
+  if (waiting === 0) return ''
+  return `${deliveriesCapped ? 'At least ' : ''}${count(waiting)} ${waiting === 1 ? 'event still waits' : 'events still wait'} for a retry.`
 }
 
 function Rotation({ id, isOwn }: { id: string; isOwn: boolean }) {

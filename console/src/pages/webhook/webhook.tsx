@@ -121,7 +121,7 @@ function Standstill({ webhook }: { webhook: Webhook }) {
         <Notice title="This webhook is ahead of its stream" tone="warn">
           <p>
             It has delivered events that this database lost, in a failover or a restore. New events are
-            delivered. To repeat earlier ones, choose “Send events again”.
+            delivered. To repeat earlier ones, choose “Send again or skip”.
           </p>
         </Notice>
       )}

@@ -66,7 +66,7 @@ export const webhookActionRoutes = {
     wakes: 'all work',
     repeat: 'acts again',
     body: seekBody,
-    answers: ok(named('Offset')),
+    answers: ok(object({ offset: integer, waiting: integer })),
   },
   'POST /v1/webhooks/:id/redrive': {
     summary: 'Send dead letters again',

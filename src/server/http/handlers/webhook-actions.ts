@@ -2,6 +2,7 @@ import { nothing, rotationBody, seekBody, webhookRedriveBody } from '../../../ba
 import type { Described, Schema } from '../../../base/api/json-schema.ts'
 import { parseBody } from '../../../base/api/parse-body.ts'
 import type { webhookActionRoutes } from '../../../base/api/routes/webhook-actions.ts'
+import type { SeekTarget } from '../../../base/api/webhook.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import { invalidInput, MillraceError } from '../../../base/errors/millrace-error.ts'
 import { challengeWebhook } from '../../../webhooks/registry/challenge-webhook.ts'
@@ -13,7 +14,7 @@ import {
   retryWebhook,
 } from '../../../webhooks/registry/redrive.ts'
 import { rotateSecret } from '../../../webhooks/registry/rotate-secret.ts'
-import { seekWebhook, type SeekTarget } from '../../../webhooks/registry/seek-webhook.ts'
+import { seekWebhook } from '../../../webhooks/registry/seek-webhook.ts'
 import { pauseWebhook, resumeWebhook } from '../../../webhooks/registry/set-state.ts'
 import { testWebhook, type ProbeParts } from '../../../webhooks/registry/test-webhook.ts'
 import { readOptionalObject } from '../body.ts'
@@ -45,11 +46,11 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
       // a customer only verifies, so a private key stays out of its browser
       return request.view.isPortal ? { ...rotated, secret: rotated.publicKey ?? rotated.secret } : rotated
     }),
-    'POST /v1/webhooks/:id/seek': act(options, seekBody, async (id, place, { view }) => {
-      const offset = await seekWebhook(db, id, targetOf(place, view))
-      if (view.tenant === null) return { offset }
+    'POST /v1/webhooks/:id/seek': act(options, seekBody, async (id, { skipRetries, ...place }, { view }) => {
+      const { offset, waiting } = await seekWebhook(db, id, { ...targetOf(place, view), skipRetries })
+      if (view.tenant === null) return { offset, waiting }
       // a customer must not see the offsets of others, so return the last of its own before that place
-      return { offset: shownWebhook(view, await getWebhook(db, id)).offset }
+      return { offset: shownWebhook(view, await getWebhook(db, id)).offset, waiting }
     }),
     'POST /v1/webhooks/:id/redrive': act(options, webhookRedriveBody, async (id, { since, until, limit }) => {
       const range = {

@@ -1,0 +1,21 @@
+-- The part of a seek that changes the stored deliveries of a webhook, which the caller has locked. It deletes those after
+-- p_offset. With p_skip, the earlier ones become dead letters (W13). Returns how many still wait.
+--
+-- This is a function for its new snapshot: that of the seek lacks what a flush wrote while it waited for the lock. It publishes
+-- no `webhook.exhausted`, because somebody has asked for these dead letters, and there can be millions.
+CREATE OR REPLACE FUNCTION "millrace"."seek_deliveries"(p_id text, p_offset bigint, p_skip boolean) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET plan_cache_mode = force_custom_plan SET jit = off AS $$
+BEGIN
+  DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" > p_offset;
+  IF NOT p_skip THEN
+    RETURN (SELECT count(*) FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d.state <> 'dead');
+  END IF;
+  UPDATE "millrace"."deliveries" d
+    SET state = 'dead', due_at = NULL, format_error = NULL, format_failing_since = NULL, updated_at = clock_timestamp(),
+        last_error = 'skipped by a seek' || coalesce('; last error: ' || d.last_error, '')
+    WHERE d.webhook_id = p_id AND d.state <> 'dead';
+  UPDATE "millrace"."webhooks" w SET due_at = NULL WHERE w.id = p_id;
+  RETURN 0;
+END
+$$;
