@@ -67,4 +67,5 @@ export const migrationNames: readonly string[] = [
   '0062_short_statements',
   '0063_awaited_runs',
   '0064_awaited_runs_view',
+  '0065_repair_runs',
 ]
