@@ -1,4 +1,5 @@
 import type { FoundSettings } from '../runtime/node/env-files.ts'
+import type { Guest } from '../runtime/node/guest.ts'
 import type { Clock } from '../base/ports/ports.ts'
 
 /** An output for text. */
@@ -23,6 +24,8 @@ export interface Io extends FoundSettings {
   signal: AbortSignal
   fetch: typeof globalThis.fetch
   clock: Clock
+  /** For `dev`. Only the repository's `npm start` has one. */
+  guest?: Guest
 }
 
 /** The state of one run of the command line. */

@@ -36,6 +36,7 @@ export async function runDev(anywhere: Io, flags: { port?: number }): Promise<vo
       onPush: (report) => say(printable(describePush(report))),
       local: true,
       consoleFolder,
+      guest: io.guest,
       onReady: ({ port, ...running }) => {
         forgetUrl = tellLocalUrl(settings.dataDir, port ?? settings.port)
         void greet(io, { ...running, port: port ?? settings.port })
@@ -45,16 +46,20 @@ export async function runDev(anywhere: Io, flags: { port?: number }): Promise<vo
   ).finally(() => forgetUrl())
 
   async function greet(
-    { stdin, stdout }: Io,
+    { stdin, stdout, guest }: Io,
     running: { port: number; database: string; databaseUrl?: string | undefined },
   ): Promise<void> {
     const rootKey = settings.rootKey ?? ''
+    const page = guest?.page
     const link = () => loginLink({ port: running.port, rootKey }, ports.clock)
+    const firstLink = () => loginLink({ port: running.port, rootKey, page }, ports.clock)
     const hasConsole = (await consoleFolder) !== null
     const opens = hasConsole && stdin.isTTY && stdout.isTTY === true
-    welcome({ ...running, rootKey, link: hasConsole ? await link() : null, opens }).forEach(say)
+    const example = page && (await firstLink())
+    welcome({ ...running, rootKey, link: hasConsole ? await link() : null, example, opens }).forEach(say)
+    guest?.begin(running.port)
     // each Enter opens a new link, valid for an hour
-    if (opens) for await (const _ of stdin) openBrowser(await link())
+    if (opens) for await (const _ of stdin) openBrowser(await firstLink())
   }
 }
 

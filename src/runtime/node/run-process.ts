@@ -8,6 +8,7 @@ import type { Settings } from '../../admin/settings/settings.ts'
 import { loadSender } from '../../webhooks/sending/node-lazy-sender.ts'
 import { createApiApp, type ProcessApp } from './api-app.ts'
 import { createForwarderApp } from './forwarder-app.ts'
+import type { Guest } from './guest.ts'
 import { openDatabase } from './open-database.ts'
 import { openSealer } from './open-sealer.ts'
 import { processResources } from './process.ts'
@@ -31,6 +32,8 @@ export interface ProcessOptions extends Pick<DeliverySetup, 'onAttempt' | 'onPus
   consoleFolder?: Promise<string | null>
   /** For development: see {@link ApiSetup}. */
   local?: boolean
+  /** Only joins a process on the embedded Postgres. */
+  guest?: Guest | undefined
   /** Also deliver webhooks, fire schedules and sweep queues. */
   deliver: boolean
   /** Create missing tables. Default: fail if tables are missing. */
@@ -96,17 +99,19 @@ export async function runProcess(options: ProcessOptions, signal: AbortSignal): 
 }
 
 async function startOne(options: ProcessOptions, starting: Starting): Promise<StartedProcess | null> {
-  const { settings, ports, api, name: applicationName, progress, consoleFolder, local } = options
+  const { settings, ports, api, name: applicationName, progress, consoleFolder, local, guest } = options
   const opened = await openDatabase(settings, { log: ports.log, applicationName, progress })
   starting.stops.push(opened.close)
   const { db, description: database, url: databaseUrl } = opened
   const resources = processResources({ db, settings, ports, sealer: await openSealer(settings, ports.log) })
-  const running = await startDatabase(options, { resources, ...starting })
+  const join =
+    databaseUrl === undefined ? undefined : () => guest?.join(resources, databaseUrl, starting.stops)
+  const running = await startDatabase(options, { resources, join, ...starting })
   if (running === null) return null
   const { app, close } = api
     ? await createApiApp(resources, running, { consoleFolder: await consoleFolder, local })
     : createForwarderApp(resources, running)
-  return { app, close, database, databaseUrl }
+  return { app: guest?.around(app) ?? app, close, database, databaseUrl }
 }
 
 /** Lets an app with Neon's driver use the database of a development server. */

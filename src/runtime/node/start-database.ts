@@ -4,6 +4,7 @@ import { readMigrationFiles } from '../../postgres/db/migrate/node-files.ts'
 import type { Resources } from '../host/resources.ts'
 import type { ClaimReport } from '../../webhooks/engine/claim-report.ts'
 import { awaitDatabase } from './await-database.ts'
+import type { GuestCode } from './guest.ts'
 import { migrateDatabase } from './open-database.ts'
 import { startProcess, type RunningProcess } from './process.ts'
 import type { ProcessOptions } from './run-process.ts'
@@ -27,6 +28,8 @@ export interface DatabaseSetup {
   shared?: SharedDelivery | undefined
   /** Throws if the database isn't the expected one. */
   check?: () => Promise<void>
+  /** Called when the tables exist. Returns the code of an app that the process runs too. */
+  join?: (() => Promise<GuestCode | undefined> | undefined) | undefined
 }
 
 /**
@@ -36,7 +39,7 @@ export interface DatabaseSetup {
  */
 export async function startDatabase(
   options: ProcessOptions,
-  { resources, stops, signal, lost, shared, check }: DatabaseSetup,
+  { resources, stops, signal, lost, shared, check, join }: DatabaseSetup,
 ): Promise<RunningProcess | null> {
   const { api, deliver, onAttempt, onPush } = options
   const { db, ports } = resources
@@ -45,8 +48,10 @@ export async function startDatabase(
     if (!signal.aborted) throw error
   })
   if (signal.aborted) return null
-  const running = await startProcess(resources, {
-    ...{ deliver, onAttempt, onPush, shared },
+  const { deployment, formats = resources.formats } = (await join?.()) ?? {}
+  const withCode = { ...resources, formats }
+  const running = await startProcess(withCode, {
+    ...{ deliver, onAttempt, onPush, shared, deployment },
     async check() {
       await check?.()
       if (api === undefined) await assertEnvironment(db)

@@ -8,8 +8,14 @@ import type { Arrival } from './use-arrivals.ts'
 
 const shownHeaders = ['webhook-id', 'webhook-timestamp', 'webhook-signature']
 
+interface Checking {
+  secret: string | undefined
+  /** Whether it has to be signed with that secret. */
+  isOwn: (arrival: Arrival) => boolean
+}
+
 /** The deliveries that came, as the receiver got them. */
-export function Arrivals({ received, secret }: { received: Arrival[]; secret: string | undefined }) {
+export function Arrivals({ received, ...checking }: { received: Arrival[] } & Checking) {
   return (
     <section className={css.arrivals} aria-label="Received deliveries" aria-live="polite">
       {received.length === 0 && (
@@ -23,13 +29,13 @@ export function Arrivals({ received, secret }: { received: Arrival[]; secret: st
         </div>
       )}
       {received.map((arrival) => (
-        <ArrivalCard key={arrival.number} arrival={arrival} secret={secret} />
+        <ArrivalCard key={arrival.number} arrival={arrival} {...checking} />
       ))}
     </section>
   )
 }
 
-function ArrivalCard({ arrival, secret }: { arrival: Arrival; secret: string | undefined }) {
+function ArrivalCard({ arrival, ...checking }: { arrival: Arrival } & Checking) {
   const { at, headers, body } = arrival
   return (
     <article className={css.arrival}>
@@ -37,7 +43,7 @@ function ArrivalCard({ arrival, secret }: { arrival: Arrival; secret: string | u
         <h3>
           POST /receiver <span style={{ fontWeight: 400 }}>{speed(arrival)}</span>
         </h3>
-        <Signature arrival={arrival} secret={secret} />
+        <Signature arrival={arrival} {...checking} />
         <When at={at} />
       </div>
       <dl className={css.headers}>
@@ -61,13 +67,8 @@ function speed({ at, body }: Arrival): string {
 }
 
 /** What a receiver does first; this page can do it while it knows the secret. */
-function Signature({
-  arrival: { number, headers, body },
-  secret,
-}: {
-  arrival: Arrival
-  secret: string | undefined
-}) {
+function Signature({ arrival, secret, isOwn }: { arrival: Arrival } & Checking) {
+  const { number, headers, body } = arrival
   const { data } = useQuery({
     queryKey: ['signature', number, secret],
     queryFn: () =>
@@ -79,6 +80,6 @@ function Signature({
     refetchInterval: false,
     staleTime: Infinity,
   })
-  if (data === undefined) return null
+  if (data === undefined || (!data && !isOwn(arrival))) return null
   return <Status tone={data ? 'good' : 'bad'}>{data ? 'Signature valid' : 'Signature invalid'}</Status>
 }

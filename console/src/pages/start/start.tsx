@@ -10,11 +10,14 @@ import { Page } from '../../parts/page.tsx'
 import { sayProblem } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
 import { Arrivals } from './arrivals.tsx'
-import { useArrivals } from './use-arrivals.ts'
+import { useArrivals, type Arrival } from './use-arrivals.ts'
 import css from './start.module.css'
 
 const stream = 'orders'
 const event = { type: 'order.created', key: 'order-1', data: { total: 42, currency: 'EUR' } }
+
+/** The receiver may also get the deliveries of other webhooks. */
+const isOwn = ({ body }: Arrival): boolean => body.includes(`"${event.type}"`)
 
 /** From nothing to the first delivery: a webhook, an event, and the event as it arrives. */
 export function StartPage() {
@@ -26,7 +29,7 @@ export function StartPage() {
   })
   const hasReceiver = !hasCode(arrivals.error, 'NOT_FOUND')
   const hasWebhook = (webhooks.data?.webhooks.length ?? 0) > 0
-  const hasArrived = arrivals.received.length > 0
+  const hasArrived = arrivals.received.some(isOwn)
   return (
     <Page
       title="See your first event arrive"
@@ -55,15 +58,18 @@ export function StartPage() {
             </div>
           </Step>
         </ol>
-        {hasReceiver && <Arrivals received={arrivals.received} secret={secret} />}
+        {hasReceiver && <Arrivals received={arrivals.received} secret={secret} isOwn={isOwn} />}
       </div>
     </Page>
   )
 }
 
-const appCode = `await store.transaction(async (tx) => {
+const appCode = `const app = defineApp()
+const events = app.stream('orders')
+
+await db.transaction(async (tx) => {
   await tx.insert(orders).values(order)
-  await store.stream('orders').publish(
+  await events.publish(
     { type: 'order.created', data: order },
     { tx },
   )

@@ -9,8 +9,8 @@ const linkMs = 3_600_000
  * servers.
  */
 export async function loginLink(
-  { port, rootKey }: { port: number; rootKey: string },
+  { port, rootKey, page = '/' }: { port: number; rootKey: string; page?: string | undefined },
   clock: Pick<Clock, 'date'>,
 ): Promise<string> {
-  return `http://localhost:${port}/#login=${await createLoginCode(rootKey, clock.date().getTime() + linkMs)}`
+  return `http://localhost:${port}${page}#login=${await createLoginCode(rootKey, clock.date().getTime() + linkMs)}`
 }

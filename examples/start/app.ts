@@ -1,0 +1,66 @@
+// The example that `npm start` runs. Change it, and start again.
+import { drizzle } from 'drizzle-orm/node-postgres'
+import { integer, pgTable, text } from 'drizzle-orm/pg-core'
+import { defineApp, seconds } from 'millrace/app'
+import { z } from 'zod'
+
+// `npm start` serves the console and the portal at its root
+export const app = defineApp({ name: 'example', basePath: '' })
+export const events = app.stream('example-events', {
+  events: { 'order.placed': z.object({ id: z.string(), total: z.number() }) },
+})
+
+export const followUp = app.job(
+  'example-follow-up',
+  {
+    on: events.on('order.placed'),
+    maxAttempts: 2,
+    onEnd: ({ data, run }) => say(`${data.id}: run ${run.id} has ${run.state}`),
+  },
+  async ({ data, step }) => {
+    await step.run('receipt', () => sendEmail('receipt', data.id))
+    await step.sleep('wait', seconds(2)) // days(3) would survive restarts, too
+    await step.run('review', () => sendEmail('review', data.id))
+  },
+)
+
+export const db = drizzle(process.env.DATABASE_URL!)
+const orders = pgTable('example_orders', {
+  id: text('id').primaryKey(),
+  total: integer('total').notNull(),
+})
+
+export async function placeOrder({ fails = false } = {}): Promise<void> {
+  const order = { id: `o_${crypto.randomUUID().slice(0, 8)}`, total: 42 }
+  if (fails) failuresLeft.set(`review ${order.id}`, 2)
+  await db.transaction(async (tx) => {
+    await tx.insert(orders).values(order)
+    // on commit, this starts the job and goes to Acme's webhooks
+    await events.publish(
+      { type: 'order.placed', tenant: 'acme', data: order },
+      { tx },
+    )
+    say(`${order.id}: placed, in one transaction with its event`)
+  })
+}
+
+const failuresLeft = new Map<string, number>()
+
+/** Stands in for a mail service. A step that throws is tried again. */
+function sendEmail(template: string, id: string): void {
+  const failures = failuresLeft.get(`${template} ${id}`) ?? 0
+  if (failures > 0) {
+    failuresLeft.set(`${template} ${id}`, failures - 1)
+    say(`${id}: step "${template}" has failed`)
+    throw new Error('The mail service is down')
+  }
+  say(`${id}: step "${template}" has sent its email`)
+}
+
+/** The last lines in the terminal, for the page. */
+export const said: string[] = []
+
+export function say(line: string): void {
+  console.log(`• ${line}`)
+  if (said.push(line) > 12) said.shift()
+}

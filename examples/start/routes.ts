@@ -1,0 +1,18 @@
+// What the buttons of page.html call.
+import { Hono } from 'hono'
+import { app, followUp, placeOrder, said } from './app.ts'
+
+export const routes = new Hono()
+  .get('/state', async (c) => {
+    const { runs } = await followUp.list({ limit: 5 })
+    return c.json({ job: followUp.name, runs, said })
+  })
+  .post('/orders', async (c) => {
+    await placeOrder({ fails: c.req.query('fails') !== undefined })
+    return c.json({})
+  })
+  .post('/runs/:id/retry', async (c) => {
+    await followUp.retry(Number(c.req.param('id')))
+    return c.json({})
+  })
+  .post('/portal', async (c) => c.json(await app.portalLink('acme')))

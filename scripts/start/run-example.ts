@@ -1,0 +1,75 @@
+// Connects the example to the development server.
+import { readFile } from 'node:fs/promises'
+import { Hono, type MiddlewareHandler } from 'hono'
+import { csrf } from 'hono/csrf'
+import { app, db, placeOrder } from '../../examples/start/app.ts'
+import { isForCustomer, subscribeCustomer, verifyAsCustomer } from '../../examples/start/customer.ts'
+import { routes } from '../../examples/start/routes.ts'
+import type { Grant } from '../../src/admin/keys/api-key.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
+import type { GuestCode } from '../../src/runtime/node/guest.ts'
+
+type Server = Pick<Hono, 'fetch'>
+
+export const page = '/example'
+
+// without a listener, a restart of Postgres would end the process
+db.$client.on('error', () => {})
+
+/** What `app.start()` would run. */
+export async function code(): Promise<GuestCode> {
+  const { deployment, forProcess } = runtimeOf(app).connect()
+  deployment.noteStart()
+  return { deployment: await deployment.get(), formats: forProcess().formats }
+}
+
+/** @param isAlone the database has no other data, so it may get some more of the example's */
+export async function begin(port: number, isAlone: boolean): Promise<void> {
+  await subscribeCustomer(`http://127.0.0.1:${port}/receiver`, { mayCreate: isAlone })
+  if (isAlone) await placeOrder()
+}
+
+export async function close(): Promise<void> {
+  await app.close()
+  await db.$client.end()
+}
+
+/** Serves the page and its routes, and shows the customer what the built-in receiver has got for them. */
+export function around(server: Server): Server {
+  const site = new Hono({ strict: false })
+    .get(page, async (c) => c.html(await readExample('page.html')))
+    .use(`${page}/*`, csrf(), onlyOperators(server))
+    .get(`${page}/source`, async (c) => c.text(await readExample('app.ts')))
+    .route(page, routes)
+    .onError((error, c) =>
+      'getResponse' in error ? error.getResponse() : c.json({ detail: error.message }, 500),
+    )
+  return {
+    async fetch(request, ...rest) {
+      const { pathname } = new URL(request.url)
+      if (`${pathname}/`.startsWith(`${page}/`)) return site.fetch(request)
+      if (pathname !== '/receiver' || !isForCustomer(request)) return server.fetch(request, ...rest)
+      const { url, method, headers } = request
+      const body = await request.text()
+      const response = await server.fetch(new Request(url, { method, headers, body }), ...rest)
+      if (response.ok) await verifyAsCustomer(headers, body)
+      return response
+    },
+  }
+}
+
+/** The page logs in as the console does, and gets no further than its user would there. */
+function onlyOperators(server: Server): MiddlewareHandler {
+  return async (c, next) => {
+    const session = await server.fetch(
+      new Request(new URL('/v1/session', c.req.url), { headers: c.req.raw.headers }),
+    )
+    const grant = session.ok ? ((await session.json()) as Grant) : undefined
+    if (grant?.tenant === null && grant.scopes.includes('manage')) return next()
+    return c.json({ detail: 'Open the link that npm start has printed. It logs you in.' }, 401)
+  }
+}
+
+function readExample(file: string): Promise<string> {
+  return readFile(new URL(`../../examples/start/${file}`, import.meta.url), 'utf8')
+}
