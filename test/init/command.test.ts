@@ -12,6 +12,8 @@ import { filesIn, init, manifestWith } from './support/init.ts'
 
 const plain = manifestWith([], { scripts: { start: 'node index.js' } })
 
+const neon = '@neondatabase/serverless'
+
 describe('millrace init', () => {
   it('shows its changes, and only writes them if the user agrees', async () => {
     const cwd = folderWith(plain)
@@ -57,7 +59,7 @@ describe('millrace init', () => {
     expect(filesIn(cwd)).toEqual(files)
   })
 
-  it.each([
+  it.each<[string[], string, string, string?]>([
     [['@prisma/client', 'drizzle-orm', 'pg'], 'Prisma', 'prisma.$transaction('],
     [['@prisma/orm-postgres', 'prisma', 'pg'], 'Prisma', 'db.transaction('],
     [['typeorm', 'pg'], 'TypeORM', 'dataSource.transaction('],
@@ -66,8 +68,20 @@ describe('millrace init', () => {
     [['drizzle-orm', 'postgres'], 'Drizzle', 'db.transaction('],
     [['postgres'], 'postgres.js', 'sql.begin('],
     [['pg'], 'pg', '{ tx: client }'],
-  ])('shows the transaction of %j', async (packages, name, example) => {
-    const { out, files } = await init(manifestWith(packages))
+    [['sequelize', 'pg'], 'Sequelize', '{ tx: asTx(tx) }'],
+    [['drizzle-orm', 'postgres'], 'postgres.js', 'sql.begin(', "import postgres from 'postgres'"],
+    [['drizzle-orm', neon], 'Drizzle', 'db.batch('],
+    [['drizzle-orm', neon, 'pg'], 'Drizzle', 'db.batch(', "import { drizzle } from 'drizzle-orm/neon-http'"],
+    [
+      ['drizzle-orm', neon],
+      'Drizzle',
+      'db.transaction(',
+      "import { drizzle } from 'drizzle-orm/neon-serverless'",
+    ],
+    [[neon], 'Neon', 'app.store.transaction(', `import { neon } from '${neon}'`],
+    [[neon], 'Neon', '{ tx: client }', `import { Pool } from '${neon}'`],
+  ])('shows the transaction of %j with %s: %s', async (packages, name, example, source) => {
+    const { out, files } = await init({ ...manifestWith(packages), ...(source && { 'db.js': source }) })
     expect(out).toContain(`Found Node, ${name}, `)
     expect(files['millrace.js']).toContain(example)
   })

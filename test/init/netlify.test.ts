@@ -53,7 +53,7 @@ describe('init on Netlify', () => {
     "doesn't take a login for a run of the cron, and says what the schedule costs (%#)",
     async (config, path) => {
       const { files, out } = await init({
-        ...manifestWith(['next']),
+        ...manifestWith(['next', '@netlify/neon']),
         'netlify.toml': '',
         'app/page.js': '',
         'next.config.mjs': config,

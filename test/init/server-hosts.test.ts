@@ -1,4 +1,5 @@
 import { expect, it } from 'vitest'
+import type { Files } from '../support/folder-with.ts'
 import { init, manifestWith } from './support/init.ts'
 
 const express = {
@@ -22,13 +23,22 @@ it.each([
   expect(files['fly.toml']).toBe(config)
 })
 
-it("init names Railway's and Fly's settings for a server, and what it costs on Neon", async () => {
-  expect((await init(express)).out).toMatch(
-    /RAILWAY_DEPLOYMENT_DRAINING_SECONDS=10[^]*kill_timeout = 10[^]*MILLRACE_SLEEP=1[^]*400 hours/,
-  )
+const next = { ...manifestWith(['next']), 'app/page.js': '' }
+
+it.each<[string, Files, string[]]>([
+  ['a server', express, []],
+  ['a server on Railway', { ...express, 'railway.json': '{}' }, ['Railway']],
+  ['a server on Fly', { ...express, 'fly.toml': launched }, ['Fly']],
+  ['a server on Neon', { ...express, '.env': 'DATABASE_URL=postgres://u@ep-1.aws.neon.tech/d\n' }, ['Neon']],
+  ['Next.js on Railway', { ...next, 'railway.toml': '' }, ['Railway']],
+  ['Next.js on Vercel', { ...next, '.vercel/project.json': '{}', Dockerfile: '' }, ['Vercel']],
+  ['Netlify', { ...manifestWith([]), 'netlify.toml': '' }, ['Netlify']],
+])('init only gives advice for the platforms of %s', async (_, files, platforms) => {
+  const advice = (await init(files)).out.split('✓ wrote')[1]!
+  expect([...new Set(advice.match(/Railway|Fly|Neon|Vercel|Netlify|Cloudflare/g))]).toEqual(platforms)
 })
 
 it('init checks fly.toml for Next.js too', async () => {
-  const { left } = await init({ ...manifestWith(['next']), 'app/page.js': '', 'fly.toml': launched })
+  const { left } = await init({ ...next, 'fly.toml': launched })
   expect(left).toContain('min_machines_running = 1')
 })

@@ -1,4 +1,5 @@
 import { posix } from 'node:path'
+import { findClient, publishCall } from './database-client.ts'
 import { hasCode } from './edits/source-code.ts'
 import type { Project } from './project.ts'
 
@@ -89,18 +90,6 @@ export function stemOf(path: string): string {
   return path.replace(/\.[cm]?[jt]sx?$/, '')
 }
 
-function howToPublish(project: Project): string[] {
-  const { orm } = project
-  const call = "events.publish({ type: 'order.placed', tenant: 'acme', data: { id: 1 } }"
-  // its `transaction` compiles, but always throws
-  if (sourceWith(project, 'drizzle-orm/neon-http', /drizzle-orm\/neon-http/) !== undefined)
-    return ['await db.batch([', '  db.insert(orders).values(order),', `  ${call}, { tx: db }),`, '])']
-  if (orm?.transaction) return [`await ${orm.transaction}(async (tx) => {`, `  await ${call}, { tx })`, '})']
-  if (orm)
-    return ["await client.query('begin')", `await ${call}, { tx: client })`, "await client.query('commit')"]
-  return [`await ${call})`]
-}
-
 function appCode(project: Project, isRequired: boolean, envImport?: string): string {
   const { manifest } = project
   // tells apps on one database apart; `@acme/shop` becomes `acme-shop`
@@ -110,7 +99,7 @@ function appCode(project: Project, isRequired: boolean, envImport?: string): str
     .slice(0, 128)
   const options = [name && `name: '${name}'`, envImport && 'env: () => env'].filter(Boolean).join(', ')
   const declare = isRequired ? 'const' : 'export const'
-  const example = howToPublish(project)
+  const example = findClient(project)?.sample ?? [`await ${publishCall})`]
   return `${importLine('days, defineApp', 'millrace/app', isRequired)}${envImport ? `\n${envImport}` : ''}
 
 ${declare} app = defineApp(${options && `{ ${options} }`})

@@ -11,7 +11,6 @@ export interface Project {
   draft: Draft
   manifest: Manifest
   manager: Manager
-  orm: Orm | undefined
   /** Its JavaScript and TypeScript without tests and builds, the least nested first. */
   sources: string[]
   /** The import of the app, such as `@shop/jobs`, if another package of the workspace has it. */
@@ -34,25 +33,6 @@ export interface Manifest {
   devDependencies?: Variables
 }
 
-interface Orm {
-  name: string
-  packages: string[]
-  /** The start of a call that runs a function in a transaction; null: it has none. */
-  transaction: string | null
-}
-
-/** Drizzle may only be there for Millrace, and the drivers for an ORM, so they come last. */
-const orms: readonly Orm[] = [
-  { name: 'Prisma', packages: ['@prisma/orm-postgres'], transaction: 'db.transaction' },
-  { name: 'Prisma', packages: ['@prisma/client', 'prisma'], transaction: 'prisma.$transaction' },
-  { name: 'TypeORM', packages: ['typeorm'], transaction: 'dataSource.transaction' },
-  { name: 'Kysely', packages: ['kysely'], transaction: 'db.transaction().execute' },
-  { name: 'Knex', packages: ['knex'], transaction: 'knex.transaction' },
-  { name: 'Drizzle', packages: ['drizzle-orm'], transaction: 'db.transaction' },
-  { name: 'postgres.js', packages: ['postgres'], transaction: 'sql.begin' },
-  { name: 'pg', packages: ['pg', '@neondatabase/serverless'], transaction: null },
-]
-
 /** @throws a usage error if the folder isn't that of an app */
 export function readProject(draft: Draft, env: Variables): Project {
   if (!draft.exists('package.json'))
@@ -64,7 +44,6 @@ export function readProject(draft: Draft, env: Variables): Project {
   return {
     ...{ draft, manifest, has },
     manager: findManager(draft, env),
-    orm: orms.find(({ packages }) => packages.some(has)),
     sources: sourcesIn(draft.folder, '').toSorted((a, b) => a.split('/').length - b.split('/').length),
     majorOf(name) {
       const installed = readConfig<{ version?: string }>(draft, `node_modules/${name}/package.json`)

@@ -6,6 +6,7 @@ import { printable } from '../printable.ts'
 import { counted } from '../../base/errors/text.ts'
 import { createStyle, type Style } from '../style.ts'
 import { usageError } from '../usage-error.ts'
+import { findClient } from './database-client.ts'
 import { addSchemaFilter } from './drizzle-kit.ts'
 import { createDraft, type Change } from './edits/draft.ts'
 import { foldersUp } from './folders-up.ts'
@@ -37,7 +38,7 @@ export async function runInit(io: Io, flags: InitFlags): Promise<void> {
   addManualPointer(draft)
 
   const changes = draft.changes()
-  say(`Found ${[name, project.orm?.name, project.manager.name].filter(Boolean).join(', ')}.`, '')
+  say(`Found ${[name, findClient(project)?.name, project.manager.name].filter(Boolean).join(', ')}.`, '')
   for (const change of changes) say(...linesOf(change, style), '')
   if (changes.length === 0) say('There is nothing to write.')
   else if (flags.dryRun) say('This is a dry run, so nothing was written.')

@@ -4,7 +4,7 @@ import type { Project } from '../project.ts'
 import { setUpNetlify } from './netlify.ts'
 import type { Platform } from './platform.ts'
 import { setUpServer } from './server.ts'
-import { setUpVercel } from './vercel.ts'
+import { setUpVercel, vercelFiles } from './vercel.ts'
 import { setUpWorker, wranglerFiles } from './worker.ts'
 
 /** A place to deploy to, and the signs of it in a project. */
@@ -24,7 +24,7 @@ const targets: readonly Target[] = [
   {
     setUp: setUpVercel,
     adapter: /\/adapter-vercel|@vercel\/react-router|preset : .vercel/,
-    files: ['vercel.json', 'vercel.ts', '.vercel'],
+    files: vercelFiles,
   },
   {
     setUp: setUpNetlify,

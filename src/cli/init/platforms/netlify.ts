@@ -1,6 +1,7 @@
 import { posix } from 'node:path'
 import { neonFreePlan, slowerCron } from '../../../admin/findings/sleep-findings.ts'
 import { addAppFile, importLine, importPath } from '../app-file.ts'
+import { usesNeon } from '../database-client.ts'
 import { addToConfig, readConfig } from '../edits/config-file.ts'
 import { addFile, type Framework } from '../frameworks/framework.ts'
 import type { Project } from '../project.ts'
@@ -50,7 +51,9 @@ export function setUpNetlify(project: Project, framework: Framework): Platform {
       keysStep,
       `Set ${deployedSettings.join(', ')}${isBuilt ? ' and a random CRON_SECRET' : ''}, for builds and functions.`,
       'Netlify migrates with each build.',
-      `${cronFile} runs every minute, which keeps a Neon database awake.\n${neonFreePlan}.\n${slowerCron}.`,
+      usesNeon(project)
+        ? `${cronFile} runs every minute, which keeps a Neon database awake.\n${neonFreePlan}.\n${slowerCron}.`
+        : `${cronFile} runs every minute, which keeps the database awake.`,
       ...(isBuilt ? [publicStep] : []),
     ],
   }

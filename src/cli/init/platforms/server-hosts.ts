@@ -1,5 +1,6 @@
 // What the hosts of long-lived processes need, so that they neither stop an idle app nor cut off its jobs.
 import { neonFreePlan, sleepAdvice } from '../../../admin/findings/sleep-findings.ts'
+import { usesNeon } from '../database-client.ts'
 import { readConfig } from '../edits/config-file.ts'
 import type { Project } from '../project.ts'
 
@@ -21,14 +22,15 @@ const flyFile = 'fly.toml'
 const stopSeconds = 10
 
 /** Checks Fly's configuration, and returns the steps for what can't be checked. */
-export function serverSteps({ draft }: Project): string[] {
+export function serverSteps(project: Project): string[] {
+  const { draft } = project
   const fly = draft.exists(flyFile) ? readConfig<FlyConfig>(draft, flyFile) : undefined
   if (fly !== undefined) draft.left.push(...flyProblems(fly).map((problem) => `In ${flyFile}, ${problem}.`))
-  const hosts = `Give running jobs time to finish at a deploy:
-On Railway, set RAILWAY_DEPLOYMENT_DRAINING_SECONDS=${stopSeconds}.
-On Fly, set kill_timeout = ${stopSeconds}, and min_machines_running = 1 so that it doesn't stop an idle app.`
+  const finish = ['railway.json', 'railway.toml'].some(draft.exists)
+    ? `On Railway, set RAILWAY_DEPLOYMENT_DRAINING_SECONDS=${stopSeconds}, so that running jobs can finish at a deploy.`
+    : `Have your host keep an idle app running, and give it ${stopSeconds} seconds to stop, so that running jobs can finish.`
   const neon = `A server keeps a Neon database awake: ${sleepAdvice}.\n${neonFreePlan}.`
-  return [...(fly === undefined ? [hosts] : []), neon]
+  return [...(fly === undefined ? [finish] : []), ...(usesNeon(project) ? [neon] : [])]
 }
 
 function flyProblems(fly: FlyConfig): string[] {

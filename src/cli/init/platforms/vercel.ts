@@ -10,6 +10,15 @@ import { serverSteps } from './server-hosts.ts'
 import { configureVercel, type VercelSetup } from './vercel-config.ts'
 import { addConsumer } from './vercel-consumer.ts'
 
+/** The signs that a project is deployed to Vercel. */
+export const vercelFiles: readonly string[] = ['vercel.json', 'vercel.ts', '.vercel']
+const serverFiles = ['fly.toml', 'railway.json', 'railway.toml', 'render.yaml', 'Dockerfile', 'Procfile']
+
+const vercelSteps = [
+  `On Vercel, set ${deployedSettings.join(', ')} and a random CRON_SECRET.`,
+  "Vercel migrates with each build. Don't override the Build Command in the project's settings.",
+]
+
 /** Drafts the routes, the queue's consumer, the cron, and the start of the workers for development. */
 export function setUpVercel(project: Project, framework: Framework): Platform {
   if (framework.id === 'unknown') {
@@ -19,6 +28,7 @@ export function setUpVercel(project: Project, framework: Framework): Platform {
     return setUpServer(project, framework)
   }
   const isNext = framework.id === 'next'
+  const isOnVercel = vercelFiles.some(project.draft.exists)
   const app = framework.addApp(project)
   if (!isNext) connectApp(project, app)
   framework.addRoute(project, app)
@@ -29,22 +39,17 @@ export function setUpVercel(project: Project, framework: Framework): Platform {
     name: isNext ? framework.name : `${framework.name} on Vercel`,
     ...framework.local(project),
     packages: ['@vercel/queue', ...(framework.id === 'react-router' ? ['@vercel/nft'] : [])],
-    deploySteps: [
-      keysStep,
-      `Set ${deployedSettings.join(', ')}, and on Vercel a random CRON_SECRET.`,
-      isNext
-        ? `Vercel migrates with each build. Elsewhere: ${migrateBeforeStart(project)}`
-        : "Vercel migrates with each build. Don't override the Build Command in the project's settings.",
-      ...(isNext && mayBeServer(project) ? serverSteps(project) : []),
-    ],
+    deploySteps: [keysStep, ...(isNext ? stepsOfNext(project, isOnVercel) : vercelSteps)],
   }
 }
 
-/** Next.js gets Vercel's files wherever it runs, so only other hosts' files tell. */
-function mayBeServer({ draft }: Project): boolean {
-  return ['fly.toml', 'railway.json', 'railway.toml', 'render.yaml', 'Dockerfile', 'Procfile'].some(
-    draft.exists,
-  )
+/** Next.js gets Vercel's files wherever it runs, so other hosts' files say more. */
+function stepsOfNext(project: Project, isOnVercel: boolean): readonly string[] {
+  const { exists } = project.draft
+  const migrate = migrateBeforeStart(project)
+  if (serverFiles.some(exists) && !exists('.vercel'))
+    return [`Set ${deployedSettings.join(', ')}.`, migrate, ...serverSteps(project)]
+  return isOnVercel ? vercelSteps : [...vercelSteps, `On a server instead: ${migrate}`]
 }
 
 function setupOfNext(project: Project, app: string): VercelSetup {

@@ -1,6 +1,7 @@
 import { posix } from 'node:path'
 import { usageError } from '../../usage-error.ts'
 import { addAppFile, extensionLike, sourceWith } from '../app-file.ts'
+import { usesNeon } from '../database-client.ts'
 import { readConfig } from '../edits/config-file.ts'
 import { hasCode } from '../edits/source-code.ts'
 import type { Framework } from '../frameworks/framework.ts'
@@ -56,7 +57,9 @@ export function setUpWorker(project: Project, framework: Framework): Platform {
     ...localOf(worker),
     needsGateway: project.has('@neondatabase/serverless') && !developsInNode(worker),
     deploySteps: deploySteps(worker, argument),
-    reading: [`${wholeExample}\n${packageFolder(project.draft)}/docs/start/hono-drizzle-neon.md`],
+    reading: usesNeon(project)
+      ? [`${wholeExample}\n${packageFolder(project.draft)}/docs/start/hono-drizzle-neon.md`]
+      : [],
   }
 }
 
