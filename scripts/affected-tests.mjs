@@ -50,6 +50,7 @@ export const testsOf = {
   'docs/': ['docs/'],
   'examples/': ['examples/', 'docs/'],
   'scripts/lint-rules.mjs': ['lint/'],
+  'scripts/start/': ['examples/'],
 }
 
 /**

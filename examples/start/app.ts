@@ -2,10 +2,15 @@
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { integer, pgTable, text } from 'drizzle-orm/pg-core'
 import { defineApp, seconds } from 'millrace/app'
+import { createTerminalLog } from 'millrace/node'
 import { z } from 'zod'
 
-// `npm start` serves the console and the portal at its root
-export const app = defineApp({ name: 'example', basePath: '' })
+export const app = defineApp({
+  name: 'example',
+  basePath: '', // npm start serves the console and the portal at its root
+  log: createTerminalLog(), // one line for an error; the console has its stack
+})
+
 export const events = app.stream('example-events', {
   events: { 'order.placed': z.object({ id: z.string(), total: z.number() }) },
 })

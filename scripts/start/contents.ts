@@ -9,7 +9,10 @@ export interface Contents {
   hasOtherData: boolean
 }
 
-/** Events, webhooks, messages and runs all belong to a stream or a queue, so their tables needn't be read. */
+/**
+ * Events, webhooks, messages and runs all belong to a stream or a queue, so their tables needn't be read. The first
+ * portal link makes the key `tokens`.
+ */
 export async function readContents(db: Db): Promise<Contents> {
   const { streams, queues, schedules, topicBindings, tenants, apiKeys, locks } = db.tables
   const isOther = sql`name !~ '^(example-|millrace[.])'`
@@ -23,7 +26,7 @@ export async function readContents(db: Db): Promise<Contents> {
       or exists (select from ${schedules} where ${isOther})
       or exists (select from ${locks} where ${isOther})
       or exists (select from ${topicBindings})
-      or exists (select from ${apiKeys})
+      or exists (select from ${apiKeys} where name <> 'tokens')
       or exists (select from ${tenants} where name <> 'acme') as "hasOtherData"`,
   )
   return contents!

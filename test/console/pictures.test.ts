@@ -1,7 +1,9 @@
 import { fileURLToPath } from 'node:url'
 import type { BrowserContextOptions, Page } from 'playwright-core'
-import { describe, it } from 'vitest'
-import { expectClean, hasBrowser, loaded, openPage, timeout } from './support/browser.ts'
+import { describe, it, onTestFinished } from 'vitest'
+import { npmStart } from '../examples/support/npm-start.ts'
+import { folderWith } from '../support/folder-with.ts'
+import { button, expectClean, hasBrowser, loaded, openPage, timeout } from './support/browser.ts'
 import { fillBusyHour } from './support/busy-hour.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 import { fillPortal } from './support/portal.ts'
@@ -29,17 +31,38 @@ describe.runIf(isWanted)('the pictures in docs/images', { timeout }, () => {
     await page.screenshot({ path: fileURLToPath(new URL(`../../docs/images/${name}.png`, import.meta.url)) })
   }
 
-  it.each([
-    ['console-overview', 'light', (): string => '/', 'close-the-books'],
-    ['console-stream', 'dark', (): string => `/streams/orders?event=${event}`, 'Retrying'],
-  ] as const)('%s, in %s', async (name, colorScheme, path, last) => {
-    const page = await open({ colorScheme, viewport: { width: 1240, height: 840 }, deviceScaleFactor: 1.5 })
-    await page.goto(`${site.url}${path()}`)
+  it('console-run, in light', async () => {
+    const server = await npmStart(folderWith({}))
+    onTestFinished(async () => void (await server.stop()))
+    const page = await open({
+      colorScheme: 'light',
+      viewport: { width: 1240, height: 780 },
+      deviceScaleFactor: 1.5,
+    })
+    await page.goto(server.exampleLink!)
+    await server.said('has succeeded')
+    await button(page, 'Place one whose last step fails').click()
+    await button(page, 'Retry').click()
+    await page.getByText('succeeded', { exact: true }).nth(1).waitFor()
+    await page.getByRole('link', { name: /^Run/ }).first().click()
+    await page.getByText('receipt').first().waitFor()
+    await loaded(page)
+    await take(page, 'console-run')
+    expectClean(page)
+  })
+
+  it('console-stream, in dark', async () => {
+    const page = await open({
+      colorScheme: 'dark',
+      viewport: { width: 1240, height: 840 },
+      deviceScaleFactor: 1.5,
+    })
+    await page.goto(`${site.url}/streams/orders?event=${event}`)
     await page.getByLabel('API key').fill(site.rootKey)
     await page.keyboard.press('Enter')
-    await page.getByText(last).waitFor()
+    await page.getByText('Retrying').waitFor()
     await loaded(page)
-    await take(page, name)
+    await take(page, 'console-stream')
     expectClean(page)
   })
 

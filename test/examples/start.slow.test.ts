@@ -1,0 +1,131 @@
+import { mkdtempSync, rmSync } from 'node:fs'
+import { tmpdir } from 'node:os'
+import { join } from 'node:path'
+import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
+import { createClient } from '../../src/client/client.ts'
+import {
+  button,
+  closePages,
+  expectClean,
+  expectReadable,
+  hasBrowser,
+  openPage,
+  openProfile,
+  startBrowser,
+  timeout,
+} from '../console/support/browser.ts'
+import { compiled } from '../support/compiled.ts'
+import { createTestDatabase } from '../support/database.ts'
+import { queryAt, npmStart, type NpmStart } from './support/npm-start.ts'
+
+const folder = mkdtempSync(join(tmpdir(), 'millrace-start-'))
+const verified = 'Acme has got the webhook, and verified its signature'
+
+// each test goes on with the database of the one before
+describe('npm start', { timeout }, () => {
+  let server: NpmStart
+  const query = (text: string): Promise<unknown[]> => queryAt(server.databaseUrl, text)
+
+  /** Bundled, it starts sooner, but doesn't find its page. */
+  async function restart(more: Record<string, string> = {}): Promise<void> {
+    expect(await server.stop()).toBe(0)
+    expect(server.output()).not.toMatch(/^! (?!A step failed|A run has failed)/m)
+    server = await npmStart(folder, more, compiled('scripts/start/main.ts'))
+  }
+
+  afterAll(async () => {
+    await server.stop()
+    rmSync(folder, { recursive: true, force: true })
+  })
+
+  it('prints a finished run and a verified webhook, without a click', async () => {
+    server = await npmStart(folder)
+    await Promise.all(
+      ['run 1 has succeeded', verified, '✓ example-events #1 order.placed'].map((line) => server.said(line)),
+    )
+    expect(server.output()).toMatch(/placed[^]*"receipt" has sent[^]*"review" has sent[^]*has succeeded/)
+  })
+
+  it("only lets the server's operators use the example's routes", async () => {
+    const client = createClient(server)
+    const { url } = await client.createPortalLink({ tenant: 'acme', stream: 'example-events' })
+    for (const key of ['', url.split('token=')[1]]) {
+      const headers = { 'content-type': 'application/json', authorization: `Bearer ${key}` }
+      expect((await fetch(`${server.url}/example/orders`, { method: 'POST', headers })).status).toBe(401)
+    }
+  })
+
+  it.skipIf(!hasBrowser)(
+    'places an order, fails a step, retries it and opens the portal, in a browser',
+    async () => {
+      const browser = await startBrowser()
+      onTestFinished(() => closePages().then(() => browser.close()))
+      const page = await openPage(await openProfile(browser))
+      const runs = (state: string) =>
+        page.locator('#runs li').filter({ has: page.getByText(state, { exact: true }) })
+      await page.goto(server.exampleLink!)
+      await page.getByText('defineApp({').waitFor()
+      await button(page, 'Place an order').click()
+      await button(page, 'Place one whose last step fails').click()
+      await runs('failed').getByText('The mail service is down').waitFor()
+      await expectReadable(page)
+      await button(page, 'Retry').click()
+      await runs('succeeded').nth(2).waitFor()
+      // the retry has kept the steps that were done
+      expect(server.output().match(/"receipt" has sent/g)).toHaveLength(3)
+      await button(page, 'Open Acme’s portal').click()
+      await page.getByRole('link', { name: /receiver/ }).waitFor()
+      await page.goto(`${server.url}/example`)
+      await page.getByRole('link', { name: 'Run 1', exact: true }).click()
+      await page.getByText('receipt').first().waitFor()
+      expectClean(page)
+    },
+  )
+
+  it("runs the example again on its database, and sends its webhook to the server's new port", async () => {
+    await restart()
+    await Promise.all([' has succeeded', verified].map((line) => server.said(line)))
+    expect(await query('select url from millrace.webhooks')).toEqual([
+      { url: `${server.url.replace('localhost', '127.0.0.1')}/receiver` },
+    ])
+  })
+
+  it("prints every delivery of a user's own webhook", async () => {
+    const client = createClient(server)
+    await client.webhooks.create({
+      stream: 'orders',
+      url: `${server.url.replace('localhost', '127.0.0.1')}/receiver`,
+    })
+    for (let round = 0; round < 3; round++) {
+      const { offset } = await client.stream('orders').publish({ type: 'order.created', data: {} })
+      await server.said(`✓ orders #${offset} `)
+    }
+  })
+
+  it('adds no order by itself once the database has other data', async () => {
+    const before = await query('select id from public.example_orders')
+    await restart()
+    await expect
+      .poll(() => query('select url from millrace.webhooks where tenant is not null'))
+      .toEqual([{ url: `${server.url.replace('localhost', '127.0.0.1')}/receiver` }])
+    const headers = { 'content-type': 'application/json', authorization: `Bearer ${server.key}` }
+    await fetch(`${server.url}/example/orders`, { method: 'POST', headers })
+    await server.said(' has succeeded')
+    expect(await query('select id from public.example_orders')).toHaveLength(before.length + 1)
+  })
+
+  it('stays out of a database that only has other data', async () => {
+    await query('drop table public.example_orders')
+    await restart()
+    expect(server.exampleLink).toBeUndefined()
+    expect(await query(`select from pg_tables where schemaname = 'public'`)).toEqual([])
+  })
+
+  it('stays out of an empty database at DATABASE_URL', async () => {
+    const database = await createTestDatabase()
+    onTestFinished(() => server.stop().then(() => database.drop()))
+    await restart({ DATABASE_URL: database.url })
+    expect(server.exampleLink).toBeUndefined()
+    expect(await queryAt(database.url, `select from pg_tables where schemaname = 'public'`)).toEqual([])
+  })
+})
