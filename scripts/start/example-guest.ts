@@ -1,6 +1,7 @@
 import type { Settings } from '../../src/admin/settings/settings.ts'
 import type { Guest } from '../../src/runtime/node/guest.ts'
 import { createOrdersTable, readContents } from './contents.ts'
+import type * as Example from './run-example.ts'
 
 /**
  * Runs the example on an embedded database that is empty, or that has it already. It only adds an order by itself
@@ -9,7 +10,7 @@ import { createOrdersTable, readContents } from './contents.ts'
  * @param stopping aborts at Ctrl-C
  */
 export function createExampleGuest(stopping: AbortSignal): Guest {
-  let example: typeof import('./run-example.ts') | undefined
+  let example: typeof Example | undefined
   let isAlone = false
   return {
     get page() {

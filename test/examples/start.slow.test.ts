@@ -98,7 +98,7 @@ describe('npm start', { timeout }, () => {
     })
     for (let round = 0; round < 3; round++) {
       const { offset } = await client.stream('orders').publish({ type: 'order.created', data: {} })
-      await server.said(`✓ orders #${offset} `)
+      await expect.poll(server.output).toContain(`✓ orders #${offset} `)
     }
   })
 
