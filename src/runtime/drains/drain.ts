@@ -13,7 +13,7 @@ import { knowsLargeFilters } from '../../webhooks/engine/large-filters.ts'
 import { knowsCredentials } from '../../webhooks/sealing/stored-credentials.ts'
 import { createCapacity, renewals, type Capacity, type DrainLimits } from './capacity.ts'
 import { Chores, dueChores } from './chores.ts'
-import { findWork, requestOf, type Work, type WorkRequest } from './find-work.ts'
+import { findWork, requestOf, type WaitingQueue, type Work, type WorkRequest } from './find-work.ts'
 import { Help } from './help.ts'
 import { JobRouting } from './job-routing.ts'
 import { JobRunner } from './job-runner.ts'
@@ -80,11 +80,8 @@ const leastRequests = 3
 const silenceMs = 5_000
 /** The default timeout of a target says nothing about its jobs, so up to this one they never wait for a cron. */
 const usualTimeoutMs = 30_000
-
-/** The longest timeout of jobs that start after a response even if a cron has more time. */
-function longestAfterResponse(budgetMs: number): number {
-  return Math.max(usualTimeoutMs, wholeRunOf(budgetMs))
-}
+/** A cron whose budget is hardly longer isn't worth waiting for. Equal budgets differ by what was spent before the drain. */
+const longerBy = 1.2
 
 class Drain {
   readonly #options: DrainOptions
@@ -407,25 +404,30 @@ class Drain {
 
   /** Returns after how many milliseconds another queue is due. */
   #startTargets({ targets, cronTimeoutMs, jobs }: Work, mayStart: boolean): number {
-    const { time } = this.#capacity
-    // the time after a response is short: a job that it would cut off waits for a cron that has more
-    const hasLongerRun = this.#options.cause === 'write' && (cronTimeoutMs ?? 0) > time.wholeRunMs
-    const longestMs = longestAfterResponse(this.#options.budgetMs)
-    const tooLong = targets.filter(({ timeoutMs }) => hasLongerRun && timeoutMs > longestMs)
+    const { cause, budgetMs } = this.#options
+    const cronMs = cause === 'write' ? (cronTimeoutMs ?? 0) : 0
+    const tooLong = targets.filter((queue) => this.#waitsForCron(queue, budgetMs, cronMs))
     this.#leftForCron = tooLong.filter(({ dueInMs }) => dueInMs <= 0).map(({ name }) => name)
     const routingInMs = this.#routing.start(jobs?.unrouted ?? [], mayStart)
     const open = targets.filter((queue) => !tooLong.includes(queue) && !this.#routing.holdsBack(queue.name))
     return Math.min(routingInMs, this.#targets.start(open, mayStart ? this.#freePlaces : 0))
   }
 
+  /** The time after a response is short: a job that this budget would cut off waits for a cron that has more (J4). */
+  #waitsForCron(queue: WaitingQueue, budgetMs: number, cronMs: number): boolean {
+    const ownMs = wholeRunOf(budgetMs)
+    const onceMs = queue.url === null ? this.#jobs.onceMs(queue) : undefined
+    if (cronMs > ownMs && queue.timeoutMs > Math.max(usualTimeoutMs, ownMs)) return true
+    return onceMs !== undefined && onceMs > ownMs && cronMs > longerBy * ownMs
+  }
+
   #callOthers(): void {
     if (this.#seen === null || !this.#takesWork || !this.#leavesWork) return
     const { cause, budgetMs, othersBudgetMs = Infinity } = this.#options
     // they would leave longer jobs for the cron
-    const longestMs =
-      cause === 'cron' && othersBudgetMs < budgetMs ? longestAfterResponse(othersBudgetMs) : Infinity
+    const cronMs = cause === 'cron' ? wholeRunOf(budgetMs) : 0
     const ready = this.#targets.waiting
-      .filter(({ timeoutMs }) => timeoutMs <= longestMs)
+      .filter((queue) => !this.#waitsForCron(queue, othersBudgetMs, cronMs))
       .reduce((sum, queue) => sum + queue.ready, this.#seen.waiting)
     this.#help.call(ready)
   }

@@ -97,7 +97,14 @@ export class JobRunner {
   /** Whether the drain has the time and the requests to start a run. */
   fits(queue: WaitingJob): boolean {
     const job = this.#jobOf(queue)
-    return !this.#closed.has(job) && this.#affordable(job) > 0 && this.#hasTime(job, job.timeoutMs, true)
+    const hasTime = this.#hasTime(job, job.timeoutMs, job.atMostOnce !== true)
+    return !this.#closed.has(job) && this.#affordable(job) > 0 && hasTime
+  }
+
+  /** The time that a run needs if it fails for good when it is cut off (R23); undefined: it gets another attempt. */
+  onceMs(queue: WaitingJob): number | undefined {
+    const { atMostOnce, timeoutMs = promisedMs } = this.#jobOf(queue)
+    return atMostOnce === true ? timeoutMs : undefined
   }
 
   /** How many runs the drain may work on at once. */
