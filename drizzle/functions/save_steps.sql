@@ -142,6 +142,7 @@ BEGIN
       PERFORM "millrace"."release_keys"(v_queue_id, v_keys);
     END IF;
     IF v_parked IS NOT NULL THEN
+      PERFORM "millrace"."cancel_circular_calls"(u.id) FROM unnest(v_parked) AS u (id) WHERE "millrace"."awaited_calls"(u.id) IS NOT NULL;
       PERFORM "millrace"."wake_queue"(v_queue_id);
       PERFORM "millrace"."wake_limits"(q.id) FROM "millrace"."queues" q WHERE q.id = v_queue_id AND q.limit_options IS NOT NULL;
     END IF;
