@@ -6,7 +6,7 @@
 -- sender's transaction.
 --
 -- If the longest wait is over, the new message gets the id of the old one, and with it its place. Otherwise, steady sends would
--- keep it at the end of a backlog.
+-- keep it at the end of a backlog. Such a run only gets new data, so it isn't cancelled, and its `onEnd` isn't called (R21).
 --
 -- "millrace"."param" p_offsets of the events that the messages are for; 0: none. An event never replaces a later one.
 CREATE OR REPLACE FUNCTION "millrace"."replace_messages"(
@@ -36,6 +36,8 @@ DECLARE
   v_watched bigint[];
   v_overdue bigint[];
   v_unstarted bigint[];
+  v_cancelled bigint[];
+  v_freed text[];
 BEGIN
   SELECT array_agg(d.position), array_agg(d.key), array_agg(k.message_id), array_agg(k.first_sent_at),
       array_agg(greatest(nullif(p_offsets[d.position], 0), k.event_offset)),
@@ -65,22 +67,29 @@ BEGIN
           AND NOT "millrace"."has_started"(m.attempts, m.lapses, m.last_error, m.headers)
         FOR UPDATE);
   END IF;
-  PERFORM "millrace"."cancel_replaced"(p_queue, v_replaced || v_unstarted, true) WHERE v_replaced || v_unstarted <> '{}';
+  v_cancelled := v_replaced || v_unstarted;
+  IF v_overdue && v_unstarted THEN
+    -- remove_runs would skip what is locked. Whoever copies an event's data may be waiting for us, so such a run loses its place.
+    v_overdue := ARRAY(
+      SELECT unnest(v_overdue) INTERSECT SELECT unnest(v_unstarted)
+      EXCEPT (SELECT e.run_id FROM "millrace"."run_events" e WHERE e.run_id = ANY (v_overdue)
+        EXCEPT SELECT l.run_id FROM (SELECT e.run_id FROM "millrace"."run_events" e WHERE e.run_id = ANY (v_overdue) FOR UPDATE SKIP LOCKED) l));
+    PERFORM FROM "millrace"."runs" r WHERE r.id = ANY (v_overdue) FOR UPDATE;
+    WITH gone AS (DELETE FROM "millrace"."messages" m WHERE m.id = ANY (v_overdue) RETURNING m.key)
+    SELECT array_agg(DISTINCT g.key) INTO v_freed FROM gone g WHERE g.key IS NOT NULL;
+    PERFORM "millrace"."release_keys"(p_queue_id, v_freed) WHERE v_freed IS NOT NULL;
+    PERFORM "millrace"."remove_runs"(v_overdue);
+    FOR i IN 1..cardinality(v_old) LOOP
+      CONTINUE WHEN v_old[i] <> ALL (v_overdue);
+      p_ids[v_positions[i]] := v_old[i];
+    END LOOP;
+    v_cancelled := ARRAY(SELECT unnest(v_cancelled) EXCEPT SELECT unnest(v_overdue));
+  END IF;
+  PERFORM "millrace"."cancel_replaced"(p_queue, v_cancelled, true) WHERE v_cancelled <> '{}';
   INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done)
     SELECT p_queue_id, E'\n' || m.id, m.id, p_now + interval '24 hours', true
       FROM "millrace"."messages" m WHERE m.id = ANY (v_replaced) AND m.state <> 'done'
     ON CONFLICT DO NOTHING;
-
-  IF v_overdue && v_unstarted THEN
-    v_overdue := ARRAY(SELECT unnest(v_overdue) INTERSECT SELECT unnest(v_unstarted));
-    PERFORM "millrace"."remove_runs"(v_overdue);
-    FOR i IN 1..cardinality(v_old) LOOP
-      CONTINUE WHEN v_old[i] <> ALL (v_overdue);
-      -- remove_runs skips what is locked
-      CONTINUE WHEN EXISTS (SELECT FROM "millrace"."runs" r WHERE r.id = v_old[i]);
-      p_ids[v_positions[i]] := v_old[i];
-    END LOOP;
-  END IF;
 
   -- an insert, because a cancellation can delete a key
   INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done, first_sent_at, event_offset)

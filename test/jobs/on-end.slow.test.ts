@@ -48,6 +48,28 @@ it('refuses an onEnd that is no function, or whose name would be too long or is 
 })
 
 describe.each(ways)('in %s', (_name, way) => {
+  it('R21 Q13: a run that keeps its id in an overdue debounce ends once, and frees its former key', async () => {
+    const seen: Seen = []
+    const { platform } = await startEventApp(start, way, (app) => {
+      app.job('index', { onEnd: noting(seen) }, ({ data }) => data)
+    })
+    const queue = platform.store.queue('index')
+    const debounce = { dedupeKey: 'k', dedupeMode: 'debounce', delayMs: 1_000, maxDelayMs: 2_000 }
+    await queue.configure({ paused: true })
+    const id = await send(platform, 'index', 'old', { ...debounce, key: 'a' })
+    const behind = await send(platform, 'index', 'behind', { key: 'a' })
+    await platform.advance(3_000)
+    expect(await send(platform, 'index', 'new', { ...debounce, key: 'b' })).toBe(id)
+    await platform.advance(3_000)
+    expect(seen).toEqual([])
+    await queue.configure({ paused: false })
+    await platform.advance(3_000)
+    expect(seen.toSorted((a, b) => a.id - b.id)).toMatchObject([
+      { id, state: 'succeeded', data: 'new' },
+      { id: behind, state: 'succeeded' },
+    ])
+  })
+
   it('R21: gets each ending once, with the result or the error, and the data as the handler gets it', async () => {
     const seen: Seen = []
     let failures = 0
