@@ -62,6 +62,28 @@ const hourly = { starts: 1, perMs: hour }
 const keyed = { key: 'k' }
 
 describe.each(ways)('in %s', (_name, way) => {
+  it.each([6, 10, 18])('Q14: six jobs that wait share each period of %i starts', async (starts) => {
+    const jobs = [...'abcdef']
+    const { send, names, platform } = await open(way, (app, work) => {
+      const limit = app.limit('shared', { rateLimit: { starts, perMs: minute } })
+      for (const name of jobs) app.job(name, { limit, concurrency: 20 }, work(10))
+    })
+    for (const name of jobs) {
+      await platform.store.queue(name).sendMany(Array.from({ length: 40 }, () => ({ data: name })))
+      await platform.advance(2 * second)
+    }
+    for (let period = 1; period <= 2; period++) {
+      await platform.advance(minute)
+      const begun = names().slice(period * starts)
+      const counts = jobs.map((job) => begun.filter((name) => name === job).length)
+      expect([begun.length, Math.min(...counts), Math.max(...counts)]).toEqual([
+        starts,
+        Math.floor(starts / 6),
+        Math.ceil(starts / 6),
+      ])
+    }
+  })
+
   it.each([{ keyConcurrency: 1 }])(
     'N6: a crash frees its place of %j, also if no code has the job since',
     async (limit) => {
