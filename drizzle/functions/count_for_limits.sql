@@ -9,6 +9,7 @@ DECLARE
   v_group record;
   v_rule record;
   v_subject bigint;
+  v_key text;
 BEGIN
   FOR v_group IN
     SELECT coalesce(m.key, '') AS key, count(*)::integer AS runs, (count(*) FILTER (WHERE m.started IS NULL))::integer AS starts
@@ -21,9 +22,10 @@ BEGIN
         INSERT INTO "millrace"."starts" (subject, number, at, queue_id)
           SELECT v_subject, l.last + generate_series(1, v_group.starts), p_now, v_rule.limit_id FROM "millrace"."last_start"(v_subject) AS l (last);
       ELSE
+        v_key := "millrace"."limit_key"(v_rule.limit_id, v_group.key);
         INSERT INTO "millrace"."paces" (queue_id, key, next_at)
-          SELECT v_rule.limit_id, v_group.key, s.o_first_at + v_group.runs::double precision * interval '1 second' / v_rule.amount
-            FROM "millrace"."next_starts"((SELECT p.next_at FROM "millrace"."paces" p WHERE p.queue_id = v_rule.limit_id AND p.key = v_group.key),
+          SELECT v_rule.limit_id, v_key, s.o_first_at + v_group.runs::double precision * interval '1 second' / v_rule.amount
+            FROM "millrace"."next_starts"((SELECT p.next_at FROM "millrace"."paces" p WHERE p.queue_id = v_rule.limit_id AND p.key = v_key),
               p_now, v_rule.amount, 0, 1) s
           ON CONFLICT (queue_id, key) DO UPDATE SET next_at = excluded.next_at;
       END IF;

@@ -11,10 +11,7 @@ DECLARE
   v_number bigint;
 BEGIN
   SELECT q.start_limit, q.start_period_ms INTO v_queue FROM "millrace"."queues" q WHERE q.id = p_queue_id;
-  IF v_queue.start_limit IS NULL OR (
-    SELECT m.id FROM "millrace"."messages" m
-      WHERE m.queue_id = p_queue_id AND m.state = 'ready' AND m.started AND (p_types IS NULL OR m.type = ANY (p_types))
-      ORDER BY m.priority, m.id LIMIT 1) IS NOT NULL THEN
+  IF v_queue.start_limit IS NULL OR "millrace"."started_messages"(p_queue_id, p_types, '{}', 1) <> '{}' THEN
     RETURN NULL;
   END IF;
   v_number := "millrace"."last_start"(v_subject) - v_queue.start_limit + 1;

@@ -196,7 +196,18 @@ BEGIN
 
   WHILE v_left > 0 LOOP
     v_rounds := v_rounds + 1;
-    IF v_start_room = 0 THEN
+    IF v_start_room = 0 AND v_front_at IS NOT NULL THEN
+      -- a few more, in case some are locked
+      SELECT array_agg(c.id), bool_or(c.key IS NOT NULL), true, false, sum(c.bytes)
+        INTO v_ids, v_keyed, v_moved, v_met_tenant, v_bytes
+        FROM (
+          SELECT m.* FROM unnest("millrace"."started_messages"(v_queue_id, p_types, v_busy, v_left + 10)) AS r (id)
+            CROSS JOIN LATERAL (
+              SELECT m.id, m.key, "millrace"."most_bytes"(m.data, m.headers) AS bytes FROM "millrace"."messages" m
+                WHERE m.id = r.id AND m.state || '' = 'ready' FOR UPDATE SKIP LOCKED) m
+            LIMIT v_left
+        ) c;
+    ELSIF v_start_room = 0 THEN
       SELECT array_agg(c.id), bool_or(c.key IS NOT NULL), true, false, sum(c.bytes)
         INTO v_ids, v_keyed, v_moved, v_met_tenant, v_bytes
         FROM (
@@ -274,9 +285,10 @@ BEGIN
       v_ids := v_fitting;
     END IF;
     IF v_keyed AND v_ids IS NOT NULL THEN
-      -- A lease that has just ended may have kept others blocked. The order selects the index.
-      PERFORM FROM "millrace"."stopping_runs" s WHERE s.until > v_now - interval '1 minute' ORDER BY s.until DESC LIMIT 1;
-      IF FOUND THEN
+      -- A lease that has just ended may have kept others blocked. The order selects the index. An old snapshot fills that with dead
+      -- entries, so with a front, it is cheaper to ask for each key.
+      PERFORM FROM "millrace"."stopping_runs" s WHERE v_front_at IS NULL AND s.until > v_now - interval '1 minute' ORDER BY s.until DESC LIMIT 1;
+      IF FOUND OR v_front_at IS NOT NULL THEN
         v_fitting := "millrace"."wait_for_stopping"(v_queue_id, v_ids, v_key_places);
         v_parked := v_parked OR v_fitting IS DISTINCT FROM v_ids;
         v_ids := v_fitting;

@@ -11,7 +11,7 @@ BEGIN
   FOR v_rule IN
     SELECT j.* FROM "millrace"."job_limits" j WHERE j.queue_id = p_queue_id AND j.per_key = (p_key <> '') AND j.kind = ANY (p_kinds)
   LOOP
-    DELETE FROM "millrace"."limit_waits" w WHERE w.subject = "millrace"."key_lock"(v_rule.limit_id, p_key) AND w.queue_id = p_queue_id;
+    DELETE FROM "millrace"."limit_waits" w WHERE w.subject = "millrace"."line_of"(v_rule.limit_id, p_key) AND w.queue_id = p_queue_id;
     CONTINUE WHEN NOT FOUND;
     -- whoever frees a place wakes the line, but for a rate, the first one has to learn its time
     CONTINUE WHEN v_rule.kind = 2 AND ("millrace"."limit_places"(v_rule.limit_id, p_key, p_now)).o_taken >= v_rule.amount;

@@ -11,7 +11,7 @@ BEGIN
   RETURN (
     SELECT v_hold.o_until FROM "millrace"."job_limits" j
       CROSS JOIN LATERAL (
-        SELECT w.* FROM "millrace"."limit_waits" w WHERE w.subject = "millrace"."key_lock"(j.limit_id, '') AND w.queue_id = p_queue_id OFFSET 0) w
+        SELECT w.* FROM "millrace"."limit_waits" w WHERE w.subject = "millrace"."line_of"(j.limit_id, '') AND w.queue_id = p_queue_id OFFSET 0) w
       WHERE j.queue_id = p_queue_id
       HAVING bool_or(j.limit_id = v_hold.o_limit_id AND w.wanted > 0) AND bool_and(w.asked_at IS NULL));
 END

@@ -22,9 +22,8 @@ BEGIN
   SELECT j.limit_id, j.name, j.option, j.kind, r.o_until, r.o_yields INTO o_limit_id, o_name, o_option, o_kind, o_until, o_yields
     FROM (
       SELECT j.* FROM "millrace"."job_limits" j
-        WHERE j.queue_id = p_queue_id AND j.per_key = (p_key <> '') AND (j.kind <> 1 OR NOT coalesce(p_has_started, (
-          SELECT true FROM "millrace"."messages" m WHERE m.queue_id = p_queue_id AND m.state = 'ready' AND m.started
-            ORDER BY m.priority, m.id LIMIT 1), false))
+        WHERE j.queue_id = p_queue_id AND j.per_key = (p_key <> '')
+          AND (j.kind <> 1 OR NOT coalesce(p_has_started, "millrace"."started_messages"(p_queue_id, NULL, '{}', 1) <> '{}'))
         ORDER BY j.kind, j.limit_id OFFSET 0) j
     CROSS JOIN LATERAL "millrace"."limit_room"(j.limit_id, p_queue_id, p_key, 1, p_now) r
     WHERE r.o_room = 0 LIMIT 1;

@@ -20,7 +20,7 @@ BEGIN
       -- limit can take days, so for that, it only does in the last minute.
       CROSS JOIN LATERAL (
         SELECT coalesce(max((
-            SELECT o.seen_at FROM "millrace"."limit_waits" o WHERE o.subject = "millrace"."key_lock"(j.limit_id, '') AND o.queue_id = w.queue_id AND o.wanted > 0
+            SELECT o.seen_at FROM "millrace"."limit_waits" o WHERE o.subject = "millrace"."line_of"(j.limit_id, '') AND o.queue_id = w.queue_id AND o.wanted > 0
               AND (j.kind > 1 OR o.due_at - p_now <= interval '1 minute')
           )), '-infinity')
           FROM "millrace"."job_limits" j

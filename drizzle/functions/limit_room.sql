@@ -18,7 +18,8 @@ SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off S
 SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off SET max_parallel_workers_per_gather = 0 AS $$
 DECLARE
-  v_subject bigint := "millrace"."key_lock"(p_limit_id, p_key);
+  v_key text := "millrace"."limit_key"(p_limit_id, p_key);
+  v_subject bigint := "millrace"."key_lock"(p_limit_id, v_key);
   v_rule record;
   v_free integer;
   v_kept integer;
@@ -31,12 +32,12 @@ BEGIN
   v_is_contended := v_kept > 0;
   IF v_rule.kind = 1 THEN
     SELECT r.o_room, r.o_next_at INTO v_free, o_until
-      FROM "millrace"."room_for_starts"(v_subject, v_rule.amount::integer, v_rule.per_ms, p_now, p_wanted + v_kept) r;
+      FROM "millrace"."room_for_starts"("millrace"."key_lock"(p_limit_id, p_key), v_rule.amount::integer, v_rule.per_ms, p_now, p_wanted + v_kept) r;
   ELSIF v_rule.kind = 2 THEN
     SELECT v_rule.amount - p.o_taken, p.o_ends_at INTO v_free, o_until FROM "millrace"."limit_places"(p_limit_id, p_key, p_now) p;
   ELSE
     SELECT s.o_count, s.o_first_at INTO v_free, o_until FROM "millrace"."next_starts"(
-      (SELECT p.next_at FROM "millrace"."paces" p WHERE p.queue_id = p_limit_id AND p.key = p_key), p_now, v_rule.amount, 0, p_wanted + v_kept) s;
+      (SELECT p.next_at FROM "millrace"."paces" p WHERE p.queue_id = p_limit_id AND p.key = v_key), p_now, v_rule.amount, 0, p_wanted + v_kept) s;
   END IF;
   IF v_is_contended AND (v_free > 0 OR v_rule.kind <> 2) THEN
     SELECT coalesce(sum(greatest(l.o_wanted, 1)), 0), (array_agg(l.o_check_at))[1] INTO v_kept, v_check_at FROM "millrace"."limit_line"(

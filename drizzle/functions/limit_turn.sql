@@ -7,7 +7,7 @@ SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off SET max_parallel_workers_per_gather = 0 AS $$
 BEGIN
   RETURN (
-    SELECT min((SELECT w.since FROM "millrace"."limit_waits" w WHERE w.subject = "millrace"."key_lock"(j.limit_id, p_key) AND w.queue_id = p_queue_id))
+    SELECT min((SELECT w.since FROM "millrace"."limit_waits" w WHERE w.subject = "millrace"."line_of"(j.limit_id, p_key) AND w.queue_id = p_queue_id))
       FROM "millrace"."job_limits" j WHERE j.queue_id = p_queue_id AND j.kind = p_kind);
 END
 $$;

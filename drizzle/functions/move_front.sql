@@ -3,8 +3,8 @@
 -- when they have stepped over too many entries. Without an old snapshot, it removes the front.
 --
 -- This is always true: a message that is ready, delayed or leased is at or behind the front, or has a stamp from the
--- front's on. ready_messages, next_due_at and free_places look in both places. Stamps and ids come from the same
--- sequence, and every writer locks the table before it reads that:
+-- front's on. ready_messages, started_messages, next_due_at and free_places look in both places. Stamps and ids come from
+-- the same sequence, and every writer locks the table before it reads that:
 --
 -- - A message that is sent has a new id, and also a stamp if it is delayed. With a tenant, it has a stamp if the
 --   sender sees a front, because each tenant has its own place in the index, and a new one has none in the front.
@@ -65,6 +65,9 @@ BEGIN
     SELECT -v_front.rank, n.o_priorities, n.o_ids, n.o_due_at, n.o_counted_at
       INTO v_front.stamp, v_front.priorities, v_front.ids, v_front.due_at, v_front.counted_at
       FROM "millrace"."find_front"(p_queue_id) n;
+    PERFORM CASE WHEN q.limit_options IS NOT NULL THEN "millrace"."move_limits"(q.id) END,
+        CASE WHEN coalesce(q.start_within_ms, q.finish_within_ms) IS NOT NULL THEN "millrace"."move_deadlines"(v_front.moved_at) END
+      FROM "millrace"."queues" q WHERE q.id = p_queue_id;
   END IF;
   DELETE FROM "millrace"."queue_fronts" f WHERE f.queue_id = p_queue_id AND f.rank = v_front.rank;
   INSERT INTO "millrace"."queue_fronts" (queue_id, rank, writers, stamp, priorities, ids, due_at, counted_at, moved_at,

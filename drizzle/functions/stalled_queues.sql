@@ -30,7 +30,7 @@ BEGIN
     -- a shared limit holds it back, or did so a short time ago
     CONTINUE WHEN ("millrace"."limit_hold"(v_id, '', NULL, clock_timestamp())).o_name IS NOT NULL OR EXISTS (
       SELECT FROM "millrace"."job_limits" j WHERE j.queue_id = v_id
-        AND (SELECT w.due_at FROM "millrace"."limit_waits" w WHERE w.subject = "millrace"."key_lock"(j.limit_id, '') AND w.queue_id = v_id) >= p_before);
+        AND (SELECT w.due_at FROM "millrace"."limit_waits" w WHERE w.subject = "millrace"."line_of"(j.limit_id, '') AND w.queue_id = v_id) >= p_before);
     -- Leases share their index with delayed messages, of which there may be millions, but mostly end sooner.
     CONTINUE WHEN EXISTS (
       SELECT FROM (

@@ -23,7 +23,7 @@ SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
   v_hold record := "millrace"."limit_hold"(p_queue_id, p_key, p_has_started, p_now);
-  v_subject bigint := "millrace"."key_lock"(v_hold.o_limit_id, p_key);
+  v_subject bigint := "millrace"."line_of"(v_hold.o_limit_id, p_key);
   v_since timestamptz;
   v_other record;
 BEGIN
@@ -42,7 +42,7 @@ BEGIN
   FOR v_other IN
     SELECT j.limit_id, j.kind, w.subject, w.wanted FROM "millrace"."job_limits" j
       CROSS JOIN LATERAL (
-        SELECT w.* FROM "millrace"."limit_waits" w WHERE w.subject = "millrace"."key_lock"(j.limit_id, p_key) AND w.queue_id = p_queue_id OFFSET 0) w
+        SELECT w.* FROM "millrace"."limit_waits" w WHERE w.subject = "millrace"."line_of"(j.limit_id, p_key) AND w.queue_id = p_queue_id OFFSET 0) w
       WHERE j.queue_id = p_queue_id AND j.limit_id <> v_hold.o_limit_id
   LOOP
     IF v_other.kind > o_kind THEN
@@ -67,7 +67,7 @@ BEGIN
       UPDATE "millrace"."limit_waits" w SET asked_at = p_now WHERE p_key <> '' AND w.ctid = ANY (ARRAY(
         SELECT o.ctid FROM "millrace"."job_limits" j CROSS JOIN LATERAL (
           SELECT o.ctid FROM "millrace"."limit_waits" o
-            WHERE o.subject = "millrace"."key_lock"(j.limit_id, '') AND o.queue_id = j.queue_id AND o.asked_at IS NULL FOR UPDATE SKIP LOCKED) o
+            WHERE o.subject = "millrace"."line_of"(j.limit_id, '') AND o.queue_id = j.queue_id AND o.asked_at IS NULL FOR UPDATE SKIP LOCKED) o
           WHERE j.queue_id = v_other.o_queue_id));
       PERFORM "millrace"."release_waiter"(v_other.o_run_id, NULL), "millrace"."wake_queue"(v_other.o_queue_id);
     END LOOP;

@@ -9,8 +9,8 @@ SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
   v_now timestamptz := clock_timestamp();
-  v_subject bigint := "millrace"."key_lock"(p_limit_id, p_key);
-  v_first integer := (SELECT l.o_queue_id FROM "millrace"."limit_line"(v_subject, 'infinity', 0, v_now, 1) l WHERE l.o_wanted > 0);
+  v_first integer := (
+    SELECT l.o_queue_id FROM "millrace"."limit_line"("millrace"."line_of"(p_limit_id, p_key), 'infinity', 0, v_now, 1) l WHERE l.o_wanted > 0);
   v_waiter record;
 BEGIN
   IF p_key <> '' THEN
@@ -19,7 +19,7 @@ BEGIN
         SELECT w.*, rank() OVER (ORDER BY w.queue_id = v_first, w.is_out, w.seen_at DESC, w.since) AS recency FROM (
           SELECT w.*, (SELECT q.paused FROM "millrace"."queues" q WHERE q.id = w.queue_id)
               OR (SELECT true FROM "millrace"."messages" m WHERE m.id = w.run_id) IS NULL AS is_out
-            FROM "millrace"."limit_waits" w WHERE w.subject = v_subject AND w.wanted > 0) w) w
+            FROM "millrace"."limit_waits" w WHERE w.subject = "millrace"."line_of"(p_limit_id, p_key) AND w.wanted > 0) w) w
         -- nothing else would release the run of a paused job
         WHERE w.queue_id = v_first OR w.recency = 1 OR w.is_out
     LOOP

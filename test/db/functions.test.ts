@@ -86,6 +86,7 @@ const withoutSearchPath: Record<string, string> = {
   stream_lock_key: 'is inlined',
   most_bytes: 'is inlined',
   head_of_key: 'is inlined',
+  line_of: 'is inlined',
   ready_of_tenant: 'is inlined',
   data_of: 'is inlined',
   shared_bytes: 'is inlined',
@@ -266,6 +267,13 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const name of ['last_start', 'forget_starts']) await call(name, 1)
     for (const name of ['held_until', 'unblock_started']) await call(name, id, ['k'])
     await call('fit_starts', [1], 1)
+    await call('started_messages', id, ['a'], [], 1)
+    for (const name of ['limit_key', 'line_of']) await call(name, -1, '')
+    await call('replace_front', -1, 'now')
+    await call('move_limits', id)
+    await call('move_deadlines', 'now')
+    for (const name of ['awaited_calls', 'call_chain', 'cancel_circular_calls']) await call(name, 0)
+    await call('runs_behind', 0, id, 'k')
     await call('hold_starts', id, [1], 'now')
     await call('count_starts', id, [1], 'now', true, true)
     await call('key_places', 2, false)

@@ -21,7 +21,7 @@ const sharedLimitIsFull = `exists (
       when l.option ilike '%startLimit' then m.started is null and l.amount <= (
         select count(*) from millrace.starts s
           where s.subject = hashtextextended('"millrace"' || l.limit_id || ':' || k.key, 0) and s.at > now() - l.per_ms * interval '1 ms')
-      else exists (select from millrace.paces p where p.queue_id = l.limit_id and p.key = k.key and p.next_at > now()) end)`
+      else exists (select from millrace.paces p where p.queue_id = l.limit_id and p.key = millrace.limit_key(l.limit_id, k.key) and p.next_at > now()) end)`
 
 const messages = `
   select format('%s message %s of %s', m.state, m.id, q.name),

@@ -37,7 +37,7 @@ export function limitTables(schema: PgSchema) {
   const limitWaits = schema.table(
     'limit_waits',
     {
-      /** The `key_lock` of the limit or of the key. It is a hash, so no customer's name outlives its erasure here. */
+      /** The `line_of` the limit or the key. It is a hash, so no customer's name outlives its erasure here. */
       subject: bigint('subject', { mode: 'bigint' }).notNull(),
       queueId: integer('queue_id').notNull(),
       limitId: integer('limit_id').notNull(),

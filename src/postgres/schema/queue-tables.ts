@@ -229,7 +229,7 @@ export function queueTables(schema: PgSchema) {
     (t) => [primaryKey({ columns: [t.queueId, t.subject, t.priority, t.id] })],
   )
 
-  /** Where the messages of a queue begin, while an old snapshot keeps dead rows: see `move_front.sql`. */
+  /** Where the messages of a queue begin, while an old snapshot keeps dead rows: see `move_front.sql` and `replace_front.sql`. */
   const queueFronts = schema.table(
     'queue_fronts',
     {

@@ -151,7 +151,7 @@ export interface QueueHandle<Data> {
    * While an old snapshot such as that of `pg_dump` is open, claims stay fast, unless:
    *
    * - that transaction has itself sent, changed or settled a message;
-   * - a queue has a rate limit, over 30 priorities, or many messages with one key;
+   * - a queue has a `rateLimit` per second, over 30 priorities, or many messages with one key;
    * - workers claim by `types` while an older message of another type waits.
    *
    * @throws INVALID_INPUT; WRONG_ENVIRONMENT; ABORTED if the signal aborts before anything was claimed;
