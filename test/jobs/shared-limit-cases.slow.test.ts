@@ -64,7 +64,7 @@ const keyed = { key: 'k' }
 describe.each(ways)('in %s', (_name, way) => {
   it.each([6, 10, 18])('Q14: six jobs that wait share each period of %i starts', async (starts) => {
     const jobs = [...'abcdef']
-    const { send, names, platform } = await open(way, (app, work) => {
+    const { names, platform } = await open(way, (app, work) => {
       const limit = app.limit('shared', { rateLimit: { starts, perMs: minute } })
       for (const name of jobs) app.job(name, { limit, concurrency: 20 }, work(10))
     })
