@@ -13,6 +13,11 @@ BEGIN
     ON CONFLICT (id) DO UPDATE
       SET state = 'failed', ended_at = excluded.ended_at, error = excluded.error, parked = NULL, sent_at = excluded.sent_at,
           attempts = excluded.attempts, type = excluded.type, key = excluded.key, data = excluded.data;
+  -- a called run may have been retried before its caller got to fail (R25)
+  p_ids := ARRAY(SELECT u.id FROM unnest(p_ids) AS u (id) WHERE u.id <> ALL ((SELECT "millrace"."resume_callers"(p_ids))::bigint[]));
+  IF p_ids = '{}' THEN
+    RETURN;
+  END IF;
   PERFORM "millrace"."note_endings"(p_ids);
   PERFORM "millrace"."note_failures"(p_ids);
   PERFORM "millrace"."answer_callers"(p_ids);

@@ -9,6 +9,11 @@ DECLARE
   v_ids bigint[];
 BEGIN
   SELECT q.id, q.is_job INTO v_queue_id, v_is_job FROM "millrace"."queues" q WHERE q.name = p_queue;
+  IF v_is_job THEN
+    PERFORM "millrace"."lock_callers"(ARRAY(
+      SELECT d.id FROM "millrace"."dead_letters" d
+        WHERE d.queue_id = v_queue_id AND (p_ids IS NULL OR d.id = ANY (p_ids)) ORDER BY d.id LIMIT p_limit));
+  END IF;
   WITH chosen AS (
     SELECT d.id FROM "millrace"."dead_letters" d
       WHERE d.queue_id = v_queue_id AND (p_ids IS NULL OR d.id = ANY (p_ids))
@@ -34,6 +39,7 @@ BEGIN
       WHERE k.queue_id = v_queue_id AND k.key = ANY (ARRAY(SELECT E'\n' || unnest(v_ids)));
     IF v_is_job THEN
       PERFORM "millrace"."reopen_runs"(v_ids);
+      PERFORM "millrace"."resume_callers"("millrace"."failed_callers"(v_ids));
     END IF;
     PERFORM "millrace"."wake_queue"(v_queue_id);
   END IF;

@@ -224,7 +224,7 @@ describe.each(ways)('in %s', (_name, way) => {
     ])
   })
 
-  it('R21 N6: however runs end, their rows have their final states once it is quiet', async () => {
+  it('R21 R25 N6: however runs end, their rows have their final states once it is quiet', async () => {
     const { platform } = await startEventApp(start, way, declareVideos)
     await platform.sql(`drop table if exists public.videos; ${videoTables}`)
     const [seed, web] = [testSeed(), defineApp({ db: platform.quietStore.db, log: silentLog })]
@@ -240,6 +240,8 @@ describe.each(ways)('in %s', (_name, way) => {
     await platform.advance(minuteMs)
     await make(later, minuteMs)
     expect(await platform.sql(wrongStatuses), `seed ${seed}`).toEqual([])
+    const callers = await platform.sql("select state from millrace.runs where data ->> 'does' like 'rely%'")
+    expect(callers).toEqual(Array(3).fill({ state: 'succeeded' }))
     const reasons = await platform.sql('select distinct state, left(error, 24) from millrace.runs')
     expect(reasons.length).toBeGreaterThanOrEqual(10)
   })

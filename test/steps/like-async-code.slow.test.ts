@@ -375,6 +375,28 @@ describeBothWays((open) => {
     expect((await expire().then(() => job.send(null, ticket))).id).not.toBe(next.id)
   })
 
+  it('R25 R13: a caller that goes on with its called run keeps to its key, and gets its dedupe key back', async () => {
+    const { app, start, until } = open()
+    const child = app.job(uniqueName(), {}, () => (isFixed ? 'read' : Promise.reject(giveUp('down'))))
+    const job = app.job(uniqueName(), {}, ({ data, step }) =>
+      data === 'holds' ? step.waitFor('go') : step.call('ocr', child, null),
+    )
+    let isFixed = false
+    await start()
+    const first = await until(job, await job.send(null, { key: 'k', dedupeKey: 'd' }), 'failed')
+    const second = await until(job, await job.send('holds', { key: 'k' }), 'waiting')
+    const [called] = (await child.list()).runs
+    isFixed = true
+    await child.retry(called!.id)
+    await until(child, called!, 'succeeded')
+    expect([(await job.get(first.id))?.state, (await job.send(null, { dedupeKey: 'd' })).id]).toEqual([
+      'queued',
+      first.id,
+    ])
+    await job.signal(second.id, 'go')
+    expect((await until(job, first)).result).toBe('read')
+  })
+
   it('doctor and the log name a waitFor that was removed, and its signal lets a run go on', async () => {
     const { app, start, until, warnings } = open()
     let code = (step: Step): Promise<unknown> => step.waitFor('approval')

@@ -23,7 +23,7 @@ export interface Overview {
   oldestWaitingAt: string | null
   /** Messages of all queues. */
   messages: { ready: number; delayed: number; leased: number; blocked: number }
-  /** Dead letters of all queues. */
+  /** Dead letters of all queues, without callers that have only failed because of a called run that is counted. */
   deadLetters: number
   /** Of those messages and dead letters, the runs of jobs. */
   runs: { ready: number; leased: number; dead: number }

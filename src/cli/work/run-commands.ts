@@ -42,9 +42,9 @@ export function addRunCommands(jobs: Command, cli: Cli): void {
     .option('--key <key>', 'those with this key (not a dedupe key)')
     .option('--tenant <tenant>', 'those of this tenant')
     .option('--no-called-runs', 'let the runs of their step.call go on')
-  add('retry', retry).description('Continue a failed run at the step that failed.')
+  add('retry', retry).description('Continue a failed run at its failed step, or start its next attempt now.')
   serverCommand(jobs, cli, 'retry-all <job>', retryAll)
-    .description('Continue the failed runs of a job, each at the step that failed.')
+    .description('Do what `retry` does for all failed and retrying runs of a job.')
     .option('--error <text>', 'only the groups of `jobs failures` whose error contains this text')
 }
 
@@ -135,6 +135,9 @@ async function cancelAll(
 
 async function retry({ client, options, done }: Call, job: string, run: RunAddress): Promise<void> {
   if (!(await client.job(job).retry(run, options)))
-    throw new MillraceError('CONFLICT', 'the run has not failed, or its dead letter was deleted')
+    throw new MillraceError(
+      'CONFLICT',
+      'the run has not failed and waits for no attempt, or its dead letter was deleted',
+    )
   done({ retried: true }, 'the run continues')
 }

@@ -27,8 +27,7 @@ export async function retryAll(
   const failures = await client.job(job).failures(options)
   let retried = 0
   for (const group of failures.groups)
-    if (group.state === 'failed' && oneLine(group.error).includes(wanted))
-      retried += await client.job(job).retryFailures(group, options)
+    if (oneLine(group.error).includes(wanted)) retried += await client.job(job).retryFailures(group, options)
   done({ retried }, `retried ${counted(retried, 'run')}`)
   if (isPartial(failures))
     cli.io.stderr.write(
@@ -37,7 +36,7 @@ export async function retryAll(
 }
 
 function isPartial({ more, capped }: JobFailures): boolean {
-  return more > 0 || capped.includes('failed')
+  return more > 0 || capped.length > 0
 }
 
 /** As the table shows an error, so that text copied from it matches. */

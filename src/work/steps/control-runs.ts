@@ -105,7 +105,8 @@ function cancel(on: Executor, ids: SQL, scope: CancelScope | null, byDefault: bo
 }
 
 /**
- * Lets a failed run continue at the step that failed (R7). Returns false if it has no dead letter. One statement.
+ * Lets a failed run continue at the step that failed (R7), with its callers (R25), or starts its next attempt now. Returns false
+ * if it has no dead letter, and waits for no attempt. One statement.
  *
  * @throws INVALID_NAME, INVALID_INPUT
  */
@@ -122,7 +123,8 @@ export async function retryRun(
     options,
     { job, key: address },
     id,
-    sql`cardinality(${qualified(on, 'redrive_dead_letters')}(${job}::text, array[${id}], 1)) > 0`,
+    sql`case when cardinality(${qualified(on, 'redrive_dead_letters')}(${job}::text, array[${id}], 1)) > 0 then true
+      else ${qualified(on, 'hurry_runs')}(${job}::text, array[${id}]) > 0 end`,
   )
 }
 

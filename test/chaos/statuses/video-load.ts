@@ -56,6 +56,8 @@ const fates: Fate[] = [
     ends('throw', { maxAttempts: 2 }),
     ends('time out'),
   ],
+  // only the clips that they call are retried
+  ...[ends('rely on a clip'), ends('rely on a cut')],
   // it fails if its process is killed
   ends('linger', { maxAttempts: 1 }),
   ...[cancelled('wait'), cancelled('succeed'), cancelled('call'), cancelled('fan out')],
@@ -106,17 +108,17 @@ export class VideoLoad {
     }
   }
 
-  /** Retries each failed run once, whether or not its hook has run. */
+  /** Retries each failed run that has a row once, unless it relies on others. */
   async #retry(): Promise<void> {
-    const { app, render } = this.#videos
+    const { app, render, clip } = this.#videos
     const failed = await runQuery<{ id: number; name: string }>(
       app.store.db,
       sql`select r.id::integer, v.name from millrace.runs r join public.videos v on v.name = r.data ->> 'name'
-        where r.state = 'failed' and v.retries = 0 order by r.id`,
+        where r.state = 'failed' and v.retries = 0 and r.data ->> 'does' not like 'rely%' order by r.id`,
     )
     for (const { id, name } of failed)
       await app.store.transaction(async (tx) => {
-        if (await render.retry(id, { tx }))
+        if ((await render.retry(id, { tx })) || (await clip.retry(id, { tx })))
           await tx.execute(
             sql`update public.videos set status = 'processing', retries = retries + 1 where name = ${name}`,
           )
@@ -124,9 +126,17 @@ export class VideoLoad {
   }
 }
 
-/** The rows that lack their run's final state, or whose hook hasn't got each ending once and in order (R21). */
+/**
+ * The rows that lack their run's final state, or whose hook hasn't got each ending once and in order (R21). A run that relies on
+ * clips has failed if and only if one of them has in the end, and before that at most once for each (R25).
+ */
 export const wrongStatuses = `
-  select concat_ws(' ', r.name, r.state, v) from public.videos v full join (
-    select r.data ->> 'name' as name, r.state from millrace.runs r join millrace.queues q on q.id = r.queue_id
-      where q.end_hook_id is not null) r using (name)
-  where (v.status = r.state and v.endings = array_fill('failed'::text, array[v.retries]) || r.state) is not true`
+  with ended as (
+    select r.data ->> 'name' as name, r.data ->> 'does' like 'rely%' as relies, r.state
+      from millrace.runs r join millrace.queues q on q.id = r.queue_id where q.end_hook_id is not null)
+  select concat_ws(' ', r.name, r.state, v) from public.videos v full join ended r using (name),
+    lateral (select count(*)::integer as total, bool_or(c.state = 'failed') as has_failed
+      from ended c where r.relies and not c.relies and starts_with(c.name, r.name || '.')) clips
+  where (v.status = r.state and (not r.relies or clips.has_failed = (r.state = 'failed'))
+    and v.endings = array_fill('failed'::text,
+      array[case when r.relies then least(cardinality(v.endings) - 1, clips.total) else v.retries end]) || r.state) is not true`

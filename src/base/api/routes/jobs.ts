@@ -117,7 +117,7 @@ export const jobRoutes = {
   },
   'POST /v1/jobs/:job/runs/:run/retry': {
     ...changing,
-    summary: 'Continue a failed run at the step that failed',
+    summary: 'Continue a failed run, or start its next attempt now',
     scopes: ['manage', 'publish'],
     repeat: 'replays',
     body: nothing,

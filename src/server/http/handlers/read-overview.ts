@@ -2,7 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 import type { Overview } from '../../../base/api/overview.ts'
 import { isoText } from '../../../postgres/db/sql-text.ts'
 import type { Db } from '../../../postgres/db/port.ts'
-import { runQuery } from '../../../postgres/db/run.ts'
+import { qualified, runQuery } from '../../../postgres/db/run.ts'
 import { readDiskUse } from '../../../admin/health/disk.ts'
 import { readFormatProblems } from '../../../admin/health/format-problems.ts'
 import { readStalls } from '../../../admin/health/stalls.ts'
@@ -51,7 +51,8 @@ async function readCounts(db: Db): Promise<Counts> {
         from ${db.tables.webhooks} w limit ${maxRows}::integer
       ), jobs as materialized (select q.id from ${db.tables.queues} q where q.is_job),
       unfinished as materialized (${unfinishedMessages(db)}),
-      dead as materialized (select l.queue_id, 'dead'::text as state from ${db.tables.deadLetters} l limit ${maxRows}::integer)
+      letters as materialized (select l.id, l.queue_id from ${db.tables.deadLetters} l limit ${maxRows}::integer),
+      dead as materialized (select l.queue_id, 'dead'::text as state from letters l where l.id not in (${failedWithCalls(db)}))
       select json_build_object(
         'webhooks', ${byState(sql`webhooks`, ['active', 'paused', 'disabled'])},
         'failing', ${failing(db)},
@@ -64,6 +65,12 @@ async function readCounts(db: Db): Promise<Counts> {
       )::text as overview`,
   )
   return JSON.parse(row!.overview) as Counts
+}
+
+/** Of the `letters`, callers whose failure is counted with their called runs (R25). A count that is at its limit stays there. */
+function failedWithCalls(db: Db): SQL {
+  return sql`select f.o_id from ${qualified(db, 'failed_by_calls')}(${qualified(db, 'failed_callers')}(array(
+    select l.id from letters l where (select count(*) from letters) < ${maxRows}::integer))) f where f.o_has_dead`
 }
 
 /** Reads an index for each state, because finished messages may fill the table. */

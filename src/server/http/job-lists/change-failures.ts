@@ -81,20 +81,10 @@ function rowsAfter(db: Db, job: string, state: FailureState, after: SQL): SQL {
         from ${db.tables.messages} m where m.id > ${after} order by m.id`
 }
 
-/** Ends the pause before the next attempt of runs and their steps. One that only waits for a rate limit goes on waiting. */
 async function retryNow(db: Db, job: string, ids: number[]): Promise<number> {
-  const { messages, steps } = db.tables
   const [row] = await runQuery<{ count: number }>(
     db,
-    sql`with woken as (
-        update ${messages} m set state = 'ready', due_at = null where m.id = any(array(
-          select w.id from ${messages} w where w.id = any(${bigintArray(ids)}) and concat(w.state) = 'delayed'
-            and (w.paced_until = w.due_at) is not true for update skip locked))
-        returning m.id
-      ), hurried as (
-        update ${steps} s set due_at = least(s.due_at, now())
-        where s.run_id = any(array(select w.id from woken w)) and s.position is null and s.state = 'pending' and s.attempts > 0
-      ) select count(*)::integer as count, ${qualified(db, 'wake_queue')}(${queueOfJob(db, job)})::text from woken`,
+    sql`select ${qualified(db, 'hurry_runs')}(${job}::text, ${bigintArray(ids)}) as count`,
   )
   return row!.count
 }

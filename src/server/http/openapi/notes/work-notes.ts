@@ -65,7 +65,9 @@ export const workNotes = {
   'GET /v1/jobs/:job/runs/:run/logs': ['To poll for new lines, pass the last `cursor` as `after`.'],
   'GET /v1/jobs/:job/runs/:run/attempts': ['The last 20.'],
   'POST /v1/jobs/:job/runs/:run/cancel': ['`cancelled` is false if it had ended.'],
-  'POST /v1/jobs/:job/runs/:run/retry': ['Also continues a run that was failing at its deadline.'],
+  'POST /v1/jobs/:job/runs/:run/retry': [
+    'Also continues callers that failed with it, and a run that was failing at its deadline.',
+  ],
   'GET /v1/jobs/:job/failures': [
     'A group is the runs that are `retrying` or have `failed` permanently, and whose errors only differ ' +
       'in ids, email addresses, or numbers other than an HTTP status. `pattern` has a `#` for each of ' +

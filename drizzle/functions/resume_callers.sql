@@ -1,0 +1,21 @@
+-- Retries those of these runs that have only failed because of called runs, if all of those were retried (R25). Returns their ids.
+CREATE OR REPLACE FUNCTION "millrace"."resume_callers"(p_ids bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_job record;
+  v_resumed bigint[] := '{}';
+BEGIN
+  FOR v_job IN
+    SELECT (SELECT q.name FROM "millrace"."queues" q WHERE q.id = r.queue_id) AS name, array_agg(f.o_id) AS ids
+      FROM "millrace"."failed_by_calls"(p_ids) f
+      CROSS JOIN LATERAL (SELECT r.queue_id FROM "millrace"."runs" r WHERE r.id = f.o_id OFFSET 0) r
+      WHERE f.o_is_retried GROUP BY r.queue_id
+  LOOP
+    v_resumed := v_resumed || "millrace"."redrive_dead_letters"(v_job.name, v_job.ids, cardinality(v_job.ids));
+  END LOOP;
+  RETURN v_resumed;
+END
+$$;

@@ -1,0 +1,200 @@
+// Retries by hand, with jobs whose messages the tests process by hand.
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { readOverview } from '../../src/server/http/handlers/read-overview.ts'
+import { retryRun } from '../../src/work/steps/control-runs.ts'
+import { giveUp } from '../../src/work/steps/give-up.ts'
+import type { Step } from '../../src/work/steps/step.ts'
+import { broken, day, useJobs, type ManualJob } from './support/manual-job.ts'
+
+const { define, open } = useJobs()
+const once = { maxAttempts: 1 }
+
+type Code = (step: Step, child: ManualJob) => Promise<unknown>
+
+const calls: Code = (step, child) => step.call('ocr', child, 1, once)
+const callsMany: Code = (step, child) => step.callMany('ocr', child, [1], once)
+
+/** A run whose called runs have failed, and would succeed now. It hasn't learnt of that yet. */
+async function withFailedCalls(code: Code, onFailure?: () => void) {
+  const child = await define(broken)
+  const parent = await define(({ step }) => code(step, child), onFailure && { onFailure })
+  const { id } = await parent.start(once)
+  const called = (await child.queue.peek('ready')).map((message) => message.id)
+  await child.work()
+  child.run = () => 'fixed'
+  return { parent, child, id, called, state: async () => (await parent.get(id))!.state }
+}
+
+async function withFailedCaller(code: Code): ReturnType<typeof withFailedCalls> {
+  const family = await withFailedCalls(code)
+  await family.parent.work()
+  expect(await family.state()).toBe('failed')
+  return family
+}
+
+function catching(then: (error: Error, step: Step) => unknown): Code {
+  return (step, child) => calls(step, child).catch((error: Error) => then(error, step))
+}
+
+describe('R25: a retry of a called run', () => {
+  it.each<[string, Code]>([
+    ['call', calls],
+    ['callMany', callsMany],
+    ['a wrapped error', catching((cause) => Promise.reject(new Error('no text', { cause })))],
+    ['giveUp with a cause', catching((cause) => Promise.reject(giveUp('no text', { cause })))],
+    ['the cause itself', catching(({ cause }) => Promise.reject(cause))],
+  ])('continues a caller that has failed through %s', async (_, code) => {
+    const { parent, child, id, called, state } = await withFailedCaller(code)
+    expect(await child.retry(called[0]!)).toBe(true)
+    expect((await parent.resume(id)).state).toBe('waiting')
+    expect([await child.work(), await parent.work(), await state()]).toEqual([1, 1, 'succeeded'])
+  })
+
+  it.each<[string, Code]>([
+    ['has thrown another error', catching(() => Promise.reject(giveUp('another bug')))],
+    [
+      'has reacted',
+      catching((error, step) => step.run('refund', () => {}).then(() => Promise.reject(error))),
+    ],
+    [
+      'has a failed step of its own',
+      (step, child) => Promise.any([calls(step, child), step.run('own', broken, once)]),
+    ],
+  ])('leaves a caller that %s', async (_, code) => {
+    const { child, called, state } = await withFailedCaller(code)
+    expect([await child.retry(called[0]!), await child.work(), await state()]).toEqual([true, 1, 'failed'])
+  })
+
+  it('leaves a caller that was cancelled or dismissed', async () => {
+    const [cancelled, dismissed] = [await withFailedCalls(calls), await withFailedCaller(calls)]
+    await cancelled.parent.cancel(cancelled.id)
+    await dismissed.parent.queue.purgeDeadLetters()
+    for (const { child, called } of [cancelled, dismissed]) await child.retry(called[0]!)
+    expect([await cancelled.state(), await dismissed.state()]).toEqual(['cancelled', 'failed'])
+  })
+
+  it.each<[string, Code]>([
+    ['calls', (step, child) => Promise.all([calls(step, child), calls(step, child)])],
+    ['inputs', (step, child) => step.callMany('ocr', child, [1, 2], once)],
+  ])('repeats no sibling: the caller goes on with the last of its failed %s', async (_, code) => {
+    const { parent, child, id, called, state } = await withFailedCaller(code)
+    await child.retry(called[0]!)
+    expect([await child.work(), await state()]).toEqual([1, 'failed'])
+    await child.retry(called[1]!)
+    expect(await child.work()).toBe(1)
+    expect((await parent.resume(id)).result).toEqual(['fixed', 'fixed'])
+  })
+
+  it('continues callers at any depth, also in bulk, and the overview counts each failure once', async () => {
+    const before = await readOverview(open().db)
+    const child = await define(broken)
+    const parent = await define(({ step }) => calls(step, child))
+    const top = await define(({ step }) => step.callMany('all', parent, [1, 2]))
+    const { id } = await top.start()
+    for (const job of [parent, child, parent, top]) await job.work()
+    const { runs, deadLetters } = await readOverview(open().db)
+    expect([runs.dead - before.runs.dead, deadLetters - before.deadLetters]).toEqual([2, 2])
+    child.run = () => 'fixed'
+    expect(await child.queue.redrive()).toHaveLength(2)
+    for (const job of [child, parent]) await job.work()
+    expect((await top.resume(id)).result).toEqual(['fixed', 'fixed'])
+  })
+
+  it.each([calls, callsMany])('spares a caller that was just about to fail (%#)', async (code) => {
+    const onFailure = vi.fn<() => void>()
+    const { parent, child, id, called } = await withFailedCalls(code, onFailure)
+    const [held] = await parent.claim()
+    await child.retry(called[0]!)
+    await child.work()
+    await parent.process(held!)
+    expect([(await parent.resume(id)).state, onFailure.mock.calls]).toEqual(['succeeded', []])
+  })
+
+  it('misses no caller that fails while its transaction is open', async () => {
+    const { parent, child, id, called } = await withFailedCalls(calls)
+    const { pool } = open()
+    const tx = await pool.connect()
+    onTestFinished(() => tx.release(true))
+    const [held] = await parent.claim()
+    const outcome = await parent.handle(held!)
+    await tx.query('begin')
+    await retryRun(child.db, child.name, called[0]!, { tx })
+    const failing = parent.queue.fail([{ ...held!, ...outcome }])
+    const waiting =
+      "select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'"
+    await expect.poll(async () => (await pool.query(waiting)).rowCount).toBe(1)
+    await tx.query('commit')
+    await failing
+    await child.work()
+    expect((await parent.resume(id)).result).toBe('fixed')
+  })
+})
+
+describe('R7: a retry', () => {
+  it.each<[string, (step: Step, work: () => unknown) => unknown]>([
+    ['the handler', (_, work) => work()],
+    ['a step', (step, work) => step.run('flaky', work)],
+  ])('starts the next attempt of %s now', async (_, code) => {
+    const flaky = vi.fn<() => unknown>(() => 'fixed').mockImplementationOnce(broken)
+    const job = await define(({ step }) => code(step, flaky))
+    const { id } = await job.start()
+    expect([await job.retry(id), await job.retry(id)]).toEqual([true, false])
+    expect((await job.resume(id)).result).toBe('fixed')
+  })
+
+  it('ends no delay and no sleep', async () => {
+    const job = await define(({ step }) => step.sleep('nap', day))
+    for (const { id } of [await job.start(), await job.start({ delayMs: day })])
+      expect(await job.retry(id)).toBe(false)
+    expect(await job.work()).toBe(0)
+  })
+
+  /** Like `pLimit(2)`: whenever one ends, it starts the next. */
+  function inPairs(start: (item: number) => Promise<unknown>): Promise<unknown[]> {
+    const all: Promise<unknown>[] = []
+    for (const item of [0, 1, 2, 3]) {
+      const begin = (): Promise<unknown> => start(item)
+      all.push(item < 2 ? begin() : all[item - 2]!.then(begin, begin))
+    }
+    return Promise.all(all)
+  }
+
+  it.each(['run', 'call'])("doesn't take a limiter's next %s for a reaction to the failure", async (kind) => {
+    const charged: number[] = []
+    let bad = 0
+    const charge = (item: number): unknown => (item === bad ? broken() : (charged.push(item), item))
+    const child = await define(({ message }) => charge(Number(message.dataText)))
+    const job = await define(({ step }) =>
+      inPairs((item) =>
+        kind === 'run'
+          ? step.run(`charge ${item}`, () => charge(item), once)
+          : step.call(`charge ${item}`, child, item, once),
+      ),
+    )
+    const { id } = await job.start()
+    const work = async (): Promise<void> => {
+      while ((await child.work()) + (await job.work()) > 0);
+    }
+    await work()
+    expect((await job.get(id))!.error).toBe('step "charge 0": broken')
+    bad = -1
+    await job.retry(id)
+    await work()
+    expect([(await job.get(id))!.result, charged.toSorted()]).toEqual([
+      [0, 1, 2, 3],
+      [0, 1, 2, 3],
+    ])
+  })
+
+  it('still counts a call as a reaction if the job starts it without waiting for it', async () => {
+    const refund = await define(() => {})
+    const job = await define(({ step }) =>
+      step.run('ship', broken, once).catch((error: unknown) => {
+        step.call('refund', refund, 1).catch(() => {})
+        throw error
+      }),
+    )
+    await job.start()
+    expect(await refund.work()).toBe(1)
+  })
+})
