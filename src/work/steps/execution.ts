@@ -224,6 +224,7 @@ export class Execution {
   finish(ending: Ending): void {
     this.#warnIfParked()
     this.#ending ??= ending.how === 'threw' ? { ...ending, error: this.#keepFinal(ending.error) } : ending
+    if (ending.how === 'threw') this.#withdrawSteps()
     if (this.#parts.around === undefined) this.#turn()
     else this.#takeTurn()
   }
@@ -271,6 +272,16 @@ export class Execution {
   #keepFinal(error: unknown): unknown {
     const text = describeWithCauses(error)
     return this.#failures.some((failure) => text.includes(failure)) ? asFinal(error) : error
+  }
+
+  /**
+   * When a step fails, a limiter reaches the next one before the job's function throws. That one hasn't started, so it must
+   * not be saved as a reaction to the failure (R7). A call whose result nobody wants is meant to outlast the run.
+   */
+  #withdrawSteps(): void {
+    for (const step of this.#open.values())
+      if (this.#isFirstReaction(step) && ('work' in step.plan || step.promise.isResultAwaited))
+        this.#journal.withdraw(step)
   }
 
   #assertNotNested(outer: StepAttempt | undefined): void {
@@ -391,10 +402,13 @@ export class Execution {
    * Whether a step is saved before it starts. After a failure, it may undo earlier steps, so a retry of the run has to know
    * of it even after a crash (R7). After a long pause, the run may have been cancelled, or have continued elsewhere (R1).
    */
-  #needsNotice({ seen }: Open): boolean {
-    return (
-      (seen >= this.#seenFailure && this.#seenFailure > this.#journal.seen) || this.#journal.isLeaseInDoubt
-    )
+  #needsNotice(step: Open): boolean {
+    return this.#isFirstReaction(step) || this.#journal.isLeaseInDoubt
+  }
+
+  /** The code has reached it after a failure, and no such step is saved yet. */
+  #isFirstReaction({ seen }: Open): boolean {
+    return seen >= this.#seenFailure && this.#seenFailure > this.#journal.seen
   }
 
   /** A step can become due while others run. The database's clock decides. */

@@ -66,6 +66,7 @@ export class Journal {
   #bytes = 0
   readonly #writes: StepWrite[] = []
   readonly #unsaved = new Map<string, StepWrite>()
+  #withdrawn: Set<string> | undefined
   /** From an earlier time that the run was here. The first answer has to confirm them. */
   #kept: SavedStep[] | undefined
   #progress: string | undefined
@@ -157,6 +158,7 @@ export class Journal {
   /** These three are for the next {@link flush}. */
   write(step: StepWrite): void {
     if (step.state === 'waiting' && !this.takesWaits) return
+    if (this.#withdrawn?.has(step.name)) return this.inputs.release(step.name)
     this.#writes.push(step)
     this.#unsaved.set(step.name, step)
   }
@@ -188,6 +190,16 @@ export class Journal {
     this.takesWaits = false
     this.#writes.push(...this.#writes.splice(0).filter(({ state }) => state !== 'waiting'))
     this.inputs.close()
+  }
+
+  /** A step that hasn't started isn't saved, unless it is on its way. */
+  withdraw({ name }: Named): void {
+    ;(this.#withdrawn ??= new Set()).add(name)
+    const index = this.#writes.findIndex((write) => write.name === name)
+    if (index === -1) return
+    this.#writes.splice(index, 1)
+    this.#unsaved.delete(name)
+    this.inputs.release(name)
   }
 
   /** Sends one statement, unless one is under way. Never rejects. @param park the steps that the run waits for */

@@ -15,6 +15,8 @@ export class StepPromise extends Promise<unknown> {
   readonly #onAwaited: () => void
   /** Those who wait for it whatever other steps do. */
   #waiters = 0
+  /** Those of the waiters who only catch its error. */
+  #catchers = 0
   #wasJustRead = false
   readonly #combined: (readonly [object, object])[] = []
 
@@ -38,6 +40,10 @@ export class StepPromise extends Promise<unknown> {
     return this.#waiters > 0 || this.#combined.some((callbacks) => !callbacks.some((each) => spent.has(each)))
   }
 
+  get isResultAwaited(): boolean {
+    return this.#waiters > this.#catchers || this.#combined.length > 0
+  }
+
   // oxlint-disable-next-line unicorn/no-thenable -- it is a promise
   override then<A, B>(onValue?: Callback, onError?: Callback): Promise<A | B> {
     if (this.#wasJustRead && onValue && onError) {
@@ -45,6 +51,7 @@ export class StepPromise extends Promise<unknown> {
       // the read before this call, and the one in it
       this.#waiters -= 2
     }
+    if (!onValue) this.#catchers++
     const next = super.then<A, B>(onValue as () => A, onError as () => B)
     this.#wasJustRead = false
     return next
