@@ -23,7 +23,7 @@ let project: string
 
 beforeAll(async () => {
   project = await freshProject('job-queues', withNewerNode())
-  copyBlock('migrate-jobs.md', 'runNow', 'admin.js')
+  copyBlock('migrate-jobs.md', 'function queued', 'admin.js')
 })
 
 function copyBlock(page: string, text: string, path: string): void {

@@ -29,7 +29,10 @@ const wording = {
     ],
   },
   failed: {
-    retry: ['Retry', 'Each continues at the step that failed, with a new set of attempts.'],
+    retry: [
+      'Retry',
+      'Each continues at the step that failed, with a new set of attempts. So do callers that have failed with them.',
+    ],
     cancel: ['Dismiss', 'They stay in the list of runs, but can no longer be retried.', 'Dismissed'],
   },
 } as const

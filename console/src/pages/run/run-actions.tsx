@@ -17,6 +17,7 @@ const refusals = {
   late: 'The wait for that signal has timed out.',
   ended: 'This run has already ended.',
   notFailed: 'This run was already retried, or its dead letter was deleted.',
+  notPaused: 'The next attempt is already due, or waits for a limit.',
 }
 
 function refuse(why: keyof typeof refusals): never {
@@ -46,6 +47,16 @@ export function RunActions({ run, steps }: { run: Run; steps: RunStep[] }): Reac
     .map(({ name }) => name)
   return (
     <>
+      {waitsForAttempt(run, steps) && (
+        <Action
+          variant="filled"
+          scopes={['manage', 'publish']}
+          run={async () => (await job.retry(run.id)) || refuse('notPaused')}
+          done="The next attempt starts now."
+        >
+          Retry now
+        </Action>
+      )}
       {may('publish') && (
         <Button variant={awaited.length > 0 ? 'filled' : 'default'} onClick={() => setOpen(true)}>
           Send a signal
@@ -57,6 +68,11 @@ export function RunActions({ run, steps }: { run: Run; steps: RunStep[] }): Reac
       </Modal>
     </>
   )
+}
+
+function waitsForAttempt({ state, error, attempts }: Run, steps: RunStep[]): boolean {
+  if (state === 'queued') return error !== null && attempts > 0
+  return state === 'waiting' && steps.some((step) => step.state === 'pending' && step.attempts > 0)
 }
 
 /** A cancelled run has one if it was failing at its deadline. */

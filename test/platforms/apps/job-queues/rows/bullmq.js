@@ -92,7 +92,7 @@ async function adminPage(q, { open }) {
   const delayed = [await q.send({}, q.later), await q.send({}, q.later)]
   const before = await page.counts()
   for (const id of [failed[0], retrying, delayed[0]]) {
-    await page.runNow(id)
+    await (id === delayed[0] ? q.promote(id) : page.retry(id))
     await reaches(q, id, 'succeeded')
   }
   await reaches(q, await q.send({ holds: true }), 'running')
@@ -107,7 +107,10 @@ async function adminPage(q, { open }) {
   ])
 }
 
-const printedAdminPage = (q) => runBlock(q, 'admin.js', { app: q.app, mail: q.job, pool: q.pool })
+const printedAdminPage = async (q) => ({
+  ...(await runBlock(q, 'admin.js', { app: q.app, mail: q.job, pool: q.pool })),
+  retry: (id) => q.job.retry(id),
+})
 
 /** What "run now" does to a run that sleeps in a step, and what is left and counted after "clear". */
 async function adminLimits(q) {
@@ -121,12 +124,13 @@ async function adminLimits(q) {
   await q.send({}, q.later)
   const sleeps = () => until(async () => (await q.job.get(sleeping)).state === 'waiting')
   await Promise.all([sleeps(), reaches(q, failed, 'failed')])
-  await page.runNow(sleeping)
+  await page.retry(sleeping)
+  await q.promote(sleeping)
   await sleeps()
   await page.clear()
   const states = (await q.jobs()).map(({ state }) => state).toSorted()
   const { delayed } = await page.counts()
-  return { hasWoken, states, delayed, isRetried: await page.runNow(failed) }
+  return { hasWoken, states, delayed, isRetried: await page.retry(failed) }
 }
 
 /** A parent whose child has failed waits like any job, and only fails when a worker takes it. */
@@ -536,7 +540,7 @@ export const rows = {
       bullmq: {
         open: ({ queue }) => ({
           counts: () => queue.getJobCounts(),
-          async runNow(id) {
+          async retry(id) {
             const job = await queue.getJob(id)
             await ((await job.isFailed()) ? job.retry() : job.promote())
           },
