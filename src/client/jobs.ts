@@ -21,6 +21,7 @@ import { bodyOf, objectWithData } from './data.ts'
 import { followOutput, type OutputOptions } from './follow-output.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions } from './types.ts'
+import { warnOfTenant } from './check-options.ts'
 
 /** The options of a call about one run. */
 export interface RunOptions extends CallOptions {
@@ -52,7 +53,7 @@ export interface JobClient<Chunk = unknown> {
   start(run: NewRun, options?: CreateOptions): Promise<number>
   /** A run, by its id or by `{ dedupeKey }`. `dataText` is its input as it was sent. */
   get(run: RunAddress, options?: RunOptions): Promise<RunDetails & { dataText: string }>
-  /** A page of the runs, the newest first, without their data and results. It can be short or empty and still have a `next`. */
+  /** A page of the runs, the newest first, without their results and with only the start of their input. It can be short or empty and still have a `next`. */
   list(query?: RunQuery & CallOptions): Promise<{ runs: ListedRun[]; next: string | null }>
   /** The steps in the order in which they began, or only the one with a `name`, in full. */
   steps(run: RunAddress, options?: RunOptions & { name?: string }): Promise<RunStep[]>
@@ -149,6 +150,7 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
       ),
     get: async (run, options) => objectWithData(await call(run, '', options)),
     async list({ signal, after = '0', ...filter } = {}) {
+      warnOfTenant('job.list', filter)
       // a query leaves null out, and more runs would match
       for (const [field, value] of Object.entries({ ...filter, after }))
         if (value === null) throw invalidInput(field, 'must not be null')
