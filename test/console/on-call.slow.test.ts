@@ -2,10 +2,12 @@ import { once } from 'node:events'
 import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { getRequestListener } from '@hono/node-server'
+import { sql } from 'drizzle-orm'
 import type { Browser, BrowserContext, Page } from 'playwright-core'
 import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
 import { readPageFiles } from '../../scripts/page-files.mjs'
 import { defineApp, type App } from '../../src/app/entries/node-app.ts'
+import { runQuery } from '../../src/postgres/db/run.ts'
 import { consoleFiles } from '../../src/runtime/edge/console-files.ts'
 import { portalFiles } from '../../src/runtime/edge/portal-files.ts'
 import { builtConsole } from '../../src/runtime/node/console/built-console.ts'
@@ -24,6 +26,7 @@ import {
   startBrowser,
   timeout,
 } from './support/browser.ts'
+import { declareDocuments, documentsTable } from './support/document-jobs.ts'
 import { declareShop } from './support/shop-jobs.ts'
 
 describe.skipIf(!hasBrowser)("an app's console, for somebody on call", { timeout }, () => {
@@ -31,6 +34,7 @@ describe.skipIf(!hasBrowser)("an app's console, for somebody on call", { timeout
   let database: TestDatabase
   let app: App
   let jobs: ReturnType<typeof declareShop>
+  let documents: ReturnType<typeof declareDocuments>
   let server: Server
   let browser: Browser
   let profile: BrowserContext
@@ -43,6 +47,7 @@ describe.skipIf(!hasBrowser)("an app's console, for somebody on call", { timeout
     const env = { DATABASE_URL: database.url, MILLRACE_ROOT_KEY: rootKey }
     app = defineApp({ env, log: silentLog, authorize: () => true })
     jobs = declareShop(app, shop)
+    documents = declareDocuments(app)
     await app.start()
     server = createServer(
       getRequestListener((request) => app.fetch(request), { overrideGlobalObjects: false }),
@@ -93,6 +98,48 @@ describe.skipIf(!hasBrowser)("an app's console, for somebody on call", { timeout
     await expect
       .poll(() => countOf('charge'), { interval: 200 })
       .toMatchObject({ failed: 0, recent: { succeeded: 1_000 } })
+    expectClean(page)
+  })
+
+  it('R25: finds one of six failed documents by its id, repairs it in two clicks, and the rest with one action', async () => {
+    const ids = ['a1', 'b2', 'c3', 'd4', 'e5', 'f6'].map((end) => `doc_${end}`)
+    const rows = async (): Promise<string[]> =>
+      (
+        await runQuery<{ row: string }>(
+          app.store.db,
+          sql`select concat_ws(' ', status, content) as row from public.documents order by id`,
+        )
+      ).map(({ row }) => row)
+    await runQuery(app.store.db, sql.raw(documentsTable))
+    for (const id of ids) await documents.upload(id)
+    await expect.poll(rows).toEqual(ids.map(() => 'failed'))
+    documents.service.isDown = false
+
+    const page = await open('/')
+    await page.getByRole('link', { name: 'Job ocr' }).waitFor()
+    expect(await page.locator('main').innerText()).toMatch(/Failed runs\s+6\s/)
+    expect(await page.getByRole('link', { name: 'Job ingest' }).count()).toBe(0)
+    await page.getByRole('searchbox', { name: 'Search' }).fill('doc_c3')
+    await page.keyboard.press('Enter')
+    await page.locator('a[href*="/jobs/ocr/runs/"]').click()
+    await button(page, 'Retry').click()
+    await expect.poll(rows).toEqual(ids.map((id) => (id === 'doc_c3' ? `succeeded text of ${id}` : 'failed')))
+
+    await page.getByRole('link', { name: 'ocr', exact: true }).click()
+    await button(page.getByRole('region', { name: 'Failures by error' }), 'Retry').click()
+    await button(page, 'Retry 5 runs').click()
+    await expect.poll(rows).toEqual(ids.map((id) => `succeeded text of ${id}`))
+    expectClean(page)
+  })
+
+  it('R7: starts the next attempt of a run from its page', async () => {
+    documents.service.isDown = true
+    const { id } = await documents.ocr.send('doc_g7', { maxAttempts: 2, backoff: { baseMs: 3_600_000 } })
+    const page = await open(`/jobs/ocr/runs/${id}`)
+    await button(page, 'Retry now').waitFor()
+    documents.service.isDown = false
+    await button(page, 'Retry now').click()
+    await page.getByRole('region', { name: 'Result' }).getByText('text of doc_g7').waitFor()
     expectClean(page)
   })
 

@@ -379,12 +379,13 @@ describeBothWays((open) => {
     const { app, start, until } = open()
     const child = app.job(uniqueName(), {}, () => (isFixed ? 'read' : Promise.reject(giveUp('down'))))
     const job = app.job(uniqueName(), {}, ({ data, step }) =>
-      data === 'holds' ? step.waitFor('go') : step.call('ocr', child, null),
+      data === 'holds' ? stop.here() : step.call('ocr', child, null),
     )
+    const stop = createStop()
     let isFixed = false
     await start()
     const first = await until(job, await job.send(null, { key: 'k', dedupeKey: 'd' }), 'failed')
-    const second = await until(job, await job.send('holds', { key: 'k' }), 'waiting')
+    await until(job, await job.send('holds', { key: 'k' }), 'running')
     const [called] = (await child.list()).runs
     isFixed = true
     await child.retry(called!.id)
@@ -393,7 +394,7 @@ describeBothWays((open) => {
       'queued',
       first.id,
     ])
-    await job.signal(second.id, 'go')
+    stop.goOn()
     expect((await until(job, first)).result).toBe('read')
   })
 
