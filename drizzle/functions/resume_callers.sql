@@ -8,6 +8,9 @@ DECLARE
   v_job record;
   v_resumed bigint[] := '{}';
 BEGIN
+  IF p_ids = '{}' THEN
+    RETURN v_resumed;
+  END IF;
   FOR v_job IN
     SELECT (SELECT q.name FROM "millrace"."queues" q WHERE q.id = r.queue_id) AS name, array_agg(f.o_id) AS ids
       FROM "millrace"."failed_by_calls"(p_ids) f

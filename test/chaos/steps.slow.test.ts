@@ -128,7 +128,7 @@ async function loadInSilence(db: Db, url: string, way: string, random: Random): 
 }
 
 it.for(['workers', 'drains'])(
-  `R1 R2 R3 R4 R5 R8 R19 R21 Q14 N6: ${rounds * runsPerRound} random runs end as their model does, while %s and Postgres are killed, and more do in silence`,
+  `R1 R2 R3 R4 R5 R8 R19 R21 R25 Q14 N6: ${rounds * runsPerRound} random runs end as their model does, while %s and Postgres are killed, and more do in silence`,
   { timeout: 900_000 },
   async (way) => {
     const server = await startThrowawayPostgres()

@@ -166,10 +166,10 @@ describe.skipIf(!hasBrowser)("an app's console, for somebody on call", { timeout
   it('starts a run only with input that the schema accepts', async () => {
     const page = await open('/jobs/charge')
     await button(page, 'Start a run').click()
-    await page.getByLabel('Input').fill('{"order": "7"}')
+    await page.getByRole('dialog').getByLabel('Input').fill('{"order": "7"}')
     await button(page, 'Start').click()
     await page.getByText(/data at \S*order .*number/).waitFor()
-    await page.getByLabel('Input').fill('{"order": 7}')
+    await page.getByRole('dialog').getByLabel('Input').fill('{"order": 7}')
     await button(page, 'Start').click()
     await page.getByRole('region', { name: 'Input' }).getByText('7').waitFor()
     expectClean(page)

@@ -85,6 +85,21 @@ describe('R25: a retry of a called run', () => {
     expect((await parent.resume(id)).result).toEqual(['fixed', 'fixed'])
   })
 
+  it('waits for the children of a fan-out that have failed after their parent', async () => {
+    const [child, late] = [await define(broken), await define(broken)]
+    const parent = await define(({ step }) =>
+      Promise.all([calls(step, child), step.callMany('all', late, [1], once)]),
+    )
+    const { id } = await parent.start()
+    for (const job of [child, parent, late]) await job.work()
+    child.run = late.run = () => 'fixed'
+    await child.queue.redrive()
+    expect([await child.work(), await late.work(), (await parent.get(id))!.state]).toEqual([1, 0, 'failed'])
+    await late.queue.redrive()
+    await late.work()
+    expect((await parent.resume(id)).result).toEqual(['fixed', ['fixed']])
+  })
+
   it('continues callers at any depth, also in bulk, and the overview counts each failure once', async () => {
     const before = await readOverview(open().db)
     const child = await define(broken)
