@@ -51,7 +51,7 @@ export async function fanOuts(db: Db, step: Step): Promise<void> {
   const [parent, third] = (await claim()).toSorted((one, other) => one.id - other.id)
   await failMessages(db, 'fanning', [{ ...parent!, reason: 'no' }])
   await step('fan-out: list', (on) => listChildren(on, id, { step: 'all', cursor: undefined, limit: 2 }))
-  await step('fan-out: retry', (on) => retryRun(on, 'fanning', id))
+  await step('fan-out: retry', (on) => retryRun(on, 'fanning', second!.id))
   await ackMessages(db, 'fanning', [third!])
   const rest = await claim()
   await step('fan-out: end', (on) => ackMessages(on, 'fanning', rest))
