@@ -241,7 +241,7 @@ describe.each(ways)('in %s', (_name, way) => {
     await make(later, minuteMs)
     expect(await platform.sql(wrongStatuses), `seed ${seed}`).toEqual([])
     const callers = await platform.sql("select state from millrace.runs where data ->> 'does' like 'rely%'")
-    expect(callers).toEqual(Array(3).fill({ state: 'succeeded' }))
+    expect(callers).toEqual([1, 2, 3].map(() => ({ state: 'succeeded' })))
     const reasons = await platform.sql('select distinct state, left(error, 24) from millrace.runs')
     expect(reasons.length).toBeGreaterThanOrEqual(10)
   })

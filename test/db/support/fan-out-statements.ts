@@ -49,7 +49,7 @@ export async function fanOuts(db: Db, step: Step): Promise<void> {
   const failure = { ...second!, reason: 'no' }
   await step('fan-out: fail', (on) => failMessages(on, 'fanning', [failure], {}, ['{}']))
   const [parent, third] = (await claim()).toSorted((one, other) => one.id - other.id)
-  await failMessages(db, 'fanning', [{ ...parent!, reason: 'no' }])
+  await failMessages(db, 'fanning', [{ ...parent!, reason: 'step "all": no' }])
   await step('fan-out: list', (on) => listChildren(on, id, { step: 'all', cursor: undefined, limit: 2 }))
   await step('fan-out: retry', (on) => retryRun(on, 'fanning', second!.id))
   await ackMessages(db, 'fanning', [third!])
