@@ -131,10 +131,10 @@ describe('R25: a retry of a called run', () => {
     const tx = await pool.connect()
     onTestFinished(() => tx.release(true))
     const [held] = await parent.claim()
-    const outcome = await parent.handle(held!)
+    const { reason } = (await parent.handle(held!)) as { reason: string }
     await tx.query('begin')
     await retryRun(child.db, child.name, called[0]!, { tx })
-    const failing = parent.queue.fail([{ ...held!, ...outcome }])
+    const failing = parent.queue.fail([{ ...held!, reason }])
     const waiting =
       "select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'"
     await expect.poll(async () => (await pool.query(waiting)).rowCount).toBe(1)
