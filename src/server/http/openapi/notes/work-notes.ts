@@ -67,7 +67,9 @@ export const workNotes = {
   'POST /v1/jobs/:job/runs/:run/cancel': [
     '`cancelled` is false if it had ended, and left no children to cancel.',
   ],
-  'POST /v1/jobs/:job/runs/:run/retry': ['Also continues a run that was failing at its deadline.'],
+  'POST /v1/jobs/:job/runs/:run/retry': [
+    'Also continues callers that failed with it, and a run that was failing at its deadline.',
+  ],
   'GET /v1/jobs/:job/failures': [
     'A group is the runs that are `retrying` or have `failed` permanently, and whose errors only differ ' +
       'in ids, email addresses, or numbers other than an HTTP status. `pattern` has a `#` for each of ' +
