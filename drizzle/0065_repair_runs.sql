@@ -403,6 +403,313 @@ BEGIN
 END
 $$;
 --> statement-breakpoint
+-- From drizzle/functions/failed_by_calls.sql
+-- Of these runs, returns those that have a dead letter only because runs that they called have failed (R25): all steps that
+-- reopen_runs would repeat are calls, and the run's error quotes or wraps the failure of one.
+-- o_is_retried: all of those called runs were retried since. o_has_dead: one of them has a dead letter.
+CREATE OR REPLACE FUNCTION "millrace"."failed_by_calls"(p_ids bigint[])
+RETURNS TABLE (o_id bigint, o_is_retried boolean, o_has_dead boolean)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+BEGIN
+  RETURN QUERY
+    SELECT u.id, c.is_retried, c.has_dead FROM unnest(p_ids) AS u (id)
+      CROSS JOIN LATERAL (SELECT d.reason FROM "millrace"."dead_letters" d WHERE d.id BETWEEN u.id AND u.id ORDER BY d.id LIMIT 1) d
+      CROSS JOIN LATERAL (
+        SELECT bool_and(s.kind IN ('call', 'callMany')) AS are_calls,
+            bool_or(s.state = 'failed' AND (d.reason = s.error OR strpos(d.reason, s.quote) > 0 OR strpos((
+              SELECT e.data::text FROM "millrace"."run_entries" e WHERE e.run_id = u.id AND e.kind = 'error' ORDER BY e.position DESC LIMIT 1),
+              btrim(to_json(s.quote)::text, '"')) > 0)) AS is_cause,
+            -- a step also fails if results are too large, and would do that again
+            bool_and(CASE s.kind
+              WHEN 'call' THEN coalesce(
+                (SELECT r.state = 'succeeded' AND r.ended_at > s.ended_at FROM "millrace"."runs" r WHERE r.id = s.child_id AND r.state || '' <> ''),
+                (SELECT m.state <> 'done' FROM "millrace"."messages" m WHERE m.id = s.child_id), false)
+              WHEN 'callMany' THEN f.bytes <= 16777216 AND NOT EXISTS (
+                SELECT FROM "millrace"."fan_out_children" c WHERE c.state IN ('failed', 'cancelled') AND c.fan_out_id = f.id
+                  AND (SELECT m.id FROM "millrace"."messages" m WHERE m.id = c.child_id) IS NULL) END) AS is_retried,
+            bool_or(EXISTS (SELECT FROM "millrace"."dead_letters" l WHERE l.id = s.child_id) OR EXISTS (
+              SELECT FROM "millrace"."fan_out_children" c WHERE c.state IN ('failed', 'cancelled') AND c.fan_out_id = f.id
+                AND (SELECT l.id FROM "millrace"."dead_letters" l WHERE l.id = c.child_id) IS NOT NULL)) AS has_dead
+          FROM (
+            SELECT s.name, s.kind, s.state, s.position, s.child_id, s.ended_at, s.error, format('step "%s": ', s.name) AS quote,
+                max(s.seen) OVER () AS seen
+              FROM "millrace"."steps" s WHERE s.run_id = u.id) s
+          LEFT JOIN LATERAL (
+            SELECT f.id, f.bytes, f.all_settled FROM "millrace"."fan_outs" f WHERE f.run_id = u.id AND f.name = s.name OFFSET 0) f ON true
+          WHERE s.state = 'failed' AND s.position > s.seen OR s.state = 'waiting' AND NOT f.all_settled) c
+      -- see bury_late
+      WHERE c.are_calls AND c.is_cause AND (SELECT r.state FROM "millrace"."runs" r WHERE r.id = u.id) = 'failed';
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/failed_callers.sql
+-- Returns the runs in which a step has failed that called one of these, and failed runs that have one of them in a fan-out.
+CREATE OR REPLACE FUNCTION "millrace"."failed_callers"(p_ids bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+BEGIN
+  RETURN ARRAY(
+    SELECT s.run_id FROM (SELECT s.run_id, s.state FROM "millrace"."steps" s WHERE s.child_id = ANY (p_ids) OFFSET 0) s
+      WHERE s.state = 'failed'
+    UNION
+    SELECT f.run_id
+      FROM (SELECT DISTINCT c.fan_out_id AS id FROM (
+        SELECT c.fan_out_id FROM "millrace"."fan_out_children" c WHERE c.child_id = ANY (p_ids) OFFSET 0) c) u
+      CROSS JOIN LATERAL (SELECT f.run_id, f.name FROM "millrace"."fan_outs" f WHERE f.id BETWEEN u.id AND u.id ORDER BY f.id LIMIT 1) f
+      WHERE 'failed' IN ((SELECT r.state FROM "millrace"."runs" r WHERE r.id = f.run_id),
+        (SELECT s.state FROM "millrace"."steps" s WHERE s.run_id = f.run_id AND s.name = f.name AND s.kind = 'callMany')));
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/lock_callers.sql
+-- Locks the failed_callers of these runs at any depth. So of a retry and a caller that is just failing, one sees the other (R25).
+-- A caller's id is the lower one, so they are locked from the top down, like a retry of the topmost would.
+CREATE OR REPLACE FUNCTION "millrace"."lock_callers"(p_ids bigint[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_next bigint[] := p_ids;
+  v_all bigint[] := '{}';
+  v_id bigint;
+BEGIN
+  WHILE v_next <> '{}' LOOP
+    v_next := "millrace"."failed_callers"(v_next);
+    v_all := v_all || v_next;
+  END LOOP;
+  FOR v_id IN SELECT DISTINCT u.id FROM unnest(v_all) AS u (id) ORDER BY u.id LOOP
+    CONTINUE WHEN "millrace"."lock_run"(v_id);
+    PERFORM FROM "millrace"."dead_letters" d WHERE d.id = v_id FOR UPDATE;
+    IF NOT FOUND THEN
+      PERFORM "millrace"."lock_run"(v_id);
+    END IF;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/resume_fan_out.sql
+-- Continues a `callMany` that has failed or was stopped, for a retry of its run (R7). Children that have succeeded stay, those
+-- that have failed continue, and those that were cancelled or removed are sent again. With `allSettled`, one that is still open
+-- was only held up by its run's failure, and keeps all outcomes.
+CREATE OR REPLACE FUNCTION "millrace"."resume_fan_out"(p_id bigint, p_name text) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_fan_out record;
+  v_ids bigint[];
+  v_gone integer[];
+BEGIN
+  SELECT * INTO v_fan_out FROM "millrace"."fan_outs" f WHERE f.run_id = p_id AND f.name = p_name FOR UPDATE;
+  UPDATE "millrace"."fan_outs" f SET is_open = true WHERE f.id = v_fan_out.id;
+  -- over its limit, it only fails again
+  IF v_fan_out.bytes <= 16777216 AND NOT (v_fan_out.is_open AND v_fan_out.all_settled) THEN
+    v_ids := ARRAY(
+      SELECT c.child_id FROM "millrace"."fan_out_children" c WHERE c.state IN ('failed', 'cancelled') AND c.fan_out_id = v_fan_out.id);
+    PERFORM FROM "millrace"."dead_letters" d WHERE d.id = ANY (v_ids) FOR UPDATE;
+    PERFORM "millrace"."redrive_dead_letters"(v_fan_out.job, v_ids, cardinality(v_ids));
+    -- Their messages aren't locked. One that is ending now waits for the fan-out, and is recorded after this.
+    WITH resumed AS (
+      UPDATE "millrace"."fan_out_children" c SET state = 'running', result = NULL, error = NULL WHERE c.child_id = ANY (v_ids)
+        RETURNING c.index, c.child_id
+    )
+    SELECT array_agg(r.index ORDER BY r.index) INTO v_gone FROM resumed r
+      WHERE (SELECT m.id FROM "millrace"."messages" m WHERE m.id = r.child_id) IS NULL;
+    IF v_gone IS NOT NULL THEN
+      PERFORM "millrace"."start_children"(v_fan_out.id, v_fan_out.job, v_fan_out.message, v_gone);
+    END IF;
+    UPDATE "millrace"."fan_outs" f SET failed = 0, cancelled = 0 WHERE f.id = v_fan_out.id;
+  END IF;
+  IF "millrace"."advance_fan_out"(v_fan_out.id, 0, 0, 0, 0) THEN
+    PERFORM "millrace"."answer_step"(p_id, p_name, 'callMany', o.o_result, o.o_error) FROM "millrace"."fan_out_outcome"(v_fan_out.id) o;
+  END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/reopen_runs.sql
+-- Lets runs whose dead letters were redriven continue at their failed steps (R7). A failure stays if the job's code has
+-- started another step after it, because that step may have undone earlier ones. A run of bury_late also continues at the
+-- steps that were being retried. Fan-outs that the end of their run has stopped go on.
+CREATE OR REPLACE FUNCTION "millrace"."reopen_runs"(p_ids bigint[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_late bigint[] := ARRAY(SELECT r.id FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND r.state || '' = 'cancelled');
+  v_run record;
+  v_step record;
+  v_child record;
+BEGIN
+  UPDATE "millrace"."runs" r SET state = NULL, ended_at = NULL, error = NULL, key = NULL, data = NULL WHERE r.id = ANY (p_ids);
+  -- in the order of note_children, because children may be ending
+  PERFORM FROM "millrace"."fan_outs" f
+    WHERE f.id = ANY (ARRAY(SELECT o.id FROM "millrace"."fan_outs" o WHERE o.run_id = ANY (p_ids))) ORDER BY f.id FOR UPDATE;
+  -- They are unfinished again, so they get their dedupe keys back, unless other runs have them. With IS NOT NULL, Postgres 14
+  -- would read the whole index of dedupe keys.
+  INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done)
+    SELECT r.queue_id, r.dedupe_key, r.id, clock_timestamp() + interval '24 hours', true
+      FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
+    ON CONFLICT DO NOTHING;
+  -- The row of a key outlasts the run that had it: see take_dedupe_keys. If it is locked, a sender is taking it.
+  FOR v_run IN
+    SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
+  LOOP
+    PERFORM FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key AND k.message_id <> v_run.id
+      FOR UPDATE SKIP LOCKED;
+    CONTINUE WHEN NOT FOUND;
+    UPDATE "millrace"."dedupe_keys" k SET message_id = v_run.id
+      WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key
+        AND (k.until_done OR k.expires_at <= clock_timestamp()
+          OR k.unless_failed AND (SELECT r.state FROM "millrace"."runs" r WHERE r.id = k.message_id) IN ('failed', 'cancelled'))
+        AND (SELECT m.id FROM "millrace"."messages" m WHERE m.id = k.message_id) IS NULL;
+  END LOOP;
+  FOR v_step IN
+    SELECT s.* FROM (
+      SELECT s.ctid AS row, s.run_id, s.name, s.kind, s.child_id, s.state, s.position, max(s.seen) OVER (PARTITION BY s.run_id) AS seen
+        FROM "millrace"."steps" s WHERE s.run_id = ANY (p_ids)) s
+      WHERE s.state = 'failed' AND s.position > s.seen
+        OR s.run_id = ANY (v_late) AND s.state = 'pending' OR s.state = 'waiting' AND s.kind = 'callMany'
+  LOOP
+    UPDATE "millrace"."steps" s
+      SET state = CASE WHEN s.kind IN ('call', 'callMany') THEN 'waiting' ELSE 'pending' END, position = NULL, attempts = 0,
+          ended_at = NULL, due_at = CASE WHEN s.state <> 'pending' THEN s.due_at END
+      WHERE s.ctid = v_step.row;
+    IF v_step.kind = 'callMany' THEN
+      PERFORM "millrace"."resume_fan_out"(v_step.run_id, v_step.name);
+    END IF;
+    CONTINUE WHEN v_step.child_id IS NULL;
+    -- the called run continues too, unless somebody has already retried it
+    PERFORM FROM "millrace"."dead_letters" d WHERE d.id = v_step.child_id FOR UPDATE;
+    CONTINUE WHEN "millrace"."lock_run"(v_step.child_id);
+    SELECT r.state, (SELECT q.name FROM "millrace"."queues" q WHERE q.id = r.queue_id) AS job INTO v_child
+      FROM "millrace"."runs" r WHERE r.id = v_step.child_id;
+    IF v_child.state = 'succeeded' THEN
+      PERFORM "millrace"."answer_callers"(ARRAY[v_step.child_id]);
+    ELSIF "millrace"."redrive_dead_letters"(v_child.job, ARRAY[v_step.child_id], 1) = '{}' THEN
+      -- it was cancelled or removed, so the step starts a new one
+      DELETE FROM "millrace"."steps" s WHERE s.child_id = v_step.child_id;
+    END IF;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/redrive_dead_letters.sql
+-- Sends dead letters of a queue again, the oldest first, with the same ids and a new set of attempts: those in
+-- p_ids, or all if it is null. A generic plan would compare every dead letter with every id.
+CREATE OR REPLACE FUNCTION "millrace"."redrive_dead_letters"(p_queue text, p_ids bigint[], p_limit integer) RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_hashjoin = off SET enable_mergejoin = off SET plan_cache_mode = force_custom_plan AS $$
+DECLARE
+  v_queue_id integer;
+  v_is_job boolean;
+  v_ids bigint[];
+BEGIN
+  SELECT q.id, q.is_job INTO v_queue_id, v_is_job FROM "millrace"."queues" q WHERE q.name = p_queue;
+  IF v_is_job THEN
+    PERFORM "millrace"."lock_callers"(ARRAY(
+      SELECT d.id FROM "millrace"."dead_letters" d
+        WHERE d.queue_id = v_queue_id AND (p_ids IS NULL OR d.id = ANY (p_ids)) ORDER BY d.id LIMIT p_limit));
+  END IF;
+  WITH chosen AS (
+    SELECT d.id FROM "millrace"."dead_letters" d
+      WHERE d.queue_id = v_queue_id AND (p_ids IS NULL OR d.id = ANY (p_ids))
+      ORDER BY d.id
+      LIMIT p_limit
+      FOR UPDATE SKIP LOCKED
+  ), gone AS (
+    DELETE FROM "millrace"."dead_letters" d WHERE d.id = ANY (ARRAY(SELECT c.id FROM chosen c)) RETURNING d.*
+  ), sent AS (
+    INSERT INTO "millrace"."messages" (id, queue_id, state, priority, attempts, max_attempts, lease_ms,
+        backoff_base_ms, backoff_max_ms, backoff_factor, sent_at, type, key, data, headers, last_error, stamp, tenant, started)
+      SELECT g.id, g.queue_id, 'ready', g.priority, 0, g.max_attempts, g.lease_ms,
+          g.backoff_base_ms, g.backoff_max_ms, g.backoff_factor, g.sent_at, g.type, g.key, g.data, g.headers, g.reason,
+          pg_sequence_last_value('"millrace"."messages_id_seq"'),
+          coalesce((SELECT r.tenant FROM "millrace"."runs" r WHERE r.id = g.id), ''), true
+        FROM gone g
+      RETURNING id
+  )
+  SELECT array_agg(s.id ORDER BY s.id) INTO v_ids FROM sent s;
+  IF v_ids IS NOT NULL THEN
+    -- they run even if they were replaced: see replace_messages
+    DELETE FROM "millrace"."dedupe_keys" k
+      WHERE k.queue_id = v_queue_id AND k.key = ANY (ARRAY(SELECT E'\n' || unnest(v_ids)));
+    IF v_is_job THEN
+      PERFORM "millrace"."reopen_runs"(v_ids);
+      PERFORM "millrace"."resume_callers"("millrace"."failed_callers"(v_ids));
+    END IF;
+    PERFORM "millrace"."wake_queue"(v_queue_id);
+  END IF;
+  RETURN coalesce(v_ids, '{}');
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/resume_callers.sql
+-- Retries those of these runs that have only failed because of called runs, if all of those were retried (R25). Returns their ids.
+CREATE OR REPLACE FUNCTION "millrace"."resume_callers"(p_ids bigint[]) RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_job record;
+  v_resumed bigint[] := '{}';
+BEGIN
+  IF p_ids = '{}' THEN
+    RETURN v_resumed;
+  END IF;
+  FOR v_job IN
+    SELECT (SELECT q.name FROM "millrace"."queues" q WHERE q.id = r.queue_id) AS name, array_agg(f.o_id) AS ids
+      FROM "millrace"."failed_by_calls"(p_ids) f
+      CROSS JOIN LATERAL (SELECT r.queue_id FROM "millrace"."runs" r WHERE r.id = f.o_id OFFSET 0) r
+      WHERE f.o_is_retried GROUP BY r.queue_id
+  LOOP
+    v_resumed := v_resumed || "millrace"."redrive_dead_letters"(v_job.name, v_job.ids, cardinality(v_job.ids));
+  END LOOP;
+  RETURN v_resumed;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/fail_runs.sql
+-- Records that runs have become dead letters. With p_hooks, it sends a message for the failure hook of each, in the same
+-- transaction, so that the hook also runs if no worker was left to see the failure (R8).
+CREATE OR REPLACE FUNCTION "millrace"."fail_runs"(p_queue text, p_ids bigint[], p_hooks boolean) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+BEGIN
+  INSERT INTO "millrace"."runs" (id, queue_id, state, ended_at, error, sent_at, attempts, type, key, data)
+    SELECT d.id, d.queue_id, 'failed', d.died_at, d.reason, d.sent_at, d.attempts, d.type, d.key, d.data
+      FROM unnest(p_ids) AS u (id) CROSS JOIN LATERAL (
+        SELECT * FROM "millrace"."dead_letters" d WHERE d.id BETWEEN u.id AND u.id ORDER BY d.id LIMIT 1) d
+    ON CONFLICT (id) DO UPDATE
+      SET state = 'failed', ended_at = excluded.ended_at, error = excluded.error, parked = NULL, sent_at = excluded.sent_at,
+          attempts = excluded.attempts, type = excluded.type, key = excluded.key, data = excluded.data;
+  -- a called run may have been retried before its caller got to fail (R25)
+  p_ids := ARRAY(SELECT u.id FROM unnest(p_ids) AS u (id) WHERE u.id <> ALL ((SELECT "millrace"."resume_callers"(p_ids))::bigint[]));
+  IF p_ids = '{}' THEN
+    RETURN;
+  END IF;
+  PERFORM "millrace"."note_endings"(p_ids);
+  PERFORM "millrace"."note_failures"(p_ids);
+  PERFORM "millrace"."answer_callers"(p_ids);
+  IF p_hooks THEN
+    PERFORM "millrace"."send_failure_hooks"(p_queue, p_ids);
+  END IF;
+  IF (SELECT q.end_hook_id FROM "millrace"."queues" q WHERE q.name = p_queue) IS NOT NULL THEN
+    PERFORM "millrace"."send_end_hooks"(array_agg(d.id), array_agg(d.headers)) FROM "millrace"."dead_letters" d WHERE d.id = ANY (p_ids);
+  END IF;
+END
+$$;
+--> statement-breakpoint
 -- From drizzle/functions/limit_turn.sql
 -- Since when a job waits for a kind of shared limit, in all ('') or for one key; null: it doesn't. The time is the same in all
 -- its lines of that kind, so two jobs can't each be ahead of the other.
@@ -1491,111 +1798,33 @@ BEGIN
 END
 $$;
 --> statement-breakpoint
--- From drizzle/functions/resume_fan_out.sql
--- Continues a `callMany` that has failed or was stopped, for a retry of its run (R7). Children that have succeeded stay, those
--- that have failed continue, and those that were cancelled or removed are sent again. With `allSettled`, one that is still open
--- was only held up by its run's failure, and keeps all outcomes.
-CREATE OR REPLACE FUNCTION "millrace"."resume_fan_out"(p_id bigint, p_name text) RETURNS void
+-- From drizzle/functions/hurry_runs.sql
+-- Ends the pause before the next attempt of runs and their steps (R7), and returns how many runs that were. One that only waits
+-- for a rate limit goes on waiting. Of several runs, it skips those that somebody has locked.
+CREATE OR REPLACE FUNCTION "millrace"."hurry_runs"(p_job text, p_ids bigint[]) RETURNS integer
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
-  v_fan_out record;
   v_ids bigint[];
-  v_gone integer[];
 BEGIN
-  SELECT * INTO v_fan_out FROM "millrace"."fan_outs" f WHERE f.run_id = p_id AND f.name = p_name FOR UPDATE;
-  UPDATE "millrace"."fan_outs" f SET is_open = true WHERE f.id = v_fan_out.id;
-  -- over its limit, it only fails again
-  IF v_fan_out.bytes <= 16777216 AND NOT (v_fan_out.is_open AND v_fan_out.all_settled) THEN
-    v_ids := ARRAY(
-      SELECT c.child_id FROM "millrace"."fan_out_children" c WHERE c.state IN ('failed', 'cancelled') AND c.fan_out_id = v_fan_out.id);
-    PERFORM FROM "millrace"."dead_letters" d WHERE d.id = ANY (v_ids) FOR UPDATE;
-    PERFORM "millrace"."redrive_dead_letters"(v_fan_out.job, v_ids, cardinality(v_ids));
-    -- Their messages aren't locked. One that is ending now waits for the fan-out, and is recorded after this.
-    WITH resumed AS (
-      UPDATE "millrace"."fan_out_children" c SET state = 'running', result = NULL, error = NULL WHERE c.child_id = ANY (v_ids)
-        RETURNING c.index, c.child_id
-    )
-    SELECT array_agg(r.index ORDER BY r.index) INTO v_gone FROM resumed r
-      WHERE (SELECT m.id FROM "millrace"."messages" m WHERE m.id = r.child_id) IS NULL;
-    IF v_gone IS NOT NULL THEN
-      PERFORM "millrace"."start_children"(v_fan_out.id, v_fan_out.job, v_fan_out.message, v_gone);
-    END IF;
-    UPDATE "millrace"."fan_outs" f SET failed = 0, cancelled = 0 WHERE f.id = v_fan_out.id;
+  IF cardinality(p_ids) = 1 THEN
+    PERFORM FROM "millrace"."messages" m WHERE m.id = p_ids[1] AND m.state || '' = 'delayed' AND "millrace"."open_failure"(m.id) IS NOT NULL
+      FOR UPDATE;
   END IF;
-  IF "millrace"."advance_fan_out"(v_fan_out.id, 0, 0, 0, 0) THEN
-    PERFORM "millrace"."answer_step"(p_id, p_name, 'callMany', o.o_result, o.o_error) FROM "millrace"."fan_out_outcome"(v_fan_out.id) o;
+  v_ids := ARRAY(
+    SELECT m.id FROM "millrace"."messages" m
+      WHERE m.id = ANY (p_ids) AND m.state || '' = 'delayed' AND (m.paced_until = m.due_at) IS NOT TRUE
+        AND "millrace"."open_failure"(m.id) IS NOT NULL
+      FOR UPDATE SKIP LOCKED);
+  IF v_ids <> '{}' THEN
+    UPDATE "millrace"."messages" m SET state = 'ready', due_at = NULL WHERE m.id = ANY (v_ids);
+    UPDATE "millrace"."steps" s SET due_at = least(s.due_at, now())
+      WHERE s.run_id = ANY (v_ids) AND s.position IS NULL AND s.state = 'pending' AND s.attempts > 0;
+    PERFORM "millrace"."wake_queue"(q.id) FROM "millrace"."queues" q WHERE q.name = p_job;
   END IF;
-END
-$$;
---> statement-breakpoint
--- From drizzle/functions/reopen_runs.sql
--- Lets runs whose dead letters were redriven continue at their failed steps (R7). A failure stays if the job's code has
--- started another step after it, because that step may have undone earlier ones. A run of bury_late also continues at the
--- steps that were being retried. Fan-outs that the end of their run has stopped go on.
-CREATE OR REPLACE FUNCTION "millrace"."reopen_runs"(p_ids bigint[]) RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
-SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
-SET plan_cache_mode = force_generic_plan SET jit = off AS $$
-DECLARE
-  v_late bigint[] := ARRAY(SELECT r.id FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND r.state || '' = 'cancelled');
-  v_run record;
-  v_step record;
-  v_child record;
-BEGIN
-  UPDATE "millrace"."runs" r SET state = NULL, ended_at = NULL, error = NULL, key = NULL, data = NULL WHERE r.id = ANY (p_ids);
-  -- in the order of note_children, because children may be ending
-  PERFORM FROM "millrace"."fan_outs" f
-    WHERE f.id = ANY (ARRAY(SELECT o.id FROM "millrace"."fan_outs" o WHERE o.run_id = ANY (p_ids))) ORDER BY f.id FOR UPDATE;
-  -- They are unfinished again, so they get their dedupe keys back, unless other runs have them. With IS NOT NULL, Postgres 14
-  -- would read the whole index of dedupe keys.
-  INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done)
-    SELECT r.queue_id, r.dedupe_key, r.id, clock_timestamp() + interval '24 hours', true
-      FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
-    ON CONFLICT DO NOTHING;
-  -- The row of a key outlasts the run that had it: see take_dedupe_keys. If it is locked, a sender is taking it.
-  FOR v_run IN
-    SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
-  LOOP
-    PERFORM FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key AND k.message_id <> v_run.id
-      FOR UPDATE SKIP LOCKED;
-    CONTINUE WHEN NOT FOUND;
-    UPDATE "millrace"."dedupe_keys" k SET message_id = v_run.id
-      WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key
-        AND (k.until_done OR k.expires_at <= clock_timestamp()
-          OR k.unless_failed AND (SELECT r.state FROM "millrace"."runs" r WHERE r.id = k.message_id) IN ('failed', 'cancelled'))
-        AND (SELECT m.id FROM "millrace"."messages" m WHERE m.id = k.message_id) IS NULL;
-  END LOOP;
-  FOR v_step IN
-    SELECT s.* FROM (
-      SELECT s.ctid AS row, s.run_id, s.name, s.kind, s.child_id, s.state, s.position, max(s.seen) OVER (PARTITION BY s.run_id) AS seen
-        FROM "millrace"."steps" s WHERE s.run_id = ANY (p_ids)) s
-      WHERE s.state = 'failed' AND s.position > s.seen
-        OR s.run_id = ANY (v_late) AND s.state = 'pending' OR s.state = 'waiting' AND s.kind = 'callMany'
-  LOOP
-    UPDATE "millrace"."steps" s
-      SET state = CASE WHEN s.kind IN ('call', 'callMany') THEN 'waiting' ELSE 'pending' END, position = NULL, attempts = 0,
-          ended_at = NULL, due_at = CASE WHEN s.state <> 'pending' THEN s.due_at END
-      WHERE s.ctid = v_step.row;
-    IF v_step.kind = 'callMany' THEN
-      PERFORM "millrace"."resume_fan_out"(v_step.run_id, v_step.name);
-    END IF;
-    CONTINUE WHEN v_step.child_id IS NULL;
-    -- the called run continues too, unless somebody has already retried it
-    PERFORM FROM "millrace"."dead_letters" d WHERE d.id = v_step.child_id FOR UPDATE;
-    CONTINUE WHEN "millrace"."lock_run"(v_step.child_id);
-    SELECT r.state, (SELECT q.name FROM "millrace"."queues" q WHERE q.id = r.queue_id) AS job INTO v_child
-      FROM "millrace"."runs" r WHERE r.id = v_step.child_id;
-    IF v_child.state = 'succeeded' THEN
-      PERFORM "millrace"."answer_callers"(ARRAY[v_step.child_id]);
-    ELSIF "millrace"."redrive_dead_letters"(v_child.job, ARRAY[v_step.child_id], 1) = '{}' THEN
-      -- it was cancelled or removed, so the step starts a new one
-      DELETE FROM "millrace"."steps" s WHERE s.child_id = v_step.child_id;
-    END IF;
-  END LOOP;
+  RETURN cardinality(v_ids);
 END
 $$;
 --> statement-breakpoint
