@@ -13,7 +13,7 @@ export function errorDocs(): string {
   return `# Error codes
 
 Every error has one of these codes. Check the code and not the message, because codes never change. If "retry" is
-"yes", the same call can succeed later.
+"yes", the same call can succeed later. The client also marks a proxy's error page as \`retryable\`.
 
 Over HTTP, an error is a problem document (\`application/problem+json\`, RFC 9457) with \`type\`, \`title\`,
 \`status\`, \`detail\` and \`code\`. If one field is invalid, \`field\` names it. In the library, it's a

@@ -1,6 +1,7 @@
 import { MantineProvider } from '@mantine/core'
 import { QueryClientProvider, useQuery } from '@tanstack/react-query'
 import { RouterProvider } from '@tanstack/react-router'
+import { isMillraceError } from 'millrace/errors'
 import { lazy, Suspense } from 'react'
 import { client, hasCode, queries } from './api.ts'
 import { fromServer } from './parts/from-server.ts'
@@ -38,7 +39,7 @@ function Entrance({ staleLink }: { staleLink: boolean }) {
   const { data, error, refetch } = useQuery({
     queryKey: ['session'],
     queryFn: ({ signal }) => client.session.get({ signal }),
-    refetchInterval: false,
+    refetchInterval: ({ state }) => isMillraceError(state.error) && state.error.retryable && 5_000,
     staleTime: Infinity,
   })
   if (data !== undefined) {

@@ -120,7 +120,7 @@ export interface Client {
  * Node, Deno, browsers and Cloudflare Workers.
  *
  * Every failure is a MillraceError with the server's code and details. If the server doesn't respond, the code is
- * SERVER_UNREACHABLE.
+ * SERVER_UNREACHABLE. If a proxy responds instead, the error is `retryable`, unless it calls the request too large.
  *
  * @throws INVALID_INPUT (fields `url`, `key`, `tenant`)
  */

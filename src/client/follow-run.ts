@@ -2,6 +2,7 @@ import type { LiveRun } from '../base/api/job.ts'
 import type { OutputChunk, OutputPage } from '../base/api/output.ts'
 import { applyOutput } from './apply-output.ts'
 import type { AnyJob, ChunkOf, ProgressOf, ResultOf } from './job-types.ts'
+import { ownProblem } from './own-problem.ts'
 import { createRewind } from './rewind-output.ts'
 import { createRunConnection, type RunConnection } from './run-connection.ts'
 import { isHidden } from './visibility.ts'
@@ -20,7 +21,7 @@ export interface LiveRunOptions<Result = unknown, Progress = unknown, Chunk = un
   onChunk?: (chunk: Chunk) => void
   /** A step (null: the handler) has started again, which withdraws chunks that `onChunk` has got. `chunks` are left. */
   onRestart?: (restart: { step: string | null; chunks: Chunk[] }) => void
-  /** Called if following has to stop: the run is gone, or the token is refused. Default: `reportError`. */
+  /** Called if following has to stop: Millrace says that the run is gone, or refuses the token. Default: `reportError`. */
   onError?: (error: Error) => void
   /** @internal The page shows output already. So the first call of `onOutput` has all that is stored, even if that is nothing. */
   isResumed?: boolean
@@ -41,6 +42,7 @@ type Answer = LiveRun & { output?: OutputPage }
 const usualPauseMs = 500
 const pauseAfterRefreshMs = 200
 const timeoutMs = 30_000
+const noToken = "`token` gave something other than a run's token"
 
 /**
  * Follows a run in a web page until it ends, or until the function that it returns is called. It polls, so that no
@@ -186,32 +188,35 @@ function createReader(
   connection: RunConnection,
 ): (after: number | undefined, signal: AbortSignal) => Promise<Answer | Error | undefined> {
   let known: string | undefined
-  let isFirst = true
-  function refuse(): Error {
-    const isForRun = String(known).startsWith('mr_run_')
-    known = undefined
-    return cannotFollow(
-      isForRun ? 'the token was refused' : "`token` gave something other than a run's token",
-    )
+  let isQuiet = false
+  /** A wrong address looks like a deploy, so the developer gets a hint. */
+  function goOn(problem: string): undefined {
+    if (!isQuiet) console.warn(`Still trying to follow the run: ${problem}`)
+    isQuiet = true
   }
+  /** A function may have fetched a proxy's page. */
+  const notAToken = (): Error | undefined =>
+    typeof token === 'function' ? goOn(noToken) : cannotFollow(noToken)
   return async (after, signal) => {
     const isNew = known === undefined
-    known ??= typeof token === 'function' ? await token() : token
-    // an error page doesn't fit into a header, and that would look like an outage
-    if (!/^[\w.-]+\s*$/.test(known)) return refuse()
-    const { ok, status, text } = await connection.get(after, known, signal)
-    // many servers answer any address with the app's page. Later, it is more likely the login of a network
-    if (status === 404 || (ok && isFirst && text.trimStart().startsWith('<')))
-      return cannotFollow(`it wasn't found at ${url}`)
-    isFirst &&= !ok
-    if (ok) {
-      const answer = JSON.parse(text) as Answer
+    const given = known ?? (typeof token === 'function' ? await token() : token)
+    // an error page doesn't fit into a header
+    if (!/^[\w.-]+\s*$/.test(given)) return notAToken()
+    known = given
+    const { ok, status, text } = await connection.get(after, given, signal)
+    const answer = ok && text.startsWith('{') ? (JSON.parse(text) as Answer) : undefined
+    if (answer?.state !== undefined) {
+      isQuiet = true
       if (!signal.aborted) connection.note(answer)
       return answer
     }
-    if (status === 401 && !isNew) known = undefined
-    else if (status === 401 || status === 403) return refuse()
-    return undefined
+    if (ownProblem(text) === undefined) return goOn(`something other than Millrace answers at ${url}`)
+    if (status === 404) return cannotFollow(`it wasn't found at ${url}`)
+    if (status !== 401 && status !== 403) return undefined
+    known = undefined
+    if (status === 401 && !isNew) return undefined
+    if (given.startsWith('mr_run_')) return cannotFollow('the token was refused')
+    return given.startsWith('mr_') ? cannotFollow(noToken) : notAToken()
   }
 }
 

@@ -1,6 +1,7 @@
 import { isDots } from '../base/errors/text.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../base/errors/millrace-error.ts'
 import { errorOfAnswer, type Answer } from './answer-error.ts'
+import { ownProblem } from './own-problem.ts'
 import type { ClientOptions } from './types.ts'
 import { parseUrl, pastedUrl } from '../base/errors/parse-url.ts'
 
@@ -109,7 +110,8 @@ async function exchange(fetch: typeof globalThis.fetch, url: string, init: Reque
   const response = await fetch(url, init)
   const { status, headers } = response
   const text = await response.text()
-  const origin = status === 401 && response.redirected ? parseUrl(response.url)?.origin : undefined
+  const origin =
+    status === 401 && response.redirected && ownProblem(text) ? parseUrl(response.url)?.origin : undefined
   // fetch doesn't take the key to another origin
   if (origin !== undefined && origin !== new URL(url).origin)
     throw new MillraceError('UNAUTHORIZED', `${new URL(url).origin} redirects to ${origin}: use that address`)

@@ -110,6 +110,28 @@ describe('somebody else at the address', () => {
     expect(await failureOf(200, { 'content-type': 'text/html' }, 'hello')).toMatchObject({ code: 'INTERNAL' })
   })
 
+  it.each([
+    [404, '{"code":"NOT_FOUND","message":"no such function"}'],
+    [401, 'Sign in'],
+    [403, ''],
+    [200, '<!doctype html>'],
+  ])('does not end a follower with %i and %s', async (status, body) => {
+    const stream = createClient({ url: server.url, key: server.rootKey }).stream('deploy')
+    const { offset } = await stream.publish({ type: 'a', data: status })
+    let isDeploying = true
+    const throughProxy: typeof fetch = async (...given) =>
+      isDeploying ? new Response(body, { status, headers: json }) : fetch(...given)
+    const events = createClient({ url: server.url, key: server.rootKey, fetch: throughProxy })
+      .stream('deploy')
+      .follow({ after: offset - 1, onInterrupted: () => (isDeploying = false) })
+    expect((await events.next()).value).toMatchObject({ data: status })
+    await events.return()
+  })
+
+  it('is final if it calls the request too large', async () => {
+    expect(await failureOf(413, {}, '')).toMatchObject({ retryable: false })
+  })
+
   it.each([502, 503, 504])('is a passing trouble when it is a proxy that answers %i', async (status) => {
     expect(await failureOf(status, {}, '')).toMatchObject({ code: 'SERVER_UNREACHABLE', retryable: true })
   })

@@ -14,6 +14,7 @@ beforeEach(() => {
 afterEach(() => {
   vi.useRealTimers()
   vi.unstubAllGlobals()
+  vi.restoreAllMocks()
 })
 
 /** Answers with these runs, statuses or errors. The last one is repeated. */
@@ -21,8 +22,12 @@ function answer(...script: (object | number)[]): void {
   fetch.mockImplementation(async () => {
     const next = script.length > 1 ? script.shift() : script[0]
     if (next instanceof Error) throw next
-    return Response.json(next, { status: typeof next === 'number' ? next : 200 })
+    return typeof next === 'number' ? refusal(next) : Response.json(next)
   })
+}
+
+function refusal(status: number): Response {
+  return Response.json({ code: 'REFUSED', detail: 'no' }, { status })
 }
 
 /** Counting timers would also count those that an earlier file of this process still sets. */
@@ -51,17 +56,25 @@ it.each([401, 404])('gives up on a lasting %i, and says so', async (status) => {
   expect(await laterRequests()).toBe(0)
 })
 
-it('gives up on an address that answers with a page, unless it has answered before', async () => {
-  fetch.mockImplementation(async () => new Response('<!doctype html>'))
-  fetch.mockResolvedValueOnce(Response.json(waiting))
-  const stop = followRun(options)
-  await vi.advanceTimersByTimeAsync(60_000)
-  stop()
-  expect(options.onError).not.toHaveBeenCalled()
+it.each([
+  [404, '<h1>Not found</h1>'],
+  [404, '{"code":"NOT_FOUND","message":"no such function"}'],
+  [401, 'Sign in'],
+  [403, ''],
+  [200, '<!doctype html>'],
+  [200, '{"maintenance":true}'],
+])("outlasts a proxy's %i with %s, and warns once if Millrace has never answered", async (status, body) => {
+  const warn = vi.spyOn(console, 'warn').mockReturnValue()
   followRun(options)
-  await vi.advanceTimersByTimeAsync(60_000)
-  expect(options.onError.mock.calls).toMatchObject([[{ message: expect.stringContaining('/millrace') }]])
-  expect(await laterRequests()).toBe(0)
+  for (const run of [waiting, ended]) {
+    fetch.mockImplementation(async () => new Response(body, { status }))
+    await vi.advanceTimersByTimeAsync(60_000)
+    answer(run)
+    await vi.advanceTimersByTimeAsync(60_000)
+  }
+  expect(options.onError).not.toHaveBeenCalled()
+  expect(options.onChange.mock.calls).toEqual([[waiting], [ended]])
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('/millrace')]])
 })
 
 it('sends nothing while the tab is hidden, slows down while the run waits, and can be stopped', async () => {
@@ -184,16 +197,31 @@ it('R19: repeats no chunk if a callback refreshes, and follows a retry after the
   expect(options.onChange.mock.calls).toEqual([[failed], [ended]])
 })
 
+function acceptOnlyRunTokens(status: number): void {
+  fetch.mockImplementation(async (_url, init) =>
+    new Headers(init?.headers).get('authorization') === 'Bearer mr_run_a.b'
+      ? Response.json(ended)
+      : refusal(status),
+  )
+}
+
 it.each([
-  ['a page of several lines', '<!doctype html>\n<title>Sign in</title>', 401],
-  ['a page that is too long for a header', `<!doctype html>${'x'.repeat(20_000)}`, 431],
-  ["a stream's token", 'mr_token_a.b', 403],
-])('says so if it gets %s as its token, and asks for another on refresh', async (_, wrong, status) => {
-  fetch.mockImplementation(async (_url, init) => {
-    const isRight = new Headers(init?.headers).get('authorization') === 'Bearer mr_run_a.b'
-    return Response.json(ended, { status: isRight ? 200 : status })
-  })
-  const tokens = [wrong, 'mr_run_a.b']
+  ['a page of several lines', '<!doctype html>\n<title>Sign in</title>'],
+  ['a page that is too long for a header', `<!doctype html>${'x'.repeat(20_000)}`],
+  ['one word', 'Forbidden'],
+])('warns if it fetches %s as its token, and fetches again', async (_, wrong) => {
+  const warn = vi.spyOn(console, 'warn').mockReturnValue()
+  acceptOnlyRunTokens(401)
+  const tokens = [wrong, wrong, 'mr_run_a.b']
+  followRun({ ...options, token: async () => tokens.shift()! })
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(warn.mock.calls).toEqual([[expect.stringContaining('something other')]])
+  expect([options.onError.mock.calls, options.onChange.mock.calls]).toEqual([[], [[ended]]])
+})
+
+it("says so if it gets a stream's token, and asks for another on refresh", async () => {
+  acceptOnlyRunTokens(403)
+  const tokens = ['mr_token_a.b', 'mr_run_a.b']
   const { refresh } = followRun({ ...options, token: async () => tokens.shift()! })
   await vi.advanceTimersByTimeAsync(60_000)
   expect(options.onError.mock.calls).toMatchObject([

@@ -235,7 +235,7 @@ it('millrace jobs groups the failures, translates their stacks, and retries thos
 it('says what is wrong with an id from a URL, and with an error page in place of a token', async () => {
   await expect(jobs.order.token('7' as never)).rejects.toThrow('pass `Number(id)`')
   const error = await new Promise<Error>((onError) =>
-    followRun({ url: server.url, token: async () => 'Internal Server Error', onError }),
+    followRun({ url: server.url, token: 'Internal Server Error', onError }),
   )
   expect(error.message).toContain("something other than a run's token")
 })

@@ -1,5 +1,5 @@
 import { QueryClientProvider, useQuery } from '@tanstack/react-query'
-import { MillraceError } from 'millrace/errors'
+import { isMillraceError, MillraceError } from 'millrace/errors'
 import { lazy, Suspense, useEffect, useMemo, useState } from 'react'
 import { usePauseWhenIdle } from '../parts/pause-when-idle.ts'
 import { AccessContext, isExpired, openClient, queries, type Access, type Settings } from './api.ts'
@@ -49,7 +49,7 @@ function Entrance({ token }: { token: string }) {
       }
       return { access, settings: portal, texts: await loadTexts(languages) }
     },
-    refetchInterval: false,
+    refetchInterval: ({ state }) => isMillraceError(state.error) && state.error.retryable && 5_000,
     staleTime: Infinity,
   })
   if (data === undefined) return error === null ? <Loading /> : <Stopped isExpired={isExpired(error)} />

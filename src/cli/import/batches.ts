@@ -64,7 +64,7 @@ async function send(
   try {
     // an idle connection may have expired while the file was read, and a repeat creates nothing twice
     return await request().catch((error: unknown) => {
-      if (isMillraceError(error) && error.code === 'SERVER_UNREACHABLE') return request()
+      if (isMillraceError(error) && error.retryable) return request()
       throw error
     })
   } catch (error) {
