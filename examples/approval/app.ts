@@ -14,12 +14,13 @@ export const reply = app.job(
     const draft = await step.run('draft', ({ signal }) =>
       askModel(data.question, signal),
     )
-    progress({ draft })
 
+    progress({ draft })
     const approval = await step.waitFor('approval', {
       schema: z.boolean(),
       timeoutMs: days(3),
     })
+    progress(null)
     if (approval?.value !== true) return { sent: false }
 
     await step.transaction('send', (tx) =>

@@ -23,6 +23,7 @@ it('R1: the approval example sends the very draft that was approved, and no othe
   await test.advance(2 * 86_400_000)
   const runs = await Promise.all(names.map((dedupeKey) => reply.get({ dedupeKey })))
   expect(runs.map((run) => run?.result)).toEqual([{ sent: true }, { sent: false }, { sent: false }])
+  expect(runs.map((run) => run?.progress)).toEqual([null, null, null])
   const { draft } = waiting!.progress as { draft: string }
   expect(await test.published(tickets)).toMatchObject([{ key: 'approved', data: { text: draft } }])
 })
