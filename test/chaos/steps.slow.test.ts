@@ -18,6 +18,7 @@ import { startThrowawayPostgres } from '../support/throwaway-postgres.ts'
 import { checkSilence } from './check/check-silence.ts'
 import { watchLimits } from './limits/watch-limits.ts'
 import { realWatch, watchSilence } from './silence/watch-silence.ts'
+import { declareApprovals, randomTicket } from './statuses/approvals.ts'
 import { declareVideos, videoTables } from './statuses/video-jobs.ts'
 import { VideoLoad, wrongStatuses } from './statuses/video-load.ts'
 import { Fleet } from './steps/fleet.ts'
@@ -73,6 +74,8 @@ async function load(db: Db, random: Random, trouble: (round: number) => unknown)
   const app = defineApp({ name: 'videos', db, log: silentLog })
   const programs: Program[] = []
   const videos = new VideoLoad(declareVideos(app), random)
+  const approvals = declareApprovals(app)
+  const ticketEnds: string[] = []
   const untilAtMost = (count: number): Promise<void> =>
     insist(async () =>
       expect(await column(db, `select m::text from millrace.messages m offset ${count} limit 3`)).toEqual([]),
@@ -94,9 +97,22 @@ async function load(db: Db, random: Random, trouble: (round: number) => unknown)
     }
     await make(true)
     await untilAtMost(1.5 * runsPerRound)
-    await Promise.all([make(false), trouble(round)])
+    const tickets = Array.from({ length: 4 }, (_, place) =>
+      randomTicket(approvals, `${round}-${place}`, random),
+    )
+    ticketEnds.push(...tickets.map(({ end }) => end))
+    const answer = async (): Promise<void> => {
+      for (const write of tickets.flatMap(({ writes }) => writes)) await insist(write)
+    }
+    await Promise.all([make(false), answer(), trouble(round)])
   }
   await untilAtMost(0)
+  expect(
+    await column(
+      db,
+      `select concat_ws(' ', dedupe_key, state, result) from millrace.runs where dedupe_key like 'ticket %' order by id`,
+    ),
+  ).toEqual(ticketEnds)
   return programs
 }
 
@@ -128,7 +144,7 @@ async function loadInSilence(db: Db, url: string, way: string, random: Random): 
 }
 
 it.for(['workers', 'drains'])(
-  `R1 R2 R3 R4 R5 R8 R19 R21 Q14 N6: ${rounds * runsPerRound} random runs end as their model does, while %s and Postgres are killed, and more do in silence`,
+  `R1 R2 R3 R4 R5 R8 R19 R21 R26 Q14 N6: ${rounds * runsPerRound} random runs end as their model does, while %s and Postgres are killed, and more do in silence`,
   { timeout: 900_000 },
   async (way) => {
     const server = await startThrowawayPostgres()

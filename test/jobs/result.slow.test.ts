@@ -5,7 +5,6 @@ import { describe, expect, expectTypeOf, it, onTestFinished, vi } from 'vitest'
 import { z } from 'zod'
 import { giveUp, type App, type Job } from '../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
-import { readResults } from '../../src/work/steps/read-results.ts'
 import { appWith } from '../app/support/apps.ts'
 import { uniqueName, useShop, ways } from '../steps/support/app-hosts.ts'
 import { broken } from '../steps/support/manual-job.ts'
@@ -92,8 +91,6 @@ describe.each(Object.entries(ways))('in a web process beside %s', (_, start) => 
     const outcomes = ['a', 'b'].map((dedupeKey) => outcomeOf(quote.result({ dedupeKey })))
     // it shares their statement, and no event can start a run with a given id
     await expect(quote.result(0)).rejects.toMatchObject({ code: 'NOT_FOUND' })
-    const older = { job: name, id: null, dedupeKey: 'b', wantsWake: false, waitedMs: 3_600_000 }
-    expect(await readResults(web.store.db, [older])).toEqual(['unknown'])
     const worker = shop.create({ name })
     declare(worker)
     await start(worker)

@@ -32,7 +32,7 @@ export function createJob(runtime: Runtime, job: DeclaredJob): Job {
     ...withoutTx,
     ...createOutputs(runtime, name),
     ...expose<Sends, Connections>(sendCallsOf(job), path, ({ store }) => store.queue(name)),
-    ...expose(runCalls, path, ({ db }) => createRuns(db, runtime.declared, name)),
+    ...expose(runCalls, path, ({ db }) => createRuns(runtime, db, name)),
     ...expose(scheduleCallsOf(job), path, ({ db }) => createJobSchedules(db, name)),
   } as unknown as Job
 }

@@ -238,7 +238,12 @@ export interface Outputs<Chunk = unknown> {
   readOutput(run: RunAddress, options?: Pick<OutputOptions, 'after'>): Promise<OutputPage<Chunk>>
 }
 
-/** The runs of a job, by id or `{ dedupeKey }`. With `{ tx }`, a change takes effect when that transaction commits. */
+/**
+ * The runs of a job, by id or `{ dedupeKey }`. With `{ tx }`, a change takes effect when that transaction commits.
+ *
+ * A dedupe key also finds the run of an event that has just committed (R26). If that run can't be created within seconds, the call
+ * rejects with DATABASE_BUSY.
+ */
 export interface Runs<
   Result = unknown,
   Chunk = unknown,
@@ -254,7 +259,7 @@ export interface Runs<
    * - Waiting calls share their statements, and hold no connection of the pool. With LISTEN, they answer within 100 ms of
    *   the end. Otherwise they poll, at least about once a second.
    * - A dedupe key means the run that has it now, or had it last. If a later run replaces that one, the call rejects.
-   *   If there is none, it first waits until `runOptions` has seen the events that were committed before the call.
+   *   It first waits until `runOptions` has seen the events that were committed before the call.
    * - It finds the runs of all tenants.
    * - In a handler, it holds the run's worker while it waits. `step.call` doesn't.
    * - In `millrace/testing`, it first runs what is due.

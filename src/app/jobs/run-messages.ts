@@ -41,10 +41,15 @@ export async function messageOf(
 }
 
 /** Lets the HTTP API of an app start runs as `send` does. */
-export function servedJob({ jobs }: Declared, name: string): ServedJob | undefined {
+export function servedJob(
+  { jobs }: Declared,
+  name: string,
+  router: ServedJob['router'],
+): ServedJob | undefined {
   const job = jobs.get(name)
   return (
     job && {
+      router,
       input: job.needsEvent ? 'event' : job.input === undefined ? 'any' : 'schema',
       checkSignal: (signal, valueText) => assertSignalValue(job.signals, signal, valueText),
       message: async (run) => encodeMessages([await messageOf(job, run, '')])[0]!,

@@ -5,8 +5,8 @@ import type { Db } from '../../postgres/db/port.ts'
 import { assertFields, assertInteger } from '../../base/errors/assert.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { createLiveRuns, maxPosition, type ReadLiveRun } from '../../server/http/live-runs.ts'
-import { getRun } from '../../work/steps/get-run.ts'
 import type { Outputs } from './job-types.ts'
+import { findRun } from './runs.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
 
 /** So the readers of all jobs share their statements. */
@@ -18,7 +18,7 @@ export function createOutputs(runtime: Runtime, job: string): Outputs {
   }
   async function idOf(run: RunAddress): Promise<number> {
     if (typeof run === 'number') return assertInteger(run, 'id', 0)
-    return (await getRun(runtime.open().db, job, run))?.id ?? noRun()
+    return (await findRun(runtime, job, run))?.id ?? noRun()
   }
   async function read(id: number, after: number): Promise<OutputPage> {
     assertInteger(after, 'after', 0, maxPosition)

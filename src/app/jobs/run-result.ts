@@ -79,10 +79,11 @@ async function awaitEnd(
   key: RunKey,
   signal?: AbortSignal,
 ): Promise<RunResult> {
-  const { listener, ports } = runtime.connect()
+  const { listener, ports, routerOf } = runtime.connect()
   const { clock } = ports
   const startedAt = clock.now()
   let attached: Attached | undefined
+  let through: number | undefined
   if (runtime.isInTest) await runtime.runDueInTest()
   try {
     for (;;) {
@@ -92,9 +93,13 @@ async function awaitEnd(
       if (listener && key.id !== null && ageMs >= listenAfterMs)
         attached ??= attach(runtime, listener, key.id)
       const mode = attached?.mode()
-      const run = await readerOf(runtime)({ job, ...key, wantsWake: mode === 'listening', waitedMs: ageMs })
+      const run = await readerOf(runtime)({ job, ...key, wantsWake: mode === 'listening', through })
       if (run === 'unknown') throw noRun(job)
       if (run === 'again') continue
+      if (typeof run === 'number') {
+        through = run
+        if (await routerOf(job)?.route()) continue
+      }
       const isFound = typeof run === 'object'
       if (isFound) {
         if (run.state === 'succeeded' || run.state === 'failed' || run.state === 'cancelled') return run

@@ -4,8 +4,8 @@ import type { CreatedToken } from '../../base/api/token.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { issueRunToken } from '../../server/http/issue-token.ts'
-import { getRun } from '../../work/steps/get-run.ts'
 import { issuerOf } from '../streams/links.ts'
+import { findRun } from './runs.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
 
 /** An id needn't exist yet, so that it works before the run's transaction has committed. */
@@ -16,7 +16,7 @@ export async function runToken(
   options: NewRunToken = {},
 ): Promise<CreatedToken> {
   const issuer = issuerOf(runtime)
-  const id = typeof run === 'number' ? assertInteger(run, 'id', 0) : (await getRun(issuer.db, job, run))?.id
+  const id = typeof run === 'number' ? assertInteger(run, 'id', 0) : (await findRun(runtime, job, run))?.id
   if (id === undefined)
     throw new MillraceError('NOT_FOUND', `the job "${job}" has no run with this dedupe key`)
   return issueRunToken(issuer, { job, id }, options)

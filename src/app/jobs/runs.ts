@@ -1,7 +1,9 @@
 import type { Calls } from '../../postgres/db/calls.ts'
 import type { PlainCalls } from '../../postgres/db/held-call.ts'
-import type { Db } from '../../postgres/db/port.ts'
+import type { Db, TxOption } from '../../postgres/db/port.ts'
+import type { Run, RunAddress } from '../../base/api/run.ts'
 import { assertNoIdempotencyKey } from '../../base/errors/assert.ts'
+import { afterRouting, type CalledJob } from '../../work/steps/await-routing.ts'
 import { cancelAllRuns, cancelRun, retryRun, signalRun } from '../../work/steps/control-runs.ts'
 import { getRun } from '../../work/steps/get-run.ts'
 import { savedText } from '../../work/steps/limits.ts'
@@ -9,7 +11,7 @@ import { assertSignalValue } from './job-signals.ts'
 import type { Outputs, Runs } from './job-types.ts'
 import { listJobRuns } from './list-runs.ts'
 import { assertNoTx } from './misplaced-tx.ts'
-import type { Declared } from '../lifecycle/declared.ts'
+import type { Runtime } from '../lifecycle/runtime.ts'
 
 type PlainRuns = PlainCalls<
   Omit<Runs, keyof Outputs | 'token' | 'result'>,
@@ -26,19 +28,41 @@ export const runCalls: Calls<PlainRuns> = {
   list: { options: 1, skipsDeclarations: true },
 }
 
-export function createRuns(db: Db, { jobs }: Declared, job: string): PlainRuns {
+function calledJob(runtime: Runtime, job: string): CalledJob {
+  const { db, ports, routerOf } = runtime.path.open()
+  return { db, job, clock: ports.clock, router: routerOf(job), mayWait: !runtime.isInTest }
+}
+
+/** `job.get` */
+export function findRun(
+  runtime: Runtime,
+  job: string,
+  run: RunAddress,
+  options?: TxOption,
+): Promise<Run | undefined> {
+  const called = calledJob(runtime, job)
+  return afterRouting(called, run, options, (at, given) => getRun(called.db, job, at, given))
+}
+
+export function createRuns(runtime: Runtime, db: Db, job: string): PlainRuns {
+  const called = (): CalledJob => calledJob(runtime, job)
   return {
-    get: (run, options) => getRun(db, job, run, options),
+    get: (run, options) => findRun(runtime, job, run, options),
     list: (query, options) => listJobRuns(db, job, query, options),
     async signal(run, name, value, options) {
       assertNoTx(value, 'value', 'signal(run, name, ')
       assertNoIdempotencyKey(options)
       const text = savedText(value, 'value')
-      assertSignalValue(jobs.get(job)?.signals, name, text)
-      return (await signalRun(db, job, run, name, text, options)) === 'accepted'
+      assertSignalValue(runtime.declared.jobs.get(job)?.signals, name, text)
+      const outcome = await afterRouting(called(), run, options, (at, given) =>
+        signalRun(db, job, at, name, text, given),
+      )
+      return outcome === 'accepted'
     },
-    cancel: (run, options) => cancelRun(db, job, run, options),
+    cancel: (run, options) =>
+      afterRouting(called(), run, options, (at, given) => cancelRun(db, job, at, given)),
     cancelAll: (selection, options) => cancelAllRuns(db, job, selection, options),
-    retry: (run, options) => retryRun(db, job, run, options),
+    retry: (run, options) =>
+      afterRouting(called(), run, options, (at, given) => retryRun(db, job, at, given)),
   }
 }

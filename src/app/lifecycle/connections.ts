@@ -18,10 +18,12 @@ import { readSettings, type Environment, type Settings } from '../../admin/setti
 import { warnOfUnknownSettings } from '../../admin/settings/unknown-settings.ts'
 import type { WebhookOptions } from '../../webhooks/registry/webhooks-handle.ts'
 import { targetPolicyOf } from '../../webhooks/sending/allowed-targets.ts'
+import type { JobRouter } from '../../work/steps/await-routing.ts'
 import { BriefListener } from './brief-listener.ts'
 import { createDeclaringRemote } from './declaring-remote.ts'
 import { detachedInInvocation, withDetachedWake } from './detach.ts'
 import { declaringFirst, type AfterDeclaring } from './first-call.ts'
+import { createJobRouters } from './job-routers.ts'
 import { localFormatsOf } from '../streams/formats.ts'
 import { keepDeployment, type DeploymentSetup, type KeptDeployment } from './keep-deployment.ts'
 import { servedJob } from '../jobs/run-messages.ts'
@@ -49,6 +51,7 @@ export interface Connections extends Opened, Target {
   identity: { address: string | null; name: string | undefined }
   deployment: KeptDeployment
   afterDeclaring: AfterDeclaring
+  routerOf(job: string): JobRouter | undefined
   /** Keeps an invocation alive for a call that nobody has awaited yet. In a process, it is added to `held`. */
   waitUntil(call: Promise<unknown>): void
   /** `close` waits for these, or a script could exit before they have run. */
@@ -112,6 +115,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
     ...{ store, clock: ports.clock, declared: setup.declared, deployment },
     mayDeclare: () => hasDatabase && setup.host().running?.() === undefined,
   })
+  const routerOf = createJobRouters({ ...setup, store, db: resources.db, deployment })
   const listener = platform.process && !isServerless ? new BriefListener(opened) : undefined
   const held = new Set<Promise<unknown>>()
   function waitUntil(call: Promise<unknown>): void {
@@ -121,7 +125,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
     void call.then(() => held.delete(call))
   }
   return {
-    ...{ ...opened, deployment, remote, hasDatabase, afterDeclaring, waitUntil, held },
+    ...{ ...opened, deployment, remote, hasDatabase, afterDeclaring, routerOf, waitUntil, held },
     telling,
     listener,
     identity: { address: options.db === undefined ? settings.databaseUrl : null, name: options.name },
@@ -147,7 +151,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
       const api = await createApi(resources, dispatcher, {
         basePath: setup.basePath,
         sources,
-        jobs: (name) => servedJob(setup.declared, name),
+        jobs: (name) => servedJob(setup.declared, name, routerOf(name)),
         authorize: options.authorize,
       })
       addDoctorRoutes(api, opened, deployment, dispatcher)

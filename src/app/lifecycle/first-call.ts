@@ -60,7 +60,8 @@ export function declaringFirst(parts: FirstCallParts): AfterDeclaring {
   }
 }
 
-function canWaitIn({ pool }: Db, tx: object): boolean {
+/** Whether a call in this transaction can wait for a statement on another connection. */
+export function canWaitIn({ pool }: Db, tx: object): boolean {
   const isOnlySession = pool?.hasOneSession === true || (pool?.size === 1 && pool.lacksSpare === true)
   return isCallersBatch(tx) || (!isOnlySession && !isHttpBatch(tx))
 }

@@ -1,3 +1,4 @@
+import type { JobRouter } from '../../work/steps/await-routing.ts'
 import type { Context, Hono } from 'hono'
 import type { DatabaseState } from '../../base/api/databases.ts'
 import type { Health } from '../../base/api/health.ts'
@@ -106,6 +107,7 @@ export interface ServedJob {
   message(run: Omit<NewRun, 'unchecked'>): Promise<NewMessage>
   /** @throws INVALID_INPUT if the job's schema for this signal rejects the value */
   checkSignal(name: string, valueText: string): void
+  router?: JobRouter | undefined
 }
 
 /** The user channels of a host. */

@@ -18,7 +18,8 @@ const retryAfterSeconds = 1
  */
 export function problemResponse(error: MillraceError, headers: Record<string, string> = {}): Response {
   const { title } = errorCodes[error.code]
-  const ours = error.status >= 500
+  // a run that isn't there yet is no secret, and the title wouldn't explain it
+  const ours = error.status >= 500 && error.details.reason !== 'unrouted'
   const problem: { [key: string]: JsonSafe } = {
     ...(ours ? publicDetails(error) : error.details),
     type: `/errors/${error.code}`,

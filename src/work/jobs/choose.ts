@@ -50,7 +50,7 @@ export interface CallParts {
   facts?: object
   /** The user's function has returned a promise, so it may have made a request. */
   onPromise?: (() => void) | undefined
-  /** The event's run is going to fail. It gets what `runOptions` has thrown, or an error that says why. */
+  /** The function has failed. It gets what that has thrown, or an error that says why. */
   onFailure?: (error: unknown) => void
 }
 
@@ -103,6 +103,7 @@ export async function chooseCancelKey(
     detailsOf(name, event, answer),
     'Could not get the key of an event, so it cancels no run',
   )
+  parts.onFailure?.(answer.error ?? new Error(answer.problem))
   return null
 }
 

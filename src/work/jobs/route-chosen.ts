@@ -15,6 +15,8 @@ export interface RoutingParts extends Omit<CallParts, 'timeoutMs'> {
   concurrency: number
   /** The time for a call that starts now; null: none may start. */
   admit(): number | null
+  /** Leaves an event that a function fails for, and the later ones, to another router. */
+  stopsAtFailure?: true
 }
 
 /** A page for drizzle/functions/route_chosen.sql. */
@@ -39,20 +41,22 @@ export const routingConcurrency = 10
 /** After this time, what was chosen is saved, so that runs don't wait for a whole page of slow calls. */
 const pageMs = 1_000
 
-/** Calls a job's functions for the events that were offered, and saves the result. One statement. */
+/** Calls a job's functions for the events that were offered, and saves the result. Returns whether it has got anywhere. One statement. */
 export async function routeChosen(
   job: LocalJob,
   routing: string,
   pages: readonly OfferedPage[],
   parts: RoutingParts,
-): Promise<void> {
+): Promise<boolean> {
+  let hasMoved = false
   const chosen: ChosenPage[] = []
   const failures: FailedChoice[] = []
   for (const page of pages) {
     const decided = await decide(job, page, parts)
     chosen.push(chosenPage(page, decided))
+    hasMoved ||= decided.length > 0
     for (const { event, error } of decided)
-      if (error !== undefined) failures.push({ streamId: page.streamId, event, error })
+      if (error !== undefined && !page.cancels) failures.push({ streamId: page.streamId, event, error })
     // no run may pass a cancellation
     if (page.cancels && decided.length < page.events.length) break
   }
@@ -61,6 +65,7 @@ export async function routeChosen(
   if (failures.length > 0 && job.reportFailure !== undefined)
     await routeAndReport(job, route, failures, parts)
   else await runQuery(db, sql`select ${route}::text`)
+  return hasMoved
 }
 
 /** Shows `around` the runs that have failed here (R22). Later events wait for it as long as for a call of `runOptions`. */
@@ -85,10 +90,10 @@ async function routeAndReport(
 }
 
 /** Returns the decisions for the first events, as far as it has got. */
-async function decide(
+export async function decide(
   job: LocalJob,
   { cancels, events }: OfferedPage,
-  parts: RoutingParts,
+  parts: Omit<RoutingParts, 'db'>,
 ): Promise<Decided[]> {
   const { ports, onPromise } = parts
   const choose = cancels ? chooseCancelKey : chooseOptions
@@ -109,7 +114,8 @@ async function decide(
     }
   }
   await Promise.all(Array.from({ length: Math.min(parts.concurrency, events.length) }, takeTurns))
-  return decided
+  const failedAt = decided.findIndex(({ choice, error }) => (error ?? choice?.unreadable) !== undefined)
+  return parts.stopsAtFailure && failedAt >= 0 ? decided.slice(0, failedAt) : decided
 }
 
 function chosenPage({ events, ...page }: OfferedPage, decided: readonly Decided[]): ChosenPage {

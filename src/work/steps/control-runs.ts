@@ -13,7 +13,7 @@ import { storableJson } from '../../base/json/storable-json.ts'
 import { assertLabel, assertTenant } from '../../base/names/labels.ts'
 import { assertReadableName } from '../../base/names/names.ts'
 import { runLimits } from './limits.ts'
-import { runIdOf, tenantOfRun } from './run-address.ts'
+import { isUnrouted, notRouted, runIdOf, tenantOfRun } from './run-address.ts'
 
 /**
  * Sends a signal to a run, which gets it when it waits for that name (R3). One statement.
@@ -134,11 +134,13 @@ async function select<Answer>(
   expression: SQL,
 ): Promise<Answer> {
   const tenant = tenantOfRun(on, id)
+  const answer = sql`case when not ${isUnrouted(on, run.job, run.key)} then ${expression} end`
   const { row } = await retryWhileLocked(on, options, run, (timeoutMs) =>
-    runOnce<{ answer: Answer }>(on, sql`select ${expression} as answer where ${lockTimeout(timeoutMs)}`, {
+    runOnce<{ answer: Answer | null }>(on, sql`select ${answer} as answer where ${lockTimeout(timeoutMs)}`, {
       tenant,
     }),
   )
   if (row === undefined) throw new Error('the statement returned no row')
+  if (row.answer === null) throw notRouted(run.job)
   return row.answer
 }

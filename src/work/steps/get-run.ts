@@ -10,7 +10,7 @@ import { executorFor, type Db, type Executor, type TxOption } from '../../postgr
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { childCounts } from './child-counts.ts'
 import { savedValue } from './limits.ts'
-import { runIdOf } from './run-address.ts'
+import { isUnrouted, notRouted, runIdOf } from './run-address.ts'
 
 /** The state of a run with the message `m` and the row `r` of `runs`, one of which may be missing. */
 export const runState: SQL = sql`coalesce(r.state, case when m.state = 'leased' then 'running'
@@ -49,7 +49,11 @@ export async function getRun(
   options: TxOption = {},
 ): Promise<Run | undefined> {
   const on = executorFor(db, options)
-  const [row] = await selectRuns(on, sql`${runIdOf(on, job, address)} f (id)`, sql`r.result::text`)
+  const found = sql`(select ${runIdOf(on, job, address)}, ${isUnrouted(on, job, address)} offset 0) f (id, unrouted)`
+  const columns = sql`r.result::text, f.unrouted`
+  const [row] = await selectRuns<{ unrouted?: boolean }>(on, found, columns, sql`f.unrouted`)
+  if (row?.unrouted) throw notRouted(job)
+  delete row?.unrouted
   return row && toRun(row)
 }
 
@@ -115,8 +119,16 @@ export async function getRunStates(
   return wanted.map(({ job, id, after = -1 }) => runs.get(`${id} ${after} ${job}`))
 }
 
-/** @param found has the ids in `f.id` */
-function selectRuns<More>(on: Executor, found: SQL, columns: SQL): Promise<(Row & More)[]> {
+/**
+ * @param found has the ids in `f.id`
+ * @param orElse when to return a row without a run
+ */
+function selectRuns<More>(
+  on: Executor,
+  found: SQL,
+  columns: SQL,
+  orElse = sql`false`,
+): Promise<(Row & More)[]> {
   const { messages, runs } = on.tables
   return runQuery<Row & More>(
     on,
@@ -126,7 +138,7 @@ function selectRuns<More>(on: Executor, found: SQL, columns: SQL): Promise<(Row 
       from ${found}
       left join lateral (select * from ${messages} m where m.id between f.id and f.id order by m.id limit 1) m on true
       left join lateral (select * from ${runs} r where r.id between f.id and f.id order by r.id limit 1) r on true
-      where m.id is not null or r.state is not null`,
+      where m.id is not null or r.state is not null or ${orElse}`,
   )
 }
 

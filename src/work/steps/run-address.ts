@@ -3,7 +3,7 @@ import type { RunAddress } from '../../base/api/run.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { qualified } from '../../postgres/db/run.ts'
 import { assertFields, assertInteger } from '../../base/errors/assert.ts'
-import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { assertLabel } from '../../base/names/labels.ts'
 import { assertReadableName } from '../../base/names/names.ts'
@@ -35,6 +35,31 @@ export function keyOfRun(job: string, address: RunAddress): RunKey {
 export function runIdOf(on: Executor, job: string, address: RunAddress): SQL {
   const { id, dedupeKey } = keyOfRun(job, address)
   return sql`${qualified(on, 'find_run')}(${job}::text, ${id}::bigint, ${dedupeKey}::text)`
+}
+
+/** An SQL expression: see drizzle/functions/unrouted_through.sql. */
+export function unroutedThrough(
+  on: Executor,
+  job: SQL,
+  dedupeKey: SQL,
+  through: SQL = sql`null::bigint`,
+): SQL {
+  return sql`${qualified(on, 'unrouted_through')}(${job}, ${dedupeKey}, ${through})`
+}
+
+/** An SQL expression: whether an event may be about to start the run. Then don't use {@link runIdOf}, and throw {@link notRouted}. */
+export function isUnrouted(on: Executor, job: string, address: RunAddress): SQL {
+  if (typeof address === 'number') return sql`false`
+  return sql`(${unroutedThrough(on, sql`${job}::text`, sql`${address.dedupeKey}::text`)} is not null)`
+}
+
+/** `afterRouting` catches this. */
+export function notRouted(job: string): MillraceError {
+  return new MillraceError(
+    'DATABASE_BUSY',
+    `an event may be about to start the run with this dedupe key, so the call changed nothing: try again. The job "${job}" waits for an open transaction, which may be yours, or for an app that runs its \`runOptions\``,
+    { details: { job, reason: 'unrouted' } },
+  )
 }
 
 /** An SQL expression: the tenant of the run with this id. */

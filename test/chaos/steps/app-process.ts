@@ -15,6 +15,7 @@ import type { JobLog } from '../../../src/work/steps/job-code.ts'
 import type { StepAttempt } from '../../../src/work/steps/step-attempt.ts'
 import { callable, type Callable, type Step, type StepContext } from '../../../src/work/steps/step.ts'
 import { hostJob, type HostedJob } from '../../steps/support/host-job.ts'
+import { declareApprovals } from '../statuses/approvals.ts'
 import { declareVideos } from '../statuses/video-jobs.ts'
 import { withOutput } from './output.ts'
 import { mix, retries, shapes, type Part, type Program } from './programs.ts'
@@ -159,6 +160,7 @@ async function keepDraining(drain: () => Promise<unknown>, everyMs: number): Pro
 }
 
 const videos = declareVideos(defineApp({ name: 'videos', log: silentLog })).app
+declareApprovals(videos)
 
 if (process.argv[2] === 'workers') await Promise.all([app.start(), videos.start()])
 else if (process.argv[2] === 'woken drains') drainWhenWoken()

@@ -11,6 +11,7 @@ import { invalidInput, MillraceError } from '../../../base/errors/millrace-error
 import { objectSlices } from '../../../base/json/slices.ts'
 import { assertTenant } from '../../../base/names/labels.ts'
 import { assertReadableName } from '../../../base/names/names.ts'
+import { afterRouting } from '../../../work/steps/await-routing.ts'
 import { cancelAllRuns, cancelRun, retryRun, signalRun } from '../../../work/steps/control-runs.ts'
 import { grantOf, type Granted } from '../access.ts'
 import { dataLimits, readBody, readOptionalObject, toObject } from '../body.ts'
@@ -49,33 +50,33 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
       return c.json(await listRunsAfter(db, job, { ...filter, after: after === '0' ? undefined : after }))
     },
     async 'GET /v1/jobs/:job/runs/:run'(c, query) {
-      const { id } = await findRun(db, c, query)
+      const { id } = await findRun(options, c, query)
       return jsonText(c, (await readRunText(db, id)) ?? noRun())
     },
     async 'GET /v1/jobs/:job/runs/:run/steps'(c, query) {
-      const { id } = await findRun(db, c, query)
+      const { id } = await findRun(options, c, query)
       return jsonText(c, `{"steps":${await readStepsText(db, id, single(query, 'name'))}}`)
     },
     async 'GET /v1/jobs/:job/runs/:run/output'(c, query) {
       const after = integer(query, 'after', 0, maxPosition) ?? 0
-      const run = await readLive({ ...(await findRun(db, c, query)), after, withResult: false })
+      const run = await readLive({ ...(await findRun(options, c, query)), after, withResult: false })
       return c.json(run?.output ?? noRun())
     },
     async 'GET /v1/jobs/:job/runs/:run/children'(c, query) {
-      const { id } = await findRun(db, c, query)
+      const { id } = await findRun(options, c, query)
       const [step, cursor] = [single(query, 'step'), single(query, 'cursor')]
       return c.json(await listChildren(db, id, { step, cursor, limit: integer(query, 'limit') }))
     },
     async 'GET /v1/jobs/:job/runs/:run/logs'(c, query) {
       const [after, limit] = [integer(query, 'after', 0, maxPosition) ?? 0, pageLimit(query)]
-      return c.json(await readLogs(db, (await findRun(db, c, query)).id, after, limit))
+      return c.json(await readLogs(db, (await findRun(options, c, query)).id, after, limit))
     },
     'GET /v1/jobs/:job/runs/:run/attempts': async (c, query) =>
-      c.json({ attempts: await readAttempts(db, (await findRun(db, c, query)).id) }),
+      c.json({ attempts: await readAttempts(db, (await findRun(options, c, query)).id) }),
     async 'POST /v1/jobs/:job/runs/:run/signal'(c, query) {
       const { text } = await readBody(c.req.raw, dataLimits({}))
       const { name } = parseBody(signalBody, toObject(text))
-      const { job, id } = await findRun(db, c, query)
+      const { job, id } = await findRun(options, c, query)
       const value = objectSlices(text, 'body').get('value') ?? 'null'
       options.jobs?.(job)?.checkSignal(name, value)
       const outcome = await signalRun(dbOf(c, db), job, id, name, value)
@@ -83,7 +84,7 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
     },
     async 'POST /v1/jobs/:job/runs/:run/cancel'(c, query) {
       const scope = parseBody(cancelBody, await readOptionalObject(c.req.raw))
-      const { job, id } = await findRun(db, c, query)
+      const { job, id } = await findRun(options, c, query)
       return c.json({ cancelled: await cancelRun(db, job, id, scope) })
     },
     async 'POST /v1/jobs/:job/cancel'(c) {
@@ -96,7 +97,7 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
     },
     async 'POST /v1/jobs/:job/runs/:run/retry'(c, query) {
       parseBody(nothing, await readOptionalObject(c.req.raw))
-      const { job, id } = await findRun(db, c, query)
+      const { job, id } = await findRun(options, c, query)
       return c.json({ retried: await retryRun(dbOf(c, db), job, id) })
     },
     async 'POST /v1/jobs/:job/runs/:run/token'(c, query) {
@@ -107,7 +108,7 @@ export function jobHandlers(options: AppOptions): Handlers<typeof jobRoutes> {
         clock: ports.clock,
         issuer: (c as Context<Granted>).get('subject')!,
       }
-      return c.json(await issueRunToken(issuer, await findRun(db, c, query), settings), 201)
+      return c.json(await issueRunToken(issuer, await findRun(options, c, query), settings), 201)
     },
     async 'GET /v1/run'(c, query) {
       const token = grantOf(c)!.token!
@@ -143,14 +144,21 @@ async function assertIsJob(db: Db, job: string): Promise<void> {
 }
 
 /** The run that a request is about. What follows uses its id, because a dedupe key may move on to another tenant's run. */
-async function findRun(db: Db, { req }: Context, query: URLSearchParams): Promise<RunReference> {
+async function findRun(
+  { db, ports, jobs }: AppOptions,
+  { req }: Context,
+  query: URLSearchParams,
+): Promise<RunReference> {
   const job = req.param('job') ?? ''
   const [, id, dedupeKey = ''] = /^(?:(\d{1,15})|key:(.+))$/s.exec(req.param('run') ?? '') ?? []
   if (id === undefined && dedupeKey === '')
     throw invalidInput('run', 'must be an id, or "key:" and a dedupe key')
   const tenant = single(query, 'tenant')
   if (tenant !== undefined) assertTenant(tenant)
-  const run = await locateRun(db, job, id === undefined ? { dedupeKey } : Number(id))
+  const called = { db, job, clock: ports.clock, router: jobs?.(job)?.router }
+  const run = await afterRouting(called, id === undefined ? { dedupeKey } : Number(id), {}, (at) =>
+    locateRun(db, job, at),
+  )
   if (run !== undefined && (tenant === undefined || tenant === run.tenant)) return { job, id: run.id }
   return noRun(
     dedupeKey &&

@@ -6,7 +6,7 @@ import { qualified, runQuery } from '../../../postgres/db/run.ts'
 import { assertLabel } from '../../../base/names/labels.ts'
 import { childCounts } from '../../../work/steps/child-counts.ts'
 import { runWorkerName } from '../../../work/steps/get-run.ts'
-import { runIdOf } from '../../../work/steps/run-address.ts'
+import { isUnrouted, notRouted, runIdOf } from '../../../work/steps/run-address.ts'
 import { maxNumberedLength } from '../../../work/steps/step-names.ts'
 import { jobOfRun, joinRun, listedRun } from './run-rows.ts'
 
@@ -19,11 +19,13 @@ export async function locateRun(
   job: string,
   address: RunAddress,
 ): Promise<{ id: number; tenant: string | null } | undefined> {
-  const [row] = await runQuery<{ id: string; tenant: string | null }>(
+  const [row] = await runQuery<{ id: string; tenant: string | null; unrouted: boolean }>(
     db,
-    sql`select f.id::text, r.tenant from ${runIdOf(db, job, address)} f (id) ${joinRun(db, sql`f.id`)}
-      where ${jobOfRun(db)} is not null`,
+    sql`select f.id::text, r.tenant, f.unrouted
+      from (select ${runIdOf(db, job, address)}, ${isUnrouted(db, job, address)} offset 0) f (id, unrouted) ${joinRun(db, sql`f.id`)}
+      where ${jobOfRun(db)} is not null or f.unrouted`,
   )
+  if (row?.unrouted) throw notRouted(job)
   return row && { id: Number(row.id), tenant: row.tenant }
 }
 

@@ -1,0 +1,181 @@
+// Calls by dedupe key, right after the event that starts their run.
+import { AsyncLocalStorage } from 'node:async_hooks'
+import pg from 'pg'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
+import { z } from 'zod'
+import type { App, AppOptions } from '../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
+import { createNeonHttpDb } from '../../src/postgres/db/drivers/neon-http.ts'
+import type { ChosenOptions } from '../../src/work/jobs/choose.ts'
+import { afterRouting } from '../../src/work/steps/await-routing.ts'
+import { signalRun } from '../../src/work/steps/control-runs.ts'
+import { call, rootKey } from '../app/support/apps.ts'
+import { uniqueName, useShop, ways } from '../steps/support/app-hosts.ts'
+import { createDrivenClock } from '../support/clock.ts'
+import { startGateway, useGateway } from '../support/gateway.ts'
+
+const shop = useShop()
+const busy = { code: 'DATABASE_BUSY', retryable: true, details: { reason: 'unrouted' } }
+
+function open(choose: () => ChosenOptions = () => ({}), options: AppOptions = {}, name = uniqueName()) {
+  const app = shop.create({ name, ...options })
+  const inbox = app.stream(name, { events: { opened: z.string(), noted: z.string() } })
+  const job = app.job(
+    name,
+    { on: inbox.on('opened'), runOptions: ({ data }) => ({ dedupeKey: data, ...choose() }) },
+    async ({ step }) => (await step.waitFor('approval')).value,
+  )
+  async function opened(dedupeKey: string, options = {}): Promise<{ dedupeKey: string }> {
+    await inbox.publish({ type: 'opened', data: dedupeKey }, options)
+    return { dedupeKey }
+  }
+  return { app, name, inbox, job, opened }
+}
+
+async function begin(): Promise<pg.Client> {
+  const tx = new pg.Client(shop.url())
+  await tx.connect()
+  onTestFinished(() => tx.end())
+  await tx.query('begin')
+  return tx
+}
+
+const places: Record<string, (app: App) => Promise<void> | void> = {
+  'a web process without a worker': () => {},
+  'a started app': (app) => app.start(),
+  'a serverless function'(app) {
+    const env = { DATABASE_URL: shop.url(), MILLRACE_ROOT_KEY: rootKey }
+    const background: Promise<unknown>[] = []
+    runtimeOf(app).setHost(() => ({ env, waitUntil: (work) => void background.push(work) }))
+    onTestFinished(async () => void (await Promise.all(background)))
+  },
+}
+
+describe.each(Object.entries(places))('in %s', (_, place) => {
+  it('R26: each call finds the run of an event that has just committed', async () => {
+    const { app, name, job, opened } = open()
+    await place(app)
+    const answers = Array.from({ length: 20 }, async (_, n) =>
+      job.signal(await opened(`s${n}`), 'approval', n),
+    )
+    expect(await Promise.all(answers)).toEqual(Array(20).fill(true))
+    expect(await job.get(await opened('get'))).toMatchObject({ endedAt: null })
+    expect(await job.cancel(await opened('cancel'))).toBe(true)
+    expect(await job.token(await opened('token'))).toHaveProperty('token')
+    expect(await job.readOutput(await opened('output'))).toMatchObject({ parts: [] })
+    const run = await opened('tx')
+    expect(await app.store.transaction((tx) => job.signal(run, 'approval', 1, { tx }))).toBe(true)
+    await opened('http')
+    const response = await call(app, `/v1/jobs/${name}/runs/key:http/signal`, { name: 'approval' })
+    expect(await response.json()).toEqual({ outcome: 'accepted' })
+    await opened('other')
+    expect(await job.get({ dedupeKey: 'none' })).toBeUndefined()
+  })
+})
+
+it.each(Object.entries(ways))(
+  'R26: the approval of a web process reaches its run in %s',
+  async (_, start) => {
+    const { name, job, opened } = open()
+    const run = await opened('a')
+    await job.signal(run, 'approval', 'yes')
+    await start(open(undefined, {}, name).app)
+    expect(await job.result(run)).toBe('yes')
+  },
+)
+
+it('R26: a key that is used again means the run of the latest event', async () => {
+  const again = open(() => ({ dedupeMode: 'untilDone' }))
+  await again.job.cancel(await again.opened('a'))
+  expect(await again.job.signal(await again.opened('a'), 'approval')).toBe(true)
+
+  const debounced = open(() => ({ dedupeMode: 'debounce', delayMs: 60_000 }))
+  await debounced.job.get(await debounced.opened('a'))
+  await debounced.job.cancel(await debounced.opened('a'))
+  await debounced.job.get({ dedupeKey: 'none' })
+  expect((await debounced.job.list({ state: 'queued' })).runs).toEqual([])
+})
+
+it('R26: a call sends one statement if its run has the key, or if no event can start it', async () => {
+  const { job, inbox, opened } = open()
+  const run = await opened('a')
+  await job.cancel(run)
+  await inbox.publish({ type: 'noted', data: 'b' })
+  const tx = await begin()
+  const query = vi.spyOn(tx, 'query')
+  expect(await job.get({ dedupeKey: 'b' }, { tx })).toBeUndefined()
+  await opened('b')
+  expect(await job.get(run, { tx })).toMatchObject({ state: 'cancelled' })
+  expect(query).toHaveBeenCalledTimes(2)
+  expect([await job.cancel(run), await job.retry(run)]).toEqual([false, false])
+  expect((await job.list()).runs).toHaveLength(1)
+})
+
+it('R26: behind an open transaction, only the call for a waiting event waits', async () => {
+  const { job, opened } = open()
+  await job.get(await opened('first'))
+  const tx = await begin()
+  await opened('uncommitted', { tx })
+  const approving = job.signal(await opened('held'), 'approval')
+  expect(await job.signal({ dedupeKey: 'none' }, 'approval')).toBe(false)
+  expect(await job.cancel({ dedupeKey: 'none' }, { tx })).toBe(false)
+  await tx.query('rollback')
+  expect(await approving).toBe(true)
+})
+
+it("R26: a call for an event of its own transaction rejects, and doesn't end the transaction", async () => {
+  const { job, opened } = open()
+  const tx = await begin()
+  const run = await opened('a', { tx })
+  await expect(job.signal(run, 'approval', 1, { tx })).rejects.toMatchObject(busy)
+  await tx.query('commit')
+  expect(await job.signal(run, 'approval')).toBe(true)
+})
+
+it("R26: without the job's code, a call waits for the app, and rejects if that is down", async () => {
+  const { app, name, job, opened } = open()
+  const run = await opened('a')
+  const { db } = app.store
+  const clock = createDrivenClock()
+  const signal = (): Promise<string> =>
+    afterRouting({ db, clock, job: name, router: undefined }, run, {}, (at) =>
+      signalRun(db, name, at, 'approval', null),
+    )
+  async function settled(calling: Promise<unknown>): Promise<unknown> {
+    let outcome: unknown
+    void calling.catch((error: unknown) => error).then((value) => (outcome = value))
+    await expect.poll(async () => outcome ?? void (await clock.advance(1_000))).toBeDefined()
+    return outcome
+  }
+  expect(await settled(signal())).toMatchObject(busy)
+  const waiting = signal()
+  await job.get(run)
+  expect(await settled(waiting)).toBe('accepted')
+})
+
+it("R26: `runOptions` doesn't get the caller's context, and fails no run there", async () => {
+  const customer = new AsyncLocalStorage<string>()
+  const seen: unknown[] = []
+  const { job, opened } = open(() => {
+    if (seen.push(customer.getStore()) === 1) throw new Error('no connection')
+    return {}
+  })
+  const run = await opened('a')
+  expect(await customer.run('acme', () => job.signal(run, 'approval'))).toBe(true)
+  expect(new Set(seen)).toEqual(new Set([undefined]))
+})
+
+it('R26: a call in a batch over HTTP finds its run, also if the batch publishes the event', async () => {
+  const gateway = await startGateway(shop.url())
+  onTestFinished(() => gateway.close())
+  onTestFinished(useGateway(gateway))
+  const { app, inbox, job, opened } = open(undefined, { db: createNeonHttpDb({ url: shop.url(), gateway }) })
+  const run = await opened('a')
+  const answers = await app.store.batch((tx) => [
+    job.signal(run, 'approval', 1, { tx }),
+    job.cancel({ dedupeKey: 'none' }, { tx }),
+    inbox.publish({ type: 'opened', data: 'b' }, { tx }),
+    job.signal({ dedupeKey: 'b' }, 'approval', 1, { tx }),
+  ])
+  expect(answers).toMatchObject([true, false, {}, true])
+})
