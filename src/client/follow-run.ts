@@ -191,6 +191,7 @@ function createReader(
   let isQuiet = false
   /** A wrong address looks like a deploy, so the developer gets a hint. */
   function goOn(problem: string): undefined {
+    // oxlint-disable-next-line no-console -- a page has no other log
     if (!isQuiet) console.warn(`Still trying to follow the run: ${problem}`)
     isQuiet = true
   }
