@@ -326,6 +326,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const name of ['note_children', 'remove_fan_outs']) await call(name, [0])
     await call('park_run', 0, ['a'])
     await call('find_run', 'q', null, 'a')
+    await call('unrouted_through', 'q', 'a', null)
     await call('end_runs', id, 'succeeded', [0], null, null, null)
     await call('ack_runs', 'q', [0], null, null, null, false)
     await call('fail_runs', 'q', [0], true)
