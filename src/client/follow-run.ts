@@ -211,11 +211,11 @@ function createReader(
       if (!signal.aborted) connection.note(answer)
       return answer
     }
+    // also a proxy's, which may have replaced Millrace's
+    if (status === 401 || status === 403) known = undefined
     if (ownProblem(text) === undefined) return goOn(`something other than Millrace answers at ${url}`)
     if (status === 404) return cannotFollow(`it wasn't found at ${url}`)
-    if (status !== 401 && status !== 403) return undefined
-    known = undefined
-    if (status === 401 && !isNew) return undefined
+    if (status !== 403 && (status !== 401 || !isNew)) return undefined
     if (given.startsWith('mr_run_')) return cannotFollow('the token was refused')
     return given.startsWith('mr_') ? cannotFollow(noToken) : notAToken()
   }

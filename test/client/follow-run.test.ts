@@ -48,6 +48,18 @@ it('reports each change once, outlasts an outage and an expired token, and stops
   ])
 })
 
+it("renews its token if a proxy has replaced the text of Millrace's 401", async () => {
+  answer(ended)
+  fetch.mockResolvedValueOnce(Response.json(waiting)).mockResolvedValueOnce(new Response('', { status: 401 }))
+  const tokens = ['first', 'second']
+  followRun({ ...options, token: async () => tokens.shift()! })
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(fetch.mock.lastCall).toMatchObject([
+    '/millrace/v1/run',
+    { headers: { authorization: 'Bearer second' } },
+  ])
+})
+
 it.each([401, 404])('gives up on a lasting %i, and says so', async (status) => {
   answer(waiting, status)
   followRun(options)

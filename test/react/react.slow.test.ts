@@ -114,7 +114,8 @@ describe.runIf(hasBrowser)('in Chromium', { timeout }, () => {
     ): Promise<Response> {
       const { pathname, searchParams } = new URL(request.url)
       const token = request.headers.get('authorization')?.slice('Bearer '.length) ?? searchParams.get('token')
-      if (faults.expired.has(token ?? '')) return new Response(null, { status: 401 })
+      if (faults.expired.has(token ?? ''))
+        return declared.app.fetch(new Request(new URL(pathname, request.url)))
       if (faults.hangs && pathname === '/millrace/v1/run') return new Promise(() => {})
       if (pathname.startsWith('/millrace')) return declared.app.fetch(request)
       if (pathname === '/token') return new Response(nextToken)
