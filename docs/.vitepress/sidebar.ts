@@ -83,6 +83,7 @@ export const sidebar: Section[] = [
       page('/deploy/kubernetes', 'Kubernetes', 'manifests, pools of workers, and scaling to zero with KEDA'),
       page('/deploy/database', 'Your database', 'providers, poolers, TLS, and letting it sleep'),
       page('/deploy/environments', 'Environments', 'previews, database branches, deploys and rollbacks'),
+      page('/deploy/test-hosted', 'Test your services', 'check Millrace on your own database and platform'),
     ],
   },
   {

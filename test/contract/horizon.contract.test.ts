@@ -9,6 +9,7 @@ import { qualified, runQuery } from '../../src/postgres/db/run.ts'
 import { createMigratedDatabase } from '../support/migrated.ts'
 import { describeOnEveryDriver, type ContractDatabase } from './drivers.ts'
 import { holdTransaction } from './support/held.ts'
+import { assertNoneSkipped, assertWithheld } from './support/horizon.ts'
 import { append, publish, read, readData } from './support/streams.ts'
 
 /** Publishers on sessions of their own, so that every driver's reads can be tried against them. */
@@ -41,18 +42,8 @@ describeOnEveryDriver(
   (given) => {
     const publishers = publishersOf(given)
 
-    it('withholds what was committed after an open publish, then gives all in order (S1)', async () => {
-      const { db } = given()
-      await publish(db, 'late', { data: ['0'] })
-      const held = await holdTransaction(publishers())
-      const [early] = (await append(held.tx, 'late', { data: ['1'] })).offsets
-      await publish(db, 'late', { data: ['2'] })
-      const page = await read(db, 'late')
-      expect(page.rows.map((row) => row.data)).toEqual(['0'])
-      expect(page.horizon).toBeLessThan(early!)
-      await held.commit()
-      expect(await readData(db, 'late')).toEqual(['0', '1', '2'])
-    })
+    it('withholds what was committed after an open publish, then gives all in order (S1)', () =>
+      assertWithheld(given().db, publishers(), 'late'))
 
     it('moves on when the open publish rolls back (S1)', async () => {
       const { db } = given()
@@ -204,44 +195,11 @@ describeOnEveryDriver(
       })
     })
 
-    it('lets no event by unseen while many publish, roll back and take their time (S1)', async () => {
-      const { db } = given()
-      const publisher = publishers()
-      await publish(db, 'crowd', { data: ['"start"'] })
-      const committed: number[] = []
-      let running = true
-      const seen = follow(db, 'crowd', () => running)
-      await Promise.all(
-        Array.from({ length: 12 }, async (_, worker) => {
-          for (let round = 0; round < 15; round++) {
-            const held = await holdTransaction(publisher)
-            const { offsets } = await append(held.tx, 'crowd', { data: [String(worker), String(round)] })
-            if ((worker + round) % 4 === 0) await runQuery(held.tx, sql`select pg_sleep(0.005)`)
-            if ((worker + round) % 5 === 0) await held.rollback()
-            else {
-              await held.commit()
-              committed.push(...offsets)
-            }
-          }
-        }),
-      )
-      running = false
-      expect((await seen).slice(1)).toEqual(committed.toSorted((a, b) => a - b))
-    })
+    it('lets no event by unseen while many publish, roll back and take their time (S1)', () =>
+      assertNoneSkipped(given().db, publishers(), 'crowd', { workers: 12, rounds: 15 }))
   },
   { needs: ['sessions'] },
 )
-
-/** Follows a stream by offset, without pause, until told to stop and nothing is left. */
-async function follow(on: Executor, stream: string, more: () => boolean): Promise<number[]> {
-  const seen: number[] = []
-  for (;;) {
-    const last = !more()
-    const { rows } = await read(on, stream, { after: seen.at(-1) ?? 0, limit: 50 })
-    seen.push(...rows.map((row) => row.offset))
-    if (last && rows.length === 0) return seen
-  }
-}
 
 async function fallBack(tx: Executor, stream: string): Promise<void> {
   const nested = tx.drizzle.transaction(async (drizzle) => {

@@ -32,17 +32,25 @@ export async function linkedProject(
   const node = withNewerNode()
   const cwd = await freshProject(app, node, `${framework}-on-vercel`)
   if (packages.length > 0) await runProgram(cwd, [...install, ...packages], node)
+  link(cwd, framework)
+  return cwd
+}
+
+/** Does what `vercel link` does. */
+export function link(cwd: string, framework: string): void {
   const settings = { framework, nodeVersion: '22.x', installCommand: '' }
   mkdirSync(join(cwd, '.vercel'))
   writeFileSync(
     join(cwd, '.vercel/project.json'),
     JSON.stringify({ projectId: 'prj', orgId: 'team', settings }),
   )
-  return cwd
 }
 
 /** Runs the real `vercel build`, which needs no account, and returns what it has printed. */
-export async function build({ cwd, settings }: Shop, variables: NodeJS.ProcessEnv = {}): Promise<string> {
+export async function build(
+  { cwd, settings }: Pick<Shop, 'cwd' | 'settings'>,
+  variables: NodeJS.ProcessEnv = {},
+): Promise<string> {
   const offline = ['--api', 'http://127.0.0.1:9', '--global-config', join(cwd, '.vercel/global')]
   return runProgram(cwd, [await installCli(dirname(cwd)), 'build', '--prod', ...offline], {
     ...{ ...withNewerNode(), ...systemVariables, ...settings, ...variables },
@@ -65,7 +73,7 @@ async function installCli(parent: string): Promise<string> {
 
 /** Serves the shop's build. */
 export async function deployShop(
-  { cwd, settings }: Shop,
+  { cwd, settings }: Pick<Shop, 'cwd' | 'settings'>,
   variables: NodeJS.ProcessEnv = {},
 ): Promise<Deployment> {
   return deploy(cwd, { ...withNewerNode(), ...settings, ...localTargets, ...variables })
