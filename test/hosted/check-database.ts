@@ -15,8 +15,8 @@ import {
 } from './server.ts'
 import { checkWaking } from './waking.ts'
 
-/** Neon suspends after five minutes, and takes a while to notice. */
-const idleMs = 390_000
+/** The app rests after about a minute, Neon suspends five minutes later, and takes a while to notice. */
+const idleMs = 450_000
 
 /** Checks a database in a new schema, and drops that again. */
 export async function checkDatabase(checks: Checks, { direct, pooled }: Addresses): Promise<void> {

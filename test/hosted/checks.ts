@@ -46,7 +46,8 @@ export function createChecks({ signal, redact, say }: ChecksOptions): Checks {
       return record({ name, outcome: 'passed', tookMs: performance.now() - began, note })
     } catch (error) {
       if (error instanceof NotChecked) return record({ name, outcome: 'not checked', note: error.message })
-      const note = redact(describeWithCauses(error)).replace(/\s+/g, ' ')
+      const text = describeWithCauses(error).replaceAll('ERR_ASSERTION: ', '')
+      const note = redact(text).replace(/\s+/g, ' ')
       return record({ name, outcome: 'FAILED', tookMs: performance.now() - began, note })
     }
   }
