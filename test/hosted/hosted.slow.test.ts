@@ -6,8 +6,8 @@ import { constants } from 'node:os'
 import { join } from 'node:path'
 import { serve } from '@hono/node-server'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
-import { app, schema as exampleSchema } from '../../examples/hosted/src/millrace.ts'
-import { routes } from '../../examples/hosted/src/routes.ts'
+import { app, schema as exampleSchema } from '../../examples/hosted/src/millrace.js'
+import { routes } from '../../examples/hosted/src/routes.js'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { query } from '../failover/replicated-postgres.ts'
 import { startWorkerd, withObjects } from '../runtime/support/workerd.ts'
@@ -107,7 +107,7 @@ async function startExampleInWorkerd(): Promise<string> {
   const gateway = await startGateway(exampleUrl)
   onTestFinished(() => gateway.close())
   const workerd = await startWorkerd({
-    entry: 'examples/hosted/src/cloudflare.ts',
+    entry: 'examples/hosted/src/cloudflare.js',
     name: 'example',
     bindings: {
       DATABASE_URL: exampleUrl,

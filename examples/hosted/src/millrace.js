@@ -1,5 +1,5 @@
 // The app that `npm run test:hosted` drives: see docs/deploy/test-hosted.md.
-// Imports end in .js, because Vercel compiles each file and leaves them as they are.
+// It is JavaScript, so that no platform has to compile it.
 import { sql } from 'drizzle-orm'
 import { defineApp, seconds } from 'millrace/app'
 
@@ -27,15 +27,15 @@ export const fulfil = app.job(
 export const remind = app.job(
   'remind',
   { overlap: 'skip', maxAttempts: 3 },
-  async ({ tenant }): Promise<void> => {
-    await remind.unschedule(tenant!)
+  async ({ tenant }) => {
+    await remind.unschedule(tenant)
   },
 )
 
 /** In milliseconds. Sleeps go by this clock, and steps can run on different machines. */
-async function databaseTime(): Promise<number> {
+async function databaseTime() {
   const [row] = await app.store.db.drizzle
     .select({ ms: sql`extract(epoch from now()) * 1000`.mapWith(Number) })
     .from(sql`(select) as one`)
-  return row!.ms
+  return row.ms
 }

@@ -2,7 +2,7 @@
 // /customers and /millrace need the root key, and /hooks needs a signature.
 import { eq, sql } from 'drizzle-orm'
 import { pgSchema, text } from 'drizzle-orm/pg-core'
-import { Hono, type Context } from 'hono'
+import { Hono } from 'hono'
 import { env, getRuntimeKey } from 'hono/adapter'
 import { bearerAuth } from 'hono/bearer-auth'
 import { bodyLimit } from 'hono/body-limit'
@@ -22,7 +22,7 @@ customers.use((c, next) => bearerAuth({ token: rootKey(c) })(c, next))
 
 customers.put('/:tenant', async (c) => {
   const { tenant } = c.req.param()
-  const { origin } = await c.req.json<{ origin: string }>()
+  const { origin } = await c.req.json()
   const { db, webhooks } = app.store
   await db.drizzle.execute(
     sql`create table if not exists ${orders} (customer text primary key, webhook_id text)`,
@@ -87,7 +87,7 @@ routes.route('/customers', customers)
 routes.all('/millrace/*', (c) => app.fetch(c.req.raw))
 
 routes.post('/hooks', bodyLimit({ maxSize: 10_000 }), async (c) => {
-  const webhook = await parseWebhook<{ data: { customer: string } }>({
+  const webhook = await parseWebhook({
     secret: await signingSecret(c),
     headers: c.req.raw.headers,
     body: await c.req.text(),
@@ -100,8 +100,8 @@ routes.post('/hooks', bodyLimit({ maxSize: 10_000 }), async (c) => {
   return c.body(null, 204)
 })
 
-function rootKey(c: Context): string {
-  const key = env<{ MILLRACE_ROOT_KEY?: string }>(c).MILLRACE_ROOT_KEY ?? ''
+function rootKey(c) {
+  const key = env(c).MILLRACE_ROOT_KEY ?? ''
   if (key.length >= 16) return key
   throw new HTTPException(503, {
     message: 'set MILLRACE_ROOT_KEY to at least 16 characters',
@@ -109,7 +109,7 @@ function rootKey(c: Context): string {
 }
 
 /** Derived from the root key, so that a forged webhook is refused without a query. */
-async function signingSecret(c: Context): Promise<string> {
+async function signingSecret(c) {
   const text = new TextEncoder().encode(`webhooks:${rootKey(c)}`)
   const hash = new Uint8Array(await crypto.subtle.digest('SHA-256', text))
   return `whsec_${btoa(String.fromCharCode(...hash))}`
