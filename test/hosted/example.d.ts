@@ -1,9 +1,11 @@
 // The example is JavaScript.
 declare module '*/hosted/src/millrace.js' {
-  export const app: import('millrace/app').App
+  import type { App } from 'millrace/app'
+  export const app: App
   export const schema: string
 }
 
 declare module '*/hosted/src/routes.js' {
-  export const routes: import('hono').Hono
+  import type { Hono } from 'hono'
+  export const routes: Hono
 }
