@@ -88,6 +88,7 @@ export const sidebar: Section[] = [
         'What it puts into a database',
         'for whoever approves it: contents, rights, idle cost and removal',
       ),
+      page('/deploy/test-hosted', 'Test your services', 'check Millrace on your own database and platform'),
     ],
   },
   {
