@@ -1,13 +1,20 @@
-import { assertNextIn } from '../base/errors/misplaced-next.ts'
-import { warnOfUndefinedTenant } from '../base/errors/unknown-options.ts'
+import {
+  warnOfMisplacedNext,
+  warnOfUndefinedTenant,
+  type NextOption,
+} from '../base/errors/unknown-options.ts'
 import { consoleLog } from '../base/ports/console-log.ts'
 import type { PageOptions } from './types.ts'
 
-/** The query for a page of a list. @throws INVALID_INPUT */
+export function warnOfNext(option: NextOption, given: object): void {
+  warnOfMisplacedNext(consoleLog, option, given)
+}
+
+/** The query for a page of a list. */
 export function pageQuery<Cursor>(
   options: PageOptions<Cursor>,
 ): Pick<PageOptions<Cursor>, 'limit' | 'cursor'> {
-  assertNextIn('cursor', options)
+  warnOfNext('cursor', options)
   return { limit: options.limit, cursor: options.cursor }
 }
 

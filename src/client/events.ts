@@ -6,7 +6,7 @@ import type { Answer } from './answer-error.ts'
 import { dataText, listWithData } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { EventPage, NewEvent, PublishOptions, ReadEvent, ReadOptions } from './types.ts'
-import { assertNextIn } from '../base/errors/misplaced-next.ts'
+import { warnOfNext } from './check-options.ts'
 
 /** Sends a `POST` with the events in one of their three formats. */
 export async function postEvents(
@@ -61,7 +61,7 @@ export async function getEvents<Events extends object>(
   options: ReadOptions,
 ): Promise<EventPage<Events>> {
   assertTenantSpelling(options)
-  assertNextIn('after', options)
+  warnOfNext('after', options)
   const { after, from, limit, types, tenant, waitSeconds, signal } = options
   const answer = await send({
     path,

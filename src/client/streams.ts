@@ -29,8 +29,7 @@ import type {
   StreamListOptions,
   StreamSummary,
 } from './types.ts'
-import { pageQuery, warnOfTenant } from './check-options.ts'
-import { assertNextIn } from '../base/errors/misplaced-next.ts'
+import { pageQuery, warnOfNext, warnOfTenant } from './check-options.ts'
 
 /** A stream on the server. */
 export interface StreamClient<Events extends object = AnyEvents> {
@@ -136,7 +135,7 @@ export function createStream<Events extends object>(send: Send, name: string): S
     },
     async search(options = {}) {
       assertTenantSpelling(options)
-      assertNextIn('before', options)
+      warnOfNext('before', options)
       warnOfTenant('stream.search', options)
       const { before, limit, types, key, tenant, signal } = options
       const query = { before, limit, type: typeList(types), key, tenant }

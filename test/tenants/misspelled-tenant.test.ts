@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import { silentLog } from '../../src/base/ports/system-ports.ts'
+import { createSystemPorts, silentLog } from '../../src/base/ports/system-ports.ts'
 import { createClient } from '../../src/client/client.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { createMillrace, type Millrace } from '../../src/millrace.ts'
@@ -153,38 +153,34 @@ it('so does the client, but not for the command line', async () => {
   expect(warn.mock.calls).toEqual([[expect.stringContaining('ALL tenants'), { option: 'tenant' }]])
 })
 
-it('a list refuses a `next` in the option of other lists, instead of returning its first page again', async () => {
+it('a list warns of a `next` in the option of other lists, and returns its first page', async () => {
+  const warn = vi.spyOn(console, 'warn').mockReturnValue()
+  onTestFinished(() => warn.mockRestore())
   const client = createClient({ url: server.url, key: server.rootKey })
-  const { streams, queues, topics, locks, tenants, schedules, sources, keys, webhooks } = client
-  const lists: Record<string, Calls[string][]> = {
-    after: [
-      ...[
-        streams,
-        queues,
-        topics,
-        locks,
-        tenants.list,
-        schedules.list,
-        sources.list,
-        keys.list,
-        webhooks.list,
-      ],
-      ...[
-        client.queue('q').deadLetters,
-        client.topic('t').queues,
-        client.stream('orders').search,
-        client.jobs,
-      ],
-      ...[store.streams, store.tenants.list, store.webhooks.list, orders().search],
-      (range) => store.webhooks.deliveries('wh_1', range),
-      (range) => store.webhooks.attempts('wh_1', range),
-      (range) => store.webhooks.eventDeliveries('orders', 1, range),
-    ],
-    cursor: [
-      ...[store.queues, store.topics, store.locks, store.schedules.list, store.sources.list, store.keys.list],
-      ...[store.queue('q').deadLetters, orders().read, client.stream('orders').read],
-    ],
+  const stream = client.stream('orders')
+  const lists: [string, string, (store: Millrace) => Calls[string]][] = [
+    ['after', 'cursor', () => client.streams],
+    ['after', 'before', () => stream.search],
+    ['cursor', 'after', () => stream.read],
+    ['after', 'cursor', ({ streams }) => streams],
+    ['after', 'cursor', ({ tenants }) => tenants.list],
+    ['after', 'cursor', ({ webhooks }) => webhooks.list],
+    ['after', 'cursor', (own) => (range) => own.webhooks.eventDeliveries('orders', 1, range)],
+    ['after', 'before', (own) => own.stream('orders').search],
+    ['cursor', 'after', (own) => own.stream('orders').read],
+    ['cursor', 'after', ({ queues }) => queues],
+    ['cursor', 'after', ({ topics }) => topics],
+    ['cursor', 'after', ({ locks }) => locks],
+    ['cursor', 'after', ({ schedules }) => schedules.list],
+    ['cursor', 'after', ({ sources }) => sources.list],
+    ['cursor', 'after', ({ keys }) => keys.list],
+  ]
+  for (const [name, right, listOf] of lists) {
+    warn.mockClear()
+    // a log gets each warning only once
+    const log = { ...silentLog, warn: (facts: object, message: string) => warn(message, facts) }
+    const list = listOf(createMillrace({ db: server.db, ports: { ...createSystemPorts(), log } }))
+    expect(await list({ [name]: 'z' })).toEqual(await list({}))
+    expect(warn.mock.calls).toEqual([[expect.stringContaining(`as "${right}"`), { option: name }]])
   }
-  for (const [name, calls] of Object.entries(lists))
-    for (const list of calls) await expect(list({ [name]: '1' })).rejects.toMatchObject(refusal(name))
 })

@@ -64,6 +64,18 @@ export function warnOfUndefinedTenant(
     )
 }
 
+/** The option in which a list takes the `next` of its previous page. */
+export type NextOption = 'after' | 'before' | 'cursor'
+
+/** Warns once of a `next` in the option that other lists take it in. A loop would get the first page for ever. */
+export function warnOfMisplacedNext(log: Warner, option: NextOption, range: unknown): void {
+  const given = (range ?? {}) as Record<string, unknown>
+  if (given[option] !== undefined) return
+  for (const name of ['after', 'cursor'])
+    if (['string', 'number'].includes(typeof given[name]))
+      warnOnce(log, name, `a list ignores "${name}" and starts over: pass its \`next\` as "${option}"`)
+}
+
 function warnOnce(log: Warner, option: string, text: string): void {
   const texts = warned.get(log) ?? new Set<string>()
   if (!texts.has(text)) log.warn({ option }, text)

@@ -1,7 +1,11 @@
 // The path of every public call, for jobs, streams and the store. A handle only does the work. A table beside it describes
 // each of its calls, and `expose` does the rest, in the order of `enter` and `make`.
-import { assertNextIn, type NextOption } from '../../base/errors/misplaced-next.ts'
-import { warnOfNested, type Fields } from '../../base/errors/unknown-options.ts'
+import {
+  warnOfMisplacedNext,
+  warnOfNested,
+  type Fields,
+  type NextOption,
+} from '../../base/errors/unknown-options.ts'
 import { mayBeBatched } from './adapters/clients.ts'
 import type { TellingDb } from './after-commit.ts'
 import { hold, type HoldParts } from './held-call.ts'
@@ -141,7 +145,7 @@ async function make<Opened extends Target>(
   const opened = path.open()
   const { db, telling } = opened
   const { wakes, nested, paged } = call
-  if (paged !== undefined) assertNextIn(paged[1], given[paged[0]])
+  if (paged !== undefined) warnOfMisplacedNext(path.ports.log, paged[1], given[paged[0]])
   if (nested !== undefined) warnOfNested(path.ports.log, nested[0], given[nested[1]], nested[2])
   let options = optionsOf(call, given)
   // after an `await`, nobody could tell that the call came from a batch
