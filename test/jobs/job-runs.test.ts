@@ -1,3 +1,4 @@
+import { randomBytes } from 'node:crypto'
 import { eq } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { bigint, getViewConfig, pgTable, type PgColumn } from 'drizzle-orm/pg-core'
@@ -273,11 +274,8 @@ describe('job.list', () => {
     ]
     for (const filter of filters)
       for (const start of [{}, { after: '0' }]) {
-        async function page(more: object): Promise<RunPage> {
-          const found = await runs({ job: job.name, ...filter, ...more } as RunFilter)
-          // only `cursor` lists the runs of onFailure
-          return { ...found, runs: found.runs.filter(({ hookOf }) => hookOf === null) }
-        }
+        const page = (more: object): Promise<RunPage> =>
+          runs({ job: job.name, ...filter, ...more } as RunFilter)
         const all = (await page({ ...start, limit: 100 })).runs.map(({ id }) => id)
         for (const name of ['cursor', 'after']) {
           const list: List = ({ after }) => page({ limit: 3, ...(after ? { [name]: after } : start) })
@@ -293,7 +291,8 @@ describe('job.list', () => {
       MÜLLER: ['"Müller"', '"m\\u00fcller"', '"M\\u00DCLLER"'],
       'a/"b\\': ['"a/\\"b\\\\"', '"a\\/\\u0022b\\\\"'],
       '😀': ['"😀"', '"\\ud83d\\ude00"'],
-      '"n":7': ['{"n":7}'],
+      '"n":7': ['{"n":7}', '{"n": 7}'],
+      '"m": "x"': ['{"m":"x"}', '{"m": "x"}'],
       '(.*)%_[': ['"(.*)%_["'],
       ['ü'.repeat(256)]: [`"${'Ü'.repeat(256)}"`],
       '.*x': [],
@@ -314,7 +313,19 @@ describe('job.list', () => {
     for (const [contains, ids] of sent)
       for (const list of [...bothOf(job), ofAllJobs])
         expect(await idsOf(list, { contains, limit: 1 }), contains).toEqual(ids)
-    expect((await runs({ contains: '"n":7' })).runs).toMatchObject([{ dataPreview: '{"n":7}' }])
+  })
+
+  it('shows the start of inputs, until a page has read 4 MiB of them', async () => {
+    const job = await define(() => null)
+    const text = randomBytes(450_000).toString('hex')
+    for (let n = 0; n < 5; n++) await job.send({ data: text })
+    await job.send({ data: '😀'.repeat(300) })
+    const { runs } = await checkedClient(job.db).runs({ job: job.name })
+    expect(runs.map(({ dataPreview }) => dataPreview)).toEqual([
+      `"${'😀'.repeat(199)}`,
+      ...Array<string>(4).fill(`"${text.slice(0, 199)}`),
+      '',
+    ])
   })
 
   it('ends a page of `contains` early if the inputs are large, although they are compressed', async () => {

@@ -52,8 +52,8 @@ async function findPage(on: Executor, job: string, query: RunQuery, limit: numbe
     sql`with job as materialized (select q.id from ${on.tables.queues} q where q.name = ${job}::text and q.is_job),
       seen as materialized (${sql.join(sources, sql` union all `)}),
       stop as (select s.at, s.id from seen s where s.stops order by 1 desc, 2 desc limit 1)
-      select json_build_object('hasJob', exists (select from job), 'stop', (select concat(p.at, '.', p.id) from stop p),
-        'lines', coalesce(json_agg(json_build_object('id', s.id, 'cursor', concat(s.at, '.', s.id)) order by s.at desc, s.id desc), '[]')
+      select json_build_object('hasJob', exists (select from job), 'stop', (select concat(p.at, '.00', p.id) from stop p),
+        'lines', coalesce(json_agg(json_build_object('id', s.id, 'cursor', concat(s.at, '.00', s.id)) order by s.at desc, s.id desc), '[]')
       )::text as found from seen s
       where s.matches and not exists (select from stop p where (s.at, s.id) < (p.at, p.id))`,
   )

@@ -4,7 +4,7 @@ import { runStates } from '../../../base/api/run.ts'
 import { bigintArray } from '../../../postgres/db/array-literal.ts'
 import { pageOf } from '../../../postgres/db/page-of.ts'
 import type { Db } from '../../../postgres/db/port.ts'
-import { runQuery } from '../../../postgres/db/run.ts'
+import { qualified, runQuery } from '../../../postgres/db/run.ts'
 import { assertInteger } from '../../../base/errors/assert.ts'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { assertLabel, assertTenant } from '../../../base/names/labels.ts'
@@ -24,7 +24,7 @@ import {
   type FoundRuns,
   type Place,
 } from './run-rows.ts'
-import { searchInputs } from './search-inputs.ts'
+import { maxInputBytes, searchInputs } from './search-inputs.ts'
 
 /** How many entries of an index a page reads. */
 const scan = 2_000
@@ -52,7 +52,7 @@ interface Found {
  * Lists runs. One statement finds them among a few thousand rows at most, one checks `contains`, and one reads them.
  *
  * With `after`, these are the pages of `job.list`, which have another order. A `next` continues its own list in either
- * parameter: the ids in the cursors of `findLatest` begin with a zero, which earlier releases ignore.
+ * parameter: its id begins with one zero for `findLatest` and two for `findRuns`. Earlier releases ignore them, and write none.
  *
  * @throws INVALID_INPUT, INVALID_NAME, NOT_FOUND
  */
@@ -64,25 +64,36 @@ export async function listRuns(db: Db, filter: RunFilter, after?: string): Promi
   // a run may have moved on between the statements
   const [row] = await runQuery<{ runs: string }>(
     db,
-    sql`select coalesce(json_agg(l order by p.place), '[]')::text as runs
-      from unnest(${bigintArray(page.map(({ id }) => id))}) with ordinality p (id, place) ${joinRun(db, sql`p.id`)},
-        lateral (select ${listedRun(db)}, left(${runInput(db)}::text, ${previewLength}::integer) as "dataPreview") l
-      where l.id is not null and l.state = coalesce(${filter.state ?? null}::text, l.state)`,
+    sql`select coalesce(json_agg(l), '[]')::text as runs from (
+        select ${listedRun(db)}, ${preview(db)} as "dataPreview"
+        from unnest(${bigintArray(page.map(({ id }) => id))}) with ordinality p (id, place) ${joinRun(db, sql`p.id`)}
+        where coalesce(r.id, m.id) is not null and ${runState} = coalesce(${filter.state ?? null}::text, ${runState})
+        order by p.place) l`,
   )
   return { runs: JSON.parse(row!.runs) as ListedRun[], next, capped }
 }
 
+/** Postgres reads all of a `json` to cut it, so only the first of a page's large inputs get one. */
+function preview(db: Db): SQL {
+  const data = sql`coalesce(m.data, r.data)`
+  const bytes = sql`coalesce(${qualified(db, 'shared_bytes')}(${data}), pg_column_size(${data}))`
+  const start = sql`left(${runInput(db)}::text, ${previewLength}::integer)`
+  // in SQL_ASCII, `left` counts bytes, and half a character would fail the statement
+  const lastCharacter = String.raw`[\xc0-\xff][\x80-\xbf]*$`
+  return sql`case when sum(${bytes}) over (order by p.place) <= ${maxInputBytes}::bigint
+    then regexp_replace(${start}, ${lastCharacter}::text, '') else '' end`
+}
+
 function findPage(db: Db, filter: RunFilter, after: string | undefined): Promise<FoundRuns> {
   const { job, cursor = after, ...query } = filter
-  if (after !== undefined && !after.includes('.0')) {
+  if (cursor?.includes('.00') || (after !== undefined && !after.includes('.0'))) {
     if (job === undefined) throw invalidInput('job', 'must be given with `after`')
-    return findRuns(db, job, { ...query, after: after === '0' ? undefined : after })
+    return findRuns(db, job, { ...query, after: after === '0' ? undefined : cursor })
   }
   assertFilter(filter)
-  // `byState` would leave unfinished runs out of a search, and has no cursor without a time
+  // `byState` would leave unfinished runs out of a search
   const isByState = job !== undefined && (query.stream ?? query.tenant ?? query.key) === undefined
-  if (isByState && (query.contains !== undefined || cursor?.startsWith('0.')))
-    return findRuns(db, job, { ...query, after: cursor })
+  if (isByState && query.contains !== undefined) return findRuns(db, job, { ...query, after: cursor })
   return searchInputs(db, filter, (limit) => findLatest(db, { ...filter, cursor }, limit))
 }
 

@@ -8,7 +8,8 @@ import { runQuery } from '../../../postgres/db/run.ts'
 import { joinRun, runInput, type FoundRuns } from './run-rows.ts'
 
 /** A page ends after this many runs, or with the run at which their inputs reach this size, uncompressed. */
-const [maxRuns, maxBytes] = [1_000, 4 * 1024 * 1024]
+const maxRuns = 1_000
+export const maxInputBytes: number = 4 * 1024 * 1024
 
 /**
  * Finds a page of a list's runs whose input contains a text. One more statement than `find`.
@@ -29,7 +30,7 @@ export async function searchInputs(
     on,
     sql`with checked as materialized (
         select c.place, c.matches,
-          count(*) filter (where c.matches) over w = ${limit}::bigint or sum(c.bytes) over w >= ${maxBytes}::bigint as stops
+          count(*) filter (where c.matches) over w = ${limit}::bigint or sum(c.bytes) over w >= ${maxInputBytes}::bigint as stops
         from (select i.place::integer, i.input ~ ${patternOf(contains)}::text as matches, octet_length(i.input) as bytes from (
           select p.place, case when r.hook_of is null then ${runInput(on)}::text end as input
           from unnest(${bigintArray(found.page.map(({ id }) => id))}) with ordinality p (id, place) ${joinRun(on, sql`p.id`)}
@@ -60,8 +61,14 @@ function patternOf(text: string): string {
       return `\\\\u${hex.replace(/[a-f]/g, (digit) => `[${digit}${digit.toUpperCase()}]`)}`
     }),
   ]
-  return Array.from(text, (character) => {
-    const cases = new Set([character, character.toLowerCase(), character.toUpperCase()])
-    return `(?:${[...cases].flatMap(spellings).join('|')})`
-  }).join('')
+  const literal = (part: string): string =>
+    Array.from(part, (character) => {
+      const cases = new Set([character, character.toLowerCase(), character.toUpperCase()])
+      return `(?:${[...cases].flatMap(spellings).join('|')})`
+    }).join('')
+  // the console, Python and `jsonb` write a space after a field's name, and JavaScript doesn't
+  return text
+    .split(/": ?/)
+    .map(literal)
+    .join(`${literal('":')} ?`)
 }

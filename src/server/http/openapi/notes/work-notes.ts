@@ -47,8 +47,8 @@ export const workNotes = {
       'input when the run starts, and fails the run before it calls the handler.',
   ],
   'GET /v1/runs': [
-    'Needs a `job`, a `tenant`, or `stream` and `offset` for the runs of an event. `key` also matches ' +
-      'dedupe keys.',
+    'Needs a `job`, a `tenant`, `contains`, or `stream` and `offset` for the runs of an event. `key` ' +
+      'also matches dedupe keys.',
     "A job's list has all runs that have ended, but only a few thousand unfinished ones, mostly those " +
       'that come up next. Then `capped` is true. Lists by `tenant` or `key` are complete, but a page can ' +
       "be empty and still have a `next`. The client's `job(name).list` uses `after`, and has no results " +
