@@ -109,7 +109,7 @@ export interface ListedRun {
   /** When it continues, if it waits for a time. */
   dueAt: string | null
   endedAt: string | null
-  /** Up to 200 characters of its input's JSON; empty after 4 MiB of a page's inputs. Earlier releases leave it out. */
+  /** Up to 200 characters of its input's JSON; empty after 4 MiB of a page's inputs, as stored. Earlier releases leave it out. */
   dataPreview?: string
 }
 
