@@ -35,6 +35,12 @@ it.for([
   ['no certificate for app.example', 'no certificate for …'],
   ['postgres://bob:other@db.example/x has no role "bob"', '… has no role …'],
   ['getaddrinfo ENOTFOUND other.example', 'getaddrinfo ENOTFOUND …'],
+  ["authentication failed for user 'bob'", 'authentication failed for user …'],
+  ['no such user: ada', 'no such user: …'],
+  ['permission denied for database other', 'permission denied for database …'],
+  ['CONNECT_TIMEOUT db.other.example:5432', 'CONNECT_TIMEOUT …'],
+  ["is not in the cert's altnames: DNS:one.example, DNS:two", "is not in the cert's altnames: …"],
+  ["is not cert's CN: project:instance", "is not cert's CN: …"],
 ] as const)('redacts %s', ([text, redacted]) => {
   const inputs = readInputs({
     HOSTED_DATABASE_URL: onNeon('ep-one-1'),
@@ -42,4 +48,11 @@ it.for([
     HOSTED_APP_SECRET: 'the-key',
   })
   expect(redact(text, inputs)).toBe(redacted)
+})
+
+it.for([
+  ['postgres://db.example/shop?user=shop_owner&password=hunter2', 'shop_owner hunter2'],
+  ['postgres://postgres.their-project@db.example/100%', 'their-project "100%"'],
+] as const)('redacts the parts of %s', ([HOSTED_DATABASE_URL, text]) => {
+  expect(redact(text, readInputs({ HOSTED_DATABASE_URL }))).toBe('… …')
 })
