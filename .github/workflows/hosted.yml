@@ -17,9 +17,8 @@ jobs:
         with:
           node-version: 24
       - run: npm ci
-      - run: npm run -s test:hosted | tee "$GITHUB_STEP_SUMMARY"
-        # only a named shell fails if the first command of a pipe does
-        shell: bash
+      # A cancellation only signals the step's first process. It has to reach the script, which then drops its schema.
+      - run: exec npm run -s --script-shell=bash test:hosted > "$GITHUB_STEP_SUMMARY"
         env:
           HOSTED_DATABASE_URL: ${{ secrets.HOSTED_DATABASE_URL }}
           HOSTED_POOLED_URL: ${{ secrets.HOSTED_POOLED_URL }}
