@@ -1,10 +1,9 @@
-import { randomBytes } from 'node:crypto'
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Checks } from './checks.ts'
 import { connect, driverNames, type Connection, type Driver, type Route } from './connections.ts'
 import { checkGuarantees } from './guarantees.ts'
 import { isOnNeon, type Addresses } from './inputs.ts'
-import { createSchema, dropSchema, type OwnSchema } from './own-schema.ts'
+import { createSchema, dropSchema, nameSchema, type OwnSchema } from './own-schema.ts'
 import {
   checkAdvisoryLocks,
   checkListen,
@@ -15,12 +14,15 @@ import {
 } from './server.ts'
 import { checkWaking } from './waking.ts'
 
-/** The app rests after about a minute, Neon suspends five minutes later, and takes a while to notice. */
-const idleMs = 450_000
+/**
+ * The app checks announced wakes for one minute, and cleans up after the second. Neon suspends five minutes later, and
+ * takes a while to notice.
+ */
+const idleMs = 480_000
 
 /** Checks a database in a new schema, and drops that again. */
 export async function checkDatabase(checks: Checks, { direct, pooled }: Addresses): Promise<void> {
-  const own = { url: direct, schema: `millrace_check_${randomBytes(6).toString('hex')}` }
+  const own = nameSchema(direct)
   if (!(await checks.run('Database: a primary that the role can write to', () => checkServer(direct))))
     return checks.skip('Database: all else', 'there is no schema to work in')
   await checks.run('Database: a role that is no superuser', () => checkRole(direct))
@@ -33,10 +35,11 @@ export async function checkDatabase(checks: Checks, { direct, pooled }: Addresse
     else checks.skip('Database: all else', 'there is no schema to work in')
   } finally {
     migrating.abort()
-    await checks.cleanUp('Database: the schema is removed', async () => {
+    const isRemoved = await checks.cleanUp('Database: the schema is removed', async () => {
       await created.catch(() => {})
       await dropSchema(own)
     })
+    if (!isRemoved) checks.say(`Run \`drop schema ${own.schema} cascade\` yourself.`)
   }
 }
 

@@ -73,8 +73,9 @@ async function gatewayTo(url: string): Promise<NeonGateway | undefined> {
 /** `pg` reads the address, because postgres.js sends parameters such as `sslrootcert` to the server. */
 function openPostgresJs({ url, directUrl, schema }: Route): Db {
   const { host, port, user, password, database, ssl } = new pg.Client(url)
+  const connection = { application_name: new URL(url).searchParams.get('application_name') ?? 'millrace' }
   const sql = postgres({
-    ...{ host, port, user, database, ssl, pass: password ?? '' },
+    ...{ host, port, user, database, ssl, connection, pass: password ?? '' },
     ...{ max: maxConnections, prepare: url === directUrl, onnotice() {} },
   })
   const db = createPostgresJsDb({ sql, schema, directUrl })

@@ -5,6 +5,7 @@ import type { AddressInfo } from 'node:net'
 import { constants } from 'node:os'
 import { join } from 'node:path'
 import { serve } from '@hono/node-server'
+import pg from 'pg'
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { app, schema as exampleSchema } from '../../examples/hosted/src/millrace.js'
 import { routes } from '../../examples/hosted/src/routes.js'
@@ -17,7 +18,7 @@ import { startThrowawayPostgres, type ThrowawayPostgres } from '../support/throw
 import { checkDatabase } from './check-database.ts'
 import { checkExample } from './check-example.ts'
 import { createChecks, NotChecked, type Checks, type Result } from './checks.ts'
-import { createSchema } from './own-schema.ts'
+import { createSchema, dropSchema, nameSchema, withClient } from './own-schema.ts'
 import { checkWaking } from './waking.ts'
 
 const password = 'password-of-the-role'
@@ -152,16 +153,21 @@ it.runIf(hasPgBouncer)(
   300_000,
 )
 
+const writingSessions =
+  "select from pg_stat_activity where application_name ~ '_check_' and backend_xid is not null"
+
 it.for<[string, (progress: string) => Promise<boolean>]>([
   [
     'the migrations',
-    async () => (await query(url, "select from pg_namespace where nspname ~ '_check_'")).length > 0,
+    async (progress) =>
+      progress.includes('migrations') ||
+      (progress.includes('Working in') && (await query(url, writingSessions)).length > 0),
   ],
   ['the checks', async (progress) => progress.includes('Advisory locks')],
-])('leaves nothing after Ctrl-C during %s', async ([, hasBegun]) => {
+])('leaves nothing after Ctrl-C during %s', { timeout: 300_000 }, async ([, hasBegun]) => {
   const before = await contents()
   const { child, said, ended } = start({ HOSTED_DATABASE_URL: url })
-  await expect.poll(() => hasBegun(said())).toBe(true)
+  await expect.poll(() => hasBegun(said()), { timeout: 240_000 }).toBe(true)
 
   // under npm, it arrives twice
   child.kill('SIGINT')
@@ -173,6 +179,21 @@ it.for<[string, (progress: string) => Promise<boolean>]>([
   expect(report).toContain('**Interrupted.**')
   expect(namesWith('passed', report)).toContain('Database: the schema is removed')
   expect(await contents()).toEqual(before)
+})
+
+it("removes its schema after a lost connection, and ends nobody else's session", async () => {
+  const own = nameSchema(`${url}?application_name=theirs`)
+  await query(url, `create schema ${own.schema} create table held ()`)
+  await withClient(`${url}?application_name=theirs`, async (theirs) => {
+    await theirs.query('begin')
+    await withClient(own.url, async (lost) => {
+      await lost.query(`begin; lock ${own.schema}.held`)
+      const connect = vi.spyOn(pg.Client.prototype, 'connect').mockRejectedValueOnce(new Error('restarting'))
+      onTestFinished(() => connect.mockRestore())
+      await dropSchema(own)
+    })
+    expect((await theirs.query('select from pg_namespace where nspname = $1', [own.schema])).rows).toEqual([])
+  })
 })
 
 it('does nothing without its own variables', async () => {
