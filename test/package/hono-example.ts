@@ -144,8 +144,7 @@ async function endpoint(): Promise<Receiver> {
 
 /** Runs the command of the systemd unit with the page's `forwarder.env`, and a lease that ends sooner. */
 async function startForwarder(cwd: string, settings: Settings, port: number): Promise<ChildProcess> {
-  const unit = readFileSync(join(root, 'deploy/millrace-forwarder.service'), 'utf8')
-  const [file = '', ...args] = /^ExecStart=(.*)/m.exec(unit)![1]!.split(' ')
+  const [file = '', ...args] = /^ExecStart=(.*)/m.exec(block('ExecStart'))![1]!.split(' ')
   const own = Object.entries(parse(block('MILLRACE_SLEEP=1'))).map(([name, value]) => [
     name,
     settings[name] ?? value,
