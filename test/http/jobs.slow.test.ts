@@ -232,6 +232,22 @@ it('millrace jobs groups the failures, translates their stacks, and retries thos
   for (const id of ids) await jobs.reaches(id, 'succeeded')
 })
 
+it('millrace jobs retry-all ends no backoff, and names the command that does', async () => {
+  const cli = (...words: string[]): Promise<CommandResult> => run(['jobs', ...words], { env: envOf(server) })
+  const id = await jobs.waiting({ backoff: { baseMs: 600_000 } })
+  jobs.broken.add(id)
+  await jobs.order.signal(id, 'approval', true)
+  await expect.poll(async () => (await cli('failures', 'order')).out).toContain('retrying')
+  await jobs.reaches(id, 'waiting')
+  jobs.broken.clear()
+  expect(await cli('retry-all', 'order', '--error', 'carrier is')).toMatchObject({
+    out: expect.stringContaining('retried 0 runs'),
+    err: expect.stringContaining('Still retrying: 1 run.'),
+  })
+  expect((await cli('retry', 'order', String(id))).code).toBe(0)
+  await jobs.reaches(id, 'succeeded')
+})
+
 it('says what is wrong with an id from a URL, and with an error page in place of a token', async () => {
   await expect(jobs.order.token('7' as never)).rejects.toThrow('pass `Number(id)`')
   const error = await new Promise<Error>((onError) =>

@@ -44,7 +44,7 @@ export function addRunCommands(jobs: Command, cli: Cli): void {
     .option('--no-called-runs', 'let the runs of their step.call go on')
   add('retry', retry).description('Continue a failed run at its failed step, or start its next attempt now.')
   serverCommand(jobs, cli, 'retry-all <job>', retryAll)
-    .description('Do what `retry` does for all failed and retrying runs of a job.')
+    .description('Continue the failed runs of a job, each at the step that failed.')
     .option('--error <text>', 'only the groups of `jobs failures` whose error contains this text')
 }
 

@@ -25,10 +25,16 @@ export async function retryAll(
   if (flags.error?.trim() === '') throw new MillraceError('INVALID_INPUT', '--error must not be empty')
   const wanted = oneLine(flags.error ?? '')
   const failures = await client.job(job).failures(options)
-  let retried = 0
-  for (const group of failures.groups)
-    if (oneLine(group.error).includes(wanted)) retried += await client.job(job).retryFailures(group, options)
+  let [retried, retrying] = [0, 0]
+  for (const group of failures.groups.filter(({ error }) => oneLine(error).includes(wanted)))
+    if (group.state === 'failed') retried += await client.job(job).retryFailures(group, options)
+    // a script that calls this regularly would use up their attempts
+    else retrying += group.count
   done({ retried }, `retried ${counted(retried, 'run')}`)
+  if (retrying > 0)
+    cli.io.stderr.write(
+      `Still retrying: ${counted(retrying, 'run')}. \`millrace jobs retry\` starts one now, and the console all of them.\n`,
+    )
   if (isPartial(failures))
     cli.io.stderr.write(
       `Only the largest groups were searched. \`millrace queues redrive ${cell(job)}\` retries every failed run.\n`,
@@ -36,7 +42,7 @@ export async function retryAll(
 }
 
 function isPartial({ more, capped }: JobFailures): boolean {
-  return more > 0 || capped.length > 0
+  return more > 0 || capped.includes('failed')
 }
 
 /** As the table shows an error, so that text copied from it matches. */
