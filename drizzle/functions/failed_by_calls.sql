@@ -1,5 +1,6 @@
 -- Of these runs, returns those that have a dead letter only because runs that they called have failed (R25): all steps that
--- reopen_runs would repeat are calls, and the run's error quotes or wraps the failure of one.
+-- reopen_runs would repeat are calls, and the run's error quotes or wraps the failure of one. A run with `atMostOnce`
+-- needs a retry of its own, because somebody may have done its work by hand (R23).
 -- o_is_retried: all of those called runs were retried since. o_has_dead: one of them has a dead letter.
 CREATE OR REPLACE FUNCTION "millrace"."failed_by_calls"(p_ids bigint[])
 RETURNS TABLE (o_id bigint, o_is_retried boolean, o_has_dead boolean)
@@ -10,7 +11,7 @@ SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 BEGIN
   RETURN QUERY
     SELECT u.id, c.is_retried, c.has_dead FROM unnest(p_ids) AS u (id)
-      CROSS JOIN LATERAL (SELECT d.reason FROM "millrace"."dead_letters" d WHERE d.id BETWEEN u.id AND u.id ORDER BY d.id LIMIT 1) d
+      CROSS JOIN LATERAL (SELECT d.reason, d.queue_id FROM "millrace"."dead_letters" d WHERE d.id BETWEEN u.id AND u.id ORDER BY d.id LIMIT 1) d
       CROSS JOIN LATERAL (
         SELECT bool_and(s.kind IN ('call', 'callMany')) AS are_calls,
             bool_or(s.state = 'failed' AND (d.reason = s.error OR strpos(d.reason, s.quote) > 0 OR strpos((
@@ -35,6 +36,7 @@ BEGIN
             SELECT f.id, f.bytes, f.all_settled FROM "millrace"."fan_outs" f WHERE f.run_id = u.id AND f.name = s.name OFFSET 0) f ON true
           WHERE s.state = 'failed' AND s.position > s.seen OR s.state = 'waiting' AND NOT f.all_settled) c
       -- see bury_late
-      WHERE c.are_calls AND c.is_cause AND (SELECT r.state FROM "millrace"."runs" r WHERE r.id = u.id) = 'failed';
+      WHERE c.are_calls AND c.is_cause AND (SELECT r.state FROM "millrace"."runs" r WHERE r.id = u.id) = 'failed'
+        AND (SELECT j.declaration -> 'atMostOnce' FROM "millrace"."jobs" j WHERE j.queue_id = d.queue_id) IS NULL;
 END
 $$;

@@ -398,6 +398,18 @@ describeBothWays((open) => {
     expect((await until(job, first)).result).toBe('read')
   })
 
+  it('R23 R25: a caller with atMostOnce only goes on with a retry of its own', async () => {
+    const { app, start, until } = open()
+    const check = vi.fn<() => string>(() => 'valid').mockImplementationOnce(broken)
+    const child = app.job(uniqueName(), once, check)
+    const job = app.job(uniqueName(), { atMostOnce: true }, ({ step }) => step.call('check', child, null))
+    await start()
+    const run = await until(job, await job.send(null), 'failed')
+    await child.retry((await child.list()).runs[0]!.id)
+    expect([(await job.get(run.id))?.state, await job.retry(run.id)]).toEqual(['failed', true])
+    expect((await until(job, run)).result).toBe('valid')
+  })
+
   it('doctor and the log name a waitFor that was removed, and its signal lets a run go on', async () => {
     const { app, start, until, warnings } = open()
     let code = (step: Step): Promise<unknown> => step.waitFor('approval')

@@ -339,7 +339,9 @@ export interface Runs<
    * Lets a failed run continue at the step that failed (R7), and so one that was failing at its `finishWithinMs` (R16).
    * A run that waits for its next attempt starts now. Returns false for any other run.
    *
-   * - Callers that have failed because of it go on too, once all of their failed calls were retried (R25).
+   * - Callers that have failed because of it go on too, once all of their failed calls were retried, unless they have
+   *   `atMostOnce` (R25).
+   * - If another step has started after a failure, such as in a `catch`, only new code helps: the run fails again, and says why.
    * - Saved steps stay. Failed steps and called runs get all their attempts again, at once. Called runs that the
    *   deadline has cancelled start anew.
    * - The run has no deadline for its start, and gets the whole `finishWithinMs` again.

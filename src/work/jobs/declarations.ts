@@ -182,6 +182,8 @@ export interface StoredJob extends Pick<ReadyMessage, MessageDefault>, Deadlines
   hasFailureHook: boolean
   /** @internal */
   endHook?: string
+  /** @internal See drizzle/functions/failed_by_calls.sql. */
+  atMostOnce?: true
   /** This release can show a run that has no copy of its event's data: see drizzle/functions/route_to_job.sql. */
   sharesEventData?: true
   schedule: { cron: string; timeZone: string; catchUp: CatchUp } | null
@@ -223,6 +225,7 @@ export function checkJob(job: JobDeclaration): StoredJob {
     ...(sharedLimits.length > 0 && { sharedLimits }),
     hasFailureHook,
     ...(endHook !== undefined && { endHook }),
+    ...(job.atMostOnce && { atMostOnce: true }),
     ...messageDefaults(job),
     ...deadlinesOf(job),
     schedule: scheduleOf(job),
