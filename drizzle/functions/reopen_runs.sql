@@ -44,8 +44,13 @@ BEGIN
   LOOP
     UPDATE "millrace"."steps" s
       SET state = CASE WHEN s.kind IN ('call', 'callMany') THEN 'waiting' ELSE 'pending' END, position = NULL, attempts = 0,
-          ended_at = NULL, due_at = CASE WHEN s.state <> 'pending' THEN s.due_at END
+          ended_at = NULL, due_at = CASE WHEN s.state <> 'pending' THEN s.due_at END,
+          error = CASE WHEN s.kind NOT IN ('call', 'callMany') THEN s.error END
       WHERE s.ctid = v_step.row;
+    -- a caller only waits now, maybe for long, and must not look as if it were failing
+    IF v_step.kind IN ('call', 'callMany') THEN
+      UPDATE "millrace"."messages" m SET last_error = NULL WHERE m.id = v_step.run_id AND m.last_error IS NOT NULL;
+    END IF;
     IF v_step.kind = 'callMany' THEN
       PERFORM "millrace"."resume_fan_out"(v_step.run_id, v_step.name);
     END IF;

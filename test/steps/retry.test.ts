@@ -46,7 +46,7 @@ describe('R25: a retry of a called run', () => {
   ])('continues a caller that has failed through %s', async (_, code) => {
     const { parent, child, id, called, state } = await withFailedCaller(code)
     expect(await child.retry(called[0]!)).toBe(true)
-    expect((await parent.resume(id)).state).toBe('waiting')
+    expect(await parent.resume(id)).toMatchObject({ state: 'waiting', error: null })
     expect([await child.work(), await parent.work(), await state()]).toEqual([1, 1, 'succeeded'])
   })
 
@@ -155,6 +155,16 @@ describe('R7: a retry', () => {
     const { id } = await job.start()
     expect([await job.retry(id), await job.retry(id)]).toEqual([true, false])
     expect((await job.resume(id)).result).toBe('fixed')
+  })
+
+  it('says why it has not repeated a step, once', async () => {
+    const { parent, id } = await withFailedCaller(
+      catching((error, step) => step.run('mark', () => {}).then(() => Promise.reject(error))),
+    )
+    const errors = [(await parent.get(id))!.error]
+    while (errors.length < 3 && (await parent.retry(id))) errors.push((await parent.resume(id)).error)
+    const explained = expect.stringMatching(/^step "ocr": broken \(not retried, [^(]+ Send a new run\)$/)
+    expect(errors).toEqual(['step "ocr": broken', explained, explained])
   })
 
   it('ends no delay and no sleep', async () => {

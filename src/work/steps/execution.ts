@@ -9,7 +9,7 @@ import { runFacts } from '../queues/log-facts.ts'
 import { assertOneAttempt } from './at-most-once.ts'
 import { BranchOrder } from './branch-order.ts'
 import { checkSignal } from './check-signal.ts'
-import { asFinal, isFinal, stepFailed } from './give-up.ts'
+import { asFinal, isFinal, reasonOf, stepFailed } from './give-up.ts'
 import { Journal, type Entry, type JournalParts } from './journal.ts'
 import { runLimits, savedValue } from './limits.ts'
 import { beginWait, hasTimedOut, performStep, type Reached, type Stage } from './perform-step.ts'
@@ -108,6 +108,8 @@ export class Execution {
   #slotWaits: SlotWaits | undefined
   /** The messages of the errors that steps and their children have failed with. */
   readonly #failures: string[] = []
+  /** Those of steps that no retry repeats, because a later step was already saved (R7). */
+  #keptFailures: string[] | undefined
   /** No step before this index of the journal's `ended` is open. */
   #cursor = 0
   /** The wait for which the run keeps its worker. */
@@ -257,6 +259,17 @@ export class Execution {
     return this.#open.size > 0
   }
 
+  /** The text that is saved for the run's failure. If a retry by hand has only replayed that, it says why. */
+  reasonOf(error: unknown): string {
+    const reason = reasonOf(error)
+    const isReplayed =
+      this.#parts.message.lastError?.startsWith(reason) &&
+      this.#keptFailures?.some((failure) => describeWithCauses(error).includes(failure))
+    return isReplayed
+      ? `${reason} (not retried, because a step that started after it may have undone work. Send a new run)`
+      : reason
+  }
+
   /** Asks the database whether the lease is still held. */
   recheck(): void {
     this.#journal.reload()
@@ -346,7 +359,9 @@ export class Execution {
     this.#seen = Math.max(this.#seen, position)
     if (entry.state === 'failed') {
       this.#seenFailure = Math.max(this.#seenFailure, position)
-      this.#failures.push(`step "${step.name}": ${entry.error}`.slice(0, quotedLength))
+      const failure = `step "${step.name}": ${entry.error}`.slice(0, quotedLength)
+      this.#failures.push(failure)
+      if (position <= this.#journal.seen) (this.#keptFailures ??= []).push(failure)
     }
     try {
       for (const { message } of settle(step, entry) ?? []) this.#failures.push(message.slice(0, quotedLength))

@@ -205,7 +205,8 @@ class RunAttempt implements RunContext, Caller {
         { ...runFacts(this.message), ...failedStepOf(error), err: loggable(error) },
         'A run has failed',
       )
-    return { outcome: 'fail', reason: reasonOf(error), cause, stopped, overridesAbort }
+    const reason = this.#execution?.reasonOf(error) ?? reasonOf(error)
+    return { outcome: 'fail', reason, cause, stopped, overridesAbort }
   }
 
   /** Keeps the result. If that can't be saved, the run fails. */
