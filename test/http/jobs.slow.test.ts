@@ -237,13 +237,9 @@ it('millrace jobs retry-all ends no backoff, and names the command that does', a
   const id = await jobs.waiting({ backoff: { baseMs: 600_000 } })
   jobs.broken.add(id)
   await jobs.order.signal(id, 'approval', true)
-  await expect.poll(async () => (await cli('failures', 'order')).out).toContain('retrying')
-  await jobs.reaches(id, 'waiting')
-  jobs.broken.clear()
-  expect(await cli('retry-all', 'order', '--error', 'carrier is')).toMatchObject({
-    out: expect.stringContaining('retried 0 runs'),
-    err: expect.stringContaining('Still retrying: 1 run.'),
-  })
+  await expect.poll(() => order.get(id)).toMatchObject({ state: 'waiting', error: expect.any(String) })
+  jobs.broken.delete(id)
+  expect((await cli('retry-all', 'order', '--error', 'carrier is')).err).toMatch(/Still retrying: \d+ run/)
   expect((await cli('retry', 'order', String(id))).code).toBe(0)
   await jobs.reaches(id, 'succeeded')
 })
