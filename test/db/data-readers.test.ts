@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto'
 import pg from 'pg'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { privileges } from '../../src/cli/doctor/privilege-findings.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { grantStatements, publishGrantStatements } from '../../src/postgres/db/grants/grant-statements.ts'
@@ -164,4 +164,16 @@ it.each([
   expect(await after(statements, () => privileges(db))).toMatchObject([
     { level, text: expect.stringContaining(text) },
   ])
+})
+
+it('doctor gets past a role that is dropped while it looks', async () => {
+  const gone = `gone_${suffix}`
+  const admin = new pg.Client(database.url)
+  await admin.connect()
+  onTestFinished(() => admin.end())
+  await admin.query(`create role ${gone}`)
+  await pool.query('begin isolation level repeatable read; select')
+  onTestFinished(async () => void (await pool.query('rollback')))
+  await admin.query(`drop role ${gone}`)
+  expect(await privileges(db)).toMatchObject([{ level: 'ok' }])
 })

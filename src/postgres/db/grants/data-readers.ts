@@ -20,7 +20,8 @@ export type DataReader = {
  *
  * Postgres checks what a view reads against its owner, or with `security_invoker` against the reader, and ignores
  * the privileges on schemas there. A materialized view has its own copy. A grant on Millrace's own tables also counts
- * without `USAGE` on the schema, because a publisher's grants would add that.
+ * without `USAGE` on the schema, because a publisher's grants would add that. Roles go by their oid, since
+ * a name causes an error if its role has just been dropped.
  */
 export function dataReaders(on: Executor, files: readonly MigrationFile[]): Promise<DataReader[]> {
   return runQuery<DataReader>(
@@ -36,12 +37,12 @@ export function dataReaders(on: Executor, files: readonly MigrationFile[]): Prom
               where m.roleid = r.oid and a.rolname::text = 'authenticator'::text) as exposed
         from pg_catalog.pg_roles r where not r.rolsuper and r.rolname::text !~ '^pg_'::text
       ), readers as materialized (
-        select null::name as role, true as exposed, 'public'::name as acting, 0::oid as oid
+        select null::name as role, true as exposed, 0::oid as oid
         union all
-        select r.rolname, true, m.rolname, m.oid from roles r join pg_catalog.pg_roles m
+        select r.rolname, true, m.oid from roles r join pg_catalog.pg_roles m
           on r.exposed and pg_catalog.pg_has_role(r.oid, m.oid, 'MEMBER'::text)
         union all
-        select r.rolname, false, r.rolname, r.oid from roles r where not r.exposed and not exists (
+        select r.rolname, false, r.oid from roles r where not r.exposed and not exists (
           select from own o where o.relname::text = 'api_keys'::text
             and pg_catalog.has_table_privilege(r.oid, o.oid, 'INSERT'::text))
       ), chains (oid, needed, works) as (
@@ -64,9 +65,9 @@ export function dataReaders(on: Executor, files: readonly MigrationFile[]): Prom
         from chains c join pg_catalog.pg_class v on v.oid = c.oid
         join pg_catalog.pg_namespace n on n.oid = v.relnamespace cross join readers r
         where c.works
-          and (c.oid in (select o.oid from own o) or pg_catalog.has_schema_privilege(r.acting, n.oid, 'USAGE'::text))
+          and (c.oid in (select o.oid from own o) or pg_catalog.has_schema_privilege(r.oid, n.oid, 'USAGE'::text))
           and not exists (select from pg_catalog.unnest(pg_catalog.array_append(c.needed, c.oid)) t (oid)
-            where not pg_catalog.has_any_column_privilege(r.acting, t.oid, 'SELECT'::text))
+            where not pg_catalog.has_any_column_privilege(r.oid, t.oid, 'SELECT'::text))
       union
       select r.role::text, r.exposed, null
         from pg_catalog.pg_default_acl d cross join lateral pg_catalog.aclexplode(d.defaclacl) g
