@@ -182,6 +182,9 @@ export class DrivenPlatform implements Surroundings {
   async fetch(request: Request): Promise<Response> {
     await sleep(this.time.clock, oneWayMs)
     if (new URL(request.url).origin !== publicUrl) return new Response(null, { status: 404 })
+    // an app loads it for its first request, and driven time would pass meanwhile
+    if (this.#options.app !== undefined)
+      await this.time.hold(import('../../../src/app/lifecycle/app-http.ts'))
     const server = this.running.find((process) => this.#started.has(process))
     if (server !== undefined) return this.#started.get(server)!(request)
     return this.#invoke('request', (edge, env, invocation) => edge.fetch(request, env, invocation))
