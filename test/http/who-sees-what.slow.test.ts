@@ -164,11 +164,18 @@ it.each(callers)('%s shows what the manual says, and nothing else', async (_, cr
   expect(await seenWith(await create())).toEqual(sees.split(' ').filter(Boolean).toSorted())
 })
 
-it("a portal's resend skips no event that is still to be sent", async () => {
-  const own = { stream: 'backlog', tenant: 'initech' }
-  const { id } = await client.webhooks.create({ ...own, url: world.receiver.url, paused: true })
-  await client.stream(own.stream).publish({ type: 'paid', tenant: own.tenant, data: 1 })
-  const [, link] = (await client.createPortalLink(own)).url.split('#token=')
-  await clientOf(link!).webhooks.seek(id, { time: new Date(Date.now() + 3_600_000) })
-  expect((await client.webhooks.deliveries(id)).deliveries).toMatchObject([{ state: 'waiting' }])
-})
+it.for([
+  [false, 'waiting'],
+  [undefined, 'skipped'],
+  [true, 'skipped'],
+] as const)(
+  "a portal's seek with skipRetries: %s leaves an unsent event %s",
+  async ([skipRetries, state]) => {
+    const own = { stream: `backlog-${skipRetries}`, tenant: 'initech' }
+    const { id } = await client.webhooks.create({ ...own, url: world.receiver.url, paused: true })
+    await client.stream(own.stream).publish({ type: 'paid', tenant: own.tenant, data: 1 })
+    const [, link] = (await client.createPortalLink(own)).url.split('#token=')
+    await clientOf(link!).webhooks.seek(id, { time: new Date(Date.now() + 3_600_000), skipRetries })
+    expect((await client.webhooks.deliveries(id)).deliveries).toMatchObject([{ state }])
+  },
+)

@@ -24,7 +24,9 @@ export function ResendDialog(props: {
   const redrive = useRedrive(client, id, t)
   const { mutateAsync, isPending, error } = useMutation({
     mutationFn: (): Promise<unknown> =>
-      which === 'failed' ? redrive.run() : client.webhooks.seek(id, { time: period.since! }),
+      which === 'failed'
+        ? redrive.run()
+        : client.webhooks.seek(id, { time: period.since!, skipRetries: false }),
     onSuccess() {
       tell({ title: t.resent })
       refresh()

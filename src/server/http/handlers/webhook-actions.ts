@@ -46,8 +46,8 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
       // a customer only verifies, so a private key stays out of its browser
       return request.view.isPortal ? { ...rotated, secret: rotated.publicKey ?? rotated.secret } : rotated
     }),
-    'POST /v1/webhooks/:id/seek': act(options, seekBody, async (id, { skipRetries, ...place }, { view }) => {
-      const { offset, waiting } = await seekWebhook(db, id, { ...targetOf(place, view), skipRetries })
+    'POST /v1/webhooks/:id/seek': act(options, seekBody, async (id, body, { view }) => {
+      const { offset, waiting } = await seekWebhook(db, id, targetOf(body, view))
       if (view.tenant === null) return { offset, waiting }
       // a customer must not see the offsets of others, so return the last of its own before that place
       return { offset: shownWebhook(view, await getWebhook(db, id)).offset, waiting }
@@ -90,10 +90,11 @@ function probeParts({ delivery, ports }: AppOptions, signal: AbortSignal): Probe
   return { delivery, ports, signal }
 }
 
-function targetOf({ offset, time }: Described<typeof seekBody>, { offsets, isPortal }: View): SeekTarget {
-  if (offset !== undefined && time === undefined) return { offset: offsets.find(offset) }
+function targetOf({ offset, time, skipRetries }: Described<typeof seekBody>, view: View): SeekTarget {
+  if (offset !== undefined && time === undefined) return { offset: view.offsets.find(offset), skipRetries }
+  const isResend = view.isPortal && skipRetries === false
   if (time !== undefined && offset === undefined)
-    return { time: timeOf('time', time), ...(isPortal && { isResend: true }) }
+    return { time: timeOf('time', time), skipRetries, ...(isResend && { isResend }) }
   throw invalidInput('offset', 'or time is required, not both')
 }
 

@@ -47,6 +47,7 @@ export const webhookNotes = {
     'Delivers what comes after it, again if needed, and forgets the deliveries and dead letters beyond ' +
       'it.',
     '`waiting` counts the earlier events that are still to be retried. `skipRetries` makes them dead letters.',
+    "With a portal's token and `skipRetries: false`, a `time` only moves it back.",
   ],
   'POST /v1/webhooks/:id/retry': ['Up to 5,000 in one request.'],
   'POST /v1/webhooks/:id/deliveries/:offset/retry': ['Also one that was delivered.'],
