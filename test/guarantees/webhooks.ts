@@ -55,6 +55,7 @@ export function testWebhooks(start: () => Promise<DrivenPlatform>): void {
       skipRetries ? { retrying: 0, blocked: 0, dead: 6 } : { retrying: 2, blocked: 4, dead: 0 },
     )
     await webhooks.resume(id)
+    expect((await webhooks.failure(id))?.error).toBe(skipRetries ? undefined : 'answered 503')
     await platform.publish([{ data: 7, key: 'k0' }])
     await platform.advance(10 * minute)
     const arrived = (): number[] => dataOf(platform.endpoints.arrivals.slice(2)).toSorted()

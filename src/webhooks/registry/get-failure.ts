@@ -11,11 +11,11 @@ import { isWebhookId } from './webhook-id.ts'
 const maxAttempts = 1_000
 
 /**
- * A query for the `error`, `answer` and `at` of the latest failure of webhook `w` that still matters: nothing has
+ * A query for the attempt that is the latest failure of webhook `w` that still matters: nothing has
  * succeeded since, or its event waits for a later retry. An event that is due, as after a redrive, only waits for its turn.
  */
 export function latestFailure({ tables: { attempts, deliveries } }: Db): SQL {
-  return sql`select coalesce(a.error, concat('answered ', a.status)) as error, a.answer, a.at from (
+  return sql`select coalesce(a.error, concat('answered ', a.status)) as error, a.answer, a.at, a.outcome, a."offset" from (
       select * from ${attempts} a where a.webhook_id between w.id and w.id
       order by a.webhook_id desc, a.id desc limit ${maxAttempts}::integer) a
     where a.outcome <> 'delivered' and (w.failing_since is not null or
@@ -25,7 +25,8 @@ export function latestFailure({ tables: { attempts, deliveries } }: Db): SQL {
 }
 
 /**
- * Why a webhook is failing; null: it isn't, or the log no longer says why. One statement.
+ * Why a webhook is failing; null: it isn't, the log no longer says why, or a seek has skipped the event that failed last, so
+ * that nobody is urged to retry it. One statement.
  *
  * @throws NOT_FOUND
  */
@@ -40,7 +41,10 @@ export async function getWebhookFailure(db: Db, id: string): Promise<CurrentFail
     db,
     sql`select f.error, f.answer, case when w.state = 'active' and not w.suspended then ${isoText(sql`w.due_at`)} end as next,
         w.state = 'active' and w.updated_at > f.at as changed
-      from ${db.tables.webhooks} w left join lateral (${latestFailure(db)}) f on true where w.id = ${id}::text`,
+      from ${db.tables.webhooks} w left join lateral (${latestFailure(db)}) f
+        on f.outcome = 'dead' or not exists (
+          select from ${db.tables.deliveries} d where d.webhook_id = w.id and d."offset" = f."offset" and d.state = 'dead')
+      where w.id = ${id}::text`,
   )
   if (row === undefined) throw noWebhook()
   const { error, answer, next, changed } = row

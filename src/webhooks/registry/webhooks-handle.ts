@@ -148,9 +148,9 @@ export interface Webhooks {
   /**
    * Why it is failing; null: it isn't, or the log no longer says why.
    *
-   * A failure stays until deliveries succeed again and no failed event waits for a later retry. A successful test event
-   * doesn't count. After a new URL or new credentials, it has `changedSince: true` until a delivery succeeds, and the
-   * console and the portal suggest a retry.
+   * A failure stays until deliveries succeed again and no failed event waits for a later retry, or until a seek skips its
+   * event. A successful test event doesn't count. After a new URL or new credentials, it has `changedSince: true` until a
+   * delivery succeeds, and the console and the portal suggest a retry.
    */
   failure(id: string): Promise<CurrentFailure | null>
   /**
