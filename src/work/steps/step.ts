@@ -219,8 +219,8 @@ export interface Step {
    *   were cancelled or removed.
    * - Results count towards the run's 16 MiB, each with 3 more bytes. When they cross it, no more children start,
    *   and the run fails. The children keep their own results.
-   * - Cancelling the run cancels its children. If it fails, no more start until it is retried. If it succeeds first,
-   *   for example because the step has lost a race, the remaining inputs still run, and the run is kept until they have ended.
+   * - Cancelling the run cancels its children. If it fails, those that were sent still run, and the others wait for a retry.
+   *   If it succeeds first, as when the step loses a race, they go on, and the run is kept until they have ended.
    */
   callMany<Input, Result, Shape = unknown>(
     name: string,
