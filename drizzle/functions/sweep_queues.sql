@@ -62,9 +62,9 @@ BEGIN
     -- large fan-outs go one by one
     o_more := o_more OR v_count >= p_limit OR v_count BETWEEN 1 AND cardinality(v_ids) - 1;
   END LOOP;
-  -- claims do this too, but a queue may have gone quiet
+  -- claims do this too, but a queue may have gone quiet. The front of a shared limit stays, because its line is found by it.
   PERFORM "millrace"."move_front"(f.queue_id) FROM "millrace"."queue_fronts" f
-    WHERE NOT (SELECT "millrace"."has_old_snapshot"());
+    WHERE f.queue_id >= 0 AND NOT (SELECT "millrace"."has_old_snapshot"());
   -- Keys that are valid until their message is done, as those of runs are at least, are checked again after a day.
   WITH expired AS MATERIALIZED (
     SELECT e.ctid AS row, (e.until_done OR (SELECT q.is_job FROM "millrace"."queues" q WHERE q.id = e.queue_id)) AND (

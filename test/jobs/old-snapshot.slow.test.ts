@@ -11,6 +11,7 @@ import { claimMessages } from '../../src/work/queues/claim-messages.ts'
 import type { ClaimedMessage } from '../../src/work/queues/message.ts'
 import { sendMessages } from '../../src/work/queues/send-messages.ts'
 import { ackMessages, returnMessages } from '../../src/work/queues/settle-messages.ts'
+import { sweepQueues } from '../../src/work/queues/sweep-queues.ts'
 import { openDb, type OpenDb } from '../queues/support.ts'
 import { readsOf } from '../support/reads-of.ts'
 
@@ -25,6 +26,7 @@ const declared = {
   pong: { limit: onePlace },
   timed: { startWithinMs: hourMs, finishWithinMs: hourMs },
   keyed: {},
+  single: { limit: [app.limit('single', { concurrency: 1 })] },
 }
 
 let open: OpenDb
@@ -126,4 +128,17 @@ it('R5: a claim with a key skips the cancelled runs that have stopped', async ()
   for (let n = 0; n < 3; n++)
     await open.pool.query(`select millrace.move_front(millrace.ensure_queue('keyed'))`)
   await expectCheap(async (on) => expect(await claim('keyed', 1, on)).toHaveLength(1))
+})
+
+// the last test, because it ends the snapshot
+it('N6 Q14: a job stays in line when the clean-up removes the fronts', async () => {
+  await send('single', 2)
+  await claim('single', 1)
+  expect(await claim('single', 1)).toEqual([])
+  await open.pool.query(`select millrace.move_limits(millrace.ensure_queue('single'))`)
+  await holder.query('commit')
+  await sweepQueues(open.db)
+  const { rowCount } = await open.pool.query(`select from millrace.limit_waits w
+    where w.subject = millrace.line_of(w.limit_id, '') and w.queue_id = millrace.ensure_queue('single')`)
+  expect(rowCount).toBe(1)
 })
