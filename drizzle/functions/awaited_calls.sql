@@ -1,13 +1,14 @@
--- The names of the calls that a run waits for; null: it also waits for something else. Only the open steps that it has reached last
--- count, because an earlier one may have lost a race.
+-- The names of the calls that a run waits for; null: it also waits for something else. A wait for a signal that it has reached before
+-- its last call doesn't count, because that may have lost a race. Whatever has a time counts, because the run is parked again then.
 CREATE OR REPLACE FUNCTION "millrace"."awaited_calls"(p_id bigint) RETURNS text[]
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 BEGIN
   RETURN (
-    SELECT CASE WHEN bool_and(s.kind IN ('call', 'callMany')) THEN array_agg(s.name) END
-      FROM (SELECT s.name, s.kind, s.seen FROM "millrace"."steps" s WHERE s.run_id = p_id AND s.position IS NULL ORDER BY s.due_at OFFSET 0) s
-      GROUP BY s.seen ORDER BY s.seen DESC NULLS LAST LIMIT 1);
+    SELECT array_agg(s.name) FILTER (WHERE s.is_call) FROM (
+      SELECT s.name, s.kind IN ('call', 'callMany') AS is_call, s.seen, s.due_at FROM "millrace"."steps" s
+        WHERE s.run_id = p_id AND s.position IS NULL ORDER BY s.due_at OFFSET 0) s
+      HAVING count(s.due_at) = 0 AND max(s.seen) FILTER (WHERE s.is_call) > coalesce(max(s.seen) FILTER (WHERE NOT s.is_call), -1));
 END
 $$;

@@ -1,6 +1,6 @@
--- A run, its caller, that one's caller and so on, as long as they haven't ended. o_step is the step that has called the row before.
+-- A run, its caller, that one's caller and so on, as long as they haven't ended.
 CREATE OR REPLACE FUNCTION "millrace"."call_chain"(p_id bigint)
-RETURNS TABLE (o_id bigint, o_step text, o_queue_id integer, o_key text, o_is_parked boolean)
+RETURNS TABLE (o_id bigint, o_queue_id integer, o_key text, o_is_parked boolean)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET plan_cache_mode = force_generic_plan SET jit = off AS $$
@@ -11,10 +11,10 @@ BEGIN
       INTO o_queue_id, o_key, o_is_parked FROM "millrace"."messages" m WHERE m.id = o_id;
     EXIT WHEN NOT FOUND;
     RETURN NEXT;
-    SELECT s.run_id, s.name INTO o_id, o_step FROM (
-      SELECT s.run_id, s.name FROM "millrace"."steps" s WHERE s.child_id = o_id
+    SELECT s.run_id INTO o_id FROM (
+      SELECT s.run_id FROM "millrace"."steps" s WHERE s.child_id = o_id
       UNION ALL
-      SELECT f.run_id, f.name FROM "millrace"."fan_outs" f
+      SELECT f.run_id FROM "millrace"."fan_outs" f
         WHERE f.id = (SELECT c.fan_out_id FROM "millrace"."fan_out_children" c WHERE c.child_id = o_id)) s;
   END LOOP;
 END

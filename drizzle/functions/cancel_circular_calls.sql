@@ -1,32 +1,35 @@
 -- For a run that was just parked: cancels the called runs that can never start, because they are in an ordered key behind a run that
 -- waits for them (J12). That fails the steps that have called them. Whichever run closes such a circle is parked last, so nobody else
--- has to look. A caller that also waits for a time or a signal may end without the answer, so it closes none.
+-- has to look. A caller that also waits for a time, a signal or another call may end without the answer, so it closes none.
 CREATE OR REPLACE FUNCTION "millrace"."cancel_circular_calls"(p_id bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
+  -- far less than Postgres has stack for
+  v_depth CONSTANT integer := 50;
   v_holder record;
   v_ids bigint[];
-  v_chain record;
 BEGIN
   FOR v_holder IN
     SELECT c.* FROM "millrace"."call_chain"(p_id) WITH ORDINALITY c WHERE c.o_key IS NOT NULL
       AND (SELECT "millrace"."key_places"(q.key_concurrency, q.key_order) FROM "millrace"."queues" q WHERE q.id = c.o_queue_id) IS NULL
   LOOP
-    v_ids := "millrace"."runs_behind"(p_id, v_holder.o_queue_id, v_holder.o_key);
-    CONTINUE WHEN v_ids IS NULL;
-    SELECT bool_and(c.o_is_parked) AS is_parked,
-        bool_or(c.o_is_parked AND c.o_id <> p_id AND (c.o_step = ANY ("millrace"."awaited_calls"(c.o_id))) IS NOT TRUE) AS may_go_on
-      INTO v_chain FROM "millrace"."call_chain"(p_id) WITH ORDINALITY c WHERE c.ordinality <= v_holder.ordinality;
-    CONTINUE WHEN v_chain.may_go_on;
-    IF v_chain.is_parked THEN
+    CONTINUE WHEN "millrace"."runs_behind"(p_id, v_holder.o_queue_id, v_holder.o_key, v_depth) IS NULL;
+    -- without the lock, two runs of one caller that are parked together would each take the other for its way out
+    IF pg_try_advisory_xact_lock("millrace"."key_lock"(0, E'\n' || v_holder.o_id))
+      AND (SELECT bool_and(c.o_is_parked) FROM "millrace"."call_chain"(p_id) WITH ORDINALITY c WHERE c.ordinality <= v_holder.ordinality) THEN
+      v_ids := "millrace"."runs_behind"(v_holder.o_id, v_holder.o_queue_id, v_holder.o_key, v_depth);
+      CONTINUE WHEN v_ids IS NULL;
       CONTINUE WHEN v_ids <@ "millrace"."cancel_runs"(array_remove(v_ids, NULL), format(
         'it can never start: its key puts it behind run %s, which waits for it. Call it with another key, or give its job keyOrder: false',
         v_holder.o_id), false, false, false);
     END IF;
-    -- A caller may be parked at this moment without seeing this run, a lock was busy, or a fan-out has yet to get there.
-    UPDATE "millrace"."messages" m SET due_at = least(m.due_at, clock_timestamp() + interval '5 seconds') WHERE m.id = p_id AND m.state || '' = 'delayed';
+    -- A caller may be parked at this moment without seeing this run, a lock was busy, or a fan-out has yet to get there. That can
+    -- take days, so it looks ever more rarely (R6).
+    UPDATE "millrace"."messages" m SET due_at = least(m.due_at, clock_timestamp() + greatest(interval '5 seconds', (
+        SELECT least(interval '1 hour', clock_timestamp() - max(s.started_at)) FROM "millrace"."steps" s WHERE s.run_id = p_id AND s.position IS NULL)))
+      WHERE m.id = p_id AND m.state || '' = 'delayed';
   END LOOP;
 END
 $$;

@@ -273,7 +273,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('move_limits', id)
     await call('move_deadlines', 'now')
     for (const name of ['awaited_calls', 'call_chain', 'cancel_circular_calls']) await call(name, 0)
-    await call('runs_behind', 0, id, 'k')
+    await call('runs_behind', 0, id, 'k', 1)
     await call('hold_starts', id, [1], 'now')
     await call('count_starts', id, [1], 'now', true, true)
     await call('key_places', 2, false)

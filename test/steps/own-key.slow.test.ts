@@ -35,6 +35,13 @@ const stuck: Record<string, First> = {
     step.callMany('all', sync, ['a', 'b', 'acme'], { key: (key) => key, concurrency: 1 }),
   'itself beside a sleep': (step, { relay }) =>
     Promise.all([step.call('relay', relay, 'acme'), step.sleep('nap', minute)]),
+  'itself twice': (step, { relay }) => Promise.all(['a', 'b'].map((name) => step.call(name, relay, 'acme'))),
+  'itself beside another call': (step, { sync, relay }) =>
+    Promise.all([step.call('relay', relay, 'acme'), step.call('other', sync, 'other', { delayMs: minute })]),
+  async 'itself after a sleep has lost a race'(step, { sync }) {
+    await Promise.race([step.sleep('late', minute), step.sleep('nap', 1_000)])
+    return step.call('again', sync, 'called', own)
+  },
   async 'itself after a race'(step, { sync }) {
     await Promise.race([step.waitFor('never'), step.sleep('nap', 1_000)])
     return step.call('again', sync, 'called', own)
@@ -44,9 +51,27 @@ const stuck: Record<string, First> = {
 const harmless: [string, First, JobOptions?][] = [
   ['with another key', (step, { relay }) => step.call('relay', relay, 'other')],
   ['with a key that has no order', stuck['itself']!, { keyOrder: false }],
+  ['with a key that has two places', stuck['itself']!, { keyConcurrency: 2 }],
   [
     'and gives up waiting',
     (step, { sync }) => Promise.race([step.call('again', sync, 'called', own), step.sleep('nap', minute)]),
+  ],
+  [
+    'and gives up at a time that it has set before',
+    async (step, { sync }) => {
+      const deadline = step.sleep('deadline', minute)
+      await Promise.race([step.run('before', () => 1), deadline])
+      await Promise.race([step.call('again', sync, 'called', own), deadline])
+    },
+  ],
+  [
+    'and takes the answer of another call',
+    (step, { sync, relay }) =>
+      Promise.race([
+        step.call('again', sync, 'called', own),
+        step.call('relay', relay, 'acme'),
+        step.call('other', sync, 'other', { delayMs: minute }),
+      ]),
   ],
   [
     'and goes on to another call',
@@ -71,13 +96,26 @@ describe.each(ways)('in %s', (_name, way) => {
     async (_, first) => {
       const runs = await runsAfter(first)
       const error = expect.stringContaining(`behind run ${runs[0]!.id}, which waits for it`)
-      expect(runs).toMatchObject([
+      expect(runs.slice(0, 3)).toMatchObject([
         { state: 'failed', error },
         { state: 'succeeded' },
         { state: 'cancelled', error },
       ])
     },
   )
+
+  it('R6 J12: a run whose fan-out has yet to reach its key is replayed ever more rarely', async () => {
+    let replays = 0
+    await runsAfter((step, { sync }) => {
+      replays++
+      return step.callMany('all', sync, ['a', 'acme'], {
+        key: (key) => key,
+        concurrency: 1,
+        delayMs: 60 * minute,
+      })
+    })
+    expect(replays).toBeLessThan(7)
+  })
 
   it.each(harmless)('J12: a run succeeds if it calls its job %s', async (_, first, options = {}) => {
     expect(new Set((await runsAfter(first, options)).map(({ state }) => state))).toEqual(
