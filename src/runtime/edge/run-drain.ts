@@ -141,7 +141,7 @@ async function handOnWithoutQueue({ ports, ringItself }: DrainSetup, drained: Dr
       ports,
       'info',
       { queues: forCron },
-      'Messages wait for the cron, because they may take longer than the time after a response. To send them at once, set MILLRACE_QUEUE, or raise limits.waitUntilMs if your platform allows it',
+      'Messages wait for the cron, because they may take longer than the time after a response. To start them at once, set MILLRACE_QUEUE or a shorter timeoutMs, or raise limits.waitUntilMs',
     )
   if (!drained.cut) return
   const why =

@@ -99,7 +99,8 @@ export interface JobSettings extends JobLimits, Pick<NewMessage, MessageDefault>
    * - A manual retry starts the failed work once more, and so does one of a run that has called this one. Saved
    *   steps stay.
    * - Without a platform's queue, a run that may take longer than the time after a response waits for a cron that has
-   *   more, if one ran in the last 150 seconds. To start at once, set a `timeoutMs` that fits.
+   *   more, if one ran in the last 150 seconds. A cron may only start runs in its first 2 seconds, so a backlog is slow.
+   *   To start at once, set a `timeoutMs` that fits: 20,000 by default.
    * - The steps of hooks are retried too. A job that you call follows its own options.
    * - When you add the option, runs and steps that wait for a retry fail. What was started with it is safe from
    *   all code, also that of earlier releases. When you remove it, runs that were sent or started with it keep
