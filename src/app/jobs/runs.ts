@@ -42,7 +42,7 @@ export function findRun(
   options?: TxOption,
 ): Promise<Run | undefined> {
   const called = calledJob(runtime, job)
-  return afterRouting(called, run, options, (at, given) => getRun(called.db, job, at, given))
+  return afterRouting(called, run, options, (at) => getRun(called.db, job, at, options))
 }
 
 export function createRuns(runtime: Runtime, db: Db, job: string): PlainRuns {
@@ -58,15 +58,13 @@ export function createRuns(runtime: Runtime, db: Db, job: string): PlainRuns {
       assertNoIdempotencyKey(options)
       const text = savedText(value, 'value')
       assertSignalValue(runtime.declared.jobs.get(job)?.signals, name, text)
-      const outcome = await afterRouting(called(), run, options, (at, given) =>
-        signalRun(db, job, at, name, text, given),
+      const outcome = await afterRouting(called(), run, options, (at) =>
+        signalRun(db, job, at, name, text, options),
       )
       return outcome === 'accepted'
     },
-    cancel: (run, options) =>
-      afterRouting(called(), run, options, (at, given) => cancelRun(db, job, at, given)),
+    cancel: (run, options) => afterRouting(called(), run, options, (at) => cancelRun(db, job, at, options)),
     cancelAll: (selection, options) => cancelAllRuns(db, job, selection, options),
-    retry: (run, options) =>
-      afterRouting(called(), run, options, (at, given) => retryRun(db, job, at, given)),
+    retry: (run, options) => afterRouting(called(), run, options, (at) => retryRun(db, job, at, options)),
   }
 }

@@ -6,6 +6,7 @@ import { isCatalogueOutdated } from './translate-error.ts'
 
 const batches = sharedByCopies('batches', () => new WeakSet<object>())
 const ofCallers = new WeakSet<object>()
+const preparations = sharedByCopies('batchPreparations', () => new WeakMap<object, Promise<unknown>>())
 
 /** How often event types can change while a batch is being sent, before it fails. */
 const maxTries = 5
@@ -25,6 +26,22 @@ export function asCallersBatch(tx: DrizzlePg, hasOthers: boolean): DrizzlePg {
   ofCallers.add(tx)
   if (hasOthers) batches.add(tx)
   return tx
+}
+
+/**
+ * Makes a call of a batch over HTTP, which is only sent after `work`, and not if that rejects. Our own batch sends its statements
+ * in the order in which they come, so there the call doesn't wait.
+ */
+export function callAfter<T>(tx: object, work: Promise<unknown>, call: () => Promise<T>): Promise<T> {
+  if (ofCallers.has(tx)) return work.then(call)
+  const all = Promise.all([preparations.get(tx), work])
+  preparations.set(tx, all)
+  return Promise.all([all, call()]).then(([, answer]) => answer)
+}
+
+/** What {@link callAfter} has been given for this batch. */
+export function preparationsOf(tx: object): Promise<unknown> | undefined {
+  return preparations.get(tx)
 }
 
 /**

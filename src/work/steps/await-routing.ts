@@ -7,7 +7,7 @@ import { createBackoff } from '../../base/ports/backoff.ts'
 import { endsWithin } from '../../base/ports/deadline.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
-import { isHttpBatch } from '../../postgres/db/batch.ts'
+import { callAfter, isHttpBatch } from '../../postgres/db/batch.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { keyOfRun, notRouted, runIdOf, unroutedThrough } from './run-address.ts'
@@ -41,26 +41,22 @@ const noRun = 0
  *
  * @throws DATABASE_BUSY if events still wait after some seconds; like `call`
  */
-export async function afterRouting<Answer, Options extends TxOption>(
+export async function afterRouting<Answer>(
   called: CalledJob,
   address: RunAddress,
-  options: Options | undefined,
-  call: (address: RunAddress, options: Options | undefined) => Promise<Answer>,
+  options: TxOption | undefined,
+  call: (address: RunAddress) => Promise<Answer>,
 ): Promise<Answer> {
   const { dedupeKey } = keyOfRun(called.job, address)
-  if (dedupeKey === null) return call(address, options)
-  // a batch over HTTP gets no answer before it commits, and may itself publish the event
-  const isBatch = options?.tx !== undefined && isHttpBatch(options.tx)
-  const later = isBatch ? { ...options, tx: undefined } : options
-  if (isBatch && called.router) {
-    const id = await awaitRun(called, dedupeKey)
-    if (id !== noRun) return call(id, options)
-  }
+  if (dedupeKey === null) return call(address)
+  // such a batch gets no answer before it commits, so the runs are created before it is sent (Q3)
+  if (called.router && options?.tx && isHttpBatch(options.tx))
+    return callAfter(options.tx, awaitRun(called, dedupeKey), () => call(address))
   try {
-    return await call(address, options)
+    return await call(address)
   } catch (error) {
     if (!isMillraceError(error) || error.details.reason !== 'unrouted') throw error
-    return call(await awaitRun(called, dedupeKey, later), later)
+    return call(await awaitRun(called, dedupeKey, options))
   }
 }
 

@@ -1,5 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { RunAddress } from '../../base/api/run.ts'
+import { isHttpBatch } from '../../postgres/db/batch.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { qualified } from '../../postgres/db/run.ts'
 import { assertFields, assertInteger } from '../../base/errors/assert.ts'
@@ -49,7 +50,8 @@ export function unroutedThrough(
 
 /** An SQL expression: whether an event may be about to start the run. Then don't use {@link runIdOf}, and throw {@link notRouted}. */
 export function isUnrouted(on: Executor, job: string, address: RunAddress): SQL {
-  if (typeof address === 'number') return sql`false`
+  // a batch over HTTP has committed before anybody could throw
+  if (typeof address === 'number' || isHttpBatch(on.drizzle)) return sql`false`
   return sql`(${unroutedThrough(on, sql`${job}::text`, sql`${address.dedupeKey}::text`)} is not null)`
 }
 

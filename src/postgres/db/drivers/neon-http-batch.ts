@@ -1,4 +1,4 @@
-import { retryingOutdated, startBatch } from '../batch.ts'
+import { preparationsOf, retryingOutdated, startBatch } from '../batch.ts'
 import type { BatchResults, BatchWork, DrizzlePg } from '../port.ts'
 import { translateError, translateSharedError } from '../translate-error.ts'
 
@@ -49,7 +49,8 @@ async function sendOnce<Items extends readonly unknown[]>(
         came()
       }),
   }
-  const items = startBatch(toDrizzle(recorder), work)
+  const tx = toDrizzle(recorder)
+  const items = startBatch(tx, work)
   const results = Promise.all(items)
   const allCame = new Promise<void>((resolve) => {
     // a write with nothing to do, such as an ack without messages, sends no statement
@@ -63,6 +64,7 @@ async function sendOnce<Items extends readonly unknown[]>(
   try {
     // if a write is rejected before it creates a statement, the batch ends, and nothing was sent
     await Promise.race([allCame, results])
+    await preparationsOf(tx)
     await answer(client, statements)
     return (await results) as BatchResults<Items>
   } catch (error) {
