@@ -165,17 +165,73 @@ it("R26: `runOptions` doesn't get the caller's context, and fails no run there",
   expect(new Set(seen)).toEqual(new Set([undefined]))
 })
 
-it('R26: a call in a batch over HTTP finds its run, also if the batch publishes the event', async () => {
-  const gateway = await startGateway(shop.url())
-  onTestFinished(() => gateway.close())
-  onTestFinished(useGateway(gateway))
-  const { app, inbox, job, opened } = open(undefined, { db: createNeonHttpDb({ url: shop.url(), gateway }) })
+it('R26: behind an open transaction, `result` only waits for an event with its key', async () => {
+  const { app, job, opened } = open(() => ({ dedupeMode: 'untilDone' }))
   const run = await opened('a')
-  const answers = await app.store.batch((tx) => [
-    job.signal(run, 'approval', 1, { tx }),
-    job.cancel({ dedupeKey: 'none' }, { tx }),
-    inbox.publish({ type: 'opened', data: 'b' }, { tx }),
-    job.signal({ dedupeKey: 'b' }, 'approval', 1, { tx }),
-  ])
-  expect(answers).toMatchObject([true, false, {}, true])
+  await job.signal(run, 'approval', 'yes')
+  await app.start()
+  await job.result(run)
+  await opened('uncommitted', { tx: await begin() })
+  await opened('held')
+  expect(await job.result(run)).toBe('yes')
+})
+
+it("J5, R26: an earlier deployment's call leaves the events to the live one", async () => {
+  const name = uniqueName()
+  const [old, live] = ['old', 'live'].map((version) => {
+    const made = open(() => ({ dedupeKey: version }), {}, name)
+    const env = { DATABASE_URL: shop.url(), MILLRACE_DEPLOYMENT: version }
+    runtimeOf(made.app).setHost(() => ({ env, waitUntil() {} }))
+    return made
+  })
+  await old!.job.cancel({ dedupeKey: 'none' })
+  await live!.job.cancel({ dedupeKey: 'none' })
+  await shop.query(`select millrace.publish_event($1, 'opened', '"a"')`, [name])
+  expect(await old!.job.get({ dedupeKey: 'none' })).toBeUndefined()
+  expect(await live!.job.get({ dedupeKey: 'live' })).toBeDefined()
+})
+
+describe('in a batch over HTTP', () => {
+  async function openOverHttp(): Promise<ReturnType<typeof open>> {
+    const gateway = await startGateway(shop.url())
+    onTestFinished(() => gateway.close())
+    onTestFinished(useGateway(gateway))
+    const db = createNeonHttpDb({ url: shop.url(), gateway })
+    return open(() => ({ dedupeMode: 'untilDone' }), { db })
+  }
+
+  it('R26: a call finds the run of an earlier event, and keeps its place', async () => {
+    const { app, name, job, opened } = await openOverHttp()
+    const run = await opened('a')
+    const answers = await app.store.batch((tx) => [
+      job.cancel(run, { tx }),
+      app.store.queue(name).send({ data: 'a', ...run, dedupeMode: 'untilDone' }, { tx }),
+    ])
+    expect(answers).toMatchObject([true, { duplicate: false }])
+  })
+
+  it("Q3: a call doesn't follow the commit, to meet the run of the batch's own event", async () => {
+    const { app, inbox, job } = await openOverHttp()
+    const run = { dedupeKey: 'b' }
+    const answers = await app.store.batch((tx) => [
+      inbox.publish({ type: 'opened', data: 'b' }, { tx }),
+      job.cancel(run, { tx }),
+    ])
+    expect(answers).toMatchObject([{}, false])
+  })
+
+  it('Q3, R26: a batch that rejects has written nothing', async () => {
+    const { app, inbox, job, opened } = await openOverHttp()
+    await job.get(await opened('first'))
+    const open = await begin()
+    await opened('uncommitted', { tx: open })
+    const run = await opened('held')
+    const batch = app.store.batch((tx) => [
+      inbox.publish({ type: 'noted', data: 'lost' }, { tx }),
+      job.signal(run, 'approval', 1, { tx }),
+    ])
+    await expect(batch).rejects.toMatchObject(busy)
+    await open.query('rollback')
+    expect((await inbox.read({ types: ['noted'] })).events).toEqual([])
+  })
 })

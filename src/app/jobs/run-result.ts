@@ -84,6 +84,7 @@ async function awaitEnd(
   const startedAt = clock.now()
   let attached: Attached | undefined
   let through: number | undefined
+  let mayGive: boolean | undefined
   if (runtime.isInTest) await runtime.runDueInTest()
   try {
     for (;;) {
@@ -98,7 +99,14 @@ async function awaitEnd(
       if (run === 'again') continue
       if (typeof run === 'number') {
         through = run
-        if (await routerOf(job)?.route()) continue
+        const router = routerOf(job)
+        if (await router?.route()) continue
+        // an open transaction must not hold up the calls for other keys
+        mayGive ??= await router?.mayGive(key.dedupeKey!, String(run)).catch(() => undefined)
+        if (mayGive === false) {
+          through = 0
+          continue
+        }
       }
       const isFound = typeof run === 'object'
       if (isFound) {

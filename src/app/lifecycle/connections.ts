@@ -115,7 +115,7 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
     ...{ store, clock: ports.clock, declared: setup.declared, deployment },
     mayDeclare: () => hasDatabase && setup.host().running?.() === undefined,
   })
-  const routerOf = createJobRouters({ ...setup, store, db: resources.db, deployment })
+  const routerOf = createJobRouters({ ...setup, store, db: resources.db, deployment, isServerless })
   const listener = platform.process && !isServerless ? new BriefListener(opened) : undefined
   const held = new Set<Promise<unknown>>()
   function waitUntil(call: Promise<unknown>): void {

@@ -18,17 +18,18 @@ export interface RouterParts {
   ports: Ports
   declared: Declared
   deployment: KeptDeployment
+  isServerless: boolean
   host(): Host
 }
 
 /** Lets an app's calls create the runs that they are about (R26). A job without `runOptions` has no router. */
 export function createJobRouters(parts: RouterParts): (job: string) => JobRouter | undefined {
-  const { store, db, ports, declared, deployment, host } = parts
+  const { store, db, ports, declared, deployment, isServerless, host } = parts
   const underWay = new Map<string, Promise<boolean>>()
 
   /** `runOptions` gets the events of all customers, so it must not inherit the context of a request. */
   async function withCode(job: string, work: (code: CallerCode) => Promise<boolean>): Promise<boolean> {
-    const code = { deployment: await deployment.get(), job, ports }
+    const code = { deployment: await deployment.get(), job, ports, isServerless }
     return detachedInInvocation(host, () => work(code))
   }
   async function route(job: string): Promise<boolean> {

@@ -39,7 +39,7 @@ export function leavingToNewer(own: () => OwnDeployment, job: string): LeaveToNe
  * @param byVersion when a later deploy with the same declarations counts. It may have been rolled back, or be another
  *   service with the same code.
  */
-function newerHas({ tables }: Db, { hash, version }: OwnDeployment, job: string, byVersion: SQL): SQL {
+export function newerHas({ tables }: Db, { hash, version }: OwnDeployment, job: string, byVersion: SQL): SQL {
   return sql`exists (select from ${tables.deployments} d where d.hash = ${hash}::text and (d.state = 'replaced'
       or ${version}::text <> '' and d.versions[1] <> '' and d.versions[1] <> ${version}::text and ${byVersion}))
     and exists (select from ${tables.queues} q join ${tables.jobs} j on j.queue_id = q.id

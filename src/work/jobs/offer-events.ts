@@ -1,4 +1,4 @@
-import { sql } from 'drizzle-orm'
+import { sql, type SQL } from 'drizzle-orm'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
@@ -30,11 +30,16 @@ export interface Offer {
  * environment (W7). One statement.
  *
  * @param routings the `routing` of each job to look at
+ * @param unless an SQL condition under which there are none
  */
-export async function offerEvents(db: Db, routings: Iterable<readonly [string, string]>): Promise<Offer> {
+export async function offerEvents(
+  db: Db,
+  routings: Iterable<readonly [string, string]>,
+  unless: SQL = sql`false`,
+): Promise<Offer> {
   const [row] = await runQuery<{ offer: string | null }>(
     db,
-    sql`select case when ${belongsToEnvironment(db)}
+    sql`select case when ${belongsToEnvironment(db)} and not (${unless})
       then ${qualified(db, 'offer_events')}(${JSON.stringify(Object.fromEntries(routings))}::text::jsonb) end as offer`,
   )
   return row?.offer ? (JSON.parse(row.offer) as Offer) : { jobs: [], more: false, streamIds: [] }

@@ -6,6 +6,7 @@ import type { Db, Executor } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { chooseTimeoutMs } from './choose.ts'
 import type { Deployment } from './deployment.ts'
+import { newerHas } from './leave-to-newer.ts'
 import { offerEvents, type OfferedPage } from './offer-events.ts'
 import { decide, routeChosen, routingConcurrency, type RoutingParts } from './route-chosen.ts'
 
@@ -14,6 +15,8 @@ export interface CallerCode {
   deployment: Deployment
   job: string
   ports: Ports
+  /** A platform keeps earlier versions running. Processes with another version may be another service of the same deploy. */
+  isServerless: boolean
 }
 
 /** The caller's transaction or settings may be why a function fails, so that is left to a worker. */
@@ -31,7 +34,9 @@ export async function routeForCall(db: Db, code: CallerCode): Promise<boolean> {
   const { deployment, job } = code
   if (deployment.mayBeUndeployed?.() === true) return false
   const routing = deployment.routings!.get(job)!
-  const pages = (await offerEvents(db, [[job, routing]])).jobs[0]?.pages ?? []
+  // an instance that only serves calls never learns that it was replaced (J5)
+  const isReplaced = newerHas(db, deployment, job, sql`${code.isServerless}::boolean`)
+  const pages = (await offerEvents(db, [[job, routing]], isReplaced)).jobs[0]?.pages ?? []
   return pages.length > 0 && routeChosen(deployment.jobs.get(job)!, routing, pages, { ...partsOf(code), db })
 }
 
