@@ -39,6 +39,7 @@ function chunksOf(token: string, onRestart: () => void) {
   return new ReadableStream<UIMessageChunk>({
     start(stream) {
       function end(errorText?: string) {
+        stop()
         if (errorText) stream.enqueue({ type: 'error', errorText })
         stream.close()
       }

@@ -1,5 +1,6 @@
 import { assertNextIn } from '../base/errors/misplaced-next.ts'
-import { warnOfUndefinedTenant } from '../base/errors/unknown-options.ts'
+import { isMillraceError } from '../base/errors/millrace-error.ts'
+import { warnOfUndefinedTenant, warnOnce } from '../base/errors/unknown-options.ts'
 import { consoleLog } from '../base/ports/console-log.ts'
 import type { PageOptions } from './types.ts'
 
@@ -14,4 +15,14 @@ export function pageQuery<Cursor>(
 /** Warns once of `tenant: undefined`. Not in a browser, whose user can read all that its credentials allow anyway. */
 export function warnOfTenant(call: string, given: object | undefined): void {
   if (!('document' in globalThis)) warnOfUndefinedTenant(consoleLog, `client: ${call}`, given)
+}
+
+/** For calls that outlast a proxy's answers: a wrong address looks the same. */
+export function warnOfProxy(error: unknown): void {
+  if (isMillraceError(error) && error.code === 'INTERNAL' && error.retryable)
+    warnOnce(
+      consoleLog,
+      'url',
+      `client: something other than Millrace answers with status ${String(error.details.status)}; trying again`,
+    )
 }

@@ -21,7 +21,10 @@ export interface LiveRunOptions<Result = unknown, Progress = unknown, Chunk = un
   onChunk?: (chunk: Chunk) => void
   /** A step (null: the handler) has started again, which withdraws chunks that `onChunk` has got. `chunks` are left. */
   onRestart?: (restart: { step: string | null; chunks: Chunk[] }) => void
-  /** Called if following has to stop: Millrace says that the run is gone, or refuses the token. Default: `reportError`. */
+  /**
+   * Called if following has to stop: Millrace says that the run is gone, or refuses the token. Also if something else has refused
+   * for 10 seconds, or `token` has given no token. Then it keeps trying, and `onChange` follows if that helps. Default: `reportError`.
+   */
   onError?: (error: Error) => void
   /** @internal The page shows output already. So the first call of `onOutput` has all that is stored, even if that is nothing. */
   isResumed?: boolean
@@ -42,6 +45,7 @@ type Answer = LiveRun & { output?: OutputPage }
 const usualPauseMs = 500
 const pauseAfterRefreshMs = 200
 const timeoutMs = 30_000
+const lastingMs = 10_000
 const noToken = "`token` gave something other than a run's token"
 
 /**
@@ -77,7 +81,10 @@ export function followRun<Result = unknown, Progress = unknown, Chunk = unknown>
 export function followRun(options: LiveRunOptions): StopFollowing {
   const { onChange, onChunk, onRestart, onOutput, onError = (error) => reportError(error) } = options
   const connection = createRunConnection(options.url)
-  const read = createReader(options, connection)
+  const read = createReader(options, connection, (error) => {
+    last = ''
+    call(onError, error)
+  })
   const rewind = createRewind(0)
   const chunks: OutputChunk[] = []
   const values = (): unknown[] => chunks.map(({ value }) => value)
@@ -182,38 +189,48 @@ export function followRun(options: LiveRunOptions): StopFollowing {
   return Object.assign(stop, { refresh })
 }
 
-/** The reader returns an error if asking again won't help, and undefined if it may. */
+/**
+ * The reader returns an error if asking again won't help, and undefined if it may.
+ *
+ * @param onLasting a wrong address or a user who is logged out looks like a deploy, except that it lasts
+ */
 function createReader(
   { url, token }: Pick<LiveRunOptions, 'url' | 'token'>,
   connection: RunConnection,
+  onLasting: (error: Error) => void,
 ): (after: number | undefined, signal: AbortSignal) => Promise<Answer | Error | undefined> {
   let known: string | undefined
-  let isQuiet = false
-  /** A wrong address looks like a deploy, so the developer gets a hint. */
+  let isFirst = true
+  let reportAt: number | undefined
   function goOn(problem: string): undefined {
-    // oxlint-disable-next-line no-console -- a page has no other log
-    if (!isQuiet) console.warn(`Still trying to follow the run: ${problem}`)
-    isQuiet = true
+    const now = performance.now()
+    if (now < (reportAt ??= now + lastingMs)) return
+    reportAt = Infinity
+    onLasting(cannotFollow(problem))
   }
   /** A function may have fetched a proxy's page. */
   const notAToken = (): Error | undefined =>
     typeof token === 'function' ? goOn(noToken) : cannotFollow(noToken)
   return async (after, signal) => {
     const isNew = known === undefined
-    const given = known ?? (typeof token === 'function' ? await token() : token)
+    const given = known ?? String(typeof token === 'function' ? await token() : token)
     // an error page doesn't fit into a header
     if (!/^[\w.-]+\s*$/.test(given)) return notAToken()
     known = given
     const { ok, status, text } = await connection.get(after, given, signal)
     const answer = ok && text.startsWith('{') ? (JSON.parse(text) as Answer) : undefined
     if (answer?.state !== undefined) {
-      isQuiet = true
+      isFirst = false
+      reportAt = undefined
       if (!signal.aborted) connection.note(answer)
       return answer
     }
     // also a proxy's, which may have replaced Millrace's
     if (status === 401 || status === 403) known = undefined
-    if (ownProblem(text) === undefined) return goOn(`something other than Millrace answers at ${url}`)
+    // many servers answer any address with the app's page. Later, it is more likely the login of a network
+    const mayLast = ok ? isFirst : [401, 403, 404].includes(status)
+    if (!ownProblem(text))
+      return mayLast ? goOn(`something other than Millrace answers at ${url}`) : undefined
     if (status === 404) return cannotFollow(`it wasn't found at ${url}`)
     if (status !== 403 && (status !== 401 || !isNew)) return undefined
     if (given.startsWith('mr_run_')) return cannotFollow('the token was refused')

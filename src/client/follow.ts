@@ -5,7 +5,7 @@ import { aborted, sleep } from '../base/ports/sleep.ts'
 import { systemClock } from '../base/ports/system-ports.ts'
 import type { EventPage, FollowOptions, ReadEvent, ReadOptions } from './types.ts'
 import { isHidden, onVisibility } from './visibility.ts'
-import { warnOfTenant } from './check-options.ts'
+import { warnOfProxy, warnOfTenant } from './check-options.ts'
 
 /** Less than the 30 s that the server allows, and less than the idle timeout of most proxies. */
 const defaultWaitSeconds = 25
@@ -76,7 +76,8 @@ function createAsking<Events extends object>(read: ReadPage<Events>, options: Fo
       return
     }
     if (!isPassing(error)) throw error
-    if (!interrupted) options.onInterrupted?.(error)
+    if (!options.onInterrupted) warnOfProxy(error)
+    else if (!interrupted) options.onInterrupted(error)
     interrupted = true
     await sleep(systemClock, backoff.next(), signal)
   }

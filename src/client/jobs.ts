@@ -21,7 +21,7 @@ import { bodyOf, objectWithData } from './data.ts'
 import { followOutput, type OutputOptions } from './follow-output.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions } from './types.ts'
-import { warnOfTenant } from './check-options.ts'
+import { warnOfProxy, warnOfTenant } from './check-options.ts'
 
 /** The options of a call about one run. */
 export interface RunOptions extends CallOptions {
@@ -135,7 +135,12 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
       const { after: _, ...rest } = options
       // a dedupe key may move on to another run
       const id = typeof run === 'object' ? memberOf<number>(await call(run, '', rest), 'id') : run
-      yield* followOutput((after) => readOutput(id, { ...rest, after }), systemClock, options)
+      const read = (after: number): ReturnType<typeof readOutput> =>
+        readOutput(id, { ...rest, after }).catch((error: unknown) => {
+          warnOfProxy(error)
+          throw error
+        })
+      yield* followOutput(read, systemClock, options)
     },
     stats: async ({ signal } = {}) => jsonOf(await send({ path, signal })),
     activity: async (span, { signal } = {}) =>

@@ -18,7 +18,7 @@ interface FollowedRun<Result, Progress, Chunk> {
   run: LiveRun<Result, Progress> | undefined
   /** What the run has emitted, without the chunks that a restart of their step has withdrawn. */
   output: readonly Chunk[]
-  /** Why following has stopped: the run is gone, or the token is refused. A run that fails has the state `failed` instead. */
+  /** Why it can't follow: see `onError` of `followRun`. A run that fails has the state `failed` instead. */
   error: Error | undefined
   /** Asks for the run at once, also after an error or its end. Call it after a signal, a cancellation or a retry. */
   refresh: () => void

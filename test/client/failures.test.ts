@@ -1,7 +1,7 @@
 import { createServer, type RequestListener } from 'node:http'
 import type { AddressInfo } from 'node:net'
-import { afterAll, afterEach, beforeAll, describe, expect, it } from 'vitest'
-import { createClient } from '../../src/client/client.ts'
+import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { createClient, type Client } from '../../src/client/client.ts'
 import { startApiServer, type ApiServer } from '../support/api-server.ts'
 import { startReceiver, type Receiver } from '../support/receiver.ts'
 
@@ -126,6 +126,18 @@ describe('somebody else at the address', () => {
       .follow({ after: offset - 1, onInterrupted: () => (isDeploying = false) })
     expect((await events.next()).value).toMatchObject({ data: status })
     await events.return()
+  })
+
+  it.each<[number, (client: Client, signal: AbortSignal) => AsyncIterator<unknown>]>([
+    [404, (client, signal) => client.stream('deploy').follow({ signal })],
+    [403, (client, signal) => client.job('deploy').output(1, { signal })],
+  ])('makes a follower warn of %i, which may last', async (status, follow) => {
+    const warned = new AbortController()
+    const warn = vi.spyOn(console, 'warn').mockImplementation(() => warned.abort())
+    onTestFinished(() => warn.mockRestore())
+    const client = createClient({ url: server.url, fetch: async () => new Response('', { status }) })
+    await follow(client, warned.signal).next()
+    expect(warn.mock.calls[0]![0]).toContain(`status ${status}`)
   })
 
   it('is final if it calls the request too large', async () => {

@@ -14,7 +14,6 @@ beforeEach(() => {
 afterEach(() => {
   vi.useRealTimers()
   vi.unstubAllGlobals()
-  vi.restoreAllMocks()
 })
 
 /** Answers with these runs, statuses or errors. The last one is repeated. */
@@ -75,18 +74,32 @@ it.each([
   [403, ''],
   [200, '<!doctype html>'],
   [200, '{"maintenance":true}'],
-])("outlasts a proxy's %i with %s, and warns once if Millrace has never answered", async (status, body) => {
-  const warn = vi.spyOn(console, 'warn').mockReturnValue()
+])("outlasts a proxy's %i with %s, and only says so if it lasts", async (status, body) => {
   followRun(options)
-  for (const run of [waiting, ended]) {
-    fetch.mockImplementation(async () => new Response(body, { status }))
-    await vi.advanceTimersByTimeAsync(60_000)
-    answer(run)
-    await vi.advanceTimersByTimeAsync(60_000)
-  }
+  fetch.mockImplementation(async () => new Response(body, { status }))
+  await vi.advanceTimersByTimeAsync(9_000)
   expect(options.onError).not.toHaveBeenCalled()
-  expect(options.onChange.mock.calls).toEqual([[waiting], [ended]])
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('/millrace')]])
+  await vi.advanceTimersByTimeAsync(60_000)
+  answer(ended)
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(options.onError.mock.calls).toMatchObject([[{ message: expect.stringContaining('/millrace') }]])
+  expect(options.onChange.mock.calls).toEqual([[ended]])
+})
+
+it.each([
+  [404, 1],
+  [200, 0],
+  [502, 0],
+])('after its first answer, reports a lasting %i %i times, and then the run again', async (status, times) => {
+  fetch.mockImplementation(async () => new Response('<!doctype html>', { status }))
+  fetch.mockResolvedValueOnce(Response.json(waiting))
+  const stop = followRun(options)
+  await vi.advanceTimersByTimeAsync(60_000)
+  answer(waiting)
+  await vi.advanceTimersByTimeAsync(60_000)
+  stop()
+  expect(options.onError).toHaveBeenCalledTimes(times)
+  expect(options.onChange).toHaveBeenCalledTimes(1 + times)
 })
 
 it('sends nothing while the tab is hidden, slows down while the run waits, and can be stopped', async () => {
@@ -221,14 +234,18 @@ it.each([
   ['a page of several lines', '<!doctype html>\n<title>Sign in</title>'],
   ['a page that is too long for a header', `<!doctype html>${'x'.repeat(20_000)}`],
   ['one word', 'Forbidden'],
-])('warns if it fetches %s as its token, and fetches again', async (_, wrong) => {
-  const warn = vi.spyOn(console, 'warn').mockReturnValue()
+  ['nothing', undefined as never],
+])('says so if it keeps fetching %s as its token, and fetches again', async (_, wrong) => {
   acceptOnlyRunTokens(401)
-  const tokens = [wrong, wrong, 'mr_run_a.b']
-  followRun({ ...options, token: async () => tokens.shift()! })
+  let token = wrong
+  followRun({ ...options, token: async () => token })
   await vi.advanceTimersByTimeAsync(60_000)
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('something other')]])
-  expect([options.onError.mock.calls, options.onChange.mock.calls]).toEqual([[], [[ended]]])
+  token = 'mr_run_a.b'
+  await vi.advanceTimersByTimeAsync(60_000)
+  expect(options.onError.mock.calls).toMatchObject([
+    [{ message: expect.stringContaining('something other') }],
+  ])
+  expect(options.onChange.mock.calls).toEqual([[ended]])
 })
 
 it("says so if it gets a stream's token, and asks for another on refresh", async () => {

@@ -64,7 +64,7 @@ export function warnOfUndefinedTenant(
     )
 }
 
-function warnOnce(log: Warner, option: string, text: string): void {
+export function warnOnce(log: Warner, option: string, text: string): void {
   const texts = warned.get(log) ?? new Set<string>()
   if (!texts.has(text)) log.warn({ option }, text)
   warned.set(log, texts.add(text))
