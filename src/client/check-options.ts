@@ -1,6 +1,8 @@
+import { isMillraceError } from '../base/errors/millrace-error.ts'
 import {
   warnOfMisplacedNext,
   warnOfUndefinedTenant,
+  warnOnce,
   type NextOption,
 } from '../base/errors/unknown-options.ts'
 import { consoleLog } from '../base/ports/console-log.ts'
@@ -21,4 +23,14 @@ export function pageQuery<Cursor>(
 /** Warns once of `tenant: undefined`. Not in a browser, whose user can read all that its credentials allow anyway. */
 export function warnOfTenant(call: string, given: object | undefined): void {
   if (!('document' in globalThis)) warnOfUndefinedTenant(consoleLog, `client: ${call}`, given)
+}
+
+/** For calls that outlast a proxy's answers: a wrong address looks the same. */
+export function warnOfProxy(error: unknown): void {
+  if (isMillraceError(error) && error.code === 'INTERNAL' && error.retryable)
+    warnOnce(
+      consoleLog,
+      'url',
+      `client: something other than Millrace answers with status ${String(error.details.status)}; trying again`,
+    )
 }

@@ -76,7 +76,7 @@ export function warnOfMisplacedNext(log: Warner, option: NextOption, range: unkn
       warnOnce(log, name, `a list ignores "${name}" and starts over: pass its \`next\` as "${option}"`)
 }
 
-function warnOnce(log: Warner, option: string, text: string): void {
+export function warnOnce(log: Warner, option: string, text: string): void {
   const texts = warned.get(log) ?? new Set<string>()
   if (!texts.has(text)) log.warn({ option }, text)
   warned.set(log, texts.add(text))
