@@ -405,7 +405,8 @@ $$;
 --> statement-breakpoint
 -- From drizzle/functions/failed_by_calls.sql
 -- Of these runs, returns those that have a dead letter only because runs that they called have failed (R25): all steps that
--- reopen_runs would repeat are calls, and the run's error quotes or wraps the failure of one.
+-- reopen_runs would repeat are calls, and the run's error quotes or wraps the failure of one. A run with `atMostOnce`
+-- needs a retry of its own, because somebody may have done its work by hand (R23).
 -- o_is_retried: all of those called runs were retried since. o_has_dead: one of them has a dead letter.
 CREATE OR REPLACE FUNCTION "millrace"."failed_by_calls"(p_ids bigint[])
 RETURNS TABLE (o_id bigint, o_is_retried boolean, o_has_dead boolean)
@@ -416,7 +417,7 @@ SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 BEGIN
   RETURN QUERY
     SELECT u.id, c.is_retried, c.has_dead FROM unnest(p_ids) AS u (id)
-      CROSS JOIN LATERAL (SELECT d.reason FROM "millrace"."dead_letters" d WHERE d.id BETWEEN u.id AND u.id ORDER BY d.id LIMIT 1) d
+      CROSS JOIN LATERAL (SELECT d.reason, d.queue_id FROM "millrace"."dead_letters" d WHERE d.id BETWEEN u.id AND u.id ORDER BY d.id LIMIT 1) d
       CROSS JOIN LATERAL (
         SELECT bool_and(s.kind IN ('call', 'callMany')) AS are_calls,
             bool_or(s.state = 'failed' AND (d.reason = s.error OR strpos(d.reason, s.quote) > 0 OR strpos((
@@ -441,7 +442,8 @@ BEGIN
             SELECT f.id, f.bytes, f.all_settled FROM "millrace"."fan_outs" f WHERE f.run_id = u.id AND f.name = s.name OFFSET 0) f ON true
           WHERE s.state = 'failed' AND s.position > s.seen OR s.state = 'waiting' AND NOT f.all_settled) c
       -- see bury_late
-      WHERE c.are_calls AND c.is_cause AND (SELECT r.state FROM "millrace"."runs" r WHERE r.id = u.id) = 'failed';
+      WHERE c.are_calls AND c.is_cause AND (SELECT r.state FROM "millrace"."runs" r WHERE r.id = u.id) = 'failed'
+        AND (SELECT j.declaration -> 'atMostOnce' FROM "millrace"."jobs" j WHERE j.queue_id = d.queue_id) IS NULL;
 END
 $$;
 --> statement-breakpoint
@@ -580,8 +582,13 @@ BEGIN
   LOOP
     UPDATE "millrace"."steps" s
       SET state = CASE WHEN s.kind IN ('call', 'callMany') THEN 'waiting' ELSE 'pending' END, position = NULL, attempts = 0,
-          ended_at = NULL, due_at = CASE WHEN s.state <> 'pending' THEN s.due_at END
+          ended_at = NULL, due_at = CASE WHEN s.state <> 'pending' THEN s.due_at END,
+          error = CASE WHEN s.kind NOT IN ('call', 'callMany') THEN s.error END
       WHERE s.ctid = v_step.row;
+    -- a caller only waits now, maybe for long, and must not look as if it were failing
+    IF v_step.kind IN ('call', 'callMany') THEN
+      UPDATE "millrace"."messages" m SET last_error = NULL WHERE m.id = v_step.run_id AND m.last_error IS NOT NULL;
+    END IF;
     IF v_step.kind = 'callMany' THEN
       PERFORM "millrace"."resume_fan_out"(v_step.run_id, v_step.name);
     END IF;
@@ -1626,24 +1633,25 @@ END
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/awaited_calls.sql
--- The names of the calls that a run waits for; null: it also waits for something else. Only the open steps that it has reached last
--- count, because an earlier one may have lost a race.
+-- The names of the calls that a run waits for; null: it also waits for something else. A wait for a signal that it has reached before
+-- its last call doesn't count, because that may have lost a race. Whatever has a time counts, because the run is parked again then.
 CREATE OR REPLACE FUNCTION "millrace"."awaited_calls"(p_id bigint) RETURNS text[]
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 BEGIN
   RETURN (
-    SELECT CASE WHEN bool_and(s.kind IN ('call', 'callMany')) THEN array_agg(s.name) END
-      FROM (SELECT s.name, s.kind, s.seen FROM "millrace"."steps" s WHERE s.run_id = p_id AND s.position IS NULL ORDER BY s.due_at OFFSET 0) s
-      GROUP BY s.seen ORDER BY s.seen DESC NULLS LAST LIMIT 1);
+    SELECT array_agg(s.name) FILTER (WHERE s.is_call) FROM (
+      SELECT s.name, s.kind IN ('call', 'callMany') AS is_call, s.seen, s.due_at FROM "millrace"."steps" s
+        WHERE s.run_id = p_id AND s.position IS NULL ORDER BY s.due_at OFFSET 0) s
+      HAVING count(s.due_at) = 0 AND max(s.seen) FILTER (WHERE s.is_call) > coalesce(max(s.seen) FILTER (WHERE NOT s.is_call), -1));
 END
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/call_chain.sql
--- A run, its caller, that one's caller and so on, as long as they haven't ended. o_step is the step that has called the row before.
+-- A run, its caller, that one's caller and so on, as long as they haven't ended.
 CREATE OR REPLACE FUNCTION "millrace"."call_chain"(p_id bigint)
-RETURNS TABLE (o_id bigint, o_step text, o_queue_id integer, o_key text, o_is_parked boolean)
+RETURNS TABLE (o_id bigint, o_queue_id integer, o_key text, o_is_parked boolean)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET plan_cache_mode = force_generic_plan SET jit = off AS $$
@@ -1654,45 +1662,46 @@ BEGIN
       INTO o_queue_id, o_key, o_is_parked FROM "millrace"."messages" m WHERE m.id = o_id;
     EXIT WHEN NOT FOUND;
     RETURN NEXT;
-    SELECT s.run_id, s.name INTO o_id, o_step FROM (
-      SELECT s.run_id, s.name FROM "millrace"."steps" s WHERE s.child_id = o_id
+    SELECT s.run_id INTO o_id FROM (
+      SELECT s.run_id FROM "millrace"."steps" s WHERE s.child_id = o_id
       UNION ALL
-      SELECT f.run_id, f.name FROM "millrace"."fan_outs" f
+      SELECT f.run_id FROM "millrace"."fan_outs" f
         WHERE f.id = (SELECT c.fan_out_id FROM "millrace"."fan_out_children" c WHERE c.child_id = o_id)) s;
   END LOOP;
 END
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/runs_behind.sql
--- Of the runs that a parked run waits for, at any depth, those that have this job and key. A null stands for inputs of a fan-out
--- that have no run yet.
-CREATE OR REPLACE FUNCTION "millrace"."runs_behind"(p_id bigint, p_queue_id integer, p_key text) RETURNS bigint[]
+-- The runs with this job and key that a parked run can't go on without, up to p_depth calls away; null: it can, because one of its
+-- calls leads to none, and may win a race. A null among them stands for inputs of a fan-out that have no run yet.
+CREATE OR REPLACE FUNCTION "millrace"."runs_behind"(p_id bigint, p_queue_id integer, p_key text, p_depth integer) RETURNS bigint[]
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
 SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
-  v_callers bigint[] := ARRAY[p_id];
+  v_name text;
   v_found bigint[];
   v_ids bigint[];
 BEGIN
-  WHILE v_callers IS NOT NULL LOOP
-    SELECT array_agg(m.id) FILTER (WHERE m.state = 'delayed' AND m.is_behind IS NOT TRUE), array_agg(m.id) FILTER (WHERE m.is_behind OR c.id IS NULL)
-      INTO v_callers, v_ids
-      FROM unnest(v_callers) AS u (id)
-      CROSS JOIN unnest("millrace"."awaited_calls"(u.id)) AS a (name)
-      LEFT JOIN LATERAL (SELECT f.id, f.job, f.started FROM "millrace"."fan_outs" f WHERE f.run_id = u.id AND f.name = a.name OFFSET 0) f ON true
-      CROSS JOIN LATERAL (
-        SELECT s.child_id FROM "millrace"."steps" s WHERE s.run_id = u.id AND s.name = a.name AND s.kind = 'call'
+  FOREACH v_name IN ARRAY coalesce("millrace"."awaited_calls"(p_id), '{}') LOOP
+    WITH f AS (SELECT f.id, f.job, f.started FROM "millrace"."fan_outs" f WHERE f.run_id = p_id AND f.name = v_name)
+    SELECT array_agg(b.id) INTO v_ids
+      FROM (
+        SELECT s.child_id FROM "millrace"."steps" s WHERE s.run_id = p_id AND s.name = v_name AND s.kind = 'call'
         UNION ALL
-        (SELECT c.child_id FROM "millrace"."fan_out_children" c WHERE c.state BETWEEN 'running' AND 'running' AND c.fan_out_id = f.id
+        (SELECT c.child_id FROM "millrace"."fan_out_children" c WHERE c.state BETWEEN 'running' AND 'running' AND c.fan_out_id = (SELECT f.id FROM f)
           ORDER BY c.state, c.index)
         UNION ALL
-        (SELECT NULL FROM "millrace"."fan_out_children" c
-          WHERE f.job = (SELECT q.name FROM "millrace"."queues" q WHERE q.id = p_queue_id) AND c.fan_out_id = f.id AND c.index >= f.started
-            AND c.key = p_key LIMIT 1)) c (id)
-      LEFT JOIN LATERAL (
-        SELECT m.id, m.state, m.queue_id = p_queue_id AND m.key = p_key AS is_behind FROM "millrace"."messages" m WHERE m.id = c.id OFFSET 0) m ON true;
+        (SELECT NULL FROM f JOIN "millrace"."fan_out_children" c ON c.fan_out_id = f.id AND c.index >= f.started
+          WHERE f.job = (SELECT q.name FROM "millrace"."queues" q WHERE q.id = p_queue_id) AND c.key = p_key LIMIT 1)) c (id)
+      LEFT JOIN LATERAL (SELECT m.state, m.queue_id, m.key FROM "millrace"."messages" m WHERE m.id = c.id OFFSET 0) m ON true
+      CROSS JOIN unnest(CASE WHEN c.id IS NULL OR m.queue_id = p_queue_id AND m.key = p_key THEN ARRAY[c.id]
+        WHEN p_depth > 1 AND m.state = 'delayed' AND (SELECT r.parked FROM "millrace"."runs" r WHERE r.id = c.id)
+          THEN "millrace"."runs_behind"(c.id, p_queue_id, p_key, p_depth - 1) END) AS b (id);
+    IF v_ids IS NULL THEN
+      RETURN NULL;
+    END IF;
     v_found := v_found || v_ids;
   END LOOP;
   RETURN v_found;
@@ -1702,33 +1711,36 @@ $$;
 -- From drizzle/functions/cancel_circular_calls.sql
 -- For a run that was just parked: cancels the called runs that can never start, because they are in an ordered key behind a run that
 -- waits for them (J12). That fails the steps that have called them. Whichever run closes such a circle is parked last, so nobody else
--- has to look. A caller that also waits for a time or a signal may end without the answer, so it closes none.
+-- has to look. A caller that also waits for a time, a signal or another call may end without the answer, so it closes none.
 CREATE OR REPLACE FUNCTION "millrace"."cancel_circular_calls"(p_id bigint) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET plan_cache_mode = force_generic_plan SET jit = off AS $$
 DECLARE
+  -- far less than Postgres has stack for
+  v_depth CONSTANT integer := 50;
   v_holder record;
   v_ids bigint[];
-  v_chain record;
 BEGIN
   FOR v_holder IN
     SELECT c.* FROM "millrace"."call_chain"(p_id) WITH ORDINALITY c WHERE c.o_key IS NOT NULL
       AND (SELECT "millrace"."key_places"(q.key_concurrency, q.key_order) FROM "millrace"."queues" q WHERE q.id = c.o_queue_id) IS NULL
   LOOP
-    v_ids := "millrace"."runs_behind"(p_id, v_holder.o_queue_id, v_holder.o_key);
-    CONTINUE WHEN v_ids IS NULL;
-    SELECT bool_and(c.o_is_parked) AS is_parked,
-        bool_or(c.o_is_parked AND c.o_id <> p_id AND (c.o_step = ANY ("millrace"."awaited_calls"(c.o_id))) IS NOT TRUE) AS may_go_on
-      INTO v_chain FROM "millrace"."call_chain"(p_id) WITH ORDINALITY c WHERE c.ordinality <= v_holder.ordinality;
-    CONTINUE WHEN v_chain.may_go_on;
-    IF v_chain.is_parked THEN
+    CONTINUE WHEN "millrace"."runs_behind"(p_id, v_holder.o_queue_id, v_holder.o_key, v_depth) IS NULL;
+    -- without the lock, two runs of one caller that are parked together would each take the other for its way out
+    IF pg_try_advisory_xact_lock("millrace"."key_lock"(0, E'\n' || v_holder.o_id))
+      AND (SELECT bool_and(c.o_is_parked) FROM "millrace"."call_chain"(p_id) WITH ORDINALITY c WHERE c.ordinality <= v_holder.ordinality) THEN
+      v_ids := "millrace"."runs_behind"(v_holder.o_id, v_holder.o_queue_id, v_holder.o_key, v_depth);
+      CONTINUE WHEN v_ids IS NULL;
       CONTINUE WHEN v_ids <@ "millrace"."cancel_runs"(array_remove(v_ids, NULL), format(
         'it can never start: its key puts it behind run %s, which waits for it. Call it with another key, or give its job keyOrder: false',
         v_holder.o_id), false, false, false);
     END IF;
-    -- A caller may be parked at this moment without seeing this run, a lock was busy, or a fan-out has yet to get there.
-    UPDATE "millrace"."messages" m SET due_at = least(m.due_at, clock_timestamp() + interval '5 seconds') WHERE m.id = p_id AND m.state || '' = 'delayed';
+    -- A caller may be parked at this moment without seeing this run, a lock was busy, or a fan-out has yet to get there. That can
+    -- take days, so it looks ever more rarely (R6).
+    UPDATE "millrace"."messages" m SET due_at = least(m.due_at, clock_timestamp() + greatest(interval '5 seconds', (
+        SELECT least(interval '1 hour', clock_timestamp() - max(s.started_at)) FROM "millrace"."steps" s WHERE s.run_id = p_id AND s.position IS NULL)))
+      WHERE m.id = p_id AND m.state || '' = 'delayed';
   END LOOP;
 END
 $$;
@@ -2022,6 +2034,117 @@ BEGIN
     WHERE d.webhook_id = p_id AND d.state <> 'dead';
   UPDATE "millrace"."webhooks" w SET due_at = NULL WHERE w.id = p_id;
   RETURN 0;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/sweep_queues.sql
+-- Cleans up what claims haven't: expired leases in queues without workers, finished messages and runs after their retention,
+-- and expired dedupe keys. At most p_limit of each kind and queue; o_more means that there is more left. It never
+-- waits for a lock. In a database of another environment than p_environment, it does nothing.
+CREATE OR REPLACE FUNCTION "millrace"."sweep_queues"(
+  p_limit integer,
+  p_environment text,
+  OUT o_released bigint,
+  OUT o_died bigint,
+  OUT o_removed bigint,
+  OUT o_forgotten bigint,
+  OUT o_more boolean
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_sort = off SET enable_incremental_sort = off
+SET plan_cache_mode = force_generic_plan SET jit = off AS $$
+DECLARE
+  v_now timestamptz := clock_timestamp();
+  v_queue_id integer;
+  v_released bigint;
+  v_died bigint;
+  v_count bigint;
+  v_ids bigint[];
+BEGIN
+  o_released := 0;
+  o_died := 0;
+  o_removed := 0;
+  o_more := false;
+  o_forgotten := 0;
+  IF NOT EXISTS (
+    SELECT FROM "millrace"."installation" i
+      WHERE "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment)
+  ) THEN
+    RETURN;
+  END IF;
+  FOR v_queue_id IN SELECT q.id FROM "millrace"."queues" q ORDER BY q.id LOOP
+    SELECT d.o_released, d.o_died INTO v_released, v_died FROM "millrace"."release_due"(v_queue_id, p_limit) d;
+    IF v_released + v_died > 0 THEN
+      PERFORM "millrace"."wake_queue"(v_queue_id);
+    END IF;
+    DELETE FROM "millrace"."messages" m
+      WHERE m.id = ANY (ARRAY(
+        SELECT f.id FROM "millrace"."messages" f
+          WHERE f.queue_id = v_queue_id AND f.state = 'done' AND f.due_at <= v_now
+          ORDER BY f.due_at
+          LIMIT p_limit
+          FOR UPDATE SKIP LOCKED
+      ));
+    GET DIAGNOSTICS v_count = ROW_COUNT;
+    o_released := o_released + v_released;
+    o_died := o_died + v_died;
+    o_removed := o_removed + v_count;
+    o_more := o_more OR v_released + v_died >= p_limit OR v_count >= p_limit;
+  END LOOP;
+  FOR v_queue_id, v_ids IN
+    SELECT q.id, "millrace"."expired_runs"(q.id, q.retain_finished_ms, p_limit) FROM "millrace"."queues" q WHERE q.is_job ORDER BY q.id
+  LOOP
+    CONTINUE WHEN v_ids = '{}';
+    v_ids := "millrace"."counted_runs"(v_queue_id, v_ids, p_limit);
+    v_count := "millrace"."remove_runs"(v_ids);
+    o_removed := o_removed + v_count;
+    -- large fan-outs go one by one
+    o_more := o_more OR v_count >= p_limit OR v_count BETWEEN 1 AND cardinality(v_ids) - 1;
+  END LOOP;
+  -- claims do this too, but a queue may have gone quiet. The front of a shared limit stays, because its line is found by it.
+  PERFORM "millrace"."move_front"(f.queue_id) FROM "millrace"."queue_fronts" f
+    WHERE f.queue_id >= 0 AND NOT (SELECT "millrace"."has_old_snapshot"());
+  -- Keys that are valid until their message is done, as those of runs are at least, are checked again after a day.
+  WITH expired AS MATERIALIZED (
+    SELECT e.ctid AS row, (e.until_done OR (SELECT q.is_job FROM "millrace"."queues" q WHERE q.id = e.queue_id)) AND (
+        SELECT m.id FROM "millrace"."messages" m WHERE m.id = e.message_id AND m.queue_id = e.queue_id AND m.state <> 'done'
+      ) IS NOT NULL AS held
+      FROM "millrace"."dedupe_keys" e
+      WHERE e.expires_at <= v_now
+      ORDER BY e.expires_at
+      LIMIT p_limit
+      FOR UPDATE SKIP LOCKED
+  ), kept AS (
+    UPDATE "millrace"."dedupe_keys" k SET expires_at = v_now + interval '1 day', until_done = true
+      WHERE k.ctid = ANY (ARRAY(SELECT e.row FROM expired e WHERE e.held))
+  ), gone AS (
+    DELETE FROM "millrace"."dedupe_keys" k
+      WHERE k.ctid = ANY (ARRAY(SELECT e.row FROM expired e WHERE NOT e.held))
+  )
+  SELECT count(*) FILTER (WHERE NOT e.held), o_more OR count(*) >= p_limit INTO o_forgotten, o_more FROM expired e;
+  DELETE FROM "millrace"."paces" p WHERE p.next_at < v_now - interval '1 minute';
+  -- take_blocked leaves these when the last blocked messages of a key go in another way
+  DELETE FROM "millrace"."blocked_priorities" p WHERE p.ctid = ANY (ARRAY(
+    SELECT o.ctid FROM "millrace"."queues" q CROSS JOIN LATERAL (
+      SELECT o.ctid FROM "millrace"."blocked_priorities" o
+        WHERE o.queue_id = q.id AND (
+          SELECT b.id FROM "millrace"."messages" b WHERE b.queue_id = q.id AND b.state = 'blocked' ORDER BY b.key DESC, b.id LIMIT 1) IS NULL
+        LIMIT p_limit FOR UPDATE SKIP LOCKED) o));
+  GET DIAGNOSTICS v_count = ROW_COUNT;
+  o_more := o_more OR v_count >= p_limit;
+  DELETE FROM "millrace"."stopping_runs" s WHERE s.ctid = ANY (ARRAY(
+    SELECT o.ctid FROM "millrace"."stopping_runs" o WHERE o.until < v_now - interval '1 minute'
+      ORDER BY o.until LIMIT p_limit FOR UPDATE SKIP LOCKED));
+  GET DIAGNOSTICS v_count = ROW_COUNT;
+  o_more := o_more OR v_count >= p_limit;
+  -- their runs were cancelled
+  DELETE FROM "millrace"."limit_waits" w WHERE w.ctid = ANY (ARRAY(
+    SELECT o.ctid FROM "millrace"."limit_waits" o
+      WHERE o.due_at < v_now - interval '1 hour' AND o.run_id IS NOT NULL LIMIT p_limit FOR UPDATE SKIP LOCKED));
+  GET DIAGNOSTICS v_count = ROW_COUNT;
+  o_more := o_more OR v_count >= p_limit;
+  o_more := "millrace"."forget_starts"(p_limit) OR o_more;
 END
 $$;
 --> statement-breakpoint
