@@ -1,14 +1,13 @@
 // Publishes the package with `npm run release`, in .github/workflows/release.yml: npm uses that job's identity token
-// to sign where the package was built (its provenance). `npm run release -- --dry-run` publishes nothing, and works
-// anywhere.
-import { execFileSync } from 'node:child_process'
+// to log in, and to sign where the package was built (its provenance). `npm run release -- --dry-run` publishes
+// nothing, and works anywhere.
+import { execFileSync, spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 
 const { env } = process
 const dryRun = process.argv.includes('--dry-run')
 const committed = readFileSync('package.json', 'utf8')
 const manifest = JSON.parse(committed)
-const outputOf = (file, ...args) => execFileSync(file, args, { encoding: 'utf8' }).trim()
 
 /** npm refuses a provenance whose repository is not the one in package.json. */
 function addresses() {
@@ -19,13 +18,6 @@ function addresses() {
     homepage: manifest.homepage ?? `${page}#readme`,
     bugs: manifest.bugs ?? `${page}/issues`,
   }
-}
-
-/** Without a token, npm asks the registry whether it trusts this workflow. */
-function login() {
-  if (!env.NPM_TOKEN) return {}
-  const { host, pathname } = new URL(outputOf('npm', 'config', 'get', 'registry'))
-  return { [`npm_config_//${host}${pathname}:_authToken`]: env.NPM_TOKEN }
 }
 
 const tag = `v${manifest.version}`
@@ -39,7 +31,8 @@ const problems = [
     `package.json has the version ${manifest.version}, so the tag has to be ${tag}.`,
   !released.test(readFileSync('CHANGELOG.md', 'utf8')) &&
     `CHANGELOG.md has no date for ${manifest.version}. Replace "(unreleased)" with "(YYYY-MM-DD)".`,
-  outputOf('git', 'status', '--porcelain') !== '' && 'There are uncommitted changes. Commit them first.',
+  execFileSync('git', ['status', '--porcelain']).length > 0 &&
+    'There are uncommitted changes. Commit them first.',
 ].filter(Boolean)
 
 if (dryRun || problems.length === 0) {
@@ -47,7 +40,8 @@ if (dryRun || problems.length === 0) {
   writeFileSync('package.json', `${JSON.stringify({ ...manifest, ...addresses() }, null, 2)}\n`)
   try {
     const flags = ['--access', 'public', '--ignore-scripts', dryRun ? '--dry-run' : '--provenance']
-    execFileSync('npm', ['publish', ...flags], { stdio: 'inherit', env: { ...env, ...login() } })
+    // npm has said why, and a stack would only hide that
+    if (spawnSync('npm', ['publish', ...flags], { stdio: 'inherit' }).status !== 0) process.exitCode = 1
   } finally {
     writeFileSync('package.json', committed)
   }

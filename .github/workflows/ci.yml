@@ -51,15 +51,16 @@ jobs:
       - uses: actions/setup-node@v6
         with:
           node-version: ${{ matrix.node }}
-      # not a service, because it needs the settings of test/support/global-setup.ts
+      # not a service, because it needs the settings and the locale of the tests' own server
       - name: Start Postgres
         run: >-
           docker run --detach --name postgres --shm-size=1g --publish 127.0.0.1:5432:5432
-          --env POSTGRES_PASSWORD=postgres postgres:${{ matrix.postgres }}
+          --env POSTGRES_PASSWORD=postgres --env LANG=C.UTF-8 postgres:${{ matrix.postgres }}
           -c fsync=off -c max_connections=300 -c max_prepared_transactions=50
           -c shared_preload_libraries=pg_stat_statements -c pg_stat_statements.track=none -c pg_stat_statements.max=100000
       - run: npm ci
-      - run: docker exec postgres pg_isready --host=127.0.0.1 --timeout=30
+      - run: until docker exec postgres pg_isready --host=127.0.0.1; do sleep 1; done
+        timeout-minutes: 1
       - run: npm test
         env:
           MILLRACE_TEST_DATABASE_URL: postgres://postgres:postgres@127.0.0.1:5432/postgres

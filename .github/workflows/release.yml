@@ -17,7 +17,7 @@ jobs:
     timeout-minutes: 20
     permissions:
       contents: read
-      # npm signs the provenance with it
+      # npm logs in with it, and signs the provenance
       id-token: write
     steps:
       - uses: actions/checkout@v6
@@ -29,6 +29,3 @@ jobs:
           package-manager-cache: false
       - run: npm ci
       - run: npm run release
-        env:
-          # only for the first release: npm can't trust a workflow for a package that doesn't exist yet
-          NPM_TOKEN: ${{ secrets.NPM_TOKEN }}
