@@ -67,6 +67,9 @@ it.runIf(await canDump())("the page's statements remove all that Millrace has ad
   await query(
     url,
     `select millrace.watch_table('shop.orders', '{id}'), millrace.watch_table('shop.visits', '{id}');
+    create table shop.carts (id int primary key);
+    select millrace.watch_table('shop.carts', '{id}');
+    drop table shop.carts; -- its function stays
     create view shop.runs as select * from millrace.job_runs`,
   )
   const app = appWith(env)
