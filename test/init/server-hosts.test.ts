@@ -32,6 +32,7 @@ it.each<[string, Files, string[]]>([
   ['a server on Neon', { ...express, '.env': 'DATABASE_URL=postgres://u@ep-1.aws.neon.tech/d\n' }, ['Neon']],
   ['Next.js on Railway', { ...next, 'railway.toml': '' }, ['Railway']],
   ['Next.js on Vercel', { ...next, '.vercel/project.json': '{}', Dockerfile: '' }, ['Vercel']],
+  ['Next.js on Vercel or in Docker', { ...next, 'vercel.json': '{}', Dockerfile: '' }, ['Vercel']],
   ['Netlify', { ...manifestWith([]), 'netlify.toml': '' }, ['Netlify']],
 ])('init only gives advice for the platforms of %s', async (_, files, platforms) => {
   const advice = (await init(files)).out.split('✓ wrote')[1]!

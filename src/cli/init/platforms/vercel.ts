@@ -47,8 +47,9 @@ export function setUpVercel(project: Project, framework: Framework): Platform {
 function stepsOfNext(project: Project, isOnVercel: boolean): readonly string[] {
   const { exists } = project.draft
   const migrate = migrateBeforeStart(project)
+  const secret = isOnVercel ? ', and on Vercel a random CRON_SECRET' : ''
   if (serverFiles.some(exists) && !exists('.vercel'))
-    return [`Set ${deployedSettings.join(', ')}.`, migrate, ...serverSteps(project)]
+    return [`Set ${deployedSettings.join(', ')}${secret}.`, migrate, ...serverSteps(project)]
   return isOnVercel ? vercelSteps : [...vercelSteps, `On a server instead: ${migrate}`]
 }
 
