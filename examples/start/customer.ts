@@ -16,8 +16,8 @@ export async function subscribeCustomer(
   const { webhooks: all } = await webhooks.list({ ...acme, limit: 100 })
   const known = all.find(({ metadata }) => metadata.example === 'receiver')
   if (known !== undefined) {
-    await webhooks.update(known.id, { url })
     secret = (await webhooks.rotateSecret(known.id, { overlapMs: 0 })).secret
+    await webhooks.update(known.id, { url })
   } else if (mayCreate) {
     const marks = {
       headers: { [header]: 'acme' },

@@ -23,7 +23,7 @@ export function createExampleGuest(stopping: AbortSignal): Guest {
       await createOrdersTable(db)
       shareSettings(settings, databaseUrl)
       // only now, because the example reads DATABASE_URL when it is imported
-      example = await import('./run-example.ts')
+      example = await import('./run-example.ts').catch(showMistake)
       stops.push(example.close)
       return example.code()
     },
@@ -35,6 +35,12 @@ export function createExampleGuest(stopping: AbortSignal): Guest {
       })
     },
   }
+}
+
+/** The command line prints an error as one line, without the place where it was thrown. */
+function showMistake(error: unknown): never {
+  console.error(error)
+  throw new Error('The example has the error above. Fix it in examples/start, and start again.')
 }
 
 /** The server's settings may come from its folder or from a .env file, where an app doesn't look. */

@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises'
 import { Hono, type MiddlewareHandler } from 'hono'
 import { csrf } from 'hono/csrf'
-import { app, db, placeOrder } from '../../examples/start/app.ts'
+import { app, db, placeOrder, say } from '../../examples/start/app.ts'
 import { isForCustomer, subscribeCustomer, verifyAsCustomer } from '../../examples/start/customer.ts'
 import { routes } from '../../examples/start/routes.ts'
 import type { Grant } from '../../src/admin/keys/api-key.ts'
@@ -27,6 +27,7 @@ export async function code(): Promise<GuestCode> {
 export async function begin(port: number, isAlone: boolean): Promise<void> {
   await subscribeCustomer(`http://127.0.0.1:${port}/receiver`, { mayCreate: isAlone })
   if (isAlone) await placeOrder()
+  else say('This database has data of your own, so place an order on the example’s page')
 }
 
 export async function close(): Promise<void> {

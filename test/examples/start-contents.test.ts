@@ -1,8 +1,10 @@
 import { sql } from 'drizzle-orm'
 import { expect, it, onTestFinished } from 'vitest'
 import { readContents } from '../../scripts/start/contents.ts'
+import { createExampleGuest } from '../../scripts/start/example-guest.ts'
 import { createMillrace, type Millrace } from '../../src/millrace.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
+import type { Resources } from '../../src/runtime/host/resources.ts'
 import { createMigratedDatabase } from '../support/migrated.ts'
 
 it.each<[string, (store: Millrace) => Promise<unknown>]>([
@@ -18,12 +20,14 @@ it.each<[string, (store: Millrace) => Promise<unknown>]>([
         data: null,
       }),
   ],
-])("npm start takes %s for a user's data", async (_, write) => {
+])("npm start takes %s for a user's data, and keeps the example out", async (_, write) => {
   const database = await createMigratedDatabase()
   const db = createNodePostgresDb({ url: database.url })
   const store = createMillrace({ db })
   onTestFinished(() => store.close().then(() => database.drop()))
   expect(await readContents(db)).toEqual({ hasExample: false, hasOtherData: false })
   await write(store)
+  const guest = createExampleGuest(new AbortController().signal)
+  expect(await guest.join({ db } as Partial<Resources> as Resources, database.url, [])).toBeUndefined()
   expect(await readContents(db)).toEqual({ hasExample: false, hasOtherData: true })
 })

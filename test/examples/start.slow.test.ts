@@ -2,7 +2,9 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest'
+import { readContents } from '../../scripts/start/contents.ts'
 import { createClient } from '../../src/client/client.ts'
+import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import {
   button,
   closePages,
@@ -15,7 +17,7 @@ import {
   timeout,
 } from '../console/support/browser.ts'
 import { compiled } from '../support/compiled.ts'
-import { createTestDatabase } from '../support/database.ts'
+import { createMigratedDatabase } from '../support/migrated.ts'
 import { queryAt, npmStart, type NpmStart } from './support/npm-start.ts'
 
 const folder = mkdtempSync(join(tmpdir(), 'millrace-start-'))
@@ -82,12 +84,10 @@ describe('npm start', { timeout }, () => {
     },
   )
 
-  it("runs the example again on its database, and sends its webhook to the server's new port", async () => {
-    await restart()
-    await Promise.all([' has succeeded', verified].map((line) => server.said(line)))
-    expect(await query('select url from millrace.webhooks')).toEqual([
-      { url: `${server.url.replace('localhost', '127.0.0.1')}/receiver` },
-    ])
+  it("doesn't take the example's own data for a user's", async () => {
+    const db = createNodePostgresDb({ url: server.databaseUrl })
+    onTestFinished(() => db.close())
+    expect(await readContents(db)).toEqual({ hasExample: true, hasOtherData: false })
   })
 
   it("prints every delivery of a user's own webhook", async () => {
@@ -102,7 +102,7 @@ describe('npm start', { timeout }, () => {
     }
   })
 
-  it('adds no order by itself once the database has other data', async () => {
+  it('adds no order by itself once the database has other data, and follows the new port', async () => {
     const before = await query('select id from public.example_orders')
     await restart()
     await expect
@@ -110,19 +110,12 @@ describe('npm start', { timeout }, () => {
       .toEqual([{ url: `${server.url.replace('localhost', '127.0.0.1')}/receiver` }])
     const headers = { 'content-type': 'application/json', authorization: `Bearer ${server.key}` }
     await fetch(`${server.url}/example/orders`, { method: 'POST', headers })
-    await server.said(' has succeeded')
+    await Promise.all([' has succeeded', verified].map((line) => server.said(line)))
     expect(await query('select id from public.example_orders')).toHaveLength(before.length + 1)
   })
 
-  it('stays out of a database that only has other data', async () => {
-    await query('drop table public.example_orders')
-    await restart()
-    expect(server.exampleLink).toBeUndefined()
-    expect(await query(`select from pg_tables where schemaname = 'public'`)).toEqual([])
-  })
-
   it('stays out of an empty database at DATABASE_URL', async () => {
-    const database = await createTestDatabase()
+    const database = await createMigratedDatabase()
     onTestFinished(() => server.stop().then(() => database.drop()))
     await restart({ DATABASE_URL: database.url })
     expect(server.exampleLink).toBeUndefined()
