@@ -29,11 +29,23 @@ function versionOf(name: string, pinned: string): string {
   if (!isNewest || version === undefined) return pinned
   const major = Number.parseInt(version)
   if (keptLines.includes(`${name}@${major}`)) return `^${version}`
-  const latest = execFileSync('npm', ['view', name, 'version'], { encoding: 'utf8' }).trim()
+  const latest = view(name, 'version').trim()
   // a release candidate is ahead of `latest`
-  const newest = Number.parseInt(latest) >= major ? latest : `^${version}`
+  const newest = Number.parseInt(latest) >= major ? latest : lastCandidate(name, version)
   if (newest !== version) process.stderr.write(`${name} ${newest} instead of ${version}\n`)
   return newest
+}
+
+/** A range won't do: it ranks the build of a branch, such as `rc.5-ab785fc`, above `rc.6`. */
+function lastCandidate(name: string, version: string): string {
+  const stem = version.slice(0, version.lastIndexOf('.') + 1)
+  const all = (JSON.parse(view(name, 'versions', '--json')) as string[]).flat()
+  const numbers = all.filter((one) => one.startsWith(stem)).map((one) => Number(one.slice(stem.length)))
+  return `${stem}${Math.max(...numbers.filter(Number.isInteger))}`
+}
+
+function view(...args: string[]): string {
+  return execFileSync('npm', ['view', ...args], { encoding: 'utf8' })
 }
 
 /** The same for `name@version`. */
