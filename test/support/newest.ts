@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process'
 export const isNewest = process.env.MILLRACE_TEST_NEWEST === '1'
 
 /** Lines that tests keep on purpose, although a later one exists. */
-const keptLines = [
+const keptLines = new Set([
   // the manual lists these clients, and not MikroORM 7, which has no Knex
   '@mikro-orm/postgresql@6',
   '@prisma/adapter-pg@6',
@@ -21,14 +21,14 @@ const keptLines = [
   // Next.js, NestJS and Vercel call the compiler's API, which version 7 lacks
   'typescript@5',
   'typescript@6',
-]
+])
 
 /** What to give npm for a package. An alias or a path stays as it is. */
 function versionOf(name: string, pinned: string): string {
   const version = /^\^?(\d.*)/.exec(pinned)?.[1]
   if (!isNewest || version === undefined) return pinned
   const major = Number.parseInt(version)
-  if (keptLines.includes(`${name}@${major}`)) return `^${version}`
+  if (keptLines.has(`${name}@${major}`)) return `^${version}`
   const latest = view(name, 'version').trim()
   // a release candidate is ahead of `latest`
   const newest = Number.parseInt(latest) >= major ? latest : lastCandidate(name, version)
