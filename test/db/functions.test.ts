@@ -331,6 +331,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const name of ['failed_callers', 'failed_by_calls', 'lock_callers', 'resume_callers'])
       await call(name, [0])
     await call('hurry_runs', 'job', [0])
+    await call('hurry_calls', 0)
     await call('is_abandoned', 0)
     await call('pass_child_causes', [0], ['{}'])
     for (const name of ['try_lock_children', 'try_lock_fan_outs']) await call(name, [0], 0)

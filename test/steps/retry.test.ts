@@ -164,6 +164,33 @@ describe('R7: a retry', () => {
     expect(await job.work()).toBe(0)
   })
 
+  it.each([calls, callsMany])(
+    'starts the attempts of the runs that it waits for, at any depth (%#)',
+    async (code) => {
+      const child = await define(broken)
+      const parent = await define(({ step }) =>
+        Promise.all([step.call('one', child, 1), step.callMany('all', child, [2, 3])]),
+      )
+      const top = await define(({ step }) => code(step, parent))
+      const { id } = await top.start()
+      await parent.work()
+      expect([await top.retry(id), await child.work(), await child.work()]).toEqual([false, 3, 0])
+      child.run = () => 'fixed'
+      expect([await top.retry(id), await top.retry(id), await child.work()]).toEqual([true, false, 3])
+      await parent.work()
+      expect((await top.resume(id)).state).toBe('succeeded')
+    },
+  )
+
+  it('starts no attempt of a run whose caller was cancelled', async () => {
+    const child = await define(broken)
+    const parent = await define(({ step }) => step.call('ocr', child, 1))
+    const { id } = await parent.start()
+    await child.work()
+    await parent.cancel(id)
+    expect([await parent.retry(id), await child.work()]).toEqual([false, 0])
+  })
+
   /** Like `pLimit(2)`: whenever one ends, it starts the next. */
   function inPairs(start: (item: number) => Promise<unknown>): Promise<unknown[]> {
     const all: Promise<unknown>[] = []

@@ -105,8 +105,8 @@ function cancel(on: Executor, ids: SQL, scope: CancelScope | null, byDefault: bo
 }
 
 /**
- * Lets a failed run continue at the step that failed (R7), with its callers (R25), or starts its next attempt now. Returns false
- * if it has no dead letter, and waits for no attempt. One statement.
+ * Lets a failed run continue at the step that failed (R7), with its callers (R25), or starts its next attempt now, and those
+ * of the runs that it waits for. Returns false if there is no dead letter and no such attempt. One statement.
  *
  * @throws INVALID_NAME, INVALID_INPUT
  */
@@ -124,7 +124,7 @@ export async function retryRun(
     { job, key: address },
     id,
     sql`case when cardinality(${qualified(on, 'redrive_dead_letters')}(${job}::text, array[${id}], 1)) > 0 then true
-      else ${qualified(on, 'hurry_runs')}(${job}::text, array[${id}]) > 0 end`,
+      else ${qualified(on, 'hurry_runs')}(${job}::text, array[${id}]) + ${qualified(on, 'hurry_calls')}(${id}) > 0 end`,
   )
 }
 

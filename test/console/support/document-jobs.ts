@@ -27,10 +27,13 @@ export function declareDocuments(app: App) {
       })
     },
   )
+  const patient = app.job('patient', { input: z.string() }, ({ data, step }) =>
+    step.call('read', ocr, data, { maxAttempts: 2, backoff: { baseMs: 3_600_000 } }),
+  )
   const upload = (id: string): Promise<void> =>
     app.store.transaction(async (tx) => {
       await tx.execute(sql`insert into public.documents values (${id}, 'processing')`)
       await ingest.send(id, { tx })
     })
-  return { service, ocr, upload }
+  return { service, ocr, patient, upload }
 }

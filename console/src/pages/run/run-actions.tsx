@@ -18,6 +18,7 @@ const refusals = {
   ended: 'This run has already ended.',
   notFailed: 'This run was already retried, or its dead letter was deleted.',
   notPaused: 'The next attempt is already due, or waits for a limit.',
+  noCallPaused: 'No called run waits for its next attempt.',
 }
 
 function refuse(why: keyof typeof refusals): never {
@@ -55,6 +56,15 @@ export function RunActions({ run, steps }: { run: Run; steps: RunStep[] }): Reac
           done="The next attempt starts now."
         >
           Retry now
+        </Action>
+      )}
+      {steps.some(({ state, child, children }) => state === 'waiting' && (child ?? children)) && (
+        <Action
+          scopes={['manage', 'publish']}
+          run={async () => (await job.retry(run.id)) || refuse('noCallPaused')}
+          done="The waiting attempts start now."
+        >
+          Retry called runs now
         </Action>
       )}
       {may('publish') && (
