@@ -118,6 +118,7 @@ describe.skipIf(!hasBrowser)("an app's console, for somebody on call", { timeout
     const page = await open('/')
     await page.getByRole('link', { name: 'Job ocr' }).waitFor()
     expect(await page.locator('main').innerText()).toMatch(/Failed runs\s+6\s/)
+    await page.getByRole('region', { name: 'Activity' }).getByText('failed, with callers').waitFor()
     expect(await page.getByRole('link', { name: 'Job ingest' }).count()).toBe(0)
     await page.getByRole('searchbox', { name: 'Search' }).fill('doc_c3')
     await page.keyboard.press('Enter')
@@ -140,6 +141,17 @@ describe.skipIf(!hasBrowser)("an app's console, for somebody on call", { timeout
     documents.service.isDown = false
     await button(page, 'Retry now').click()
     await page.getByRole('region', { name: 'Result' }).getByText('text of doc_g7').waitFor()
+    expectClean(page)
+  })
+
+  it('R7: starts the next attempt of a called run from the page of its caller', async () => {
+    documents.service.isDown = true
+    const { id } = await documents.patient.send('doc_h8')
+    await expect.poll(async () => (await app.store.queue('ocr').peek('delayed')).length).toBe(1)
+    const page = await open(`/jobs/patient/runs/${id}`)
+    documents.service.isDown = false
+    await button(page, 'Retry called runs now').click()
+    await page.getByRole('region', { name: 'Result' }).getByText('text of doc_h8').waitFor()
     expectClean(page)
   })
 

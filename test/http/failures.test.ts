@@ -89,6 +89,14 @@ it('a queue needs attention while a message waits for a retry, and for a day aft
     { name: 'pulled', failure: { cause: 'other', error: 'timeout: my own', nextAttemptAt: null } },
     { name: 'pushed', failure: { cause: 'redirect', nextAttemptAt: expect.any(String) } },
   ])
+  world.receiver.answerNext({ status: 500 })
+  await pushed.send({ data: 3, maxAttempts: 1 })
+  await expect
+    .poll(async () => (await client.overview()).failingQueues.slice(1))
+    .toMatchObject([
+      { name: 'pushed', failure: { cause: 'redirect' } },
+      { name: 'pushed', failure: { error: expect.stringContaining('500'), nextAttemptAt: null } },
+    ])
   await world.sql(`update millrace.dead_letters set died_at = now() - interval '25 hours'`)
   expect(await pulled.failure()).toBeNull()
 })

@@ -15,7 +15,7 @@ export interface Overview {
     tenant: string | null
     cause: FailureCause
   }[]
-  /** Queues with a message that waits for a retry, or with a dead letter of the last day: at most 10. */
+  /** Queues with a message that waits for a retry, or with a dead letter of the last day: at most 10. One with both comes twice. */
   failingQueues: FailingQueue[]
   /** Deliveries that failed, and those that wait for them. */
   deliveries: { retrying: number; blocked: number; dead: number }

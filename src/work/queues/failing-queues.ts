@@ -17,8 +17,8 @@ export async function getQueueFailure(db: Db, queue: string): Promise<CurrentFai
 }
 
 /**
- * Lists up to 10 queues in which a message or step waits for a retry, or whose last dead letter is less than a day old. It
- * only reads the messages that are due next, because millions may be delayed. One statement.
+ * Lists up to 10 queues in which a message or step waits for a retry, or whose last dead letter is less than a day old. One
+ * with both comes twice. It only reads the messages that are due next, because millions may be delayed. One statement.
  *
  * @param only the name of one queue, which is then searched further. Without it, a failure that a called run has caused only
  *   counts for that run's job (R25).
@@ -39,11 +39,12 @@ export async function listFailingQueues(db: Db, only?: string): Promise<FailingQ
     name: string
     is_job: boolean
     has_target: boolean
-    error: string
+    error: string | null
+    reason: string | null
     next: string | null
   }>(
     db,
-    sql`select q.name, q.is_job, q.target_url is not null as has_target, coalesce(m.last_error, l.reason) as error,
+    sql`select q.name, q.is_job, q.target_url is not null as has_target, m.last_error as error, l.reason,
         case when not q.paused then ${isoText(sql`m.next_at`)} end as next
       from (select * from ${queues} q where ${wanted} order by q.name limit ${maxQueues}::integer) q
       left join lateral (
@@ -60,9 +61,12 @@ export async function listFailingQueues(db: Db, only?: string): Promise<FailingQ
         where case when l.died_at > now() - interval '24 hours' then ${isOwn} end limit 1) l on true
       where coalesce(m.last_error, l.reason) is not null order by q.name limit ${maxNamed}::integer`,
   )
-  return rows.map(({ name, is_job, has_target, error, next }) => ({
-    name,
-    isJob: is_job,
-    failure: { cause: has_target ? causeOf(error) : 'other', error, answer: null, nextAttemptAt: next },
-  }))
+  return rows.flatMap(({ name, is_job, has_target, ...row }) => {
+    const entry = (error: string | null, nextAttemptAt: string | null): FailingQueue[] => {
+      if (error === null) return []
+      const cause = has_target ? causeOf(error) : 'other'
+      return [{ name, isJob: is_job, failure: { cause, error, answer: null, nextAttemptAt } }]
+    }
+    return [...entry(row.error, row.next), ...entry(row.reason, null)]
+  })
 }

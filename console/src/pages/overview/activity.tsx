@@ -10,7 +10,8 @@ export function ActivityPanel() {
       seriesOf={({ published, delivered, failed, runs }) => [
         { title: 'Events published', counts: published },
         { title: 'Deliveries', counts: delivered, failed: { counts: failed, name: 'failed attempts' } },
-        runSeries(runs),
+        // the figure above counts a caller that has failed with its called run only once
+        { ...runSeries(runs), failed: { counts: runs.failed, name: 'failed, with callers' } },
       ]}
     />
   )

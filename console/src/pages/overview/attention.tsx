@@ -43,7 +43,7 @@ export function Attention({ overview: { failing, failingQueues } }: { overview: 
           </li>
         ))}
         {failingQueues.map(({ name, isJob, failure: { cause, error, nextAttemptAt } }) => (
-          <li key={name}>
+          <li key={`${name} ${nextAttemptAt === null}`}>
             <div>
               {isJob ? (
                 <Link
