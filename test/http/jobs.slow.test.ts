@@ -110,9 +110,10 @@ it('a step that waits for its retry shows its error in lists and on the overview
   await expect
     .poll(() => client.runs({ job: 'order', key: 'slow' }))
     .toMatchObject({ runs: [{ state: 'waiting', error }] })
-  expect((await client.overview()).failingQueues).toMatchObject([
-    { isJob: true, failure: { error, nextAttemptAt: expect.any(String) } },
-  ])
+  expect((await client.overview()).failingQueues[0]).toMatchObject({
+    isJob: true,
+    failure: { error, nextAttemptAt: expect.any(String) },
+  })
 })
 
 it("signals by any dedupe key, and doesn't reach the run through another job or tenant", async () => {
@@ -187,6 +188,7 @@ it('millrace jobs lists, shows, signals, retries and cancels, and fails if nothi
     ['list', 0, /order +active/],
     ['runs --tenant cli --state failed', 0, /order +failed +cli.*carrier/],
     [`steps order ${failed}`, 0, /ship +run +failed +2/],
+    [`steps order ${failed}`, 0, /bill +call .* invoice \d+/],
     [`retry order ${failed}`, 0, /continues/],
     ['signal order key:turn approval', 1, /takes a dedupe key.*jobs runs JOB --key KEY/],
     ['runs order --key turn', 0, /key +dedupe key.* turn +cli /is],
@@ -226,7 +228,12 @@ it('millrace jobs groups the failures, translates their stacks, and retries thos
   expect(out).not.toContain('order-jobs.ts')
   jobs.broken.clear()
   expect((await cli('retry-all', 'order', '--error', '')).err).toContain('must not be empty')
-  expect((await cli('retry-all', 'order', '--error', 'timed out')).out).toContain('retried 0 runs')
+  expect(await cli('retry-all', 'order', '--error', 'timed out')).toMatchObject({
+    code: 0,
+    out: expect.stringContaining('retried 0 runs'),
+    err: expect.stringMatching(/No group has this error.*millrace jobs failures order/),
+  })
+  expect((await cli('retry-all', '--help')).out).toContain('ignore the ids in errors')
   for (const id of ids) expect(await order.get(id)).toMatchObject({ state: 'failed' })
   expect((await cli('retry-all', 'order', '--error', 'carrier is')).out).toMatch(/retried \d+ runs/)
   for (const id of ids) await jobs.reaches(id, 'succeeded')

@@ -46,6 +46,10 @@ export function addRunCommands(jobs: Command, cli: Cli): void {
   serverCommand(jobs, cli, 'retry-all <job>', retryAll)
     .description('Do what `retry` does for all failed and retrying runs of a job.')
     .option('--error <text>', 'only the groups of `jobs failures` whose error contains this text')
+    .addHelpText(
+      'after',
+      '\nGroups ignore the ids in errors: --error with an id retries a whole group, or nothing.',
+    )
 }
 
 function address(text: string): RunAddress {
@@ -66,8 +70,8 @@ function steps(
   return list({
     page: async () => ({ steps: await client.job(job).steps(run, { ...flags, ...options }), next: null }),
     items: (page) => page.steps,
-    head: ['step', 'kind', 'state', 'attempts', 'started', 'last error', 'result'],
-    row: ({ name, kind, state, attempts, startedAt, error, result, shortened }) =>
+    head: ['step', 'kind', 'state', 'attempts', 'started', 'last error', 'result', 'called run'],
+    row: ({ name, kind, state, attempts, startedAt, error, result, shortened, child }) =>
       [
         name,
         kind,
@@ -76,6 +80,7 @@ function steps(
         startedAt,
         shortError(error),
         result ?? (shortened ? '(see --name)' : null),
+        child && `${child.job} ${child.id}`,
       ].map(cell),
     none: 'No steps were found.',
   })

@@ -33,6 +33,10 @@ export async function retryAll(
     cli.io.stderr.write(
       `Only the largest groups were searched. \`millrace queues redrive ${cell(job)}\` retries every failed run.\n`,
     )
+  if (wanted !== '' && !failures.groups.some(({ error }) => oneLine(error).includes(wanted)))
+    cli.io.stderr.write(
+      `No group has this error. Groups ignore ids, and only their latest error is searched: see \`millrace jobs failures ${cell(job)}\`.\n`,
+    )
 }
 
 function isPartial({ more, capped }: JobFailures): boolean {
