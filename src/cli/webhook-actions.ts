@@ -67,7 +67,11 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     'Move a webhook to another place in its stream. It sends every event after that place, even if it was sent before.',
     seek,
   )
-    .argument('<place>', 'start, an offset to continue after, or a time such as 2026-01-15T12:00:00Z', place)
+    .argument(
+      '<place>',
+      'start, now, an offset to continue after, or a time such as 2026-01-15T12:00:00Z',
+      place,
+    )
     .option('--skip-retries', 'earlier events that wait for a retry become dead letters')
   action('redrive', 'Send dead letters again, with a new set of attempts.', redrive)
     .option('--since <time>', 'only events that became dead letters at or after this time', time)
@@ -304,8 +308,10 @@ function deliveryState(text: string): ListedState {
 
 function place(text: string): SeekTarget {
   if (text === 'start') return { offset: 0 }
+  // any future time means after the last event, whatever this machine's clock says
+  if (text === 'now') return { time: new Date('9999-01-01') }
   if (/^\d+$/.test(text)) return { offset: anyOffset(text) }
-  return { time: timeIn(text, 'start, an offset or a time') }
+  return { time: timeIn(text, 'start, now, an offset or a time') }
 }
 
 function time(text: string): Date {

@@ -191,7 +191,7 @@ describe('millrace webhooks', () => {
     expect((await webhooks('seek', id, '2999-01-01T00:00:00Z')).out).toBe(
       `${moved}\n! 1 earlier event will still be retried: add --skip-retries to prevent that\n`,
     )
-    expect((await webhooks('seek', id, '2999-01-01T00:00:00Z', '--skip-retries')).out).toBe(
+    expect((await webhooks('seek', id, 'now', '--skip-retries')).out).toBe(
       `${moved}, and has 1 dead letter\n`,
     )
   })
@@ -223,7 +223,7 @@ describe('millrace webhooks', () => {
     const { id } = await client.webhooks.create({ stream: 'refused', url: receiver.url })
     expect(await webhooks('seek', id, 'yesterday')).toMatchObject({
       code: 2,
-      err: expect.stringContaining('It must be start, an offset or a time such as'),
+      err: expect.stringContaining('It must be start, now, an offset or a time such as'),
     })
     expect(await webhooks('retry', id, '5')).toMatchObject({
       code: 1,

@@ -67,7 +67,8 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     ] as const) {
       await button(page, 'More').click()
       await page.getByRole('menuitem', { name: 'Send again or skip…' }).click()
-      await page.getByLabel('Published since').fill('2999-01-01T00:00')
+      if (skips) await page.getByText('From now on').click()
+      else await page.getByLabel('Published since').fill('2999-01-01T00:00')
       await page.getByLabel('Skip earlier retries').setChecked(skips)
       await button(page, 'Start from there').click()
       await page.getByText(said).waitFor()

@@ -112,7 +112,9 @@ function Replay({ webhook, close }: { webhook: Webhook; close: () => void }) {
   const [skipRetries, setSkipRetries] = useState(false)
   const { mutate, isPending, error } = useMutation({
     async mutationFn(place: string) {
-      const target = by === 'time' ? { time: new Date(place) } : { offset: Number(place) }
+      // any future time means after the last event, whatever this browser's clock says
+      const time = new Date(by === 'now' ? '9999-01-01' : place)
+      const target = by === 'offset' ? { offset: Number(place) } : { time }
       const offset = await client.webhooks.seek(id, { ...target, skipRetries })
       const earlier = skipRetries
         ? 'Earlier retries are dead letters now.'
@@ -139,26 +141,14 @@ function Replay({ webhook, close }: { webhook: Webhook; close: () => void }) {
           data={[
             { value: 'time', label: 'Since a time' },
             { value: 'offset', label: 'After an offset' },
+            { value: 'now', label: 'From now on' },
           ]}
         />
-        {by === 'time' ? (
-          <TextInput
-            key="time"
-            name="place"
-            label="Published since"
-            type="datetime-local"
-            step={1}
-            required
-          />
-        ) : (
-          <TextInput
-            key="offset"
-            name="place"
-            label="After offset"
-            inputMode="numeric"
-            pattern="\d+"
-            required
-          />
+        {by === 'time' && (
+          <TextInput name="place" label="Published since" type="datetime-local" step={1} required />
+        )}
+        {by === 'offset' && (
+          <TextInput name="place" label="After offset" inputMode="numeric" pattern="\d+" required />
         )}
         <Checkbox
           label="Skip earlier retries"
