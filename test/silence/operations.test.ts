@@ -36,8 +36,8 @@ const excused: Record<string, string> = {
   claim_messages: 'lease_messages for earlier releases',
   lock_ready: 'lock_next for earlier releases',
   'work/node-ts-bus/failure.ts': 'fail_messages, after it has set a header',
-  'server/http/job-lists/change-failures.ts':
-    'ends delays of rows that nobody has locked, and wakes the queue',
+  hurry_runs: 'ends delays of rows that nobody has locked, and wakes the queue',
+  hurry_calls: 'hurry_runs for the runs that a run has called',
 }
 
 /** The texts of a folder's files, without SQL comments. */

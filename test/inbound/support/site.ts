@@ -39,7 +39,7 @@ export function siteOf(app: { fetch(request: Request): Response | Promise<Respon
       return {
         ...{ ...sender, name },
         send: async (options, to = site) => (await to.post(name, await sender.sample(options))).status,
-        events: async () => (await client.stream(stream).read({ tenant: tenant ?? undefined })).events,
+        events: async () => (await client.stream(stream).read(tenant ? { tenant } : {})).events,
       }
     },
   }
