@@ -439,8 +439,8 @@ BEGIN
                 max(s.seen) OVER () AS seen
               FROM "millrace"."steps" s WHERE s.run_id = u.id) s
           LEFT JOIN LATERAL (
-            SELECT f.id, f.bytes, f.all_settled FROM "millrace"."fan_outs" f WHERE f.run_id = u.id AND f.name = s.name OFFSET 0) f ON true
-          WHERE s.state = 'failed' AND s.position > s.seen OR s.state = 'waiting' AND NOT f.all_settled) c
+            SELECT f.id, f.bytes, f.all_settled, f.is_open FROM "millrace"."fan_outs" f WHERE f.run_id = u.id AND f.name = s.name OFFSET 0) f ON true
+          WHERE s.state = 'failed' AND s.position > s.seen OR s.state = 'waiting' AND NOT (f.all_settled AND f.is_open)) c
       -- see bury_late
       WHERE c.are_calls AND c.is_cause AND (SELECT r.state FROM "millrace"."runs" r WHERE r.id = u.id) = 'failed'
         AND (SELECT j.declaration -> 'atMostOnce' FROM "millrace"."jobs" j WHERE j.queue_id = d.queue_id) IS NULL;

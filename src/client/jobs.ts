@@ -86,7 +86,7 @@ export interface JobClient<Chunk = unknown> {
   cancel(run: RunAddress, options?: RunOptions & CancelScope): Promise<boolean>
   /** Cancels all unfinished runs with a key, a tenant, or both, and the runs that they have called. Returns how many matched. */
   cancelAll(selection: RunSelection, options?: CancelScope & CreateOptions): Promise<number>
-  /** Continues a failed run and the callers that failed with it, or starts a run's next attempt now. False: neither applies. */
+  /** Continues a failed run and the callers that failed with it, or starts its or its called runs' next attempt now. False: neither applies. */
   retry(run: RunAddress, options?: RunOptions & CreateOptions): Promise<boolean>
   /** Creates a token for `followRun` in `millrace/live`. */
   token(run: RunAddress, options?: RunOptions & NewRunToken & CreateOptions): Promise<CreatedToken>

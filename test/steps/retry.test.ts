@@ -100,6 +100,22 @@ describe('R25: a retry of a called run', () => {
     expect((await parent.resume(id)).result).toEqual(['fixed', ['fixed']])
   })
 
+  it.each([
+    ['failed', true],
+    ['waiting', false],
+  ])('leaves a caller %s if its other children were cancelled: %s', async (state, isCancelled) => {
+    const [child, other] = [await define(broken), await define(() => 'sent')]
+    const parent = await define(({ step }) =>
+      Promise.all([calls(step, child), step.callMany('all', other, [1], { allSettled: true })]),
+    )
+    const { id } = await parent.start(once)
+    for (const job of [child, parent]) await job.work()
+    if (isCancelled) expect(await parent.cancel(id)).toBe(true)
+    await child.queue.redrive()
+    expect((await parent.resume(id)).state).toBe(state)
+    expect(await other.work()).toBe(isCancelled ? 0 : 1)
+  })
+
   it('continues callers at any depth, also in bulk, and the overview counts each failure once', async () => {
     const before = await readOverview(open().db)
     const child = await define(broken)

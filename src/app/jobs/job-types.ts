@@ -342,7 +342,7 @@ export interface Runs<
   ): Answer<number, Tx>
   /**
    * Lets a failed run continue at the step that failed (R7), and so one that was failing at its `finishWithinMs` (R16).
-   * A run that waits for its next attempt starts now. Returns false for any other run.
+   * If it waits for its next attempt, or a run that it has called does, that starts now. Returns false for any other run.
    *
    * - Callers that have failed because of it go on too, once all of their failed calls were retried, unless they have
    *   `atMostOnce` (R25).
