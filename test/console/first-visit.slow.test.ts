@@ -62,7 +62,7 @@ describe.skipIf(!hasBrowser)('a first visit to the console or the portal, in a b
     await page.getByRole('link', { name: 'Go to the endpoint' }).click()
     await button(page, 'Send test event').click()
     await page.getByText('It works: your server accepted the test event.').waitFor()
-    await page.getByText('order.shipped').waitFor() // the types of the endpoint
+    await page.locator('header').getByText('order.shipped').waitFor() // the types of the endpoint
     const data = { id: 'o_9', note: secret?.slice(0, 3) }
     await site.client.stream('events').publish({ type: 'order.shipped', tenant: 'acme', data })
     await page.locator('summary').getByText('order.shipped').click()

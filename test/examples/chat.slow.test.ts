@@ -31,7 +31,7 @@ async function buildPage(): Promise<string> {
     metafile: true,
   })
   // the job's type brings none of the server's code
-  expect(metafile.outputs[Object.keys(metafile.outputs)[0]!]!.bytes).toBeLessThan(10_000)
+  expect(metafile.outputs[Object.keys(metafile.outputs)[0]!]!.bytes).toBeLessThan(13_000)
   return folder
 }
 

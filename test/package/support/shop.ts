@@ -132,7 +132,7 @@ async function visitPages({ settings }: Shop, origin: string): Promise<void> {
   // first, so that the operator's session can't be what lets the customer in
   await page.goto(`${origin}/portal`)
   await page.getByRole('link', { name: /\/hooks/ }).click()
-  await page.getByText('order.placed').first().waitFor()
+  await page.locator('summary').getByText('order.placed').first().waitFor()
 
   await page.goto(`${origin}/millrace`)
   await page.getByLabel('API key').fill(settings.MILLRACE_ROOT_KEY!)
