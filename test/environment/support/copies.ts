@@ -46,8 +46,8 @@ async function dumpAndRestore(url: string): Promise<TestDatabase> {
   const copy = await createTestDatabase()
   const client = new pg.Client({ connectionString: copy.url })
   await client.connect()
-  // psql's own commands are not SQL
-  await client.query(stdout.replaceAll(/^\\.*$/gm, ''))
+  // psql's own commands are not SQL, and servers before 17 lack that setting
+  await client.query(stdout.replaceAll(/^(\\|SET transaction_timeout).*$/gm, ''))
   await client.end()
   return copy
 }
