@@ -11,6 +11,7 @@ import {
 } from '../../src/app/entries/node-app.ts'
 import { testApp, type TestApp } from '../../src/app/testing/test-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
+import { isLong } from '../support/long-tests.ts'
 
 const [second, minute, hour, day] = [1000, 60_000, 3_600_000, 86_400_000]
 const backoff = { baseMs: minute, maxMs: minute }
@@ -74,6 +75,15 @@ const places: [string, (run: JobRun<unknown>) => unknown, string][] = [
 
 describe.each(places)('in a %s', (place, run, state) => {
   const single = declare(`${place}-single`, { maxAttempts: 1 }, run)
+  const firstErrors = new Map<string, unknown>()
+  const named = declare<string>(`${place}-named`, { maxAttempts: 1 }, (run) => {
+    function poll({ attempt }: { attempt: number }): void {
+      note(`${run.data}, attempt ${attempt}`)
+      const error = firstErrors.get(run.data)
+      if (firstErrors.delete(run.data)) throw error
+    }
+    return place === 'step' ? run.step.run('poll', poll) : poll(run)
+  })
   const triple = declare(`${place}-triple`, { maxAttempts: 3, backoff }, run)
   const once = declare(`${place}-once`, { atMostOnce: true }, run)
   const limited = declare(
@@ -87,22 +97,26 @@ describe.each(places)('in a %s', (place, run, state) => {
     run,
   )
 
-  it.each<[string, () => unknown, number]>([
-    ['a fraction', () => snooze(hour + 0.5), hour],
-    ['a wrapped one', () => new Error('query failed', { cause: snooze(hour) }), hour],
-    ['the latest of several', () => new AggregateError([snooze(minute), snooze(hour)]), hour],
-    ['one from around', () => Object.assign(new Error('slow down'), { status: 429 }), hour],
-    ['0 after a second', () => snooze(0), second],
-    ['a negative delay after a second', () => snooze(-5), second],
-    ['a past date after a second', () => snooze(new Date(0)), second],
-  ])('R29: follows %s', async (_, make, ms) => {
-    errors = [make()]
-    await single.send()
+  it('R29: follows its delay', async () => {
+    const cases: Record<string, [unknown, number]> = {
+      'a fraction': [snooze(hour + 0.5), hour],
+      'a wrapped one': [new Error('query failed', { cause: snooze(hour) }), hour],
+      'the latest of several': [new AggregateError([snooze(minute), snooze(hour)]), hour],
+      'one from around': [Object.assign(new Error('slow down'), { status: 429 }), hour],
+      '0': [snooze(0), second],
+      'a negative delay': [snooze(-5), second],
+      'a past date': [snooze(new Date(0)), second],
+    }
+    for (const [name, [error]] of Object.entries(cases)) {
+      firstErrors.set(name, error)
+      await named.send(name)
+    }
     await test.advance(2 * hour)
-    expect(notes).toEqual([
-      [1, 0],
-      [1, ms],
-    ])
+    for (const [name, [, ms]] of Object.entries(cases))
+      expect(
+        notes.filter(([what]) => what === `${name}, attempt 1`).map(([, at]) => at),
+        name,
+      ).toEqual([0, ms])
   })
 
   it('R29: follows a date', async () => {
@@ -114,17 +128,24 @@ describe.each(places)('in a %s', (place, run, state) => {
     expect(noted()).toEqual([1, 1])
   })
 
-  it.each([Number.NaN, Infinity, 367 * day, '60', undefined, new Date(Number.NaN), new Date('2999-01-01')])(
-    'R29: snooze(%s) is a failure that says why',
-    async (when) => {
-      errors = [snooze(when as number)]
-      const { id } = await single.send()
-      await test.runUntilIdle()
-      const error = expect.stringContaining('needs a time in the next 366 days')
-      expect(await single.get(id)).toMatchObject({ state: 'failed', error })
-      expect(seen[0]).toEqual({ isLast: true, isInterrupted: false })
-    },
-  )
+  it('R29: with an unusable time, it is a failure that says why', async () => {
+    const times = [
+      Number.NaN,
+      Infinity,
+      367 * day,
+      '60',
+      undefined,
+      new Date(Number.NaN),
+      new Date('2999-01-01'),
+    ]
+    errors = times.map((when) => snooze(when as number))
+    const sent = await Promise.all(times.map(() => single.send()))
+    await test.runUntilIdle()
+    const error = expect.stringContaining('needs a time in the next 366 days')
+    for (const { id } of sent) expect(await single.get(id)).toMatchObject({ state: 'failed', error })
+    expect(seen.filter(({ isLast, isInterrupted }) => !isLast || isInterrupted)).toEqual([])
+    expect(seen.length).toBeGreaterThanOrEqual(times.length)
+  })
 
   it('R29: a final error or retryAfter around it wins', async () => {
     const snoozed = snooze(hour)
@@ -210,9 +231,10 @@ describe.each(places)('in a %s', (place, run, state) => {
 })
 
 describe('a long wait', () => {
+  const rounds = isLong ? 200 : 5
   const poll = ({ attempt }: { attempt: number }): void => {
     note(attempt)
-    if (notes.at(-1)![1] < 200 * minute) throw snooze(minute)
+    if (notes.at(-1)![1] < rounds * minute) throw snooze(minute)
   }
   const job = declare<boolean>('long', { maxAttempts: 1 }, (run) =>
     run.data ? run.step.run('poll', poll) : poll(run),
@@ -222,19 +244,19 @@ describe('a long wait', () => {
       (select count(*) from millrace.run_entries e where e.run_id = m.id) as entries
       from millrace.messages m where m.state = 'delayed' order by m.id`)
 
-  it('R29: a handler and a step snooze 200 times on their last attempt, and store nothing that grows', async () => {
+  it('R29: a handler and a step snooze again and again on their last attempt, and store nothing that grows', async () => {
     await job.send(false)
     await job.send(true)
     await test.advance(1.5 * minute)
     const early = await stored()
     expect(early).toMatchObject([0, 1].map((steps) => ({ attempts: 0, steps, entries: 0 })))
-    await test.advance(198 * minute)
+    await test.advance((rounds - 2) * minute)
     expect(await stored()).toEqual(early)
     await test.advance(minute)
 
     expect(await test.runs(job)).toMatchObject([1, 2].map(() => ({ state: 'succeeded', error: null })))
-    expect(noted()).toEqual(Array.from({ length: 402 }, () => 1))
-    expect(seen).toEqual(Array.from({ length: 400 }, () => ({ isLast: false, isInterrupted: true })))
+    expect(noted()).toEqual(Array.from({ length: 2 * rounds + 2 }, () => 1))
+    expect(seen).toEqual(Array.from({ length: 2 * rounds }, () => ({ isLast: false, isInterrupted: true })))
     expect(complain).not.toHaveBeenCalled()
   }, 300_000)
 })
