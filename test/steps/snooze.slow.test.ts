@@ -1,7 +1,9 @@
 // On Postgres, with real time. test/jobs/snooze.slow.test.ts has the cases that need driven time.
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { snooze, type AppOptions } from '../../src/app/entries/node-app.ts'
+import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
+import { stoppedClock } from '../support/stopped-clock.ts'
 import { ended, uniqueName, useShop, ways } from './support/app-hosts.ts'
 
 const shop = useShop()
@@ -69,6 +71,50 @@ describe.each(Object.entries(ways))('in %s', (_, start) => {
     expect(await ended(job, await replaced)).toMatchObject({ state: 'succeeded' })
     expect(await ended(job, id)).toMatchObject({ state: 'cancelled' })
   })
+
+  it('R29, C3: a consumer that snoozes after failures is no longer failing', async () => {
+    const { app } = open()
+    const [name, stream] = [uniqueName(), app.stream(uniqueName())]
+    const errors = [new Error('broken'), new Error('broken'), snooze(5), snooze(3_600_000)]
+    app.consumer(name, { on: stream.on('placed'), backoff: { baseMs: 1, maxMs: 1 } }, () => {
+      throw errors.shift()
+    })
+    await start(app)
+    await stream.publish({ type: 'placed', data: {} })
+    const snoozed = `select t.failure from millrace.job_triggers t join millrace.messages m using (queue_id)
+      where t.consumer = $1 and m.due_at > now() + interval '50 minutes'`
+    await expect.poll(() => shop.query(snoozed, [name])).toHaveLength(1)
+    expect(await shop.query(snoozed, [name])).toEqual([{ failure: null }])
+  })
+})
+
+it('R29, R23: a snooze holds if a stop has cut off its step or handler', async () => {
+  const { app } = open()
+  let running = 0
+  async function poll({ signal }: { signal: AbortSignal }): Promise<void> {
+    running++
+    await new Promise((resolve) => signal.addEventListener('abort', resolve))
+    throw snooze(3_600_000)
+  }
+  const jobs = [false, true].map((atMostOnce) =>
+    app.job<boolean>(uniqueName(), { atMostOnce }, (run) =>
+      run.data ? run.step.run('poll', poll) : poll(run),
+    ),
+  )
+  await app.start()
+  const sent = await Promise.all(jobs.flatMap((job) => [job.send(false), job.send(true)]))
+  await expect.poll(() => running).toBe(4)
+  // otherwise, a slow machine could use up the second in which a stop saves outcomes
+  const { clock } = runtimeOf(app).ports
+  const real = { ...clock }
+  const stoppedAt = clock.now()
+  Object.assign(clock, stoppedClock(real), { now: () => stoppedAt })
+  await app.close({ graceMs: 0 }).finally(() => Object.assign(clock, real))
+
+  const runs = `select error, due_at > now() + interval '50 minutes' as waits from millrace.job_runs where id = any($1)`
+  expect(await shop.query(runs, [sent.map(({ id }) => id)])).toEqual(
+    sent.map(() => ({ error: null, waits: true })),
+  )
 })
 
 it('R29: a handler of queue.work can snooze on its last attempt', async () => {

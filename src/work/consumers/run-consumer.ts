@@ -98,7 +98,9 @@ class ConsumerRun {
     } catch (error) {
       if (host.signal.aborted || isRefusedConnection(error)) return { outcome: 'threw', error }
       const delayMs = snoozeDelayMs(error, this.#consumer.code.ports.clock)
-      return delayMs === undefined ? this.#narrow(batch, error) : { outcome: 'snooze', delayMs }
+      if (delayMs === undefined) return this.#narrow(batch, error)
+      await this.#recover(batch)
+      return { outcome: 'snooze', delayMs }
     }
     this.#missed = undefined
     await this.#recover(batch)

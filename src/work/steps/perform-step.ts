@@ -139,7 +139,9 @@ export async function performStep(
   } catch (thrown) {
     const error = loggable(thrown)
     step.lacksConnection = isRefusedConnection(error) && !isFinal(error)
-    const wouldRepeat = step.lacksConnection || (!step.isRefused && isCutOff(host))
+    // a snooze is the code's own word, so it also holds after a stop (R29)
+    const isCut = isCutOff(host) && (hasLostLease(host) || snoozeOf(error, ports.clock) === undefined)
+    const wouldRepeat = step.lacksConnection || (!step.isRefused && isCut)
     if (isOnce && wouldRepeat && (kind === 'run' || attempt.hasBegun)) stage.refuse(step, interrupted(error))
     else if (step.lacksConnection)
       await pauseAfterRefusal(
@@ -148,7 +150,7 @@ export async function performStep(
         host.signal,
       )
     // if only the answer to a commit was lost, the database keeps the result, and answers this write with it
-    else if (!step.isRefused && !isInterrupted(stage)) {
+    else if (!step.isRefused && !isCut && journal.state === 'held') {
       const snoozed = snoozedWrite(stage, outcome(null), error)
       if (snoozed === undefined) stage.onFailed(attempt, error, startedAt)
       journal.write(snoozed ?? failureOf(stage, plan, outcome(null), error))

@@ -353,8 +353,10 @@ class RunAttempt implements RunContext, Caller {
   }
 
   #keptFinal(error: unknown): unknown {
-    const costsNoAttempt = isCutOff(this.#parts.host) || isRefusedConnection(error)
-    if (!costsNoAttempt) return afterRefusals(this, error)
+    const { code, host } = this.#parts
+    const wouldRepeat =
+      isRefusedConnection(error) || (isCutOff(host) && snoozeOf(error, code.ports.clock) === undefined)
+    if (!wouldRepeat) return afterRefusals(this, error)
     return this.#isOnce && !isFinal(error) ? interrupted(error) : error
   }
 
