@@ -117,6 +117,23 @@ it('R29, R23: a snooze holds if a stop has cut off its step or handler', async (
   )
 })
 
+it('R29, Q8: a step that snoozes does not forgive the crashes of a parallel step', async () => {
+  const { app } = open()
+  const stored = `select m.lapses from millrace.messages m join millrace.steps s on s.run_id = m.id where m.id = $1`
+  const job = app.job(uniqueName(), {}, async ({ step, id }): Promise<unknown> => {
+    void step.run('poll', () => Promise.reject(snooze(3_600_000)))
+    return step.run('suspect', async () => {
+      await vi.waitUntil(async () => (await shop.query(stored, [id])).length > 0, 30_000)
+      return shop.query(stored, [id])
+    })
+  })
+  const { id } = await job.send()
+  // as after a crash: without this count, each of them would be free
+  await shop.query('update millrace.messages set lapses = 1 where id = $1', [id])
+  await app.start()
+  expect(await ended(job, id)).toMatchObject({ result: [{ lapses: 1 }] })
+})
+
 it('R29: a handler of queue.work can snooze on its last attempt', async () => {
   const { app, failures } = open()
   await app.start()
