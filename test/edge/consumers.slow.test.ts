@@ -39,8 +39,7 @@ async function deploy(way: PlatformOptions, batchSize: number, msFor: (numbers: 
   return { platform, copies, info }
 }
 
-// A killed invocation can leave its transaction open, and emptying the database for the next test then hangs.
-describe.runIf(isLong).each(ways)('with %s', (_, way) => {
+describe.each(ways)('with %s', (_, way) => {
   it('C1: works off a backlog that needs several invocations, and cuts off no batch', async () => {
     const sizes: number[] = []
     const { platform, copies } = await deploy(way, 10, ({ length }) => (sizes.push(length), 4_000))
@@ -52,7 +51,9 @@ describe.runIf(isLong).each(ways)('with %s', (_, way) => {
   })
 
   it('C3: finds and names an event that fails, and one that always times out', async () => {
+    const batches: number[][] = []
     const { platform, copies, info } = await deploy(way, 1000, (numbers) => {
+      batches.push(numbers)
       if (numbers.includes(21)) throw new Error('cannot copy')
       return numbers.includes(26) ? 60 * minute : 10
     })
@@ -75,5 +76,9 @@ describe.runIf(isLong).each(ways)('with %s', (_, way) => {
       isBlocked: true,
     })
     expect(await copies()).toEqual(dataOf(numbered(26)).filter((n) => n !== 21))
+    // a blocked consumer keeps trying, so the platform has to end with a transaction open
+    const { length } = batches
+    await platform.time.until(() => batches.length > length)
+    expect(batches.at(-1)).toEqual([26])
   })
 })

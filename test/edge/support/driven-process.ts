@@ -1,4 +1,4 @@
-import type { Db } from '../../../src/postgres/db/port.ts'
+import type { Db, Executor } from '../../../src/postgres/db/port.ts'
 import type { Clock, Log, Ports, TimerHandle } from '../../../src/base/ports/ports.ts'
 import { sleep } from '../../../src/base/ports/sleep.ts'
 import { createCancel } from '../../../src/webhooks/sending/cancel.ts'
@@ -142,7 +142,7 @@ export class DrivenProcess {
 
   connect(database: DrivenDatabase): Db {
     const { time, statements } = this.#around
-    return database.open((text, run) =>
+    const db = database.open((text, run) =>
       this.request(async () => {
         statements.push(text)
         if (this.#isBooting) return run()
@@ -155,6 +155,16 @@ export class DrivenProcess {
         return answer
       }),
     )
+    return { ...db, transaction: (work) => this.#untilEnd(db, work) }
+  }
+
+  /** A transaction that rolls back when the process ends, as its connection closes. The process doesn't learn of that. */
+  #untilEnd<T>(db: Db, work: (tx: Executor) => Promise<T>): Promise<T> {
+    const closed = new Promise<never>((_, reject) =>
+      this.onEnd(() => reject(new Error('The process has ended.'))),
+    )
+    closed.catch(() => {})
+    return db.transaction((tx) => Promise.race([work(tx), closed])).finally(() => this.#running())
   }
 
   /** A request to one of the endpoints. */
