@@ -13,6 +13,7 @@ import { createTestDatabase, type TestDatabase } from '../support/database.ts'
 import { isInstalled } from '../support/installed.ts'
 import { migrateDatabase } from '../support/migrated.ts'
 import { postgresPrograms } from './support/postgres-programs.ts'
+import { serverMajor } from '../support/server-major.ts'
 
 /** The functions that run as their owner and don't call `assert_caller`. */
 const harmless: Record<string, string> = {
@@ -99,9 +100,8 @@ async function expectRolesWork(url: string): Promise<void> {
 }
 
 const admin = inject('adminUrl')
-const [server] = await query(admin, `select current_setting('server_version_num')::integer / 10000 as major`)
-const programs = postgresPrograms(Number(server!.major))
-const canDump = isInstalled(`pg_dump, pg_restore and psql ${server!.major}`, programs !== undefined)
+const programs = postgresPrograms(serverMajor)
+const canDump = isInstalled(`pg_dump, pg_restore and psql ${serverMajor}`, programs !== undefined)
 
 let original: TestDatabase
 beforeAll(async () => {

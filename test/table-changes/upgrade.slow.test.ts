@@ -2,13 +2,14 @@ import { mkdtemp, rm } from 'node:fs/promises'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import pg from 'pg'
-import { describe, expect, inject, it, onTestFinished } from 'vitest'
+import { describe, expect, it, onTestFinished } from 'vitest'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { grantStatements } from '../../src/postgres/db/grants/grant-statements.ts'
 import { migrate } from '../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../src/postgres/db/migrate/node-files.ts'
 import { appWith } from '../app/support/apps.ts'
 import { postgresPrograms } from '../db/support/postgres-programs.ts'
+import { serverMajor } from '../support/server-major.ts'
 import { createTestDatabase } from '../support/database.ts'
 import { isInstalled } from '../support/installed.ts'
 import { useSql } from './support.ts'
@@ -97,14 +98,9 @@ describe('two installations in one database', () => {
   })
 })
 
-const admin = new pg.Client(inject('adminUrl'))
-await admin.connect()
-const { rows } = await admin
-  .query(`select current_setting('server_version_num')::integer / 10000 as major`)
-  .finally(() => admin.end())
-const program = postgresPrograms(rows[0].major)
+const program = postgresPrograms(serverMajor)
 
-describe.runIf(isInstalled(`pg_dump and pg_restore ${rows[0].major}`, program !== undefined))(
+describe.runIf(isInstalled(`pg_dump and pg_restore ${serverMajor}`, program !== undefined))(
   'a database that was restored without privileges',
   () => {
     const original = useSql()

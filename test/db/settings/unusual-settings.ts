@@ -1,4 +1,5 @@
 import pg from 'pg'
+import { serverMajor } from '../../support/server-major.ts'
 
 /** Values of Postgres settings, by name. */
 export type PostgresSettings = Record<string, string>
@@ -13,7 +14,8 @@ export const unusualSettings: PostgresSettings = {
   IntervalStyle: 'sql_standard',
   extra_float_digits: '-15',
   bytea_output: 'escape',
-  standard_conforming_strings: 'off',
+  // Postgres 19 has no other value
+  standard_conforming_strings: serverMajor < 19 ? 'off' : 'on',
   backslash_quote: 'off',
   array_nulls: 'off',
   transform_null_equals: 'on',
