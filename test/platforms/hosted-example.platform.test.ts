@@ -49,6 +49,7 @@ it('the example of test:hosted passes as Vercel builds it', async () => {
 })
 
 it('Wrangler builds the example of test:hosted', async () => {
-  const said = await runProgram(cwd, ['npm', 'run', 'deploy', '--', '--dry-run'], await newSettings())
+  const env = { ...(await newSettings()), ...withNewerNode() }
+  const said = await runProgram(cwd, ['npm', 'run', 'deploy', '--', '--dry-run'], env)
   expect(said).toContain('MILLRACE_OBJECTS')
 })
