@@ -4,6 +4,7 @@ import { describe, expect, inject, it, onTestFinished } from 'vitest'
 import { root, runProgram, shellEnv, startProgram } from '../package/support/programs.ts'
 import { createTestDatabase } from '../support/database.ts'
 import { packageOf } from '../support/newest.ts'
+import { withNewerNode } from './support/newer-node.ts'
 
 const tarball = inject('tarball')
 const home = dirname(tarball)
@@ -95,7 +96,10 @@ describe('Q2: a fresh project runs a job', () => {
     writeFileSync(join(project.cwd, 'main.cjs'), "console.log(require('millrace/app').defineApp.name)")
     expect(await project.run(`${yarn} node main.cjs`)).toContain('defineApp')
     await project.run(`${yarn} add drizzle-orm@1.0.0-rc.6`)
-    expect(await project.run(`${yarn} node main.js`)).toContain(ran)
+    if (inject('newerNode') !== null)
+      await expect(project.run(`${yarn} node main.js`)).rejects.toThrow('use the latest Node 22')
+    const onNewerNode = { ...project.env, ...withNewerNode() }
+    expect(await runProgram(project.cwd, `${yarn} node main.js`.split(' '), onNewerNode)).toContain(ran)
     expect(await startDev(project, yarn)).toContain('embedded Postgres')
   })
 

@@ -43,7 +43,7 @@ export function loadDrizzle(found: object | Lazy, file: string, copy: () => URL)
     loaded = load(file) as object
   } catch {
     // Node can't require modules that an `import()` is still reading, and Jest has no hooks. Any other cause throws again.
-    loaded = load(process.getBuiltinModule('node:url').fileURLToPath(copy())) as object
+    loaded = loadCopy(load, copy())
   } finally {
     hooks?.deregister()
   }
@@ -51,6 +51,18 @@ export function loadDrizzle(found: object | Lazy, file: string, copy: () => URL)
   if (!process.getBuiltinModule('node:util').types.isModuleNamespaceObject(loaded))
     shareErrors(load('drizzle-orm/errors') as never)
   return loaded
+}
+
+function loadCopy(load: NodeJS.Require, copy: URL): object {
+  try {
+    return load(process.getBuiltinModule('node:url').fileURLToPath(copy)) as object
+  } catch (cause) {
+    // Drizzle 1 only has ES modules, and Node 20 resolves their imports without Yarn if they are required
+    const isUnresolved = (cause as { code?: unknown }).code === 'ERR_MODULE_NOT_FOUND'
+    if (!isUnresolved || process.versions.pnp === undefined) throw cause
+    const advice = 'use the latest Node 22 or newer, Drizzle 0.45, or `nodeLinker: node-modules`'
+    throw new Error(`This Node can't require Drizzle 1 under Yarn's Plug'n'Play: ${advice}`, { cause })
+  }
 }
 
 /** Drizzle's copies accept each other's objects, but apps tell its errors by `instanceof`. */
