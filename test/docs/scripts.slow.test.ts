@@ -35,7 +35,9 @@ const declareMail = (app: App) => app.job('mail', {}, () => {})
 const storeDeclarations: Scene['prepare'] = (app) => app.store.queue(declareMail(app).name).stats()
 const moveJobs: Scene['run'] = ({ code, app }) => {
   const output = { parseArgs: () => ({ values: { ignore: [] } }), console: { log() {} } }
-  const given = { sql, days, hours, seconds, app, mail: declareMail(app), ...output }
+  // the script ends its process once it has written everything
+  const process = { stdout: { write() {} } }
+  const given = { sql, days, hours, seconds, app, process, mail: declareMail(app), ...output }
   return runRecipe(`${recipeOf('choosing/migrate-jobs.md', '// move.mjs')}\n${code}`, given, '0')
 }
 const eachOnce = (what: string, from: string, count: number): Scene['effects'] => [

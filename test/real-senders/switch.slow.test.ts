@@ -127,6 +127,7 @@ it('the webhooks end up like the table, whatever customers edit before, during a
   await db.transaction(
     editing('rotated', { secret: 'another', url: rowOf('new').url, types: ['invoice.paid'] }),
   )
+  await db.transaction(editing('rotated', { types: null }))
   await db.transaction(editing('disabled', { enabled: false }))
   await guide.importEndpoints()
 

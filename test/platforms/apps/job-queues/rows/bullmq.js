@@ -560,6 +560,20 @@ export const rows = {
     bullmq: { processes: 2, globalConcurrency: 3, work: { concurrency: 10 } },
     millrace: { processes: 2, job: { concurrency: 3 } },
   },
+  'a queue for each customer': {
+    async story(q, { keyed, gives }) {
+      const ran = []
+      await q.send({ name: 'delayed' }, { ...keyed, ...q.later })
+      await q.send({ name: 'retrying' }, { ...keyed, ...q.twice })
+      await q.send({ name: 'first' }, keyed)
+      await q.send({ name: 'second' }, keyed)
+      await q.work(({ name }) => (ran.push(name), name === 'retrying' ? fail() : q.ended))
+      return settled(() => ran, gives)
+    },
+    gives: ['retrying', 'first'],
+    bullmq: {},
+    millrace: { job: { keyOrder: false }, keyed: { key: 'acme' } },
+  },
   'limiter: { max, duration }': [
     {
       story: limited,
@@ -673,6 +687,27 @@ export const rows = {
     story: story.cancels,
     ...both({ gives: ['delayed'] }),
     millrace: { gives: ['delayed', 'running'] },
+  },
+  'getJob of a job that has been removed': {
+    async story(q, { look }) {
+      const id = await q.send({})
+      await q.work(() => {})
+      await finish(q)
+      return look(q, id)
+    },
+    bullmq: {
+      send: { removeOnComplete: true },
+      look: async (q, id) => (await q.queue.getJob(id)) ?? 'none',
+      gives: 'none',
+    },
+    millrace: {
+      look: async ({ job, queue }, id) => [
+        (await job.get(id)).state,
+        await queue.update(id, { delayMs: 0 }),
+        await job.cancel(id),
+      ],
+      gives: ['succeeded', false, false],
+    },
   },
   retry: {
     async story(q, { retry }) {
