@@ -134,6 +134,19 @@ it('R29, Q8: a step that snoozes does not forgive the crashes of a parallel step
   expect(await ended(job, id)).toMatchObject({ result: [{ lapses: 1 }] })
 })
 
+it('R29, Q8: an attempt that ends with the snooze of a step forgives earlier crashes', async () => {
+  const { app } = open()
+  const job = app.job(uniqueName(), {}, ({ step }) =>
+    step.run('poll', () => Promise.reject(snooze(3_600_000))),
+  )
+  const { id } = await job.send()
+  await shop.query('update millrace.messages set lapses = 2 where id = $1', [id])
+  await app.start()
+  await expect
+    .poll(() => shop.query('select state, lapses from millrace.messages where id = $1', [id]))
+    .toEqual([{ state: 'delayed', lapses: null }])
+})
+
 it('R29: a handler of queue.work can snooze on its last attempt', async () => {
   const { app, failures } = open()
   await app.start()

@@ -21,6 +21,8 @@ BEGIN
   UPDATE "millrace"."messages" m
     SET state = CASE WHEN v_is_replaced THEN 'ready' ELSE 'delayed' END, due_at = CASE WHEN v_is_replaced IS NOT TRUE THEN v_due_at END,
       lease_token = NULL, attempts = m.attempts - 1,
+      -- this attempt hasn't crashed, and a poll that snoozes for weeks must not collect the crashes of others (Q8)
+      lapses = NULL,
       -- the code has seen all steps that have ended: see src/steps/replay-mark.ts
       headers = CASE WHEN EXISTS (SELECT FROM "millrace"."run_entries" e WHERE e.run_id = p_id AND e.kind = 'log')
         THEN (m.headers::jsonb || jsonb_build_object('millrace-reached', (SELECT l.o_position::text FROM "millrace"."last_step"(p_id) l)))::json

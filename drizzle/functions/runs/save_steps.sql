@@ -135,7 +135,7 @@ BEGIN
         ELSE "millrace"."start_fan_out"(v_ids[s.run], s.name, s.job, s.message, s."fanOut", p_results[s.inputs]) END
       FROM json_to_recordset(p_steps) AS s (run integer, name text, job text, message json, "fanOut" json, inputs integer)
       WHERE s.job IS NOT NULL AND v_ids[s.run] IS NOT NULL;
-    -- As in snooze_messages. But the lapses stay, because a parallel step may still crash this attempt (Q8).
+    -- As in snooze_messages. But the lapses stay until it parks, because a parallel step may still crash this attempt (Q8).
     UPDATE "millrace"."messages" m SET last_error = NULL
       WHERE m.last_error IS NOT NULL AND m.id = ANY (ARRAY(
         SELECT v_ids[s.run] FROM json_to_recordset(p_steps) AS s (run integer, state text, "waitMs" bigint, error text)

@@ -72,4 +72,5 @@ export const migrationNames: readonly string[] = [
   '0067_readers',
   '0068_clean_up',
   '0069_consumers',
+  '0070_crashes_of_snoozed_runs',
 ]
