@@ -24,7 +24,7 @@ import { describeHonoExample, examplePackages } from './hono-example.ts'
 import { describeInitializedApps } from './initialized-apps.ts'
 import { createAppDatabase } from './support/app-database.ts'
 import { receiveFirstWebhook } from './support/first-webhook.ts'
-import { cloneCheckout, root, runProgram, shellEnv } from './support/programs.ts'
+import { npmRegistry, cloneCheckout, root, runProgram, shellEnv } from './support/programs.ts'
 
 const minutes = 60_000
 
@@ -158,7 +158,7 @@ describe('the packed package', { timeout: 20 * minutes }, () => {
   // Yarn 1 takes the newest of each range, and refuses it if it needs a newer Node.
   it('is installed by Yarn 1, because no dependency demands a newer Node than this one', async () => {
     const cwd = emptyProject('yarn-1')
-    const registry = (await runProgram(cwd, ['npm', 'config', 'get', 'registry'])).trim()
+    const registry = await npmRegistry(cwd)
     writeFileSync(join(cwd, '.yarnrc'), `disable-self-update-check true\nregistry "${registry}"\n`)
     const yarn = ['npx', '--yes', 'yarn@1.22.22', '--non-interactive', '--cache-folder', join(cwd, 'cache')]
     await runProgram(cwd, [...yarn, 'add', `file:${tarball}`])

@@ -1,7 +1,7 @@
 import { cpSync, existsSync, mkdirSync, rmSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { describe, expect, inject, it, onTestFinished } from 'vitest'
-import { root, runProgram, shellEnv, startProgram } from '../package/support/programs.ts'
+import { npmRegistry, root, runProgram, shellEnv, startProgram } from '../package/support/programs.ts'
 import { createTestDatabase } from '../support/database.ts'
 import { packageOf } from '../support/newest.ts'
 import { withNewerNode } from './support/newer-node.ts'
@@ -29,7 +29,7 @@ async function emptyProject(name: string): Promise<Project> {
   const env = {
     DATABASE_URL: database.url,
     // Yarn reads none of npm's settings, and in CI it refuses to write a lock file
-    YARN_NPM_REGISTRY_SERVER: (await runProgram(cwd, ['npm', 'config', 'get', 'registry'])).trim(),
+    YARN_NPM_REGISTRY_SERVER: await npmRegistry(cwd),
     YARN_ENABLE_IMMUTABLE_INSTALLS: 'false',
     YARN_ENABLE_TELEMETRY: 'false',
     YARN_GLOBAL_FOLDER: join(home, 'yarn-cache'),

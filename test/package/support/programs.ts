@@ -52,6 +52,12 @@ export async function runProgram(
   return stdout + stderr
 }
 
+/** For package managers that read none of npm's settings. Its warnings go to stderr. */
+export async function npmRegistry(cwd: string): Promise<string> {
+  const { stdout } = await promisify(execFile)('npm', ['config', 'get', 'registry'], { cwd, env: shellEnv })
+  return stdout.trim()
+}
+
 /** Starts a server for the rest of the test, and returns what it printed up to `ready`. */
 export async function startProgram(
   cwd: string,
