@@ -40,12 +40,25 @@ const longest = [
   'contract/',
 ]
 
+function rank({ moduleId }: TestSpecification): number {
+  const at = longest.findIndex((name) => moduleId.includes(`/test/${name}`))
+  return at < 0 ? longest.length : at
+}
+
 class LongestFirst extends BaseSequencer {
+  /**
+   * Deals the files out in turn, so that each shard gets some of the longest. Vitest's own order is by path alone, so two
+   * machines could disagree about a file that is in several projects, and both leave it out.
+   */
+  override async shard(files: TestSpecification[]): Promise<TestSpecification[]> {
+    const { index, count } = this.ctx.config.shard!
+    const name = (file: TestSpecification): string => `${file.project.name} ${file.moduleId}`
+    return files
+      .toSorted((a, b) => rank(a) - rank(b) || (name(a) < name(b) ? -1 : 1))
+      .filter((_, at) => at % count === index - 1)
+  }
+
   override async sort(files: TestSpecification[]): Promise<TestSpecification[]> {
-    const rank = ({ moduleId }: TestSpecification): number => {
-      const at = longest.findIndex((name) => moduleId.includes(`/test/${name}`))
-      return at < 0 ? longest.length : at
-    }
     // a process ends when the next file is of another project, and a new one has to load everything again
     const project = (file: TestSpecification): number => this.ctx.projects.indexOf(file.project)
     return (await super.sort(files)).toSorted((a, b) => project(a) - project(b) || rank(a) - rank(b))

@@ -12,22 +12,26 @@ permissions:
 jobs:
   check:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 60
+    strategy:
+      fail-fast: false
+      matrix:
+        part: [quick, slow --shard=1/4, slow --shard=2/4, slow --shard=3/4, slow --shard=4/4]
     # `npm run check` installs programs from Debian, as root
     container:
       image: node:20-bookworm
       options: --init --shm-size=4g
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           # the tests run earlier releases
           fetch-depth: 0
           persist-credentials: false
       - run: git config --system --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: mamba-org/setup-micromamba@v2
+      - uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
         with:
           init-shell: none
-      - run: npm run check
+      - run: npm run check -- ${{ matrix.part }}
 
   versions:
     name: Node ${{ matrix.node }}, Postgres ${{ matrix.postgres }}
@@ -44,11 +48,11 @@ jobs:
           - { node: 24, postgres: 18 }
           - { node: 26, postgres: 19 }
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v6
+      - uses: actions/setup-node@249970729cb0ef3589644e2896645e5dc5ba9c38 # v6.5.0
         with:
           node-version: ${{ matrix.node }}
       # not a service, because it needs the settings and the locale of the tests' own server
