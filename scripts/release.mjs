@@ -1,6 +1,5 @@
-// Publishes the package with `npm run release`, in .github/workflows/release.yml: npm uses that job's identity token
-// to log in, and to sign where the package was built (its provenance). `npm run release -- --dry-run` publishes
-// nothing, and works anywhere.
+// `npm run release` checks a tag and packs its package, in .github/workflows/release.yml. Another job publishes that
+// file. `npm run release -- --dry-run` writes no package, and works anywhere.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
 
@@ -29,6 +28,9 @@ const problems = [
   env.GITHUB_REPOSITORY &&
     env.GITHUB_REF !== `refs/tags/${tag}` &&
     `package.json has the version ${manifest.version}, so the tag has to be ${tag}.`,
+  env.GITHUB_REPOSITORY &&
+    spawnSync('git', ['merge-base', '--is-ancestor', 'HEAD', 'refs/remotes/origin/main']).status !== 0 &&
+    'This commit is not on main. Push it to main first, and then its tag.',
   !released.test(readFileSync('CHANGELOG.md', 'utf8')) &&
     `CHANGELOG.md has no date for ${manifest.version}. Replace "(unreleased)" with "(YYYY-MM-DD)".`,
   execFileSync('git', ['status', '--porcelain']).length > 0 &&
@@ -39,9 +41,9 @@ if (dryRun || problems.length === 0) {
   execFileSync('npm', ['run', 'build'], { stdio: 'inherit' })
   writeFileSync('package.json', `${JSON.stringify({ ...manifest, ...addresses() }, null, 2)}\n`)
   try {
-    const flags = ['--access', 'public', '--ignore-scripts', dryRun ? '--dry-run' : '--provenance']
+    const flags = ['--ignore-scripts', ...(dryRun ? ['--dry-run'] : [])]
     // npm has said why, and a stack would only hide that
-    if (spawnSync('npm', ['publish', ...flags], { stdio: 'inherit' }).status !== 0) process.exitCode = 1
+    if (spawnSync('npm', ['pack', ...flags], { stdio: 'inherit' }).status !== 0) process.exitCode = 1
   } finally {
     writeFileSync('package.json', committed)
   }
