@@ -1,6 +1,7 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Checks } from './checks.ts'
 import { connect, driverNames, type Connection, type Driver, type Route } from './connections.ts'
+import { checkDrizzleBatch } from './drizzle-batch.ts'
 import { checkGuarantees } from './guarantees.ts'
 import { isOnNeon, type Addresses } from './inputs.ts'
 import { createSchema, dropSchema, nameSchema, type OwnSchema } from './own-schema.ts'
@@ -60,6 +61,9 @@ async function checkInSchema(checks: Checks, own: OwnSchema, pooled: string | un
       await checkWith(checks, `Guarantees: ${driver}, ${address}`, driver, route, (connection) =>
         checkGuarantees(connection, `${driver}-${address}`, checks.signal),
       )
+    await checkWith(checks, `Drizzle's db.batch: ${address}`, 'neon-http', route, (connection) =>
+      checkDrizzleBatch(connection, `batch-${address}`),
+    )
   }
   const name = 'Waking after a suspension'
   if (!isOnNeon(own.url)) return checks.skip(name, 'only Neon is known to suspend')

@@ -75,17 +75,20 @@ async function callExample(example: Example, method: string, path: string, body?
 }
 
 async function checkClosed({ origin }: Example, customer: string): Promise<void> {
-  for (const path of [`${customer}/order`, '/hooks', '/millrace/v1/webhooks']) {
-    const response = await request(origin + path, { method: 'POST', body: '{}' })
+  const writes = [`${customer}/order`, '/hooks', '/millrace/v1/webhooks']
+  // any app answers /readyz with a query, so strangers could keep its database awake
+  for (const path of [...writes, '/millrace/readyz']) {
+    const response = await request(origin + path, writes.includes(path) ? { method: 'POST', body: '{}' } : {})
     await response.text()
     assert.ok(response.status === 401, `${path} answers ${response.status} without a key or a signature`)
   }
 }
 
-async function checkOrder(call: Call): Promise<void> {
-  const { offset } = await call<{ offset?: number }>('POST', '/order')
+async function checkOrder(call: Call): Promise<string> {
+  const { offset, form } = await call<{ offset?: number; form: string }>('POST', '/order')
   assert.ok(offset, 'its event has no offset')
   assert.ok((await call<Status>('GET')).order, "the order wasn't saved")
+  return `in ${form}`
 }
 
 async function checkWebhook(until: Until): Promise<void> {

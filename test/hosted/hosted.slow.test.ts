@@ -1,6 +1,6 @@
 import { spawn, type ChildProcess } from 'node:child_process'
 import { once } from 'node:events'
-import { writeFile } from 'node:fs/promises'
+import { readFile, writeFile } from 'node:fs/promises'
 import type { AddressInfo } from 'node:net'
 import { constants } from 'node:os'
 import { join } from 'node:path'
@@ -12,9 +12,11 @@ import { routes } from '../../examples/hosted/src/routes.js'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
 import { query } from '../failover/replicated-postgres.ts'
 import { startWorkerd, withObjects } from '../runtime/support/workerd.ts'
+import { behindTls } from '../support/behind-tls.ts'
 import { startGateway } from '../support/gateway.ts'
 import { hasPgBouncer, startPgBouncer } from '../support/pgbouncer.ts'
 import { startThrowawayPostgres, type ThrowawayPostgres } from '../support/throwaway-postgres.ts'
+import { createAuthority, hasOpenssl } from '../webhooks/support/certificates.ts'
 import { checkDatabase } from './check-database.ts'
 import { checkExample } from './check-example.ts'
 import { createChecks, NotChecked, type Checks, type Result } from './checks.ts'
@@ -144,11 +146,35 @@ it.runIf(hasPgBouncer)(
     ])
     expect(namesWith('passed', report).filter((name) => name.startsWith('Guarantees'))).toHaveLength(10)
     expect(report).toContain('on workerd, with neon-')
+    expect(report).toMatch(/an order with its event \| passed .* in db\.batch /)
+    expect(namesWith('passed', report)).toEqual(
+      expect.arrayContaining(["Drizzle's db.batch: direct", "Drizzle's db.batch: pooled"]),
+    )
     for (const text of [password, secret, 'shop_owner', 'their_shop', '127.0.0.1'])
       expect(report + progress).not.toContain(text)
     expect(await contents()).toEqual(before)
     for (const table of ['orders', 'schedules', 'webhooks'])
       expect(await query(exampleUrl, `select from ${exampleSchema}.${table}`)).toEqual([])
+  },
+  300_000,
+)
+
+it.runIf(hasOpenssl)(
+  'trusts the authority in MILLRACE_DATABASE_CA, and no other',
+  async () => {
+    const [own, foreign] = [createAuthority(), createAuthority()]
+    onTestFinished(() => [own, foreign].forEach((authority) => authority.remove()))
+    const certificate = own.issue('127.0.0.1')
+    const HOSTED_DATABASE_URL = `${await behindTls(url, () => certificate)}?sslmode=require`
+    const trusting = async ({ path }: typeof own): Promise<Ended> =>
+      start({ HOSTED_DATABASE_URL, MILLRACE_DATABASE_CA: await readFile(path, 'utf8') }).ended
+
+    const { code, report } = await trusting(own)
+    expect(code, report).toBe(0)
+    expect(namesWith('passed', report)).toEqual(
+      expect.arrayContaining(['Guarantees: node-postgres, direct', 'Guarantees: postgres-js, direct']),
+    )
+    expect(await trusting(foreign)).toMatchObject({ code: 1, report: expect.stringContaining('certificate') })
   },
   300_000,
 )
@@ -216,6 +242,7 @@ it("fails for an example whose jobs don't run, and for a wrong secret", async ()
     DATABASE_URL: exampleUrl,
     MILLRACE_ROOT_KEY: secret,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+    CRON_SECRET: 'cron-secret-of-the-example',
   }
   for (const [name, value] of Object.entries(settings)) vi.stubEnv(name, value)
   const http = serve({ fetch: routes.fetch, hostname: '127.0.0.1', port: 0, overrideGlobalObjects: false })
@@ -236,6 +263,9 @@ it("fails for an example whose jobs don't run, and for a wrong secret", async ()
     expect.stringContaining("the example's jobs don't run"),
     expect.stringContaining("the example's jobs don't run"),
   ])
+  const statusWith = async (key: string): Promise<number> =>
+    (await fetch(`${origin}/millrace/readyz`, { headers: { authorization: `Bearer ${key}` } })).status
+  expect([await statusWith(settings.CRON_SECRET), await statusWith('another-key')]).toEqual([200, 401])
   expect(await failures('another-key')).toEqual([expect.stringContaining('HOSTED_APP_SECRET')])
   vi.stubEnv('MILLRACE_ROOT_KEY', '')
   expect(await failures('')).toEqual([expect.stringContaining('set MILLRACE_ROOT_KEY')])

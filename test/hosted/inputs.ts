@@ -3,6 +3,7 @@ import { isLoopback } from '../../src/postgres/db/address/is-local.ts'
 import { placeOf, refuseSetting } from '../../src/postgres/db/address/read-address.ts'
 import { connectionStringOf, readDatabaseUrl } from '../../src/postgres/db/drivers/database-url.ts'
 import { directNeonUrl, isNeonHost } from '../../src/postgres/db/drivers/neon-url.ts'
+import { trusting } from './authority.ts'
 
 /** The addresses of one database. */
 export interface Addresses {
@@ -26,8 +27,9 @@ export interface Inputs {
 /** An empty variable counts as missing, because that is how CI passes a secret that isn't set. @throws INVALID_SETTING */
 export function readInputs(env: NodeJS.ProcessEnv): Inputs {
   const given = (name: string): string | undefined => env[`HOSTED_${name}`]?.trim() || undefined
+  const ca = env.MILLRACE_DATABASE_CA?.trim() || undefined
   return {
-    database: readAddresses(given('DATABASE_URL'), given('POOLED_URL')),
+    database: readAddresses(given('DATABASE_URL'), given('POOLED_URL'), ca),
     example: readExample(given('APP_URL'), given('APP_SECRET')),
   }
 }
@@ -36,15 +38,19 @@ export function isOnNeon(url: string): boolean {
   return isNeonHost(new URL(url).hostname)
 }
 
-function readAddresses(first: string | undefined, second: string | undefined): Addresses | undefined {
+function readAddresses(
+  first: string | undefined,
+  second: string | undefined,
+  ca: string | undefined,
+): Addresses | undefined {
   if (first === undefined && second === undefined) return undefined
   if (first === undefined) refuseSetting('HOSTED_POOLED_URL', 'needs HOSTED_DATABASE_URL, the direct address')
-  const direct = directNeonUrl(readAddress(first, 'HOSTED_DATABASE_URL'))
-  return { direct, pooled: second ? readAddress(second, 'HOSTED_POOLED_URL') : pooledNeonUrl(direct) }
+  const direct = directNeonUrl(readAddress(first, 'HOSTED_DATABASE_URL', ca))
+  return { direct, pooled: second ? readAddress(second, 'HOSTED_POOLED_URL', ca) : pooledNeonUrl(direct) }
 }
 
-function readAddress(text: string, name: string): string {
-  const url = connectionStringOf(readDatabaseUrl(text, name))
+function readAddress(text: string, name: string, ca: string | undefined): string {
+  const url = connectionStringOf(trusting(readDatabaseUrl(text, name), ca))
   // a driver would try this computer
   if (placeOf(url).host === '') refuseSetting(name, 'names no host')
   return url

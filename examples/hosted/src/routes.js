@@ -1,6 +1,7 @@
 // Each run of the check is a customer with one order. Strangers can call nothing:
 // /customers and /millrace need the root key, and /hooks needs a signature.
 import { eq, sql } from 'drizzle-orm'
+import { drizzle } from 'drizzle-orm/neon-http'
 import { pgSchema, text } from 'drizzle-orm/pg-core'
 import { Hono } from 'hono'
 import { env, getRuntimeKey } from 'hono/adapter'
@@ -43,11 +44,14 @@ customers.put('/:tenant', async (c) => {
 customers.post('/:tenant/order', async (c) => {
   const { tenant } = c.req.param()
   const data = { customer: tenant }
-  const [, event] = await app.store.batch((tx) => [
+  const write = (tx) => [
     tx.insert(orders).values(data),
     events.publish({ type: 'order.placed', tenant, data }, { tx }),
-  ])
-  return c.json(event)
+  ]
+  // only Neon has a driver with `batch`
+  const db = app.store.db.driver === 'neon-http' && drizzle(env(c).DATABASE_URL)
+  const [, event] = await (db ? db.batch(write(db)) : app.store.batch(write))
+  return c.json({ ...event, form: db ? 'db.batch' : 'app.store.batch' })
 })
 
 customers.post('/:tenant/cron', async (c) => {
@@ -84,7 +88,7 @@ customers.onError((error, c) =>
 )
 
 routes.route('/customers', customers)
-routes.all('/millrace/*', (c) => app.fetch(c.req.raw))
+routes.all('/millrace/*', refuseStrangers, (c) => app.fetch(c.req.raw))
 
 routes.post('/hooks', bodyLimit({ maxSize: 10_000 }), async (c) => {
   const webhook = await parseWebhook({
@@ -99,6 +103,12 @@ routes.post('/hooks', bodyLimit({ maxSize: 10_000 }), async (c) => {
     .where(eq(orders.customer, webhook.payload.data.customer))
   return c.body(null, 204)
 })
+
+/** Without a query. /readyz, or a guessed API key, would keep the database awake. */
+export function refuseStrangers(c, next) {
+  const token = [rootKey(c), env(c).CRON_SECRET].filter(Boolean)
+  return bearerAuth({ token })(c, next)
+}
 
 function rootKey(c) {
   const key = env(c).MILLRACE_ROOT_KEY ?? ''
