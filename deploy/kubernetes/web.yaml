@@ -20,16 +20,19 @@ spec:
             - { name: PORT, value: '3000' }
           ports:
             - { name: http, containerPort: 3000 }
+          # a new pod needs its database, so a rollout with wrong settings stops here
           startupProbe:
-            httpGet: { path: /millrace/healthz, port: http }
+            httpGet: { path: /millrace/readyz, port: http }
+            timeoutSeconds: 6 # it waits 5 for the database
             periodSeconds: 2
             failureThreshold: 60
           livenessProbe:
             httpGet: { path: /millrace/healthz, port: http }
             timeoutSeconds: 5
+          # not /readyz: all pods share the database, so its outage would take the whole site down
           readinessProbe:
-            httpGet: { path: /millrace/readyz, port: http }
-            timeoutSeconds: 6 # it waits 5 for the database
+            httpGet: { path: /millrace/healthz, port: http }
+            timeoutSeconds: 5
           lifecycle:
             preStop:
               sleep: { seconds: 5 } # requests still arrive until every proxy knows that the pod stops

@@ -3,6 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { buildSync } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { query } from '../failover/replicated-postgres.ts'
 import { createScaledDatabase } from '../kubernetes/support/scaler.ts'
 import { root, runProgram } from '../package/support/programs.ts'
 import { createTestDatabase } from '../support/database.ts'
@@ -146,6 +147,17 @@ describe('the pods', () => {
     expect([await exitCodeOf('web'), await exitCodeOf('worker-mail')]).toEqual([1, 1])
     expect([await exitCodeOf('migrate'), await exitCodeOf('migrate')]).toEqual([0, 0])
     await start('web', database.url)
+  })
+
+  it('keep the site in service without its database, but admit no new web pod', async () => {
+    const { url, owner, web } = await deploy()
+    const name = new URL(url).pathname.slice(1)
+    const admin = Object.assign(new URL(url), { pathname: '/postgres' }).href
+    await query(admin, `alter database "${name}" allow_connections false`)
+    await owner.query(`select pg_terminate_backend(pid) from pg_stat_activity
+      where datname = current_database() and application_name like 'millrace%'`)
+    await expect.poll(() => web.probe('startupProbe')).toBe(503)
+    expect([await web.probe('livenessProbe'), await web.probe('readinessProbe')]).toEqual([200, 200])
   })
 
   it('run the jobs that their query names, and stop in time, also with an open stream', async () => {
