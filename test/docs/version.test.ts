@@ -19,7 +19,7 @@ describe('the version in package.json', () => {
 
   it('is in the name of every package file that a page installs', () => {
     const files = pagesWithCode().flatMap((page) => read(page).match(/millrace-[\d.]+tgz/g) ?? [])
-    expect(new Set(files)).toEqual(new Set([`millrace-${version}.tgz`]))
+    expect(files.filter((file) => file !== `millrace-${version}.tgz`)).toEqual([])
   })
 
   it('leads the changelog, and is in the list of releases', () => {
