@@ -79,6 +79,9 @@ describe('init on Netlify', () => {
   it('keeps a server a server if Netlify only has its static files', async () => {
     const server = "const express = require('express')\nconst server = express()\n"
     const { files } = await init({ ...manifestWith(['express']), 'netlify.toml': '', 'server.js': server })
-    expect([files['server.js'], files['netlify.toml']]).toEqual([expect.stringContaining('.start()'), ''])
+    expect([files['server.js'], files['netlify.toml']]).toEqual([
+      expect.stringContaining('startWithServer(millrace)'),
+      '',
+    ])
   })
 })

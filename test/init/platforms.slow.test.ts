@@ -179,7 +179,7 @@ app.use(expressHandler(millrace));
 app.use(json);
 `)
     expect(files['bin/www']).toMatch(
-      /^#!.*require\('..\/millrace.js'\)\napp.listen.*\nvoid millrace.start\(\)\n$/s,
+      /^#!.*\{ startWithServer \} = require\('millrace\/app'\).*require\('..\/millrace.js'\)\napp.listen.*\nvoid startWithServer\(millrace\)\n$/s,
     )
     expect(files['millrace.js']).toContain('module.exports = { app, events, hello }')
     expect(files['.env']).toContain('localhost:8080/millrace')
@@ -197,19 +197,20 @@ app.use(json);
     })
     expect(files['src/api.ts']).toBe(`import { Hono } from 'hono'
 import { app as millrace } from '${path}'
+import { startWithServer } from 'millrace/app'
 
 const api = new Hono<{ Variables: Mine }>()
 api.all('/millrace/*', (c) => millrace.fetch(c.req.raw))
 serve(api)
 
-${keyword} millrace.start()
+${keyword} startWithServer(millrace)
 `)
   })
 
   it('starts in plain Node', async () => {
     const { files } = await init({ ...manifestWith([], { main: 'bot.mjs' }), 'bot.mjs': 'run()\n' })
     expect(files['bot.mjs']).toBe(
-      "import { app as millrace } from './millrace.mjs'\n\nrun()\n\nawait millrace.start()\n",
+      "import { startWithServer } from 'millrace/app'\nimport { app as millrace } from './millrace.mjs'\n\nrun()\n\nawait startWithServer(millrace)\n",
     )
   })
 

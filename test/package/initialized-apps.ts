@@ -23,7 +23,7 @@ export function describeInitializedApps(project: (folder: string) => string): vo
     it('W1, Q2: so has Express with Prisma', async () => {
       const shop = await shopIn(project('built/express'), '.env', 'millrace.js')
       expect(shop.said).toContain('Found Express, Prisma, npm.')
-      expect(shop).toMatchObject({ created: ['.gitignore', 'AGENTS.md', 'millrace.js'], lines: 4 })
+      expect(shop).toMatchObject({ created: ['.gitignore', 'AGENTS.md', 'millrace.js'], lines: 5 })
       await runProgram(shop.cwd, ['npm', 'run', 'build'])
       await expectShopToWork(shop, await serve(shop, ['npm', 'start']))
     })

@@ -100,16 +100,14 @@ function start(project: Project, app: string, entry: string | undefined): void {
   const { draft } = project
   if (isStarted(project)) return
   const file = entry ?? app
-  const imports = appImport(project, file, app)
-  // without top-level await, a failed start still ends the process, as an unhandled rejection
-  const call = `${isModule(project, file) ? 'await' : 'void'} millrace.start()`
+  const imports = [importLine('startWithServer', 'millrace/app', isCommonJs(project, file))]
+  const call = `${isModule(project, file) ? 'await' : 'void'} startWithServer(millrace)`
+  const code = [...imports, ...appImport(project, file, app), call].join('\n')
   if (hasCode(draft, file, /hono\/(netlify|aws-lambda)|serverless-(http|express)/))
     return void draft.left.push(
-      `This app seems to be serverless: see the documentation of its platform. A long-lived process needs:\n${call}`,
+      `This app seems to be serverless: see the documentation of its platform. A long-lived process needs:\n${code}`,
     )
   if (entry === undefined || isUnsafeToEdit(project, entry))
-    return void draft.left.push(
-      `Where your app starts, run its jobs and webhooks:\n${[...imports, call].join('\n')}`,
-    )
-  addAtEnd(project, app, { file: entry, imports: [], lines: [call] })
+    return void draft.left.push(`Where your app starts, run its jobs and webhooks:\n${code}`)
+  addAtEnd(project, app, { file: entry, imports, lines: [call] })
 }

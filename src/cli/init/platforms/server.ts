@@ -6,14 +6,12 @@ import { serverSteps } from './server-hosts.ts'
 
 const nameStep =
   'Set MILLRACE_ENVIRONMENT=production there too, before the first migration, and never on your computer.\nIt keeps a laptop with the same DATABASE_URL from running your jobs and replacing your crons.'
-const closeStep = 'On SIGINT and SIGTERM, `await millrace.close()`, so that running jobs can finish.'
 
 /** Drafts the routes and the start of the workers, for a long-lived process. */
 export function setUpServer(project: Project, framework: Framework): Platform {
   const app = framework.addApp(project)
   framework.addRoute(project, app)
   framework.addStart(project, app)
-  const closesItself = !['express', 'hono', 'node'].includes(framework.id)
   return {
     name: framework.name,
     ...framework.local(project),
@@ -22,7 +20,6 @@ export function setUpServer(project: Project, framework: Framework): Platform {
       `Set ${deployedSettings.join(', ')}.`,
       nameStep,
       migrateBeforeStart(project),
-      ...(closesItself ? [] : [closeStep]),
       ...serverSteps(project),
     ],
   }
