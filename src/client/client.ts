@@ -71,8 +71,8 @@ export interface Client {
   runs(options: RunFilter & CallOptions): Promise<RunPage>
   /** A queue by name. @throws INVALID_NAME */
   queue(name: string): QueueClient
-  /** Lists queues by name, with their message counts. */
-  queues(options?: PageOptions): ReturnType<typeof listQueues>
+  /** Lists queues by name, with their message counts. `plain: true` leaves out those of jobs and consumers. */
+  queues(options?: Parameters<typeof listQueues>[1]): ReturnType<typeof listQueues>
   /** A topic by name. @throws INVALID_NAME */
   topic(name: string): TopicClient
   /** Lists topics that have queues, by name. */

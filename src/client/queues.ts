@@ -246,9 +246,9 @@ export function createQueue(send: Send, name: string): QueueClient {
 /** A page of the queues of a server, by name. */
 export async function listQueues(
   send: Send,
-  { signal, ...range }: PageOptions = {},
+  { signal, plain, ...range }: PageOptions & { plain?: boolean | undefined } = {},
 ): Promise<{ queues: QueueStats[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/queues', query: pageQuery(range), signal }))
+  return jsonOf(await send({ path: '/v1/queues', query: { ...pageQuery(range), plain }, signal }))
 }
 
 function chosenOf(item: object, fields: readonly string[]): object {

@@ -43,6 +43,18 @@ it('C1: loses no event to a subscription or to consume_events under its name', a
   expect(await rows()).toEqual([1, 2])
 })
 
+it('is no plain queue, and neither is a job', async () => {
+  const { app, name } = await open()
+  await app.job(`${name}.job`, {}, () => {}).send(null)
+  await app.store.queue(`${name}.plain`).send({ data: 1 })
+  async function listed(query: string): Promise<string[]> {
+    const { queues } = await (await call(app, `/v1/queues?cursor=${name}&${query}`)).json()
+    return queues.map((queue: { name: string }) => queue.name.slice(name.length))
+  }
+  expect(await listed('limit=3')).toEqual(['.consumer', '.job', '.plain'])
+  expect(await listed('limit=1&plain=true')).toEqual(['.plain'])
+})
+
 it('belongs to loops again once no app declares it', async () => {
   const { name, pay } = await open()
   const [offset] = await pay(2)

@@ -23,6 +23,8 @@ export interface QueuePage extends TxOption {
   after?: string
   /** The maximum number: 1 to 1000, default 100. */
   limit?: number
+  /** True leaves out the queues of jobs and consumers. Default: false. */
+  plain?: boolean | undefined
 }
 
 /** Lists queues by name, with their message counts. */
@@ -33,6 +35,7 @@ export async function listQueues(db: Db, options: QueuePage = {}): Promise<Queue
     after: options.after ?? '',
     name: null,
     limit: Math.floor(limit),
+    plain: options.plain === true,
   })
 }
 
@@ -47,7 +50,7 @@ export async function getQueueStats(
   options: TxOption = {},
 ): Promise<QueueStats | undefined> {
   assertReadableName('queue', queue)
-  const [stats] = await selectStats(db, options, { after: '', name: queue, limit: 1 })
+  const [stats] = await selectStats(db, options, { after: '', name: queue, limit: 1, plain: false })
   return stats
 }
 
@@ -55,13 +58,14 @@ interface Selection {
   after: string
   name: string | null
   limit: number
+  plain: boolean
 }
 
 /** Each count reads a limited number of entries from the index of its state. */
 async function selectStats(db: Db, options: TxOption, selection: Selection): Promise<QueueStats[]> {
   const on = executorFor(db, options)
   const { queues, messages, deadLetters } = on.tables
-  const { after, name, limit } = selection
+  const { after, name, limit, plain } = selection
   const most = sql`${countLimit(limit)}::bigint`
   // Postgres can't see this limit, so it takes the index even if it expects fewer rows
   const oneMore = sql`limit (select ${most} + 1)`
@@ -106,6 +110,7 @@ async function selectStats(db: Db, options: TxOption, selection: Selection): Pro
           select from ${deadLetters} x where x.queue_id between q.id and q.id order by x.queue_id, x.id ${oneMore}) x
       ) l
       where q.name collate "C" > ${after}::text and (${name}::text is null or q.name = ${name}::text)
+        and not (${plain}::boolean and (q.is_job or q.is_consumer))
       order by q.name collate "C"
       limit ${limit}::integer`,
   )

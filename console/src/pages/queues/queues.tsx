@@ -11,11 +11,11 @@ import table from '../../parts/table.module.css'
 import { When } from '../../parts/when.tsx'
 import { QueueViews } from './queue-views.tsx'
 
-/** All queues, by name, with what is in them. */
+/** The plain queues, by name, with what is in them. Jobs and consumers have their own pages. */
 export function QueuesPage() {
   const queues = useInfiniteQuery({
     queryKey: ['queues'],
-    queryFn: ({ pageParam, signal }) => client.queues({ cursor: pageParam, limit: 100, signal }),
+    queryFn: ({ pageParam, signal }) => client.queues({ plain: true, cursor: pageParam, limit: 100, signal }),
     initialPageParam: undefined as string | undefined,
     getNextPageParam: ({ next }) => next ?? undefined,
   })
@@ -43,7 +43,8 @@ function None() {
       title="No queues yet"
       actions={<Snippet text={command} label="the code" />}
     >
-      A queue is created with its first message. Send one from your app:
+      Jobs are under Jobs, and consumers under their stream. A plain queue is created with its first message.
+      Send one from your app:
     </Empty>
   )
 }

@@ -11,7 +11,7 @@ export const queueRoutes = {
     callers: ['keys'],
     database: 'home',
     wakes: 'nothing',
-    query: page,
+    query: { ...page, plain: boolean },
     answers: ok(pageOf('queues', named('Queue'))),
   },
   'GET /v1/queues/:queue': {

@@ -11,7 +11,7 @@ import { getQueueStats, listQueues, type QueueStats } from '../../../work/queues
 import { readJsonObject, readOptionalObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { assertMeantForAll } from '../meant-for-all.ts'
-import { list, integer, integerOf, pageLimit, single } from '../query.ts'
+import { boolean, list, integer, integerOf, pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { jsonText, withData } from '../verbatim.ts'
@@ -34,7 +34,8 @@ export function queueHandlers(options: AppOptions): Handlers<typeof queueRoutes>
 function listAll({ db }: AppOptions): Handler<'GET /v1/queues'> {
   return async (c, query) => {
     const limit = pageLimit(query)
-    const found = await listQueues(db, { after: single(query, 'cursor'), limit: limit + 1 })
+    const plain = boolean(query, 'plain')
+    const found = await listQueues(db, { after: single(query, 'cursor'), limit: limit + 1, plain })
     const { page: queues, next } = pageOf(found, limit, ({ name }) => name)
     return c.json({ queues: queues.map((queue) => shownTo(c, queue)), next })
   }
