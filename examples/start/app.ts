@@ -1,4 +1,5 @@
 // The example that `npm start` runs. Change it, and start again.
+import { eq, TransactionRollbackError } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import { integer, pgTable, text } from 'drizzle-orm/pg-core'
 import { defineApp, seconds } from 'millrace/app'
@@ -17,15 +18,12 @@ export const events = app.stream('example-events', {
 
 export const followUp = app.job(
   'example-follow-up',
-  {
-    on: events.on('order.placed'),
-    maxAttempts: 2,
-    onEnd: ({ data, run }) => say(`${data.id}: run ${run.id} has ${run.state}`),
-  },
-  async ({ data, step }) => {
+  { on: events.on('order.placed'), maxAttempts: 2 },
+  async ({ id, data, step }) => {
     await step.run('receipt', () => sendEmail('receipt', data.id))
     await step.sleep('wait', seconds(2)) // days(3) would survive restarts, too
     await step.run('review', () => sendEmail('review', data.id))
+    say(`${data.id}: run ${id} has done all its steps`)
   },
 )
 
@@ -35,18 +33,30 @@ const orders = pgTable('example_orders', {
   total: integer('total').notNull(),
 })
 
-export async function placeOrder({ fails = false } = {}): Promise<void> {
+export async function placeOrder({
+  fails = false,
+  rollsBack = false,
+} = {}): Promise<void> {
   const order = { id: `o_${crypto.randomUUID().slice(0, 8)}`, total: 42 }
   if (fails) failuresLeft.set(`review ${order.id}`, 2)
-  await db.transaction(async (tx) => {
-    await tx.insert(orders).values(order)
-    // on commit, this starts the job and goes to Acme's webhooks
-    await events.publish(
-      { type: 'order.placed', tenant: 'acme', data: order },
-      { tx },
+  try {
+    await db.transaction(async (tx) => {
+      await tx.insert(orders).values(order)
+      // on commit, this starts the job and goes to Acme's webhooks
+      await events.publish(
+        { type: 'order.placed', tenant: 'acme', data: order },
+        { tx },
+      )
+      say(`${order.id}: placed, in one transaction with its event`)
+      if (rollsBack) tx.rollback() // any error would do the same
+    })
+  } catch (error) {
+    if (!(error instanceof TransactionRollbackError)) throw error
+    const rows = await db.$count(orders, eq(orders.id, order.id))
+    say(
+      `${order.id}: rolled back, which leaves ${rows} rows. No job runs, and Acme gets no webhook`,
     )
-    say(`${order.id}: placed, in one transaction with its event`)
-  })
+  }
 }
 
 const failuresLeft = new Map<string, number>()

@@ -8,7 +8,8 @@ export const routes = new Hono()
     return c.json({ job: followUp.name, runs, said })
   })
   .post('/orders', async (c) => {
-    await placeOrder({ fails: c.req.query('fails') !== undefined })
+    const query = c.req.query()
+    await placeOrder({ fails: 'fails' in query, rollsBack: 'rollsBack' in query })
     return c.json({})
   })
   .post('/runs/:id/retry', async (c) => {

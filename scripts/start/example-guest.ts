@@ -4,7 +4,7 @@ import { createOrdersTable, readContents } from './contents.ts'
 import type * as Example from './run-example.ts'
 
 /**
- * Runs the example on an embedded database that is empty, or that has it already. It only adds an order by itself
+ * Runs the example on an embedded database that is empty, or that has it already. It only places orders by itself
  * while the database has nothing else.
  *
  * @param stopping aborts at Ctrl-C

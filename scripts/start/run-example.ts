@@ -28,8 +28,9 @@ export async function code(): Promise<GuestCode> {
 /** @param isAlone the database has no other data, so it may get some more of the example's */
 export async function begin(port: number, isAlone: boolean): Promise<void> {
   await subscribeCustomer(`http://127.0.0.1:${port}/receiver`, { mayCreate: isAlone })
-  if (isAlone) await placeOrder()
-  else say('This database has data of your own, so place an order on the example’s page')
+  if (!isAlone) return say('This database has data of your own, so place an order on the example’s page')
+  await placeOrder({ rollsBack: true })
+  await placeOrder()
 }
 
 export async function close(): Promise<void> {

@@ -40,7 +40,7 @@ describe.runIf(isWanted)('the pictures in docs/images', { timeout }, () => {
       deviceScaleFactor: 1.5,
     })
     await page.goto(server.exampleLink!)
-    await server.said('has succeeded')
+    await server.said('has done all its steps')
     await button(page, 'Place one whose last step fails').click()
     await button(page, 'Retry').click()
     await page.getByText('succeeded', { exact: true }).nth(1).waitFor()

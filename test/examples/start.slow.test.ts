@@ -40,12 +40,31 @@ describe('npm start', { timeout }, () => {
     rmSync(folder, { recursive: true, force: true })
   })
 
-  it('prints a finished run and a verified webhook, without a click', async () => {
+  it('prints a rollback, a finished run and a verified webhook, without a click', async () => {
     server = await npmStart(folder)
     await Promise.all(
-      ['run 1 has succeeded', verified, '✓ example-events #1 order.placed'].map((line) => server.said(line)),
+      ['run 1 has done all its steps', verified, '✓ example-events #2 order.placed'].map((line) =>
+        server.said(line),
+      ),
     )
-    expect(server.output()).toMatch(/placed[^]*"receipt" has sent[^]*"review" has sent[^]*has succeeded/)
+    expect(server.output()).toMatch(
+      /rolled back[^]*placed[^]*"receipt" has sent[^]*"review" has sent[^]*has done all/,
+    )
+    await expect.poll(() => query('select state from millrace.job_runs')).toEqual([{ state: 'succeeded' }])
+  })
+
+  it('keeps neither a row, nor an event, a run or a webhook of the order that rolled back', async () => {
+    const [rolledBack, committed] = server.output().match(/o_\w+(?=: placed)/g)!
+    expect(server.output().match(new RegExp(`(?<=${rolledBack}: )[^.\\n]*`, 'g'))).toEqual([
+      'placed, in one transaction with its event',
+      'rolled back, which leaves 0 rows',
+    ])
+    for (const select of [
+      'select id from public.example_orders',
+      `select data->>'id' as id from millrace.job_runs`,
+      `select data::json->>'id' as id from millrace.events where type = 'order.placed'`,
+    ])
+      expect(await query(select)).toEqual([{ id: committed }])
   })
 
   it("only lets the server's operators use the example's routes", async () => {
@@ -82,6 +101,8 @@ describe('npm start', { timeout }, () => {
       await page.goto(server.exampleLink!)
       await page.getByText('defineApp({').waitFor()
       await button(page, 'Place an order').click()
+      await button(page, 'Place one that rolls back').click()
+      await expect.poll(() => server.output().match(/rolled back/g)).toHaveLength(2)
       await button(page, 'Place one whose last step fails').click()
       await runs('failed').getByText('The mail service is down').waitFor()
       await expectReadable(page)
@@ -89,11 +110,18 @@ describe('npm start', { timeout }, () => {
       await runs('succeeded').nth(2).waitFor()
       // the retry has kept the steps that were done
       expect(server.output().match(/"receipt" has sent/g)).toHaveLength(3)
+      expect(await query('select id::integer from millrace.job_runs order by 1')).toEqual([
+        { id: 1 },
+        { id: 2 },
+        { id: 3 },
+      ])
       await button(page, 'Open Acme’s portal').click()
       await page.getByRole('link', { name: /receiver/ }).waitFor()
       await page.goto(`${server.url}/example`)
       await page.getByRole('link', { name: 'Run 1', exact: true }).click()
       await page.getByText('receipt').first().waitFor()
+      await page.goto(`${server.url}/queues`)
+      await page.getByText('No queues yet').waitFor()
       expectClean(page)
     },
   )
@@ -131,7 +159,7 @@ describe('npm start', { timeout }, () => {
       .toEqual([{ url: `${server.url.replace('localhost', '127.0.0.1')}/receiver` }])
     const headers = { 'content-type': 'application/json', authorization: `Bearer ${server.key}` }
     await fetch(`${server.url}/example/orders`, { method: 'POST', headers })
-    await Promise.all([' has succeeded', verified].map((line) => server.said(line)))
+    await Promise.all([' has done all its steps', verified].map((line) => server.said(line)))
     expect(await query('select id from public.example_orders')).toHaveLength(before.length + 1)
   })
 
