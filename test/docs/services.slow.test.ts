@@ -93,10 +93,6 @@ const scenes: Record<keyof typeof services, Scene> = {
   follower: { feed: publish, overHttp: true, inEveryProcess: true },
   firstWorker: { feed: sendTo('welcome') },
   nodeWorker: { feed: sendTo('welcome') },
-  stoppableApp: {
-    complete: (code) => code.replace('defineApp()', `$&\n${welcome}`),
-    feed: sendTo('welcome'),
-  },
   poolWorker: { feed: sendTo('welcome') },
   bus: { feed: placeOrder },
   exactlyOnceBus: {
@@ -180,7 +176,7 @@ async function noteLeases({ sql }: World): Promise<() => Promise<unknown>> {
 }
 
 /** Each makes a part of the calls of `nodeWorker` or `exactlyOnceBus`, so only the long tests run them. */
-const covered = new Set(['firstWorker', 'stoppableApp', 'bus'])
+const covered = new Set(['firstWorker', 'bus'])
 
 it.each(Object.entries(scenes).filter(([name]) => isLong || !covered.has(name)))(
   '%s works in two processes, through a restart of its server and a kill',
