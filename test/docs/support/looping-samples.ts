@@ -29,7 +29,6 @@ export const services = {
   follower: ['events/live-updates.md', 'orders.follow('],
   firstWorker: ['start/first-job.md', 'app.start('],
   nodeWorker: ['deploy/node.md', '// src/worker.ts'],
-  stoppableApp: ['operate/production.md', 'app.start('],
   poolWorker: ['deploy/kubernetes.md', 'app.start({ jobs })'],
   bus: ['advanced/node-ts-bus.md', '// service.ts'],
   exactlyOnceBus: ['advanced/node-ts-bus.md', '// exactly-once.ts'],
@@ -77,6 +76,7 @@ export const withoutScene: Record<string, Sample[]> = {
     ['deploy/nestjs.md', 'app.start('],
     ['deploy/nestjs.md', 'startWithServer(app'],
   ],
+  'it is the call of `firstWorker`, and `readme.slow.test.ts` runs it': [['../README.md', 'app.start(']],
   'the scenes `fromPgBoss` and `fromGraphile` run it': [['choosing/migrate-jobs.md', '// move.mjs']],
   'its page says to run one copy at a time, and it needs Redis': [
     ['choosing/migrate-bullmq.md', '// move-jobs.mjs'],
