@@ -248,7 +248,9 @@ export async function listQueues(
   send: Send,
   { signal, plain, ...range }: PageOptions & { plain?: boolean | undefined } = {},
 ): Promise<{ queues: QueueStats[]; next: string | null }> {
-  return jsonOf(await send({ path: '/v1/queues', query: { ...pageQuery(range), plain }, signal }))
+  return jsonOf(
+    await send({ path: '/v1/queues', query: { ...pageQuery(range), plain: plain?.toString() }, signal }),
+  )
 }
 
 function chosenOf(item: object, fields: readonly string[]): object {
