@@ -124,6 +124,33 @@ describe('beside the package as npm would install it, without its sources', () =
     expect(names).toContain('millrace/gateway')
   })
 
+  /** The declarations and packages that a compiler loads for an entry. */
+  function typesOf(entry: string): string[] {
+    const installed = join(folder, 'node_modules/millrace')
+    // the loop also visits what it adds
+    const loaded = new Set([join(installed, (exported[entry] as { types: string }).types)])
+    for (const file of loaded) {
+      if (!file.startsWith(installed)) continue
+      const code = readFileSync(file, 'utf8').replace(/\/\*\*[^]*?\*\//g, '')
+      for (const [, name] of code.matchAll(/(?:from |import[ (])["']([^"']+)/g))
+        loaded.add(name!.startsWith('.') ? join(file, '..', name!.replace(/\.js$/, '.d.ts')) : name!)
+    }
+    return [...loaded]
+  }
+
+  it('needs the types of an optional peer only in the entries for it', () => {
+    const peers = Object.keys(readJson('package.json').peerDependenciesMeta as object)
+    const needing = Object.keys(exported)
+      .filter((entry) => typeof exported[entry] !== 'string')
+      .filter((entry) => typesOf(entry).some((name) => peers.some((peer) => name.startsWith(peer))))
+    expect(needing).toEqual(['./pglite', './testing', './node-ts-bus'])
+  })
+
+  it("loads no types of Hono for an app, and the library's through its entry, where a compiler can name them", () => {
+    expect(typesOf('./app')).not.toContain('hono')
+    expect(typesOf('./app')).toContain(join(folder, 'node_modules/millrace/dist/src/millrace.d.ts'))
+  })
+
   it.each(['dist', 'dist/commonjs'])("keeps 'use client' at the top of the hooks in %s", (dist) => {
     const code = readFileSync(join(folder, 'node_modules/millrace', dist, 'src/react/hooks.js'), 'utf8')
     expect(code).toMatch(/^("use strict";\s*)?"use client";/)
