@@ -102,6 +102,22 @@ it('cuts the same rows wherever a chunk ends', async () => {
   }
 })
 
+it('takes a quote inside a cell as it is, and gives the rows before a broken one', async () => {
+  async function* chunks(): AsyncGenerator<Uint8Array> {
+    yield Buffer.from('sep=|\r\na|b\r\r5" disk\n\n"c')
+  }
+  const found: unknown[] = []
+  const reading = async (): Promise<void> => {
+    for await (const { line, cells } of readCsv({ chunks: chunks(), totalBytes: null }))
+      found.push([line, ...cells])
+  }
+  await expect(reading()).rejects.toThrow('line 6 has a quote that is never closed')
+  expect(found).toEqual([
+    [2, 'a', 'b'],
+    [4, '5" disk'],
+  ])
+})
+
 it.each([
   ['a workbook', 'PK\u0003\u0004\u0014\u0000'],
   ['not text', Buffer.from([0x1f, 0x8b, 8, 0, 0])],

@@ -1,4 +1,4 @@
-// Cuts a CSV file into rows while it is read, as RFC 4180, Postgres and spreadsheets write them.
+// Reads the rows of a CSV file while it arrives, as RFC 4180, Postgres and spreadsheets write them.
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { otherKindOf } from './other-files.ts'
 import { maxValueBytes, type Source } from './source.ts'
@@ -21,99 +21,91 @@ export interface CsvRow {
  */
 export async function* readCsv({ chunks }: Source): AsyncGenerator<CsvRow, void, undefined> {
   const decoder = new TextDecoder()
-  const state: State = { text: '', line: 1, end: 0, separator: undefined }
-  for await (const chunk of chunks) {
-    state.text += decoder.decode(chunk, { stream: true })
-    state.end += chunk.length
-    yield* takeRows(state, false)
-    if (state.text.length > maxValueBytes)
-      throw broken(state.line, `is longer than the limit of ${maxValueBytes} bytes, or a quote is not closed`)
+  let [text, end] = ['', 0]
+  let read: RowReader | undefined
+  async function* take(chunk: Uint8Array, isLast: boolean): AsyncGenerator<CsvRow, void, undefined> {
+    text += decoder.decode(chunk, { stream: !isLast })
+    end += chunk.length
+    if (read === undefined) {
+      const first = (isLast ? /\S[^\r\n]*|$/ : /\S[^\r\n]*/).exec(text)
+      if (first === null || (!isLast && first.index + first[0].length === text.length)) {
+        if (text.length > maxValueBytes) throw broken(1, tooLong)
+        return
+      }
+      // Excel's line `sep=;`
+      const named = /^"?sep=(.)/i.exec(first[0])?.[1]
+      if (named !== undefined) text = text.replace(first[0], '')
+      read = await createRowReader(named ?? separatorOf(first[0]))
+    }
+    yield* read(text, end, isLast)
+    text = ''
   }
-  state.text += decoder.decode()
-  yield* takeRows(state, true)
+  for await (const chunk of chunks) yield* take(chunk, false)
+  yield* take(new Uint8Array(), true)
 }
 
-interface State {
-  /** What was read, and isn't in a row yet. */
-  text: string
-  line: number
-  end: number
-  separator: string | undefined
-}
-
-function* takeRows(state: State, isLast: boolean): Generator<CsvRow, void, undefined> {
-  const separator = (state.separator ??= findSeparator(state, isLast))
-  if (separator === undefined) return
-  const { text, end } = state
-  let at = 0
-  while (at < text.length) {
-    const row = cutRow(text, at, { separator, isLast, line: state.line })
-    if (row === null) break
-    if (row.cells.some((cell) => cell?.trim())) yield { line: state.line, cells: row.cells, separator, end }
-    state.line += row.lines
-    at = row.end
-  }
-  state.text = text.slice(at)
-}
-
-/** Undefined: the first line isn't complete. Excel's line `sep=;` is removed. */
-function findSeparator(state: State, isLast: boolean): string | undefined {
-  const start = state.text.search(/\S/)
-  const length = state.text.slice(start).search(/[\r\n]/)
-  if (!isLast && (start < 0 || length < 0)) return undefined
-  const first = state.text.slice(start, length < 0 ? undefined : start + length)
-  const named = /^"?sep=(.)/i.exec(first)?.[1]
-  if (named !== undefined) {
-    state.text = state.text.replace(first, '')
-    return named
-  }
-  const other = otherKindOf(first)
+function separatorOf(firstLine: string): string {
+  const other = otherKindOf(firstLine)
   if (other !== undefined) throw new MillraceError('BAD_REQUEST', `the file is ${other}`)
-  const counts = [',', ';', '\t'].map((one) => ({ one, count: first.split(one).length }))
+  const counts = [',', ';', '\t'].map((one) => ({ one, count: firstLine.split(one).length }))
   return counts.reduce((best, next) => (next.count > best.count ? next : best)).one
 }
 
-const [quote, newline, carriageReturn] = [0x22, 0x0a, 0x0d]
+/** Takes the next part of the file, and gives the rows that it completes, also those before a broken one. */
+type RowReader = (text: string, end: number, isLast: boolean) => AsyncGenerator<CsvRow, void, undefined>
 
-/** Null: the text ends before the row does. */
-function cutRow(
-  text: string,
-  start: number,
-  { separator, isLast, line }: { separator: string; isLast: boolean; line: number },
-): { cells: (string | null)[]; end: number; lines: number } | null {
-  const between = separator.charCodeAt(0)
-  const endsCell = (code: number): boolean => code === between || code === newline || code === carriageReturn
-  const cells: (string | null)[] = []
-  let lines = 1
-  for (let from = start; ;) {
-    let at = from
-    if (text.charCodeAt(from) === quote) {
-      at = endOfQuoted(text, from)
-      if (at < 0 && isLast) throw broken(line, 'has a quote that is never closed')
-      if (at < 0) return null
-      if (at < text.length && !endsCell(text.charCodeAt(at)))
-        throw broken(line, 'has text after a closing quote: write a quote inside a cell as ""')
-      const cell = text.slice(from + 1, at - 1).replaceAll('""', '"')
-      lines += cell.split('\n').length - 1
-      cells.push(cell)
-    } else {
-      while (at < text.length && !endsCell(text.charCodeAt(at))) at++
-      cells.push(at === from ? null : text.slice(from, at))
+async function createRowReader(separator: string): Promise<RowReader> {
+  const { Parser } = await import('csv-parse')
+  const rows: { record: string[]; raw: string; line: number }[] = []
+  // the parser's own count takes \r\n inside a cell for two lines
+  let linesOfRows = 0
+  const nextLine = (): number => 1 + linesOfRows + parser.info.empty_lines
+  const parser: InstanceType<typeof Parser> = new Parser({
+    delimiter: separator,
+    record_delimiter: ['\r\n', '\n', '\r'],
+    relax_column_count: true,
+    relax_quotes: true,
+    skip_empty_lines: true,
+    raw: true,
+    // a stream drops the rows that it still holds when it fails
+    on_record(row: unknown) {
+      const { record, raw } = row as { record: string[]; raw: string }
+      rows.push({ record, raw, line: nextLine() })
+      linesOfRows += record.join().split('\n').length
+      return null
+    },
+  }).on('error', () => {})
+  let unfinished = 0
+  return async function* (text, end, isLast) {
+    const before = nextLine()
+    const error = await new Promise((done) =>
+      isLast ? parser.end(text, (failure?: Error) => done(failure)) : parser.write(text, done),
+    )
+    for (const { record, raw, line } of rows.splice(0)) {
+      const cells = cellsOf(record, raw, line)
+      if (cells.some((cell) => cell?.trim())) yield { line, cells, separator, end }
     }
-    // the next character may be a second quote, or the \n of a \r
-    if (!isLast && at + 1 >= text.length) return null
-    if (text.charCodeAt(at) !== between)
-      return { cells, lines, end: at + (text.startsWith('\r\n', at) ? 2 : 1) }
-    from = at + 1
+    // these options leave no other error
+    if (error) throw broken(nextLine(), 'has a quote that is never closed')
+    unfinished = nextLine() > before ? 0 : unfinished + text.length
+    if (unfinished > maxValueBytes) throw broken(before, tooLong)
   }
 }
 
-/** The position after the closing quote; -1: there is none. */
-function endOfQuoted(text: string, start: number): number {
-  for (let at = text.indexOf('"', start + 1); at >= 0; at = text.indexOf('"', at + 2))
-    if (text.charCodeAt(at + 1) !== quote) return at + 1
-  return -1
+/** Only the text of a row tells `""` from NULL. And `relax_quotes`, which allows `5" disk`, would also let `"a\"b"` pass. */
+function cellsOf(record: string[], raw: string, line: number): (string | null)[] {
+  // it begins with the empty lines before the row
+  let at = raw.search(/[^\r\n]/)
+  return record.map((cell) => {
+    const written = raw[at] === '"' ? `"${cell.replaceAll('"', '""')}"` : cell
+    if (!raw.startsWith(written, at))
+      throw broken(line, 'has text after a closing quote: write a quote inside a cell as ""')
+    at += written.length + 1
+    return written === '' ? null : cell
+  })
 }
+
+const tooLong = `is longer than the limit of ${maxValueBytes} bytes, or a quote is not closed`
 
 function broken(line: number, problem: string): MillraceError {
   return new MillraceError('BAD_REQUEST', `line ${line} ${problem}`)
