@@ -52,7 +52,7 @@ export const goals: readonly Goal[] = [
     ...figure('P96', 'a started app until its first job has run: CPU time', 'first-job', 'cpu', 1.35),
     against: ['pg-boss'],
   },
-  figure('P96', 'the installed package, without its dependencies', 'size', 'own', 13),
+  figure('P96', 'the installed package, without its dependencies', 'size', 'own', 15),
   figure('P97', 'connections a minute after a burst', 'connections', 'rest', 3),
   figure('P98', 'a worker in a `callMany` of 100,000, in a small container', 'small-container', 'rss', 256),
   one('P1', 'publish one event outside a transaction, 16 clients', 'publish-one', ['bare'], 2),

@@ -7,6 +7,7 @@ import {
   readdirSync,
   readFileSync,
   rmSync,
+  statSync,
   writeFileSync,
 } from 'node:fs'
 import { tmpdir } from 'node:os'
@@ -99,6 +100,15 @@ describe('the packed package', { timeout: 20 * minutes }, () => {
 
     it('works with ES modules and the newest Drizzle', async () => {
       expect(await runIn(project('esm'), ['node', 'main.mjs'])).toBe('order.placed orders')
+    })
+
+    it('has at most 15 MB', () => {
+      const folder = project('node_modules/millrace')
+      const sizes = readdirSync(folder, { recursive: true, encoding: 'utf8' })
+        .filter((name) => !name.startsWith('node_modules'))
+        .map((name) => statSync(join(folder, name)))
+        .map((found) => (found.isFile() ? found.size : 0))
+      expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(15e6)
     })
 
     it('has the manual and llms.txt, with links that work there, and nothing else of the site', () => {
