@@ -5,6 +5,7 @@ import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
 import { onTestFinished, vi } from 'vitest'
+import { isNewest } from '../../support/newest.ts'
 
 export const root: string = fileURLToPath(new URL('../../..', import.meta.url))
 
@@ -24,7 +25,7 @@ export const shellEnv: NodeJS.ProcessEnv = {
     .join(':'),
   npm_config_audit: 'false',
   npm_config_update_notifier: 'false',
-  npm_config_prefer_offline: 'true',
+  npm_config_prefer_offline: String(!isNewest),
   // hundreds of downloads: one that fails now and then must not fail the test
   npm_config_fetch_retries: '8',
   // if the command is missing, npx must not download a package of that name
@@ -48,7 +49,12 @@ export async function runProgram(
   [file = '', ...args]: string[],
   env: NodeJS.ProcessEnv = {},
 ): Promise<string> {
-  const { stdout, stderr } = await promisify(execFile)(file, args, { cwd, env: { ...shellEnv, ...env } })
+  const run = (more = {}) => promisify(execFile)(file, args, { cwd, env: { ...shellEnv, ...env, ...more } })
+  const { stdout, stderr } = await run().catch((error: { stderr?: string }) => {
+    // npm's cache has a list of versions that is older than the package which needs one of them
+    if (!error.stderr?.includes('code ETARGET')) throw error
+    return run({ npm_config_prefer_offline: 'false', npm_config_prefer_online: 'true' })
+  })
   return stdout + stderr
 }
 
