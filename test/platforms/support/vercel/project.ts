@@ -12,7 +12,7 @@ import { expect } from 'vitest'
 import { runProgram } from '../../../package/support/programs.ts'
 import { expectShopToWork, localTargets, type Shop } from '../../../package/support/shop.ts'
 import { freshProject } from '../fresh-project.ts'
-import { packageOf } from '../../../support/newest.ts'
+import { isNewest, packageOf } from '../../../support/newest.ts'
 import { withNewerNode } from '../newer-node.ts'
 import { deploy, systemVariables, type Deployment } from './deployment.ts'
 
@@ -64,7 +64,9 @@ async function installCli(parent: string): Promise<string> {
   const home = join(parent, cli)
   if (!existsSync(home)) {
     const draft = mkdtempSync(`${home}-`)
-    writeFileSync(join(draft, 'package.json'), '{}')
+    // a build doesn't use this package, and a registry's mirror can lack the exact version that a new CLI names
+    const overrides = isNewest ? { sandbox: '*' } : {}
+    writeFileSync(join(draft, 'package.json'), JSON.stringify({ overrides }))
     await runProgram(draft, [...install, cli], withNewerNode())
     // another test file may have been faster
     if (!existsSync(home)) renameSync(draft, home)
