@@ -36,7 +36,9 @@ function inFunction(options?: AppOptions): App {
   const app = shop.create(options)
   const left: Promise<unknown>[] = []
   const env = { DATABASE_URL: shop.url(), MILLRACE_NEON_GATEWAY: `${gateway.host}:${gateway.port}` }
-  runtimeOf(app).setHost(() => ({ env, waitUntil: (work) => void left.push(work) }))
+  // it has no cron, and Neon's driver takes long for each login on a server with the usual password hashes
+  const limits = { waitUntilMs: 300_000 }
+  runtimeOf(app).setHost(() => ({ env, limits, waitUntil: (work) => void left.push(work) }))
   onTestFinished(async () => {
     while (left.length > 0) await left.pop()
   })
