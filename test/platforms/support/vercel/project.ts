@@ -65,7 +65,7 @@ async function installCli(parent: string): Promise<string> {
   if (!existsSync(home)) {
     const draft = mkdtempSync(`${home}-`)
     // a build doesn't use this package, and a registry's mirror can lack the exact version that a new CLI names
-    const overrides = isNewest ? { sandbox: '*' } : {}
+    const overrides = isNewest ? { sandbox: 'latest' } : {}
     writeFileSync(join(draft, 'package.json'), JSON.stringify({ overrides }))
     await runProgram(draft, [...install, cli], withNewerNode())
     // another test file may have been faster
