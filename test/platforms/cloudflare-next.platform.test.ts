@@ -1,6 +1,7 @@
 import { expect, it } from 'vitest'
 import { deploy, expectWorkerToWork, runBuild, shopIn } from './support/cloudflare.ts'
 
+// Its package.json keeps Next.js at 16.4, also for `test:newest`: OpenNext 1.20 breaks every `import()` of 16.5.
 it('W1, Q2: Next.js, built by OpenNext, has webhooks, jobs, a cron and the console', async () => {
   const shop = await shopIn('cloudflare-next', '.env.local', 'src/lib/millrace.js')
   await deploy(shop)

@@ -23,7 +23,7 @@ const keptLines = new Set([
   'typescript@6',
 ])
 
-/** What to give npm for a package. An alias or a path stays as it is. */
+/** What to give npm for a package. An alias, a path or a range with `~` stays as it is. */
 function versionOf(name: string, pinned: string): string {
   const version = /^\^?(\d.*)/.exec(pinned)?.[1]
   if (!isNewest || version === undefined) return pinned
