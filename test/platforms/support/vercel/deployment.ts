@@ -94,6 +94,8 @@ export async function deploy(cwd: string, variables: NodeJS.ProcessEnv): Promise
     if (target.triggers.length > 0) return void outgoing.writeHead(404).end()
     const path = url.pathname + (routed.query.size === 0 ? '' : `?${routed.query}`)
     const response = await invoke(target, routed.output, { method, path, headers }, incoming)
+    // the client may have left meanwhile, and the `pipeline` of newer versions of Node throws then
+    if (outgoing.destroyed) return void response.destroy()
     outgoing.writeHead(response.statusCode!, response.headers).flushHeaders()
     pipeline(response, outgoing, () => {})
   }
