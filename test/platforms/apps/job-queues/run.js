@@ -29,8 +29,9 @@ async function play({ row, tool, side }, index) {
   const gave = await side.story({ ...queue, ended }, side).catch((error) => error.stack)
   end()
   await queue.close()
-  // if a tool is still connected, the database goes with the test run's others
-  if (needsDatabase) await admin.query(`drop database ${name}`).catch(() => {})
+  // If a tool is still connected, the database goes with the test run's others. So do those of Graphile Worker, which may
+  // connect after it has stopped to save a finished job, and ends the process if that fails.
+  if (needsDatabase && tool !== 'graphile') await admin.query(`drop database ${name}`).catch(() => {})
   return { row, tool, gave, expected: side.gives }
 }
 
