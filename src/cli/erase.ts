@@ -32,5 +32,8 @@ async function erase(
     erased.done = step.done
     erased.events += step.events
   }
-  done(erased, `erased ${counted(erased.events, 'event')} of ${cell(name)}, and all copies`)
+  const missing = new Set(given).size - erased.events
+  const rest =
+    missing > 0 ? `. Not found: ${counted(missing, 'event')}, gone already or with another offset` : ''
+  done(erased, `erased ${counted(erased.events, 'event')} of ${cell(name)}, and all copies${rest}`)
 }

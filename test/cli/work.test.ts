@@ -365,6 +365,7 @@ describe('millrace erase', () => {
     expect((await cli(['erase', 'leaks', last], { typed: 'leaks\n' })).out).toBe(
       '✓ erased 1 event of leaks, and all copies\n',
     )
+    expect((await cli(['erase', 'leaks', last, '--yes'])).out).toContain('Not found: 1 event')
   })
 })
 
