@@ -33,7 +33,7 @@ export const suites = {
 export const releaseShards = { release: 6, platforms: 3 }
 
 /** The CPU seconds that CI spends on release tests for recently changed folders. */
-const recentBudgetSeconds = 150
+const recentBudgetSeconds = 80
 /** The CPU seconds that `check:changed` spends on related tests. It skips slow files that you haven't edited. */
 export const changedBudgetSeconds = 40
 
@@ -120,8 +120,9 @@ const onlyInRelease = named({
   docs: `concurrent-limits.slow limits.slow python-and-go.slow services.slow start.slow
     verify.slow`,
   drains: 'at-most-once.slow connections.slow scale-out.slow',
+  embedded: 'embedded-postgres.slow',
   environment: 'schema-only.slow',
-  examples: 'package.slow payments.slow',
+  examples: 'chat.slow package.slow payments.slow',
   failover: 'switchover.slow',
   formats: 'pglite.slow',
   fuzz: 'fuzz.slow',
@@ -130,17 +131,19 @@ const onlyInRelease = named({
   hosted: 'hosted.slow',
   hosts: 'many-writes.slow prompt-wakes.slow setups.slow versions.slow workerd.slow',
   http: 'jobs.slow mounts.slow node.slow tenant-keys.slow',
+  import: 'app.slow',
   jobs: `calls-after-events.slow early-runs.slow flow-control.slow no-hidden-failure.slow
     routine-work.slow shared-limit-cases.slow shared-limits.slow`,
   lint: 'linear-time.slow',
   locks: 'contenders.slow',
   mcp: 'foreign-clients.slow',
-  'node-ts-bus': 'crash.slow transactions.slow transport.slow',
+  'node-ts-bus': 'conformance.slow crash.slow transactions.slow transport.slow',
   numbers: 'other-server.slow',
   orms: 'versions.slow',
   'own-formats': 'claim-costs.slow',
   package: 'fresh-projects.slow from-git.slow',
   queues: 'backlog.slow push-fleet.slow workers-model.slow',
+  react: 'react.slow',
   readers: 'model.slow',
   runtime: 'any-postgres.slow delivery.slow hyperdrive.slow offline.slow timers.slow workerd.slow',
   silence: `formats.slow messages.slow rounds-app.slow rounds-drains.slow webhooks.slow
