@@ -18,6 +18,7 @@ BEGIN
         'agent', array_agg(t.agent), 'maxAttempts', array_agg(t.max_attempts), 'signature', array_agg(t.signature),
         'scheduleMs', array_agg(to_json(t.schedule_ms)), 'jitterPercent', array_agg(t.jitter_percent),
         'giveUpOn', json_object_agg(t.id, t.give_up_on) FILTER (WHERE t.give_up_on IS NOT NULL),
+        'disableAfterMs', json_object_agg(t.id, t.disable_after_ms) FILTER (WHERE t.disable_after_ms IS DISTINCT FROM 432000000),
         'timeoutMs', array_agg(t.timeout_ms), 'rateLimit', array_agg(t.rate_limit), 'headers', array_agg(t.headers),
         'eventHeaders', array_agg(t.event_headers), 'headerPrefix', array_agg(t.header_prefix),
         'credentials', json_object_agg(t.id, json_build_object('auth', t.sealed_auth, 'headers', t.sealed_headers))

@@ -94,6 +94,8 @@ export interface ClaimedWebhook {
   jitterPercent: number
   /** Undefined: every failure is retried. */
   giveUpOn?: (number | '4xx')[] | undefined
+  /** Null: it is never disabled. Undefined: the default. */
+  disableAfterMs?: number | null | undefined
   timeoutMs: number
   rateLimit: number | null
   headers: Record<string, string>
@@ -255,6 +257,7 @@ type DescribedColumns = {
   credentials: Record<string, ClaimedWebhook['credentials']> | null
   notes: Record<string, ClaimedWebhook['notes']> | null
   giveUpOn: Record<string, ClaimedWebhook['giveUpOn']> | null
+  disableAfterMs: Record<string, number | null> | null
   filterStamps: Record<string, string> | null
   /** Parallel lists; `of` has the position of the webhook. Null: none of them has a secret. */
   secrets: { [Field in 'id' | 'sealed']: string[] | null } & {
@@ -267,6 +270,7 @@ interface DescribedWebhook extends Omit<
   ClaimedWebhook,
   | 'filterStamp'
   | 'giveUpOn'
+  | 'disableAfterMs'
   | 'headers'
   | 'credentials'
   | 'notes'
@@ -307,6 +311,7 @@ export function readWebhooks(json: string): ClaimedWebhook[] {
       scheduleMs: lists.scheduleMs[n]!,
       jitterPercent: lists.jitterPercent[n]!,
       giveUpOn: lists.giveUpOn?.[id],
+      disableAfterMs: lists.disableAfterMs?.[id],
       timeoutMs: lists.timeoutMs[n]!,
       rateLimit: lists.rateLimit[n]!,
       headers: lists.headers[n] ?? {},
