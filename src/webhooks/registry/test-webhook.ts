@@ -96,7 +96,7 @@ export async function sendProbe(
     publishedAt: now,
     publishedUs: now.getTime() * 1000,
   }
-  const call = { attempt: 1, at: now, signal: parts.signal, clock }
+  const call = { attempt: 1, at: now, signal: parts.signal, clock, log: parts.ports.log }
   if (!isOwnFormat(webhook.format))
     return { webhook, result: await attemptNow(delivery, to, { ...facts, ...probe, tenant: null }, call) }
   const declared = delivery.formatsOf?.(webhook.stream)
