@@ -2,7 +2,6 @@ import type { PortalLink } from '../../base/api/token.ts'
 import { assertFields } from '../../base/errors/assert.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Noting, OnlyWith, OnlyWithout } from '../../base/errors/overloads.ts'
-import { alertStream, type JobAlerts } from '../../admin/health/alerts.ts'
 import { assertBasePath } from '../../server/http/base-path.ts'
 import type { AsJson } from '../../base/json/as-json.ts'
 import { isObject } from '../../base/json/is-object.ts'
@@ -11,6 +10,7 @@ import { assertSharedName } from '../../base/names/names.ts'
 import type { EventMap } from '../../events/streams/stream-handle.ts'
 import type { LimitOptions, SharedLimit } from '../../work/jobs/shared-limits.ts'
 import { declareAlertFormats } from '../streams/alert-formats.ts'
+import { createAlerts, type Alerts } from '../streams/alerts.ts'
 import { declareConsumer } from '../consumers/consumer.ts'
 import type { DeclareConsumer } from '../consumers/consumer-types.ts'
 import type { DeclareJob } from '../jobs/declare-job.ts'
@@ -32,7 +32,6 @@ import type {
   StreamOptions,
   WrittenEvents,
 } from '../streams/stream-types.ts'
-import { createStream } from '../streams/app-stream.ts'
 import { declareStream } from '../streams/stream.ts'
 import { declareTable, type TableEvents, type TableOptions, type TypedTable } from '../streams/table.ts'
 
@@ -160,7 +159,7 @@ export interface App<Env = Variables> {
   ): Omit<AppStream<TableEvents<Watched, Name, EventName>>, 'publish' | 'publishMany'>
   /**
    * The stream `millrace.jobs`, on which Millrace reports jobs that fail for good or stall (J10), and the readers of
-   * streams that stall or miss events (U4).
+   * streams that stall or miss events (U4). Its `on` also selects the alerts about webhooks.
    *
    * - A job's first failure is reported at once; behind a pooler, within a minute. Then its events pause for 1, 5, 25
    *   and from then on 60 minutes. The event after a pause counts all failures during it. After a calm hour, the
@@ -177,10 +176,7 @@ export interface App<Env = Variables> {
    * @example
    * app.job('alert', { on: app.alerts.on('job.failed') }, ({ data }) => page(`${data.job}: ${data.error}`))
    */
-  readonly alerts: Pick<
-    AppStream<JobAlerts>,
-    'name' | 'on' | 'read' | 'search' | 'subscribe' | 'consumer' | 'info'
-  >
+  readonly alerts: Alerts
   /**
    * The library beneath the app: webhooks, tenants, locks, transactions and the rest.
    *
@@ -249,13 +245,6 @@ const optionFields = {
   alertFormats: true,
 } as const satisfies Record<keyof AppOptions, true>
 
-const alerts = {
-  name: alertStream,
-  types: ['job.failed', 'job.stalled', 'reader.behind'],
-  retention: undefined,
-  events: undefined,
-}
-
 /** `defineApp` for one JavaScript runtime. */
 export function defineAppOn<Env = Variables>(
   platform: Platform,
@@ -274,7 +263,7 @@ export function defineAppOn<Env = Variables>(
     portalLink: (tenant, given) => portalLink(runtime, tenant, given),
     source: (name, given) => declareSource(runtime, name, given),
     table: (table, given) => declareTable(runtime, table, given) as never,
-    alerts: createStream(runtime, alerts) as never,
+    alerts: createAlerts(runtime),
     store: lazyStore(runtime),
     fetch: (request) => runtime.fetch(request),
     // As callbacks, these get other arguments, such as a signal's name. With a parameter, Jest would wait for `done`.

@@ -87,7 +87,7 @@ function callsOf(runtime: Runtime, declared: DeclaredStream): Calls<Handle> {
   }
 }
 
-function selectionOf(declared: DeclaredStream, types: readonly string[]): EventSelection<never> {
+export function selectionOf(declared: DeclaredStream, types: readonly string[]): EventSelection<never> {
   const { name: stream, origin, types: known } = declared
   withKnownTypes(declared, { types })
   if (origin === undefined) return { stream, types }
