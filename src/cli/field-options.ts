@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import type { Schema } from '../base/api/json-schema.ts'
-import { json, list, oneOf, pair, position, wholeNumber } from './options.ts'
+import { hasNull, type Schema } from '../base/api/json-schema.ts'
+import { json, list, numberOrNone, oneOf, pair, position, wholeNumber } from './options.ts'
 import { usageError } from './usage-error.ts'
 
 type Fields = Record<string, Schema>
@@ -23,7 +23,10 @@ export function withFields(command: Command, fields: Fields): Command {
 
 /** The request body from the options that {@link withFields} added. */
 export function fieldsOf(flags: Record<string, unknown>, fields: Fields): object {
-  const given = Object.entries(fields).map(([name, schema]) => [name, flags[optionName(name, schema)]])
+  const given = Object.entries(fields).map(([name, schema]) => {
+    const value = flags[optionName(name, schema)]
+    return [name, value === 'none' && hasNull(schema) ? null : value]
+  })
   return Object.fromEntries(given.filter(([, value]) => value !== undefined))
 }
 
@@ -47,6 +50,7 @@ function formOf({ type, enum: choices, items, minimum = 0, maximum = 0, ...rest 
   if (type === undefined) return ['json', json]
   if (type === 'boolean') return ['']
   if (type === 'integer') return ['n', wholeNumber(minimum, maximum)]
+  if (hasNull({ type })) return ['n|none', numberOrNone(minimum, maximum)]
   if (type === 'object') return isMap(rest) ? ['name=value', pair] : ['json', json]
   if (items?.oneOf !== undefined)
     return ['list', (text, previous) => [...(previous ?? []), ...list(text, undefined).map(numberOrWord)]]

@@ -1,5 +1,6 @@
 import type { Command } from 'commander'
 import { webhookCredentials } from '../base/api/webhook-auth.ts'
+import { hasNull, type Schema } from '../base/api/json-schema.ts'
 import {
   webhookBeginning,
   webhookChoices,
@@ -106,12 +107,12 @@ async function updateOne(
   id: string,
 ): Promise<void> {
   const { reset = [] } = call.flags
-  const cleared = Object.keys(defaulted).filter((name) => reset.includes(kebab(name)))
-  const unknown = reset.find((name) => !cleared.map(kebab).includes(name))
+  const cleared = Object.entries<Schema>(defaulted).filter(([name]) => reset.includes(kebab(name)))
+  const unknown = reset.find((name) => !cleared.some(([field]) => kebab(field) === name))
   if (unknown !== undefined) throw usageError(`--reset: ${unknown} is not a setting with a default`)
   const change = {
     ...fieldsOf(call.flags, changeable),
-    ...Object.fromEntries(cleared.map((name) => [name, null])),
+    ...Object.fromEntries(cleared.map(([name, schema]) => [name, hasNull(schema) ? schema.default : null])),
   }
   call.show(await call.client.webhooks.update(id, change, call.options))
 }

@@ -46,6 +46,13 @@ BEGIN
   IF p_success_counts IS NOT NULL THEN
     PERFORM "millrace"."log_successes"(p_ids, p_success_counts, p_successes, coalesce(v_held.o_busy || v_held.o_lost, '{}'));
   END IF;
+  -- The log says which events have used their last attempt, whichever release the worker has.
+  IF p_log IS NOT NULL AND v_held.o_not_healthy IS NOT NULL THEN
+    p_flags := ARRAY(
+      SELECT l.flags | CASE WHEN l.id IN (
+          SELECT a.id FROM json_to_recordset(p_log) AS a (id text, outcome text) WHERE a.outcome = 'dead') THEN 128 ELSE 0 END
+        FROM unnest(p_ids, p_flags) WITH ORDINALITY AS l (id, flags, place) ORDER BY l.place);
+  END IF;
   SELECT * INTO v_now FROM "millrace"."write_webhooks"(
     v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,
     p_ids, p_offsets, p_flags, p_versions, p_disable, p_settled, p_lease_ms);

@@ -49,7 +49,7 @@ BEGIN
       status integer, error text, answer text, refers boolean, "formatError" text, tenant text)
       JOIN held h ON h.id = r.id
   ), spared AS (
-    -- an endpoint that was failing before gets another five days, because it had no chance meanwhile
+    -- an endpoint that was failing before gets its whole time again, because it had no chance meanwhile
     UPDATE "millrace"."webhooks" w SET disable_after = NULL
       WHERE w.id = ANY (ARRAY(SELECT r.id FROM changed r WHERE r."formatError" IS NOT NULL)) AND w.disable_after IS NOT NULL
   ), written AS (

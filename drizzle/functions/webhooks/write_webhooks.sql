@@ -3,8 +3,10 @@
 --
 -- p_flags is a sum: 1 releases the lease, 2 renews it, 4: as many deliveries are in trouble as allowed, 8: an
 -- attempt has succeeded, 16: the last attempt failed, 32: deliveries in trouble were written, 64: the caller knows that
--- the webhook was changed. p_disable has the reasons for webhooks to disable, by id, and p_settled what is done beyond the
--- offset.
+-- the webhook was changed, 128: an event has failed its last attempt. p_disable has the reasons for webhooks to disable, by
+-- id, and p_settled what is done beyond the offset.
+--
+-- A webhook is also disabled when an event fails its last attempt, and all attempts have failed for disable_after_ms.
 --
 -- After a change, the next worker has to look at all events after the offset again, because it may want some that this
 -- one has skipped. So the offset stays. The lease is only released if the caller knows about the change, because only
@@ -36,8 +38,8 @@ CREATE OR REPLACE FUNCTION "millrace"."write_webhooks"(
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order, hash_joins) AS $$
 DECLARE
-  -- a webhook is disabled after all attempts have failed for this long
-  v_failing_limit CONSTANT interval := interval '120 hours';
+  -- Earlier releases read disable_after as this long after the first failure, so it is that for every disable_after_ms.
+  v_default_limit CONSTANT interval := interval '120 hours';
   v_lease CONSTANT interval := p_lease_ms * interval '1 millisecond';
 BEGIN
   WITH lane AS MATERIALIZED (
@@ -45,7 +47,9 @@ BEGIN
         l.flags & 4 <> 0 AS saturated, l.flags & 8 <> 0 AS succeeded, l.flags & 16 <> 0 AS failed,
         l.flags & 32 <> 0 AS troubled, l.flags & 64 <> 0 AS changed,
         p_disable ->> l.id AS disable, coalesce(h.state, 'active') AS was, h.failing_since AS failed_since,
-        p_disable ->> l.id IS NOT NULL OR (l.flags & 24 = 16 AND h.disable_after < clock_timestamp()) AS over
+        p_disable ->> l.id IS NOT NULL OR (l.flags & 152 = 144 AND h.disable_after - v_default_limit + (
+          SELECT w.disable_after_ms * interval '1 millisecond' FROM "millrace"."webhooks" w WHERE w.id = l.id
+        ) < clock_timestamp()) AS over
       FROM unnest(p_ids, p_offsets, p_flags, p_versions) AS l (id, "offset", flags, version)
       LEFT JOIN unnest(p_not_healthy, p_states, p_failing_since, p_disable_after)
         AS h (id, state, failing_since, disable_after) ON h.id = l.id
@@ -76,14 +80,18 @@ BEGIN
           WHEN l.failed THEN coalesce(w.failing_since, clock_timestamp())
           ELSE w.failing_since END,
         disable_after = CASE
-          -- once it is enabled again, it gets another five days
+          -- once it is enabled again, its time starts anew
           WHEN l.over OR (l.succeeded AND NOT l.failed) THEN NULL
-          WHEN l.succeeded THEN clock_timestamp() + v_failing_limit
-          WHEN l.failed THEN coalesce(w.disable_after, clock_timestamp() + v_failing_limit)
+          WHEN l.succeeded THEN clock_timestamp() + v_default_limit
+          WHEN l.failed THEN coalesce(w.disable_after, clock_timestamp() + v_default_limit)
           ELSE w.disable_after END,
         state = CASE WHEN w.state = 'active' AND l.over THEN 'disabled' ELSE w.state END,
         state_reason = CASE WHEN w.state <> 'active' THEN w.state_reason ELSE coalesce(l.disable,
-          CASE WHEN l.over THEN 'every attempt has failed for 5 days' END, w.state_reason) END,
+          CASE WHEN l.over THEN (
+            SELECT format('every attempt has failed for %s %s%s', w.disable_after_ms / u.ms, u.name,
+                CASE WHEN w.disable_after_ms > u.ms THEN 's' END)
+              FROM (VALUES (86400000, 'day'), (3600000, 'hour'), (60000, 'minute'), (1000, 'second'), (1, 'millisecond')) AS u (ms, name)
+              WHERE w.disable_after_ms % u.ms = 0 ORDER BY u.ms DESC LIMIT 1) END, w.state_reason) END,
         updated_at = CASE WHEN w.state = 'active' AND l.over THEN clock_timestamp() ELSE w.updated_at END
       FROM lane l
       WHERE w.id = ANY (p_held_ids) AND w.id = l.id

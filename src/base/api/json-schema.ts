@@ -54,8 +54,14 @@ export const textMap: Schema<Record<string, string>> = { type: 'object', additio
 /** An object whose fields are checked elsewhere. */
 export const anyObject: Schema<object> = { type: 'object', additionalProperties: true }
 
+/** Whether null is one of its types. */
+export function hasNull({ type }: Schema): boolean {
+  return Array.isArray(type) && type.includes('null')
+}
+
 /** The same schema, but null is also allowed. */
 export function orNull<Value>(schema: Schema<Value>): Schema<Value | null> {
+  if (hasNull(schema)) return schema
   if (schema.oneOf !== undefined) return { ...schema, oneOf: [...schema.oneOf, { type: 'null' }] }
   if (typeof schema.type !== 'string') return { oneOf: [schema, { type: 'null' }] }
   return {

@@ -71,11 +71,19 @@ export interface WebhookSettings {
    * Responses that make the event a dead letter at once: up to 50 statuses from 300 to 599, or `'4xx'`, which leaves out
    * 408, 410 and 429. Null, the default: all are retried.
    *
-   * They are failures like others: they publish `webhook.exhausted`, and five days without a success disable the webhook.
+   * They are failures like others: they publish `webhook.exhausted`, and count towards `disableAfterMs`.
    * A 410 that you list no longer disables it at once. The rules of Slack and Discord come first. Processes of 0.3.0 and
    * earlier ignore this setting.
    */
   giveUpOn: (number | '4xx')[] | null
+  /**
+   * Disables the webhook when an event fails its last attempt, and every attempt has failed for this long: 1000 ms to 365
+   * days, default 5 days. Here, null is not the default: it means never.
+   *
+   * With null, a 410 is retried like any other failure, and so is a refusal by Slack or Discord. Processes of 0.4.0 and
+   * earlier still disable the webhook for those.
+   */
+  disableAfterMs: number | null
   /** The time limit of an attempt, until the response is complete: 1000 to 30,000 ms, default 15,000. */
   timeoutMs: number
   /** Requests per second: 1 to 10,000; null, the default: no limit. */
@@ -187,7 +195,7 @@ export interface Webhook extends WebhookStatus, WebhookChoices, WebhookSettings,
   publicKey?: string
 }
 
-/** Absent and null both mean the default. */
+/** Absent and null both mean the default, except for `disableAfterMs`. */
 type OrDefault<Fields> = { [Name in keyof Fields]?: Fields[Name] | null }
 
 /** The settings of a new webhook. */
@@ -206,7 +214,7 @@ export interface WebhookInput
   paused?: boolean | null
 }
 
-/** The settings to change. Absent ones stay as they are, and null restores the default. */
+/** The settings to change. Absent ones stay as they are, and null restores the default, except for `disableAfterMs`. */
 export interface WebhookChange extends OrDefault<Omit<WebhookSettings, 'url'>>, WebhookCredentials {
   url?: string
 }
@@ -224,7 +232,7 @@ export interface WebhookPage {
   next: string | null
 }
 
-const weekMs = 7 * 24 * 60 * 60 * 1000
+const dayMs = 24 * 60 * 60 * 1000
 
 /**
  * The settings as data. The input check, the SQL, the OpenAPI document and the options of the command line are
@@ -252,7 +260,7 @@ export const webhookSettings = {
     description: 'attempts before an event becomes a dead letter',
   },
   scheduleMs: {
-    ...list({ ...integer, minimum: 0, maximum: weekMs }),
+    ...list({ ...integer, minimum: 0, maximum: 7 * dayMs }),
     minItems: 1,
     maxItems: 50,
     default: null,
@@ -270,6 +278,13 @@ export const webhookSettings = {
     maxItems: 50,
     default: null,
     description: 'statuses that make a dead letter at once, such as 413 or 4xx',
+  },
+  disableAfterMs: {
+    ...orNull(integer),
+    minimum: 1000,
+    maximum: 365 * dayMs,
+    default: 5 * dayMs,
+    description: 'disable it after every attempt has failed for this long; without a time, never',
   },
   timeoutMs: {
     ...integer,

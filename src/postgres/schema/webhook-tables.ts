@@ -38,6 +38,8 @@ export function webhookTables(schema: PgSchema) {
       jitterPercent: integer('jitter_percent').notNull().default(20),
       /** The statuses that make a dead letter at once, such as `[413, "4xx"]`; null: none. */
       giveUpOn: verbatimJson('give_up_on'),
+      /** How long every attempt has to fail before the webhook is disabled; null: it never is. */
+      disableAfterMs: bigint('disable_after_ms', { mode: 'number' }).default(432_000_000),
       timeoutMs: integer('timeout_ms').notNull(),
       /** Requests per second; null: unlimited. */
       rateLimit: integer('rate_limit'),
@@ -67,7 +69,7 @@ export function webhookTables(schema: PgSchema) {
       settled: json('settled').$type<{ to: number; open: number[]; done?: number[] }>(),
       /** Since when every attempt has failed; null: the last one succeeded. */
       failingSince: timestamptz('failing_since'),
-      /** The webhook is disabled if an attempt fails after this time; null: the next failure sets it. */
+      /** Five days after the failure from which `disable_after_ms` counts; null: the next failure sets it. */
       disableAfter: timestamptz('disable_after'),
       /**
        * The API key or the user of the operator's identity provider that subscribed over MCP; null: an ordinary

@@ -32,6 +32,8 @@ export interface AttemptFacts {
   jitterPercent?: number
   /** The statuses that aren't retried. Default: none. */
   giveUpOn?: readonly (number | '4xx')[] | undefined
+  /** False: an answer that would disable the webhook is a failure like any other. Default: true. */
+  mayDisable?: boolean
   /** Returns a random number from 0 up to 1. */
   random: () => number
   now: () => Date
@@ -62,7 +64,7 @@ export const defaultScheduleMs: readonly number[] = [
 export const defaultJitterPercent = 20
 
 /**
- * Decides what follows from an attempt. Only 2xx is a success, and 410 disables the webhook. Everything else,
+ * Decides what follows from an attempt. Only 2xx is a success, and 410 disables the webhook if it may. Everything else,
  * including redirects, other 4xx answers and forbidden targets, is retried by the schedule until `maxAttempts` is
  * reached, and never earlier than `Retry-After` allows. If an agent answers 410 or 413, only that event is given
  * up, as it is after a status in `giveUpOn`.
@@ -71,19 +73,20 @@ export const defaultJitterPercent = 20
  * delivery".
  */
 export function decideOutcome(facts: AttemptFacts): Outcome {
-  const { result } = facts
+  const { result, mayDisable = true } = facts
   if (result.kind === 'error') {
     if (result.reason === 'aborted' || result.reason === 'local') return { kind: 'abandoned' }
     return failed(facts, describeError(result), 0)
   }
   if (result.status >= 200 && result.status < 300) return { kind: 'delivered' }
   const ofChat = facts.chat?.judge(result, facts.now())
+  if (ofChat?.kind === 'disable' && !mayDisable) return failed(facts, ofChat.why, 0)
   if (ofChat !== undefined) return ofChat
   if (facts.agent === true && (result.status === 410 || result.status === 413))
     return { kind: 'dead', why: `answered ${result.status}: the agent refuses this event` }
   if (facts.giveUpOn?.some((listed) => covers(listed, result.status)))
     return { kind: 'dead', why: describeAnswer(result) }
-  if (result.status === 410) return { kind: 'disable', why: 'answered 410 Gone' }
+  if (result.status === 410 && mayDisable) return { kind: 'disable', why: 'answered 410 Gone' }
   return failed(facts, describeAnswer(result), (parseRetryAfter(result.retryAfter, facts.now()) ?? 0) * 1000)
 }
 

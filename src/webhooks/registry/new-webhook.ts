@@ -1,5 +1,5 @@
 // What happens to a new webhook before its statement, whether it is created alone or imported with others.
-import type { WebhookInput } from '../../base/api/webhook.ts'
+import { webhookSettings, type WebhookInput } from '../../base/api/webhook.ts'
 import type { Sealer } from '../sealing/seal.ts'
 import { sealSecret } from '../sealing/stored-secret.ts'
 import type { LocalFormats } from '../sending/own-format.ts'
@@ -25,7 +25,7 @@ export interface WebhookRules {
 export interface NewWebhook {
   /** After its check. */
   input: WithSecretUrl<WebhookInput>
-  /** Null and undefined mean the default. */
+  /** As `storedValue` reads them. */
   columns: Columns & { id: string }
   /** The secret as it is stored. */
   sealed: string
@@ -54,6 +54,7 @@ export async function newWebhook(
   const columns: NewWebhook['columns'] = Object.assign(credentials, {
     id,
     state: input.paused ? 'paused' : 'active',
+    disableAfterMs: webhookSettings.disableAfterMs.default,
   })
   for (const field of storedFields) if (input[field] !== undefined) columns[field] = input[field]
   columns.signature = version

@@ -26,8 +26,8 @@ export async function pauseWebhook(
 }
 
 /**
- * Resumes a paused or disabled webhook. It continues where it stopped, no longer counts as failing, and gets another
- * five days to succeed. One statement, and one to read the webhook.
+ * Resumes a paused or disabled webhook. It continues where it stopped, no longer counts as failing, and its
+ * `disableAfterMs` starts anew. One statement, and one to read the webhook.
  *
  * @throws NOT_FOUND
  */

@@ -1,5 +1,5 @@
 import { sql, type SQL } from 'drizzle-orm'
-import type { Schema } from '../../base/api/json-schema.ts'
+import { hasNull, type Schema } from '../../base/api/json-schema.ts'
 import { webhookChoices, webhookSettings } from '../../base/api/webhook.ts'
 import { arrayLiteral } from '../../postgres/db/array-literal.ts'
 import type { Executor } from '../../postgres/db/port.ts'
@@ -31,9 +31,11 @@ export function typeOf(on: Executor, name: Column): SQL {
   return sql.raw(column.getSQLType() + '[]'.repeat(Reflect.get(column, 'dimensions') ?? 0))
 }
 
-/** The value for a column. Null and undefined mean its field's default. */
+/** The value for a column. Null and undefined mean its field's default, unless null is a value of that field. */
 export function storedValue(on: Executor, column: Column, given: unknown): SQL {
-  return sql`${textOf(column, given ?? fields[column]?.default ?? null)}::text::${typeOf(on, column)}`
+  const field = fields[column] ?? {}
+  const value = given ?? (hasNull(field) ? null : (field.default ?? null))
+  return sql`${textOf(column, value)}::text::${typeOf(on, column)}`
 }
 
 /** A value as Postgres reads it. */

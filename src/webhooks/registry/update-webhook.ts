@@ -110,6 +110,7 @@ const ofRequest: Record<keyof WebhookSettings, boolean> = {
   scheduleMs: false,
   jitterPercent: false,
   giveUpOn: false,
+  disableAfterMs: false,
 }
 
 /** An SQL condition: the change makes requests in flight wrong. Encrypted credentials can't be compared. */

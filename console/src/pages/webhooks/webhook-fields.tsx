@@ -17,12 +17,15 @@ export const webhookFields = [
   'maxAttempts',
   'rateLimit',
   'giveUpOn',
+  'disableAfterMs',
   'headers',
   'headerPrefix',
   'secretHeaders',
   'auth.tokenUrl',
   'auth',
 ] as const
+
+const dayMs = 86_400_000
 
 /** What both adding and changing a webhook ask for; `of` is the webhook as it stands. */
 export function WebhookFields({
@@ -33,6 +36,7 @@ export function WebhookFields({
   problemAt: (name: string) => string | null
 }) {
   const headers = Object.entries(of?.headers ?? {}).map(([name, value]) => `${name}: ${value}`)
+  const disableAfterMs = of === undefined ? 5 * dayMs : of.disableAfterMs
   return (
     <>
       <TextInput
@@ -86,6 +90,14 @@ export function WebhookFields({
         defaultValue={of?.giveUpOn?.join(', ') ?? ''}
         error={problemAt('giveUpOn')}
       />
+      <TextInput
+        name="disableAfterMs"
+        label="Disable after"
+        description="Days in which every attempt fails. Empty: never, not even after a 410"
+        inputMode="decimal"
+        defaultValue={disableAfterMs === null ? '' : disableAfterMs / dayMs}
+        error={problemAt('disableAfterMs') && 'Enter a number of days above 0 and up to 365.'}
+      />
       <Textarea
         name="headers"
         label="Custom headers"
@@ -132,6 +144,7 @@ export function changeOf(given: FormData) {
   const { text, number, json } = formValues(given)
   const types = text('types').split(',').filter(Boolean)
   const statuses = text('giveUpOn').match(/[^\s,]+/g)
+  const days = number('disableAfterMs')
   return {
     url: text('url'),
     description: text('description') || null,
@@ -141,6 +154,7 @@ export function changeOf(given: FormData) {
     rateLimit: number('rateLimit'),
     // the server refuses other words
     giveUpOn: statuses?.map((one) => (/^\d+$/.test(one) ? Number(one) : (one as '4xx'))) ?? null,
+    disableAfterMs: days === null ? null : Math.round(days * dayMs),
     headers: headersIn(given, 'headers'),
     ...credentialsIn(given),
     headerPrefix: text('headerPrefix') || null,
