@@ -1,4 +1,5 @@
 import { describeError } from '../../base/errors/describe-error.ts'
+import { keptHeaders } from '../../webhooks/sending/answer-headers.ts'
 import type { SendAnswer, Sender } from '../../webhooks/sending/sender.ts'
 
 /** A signed request that would have gone to an endpoint. */
@@ -45,6 +46,7 @@ export function captureWebhooks(delivered: DeliveredWebhook[], respond: Respond 
           kind: 'answer',
           status,
           retryAfter: response.headers.get('retry-after'),
+          headers: keptHeaders(response.headers),
           body: await response.text(),
           durationMs: 0,
         }

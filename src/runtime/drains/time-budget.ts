@@ -44,6 +44,11 @@ export class TimeBudget {
     return this.#until(this.#endAt - this.#marginMs)
   }
 
+  /** The time until outcomes must be on their way to the database. */
+  get untilSavingMs(): number {
+    return this.#until(this.#endAt - 0.75 * this.#marginMs)
+  }
+
   get wholeRunMs(): number {
     return wholeRunOf(this.#budgetMs)
   }

@@ -49,6 +49,7 @@ export class WebhookWork {
       delivery: (installationId) => this.#within(time, options.delivery(installationId)),
       drain: {
         fits: (timeoutMs) => time.fits(timeoutMs),
+        untilSavingMs: () => time.untilSavingMs,
         concurrency: (hasAnswered) => (isScarce ? this.#shareOfPlaces(hasAnswered) : Infinity),
         attemptsLeft: () => (isScarce ? Math.floor(allowance.spare / this.#laneCount) : Infinity),
         isCrowded: () =>
@@ -171,6 +172,8 @@ export class WebhookWork {
       ...delivery,
       attempt: (webhook, event, cancel, at) => {
         this.progressed = true
+        // the app's own statement must not take a request that saving the outcome needs
+        if (event.request?.onAnswer !== undefined) this.#options.capacity.allowance.spend()
         return time.attempt(webhook.timeoutMs, (timeoutMs) =>
           delivery.attempt(
             timeoutMs === webhook.timeoutMs ? webhook : { ...webhook, timeoutMs },

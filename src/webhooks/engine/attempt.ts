@@ -148,11 +148,20 @@ export function createDelivery(options: DeliveryOptions): (installationId: strin
     request: OwnRequest,
     cancel: Cancel,
   ): Promise<SendResult> {
-    const { headers, body, time, hide } = request
+    const { headers, spellings, body, time, hide } = request
     const { 'webhook-id': ownId = id, 'webhook-timestamp': seconds } = headers
     const at = seconds === undefined ? time : new Date(Number(seconds) * 1000)
     const own = withoutTaken(headers, webhook.headers)
-    const formatted = { contentType: 'application/json', headers: {}, body, own, hide }
+    const keepsHeaders = request.onAnswer !== undefined
+    const formatted = {
+      contentType: 'application/json',
+      headers: {},
+      body,
+      own,
+      hide,
+      spellings,
+      keepsHeaders,
+    }
     return sendTraced(webhook, event, formatted, (made) => send(webhook, ownId, made, cancel, at))
   }
 
@@ -198,6 +207,7 @@ export function createDelivery(options: DeliveryOptions): (installationId: strin
           scheduleMs: webhook.scheduleMs ?? undefined,
           jitterPercent: webhook.jitterPercent,
           giveUpOn: webhook.giveUpOn,
+          mayDisable: webhook.disableAfterMs !== null,
           random: ports.random,
           now: ports.clock.date,
           agent: webhook.agent !== null,
@@ -257,7 +267,8 @@ function toRequest(webhook: Addressee, message: Message, signature: string): Sen
     }),
     ...formatted.own,
   }
-  return { url, headers, body: formatted.body, timeoutMs, cancel }
+  const { body, spellings, keepsHeaders } = formatted
+  return { url, headers, spellings, keepsHeaders, body, timeoutMs, cancel }
 }
 
 function createFormat() {

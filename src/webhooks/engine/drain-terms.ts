@@ -2,6 +2,8 @@
 export interface DrainTerms {
   /** Whether an attempt with this timeout may start now. If not, its webhook is released. */
   fits(timeoutMs: number): boolean
+  /** How much longer an outcome may wait for `onAnswer`, so that it can still be saved. */
+  untilSavingMs(): number
   /** How many requests to one webhook may be under way, depending on whether its endpoint has answered yet. */
   concurrency(hasAnswered: boolean): number
   /** About how many more attempts the platform allows for each webhook. */

@@ -293,7 +293,7 @@ export class Engine {
     if (this.#lanes.size === 0) resting.abort()
     await sleep(clock, withinMs, resting.signal)
     if (this.#lanes.size > 0) onCutOff?.([...this.#lanes.keys()])
-    for (const lane of this.#lanes.values()) lane.abandon()
+    for (const lane of this.#lanes.values()) lane.cutOff()
     this.#flusher.request(0)
     await sleep(clock, stopGraceMs, resting.signal)
     this.close()
@@ -478,7 +478,7 @@ export class Engine {
       requestFlush: (withinMs) => this.#flusher.request(withinMs),
       onAllSent: (lane) => this.#tenantDone(lane),
       onLocalFailure: (failure) => warnOfLocalFailure(ports, failure),
-      onFormatFailure: (webhook, failure) => logFormatFailure(ports, webhook, failure),
+      onFormatFailure: (webhook, failure, part) => logFormatFailure(ports, webhook, failure, part),
       onHeldBack: () => this.#heldBack.ring(heldBackMs),
       requestRelease: (lane, atOnce) => this.#requestRelease(lane, atOnce),
       // at the limit, others may be waiting for their turn; and a tenant's webhook is one of thousands, whose next

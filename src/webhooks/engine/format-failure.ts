@@ -39,18 +39,24 @@ export function formatTimedOut(ms: number): FormatFailure {
 const quietMs = 3_600_000
 const loggedAt = new WeakMap<Log, Map<string, number>>()
 
-/** Tells the operator, at most once an hour for each format. The deliveries keep their own errors. */
+const messages = {
+  format: 'A format has failed. Its deliveries wait and are retried, which costs no attempt: fix the format',
+  onAnswer: 'The onAnswer of a format has failed. Its deliveries go on, but your own log may lack attempts',
+}
+
+/** The app's function that has failed. */
+export type FormatPart = keyof typeof messages
+
+/** Tells the operator, at most once an hour for each format and part. */
 export function logFormatFailure(
   { clock, log }: { clock: Pick<Clock, 'now'>; log: Log },
   { id: webhookId, stream, format }: ClaimedWebhook,
   { error, stack }: FormatFailure,
+  part: FormatPart = 'format',
 ): void {
   const times = loggedAt.get(log) ?? new Map<string, number>()
-  const key = `${stream} ${format}`
+  const key = `${stream} ${format} ${part}`
   if (clock.now() - (times.get(key) ?? -Infinity) < quietMs) return
   loggedAt.set(log, times.set(key, clock.now()))
-  log.error(
-    { stream, format, webhookId, error, stack },
-    'A format has failed. Its deliveries wait and are retried, which costs no attempt: fix the format',
-  )
+  log.error({ stream, format, webhookId, error, stack }, messages[part])
 }

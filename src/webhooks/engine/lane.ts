@@ -1,9 +1,10 @@
 import { Alarm } from '../../base/ports/alarm.ts'
 import { failedLocally, localPauseMs } from '../sending/local-failure.ts'
 import type { SendFailure, SendResult } from '../sending/sender.ts'
+import { AnswerCalls } from './answer-calls.ts'
 import type { ClaimedWebhook } from './claim.ts'
 import type { Writer } from './flush.ts'
-import { leftToNewer, type FormatFailure } from './format-failure.ts'
+import { leftToNewer, type FormatFailure, type FormatPart } from './format-failure.ts'
 import { Intake, type IntakeServices } from './intake.ts'
 import { Lease } from './lease.ts'
 import { slowMs } from './limits.ts'
@@ -26,7 +27,7 @@ export interface LaneServices extends IntakeServices, RequestsServices, RetriesS
   onHeldBack(): void
   /** A request has failed because of this machine. */
   onLocalFailure(failure: SendFailure): void
-  onFormatFailure(webhook: ClaimedWebhook, failure: FormatFailure): void
+  onFormatFailure(webhook: ClaimedWebhook, failure: FormatFailure, part: FormatPart): void
   /** How long an idle lane keeps its lease. */
   lingerMs(webhook: ClaimedWebhook): number
   /** The lease was released or lost. */
@@ -35,6 +36,8 @@ export interface LaneServices extends IntakeServices, RequestsServices, RetriesS
 
 /** After local failures for this long, a lane releases its webhook: another machine may do better. */
 const localPatienceMs = 10_000
+/** What `onAnswer` gets of the time that is left after requests were cut off. Saving needs the rest. */
+const afterCutOffMs = 500
 
 /**
  * Works on one leased webhook: reads events from the stream, sends them in order, and collects what the next flush
@@ -70,6 +73,11 @@ export class Lane implements Writer {
   #looksSoon = false
   /** Since when its requests have failed because of this machine; null: the last one didn't. */
   #failsLocallySince: number | null = null
+  /** Undefined: no request had an `onAnswer`. */
+  #calls: AnswerCalls | undefined
+  /** What a flush has taken, and may only write once the first `calls` of `onAnswer` have ended. Null: nothing. */
+  #held: { outcomes: WebhookOutcomes; calls: number } | null = null
+  #cutOffAt: number | null = null
 
   /** @param leasedAt local time just before the claim was sent */
   constructor(webhook: ClaimedWebhook, token: string, leasedAt: number, services: LaneServices) {
@@ -102,7 +110,10 @@ export class Lane implements Writer {
         // it may need another place, or be done
         this.look()
       },
-      onResult: (item, result) => this.#sentTo(item, result),
+      onResult: (item, result, request) => {
+        if (request?.onAnswer !== undefined) (this.#calls ??= this.#createCalls()).start(request, result)
+        this.#sentTo(item, result)
+      },
       giveBack: (item) => order.putFirst(item),
       onReady: look,
       onNoRequest: (item, outcome) => this.#notSent(item, outcome),
@@ -172,6 +183,13 @@ export class Lane implements Writer {
     this.look()
   }
 
+  /** The process is about to end. */
+  cutOff(): void {
+    this.#cutOffAt = this.#services.clock.now()
+    this.abandon()
+    this.look()
+  }
+
   /** Aborts the requests in flight. They have no outcome, so their events are sent again later. */
   abandon(): void {
     this.#finishBelow = 0
@@ -210,9 +228,9 @@ export class Lane implements Writer {
     return this.#requests.isHeldUp
   }
 
-  /** It only waits for a format that is slow, so it needs no place. */
+  /** It only waits for a format that is slow, or for `onAnswer`, so it needs no place. */
   get awaitsFormat(): boolean {
-    return this.#requests.awaitsFormat
+    return this.#requests.awaitsFormat || (this.#awaitsCalls && this.underway === 0 && this.isAllSent)
   }
 
   /** All that is left is to release the lease. */
@@ -222,6 +240,29 @@ export class Lane implements Writer {
 
   takeOutcomes(): WebhookOutcomes | null {
     if (this.#phase === 'ended') return null
+    if (this.#awaitsCalls) return this.#takeReported(this.#calls!)
+    if (this.#held !== null) this.#outbox.giveBack()
+    this.#held = null
+    return this.#takeAll()
+  }
+
+  /**
+   * Under load, some call of `onAnswer` is always running. So outcomes are put aside until the calls so far have ended.
+   * Meanwhile, flushes renew the lease, and so find out about a pause or a change.
+   */
+  #takeReported(calls: AnswerCalls): WebhookOutcomes | null {
+    const outcomes = this.#held?.outcomes ?? this.#takeAll()
+    if (outcomes === null) return null
+    const { isToRenew } = this.lease
+    this.#held ??= { outcomes, calls: calls.started }
+    // a drain counts its statements, and its polls find changes
+    if (calls.isRunning(this.#held.calls))
+      return isToRenew || this.#services.drain === undefined ? this.#outbox.renewal() : null
+    this.#held = null
+    return { ...outcomes, renew: isToRenew }
+  }
+
+  #takeAll(): WebhookOutcomes | null {
     this.#leaving = this.#phase === 'releasing'
     const flags = { saturated: this.#isSaturated, renew: this.lease.isToRenew, release: this.#leaving }
     // a drain may have no request left for another flush
@@ -232,15 +273,18 @@ export class Lane implements Writer {
     const changed = version !== this.webhook.version
     // if the webhook was changed meanwhile, the next flush has to say what is settled
     const released = outcomes.release && changed === outcomes.changed
-    this.#outbox.written(changed)
-    if (!changed) this.#progress.stored(outcomes.offset)
-    this.#order.flushed()
-    this.#retries.written(outcomes.rows)
+    if (this.#held === null) {
+      this.#outbox.written(changed)
+      if (!changed) this.#progress.stored(outcomes.offset)
+      this.#order.flushed()
+      this.#retries.written(outcomes.rows)
+    }
     this.#retries.dueIn(dueInMs)
     if (outcomes.renew) this.lease.renewedAt(sentAt)
     this.lease.lastVersion(version)
     if (released) return this.#end()
-    if (this.#outbox.hasPutOff) this.#services.requestFlush(this.#services.settings.flushMs)
+    if (this.#outbox.hasPutOff && this.#held === null)
+      this.#services.requestFlush(this.#services.settings.flushMs)
     if (outcomes.release || (state !== 'active' && this.#phase === 'working')) this.#phase = 'stopping'
     // a thousand idle lanes need not check each time
     const isNews = this.#phase !== 'working' || dueInMs !== null || this.lease.outdatedForMs > -Infinity
@@ -248,7 +292,25 @@ export class Lane implements Writer {
   }
 
   notWritten(): void {
-    this.#outbox.giveBack()
+    if (this.#held === null) this.#outbox.giveBack()
+  }
+
+  #createCalls(): AnswerCalls {
+    const { clock, drain, settings } = this.#services
+    return new AnswerCalls({
+      clock,
+      alarm: this.#alarm,
+      leftMs: () => drain?.untilSavingMs() ?? (this.#cutOffAt ?? Infinity) + afterCutOffMs - clock.now(),
+      onFailure: (failure) => this.#services.onFormatFailure(this.webhook, failure, 'onAnswer'),
+      onEnd: () => {
+        this.#services.requestFlush(settings.flushMs)
+        this.look()
+      },
+    })
+  }
+
+  get #awaitsCalls(): boolean {
+    return this.#calls?.isRunning() === true
   }
 
   /**
@@ -282,8 +344,7 @@ export class Lane implements Writer {
   #goesOn(): void {
     this.#idleSince = null
     if (this.isAllSent || this.awaitsFormat) this.#services.onAllSent(this)
-    const progresses = this.#requests.underway > 0 || this.#requests.isFormatting || this.#hasReady
-    this.lease.waits(progresses ? null : this.#progress.scanned)
+    this.lease.waits(this.#awaitsOthers || this.#hasReady ? null : this.#progress.scanned)
   }
 
   #end(): void {
@@ -295,6 +356,7 @@ export class Lane implements Writer {
   }
 
   #step(): void {
+    this.#calls?.review()
     this.#heedChange()
     this.#heedDeadline()
     if (this.#phase === 'working') this.#retries.load()
@@ -364,8 +426,13 @@ export class Lane implements Writer {
     return troubledCount + this.#retries.unordered >= this.#services.settings.maxTroubledUnits
   }
 
+  /** It waits for the endpoint, or for the app's code. */
+  get #awaitsOthers(): boolean {
+    return this.#requests.underway > 0 || this.#requests.isFormatting || this.#awaitsCalls
+  }
+
   get #isBusy(): boolean {
-    if (this.#requests.underway > 0 || this.#requests.isFormatting) return !this.isDone
+    if (this.#awaitsOthers) return !this.isDone
     if (this.#phase === 'stopping') return this.#hasReady
     if (this.#phase !== 'working') return false
     return this.#hasReady || this.#awaitsDatabase
@@ -374,8 +441,8 @@ export class Lane implements Writer {
   /** It only waits for answers. */
   get isAllSent(): boolean {
     const { underway, isFormatting } = this.#requests
-    if (isFormatting) return false
-    return underway > 0 && this.#progress.open <= underway && !this.#hasReady && !this.#awaitsDatabase
+    if (isFormatting || !this.#awaitsOthers) return false
+    return this.#progress.open <= underway && !this.#hasReady && !this.#awaitsDatabase
   }
 
   get #awaitsDatabase(): boolean {
@@ -432,7 +499,7 @@ export class Lane implements Writer {
     } else {
       // the next claim decides whether this code may still have the webhook
       if (outcome === leftToNewer) this.stop()
-      else this.#services.onFormatFailure(this.webhook, outcome)
+      else this.#services.onFormatFailure(this.webhook, outcome, 'format')
       this.#outbox.formatFailed(item, outcome)
       this.#hold(item)
     }

@@ -217,6 +217,14 @@ export class Outbox {
     }
   }
 
+  /** Outcomes that only renew the lease. What was taken last stays as it is. */
+  renewal(): WebhookOutcomes {
+    return {
+      ...{ ...this.#of, ...unknown, renew: true, release: false, saturated: false, changed: false },
+      ...{ offset: 0, settled: null, disable: null, rows: none, promote: none, log: none, successes: null },
+    }
+  }
+
   #settledOf(progress: Progress, offset: number, release: boolean, savesAll: boolean): Settled | null {
     const putOffTo = this.#putOffTo
     this.#putOffTo = 0

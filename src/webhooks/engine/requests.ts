@@ -10,6 +10,7 @@ import type { DrainTerms } from './drain-terms.ts'
 import { FormatRunner, type FormatRunnerOptions } from './format-runner.ts'
 import { Pace, slowMs, type Host, type Place, type Places } from './limits.ts'
 import type { Item } from './order.ts'
+import type { OwnRequest } from './run-format.ts'
 import type { EngineSettings } from './settings.ts'
 
 /** What {@link Requests} need from the engine. */
@@ -28,7 +29,8 @@ export interface RequestsOptions extends FormatRunnerOptions {
   hasNext: () => boolean
   /** A place became free that it had been waiting for. */
   onPlace: () => void
-  onResult: (item: Item, result: SendResult) => void
+  /** @param request what a format of the app had made */
+  onResult: (item: Item, result: SendResult, request: OwnRequest | undefined) => void
 }
 
 /** A request that is on its way. */
@@ -197,17 +199,17 @@ export class Requests {
     this.#pace.sent()
     this.any = true
     const flight = this.#underway.add({ item, since: place.since, answers: this.#answers })
-    const end = (result: SendResult): void => this.#ended(flight, place, result)
-    const { prepared } = item
-    const event = prepared === undefined ? item.event : { ...item.event, request: prepared.request }
-    if (prepared !== undefined) item.prepared = undefined
+    const request = item.prepared?.request
+    const end = (result: SendResult): void => this.#ended(flight, place, result, request)
+    const event = request === undefined ? item.event : { ...item.event, request }
+    if (request !== undefined) item.prepared = undefined
     // an unexpected error must neither end the process nor leave the delivery open forever
     services.delivery.attempt(webhook, event, this.#cancel).then(end, (error) => end(brokenAttempt(error)))
   }
 
-  #ended(flight: Flight, place: Place, result: SendResult): void {
+  #ended(flight: Flight, place: Place, result: SendResult, request: OwnRequest | undefined): void {
     this.#underway.remove(flight)
     this.#options.services.places.leave(place)
-    this.#options.onResult(flight.value.item, result)
+    this.#options.onResult(flight.value.item, result, request)
   }
 }

@@ -88,8 +88,8 @@ function runWith(
   const hide = (subject.webhook.hide ??= createHide(secrets))
   const read = (result: unknown): FormatOutcome => {
     if (result === false) return mayBeNew(formats, subject) ? skippedUnknown : skipped
-    const { body, headers } = readFormatResult(result)
-    return { kind: 'request', body, headers, time, hide }
+    const { body, headers, spellings, onAnswer } = readFormatResult(result)
+    return { kind: 'request', body, headers, spellings, onAnswer, time, hide }
   }
   try {
     const declared = formats?.(subject.webhook.stream)

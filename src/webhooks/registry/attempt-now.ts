@@ -1,10 +1,17 @@
-import { startDeadline } from '../../base/ports/deadline.ts'
-import type { Clock } from '../../base/ports/ports.ts'
+import { endsWithin, startDeadline } from '../../base/ports/deadline.ts'
+import type { Clock, Log } from '../../base/ports/ports.ts'
 import { isOwnFormat } from '../../base/api/webhook-format.ts'
 import type { StoredEvent } from '../../events/streams/event.ts'
 import type { Delivery } from '../engine/attempt.ts'
 import type { ClaimedWebhook } from '../engine/claim.ts'
-import { formatTimedOut, formatTimeoutMs, noFormat } from '../engine/format-failure.ts'
+import {
+  formatTimedOut,
+  formatTimeoutMs,
+  logFormatFailure,
+  noFormat,
+  type FormatFailure,
+} from '../engine/format-failure.ts'
+import { callOnAnswer, onAnswerMs, onAnswerTimedOut } from '../engine/on-answer.ts'
 import type { FormatCall, NoRequest } from '../engine/run-format.ts'
 import { cancelOn } from '../sending/cancel.ts'
 import type { SendResult } from '../sending/sender.ts'
@@ -12,12 +19,12 @@ import type { SendResult } from '../sending/sender.ts'
 /** The answer to a request, or why the format has made none. */
 export type AttemptResult = SendResult | NoRequest
 
-/** Formats and sends one event without an engine. Nothing is stored. */
+/** Formats and sends one event without an engine. Nothing is stored. A preview has no `log`, and calls no `onAnswer`. */
 export async function attemptNow(
   delivery: Delivery,
   webhook: ClaimedWebhook,
   event: StoredEvent,
-  { clock, ...call }: FormatCall & { clock: Clock },
+  { clock, log, ...call }: FormatCall & { clock: Clock; log: Log | null },
 ): Promise<AttemptResult> {
   const cancel = cancelOn(call.signal)
   if (!isOwnFormat(webhook.format)) return delivery.attempt(webhook, event, cancel, call.at)
@@ -31,7 +38,14 @@ export async function attemptNow(
     ended,
     delivery.format?.(webhook, event, { ...call, signal }) ?? noFormat,
   ]).finally(clear)
-  return made.kind === 'request' ? delivery.attempt(webhook, { ...event, request: made }, cancel) : made
+  if (made.kind !== 'request') return made
+  const result = await delivery.attempt(webhook, { ...event, request: made }, cancel)
+  if (made.onAnswer === undefined || log === null) return result
+  const onFailure = (failure: FormatFailure): void =>
+    logFormatFailure({ clock, log }, webhook, failure, 'onAnswer')
+  if (!(await endsWithin(clock, onAnswerMs, callOnAnswer(made, result, onFailure))))
+    onFailure(onAnswerTimedOut)
+  return result
 }
 
 const aborted: SendResult = { kind: 'error', reason: 'aborted', message: 'aborted', durationMs: 0 }

@@ -12,7 +12,7 @@ import { typeMatcher } from '../../events/streams/type-filter.ts'
 import { validateEvent } from '../../events/streams/validate-event.ts'
 import { createDelivery, type DeliveryOptions } from '../engine/attempt.ts'
 import { readWebhooks, type ClaimedWebhook } from '../engine/claim.ts'
-import { prepareHeaders } from '../sending/send-request.ts'
+import { prepareHeaders, spelledHeaders } from '../sending/send-request.ts'
 import type { SendAnswer, Sender, SendRequest } from '../sending/sender.ts'
 import { createSigner } from '../signing/sign.ts'
 import { attemptNow } from './attempt-now.ts'
@@ -35,6 +35,8 @@ export interface PreviewedRequest {
   url: string
   /** Names in lower case. Without those of the connection, such as `host` and `content-length`. */
   headers: Record<string, string>
+  /** The names of these headers, spelled as they are sent. */
+  headerNames: string[]
   body: string
 }
 
@@ -77,13 +79,19 @@ export async function previewWebhook(
   const sent: SendRequest[] = []
   const sender: Sender = { send: async (request) => (sent.push(request), accepted), async close() {} }
   const delivery = createDelivery({ ...parts, sender, createSigner })(installationId)
-  const call = { attempt, at: time, clock, signal: new AbortController().signal }
+  const call = { attempt, at: time, clock, log: null, signal: new AbortController().signal }
   const result = await attemptNow(delivery, webhook, event, call)
   if (result.kind === 'skipped') return null
   if (result.kind !== 'answer') throw noRequest(result.kind === 'failed' ? result.error : result.message)
   // a request for a token comes first
-  const { headers, body } = sent.at(-1)!
-  return { url: webhook.url, headers: prepareHeaders(headers), body: body as string }
+  const request = sent.at(-1)!
+  const headerNames = Object.keys(spelledHeaders(request))
+  return {
+    url: webhook.url,
+    headers: prepareHeaders(request.headers),
+    headerNames,
+    body: request.body as string,
+  }
 }
 
 /** No stored event has the offset 0, and those of test events are negative. */

@@ -39,9 +39,13 @@ export async function readAnswerText(chunks: AsyncIterable<Uint8Array>): Promise
   return answer.text()
 }
 
+export function withoutControls(text: string): string {
+  return text.replace(controlCharacters, '')
+}
+
 /** Clean text of at most 16 KiB in UTF-8. */
 function cleanText(bytes: Uint8Array): string {
-  const text = decode(bytes).replace(controlCharacters, '')
+  const text = withoutControls(decode(bytes))
   // a replacement character is longer than the byte it stands for
   const clean = new TextEncoder().encode(text)
   return clean.length <= maxAnswerBytes ? text : decode(clean.subarray(0, maxAnswerBytes))

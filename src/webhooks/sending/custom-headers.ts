@@ -103,11 +103,12 @@ export function requestHeadersOf(
   return Object.fromEntries(found)
 }
 
-/** Whether a format of the app may set a header. It has to be in lower case. */
-export function isFormatHeader(name: string): boolean {
+/** Whether a format of the app may set a header. */
+export function isFormatHeader(spelled: string): boolean {
+  const name = spelled.toLowerCase()
   const read = asRead(name)
   const isReserved = forbidden.has(read) || read.startsWith('proxy-') || read === 'webhook-challenge'
-  return token.test(name) && name !== '__proto__' && (name === 'content-type' || !isReserved)
+  return token.test(spelled) && name !== '__proto__' && (name === 'content-type' || !isReserved)
 }
 
 /** The headers of a format without those that the webhook has itself, such as its credentials (W9). */

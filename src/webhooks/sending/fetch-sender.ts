@@ -1,8 +1,9 @@
 import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { keptHeaders } from './answer-headers.ts'
 import { loggedBody, readAnswerText } from './answer-text.ts'
 import { createCancel, type Cancel } from './cancel.ts'
 import { startDeadline } from './deadline.ts'
-import { forbiddenTarget, prepareHeaders } from './send-request.ts'
+import { forbiddenTarget, spelledHeaders } from './send-request.ts'
 import { toSendFailure } from './send-error.ts'
 import type { SendAnswer, Sender, SendRequest, SendResult } from './sender.ts'
 import { checkTargetUrl, type TargetPolicy } from './target-url.ts'
@@ -60,7 +61,7 @@ async function exchange(
   { fetch }: FetchSenderOptions,
   signal: AbortSignal,
 ): Promise<Omit<SendAnswer, 'kind' | 'durationMs'>> {
-  const headers = prepareHeaders(request.headers)
+  const headers = spelledHeaders(request)
   // the type also allows shared memory, which we never pass
   const sent = request.body as string | Uint8Array<ArrayBuffer>
   const post = (): Promise<Response> =>
@@ -76,6 +77,7 @@ async function exchange(
     retryAfter: response.headers.get('retry-after'),
     location,
     challengeResponse,
+    headers: request.keepsHeaders ? keptHeaders(response.headers) : undefined,
     body,
   }
 }

@@ -2,11 +2,16 @@ import { isLongerThan } from '../../base/errors/text.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { isMessageId } from '../signing/signed-content.ts'
 import { isFormatHeader } from './custom-headers.ts'
+import type { AttemptAnswer } from './own-format.ts'
 
-/** The body and headers that a format has returned. Names are in lower case. */
+/** What a format has returned. */
 export interface OwnMessage {
   body: string
+  /** Names in lower case. */
   headers: Record<string, string>
+  /** The names that it has spelled otherwise. Undefined: none. */
+  spellings: Map<string, string> | undefined
+  onAnswer: ((answer: AttemptAnswer) => unknown) | undefined
 }
 
 /** A form takes up to three times the 4 MiB of the largest event. */
@@ -23,33 +28,44 @@ const headerValue = /^[\t\x20-\x7e\xa0-\xff]*$/
  */
 export function readFormatResult(result: unknown): OwnMessage {
   if (!isObject(result)) throw mistake('must return { body, headers }, or false to skip the event')
-  const { body, headers = {} } = result
+  const { body, headers = {}, onAnswer } = result
   for (const field in result)
-    if (field !== 'body' && field !== 'headers')
-      throw mistake(`can only return body and headers, not ${field}`)
+    if (field !== 'body' && field !== 'headers' && field !== 'onAnswer')
+      throw mistake(`can only return body, headers and onAnswer, not ${field}`)
   if (typeof body !== 'string') throw mistake('must return a string as body')
   if (isLongerThan(body, maxBodyBytes)) throw mistake('returned a body of more than 16 MiB')
   if (!isObject(headers) || Symbol.iterator in headers) throw mistake('must return a plain object as headers')
-  return { body, headers: readHeaders(headers) }
+  if (onAnswer !== undefined && typeof onAnswer !== 'function')
+    throw mistake('must return a function as onAnswer')
+  const read = readHeaders(headers)
+  return {
+    body,
+    headers: read.headers,
+    spellings: read.spellings,
+    onAnswer: onAnswer as OwnMessage['onAnswer'],
+  }
 }
 
-function readHeaders(given: Record<string, unknown>): Record<string, string> {
+function readHeaders(given: Record<string, unknown>): Pick<OwnMessage, 'headers' | 'spellings'> {
   const headers: Record<string, string> = {}
+  let spellings: OwnMessage['spellings']
   let bytes = 0
   for (const spelled of Object.keys(given)) {
     const [name, value] = [spelled.toLowerCase(), given[spelled]]
     if (value === undefined) continue
-    if (!isFormatHeader(name)) throw mistake(`cannot set the header ${JSON.stringify(spelled.slice(0, 64))}`)
+    if (!isFormatHeader(spelled))
+      throw mistake(`cannot set the header ${JSON.stringify(spelled.slice(0, 64))}`)
     if (Object.hasOwn(headers, name)) throw mistake(`returned the header ${name} twice`)
     if (typeof value !== 'string') throw mistake(`must return a string for the header ${name}`)
     if (!headerValue.test(value)) throw mistake(`must return one line of Latin-1 text for the header ${name}`)
     bytes += name.length + value.length + ': \r\n'.length
     // as fetch does, so that all runtimes send the same
     headers[name] = /^[\t ]|[\t ]$/.test(value) ? new Headers({ value }).get('value')! : value
+    if (spelled !== name) (spellings ??= new Map()).set(name, spelled)
   }
   if (bytes > maxHeaderBytes) throw mistake('returned more than 8 KiB of headers')
   assertSignable(headers)
-  return headers
+  return { headers, spellings }
 }
 
 function assertSignable({ 'webhook-id': id, 'webhook-timestamp': timestamp }: Record<string, string>): void {

@@ -1,6 +1,7 @@
 import type { FormatName } from '../../base/api/webhook-format.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { isLongerThan } from '../../base/errors/text.ts'
+import type { SendRequest } from './sender.ts'
 import type { Hide } from './sent-request.ts'
 
 /** An event to deliver. */
@@ -21,7 +22,7 @@ export interface EventToFormat {
 }
 
 /** A body, with `content-type` and the headers that belong to it. */
-export interface FormattedEvent {
+export interface FormattedEvent extends Pick<SendRequest, 'spellings' | 'keepsHeaders'> {
   contentType: string
   headers: Record<string, string>
   body: string

@@ -12,12 +12,22 @@ export function hideCredentials<Result extends SendResult>(
   result: Result,
   credentials: readonly string[],
 ): Result {
+  return hideInAnswer(result, (text) => hideIn(text, credentials))
+}
+
+/** Applies `hide` to each text that the endpoint has sent. */
+export function hideInAnswer<Result extends SendResult>(
+  result: Result,
+  hide: (text: string) => string,
+): Result {
   if (result.kind === 'error') return result
-  const { body, location } = result
+  const { body, location, headers } = result
   return {
     ...result,
-    body: body && hideIn(body, credentials),
-    location: location && hideIn(location, credentials),
+    body: body && hide(body),
+    location: location && hide(location),
+    headers:
+      headers && Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, hide(value)])),
   }
 }
 

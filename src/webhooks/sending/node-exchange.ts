@@ -1,10 +1,11 @@
 import type { Dispatcher } from 'undici'
+import { keptHeaders } from './answer-headers.ts'
 import { collectAnswer, loggedBody, type AnswerCollector } from './answer-text.ts'
 import type { Link, LinkedList } from './linked-list.ts'
 import type { Connection, Connections } from './node-connections.ts'
 import type { Deadlines, RunningDeadline } from './node-deadlines.ts'
 import { reasonOf, toSendFailure, type AttemptEnd } from './send-error.ts'
-import { prepareHeaders } from './send-request.ts'
+import { spelledHeaders } from './send-request.ts'
 import type { SendRequest, SendResult } from './sender.ts'
 
 /** The parts of a target URL that a request needs, parsed once. */
@@ -48,6 +49,7 @@ export class Exchange implements Dispatcher.DispatchHandler {
   #location: string | undefined
   #challengeResponse: string | undefined
   #encoding: string | null = null
+  #headers: Record<string, string> | undefined
 
   constructor(request: SendRequest, shared: Exchanges) {
     this.#request = request
@@ -86,6 +88,7 @@ export class Exchange implements Dispatcher.DispatchHandler {
     this.#location = firstOf(headers.location) ?? undefined
     this.#challengeResponse = headers['webhook-challenge-response']?.toString()
     this.#encoding = firstOf(headers['content-encoding'])
+    if (this.#request.keepsHeaders) this.#headers = keptHeaders(Object.entries(headers))
   }
 
   onResponseData(controller: Dispatcher.DispatchController, chunk: Uint8Array): void {
@@ -115,11 +118,10 @@ export class Exchange implements Dispatcher.DispatchHandler {
   }
 
   #sendOn(connection: Connection): void {
-    const { headers, body } = this.#request
     this.#connection = connection
     this.#controller = null
     connection.client.dispatch(
-      { path: this.#path, method: 'POST', headers: prepareHeaders(headers), body },
+      { path: this.#path, method: 'POST', headers: spelledHeaders(this.#request), body: this.#request.body },
       this,
     )
   }
@@ -133,6 +135,7 @@ export class Exchange implements Dispatcher.DispatchHandler {
       retryAfter: this.#retryAfter,
       location: this.#location,
       challengeResponse: this.#challengeResponse,
+      headers: this.#headers,
       body,
       durationMs,
     })

@@ -1,4 +1,5 @@
 import { constants, type ClientHttp2Stream, type IncomingHttpHeaders } from 'node:http2'
+import { keptHeaders } from './answer-headers.ts'
 import { collectAnswer, loggedBody } from './answer-text.ts'
 import type { Deadline } from './deadline.ts'
 import type { Http2Connection } from './node-http2-connection.ts'
@@ -66,7 +67,7 @@ async function visit(
     heardBytes = connection.heardBytes()
     const path = url.pathname + url.search
     const stream = session.request({ ...prepareHeaders(request.headers), ':method': 'POST', ':path': path })
-    return await answerOn(stream, connection, request.body, { deadline, race })
+    return await answerOn(stream, connection, request, { deadline, race })
   } finally {
     // nothing else reveals a path that drops everything
     if (deadline.ended() === 'timeout' && connection.heardBytes() === heardBytes) connection.retire()
@@ -77,7 +78,7 @@ async function visit(
 async function answerOn(
   stream: ClientHttp2Stream,
   connection: Http2Connection,
-  body: SendRequest['body'],
+  { body, keepsHeaders = false }: SendRequest,
   { deadline, race }: Limits,
 ): Promise<Answer | 'refused' | 'lost'> {
   let mayBeStale = connection.keptAlive
@@ -86,7 +87,7 @@ async function answerOn(
     connection.keptAlive = true
   })
   try {
-    const answer = readAnswer(stream)
+    const answer = readAnswer(stream, keepsHeaders)
     stream.end(body)
     return await race(answer)
   } catch (error) {
@@ -101,7 +102,7 @@ async function answerOn(
 }
 
 /** Rejects with `ECONNRESET` when the answer is cut short, unless we stopped reading it. */
-function readAnswer(stream: ClientHttp2Stream): Promise<Answer> {
+function readAnswer(stream: ClientHttp2Stream, keepsHeaders: boolean): Promise<Answer> {
   const collected = collectAnswer()
   let headers: IncomingHttpHeaders & { ':status'?: number } = {}
   let bytes = 0
@@ -110,6 +111,7 @@ function readAnswer(stream: ClientHttp2Stream): Promise<Answer> {
     retryAfter: headers['retry-after'] ?? null,
     location: headers.location,
     challengeResponse: headers['webhook-challenge-response']?.toString(),
+    headers: keepsHeaders ? keptHeaders(Object.entries(headers)) : undefined,
     body: loggedBody(headers['content-encoding'] ?? null, collected.text),
   })
   return new Promise((resolve, reject) => {

@@ -55,13 +55,27 @@ interface AttemptFields<Env> {
   env: Env
 }
 
+/** What came of an attempt. The endpoint's credentials and the webhook's secrets are `***` in its texts. */
+export interface AttemptAnswer {
+  /** Null: no complete answer came. */
+  status: number | null
+  /** Names in lower case, and the values of a repeated header joined by commas. At most 16 KiB. */
+  headers: Record<string, string>
+  /** The first 16 KiB, as text without control characters. */
+  body: string
+  /** Why it has failed, such as `answered 503` or `timeout: no complete answer in 15000 ms`. Null after a 2xx. */
+  error: string | null
+  durationMs: number
+}
+
 /**
  * The request to send, or `false` to skip the event.
  *
  * A skipped event is neither a delivery nor a failure.
  *
  * Each header is one line of Latin-1 text. Those of the connection, such as `host` and `content-length`, can't be set.
- * The endpoint's own `headers`, `secretHeaders` and `auth` replace headers of the same name.
+ * The endpoint's own `headers`, `secretHeaders` and `auth` replace the values of headers of the same name. Names go out
+ * as you spell them, unless the runtime or HTTP/2 changes them.
  *
  * Millrace adds `webhook-id`, `webhook-timestamp` and `webhook-signature`, signed over this body. If you return an id
  * or a timestamp, it signs with those. If you also return `webhook-signature`, that is sent unchanged. The key is the
@@ -73,6 +87,20 @@ export type FormatResult =
       body: string
       /** At most 8 KiB. Undefined values are left out. The default `content-type` is `application/json`. */
       headers?: Record<string, string | undefined> | undefined
+      /**
+       * Called after the attempt with this request, before its outcome is saved. So an attempt that counts is reported at
+       * least once, and again if a crash repeats it.
+       *
+       * - Saving waits up to 5 seconds for it, or less at the end of a drain or of `graceMs`. Other requests don't wait, so
+       *   calls can overlap. A retry's delay counts from the save.
+       * - If it throws or takes longer, that is logged once an hour for each format, and the outcome is saved anyway.
+       * - It is also called for test events and challenges, but not for a `preview`.
+       * - A request that Millrace aborts, such as at a stop, has an `error` that begins with `aborted`. It is sent again
+       *   with the same `attempt`.
+       * - If a request is repeated within its attempt, such as with a new token after a 401, it gets the last answer.
+       * - On Cloudflare, a drain keeps one subrequest for each call.
+       */
+      onAnswer?: ((answer: AttemptAnswer) => unknown) | undefined
     }
   | false
 
@@ -86,7 +114,7 @@ export type FormatResult =
  * - Later events with the same key wait. Other keys go on, until 1,000 keys of that webhook are failing.
  * - Each process logs the error once an hour for each format, without the webhook's secrets.
  *
- * A format can run more than once for one request, so it must not change anything. One that blocks the thread, such as
+ * A format can run more than once for one request, so only its `onAnswer` may change anything. One that blocks the thread, such as
  * with an endless loop, blocks the whole process.
  */
 export type Format<Events extends EventMap = EventMap, Env = unknown> = (

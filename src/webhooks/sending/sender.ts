@@ -7,6 +7,10 @@ export interface SendRequest {
   url: string
   /** Names in lower case. */
   headers: Record<string, string>
+  /** @internal How to spell some of these names, where the protocol keeps that. */
+  spellings?: ReadonlyMap<string, string> | undefined
+  /** @internal The answer needs its `headers`. */
+  keepsHeaders?: boolean | undefined
   body: string | Uint8Array
   /** For name lookup, connecting, and the whole answer together. */
   timeoutMs: number
@@ -41,6 +45,8 @@ export interface SendAnswer {
   location?: string | undefined
   /** The `webhook-challenge-response` header. Several are joined by commas. */
   challengeResponse?: string | undefined
+  /** @internal If the request has `keepsHeaders`: see answer-headers.ts. */
+  headers?: Record<string, string> | undefined
   /** The first 16 KiB of the answer's body as clean text: see answer-text.ts. */
   body: string
   durationMs: number

@@ -1,7 +1,7 @@
 import type { SentRequest } from '../../base/api/delivery.ts'
 import { isLongerThan } from '../../base/errors/text.ts'
 import { encodeBase64 } from '../signing/base64.ts'
-import { hideCredentials, hideIn } from './hide-credentials.ts'
+import { hideIn, hideInAnswer } from './hide-credentials.ts'
 import type { SendResult } from './sender.ts'
 
 /** Returns a text without the secrets. */
@@ -31,9 +31,7 @@ export function withSentRequest(
     headers[name] = isKey || Object.hasOwn(own, name) ? hidden : hide(value)
   }
   const sent = { headers, ...keptBody(request.body, hide) }
-  if (result.kind === 'error') return { ...result, sent }
-  const { body, location } = keys.length === 0 ? result : hideCredentials(result, keys)
-  return { ...result, body: hide(body), location: location && hide(location), sent }
+  return hideInAnswer({ ...result, sent }, keys.length === 0 ? hide : (text) => hide(hideIn(text, keys)))
 }
 
 /** Secrets are hidden first, so that the cut leaves no part of one. */
