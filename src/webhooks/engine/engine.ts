@@ -124,7 +124,7 @@ export class Engine {
     this.#places = options.bounds?.places ?? new Places({ clock, total: maxSends, perHost: maxSendsPerHost })
     this.#flusher = new Flusher({
       clock,
-      writers: () => this.#lanes.values(),
+      writers: () => (this.#savesTogether ? [] : this.#lanes.values()),
       write: (outcomes) => this.#askAgain(() => writeOutcomes(db, outcomes, leaseMs)),
       onError: (error) => log.warn({ err: error }, 'Could not write delivery outcomes; retrying'),
       leaseMs,
@@ -324,6 +324,13 @@ export class Engine {
   /** Returns null if there is no memory for it right now, or if the engine stops. */
   async #load(statement: () => Promise<LoadedDelivery[]>): Promise<LoadedDelivery[] | null> {
     return this.#memory.isFull || this.#stopping ? null : this.#askAgain(statement)
+  }
+
+  /** A drain that is short of requests has no statement for each `onAnswer` that ends. The last one brings a flush. */
+  get #savesTogether(): boolean {
+    if (this.#options.allowance?.low !== true) return false
+    const lanes = [...this.#lanes.values()]
+    return lanes.some(({ awaitsCalls }) => awaitsCalls) && !lanes.some(({ lease }) => lease.isToRenew)
   }
 
   /** How many more tenants' webhooks can be worked on. */

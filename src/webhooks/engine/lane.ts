@@ -230,7 +230,7 @@ export class Lane implements Writer {
 
   /** It only waits for a format that is slow, or for `onAnswer`, so it needs no place. */
   get awaitsFormat(): boolean {
-    return this.#requests.awaitsFormat || (this.#awaitsCalls && this.underway === 0 && this.isAllSent)
+    return this.#requests.awaitsFormat || (this.awaitsCalls && this.underway === 0 && this.isAllSent)
   }
 
   /** All that is left is to release the lease. */
@@ -240,7 +240,7 @@ export class Lane implements Writer {
 
   takeOutcomes(): WebhookOutcomes | null {
     if (this.#phase === 'ended') return null
-    if (this.#awaitsCalls) return this.#takeReported(this.#calls!)
+    if (this.awaitsCalls) return this.#takeReported(this.#calls!)
     if (this.#held !== null) this.#outbox.giveBack()
     this.#held = null
     return this.#takeAll()
@@ -309,7 +309,8 @@ export class Lane implements Writer {
     })
   }
 
-  get #awaitsCalls(): boolean {
+  /** An `onAnswer` is running. */
+  get awaitsCalls(): boolean {
     return this.#calls?.isRunning() === true
   }
 
@@ -428,7 +429,7 @@ export class Lane implements Writer {
 
   /** It waits for the endpoint, or for the app's code. */
   get #awaitsOthers(): boolean {
-    return this.#requests.underway > 0 || this.#requests.isFormatting || this.#awaitsCalls
+    return this.#requests.underway > 0 || this.#requests.isFormatting || this.awaitsCalls
   }
 
   get #isBusy(): boolean {

@@ -75,7 +75,8 @@ export interface AttemptAnswer {
  *
  * Each header is one line of Latin-1 text. Those of the connection, such as `host` and `content-length`, can't be set.
  * The endpoint's own `headers`, `secretHeaders` and `auth` replace the values of headers of the same name. Names go out
- * as you spell them, unless the runtime or HTTP/2 changes them.
+ * as you spell them. But Deno's `fetch` and HTTP/2 send lower case, and Cloudflare and Bun's `fetch` spell well-known
+ * names such as `Content-Type` their own way.
  *
  * Millrace adds `webhook-id`, `webhook-timestamp` and `webhook-signature`, signed over this body. If you return an id
  * or a timestamp, it signs with those. If you also return `webhook-signature`, that is sent unchanged. The key is the
