@@ -1,4 +1,5 @@
 import { alertStream, type JobAlerts } from '../../admin/health/alerts.ts'
+import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { ReadEventOf } from '../../events/streams/stream-handle.ts'
 import { operationalStream, type WebhookAlerts } from '../../webhooks/registry/operational-events.ts'
 import type { DeclaredStream } from '../lifecycle/declared.ts'
@@ -6,16 +7,7 @@ import type { Runtime } from '../lifecycle/runtime.ts'
 import { createStream, selectionOf } from './app-stream.ts'
 import type { AppStream, EventSelection, Filtered, TypeFilter } from './stream-types.ts'
 
-type AboutWebhooks = `webhook.${string}`
-type OfJobs<Filter> = ReadEventOf<Filtered<JobAlerts, Filter>>
-type OfWebhooks<Filter> = ReadEventOf<Filtered<WebhookAlerts, Filter & AboutWebhooks>>
-
-/** A selection has one stream, so types of both streams make a list. */
-type AlertSelection<Filter> = [Filter] extends [TypeFilter<JobAlerts>]
-  ? EventSelection<OfJobs<Filter>>
-  : [Filter] extends [AboutWebhooks]
-    ? EventSelection<OfWebhooks<Filter>>
-    : EventSelection<OfJobs<Filter> | OfWebhooks<Filter>>[]
+type Alert<Filter> = ReadEventOf<Filtered<JobAlerts, Filter> & Filtered<WebhookAlerts, Exclude<Filter, '*'>>>
 
 /** `app.alerts` */
 export interface Alerts extends Pick<
@@ -28,9 +20,11 @@ export interface Alerts extends Pick<
    *
    * @example
    * app.job('tell', { on: app.alerts.on('webhook.disabled') }, ({ event, data }) => mail(event.tenant, data.reason))
-   * @throws INVALID_INPUT for a filter that matches no alert
+   * @throws INVALID_INPUT for a filter that matches no alert, or for types of both streams: give the job a list of selections
    */
-  on<Filter extends TypeFilter<JobAlerts & WebhookAlerts> = '*'>(...types: Filter[]): AlertSelection<Filter>
+  on<Filter extends TypeFilter<JobAlerts & WebhookAlerts> = '*'>(
+    ...types: Filter[]
+  ): EventSelection<Alert<Filter>>
 }
 
 const ofJobs: DeclaredStream = {
@@ -51,10 +45,12 @@ export function createAlerts(runtime: Runtime): Alerts {
   return { ...createStream(runtime, ofJobs), on: selectAlerts } as never
 }
 
-function selectAlerts(...types: string[]): EventSelection | EventSelection[] {
-  const webhookTypes = types.filter((type) => typeof type === 'string' && type.startsWith('webhook.'))
-  const others = types.filter((type) => !webhookTypes.includes(type))
-  const [jobs, webhooks] = [selectionOf(ofJobs, others), selectionOf(ofWebhooks, webhookTypes)]
-  if (webhookTypes.length === 0) return jobs
-  return others.length === 0 ? webhooks : [jobs, webhooks]
+function selectAlerts(...types: string[]): EventSelection {
+  const { length } = types.filter((type) => typeof type === 'string' && type.startsWith('webhook.'))
+  if (length > 0 && length < types.length)
+    throw invalidInput(
+      'types',
+      "are of two streams, so use a list: `on: [app.alerts.on('job.*'), app.alerts.on('webhook.*')]`",
+    )
+  return selectionOf(length > 0 ? ofWebhooks : ofJobs, types)
 }
