@@ -68,9 +68,15 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     await page.keyboard.press('Escape')
     await page.getByRole('link', { name: 'Settings' }).click()
     await page.getByLabel('Give up on').fill('501, 4xx')
+    expect(await page.getByLabel('Disable after').inputValue()).toBe('5')
+    await page.getByLabel('Disable after').fill('')
     await button(page, 'Save').click()
     await page.getByText('Saved.').waitFor()
-    expect(await client.webhooks.get(id)).toMatchObject({ giveUpOn: [501, '4xx'], dead: 1 })
+    expect(await client.webhooks.get(id)).toMatchObject({
+      giveUpOn: [501, '4xx'],
+      disableAfterMs: null,
+      dead: 1,
+    })
     expectClean(page)
   })
 

@@ -4,6 +4,7 @@ import { createSystemPorts, systemClock } from '../../src/base/ports/system-port
 import { claimWebhooks } from '../../src/webhooks/engine/claim.ts'
 import {
   writeOutcomes,
+  type AttemptRow,
   type DeliveryRow,
   type WebhookOutcomes,
 } from '../../src/webhooks/engine/write-outcomes.ts'
@@ -32,6 +33,11 @@ const openWork = `select count(*)::integer as open from millrace.webhooks w wher
   or exists (select from millrace.deliveries d where d.webhook_id = w.id and d.state <> 'dead'))`
 
 const failedTooLong = `update millrace.webhooks set disable_after = now() - interval '1 day'`
+
+const lastAttempt: AttemptRow = {
+  ...{ offset: 1, attempt: 10, outcome: 'dead' },
+  ...{ durationMs: 1, status: 500, error: 'answered 500', answer: null },
+}
 
 describe('operational events', () => {
   let world: World
@@ -122,7 +128,7 @@ describe('operational events', () => {
       )
       await world.sql(why.startsWith('five') ? failedTooLong : 'select')
       const disable = why.startsWith('410') ? 'answered 410 Gone' : null
-      await flush(flushPart(id, token, { failed: true, disable, release: true }))
+      await flush(flushPart(id, token, { failed: true, log: [lastAttempt], disable, release: true }))
       if (disable === null)
         await world.sql(`update millrace.webhooks set state = 'paused' where state = 'active'`)
       // those who look at it see that it starts anew
@@ -147,7 +153,7 @@ describe('operational events', () => {
       await world.sql(failedTooLong)
       const token = await leased()
       for (let flushes = 0; flushes < 2; flushes++)
-        await flush(flushPart(id, token, { failed: true, release: flushes === 1 }))
+        await flush(flushPart(id, token, { failed: true, log: [lastAttempt], release: flushes === 1 }))
       const events = await told()
       expect(events).toHaveLength(times)
       expect(events.at(-1)!.data).toEqual({

@@ -1,5 +1,6 @@
 // Tries each row of the page about limits, with the numbers and the error code that the page gives.
 import { readFileSync } from 'node:fs'
+import { Readable } from 'node:stream'
 import { sql } from 'drizzle-orm'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { snooze } from '../../src/work/steps/give-up.ts'
@@ -10,6 +11,8 @@ import { createPlaces } from '../../src/server/http/places.ts'
 import { publishEvents } from '../../src/events/streams/publish-events.ts'
 import { notify } from '../../src/postgres/wakes/notify.ts'
 import { removeOldAttempts } from '../../src/webhooks/registry/attempt-retention.ts'
+import { keptHeaders } from '../../src/webhooks/sending/answer-headers.ts'
+import { readAnswerText } from '../../src/webhooks/sending/answer-text.ts'
 import { withSentRequest } from '../../src/webhooks/sending/sent-request.ts'
 import { useApps } from '../app/support/apps.ts'
 import { addRuns } from '../jobs/support/many-runs.ts'
@@ -181,6 +184,7 @@ const refused: Record<string, (amount: number) => Promise<unknown>> = {
   'attempts for each event': (maxAttempts) => hook({ maxAttempts }),
   'entries of giveUpOn': (n) => hook({ giveUpOn: times(n, (index) => 500 + index) }),
   'a status in giveUpOn': (status) => hook({ giveUpOn: [status, '4xx'] }),
+  disableAfterMs: (disableAfterMs) => hook({ disableAfterMs }),
   'time for an answer': (timeoutMs) => hook({ timeoutMs }),
   'messages in a send': (n) =>
     call(
@@ -257,6 +261,10 @@ const capped: Record<string, (amount: number) => Promise<number>> = {
     const failure = { kind: 'error', reason: 'reset', message: '', durationMs: 0 } as const
     return withSentRequest(failure, { headers: {}, body: text(n) }, {}, String).sent!.body.length
   },
+  "a response's body in onAnswer": async (n) =>
+    (await readAnswerText(Readable.from([Buffer.from(text(n))]))).length,
+  "a response's headers in onAnswer": async (n) =>
+    1024 * Object.keys(keptHeaders(times(n / 1024, (index) => [`h${10 + index}`, text(1017)]))).length,
   async 'messages in a claim'(limit) {
     await call(
       'POST /queues/claimed/messages',

@@ -80,16 +80,6 @@ const scenes: Record<keyof typeof services, Scene> = {
       expect(billed.map(({ total }) => total)).toEqual(items)
     },
   },
-  lockedConsumer: {
-    complete: after(withApp),
-    feed: ({ sql }, item) =>
-      sql(
-        `select millrace.wake_stream(o_stream_id) from millrace.append('millrace.webhooks', '{webhook.disabled}', '{null}',
-          array[$1::text], '{null}', null, null)`,
-        [item],
-      ),
-    complaint: 'Could not release a lock',
-  },
   follower: { feed: publish, overHttp: true, inEveryProcess: true },
   firstWorker: { feed: sendTo('welcome') },
   nodeWorker: { feed: sendTo('welcome') },

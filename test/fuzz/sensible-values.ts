@@ -49,6 +49,7 @@ const byName: Record<string, (surroundings: Surroundings) => unknown> = {
   scheduleMs: () => [0, 20],
   maxAttempts: between(1, 5),
   giveUpOn: () => [501, '4xx'],
+  disableAfterMs: between(1000, 86_400_000),
   jitterPercent: between(0, 100),
   rateLimit: between(100, 10_000),
   factor: between(1, 3),

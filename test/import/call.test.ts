@@ -48,6 +48,7 @@ it('stores what create stores, with sealed secrets', async () => {
       filter: { data: { a: ['\u0000'] } },
       scheduleMs: [0, 5],
       giveUpOn: [501, '4xx'],
+      disableAfterMs: null,
       headers: { a: 'b' },
       secretHeaders: { k: 'v' },
     },

@@ -124,11 +124,15 @@ it('sends a form, with the content type and the user agent of the format', async
     'x-no': '',
   }
   format = async () => ({ body: 'grant_type=none&a=%C3%A4', headers: { ...headers, 'x-unset': undefined } })
-  await create()
+  const { id } = await create()
   await place()
   expect(sent()).toMatchObject([{ body: 'grant_type=none&a=%C3%A4', payload: undefined }])
   expect(sent()[0]!.headers).toMatchObject(Object.fromEntries(new Headers(headers)))
   expect(sent()[0]!.headers).not.toHaveProperty('x-unset')
+  const preview = await orders.preview(id, { type: 'order.placed', data: { total: 1 } })
+  expect(preview!.headerNames.filter((name) => !name.startsWith('webhook-')).toSorted()).toEqual([
+    ...['Content-Type', 'User-Agent', 'accept-encoding', 'x-no'],
+  ])
 })
 
 it("W9: the standard signature covers a format's own id and timestamp, unless it signs itself", async () => {
@@ -269,6 +273,20 @@ describe('a test event', () => {
       { event: { type: 'millrace.test', isTest: true, tenant: 'acme' }, attempt: 1 },
     ])
     expect(sent()).toMatchObject([{ payload: { event: 'millrace.test' } }])
+  })
+
+  it('W16: is reported, whatever onAnswer throws, and a preview is not', async () => {
+    const told: unknown[] = []
+    const onAnswer = (answer: unknown): never => {
+      told.push(answer)
+      throw new Error('no log')
+    }
+    format = () => ({ body: '{}', onAnswer })
+    respond = async () => new Response('ok', { headers: { 'X-Id': '7' } })
+    const { id } = await create()
+    await orders.preview(id, { type: 'order.placed', data: { total: 1 } })
+    expect(await store.webhooks.test(id)).toMatchObject({ delivered: true })
+    expect(told).toMatchObject([{ status: 200, headers: { 'x-id': '7' }, body: 'ok', error: null }])
   })
 
   it("is an example of one of the webhook's types if the format only knows those", async () => {

@@ -12,6 +12,9 @@ it.each([
   [{ body: new Uint8Array(1) }, 'a string as body'],
   [{ body: 'ä'.repeat(8 * 1024 * 1024 + 1) }, '16 MiB'],
   [{ body: '', url: 'https://other.example/' }, 'not url'],
+  [{ body: '', onAnswer: 'log' }, 'a function as onAnswer'],
+  // the Kelvin sign, whose lower case is k
+  [withHeaders({ 'x-\u212Aey': '1' }), 'cannot set'],
   [withHeaders(new Headers({ a: 'b' })), 'plain object'],
   [withHeaders({ 'a b': 'c' }), 'cannot set'],
   [withHeaders({ ':authority': 'other.example' }), 'cannot set'],

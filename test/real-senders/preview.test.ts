@@ -48,7 +48,8 @@ it('a preview is the request that is then sent, with each of its headers, also f
     const time = new Date(Number(headers['x-ms']))
     const options = { attempt: n + 1, time, publishedAt: new Date(String(headers['x-published'])) }
     const request = { url: receiver.url + arrived.path, headers, body: arrived.body.toString() }
-    expect(await events.preview(id, given, options)).toEqual(request)
+    const headerNames = expect.toSatisfy((names: string[]) => names.length === Object.keys(headers).length)
+    expect(await events.preview(id, given, options)).toEqual({ ...request, headerNames })
   }
   expect(receiver.requests[1]!.body.toString()).toMatch(/^\[\{"id":"Zoë","total":1\},".*",false,"my text",2,/)
 })

@@ -60,6 +60,17 @@ describe.runIf(hasOpenssl)('sending over HTTP/2', () => {
     stream.end('ok')
   }
 
+  it("sends names in lower case, and gives the answer's headers without the status", async () => {
+    const server = await receiver((stream) =>
+      stream.respond({ ':status': 200, 'x-id': '7' }, { endStream: true }),
+    )
+    const own = { headers: { 'x-a': '1' }, spellings: new Map([['x-a', 'X-A']]), keepsHeaders: true }
+    expect(await sender()(server.origin, own)).toHaveProperty('headers', {
+      'x-id': '7',
+      date: expect.any(String),
+    })
+  })
+
   describe('a path that swallows everything', () => {
     async function throughProxy(handle?: HandleStream) {
       const server = await receiver(handle)

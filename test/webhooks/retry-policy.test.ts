@@ -36,6 +36,12 @@ describe('decideOutcome', () => {
     expect(kindsOf([410, 429, 500])).toBe('delivered retry retry retry dead dead retry dead')
   })
 
+  it('retries what would disable a webhook that is never disabled, also for a chat service (W17)', () => {
+    const chat = { service: 'slack', rateLimit: 1, judge: () => ({ kind: 'disable', why: 'gone' }) } as const
+    expect(decide(answer(410), { mayDisable: false })).toMatchObject({ kind: 'retry', why: 'answered 410' })
+    expect(decide(answer(404), { mayDisable: false, chat })).toMatchObject({ kind: 'retry', why: 'gone' })
+  })
+
   it.each([100, 199, 301, 302, 304, 307, 400, 401, 404, 408, 409, 425, 429, 500, 502, 503, 504, 599])(
     'tries again after %d, and says so',
     (status) => {

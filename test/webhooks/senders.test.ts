@@ -61,6 +61,22 @@ describe.each(senders)('the %s sender', (_name, create) => {
     return sender().send({ url, headers: {}, body: '{}', timeoutMs: 5000, ...changes })
   }
 
+  it("spells headers as it is told, each once, and only reads the answer's if it is asked to", async () => {
+    let names: string[] = []
+    const server = await receiver((request, response) => {
+      names = request.rawHeaders.filter((name) => /^(user-agent|content-type|x-)/i.test(name))
+      response.writeHead(200, { 'Set-Cookie': ['a=1', 'b=2'] }).end()
+    })
+    const spelled = ['User-Agent', 'Content-Type', 'X-ACME-secret']
+    const spellings = new Map(spelled.map((name) => [name.toLowerCase(), name]))
+    const headers = Object.fromEntries([...spellings.keys()].map((name) => [name, 'a/b']))
+    expect(await post(server.origin, { headers, spellings })).toMatchObject({ headers: undefined })
+    expect(names).toEqual(spelled)
+    expect(await post(server.origin, { keepsHeaders: true })).toMatchObject({
+      headers: { 'set-cookie': 'a=1, b=2' },
+    })
+  })
+
   it('posts the exact bytes and headers, and gives the answer', async () => {
     const server = await receiver((_request, response) => {
       response.writeHead(503, { 'retry-after': '120' })

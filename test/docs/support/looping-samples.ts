@@ -25,7 +25,6 @@ export const services = {
   queueWorker: ['advanced/queues.md', 'emails.work('],
   httpWorker: ['advanced/queues.md', 'createClient('],
   consumer: ['events/publish.md', 'billing.subscribe('],
-  lockedConsumer: ['webhooks/retries.md', 'support.subscribe('],
   follower: ['events/live-updates.md', 'orders.follow('],
   firstWorker: ['start/first-job.md', 'app.start('],
   nodeWorker: ['deploy/node.md', '// src/worker.ts'],

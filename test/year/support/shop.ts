@@ -73,10 +73,8 @@ export function defineShop(release: number) {
   app.job('report', { cron: '0 0 15 * *' }, () => {})
   app.job('page', { on: app.alerts.on('job.failed') }, ({ data }) => data)
   const ticket = app.job('ticket', { input: z.unknown() }, ({ data }) => data)
-  app.job(
-    'escalate',
-    { on: { stream: 'millrace.webhooks', types: ['webhook.exhausted'] } },
-    ({ data, step }) => step.call('ticket', ticket, data),
+  app.job('escalate', { on: app.alerts.on('webhook.exhausted') }, ({ data, step }) =>
+    step.call('ticket', ticket, data),
   )
   return { app, placed, orders, visits, receipt, approval, sync, tally }
 }
