@@ -65,7 +65,7 @@ describe.runIf(hasOpenssl)('sending over HTTP/2', () => {
       stream.respond({ ':status': 200, 'x-id': '7' }, { endStream: true }),
     )
     const own = { headers: { 'x-a': '1' }, spellings: new Map([['x-a', 'X-A']]), keepsHeaders: true }
-    expect(await sender()(server.origin, own)).toHaveProperty('headers', {
+    expect(await sender()(`https://${address}:${server.port}/`, own)).toHaveProperty('headers', {
       'x-id': '7',
       date: expect.any(String),
     })
