@@ -1,8 +1,6 @@
 // Runs each sample that loops and then ends, as it is printed. Two copies lose their connections in the middle of their work,
 // which is all that Postgres sees of a kill or leaves of a restart. Then two more run at once.
-import { asc, gt, sql } from 'drizzle-orm'
-import { drizzle } from 'drizzle-orm/node-postgres'
-import { boolean, pgTable, text } from 'drizzle-orm/pg-core'
+import { sql } from 'drizzle-orm'
 import { days, defineApp, hours, seconds, type App } from 'millrace/app'
 import pg from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
@@ -45,7 +43,6 @@ const eachOnce = (what: string, from: string, count: number): Scene['effects'] =
   { all: count, distinct: count },
 ]
 const customers = ['a', 'b', 'c'].map((id) => ({ id, bank: id, cron: '@yearly' }))
-const endpoints = pgTable('endpoints', { id: text(), url: text(), enabled: boolean() })
 
 const scenes: Record<keyof typeof scripts, Scene> = {
   backfill: {
@@ -89,22 +86,6 @@ const scenes: Record<keyof typeof scripts, Scene> = {
     run: ({ code, app, pool }) => runRecipe(code, { app, pool, mail: declareMail(app) }, 'clear()'),
     obstacle: 'lock millrace.runs in share mode',
     effects: eachOnce('id', `millrace.job_runs where state = 'cancelled'`, 20),
-  },
-  importEndpoints: {
-    tables: `create table public.endpoints as
-      select n::text as id, 'https://acme.example/' || n as url, true as enabled from generate_series(1, 20) n`,
-    prepare: storeDeclarations,
-    run({ code, app, pool }) {
-      declareMail(app)
-      const given = { db: drizzle({ client: pool }), webhooks: app.store.webhooks, endpoints, asc, gt }
-      return runRecipe(
-        code,
-        { ...given, inputOf: ({ id, url }: Record<string, string>) => ({ id, url, tenant: id }) },
-        'importEndpoints()',
-      )
-    },
-    obstacle: 'lock millrace.webhooks in share mode',
-    effects: eachOnce('url', 'millrace.webhooks', 20),
   },
   fromPgBoss: {
     tables: `create schema pgboss; create table pgboss.job as select gen_random_uuid() as id, 'mail' as name, 'created' as state,

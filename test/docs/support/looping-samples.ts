@@ -40,7 +40,6 @@ export const scripts = {
   lock: ['advanced/library.md', '.lock('],
   moveSchedules: ['jobs/rename.md', 'sync.unschedule('],
   clearQueue: ['choosing/migrate-jobs.md', 'function clear('],
-  importEndpoints: ['choosing/migrate-webhooks.md', 'function importEndpoints('],
   fromPgBoss: ['choosing/migrate-pg-boss.md', '// move-jobs.mjs'],
   fromGraphile: ['choosing/migrate-graphile-worker.md', '// move-jobs.mjs'],
 } as const satisfies Record<string, Sample>
@@ -58,6 +57,12 @@ export const withoutScene: Record<string, Sample[]> = {
     ['events/consumers.md', 'defineApp()'],
     ['events/consumers.md', 'insert(notices)'],
     ['start/hono-drizzle-neon.md', 'app.consumer('],
+  ],
+  'the loop is inside a transaction of its caller': [
+    ['choosing/migrate-webhooks.md', 'function sendAsJobs('],
+  ],
+  'the loops are inside jobs, which test/real-senders runs in two apps, and cuts off': [
+    ['choosing/migrate-webhooks.md', 'function copiesOf('],
   ],
   'the loop only reads and prints': [
     ['choosing/migrate-webhooks.md', '// svix-endpoints.mjs'],

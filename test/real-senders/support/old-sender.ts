@@ -25,8 +25,8 @@ export const pending = pgTable('pending', {
 export const createTables = sql`
   create table customers (id text primary key, sender text not null);
   create table endpoints (
-    id text primary key, customer text not null, url text not null, types text[], secret text not null,
-    enabled boolean not null);
+    id text primary key, customer text not null references customers on delete cascade, url text not null,
+    types text[], secret text not null, enabled boolean not null, updated_at timestamptz);
   create table pending (id serial primary key, endpoint text not null, event json not null, attempt integer default 1)`
 
 export type Tx = Parameters<Parameters<NodePgDatabase['transaction']>[0]>[0]
@@ -48,21 +48,30 @@ export interface Sent {
   time: Date
 }
 
-export async function sendTheOldWay(tx: Tx, event: Event): Promise<void> {
+export async function endpointsFor(tx: Tx, event: Event): Promise<string[]> {
   const isActive = and(eq(endpoints.customer, event.tenant), eq(endpoints.enabled, true))
-  for (const { id, types } of await tx.select().from(endpoints).where(isActive))
-    if (types?.includes(event.type) ?? true) await tx.insert(pending).values({ endpoint: id, event })
+  const rows = await tx.select().from(endpoints).where(isActive)
+  return rows.filter(({ types }) => types?.includes(event.type) ?? true).map(({ id }) => id)
+}
+
+export async function sendTheOldWay(tx: Tx, event: Event): Promise<void> {
+  for (const endpoint of await endpointsFor(tx, event)) await tx.insert(pending).values({ endpoint, event })
 }
 
 export function oldRequest({ url, secret }: Endpoint, event: Event, attempt: number, time: Date): Sent {
   const body = JSON.stringify({ id: event.headers.id, event: event.type, data: event.data })
-  const timestamp = String(time.getTime())
   const headers = {
     'Content-Type': 'application/json',
-    'X-Acme-Timestamp': timestamp,
-    'X-Acme-Signature': createHmac('sha256', secret).update(timestamp).update('.').update(body).digest('hex'),
+    'X-Acme-Signature': createHmac('sha256', secret).update(body).digest('hex'),
   }
   return { url, headers, body, attempt, time }
+}
+
+export async function post(endpoint: Endpoint, event: Event, attempt: number): Promise<Response> {
+  const { url, headers, body } = oldRequest(endpoint, event, attempt, new Date())
+  const response = await fetch(url, { method: 'POST', headers, body })
+  await response.arrayBuffer()
+  return response
 }
 
 /** Makes one attempt for each pending request, oldest first, and returns how many are left. */
@@ -73,9 +82,7 @@ export async function runOldSender(db: NodePgDatabase): Promise<number> {
     .innerJoin(endpoints, eq(endpoints.id, pending.endpoint))
     .orderBy(asc(pending.id))
   for (const { pending: row, endpoints: endpoint } of due) {
-    const { url, headers, body } = oldRequest(endpoint, row.event, row.attempt, new Date())
-    const response = await fetch(url, { method: 'POST', headers, body })
-    await response.arrayBuffer()
+    const response = await post(endpoint, row.event, row.attempt)
     const isIt = eq(pending.id, row.id)
     if (response.ok) await db.delete(pending).where(isIt)
     else
