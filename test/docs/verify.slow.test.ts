@@ -2,10 +2,12 @@ import { spawnSync } from 'node:child_process'
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { Webhook } from 'standardwebhooks'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createSigner } from '../../src/webhooks/signing/sign.ts'
 import { canRun, isInstalled } from '../support/installed.ts'
 import { blocksOf } from './support/code-blocks.ts'
+import { recipeOf, runRecipe } from './support/run-recipe.ts'
 
 /** What makes a program of the function on the page: it reads a request as JSON and prints whether it is accepted. */
 const languages: Record<string, { command: string[]; file: string; program: (code: string) => string }> = {
@@ -86,4 +88,14 @@ describe.each(blocks)('the receiver in $language', ({ language, code }) => {
     expect(await verdict({ body: body.replace('42', '43') })).toBe('false')
     expect(await verdict({ at: new Date(Date.now() - 600_000) })).toBe('false')
   })
+})
+
+it('the receiver in JavaScript accepts a request with three signatures, and no changed one', async () => {
+  const given = { Webhook, process: { env: { WEBHOOK_SECRET: secret } }, console: { log() {} } }
+  const code = recipeOf('webhooks/verify.md', 'function POST(')
+  const receive = await runRecipe<(request: Request) => Promise<Response>>(code, given, 'POST')
+  const headers = await signed(new Date(), [secretOf('the newest'), secretOf('a new one'), secret])
+  const statusOf = async (text: string): Promise<number> =>
+    (await receive(new Request('https://acme.example', { method: 'POST', headers, body: text }))).status
+  expect([await statusOf(body), await statusOf(body.replace('42', '43'))]).toEqual([204, 401])
 })
