@@ -76,4 +76,5 @@ export const migrationNames: readonly string[] = [
   '0071_stalled_queues_and_events',
   '0072_consumers_and_lent_transactions',
   '0073_copies_and_erased_events',
+  '0074_disable_after_ms',
 ]
