@@ -8,6 +8,7 @@ import { migrate } from '../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../src/postgres/db/migrate/node-files.ts'
 import type { Db } from '../../src/postgres/db/port.ts'
 import { startEmbeddedPostgres } from '../../src/postgres/embedded/embedded-postgres.ts'
+import { sessionReset } from '../../src/postgres/gateway/pools.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { startReceiver, type Receiver } from './receiver-process.ts'
 
@@ -139,12 +140,12 @@ async function countStatements(admin: pg.Client, name: string): Promise<number> 
   return calls
 }
 
-/** Counted at the server, for one database; only what clients send, not what functions run inside. */
+/** Counted at the server, for one database; only what clients send, not what functions run inside, or the gateway's resets. */
 async function sumOf(admin: pg.Client, name: string, counter: string): Promise<number> {
   const { rows } = await admin.query<{ sum: string }>(
     `select coalesce(sum(${counter}), 0)::text as sum from pg_stat_statements s
-       join pg_database d on d.oid = s.dbid where d.datname = $1 and s.toplevel`,
-    [name],
+       join pg_database d on d.oid = s.dbid where d.datname = $1 and s.toplevel and s.query <> all ($2)`,
+    [name, sessionReset],
   )
   return Number(rows[0]?.sum)
 }

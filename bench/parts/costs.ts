@@ -33,19 +33,15 @@ async function untilNoTimer(app: Metered, base: Base): Promise<void> {
   while ((await numberOf(base, pendingTimers)) > 0 || (await app.read()).active > 0) await delay(pauseMs)
 }
 
-/** Without this statement itself, and those with which the gateway resets its sessions. */
-const sentStatements = `select coalesce(sum(s.calls), 0) from pg_stat_statements s join pg_database d on d.oid = s.dbid
-  where d.datname = current_database() and s.toplevel and s.query !~* 'discard all|pg_stat_statements'`
-
 /** What the meters count during some work, for each of its units. */
 async function metered(app: Metered, base: Base, units: number, work: () => Promise<void>): Promise<Sample> {
-  const sentBefore = await numberOf(base, sentStatements)
+  await base.countStatements()
   const before = await app.read()
   await work()
   const after = await app.read()
   const names = ['invocations', 'durationMs', 'cpuMs', 'operations'] as const
   const counts = Object.fromEntries(names.map((name) => [name, (after[name] - before[name]) / units]))
-  return { ...counts, statements: ((await numberOf(base, sentStatements)) - sentBefore) / units }
+  return { ...counts, statements: (await base.countStatements()) / units }
 }
 
 async function numberOf({ pool }: Base, query: string): Promise<number> {
@@ -92,7 +88,6 @@ function measurePage(seconds: number, isBilledForWaiting: boolean): Measure {
 /** The app on a database of its own, with a webhook. */
 async function openApp(lab: Lab, name: string, start: Start): Promise<[Metered, Base]> {
   const base = await lab.openBase(name)
-  await base.pool.query('create extension pg_stat_statements')
   await addWebhooks(base, 'orders', lab.receiver.url, 1, false)
   return [await start(base.url), base]
 }

@@ -1,7 +1,9 @@
 import { neon, NeonDbError } from '@neondatabase/serverless'
-import pg from 'pg'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import type pg from 'pg'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { silentLog } from '../../src/base/ports/system-ports.ts'
 import type { NeonGateway } from '../../src/postgres/gateway/neon-gateway.ts'
+import { createPools } from '../../src/postgres/gateway/pools.ts'
 import { createTestDatabase, type TestDatabase } from '../support/database.ts'
 import { startGateway, useGateway } from '../support/gateway.ts'
 
@@ -23,17 +25,6 @@ afterAll(async () => {
   await gateway.close()
   await database.drop()
 })
-
-/** Looks at the server past the gateway, so as not to disturb its connections. */
-async function look(query: string): Promise<unknown[]> {
-  const client = new pg.Client({ connectionString: database.url })
-  await client.connect()
-  try {
-    return (await client.query(query)).rows
-  } finally {
-    await client.end()
-  }
-}
 
 describe('the HTTP driver through the gateway', () => {
   it('gets typed values, nulls, arrays, bytes and JSON back', async () => {
@@ -154,25 +145,68 @@ describe('a batch through the gateway', () => {
 })
 
 describe('the connections behind HTTP queries', () => {
-  // Shorter than the idle time of a pooled connection, whose end would hide what it kept.
-  const soon = { timeout: 5000 }
+  /** Sends requests one after the other, all to the same connection. */
+  async function inOneSession(...queries: string[]): Promise<unknown> {
+    const { hostname, port, username, password, pathname } = new URL(database.url)
+    const pools = createPools({ host: hostname, port: Number(port) }, silentLog)
+    onTestFinished(pools.close)
+    const login = { user: username, password: decodeURIComponent(password), database: pathname.slice(1) }
+    let rows: unknown
+    for (const query of queries) {
+      const { released } = await pools.use(login, new AbortController().signal, async (client) => {
+        rows = (await client.query(query)).rows
+        return { released: vi.spyOn(client as pg.PoolClient, 'release') }
+      })
+      await vi.waitFor(() => expect(released).toHaveBeenCalledWith(), { interval: 2, timeout: 20_000 })
+    }
+    return rows
+  }
 
-  it('keep nothing of the query before', async () => {
-    await sql`select set_config('application_name', 'left over', false), pg_advisory_lock(1)`
-    const kept = (): Promise<unknown[]> =>
-      look(`select 1 from pg_locks where locktype = 'advisory'
-        and database = (select oid from pg_database where datname = current_database())`)
-    await expect.poll(kept, soon).toEqual([])
-    expect(await look("select 1 from pg_stat_activity where application_name = 'left over'")).toEqual([])
+  it.for([
+    [
+      'a setting',
+      "set millrace.left_over = 'yes'",
+      "select where current_setting('millrace.left_over') <> ''",
+    ],
+    ['a role', 'set role pg_monitor', 'select where current_user <> session_user'],
+    ['a user', 'set session authorization pg_monitor', "select where session_user = 'pg_monitor'"],
+    [
+      'a lock',
+      'select pg_advisory_lock(1)',
+      "select from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()",
+    ],
+    ['a cursor', 'declare left_over cursor with hold for select', 'select from pg_cursors'],
+    ['a prepared statement', 'prepare left_over as select', 'select from pg_prepared_statements'],
+    ['a channel', 'listen left_over', 'select from pg_listening_channels()'],
+    [
+      'a temporary table',
+      'create temp table left_over ()',
+      "select where to_regclass('left_over') is not null",
+    ],
+    [
+      'an open transaction',
+      'begin; insert into public.item values (400)',
+      'select from public.item where id = 400',
+    ],
+  ] as const)("don't keep %s for the next request", async ([, leave, find]) => {
+    expect(await inOneSession(leave, find)).toEqual([])
   })
 
-  it('are dropped when a query left a transaction open', async () => {
-    await sql`begin`
-    const open = (): Promise<unknown[]> =>
-      look(
-        "select 1 from pg_stat_activity where state like 'idle in transaction%' and datname = current_database()",
-      )
-    await expect.poll(open, soon).toEqual([])
+  it("don't keep the last number of a sequence", async () => {
+    const requests = inOneSession(
+      "create sequence public.ticket; select nextval('public.ticket')",
+      'select lastval()',
+    )
+    await expect(requests).rejects.toMatchObject({ code: '55000' })
+  })
+
+  it('keep the plans of functions', async () => {
+    // Postgres evaluates an immutable function when it plans, so the same value means the same plan
+    await sql`create function public.draw() returns uuid immutable language plpgsql as 'begin return gen_random_uuid(); end'`
+    await sql`create function public.planned() returns uuid language plpgsql as 'begin return public.draw(); end'`
+    const remember = 'insert into public.item values (500, public.planned())'
+    const compare = 'select label = public.planned()::text as same from public.item where id = 500'
+    expect(await inOneSession(remember, compare)).toEqual([{ same: true }])
   })
 
   it('run many queries at once, and are shared by all that one login asks', async () => {

@@ -52,7 +52,7 @@ describe('a cron run at the edge', () => {
     const counted = await countServerStatements(edge.databaseUrl)
     await counted?.reset()
     expect(await cron()).toMatchObject({ kind: 'scheduled', total: 1, refused: 0 })
-    const atServer = (await counted?.read())?.filter(({ query }) => !/^discard all/i.test(query))
+    const atServer = await counted?.read()
     if (atServer !== undefined) expect(atServer).toMatchObject([{ calls: 1 }])
   })
 
@@ -137,7 +137,7 @@ it('Q1: a function at the edge claims, works and settles in two round trips', as
     [1, 1],
     [1, 1],
   ])
-  const atServer = (await counted?.read())?.filter(({ query }) => !/^discard all/i.test(query))
+  const atServer = await counted?.read()
   if (atServer !== undefined)
     expect(atServer.map(({ query, calls }) => [/(\w+)"?\(/.exec(query)?.[1], calls]).toSorted()).toEqual([
       ['ack_messages', 1],

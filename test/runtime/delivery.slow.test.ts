@@ -151,8 +151,8 @@ it('publishes with one round trip, and drains ten events of a webhook with three
   const [, published] = await edge.settled()
   expect(edge.statements(published!)).toBe(1 + 3)
   expect(published!.total).toBe(1 + 3 + 10)
-  // and as the server counts them, but for what the gateway does to a session between two requests
-  const atServer = (await counted?.read())?.filter(({ query }) => !/^discard all/i.test(query))
+  // and as the server counts them
+  const atServer = await counted?.read()
   if (atServer !== undefined) expect(atServer.map(({ calls }) => calls).sort()).toEqual([1, 1, 1, 1])
   await vi.waitFor(async () => {
     const [webhook] = (await edge.call('GET', '/v1/webhooks')).webhooks as { lag: number }[]

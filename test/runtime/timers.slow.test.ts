@@ -53,7 +53,7 @@ async function expectToSleepTenMinutes(handled: () => number): Promise<void> {
   // nothing runs, and the queue still holds back the one message that starts it
   expect(await pass(500_000, counted)).toEqual([expect.closeTo(99, -2)])
   expect(await edge.invocations()).toHaveLength(before.length)
-  expect((await counted?.read())?.filter(({ query }) => !/^discard all/i.test(query)) ?? []).toEqual([])
+  expect((await counted?.read()) ?? []).toEqual([])
   expect(handled()).toBe(0)
 
   expect(await pass(100_000)).toEqual([])

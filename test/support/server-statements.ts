@@ -1,12 +1,13 @@
 import pg from 'pg'
 import { afterAll, beforeAll, inject } from 'vitest'
+import { sessionReset } from '../../src/postgres/gateway/pools.ts'
 import { databaseSettings } from './database.ts'
 
 /** Counts what reaches the server, as the server counts it: whatever driver, gateway or pool is in between. */
 export interface ServerStatements {
   /** From here on. */
   reset(): Promise<void>
-  /** How often each statement was run in the database since, without those inside of functions. */
+  /** How often each statement was run in the database since, without those inside of functions and the gateway's resets. */
   read(): Promise<{ query: string; calls: number }[]>
   total(): Promise<number>
   /** How many buffers they have read, from memory or from disk. */
@@ -47,8 +48,9 @@ export async function countServerStatements(databaseUrl: string): Promise<Server
   const read = () =>
     ask<{ query: string; calls: number }>(
       `select s.query, s.calls::integer as calls from pg_stat_statements s
-       join pg_catalog.pg_database d on d.oid = s.dbid and d.datname = $1 where s.toplevel order by s.query`,
-      [database],
+       join pg_catalog.pg_database d on d.oid = s.dbid and d.datname = $1
+       where s.toplevel and s.query <> all ($2) order by s.query`,
+      [database, sessionReset],
     )
   return {
     async reset() {

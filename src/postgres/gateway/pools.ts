@@ -92,13 +92,17 @@ function clientConfig(target: Target, login: Login): pg.PoolConfig {
   }
 }
 
-/**
- * Resets the session (settings, locks, temporary tables, LISTEN) for the next user of the connection. If the
- * statement left a transaction open, that fails, and the connection is closed.
- */
+/** What Neon's proxy runs between two requests: all of DISCARD ALL except DISCARD PLANS, so functions keep their plans. */
+export const sessionReset = [
+  ...['close all', 'set session authorization default', 'reset all', 'deallocate all', 'unlisten *'],
+  ...['select pg_catalog.pg_advisory_unlock_all()', 'discard temp', 'discard sequences'],
+]
+
 async function handBack(client: pg.PoolClient): Promise<void> {
   try {
-    await client.query('discard all')
+    // Neon always rolls back, but without a transaction, Postgres would log a warning
+    if (client.getTransactionStatus() !== 'I') await client.query('rollback')
+    await client.query(sessionReset.join(';'))
     client.release()
   } catch (error) {
     client.release(error as Error)
