@@ -88,6 +88,7 @@ export const sidebar: Section[] = [
       page('/deploy/node', 'Node servers', 'Express, Hono and other frameworks; web and worker processes'),
       page('/deploy/nestjs', 'NestJS', 'jobs in providers, Prisma, a worker, tests and shutdown'),
       page('/deploy/kubernetes', 'Kubernetes', 'manifests, pools of workers, and scaling to zero with KEDA'),
+      page('/deploy/forwarder', 'Forwarder', 'an optional process that delivers webhooks sooner'),
       page('/deploy/database', 'Your database', 'providers, poolers, TLS, and letting it sleep'),
       page('/deploy/environments', 'Environments', 'previews, database branches, deploys and rollbacks'),
       page(
@@ -153,6 +154,16 @@ export const sidebar: Section[] = [
       page('/reference/endpoints', 'HTTP endpoints'),
       page('/reference/sql', 'SQL', 'public functions and views'),
       page('/reference/cli', 'Command line'),
+      page(
+        '/reference/monitoring',
+        'What monitoring counts',
+        'stuck work, jobs without a worker, and metrics',
+      ),
+      page(
+        '/reference/modules',
+        'Modules and bundlers',
+        'TypeScript, package managers, and installing from git',
+      ),
       page('/reference/glossary', 'Glossary', "Millrace's terms"),
     ],
   },
@@ -172,15 +183,12 @@ export const sidebar: Section[] = [
     collapsed: true,
     items: [
       page('/advanced/library', 'The low-level library', '`createMillrace`: streams, consumers and locks'),
+      page('/advanced/consumer-loop', 'Your own consumer loop', 'read a stream without `app.consumer`'),
       page('/advanced/queues', 'Queues and workers', 'messages without `defineApp`'),
       page('/advanced/serverless', 'Serverless building blocks', '`createEdge`, and how invocations work'),
       page('/advanced/several-databases', 'Several databases', 'spread tenants over databases'),
       page('/advanced/node-ts-bus', '@node-ts/bus', 'Millrace as its transport'),
-      page(
-        '/advanced/upgrade-from-0-1',
-        'Upgrade from 0.1.0',
-        'the further steps for the three earliest releases',
-      ),
+      page('/advanced/earlier-versions', 'Earlier versions', 'further steps to upgrade from before 0.4.0'),
     ],
   },
 ]

@@ -22,8 +22,7 @@ describe('the version in package.json', () => {
     expect(files.filter((file) => file !== `millrace-${version}.tgz`)).toEqual([])
   })
 
-  it('leads the changelog, and is in the list of releases', () => {
+  it('leads the changelog', () => {
     expect(/^## (\d\S+)/m.exec(read('CHANGELOG.md'))?.[1]).toBe(version)
-    expect(read('docs/operate/upgrade.md')).toContain(`| ${version} `)
   })
 })

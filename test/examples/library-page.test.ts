@@ -39,13 +39,5 @@ it('the program on the page about the library runs, and prints what it says', as
     await rm(folder, { recursive: true })
     await database.drop()
   }
-  expect(printed).toEqual([
-    [{ total: 42 }, expect.any(Number)],
-    ['order.placed', { total: 42 }],
-    ['paused', 'whsec_'],
-    [[]],
-    [true],
-    [expect.any(Number), expect.any(Number)],
-    ['open'],
-  ])
+  expect(printed).toEqual([[{ total: 42 }, expect.any(Number)], [true], ['open']])
 })

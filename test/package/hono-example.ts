@@ -84,7 +84,11 @@ export function describeHonoExample(project: (folder?: string) => string): void 
       await runProgram(cwd, ['npx', 'drizzle-kit', 'generate'])
       const deploy = block('npm run deploy').replace('postgres://…', `'${url}'`)
       await runProgram(cwd, shell(`${deploy} -- --dry-run --outdir out`))
-      const settings = { ...secretsIn(block('put JWT_SECRET')), ...localTargets, ...(await overNeon(url)) }
+      const settings = {
+        ...secretsIn(`${block('put JWT_SECRET')}\n${block('put MILLRACE_ROOT_KEY')}`),
+        ...localTargets,
+        ...(await overNeon(url)),
+      }
       const config = parseToml(readFileSync(join(cwd, 'wrangler.toml'), 'utf8'))
       const worker = new Miniflare(builtWorker(cwd, config, settings))
       onTestFinished(() => worker.dispose())
@@ -122,9 +126,10 @@ export function describeHonoExample(project: (folder?: string) => string): void 
   })
 }
 
-/** The page's first block of code with this text. */
+/** The first block of code with this text, on the page or on those that it sends its reader to. */
 function block(text: string): string {
-  const blocks = blocksOf('docs/start/hono-drizzle-neon.md')
+  const pages = ['start/hono-drizzle-neon', 'deploy/forwarder', 'deploy/cloudflare']
+  const blocks = pages.flatMap((page) => blocksOf(`docs/${page}.md`))
   return blocks.find(({ language, code }) => /sh|ini/.test(language) && code.includes(text))!.code.trim()
 }
 

@@ -24,7 +24,7 @@ export function loopingBlocks(): CodeBlock[] {
 export const services = {
   queueWorker: ['advanced/queues.md', 'emails.work('],
   httpWorker: ['advanced/queues.md', 'createClient('],
-  consumer: ['events/publish.md', 'billing.subscribe('],
+  consumer: ['advanced/consumer-loop.md', 'billing.subscribe('],
   follower: ['events/live-updates.md', 'orders.follow('],
   firstWorker: ['start/first-job.md', 'app.start('],
   nodeWorker: ['deploy/node.md', '// src/worker.ts'],
@@ -69,14 +69,7 @@ export const withoutScene: Record<string, Sample[]> = {
     ['choosing/migrate-webhooks.md', '// outpost-destinations.mjs'],
     ['jobs/progress.md', 'answer.output('],
   ],
-  'the loop only declares jobs or routes': [
-    ['jobs/events.md', 'for (const [plan'],
-    ['deploy/node.md', 'for (const path of'],
-  ],
-  'it leaves the loop in its first round': [
-    ['advanced/library.md', 'billing.subscribe('],
-    ['advanced/library.md', 'of doors'],
-  ],
+  'it leaves the loop in its first round': [['advanced/library.md', 'of doors']],
   'it is the call of `poolWorker`, with other jobs': [
     ['deploy/node.md', 'on the large machines'],
     ['deploy/kubernetes.md', 'app.start({ jobs: [] })'],
