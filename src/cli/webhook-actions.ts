@@ -53,7 +53,11 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
       )
     },
   )
-  action('test', 'Send a signed test event now, and print the response. Fails unless it is a 2xx.', sendTest)
+  action(
+    'test',
+    'Send a signed test event now, and print the response. Fails unless it is a 2xx.',
+    sendTest,
+  ).option('--type <type>', 'send the example of this event type')
   action('challenge', 'Ask the endpoint to prove that it has the secret. Fails unless it does.', challenge)
   action(
     'rotate-secret',
@@ -120,8 +124,9 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     .argument('<offset>', 'its offset', anyOffset)
 }
 
-async function sendTest({ client, options, json, done, style, cli }: Call, id: string): Promise<void> {
-  const outcome = await client.webhooks.test(id, options)
+async function sendTest(call: Call<{ type?: string }>, id: string): Promise<void> {
+  const { client, options, flags, json, done, style, cli } = call
+  const outcome = await client.webhooks.test(id, { ...options, type: flags.type })
   const { delivered, status, error, answer, formatError, durationMs } = outcome
   if (!delivered) cli.exitCode = 1
   const what = status === undefined ? printable(error ?? '') : `answered ${status}`

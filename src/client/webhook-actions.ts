@@ -58,12 +58,12 @@ export interface WebhookActions {
   /** Resumes a paused or disabled webhook where it stopped. */
   resume(id: string, options?: CallOptions): Promise<Webhook>
   /**
-   * Sends a signed test event (`millrace.test`) now.
+   * Sends a signed test event now: `millrace.test`, or the example of `type`, which looks like a real event.
    *
-   * @throws CONFLICT if the server doesn't deliver webhooks
+   * @throws CONFLICT if the server doesn't deliver webhooks; INVALID_INPUT if the type has no example
    */
-  test(id: string, options?: CallOptions): Promise<TestOutcome>
-  /** Asks the endpoint to prove that it has the secret. Throws like `test`. */
+  test(id: string, options?: CallOptions & { type?: string | undefined }): Promise<TestOutcome>
+  /** Asks the endpoint to prove that it has the secret. @throws CONFLICT, like `test` */
   challenge(id: string, options?: CallOptions): Promise<ChallengeOutcome>
   /**
    * Creates a new secret. The old one also signs for `overlapMs`: 0 to 7 days, default 24 hours.
@@ -162,7 +162,7 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
   return {
     pause: async (id, options) => jsonOf(await post(id, 'pause', options)),
     resume: async (id, options) => jsonOf(await post(id, 'resume', options)),
-    test: async (id, options) => jsonOf(await post(id, 'test', options)),
+    test: async (id, options) => jsonOf(await post(id, 'test', options, { type: options?.type })),
     challenge: async (id, options) => jsonOf(await post(id, 'challenge', options)),
     async rotateSecret(id, { signal, idempotencyKey, ...rotation } = {}) {
       return jsonOf(await post(id, 'rotate-secret', { signal, idempotencyKey }, rotation))

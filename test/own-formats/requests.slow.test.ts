@@ -305,6 +305,23 @@ describe('a test event', () => {
     expect(await errorFor('order.placed')).toContain('give an example')
   })
 
+  it('is the example of the type that is asked for, in any format, from the library and the command line', async () => {
+    const [own, standard] = [await create({ types: ['user.*'] }), await create({ format: 'standard' })]
+    expect(await store.webhooks.test(own.id, { type: 'order.paid' })).toMatchObject({ delivered: true })
+    expect(inputs).toMatchObject([{ event: { type: 'order.paid', data: { total: 42 }, isTest: true } }])
+    expect(await cli('test', standard.id, '--type', 'user.created')).toMatchObject({ code: 0 })
+    expect(await verify(standard.secret, sent()[1]!)).toBeDefined()
+    expect(JSON.parse(sent()[1]!.body)).toMatchObject({ type: 'user.created', data: { name: 'Example' } })
+
+    format = (input) => input.event.type !== 'order.paid' && signed(input)
+    expect((await store.webhooks.test(own.id, { type: 'order.paid' })).formatError).toContain('this type')
+    for (const type of ['order.placed', 'unknown', '', 'a\0', 7 as never]) {
+      const refused = { code: 'INVALID_INPUT', details: { field: 'type' } }
+      await expect(store.webhooks.test(standard.id, { type })).rejects.toMatchObject(refused)
+    }
+    expect(sent()).toHaveLength(2)
+  })
+
   it("prints the format's error on the command line, safe for a terminal", async () => {
     const { id } = await create()
     format = () => Promise.reject(new Error('no plans\u001b[2J'))

@@ -8,7 +8,8 @@ import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { foreignDatabase } from '../../postgres/db/translate-error.ts'
-import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
+import { assertLabel } from '../../base/names/labels.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { readWebhooks, type ClaimedWebhook } from '../engine/claim.ts'
 import type { Delivery } from '../engine/attempt.ts'
@@ -31,28 +32,56 @@ export interface ProbeParts {
 interface Probe {
   type: string
   dataText: string
+  /** Somebody has chosen its type, so no other one replaces it. */
+  isExample?: boolean
 }
 
 const testEvent: Probe = {
   type: 'millrace.test',
-  dataText: '{"message":"This is a test event from Millrace. It is not part of any stream."}',
+  dataText: '{"message":"This is a test event."}',
 }
 
 const skipsTest =
   'the format skipped the test event: return a request for millrace.test, or give an example to an event type that the webhook takes'
 const skipsExamples =
   'the format skipped the test event and the examples, which also have isTest: return a request for one of them'
+const skipsType = 'the format skipped the example of this type, which has isTest'
 
 /**
- * Sends a signed test event (`millrace.test`) to a webhook now, regardless of its state, filter and order, and
- * returns the response. Nothing is stored. One statement.
+ * Sends a signed test event to a webhook now, regardless of its state, types, filter and order, and returns the
+ * response. Nothing is stored. One statement, and another one for an example.
  *
- * @throws NOT_FOUND; CONFLICT while its tenant is suspended, or if this process lacks its format; WRONG_ENVIRONMENT if the
- *   database belongs to another environment (W7)
+ * @param type sends the example of this event type instead of `millrace.test`
+ * @throws NOT_FOUND; INVALID_INPUT if the type has no example; CONFLICT while its tenant is suspended, or if this process
+ *   lacks its format; WRONG_ENVIRONMENT if the database belongs to another environment (W7)
  */
-export async function testWebhook(db: Db, id: string, parts: ProbeParts): Promise<TestOutcome> {
+export async function testWebhook(
+  db: Db,
+  id: string,
+  parts: ProbeParts,
+  type: string = testEvent.type,
+): Promise<TestOutcome> {
+  if (type !== testEvent.type) {
+    const { result } = await sendProbe(db, id, parts, await readExample(db, id, type))
+    return outcomeOf(result, skipsType)
+  }
   const { result, triedExamples } = await sendProbe(db, id, parts, testEvent)
-  return outcomeOf(result, triedExamples)
+  return outcomeOf(result, triedExamples ? skipsExamples : skipsTest)
+}
+
+async function readExample(db: Db, id: string, type: string): Promise<Probe> {
+  assertLabel(type, 'type', 256)
+  if (!isWebhookId(id)) throw noWebhook()
+  const [row] = await runQuery<{ example: string | null }>(
+    db,
+    sql`select t.example::text as example from ${db.tables.webhooks} w
+      left join ${db.tables.eventTypes} t on t.stream_id = w.stream_id and t.type = ${type}::text
+      where w.id = ${id}::text`,
+  )
+  if (row === undefined) throw noWebhook()
+  if (row.example === null)
+    throw invalidInput('type', "must be an event type of the webhook's stream that has an example")
+  return { type, dataText: row.example, isExample: true }
 }
 
 /** Sends an event that is in no stream, with more headers for the request. Throws like {@link testWebhook}. */
@@ -60,7 +89,7 @@ export async function sendProbe(
   db: Db,
   id: string,
   parts: ProbeParts,
-  { headers, ...probe }: Probe & { headers?: Record<string, string> },
+  { headers, isExample, ...probe }: Probe & { headers?: Record<string, string> },
 ): Promise<{ webhook: ClaimedWebhook; result: AttemptResult; triedExamples?: boolean }> {
   if (!isWebhookId(id)) throw noWebhook()
   const { webhooks, installation } = db.tables
@@ -102,7 +131,7 @@ export async function sendProbe(
   const declared = delivery.formatsOf?.(webhook.stream)
   if (declared?.formats.has(webhook.format) !== true) throw await lackingFormat(db, webhook)
   let first: AttemptResult = { kind: 'skipped' }
-  const events = testEventsOf(declared, webhook)
+  const events = isExample ? [probe] : testEventsOf(declared, webhook)
   for (const event of events) {
     const result = await attemptNow(delivery, to, { ...facts, ...event, tenant: webhook.tenant }, call)
     if (result.kind === 'answer' || result.kind === 'error') return { webhook, result }
@@ -120,9 +149,8 @@ function testEventsOf(declared: StreamFormats, { types }: ClaimedWebhook): Probe
   return [testEvent, ...examples.map(({ type, data }) => ({ type, dataText: JSON.stringify(data) }))]
 }
 
-function outcomeOf(result: AttemptResult, triedExamples = false): TestOutcome {
+function outcomeOf(result: AttemptResult, skipped: string): TestOutcome {
   if (result.kind === 'failed' || result.kind === 'skipped') {
-    const skipped = triedExamples ? skipsExamples : skipsTest
     const formatError = result.kind === 'failed' ? result.error : skipped
     return { delivered: false, error: notPrepared, formatError, durationMs: 0 }
   }

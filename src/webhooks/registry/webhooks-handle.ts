@@ -114,8 +114,12 @@ export interface Webhooks {
   pause(id: string, options?: TxOption): Promise<Webhook>
   /** Resumes deliveries where they stopped. */
   resume(id: string, options?: TxOption): Promise<Webhook>
-  /** Sends a signed test event now. @throws CONFLICT without a `sender` */
-  test(id: string, options?: { signal?: AbortSignal }): Promise<TestOutcome>
+  /**
+   * Sends a signed test event now: `millrace.test`, or the example of `type`, which looks like a real event.
+   *
+   * @throws CONFLICT without a `sender`; INVALID_INPUT if the type has no example
+   */
+  test(id: string, options?: { type?: string | undefined; signal?: AbortSignal }): Promise<TestOutcome>
   /** Asks the endpoint to prove that it has the secret. @throws CONFLICT without a `sender` */
   challenge(id: string, options?: { signal?: AbortSignal }): Promise<ChallengeOutcome>
   /**
@@ -263,7 +267,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     delete: (id, given) => deleteWebhook(db, id, waiting(given)),
     pause: (id, given) => pauseWebhook(db, id, waiting(given)),
     resume: (id, given) => resumeWebhook(db, id, given),
-    test: async (id, given) => testWebhook(db, id, await probeParts(given)),
+    test: async (id, given) => testWebhook(db, id, await probeParts(given), given?.type),
     challenge: async (id, given) => challengeWebhook(db, id, await probeParts(given)),
     async rotateSecret(id, { tx, ...rotation } = {}) {
       assertNoIdempotencyKey(rotation)

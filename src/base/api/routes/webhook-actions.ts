@@ -1,4 +1,4 @@
-import { nothing, rotationBody, seekBody, webhookRedriveBody } from '../bodies.ts'
+import { nothing, rotationBody, seekBody, testBody, webhookRedriveBody } from '../bodies.ts'
 import { boolean, integer, named, object, orNull, text, time } from '../json-schema.ts'
 import { none, ok, type Routes } from './route.ts'
 
@@ -35,7 +35,7 @@ export const webhookActionRoutes = {
     database: 'tenant',
     wakes: 'nothing',
     repeat: 'acts again',
-    body: nothing,
+    body: testBody,
     optional: true,
     answers: ok({ ...object({ delivered: boolean, durationMs: integer }), additionalProperties: true }),
   },

@@ -1,4 +1,4 @@
-import { nothing, rotationBody, seekBody, webhookRedriveBody } from '../../../base/api/bodies.ts'
+import { nothing, rotationBody, seekBody, testBody, webhookRedriveBody } from '../../../base/api/bodies.ts'
 import type { Described, Schema } from '../../../base/api/json-schema.ts'
 import { parseBody } from '../../../base/api/parse-body.ts'
 import type { webhookActionRoutes } from '../../../base/api/routes/webhook-actions.ts'
@@ -36,8 +36,8 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
     'POST /v1/webhooks/:id/resume': act(options, nothing, async (id, _, { view }) =>
       shownWebhook(view, await resumeWebhook(db, id)),
     ),
-    'POST /v1/webhooks/:id/test': act(options, nothing, async (id, _, { signal, view }) =>
-      shownFormatError(view, await testWebhook(db, id, probeParts(options, signal))),
+    'POST /v1/webhooks/:id/test': act(options, testBody, async (id, { type }, { signal, view }) =>
+      shownFormatError(view, await testWebhook(db, id, probeParts(options, signal), type)),
     ),
     'POST /v1/webhooks/:id/challenge': act(options, nothing, (id, _, { signal }) =>
       challengeWebhook(db, id, { ...probeParts(options, signal), sealer }),

@@ -36,7 +36,7 @@ export const webhookNotes = {
       'deletes them from `missesAt` on, and they count as `missed`.',
   ],
   'POST /v1/webhooks/:id/test': [
-    "Sends an event of the type `millrace.test`, and returns the endpoint's answer.",
+    "Sends an event of the type `millrace.test`, or the example of `type`, and returns the endpoint's answer.",
   ],
   'POST /v1/webhooks/:id/rotate-secret': [
     'The old secret stays valid for `overlapMs`: 24 hours by default, and up to 7 days. 0 ends all ' +
