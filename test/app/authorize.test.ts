@@ -135,6 +135,20 @@ describe('other callers', () => {
     expect(authorize).not.toHaveBeenCalled()
   })
 
+  it("an expired portal's token only tells its look and way back, if it is signed and its key stands", async () => {
+    const app = apps.create({})
+    const look = { theme: { scheme: 'dark' }, language: 'de', returnUrl: 'https://shop.example/' } as const
+    const portal = { ...look, readOnly: true }
+    const toldOf = async (issuer: string, key: string): Promise<unknown> => {
+      const token = await createToken({ issuer, until: 1, stream: 'orders', tenantKey: null, portal }, key)
+      const answer = await call(app, '/v1/session', undefined, token)
+      return [answer.status, ((await answer.json()) as { portal?: object }).portal]
+    }
+    expect(await toldOf('root', rootKey)).toEqual([401, look])
+    expect(await toldOf('root', `${rootKey}-other`)).toEqual([401, undefined])
+    expect(await toldOf('0'.repeat(64), rootKey)).toEqual([401, undefined])
+  })
+
   it("the app's own Authorization header reaches it", async () => {
     const own = ['Basic YWRtaW46c2VzYW1l', 'Bearer eyJhbGciOiJIUzI1NiJ9.eyJzdWIiOiIxIn0.c2lnbmVk']
     const app = apps.create({ authorize: ({ headers }) => own.includes(headers.get('authorization')!) })

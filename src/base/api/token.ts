@@ -41,6 +41,11 @@ export interface PortalSettings {
   }
   /** Default: the first supported language of the customer's browser, or English. */
   language?: PortalLanguage | null
+  /**
+   * Where the customer gets a new link once this one has expired: an http or https address of up to 1,024 characters. It
+   * opens in a new tab, so that the portal keeps what was typed.
+   */
+  returnUrl?: string | null
   /** The customer can see everything, but not change anything. Default: false. */
   readOnly?: boolean
   /** The format of the webhooks that the customer creates. Default `standard`. */
@@ -118,6 +123,7 @@ const portalSettings = {
     'logo?': orNull({ ...text, maxLength: 512 }),
   }),
   'language?': orNull(oneOf(...portalLanguages)),
+  'returnUrl?': orNull({ ...text, maxLength: 1024 }),
   'readOnly?': boolean,
   'format?': orNull(webhookChoices.format),
   'formats?': orNull({ ...list(offeredFormat), minItems: 1, maxItems: 20 }),

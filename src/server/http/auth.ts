@@ -1,7 +1,7 @@
 import type { Context, MiddlewareHandler } from 'hono'
 import { scopes, type Scope } from '../../base/api/key.ts'
 import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
-import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { MillraceError, type JsonSafe } from '../../base/errors/millrace-error.ts'
 import { isSecret, type Grant } from '../../admin/keys/api-key.ts'
 import { findChanged } from '../../admin/keys/find-changed.ts'
 import type { Granted } from './admit.ts'
@@ -104,6 +104,14 @@ export function createGate(options: GateOptions): Gate {
     return grant && { subject: 'root', grant }
   }
 
+  /** How an expired portal looks, and its way back. The page can't read them from the token, which anybody could have made up. */
+  async function expiredPortal(token: string): Promise<JsonSafe | undefined> {
+    const claims = await readToken(token, { rootKey, now: 0 })
+    if (!claims?.portal || !(await grantOf(claims.issuer))) return undefined
+    const { theme = {}, language = null, returnUrl = null } = claims.portal
+    return { theme, language, returnUrl }
+  }
+
   async function grantOf(subject: Subject): Promise<Grant | null> {
     return subject === 'root' ? everything : known.lookUp(subject)
   }
@@ -116,7 +124,10 @@ export function createGate(options: GateOptions): Gate {
           ? await readSession(c, { rootKey, publicUrl, now: ports.clock.date().getTime() })
           : undefined
       const found = (await identifyCaller(key, subject)) ?? (await identifyLogin(c))
-      if (found === null) return unauthorized(key !== undefined || subject !== undefined, options)
+      if (found === null) {
+        const portal = key === undefined ? undefined : await expiredPortal(key)
+        return unauthorized(key !== undefined || subject !== undefined, options, portal)
+      }
       c.set('grant', found.grant)
       c.set('subject', found.subject)
       c.set('places', places)
@@ -136,12 +147,16 @@ function tokenInUrl({ req }: Context): string | undefined {
   return req.header('accept')?.includes('text/event-stream') ? req.query('token') : undefined
 }
 
-function unauthorized(hasKey: boolean, { authorize }: Pick<AppOptions, 'authorize'>): Response {
+function unauthorized(
+  hasKey: boolean,
+  { authorize }: Pick<AppOptions, 'authorize'>,
+  portal?: JsonSafe,
+): Response {
   const problem = hasKey
     ? 'the API key is not valid'
     : 'an API key is required: send it as "Authorization: Bearer KEY"'
-  // for the console's login page
-  const details = authorize && { appLogin: true }
+  // for the console's login page, and the portal's notice
+  const details = { ...(authorize && { appLogin: true }), ...(portal !== undefined && { portal }) }
   return problemResponse(new MillraceError('UNAUTHORIZED', problem, { details }), {
     'www-authenticate': `Bearer realm="millrace"${hasKey ? ', error="invalid_token"' : ''}`,
   })

@@ -70,6 +70,7 @@ export async function issuePortalLink(
 ): Promise<PortalLink> {
   if (portal.theme?.logo) portal.theme = { ...portal.theme, logo: pastedUrl(portal.theme.logo) }
   assertTheme(portal)
+  if (typeof portal.returnUrl === 'string') portal.returnUrl = readReturnUrl(portal.returnUrl)
   const granted = await grantFormats(portal, stream, formatFinder(issuer.db, issuer.formats))
   const { token, expiresAt } = await issueToken(issuer, { stream, tenant, portal: granted }, expiresInSeconds)
   // after the `#`, so that it isn't sent to a server or logged
@@ -81,4 +82,10 @@ function assertTheme({ theme }: PortalSettings): void {
     throw invalidInput('theme.accent', 'must be a colour such as #0f726b')
   if (theme?.logo && !(theme.logo.startsWith('https://') && parseUrl(theme.logo)))
     throw invalidInput('theme.logo', 'must be an https address')
+}
+
+function readReturnUrl(given: string): string {
+  const url = pastedUrl(given)
+  if (/^https?:\/\//i.test(url) && parseUrl(url)) return url
+  throw invalidInput('returnUrl', 'must be an address that begins with https:// or http://')
 }

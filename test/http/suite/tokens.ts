@@ -231,6 +231,13 @@ export function tokenSuite(api: Api): void {
       expect(await link({ ...input, tenant: 'globex' }, key)).toMatch(/^mr_token_/)
     })
 
+    it('is only issued with a returnUrl of http or https', async () => {
+      for (const returnUrl of ['javascript:alert(1)', '/settings', '//app.example', 'https://', '']) {
+        const input = { tenant: 'acme', stream: 'orders', returnUrl }
+        await expectProblem(await api.call('POST', '/v1/portal-links', input), 'INVALID_INPUT', 'returnUrl')
+      }
+    })
+
     it.each([
       [{ accent: 'red' }, 'theme.accent'],
       [{ logo: 'javascript:alert(1)' }, 'theme.logo'],
