@@ -1,5 +1,13 @@
 import { describe, expect, it } from 'vitest'
-import { button, expectClean, hasBrowser, openPage, openProfile, timeout } from './support/browser.ts'
+import {
+  button,
+  expectAccessible,
+  expectClean,
+  hasBrowser,
+  openPage,
+  openProfile,
+  timeout,
+} from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 import { fillPortal } from './support/portal.ts'
 
@@ -12,6 +20,7 @@ describe.skipIf(!hasBrowser)('a first visit to the console or the portal, in a b
     const page = await site.open()
     await page.getByRole('heading', { name: 'See your first event arrive' }).waitFor()
     expect(page.url()).not.toContain('login')
+    await expectAccessible(page)
     await button(page, 'Send to the built-in receiver').click()
     await button(page, 'Publish order.created').click()
     await page.getByText('Signature valid').waitFor()
@@ -61,7 +70,14 @@ describe.skipIf(!hasBrowser)('a first visit to the console or the portal, in a b
     await page.getByText('pip install standardwebhooks').waitFor()
     await page.getByRole('link', { name: 'Go to the endpoint' }).click()
     await button(page, 'Send test event').click()
+    await page.getByRole('dialog').getByLabel('Event type').selectOption('order.shipped')
+    await button(page, 'Send now').click()
     await page.getByText('It works: your server accepted the test event.').waitFor()
+    const tested = site.world.receiver.requests.findLast(({ path }) => path === '/first')
+    expect(JSON.parse(String(tested?.body))).toMatchObject({
+      type: 'order.shipped',
+      data: { carrier: 'DHL' },
+    })
     await page.locator('header').getByText('order.shipped').waitFor() // the types of the endpoint
     const data = { id: 'o_9', note: secret?.slice(0, 3) }
     await site.client.stream('events').publish({ type: 'order.shipped', tenant: 'acme', data })
@@ -73,6 +89,34 @@ describe.skipIf(!hasBrowser)('a first visit to the console or the portal, in a b
     const before = arrivals()
     await button(page, 'Send again').click()
     await expect.poll(arrivals).toBeGreaterThan(before)
+    expectClean(page)
+  })
+
+  it('lets an operator find a delivery by its data, see what it waits for, and test with an example', async () => {
+    const { client, world } = site
+    const [stream, url] = ['parcels', `${world.receiver.url}/parcels`]
+    world.receiver.answer({ status: 503 })
+    await client.eventTypes.set(stream, 'sent', { example: { parcel: 'example' } })
+    const { id } = await client.webhooks.create({ stream, url, scheduleMs: [0, 3_600_000] })
+    const { offsets } = await client
+      .stream(stream)
+      .publishMany(['first', '<b>second'].map((parcel) => ({ type: 'sent', key: 'p1', data: { parcel } })))
+    const page = await site.open(`/webhooks/${id}`)
+    await page.getByRole('row', { name: '{"parcel":"<b>second"}' }).getByRole('link').click()
+    await page
+      .getByRole('dialog')
+      .getByRole('link', { name: `event ${offsets[0]} (sent)` })
+      .click()
+    await page
+      .getByRole('dialog', { name: `Event ${offsets[0]}` })
+      .getByText('Response 503')
+      .waitFor()
+    await page.keyboard.press('Escape')
+    await button(page, 'Send a test event').click()
+    await page.getByLabel('Event type').selectOption('sent')
+    await button(page, 'Send').click()
+    await page.getByRole('dialog', { name: 'Test event' }).getByText('Response 503').waitFor()
+    expect(String(world.receiver.requests.at(-1)?.body)).toContain('{"parcel":"example"}')
     expectClean(page)
   })
 })

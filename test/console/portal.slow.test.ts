@@ -1,5 +1,3 @@
-import { createServer } from 'node:http'
-import type { AddressInfo } from 'node:net'
 import type { Page, Route } from 'playwright-core'
 import { afterAll, describe, expect, it } from 'vitest'
 import type { NewPortalLink } from '../../src/base/api/token.ts'
@@ -16,11 +14,12 @@ import {
 } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 import { evil as markup, startFormats } from './support/formats.ts'
+import { startHost, type Host } from './support/host.ts'
 import { fillPortal } from './support/portal.ts'
 
 let site: TestConsole
 let endpoints: { good: string; bad: string }
-let host: { origin: string; show: (html: string) => void; close: () => void }
+let host: Host
 
 describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, () => {
   useConsole(
@@ -61,8 +60,11 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     const page = await open()
     await page.getByRole('link', { name: /\/old/ }).click()
     await page.getByText('Every attempt failed for 5 days.').waitFor()
-    await button(page, 'Turn on again').click()
+    await page.getByRole('alert').getByText('database is locked').waitFor()
+    expect(await page.getByRole('alert').count()).toBe(1)
+    await button(page, 'Turn on again').press('Enter')
     await page.getByText('Every attempt failed for 5 days.').waitFor({ state: 'detached' })
+    expect(await page.locator('main :focus').count()).toBe(1)
     expect(await site.client.webhooks.get(endpoints.bad)).toMatchObject({ state: 'active' })
     expectClean(page)
   })
@@ -114,8 +116,14 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     await button(page, 'Send now').waitFor()
     expect(await page.getByText('internal.note').count()).toBe(0)
     await expectAccessible(page)
+    await page.getByRole('radio', { name: 'Retrying' }).press('Space')
+    await page.locator('[aria-live]').getByText('Results: 1').waitFor({ state: 'attached' })
     await button(page, 'Give up').click()
+    await page.getByText('Results: 0').waitFor({ state: 'attached' })
+    await row('order.large').getByText('Failed', { exact: true }).waitFor()
     await row('order.large').getByText('We have stopped trying.').waitFor()
+    await page.getByRole('radio', { name: 'All' }).press('Space')
+    await row('order.old').getByText('Skipped').click()
     await row('order.paid').getByText('Delivered').waitFor()
     await button(page, 'Send now').click()
     await row('order.old').getByText('Delivered').waitFor()
@@ -235,7 +243,14 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     await button(page, 'New secret').click()
     await button(page.getByRole('dialog'), 'New secret').click()
     await page.getByText(/^whsec_/).waitFor()
+    await page.locator('h2:focus').getByText('Signing secret').waitFor()
     await button(page, 'Delete endpoint').click()
+    await page.route(`**/${id}`, (route) =>
+      route.request().method() === 'DELETE' ? route.abort() : route.continue(),
+    )
+    await button(page.getByRole('dialog'), 'Delete endpoint').click()
+    await page.getByRole('dialog').getByText('The server is not responding').waitFor()
+    await page.unrouteAll()
     await button(page.getByRole('dialog'), 'Delete endpoint').click()
     await page.getByRole('heading', { name: 'Webhooks' }).waitFor()
     await expect(site.client.webhooks.get(id)).rejects.toMatchObject({ code: 'NOT_FOUND' })
@@ -319,8 +334,10 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
   it('says that a link has expired, in the language of the browser', async () => {
     const profile = await site.browser.newContext({ locale: 'es-MX' })
     const page = await openPage(profile)
-    await page.goto(`${site.url}/portal#token=mr_token_x.y`)
+    const madeUp = btoa(JSON.stringify({ until: 1, portal: { returnUrl: 'https://evil.example' } }))
+    await page.goto(`${site.url}/portal#token=mr_token_${madeUp.replaceAll('=', '')}.y`)
     await page.getByText('Esta página ha caducado').waitFor()
+    expect(await page.getByRole('link').count()).toBe(0)
     expectClean(page)
   })
 
@@ -331,7 +348,11 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     const input = { stream, tenant: evil, url: `${receiver.url}/${encodeURIComponent(evil)}`, maxAttempts: 1 }
     receiver.answerNext({ status: 400, headers: { 'content-type': 'text/html' }, body: evil })
     await site.client.webhooks.create({ ...input, description: evil })
-    await site.client.eventTypes.set(stream, 'evil.type', { description: evil, example: { [evil]: evil } })
+    await site.client.eventTypes.set(stream, 'evil.type', {
+      description: evil,
+      example: { [evil]: evil },
+      schema: { title: evil },
+    })
     // without an example, there is nothing to open
     await site.client.eventTypes.set(stream, 'plain.type', { description: 'Plain' })
     await site.client.stream(stream).publish({ type: evil, key: evil, tenant: evil, data: { [evil]: evil } })
@@ -345,6 +366,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     await goTo(page, '#/types')
     await page.locator('summary').click()
     await page.locator('pre').getByText('onerror').first().waitFor()
+    await page.locator('section', { hasText: 'JSON Schema' }).getByText('"title"').waitFor()
     expect(await page.title()).toBe('Event types')
     expect(await page.locator('img').count()).toBe(0)
     expectClean(page)
@@ -456,18 +478,3 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     expectClean(page)
   })
 })
-
-/** The app that embeds the portal, at an origin of its own. */
-async function startHost(): Promise<typeof host> {
-  let html = ''
-  const server = createServer((_, answer) => {
-    answer.setHeader('content-type', 'text/html')
-    answer.end(html)
-  })
-  await new Promise<void>((resolve) => void server.listen(0, resolve))
-  return {
-    origin: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    show: (page) => void (html = page),
-    close: () => void server.close(),
-  }
-}

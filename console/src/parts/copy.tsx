@@ -22,7 +22,7 @@ export function Copy({ text, label = 'Copy' }: { text: string; label?: string })
 export function Snippet({ text, label }: { text: string; label: string }) {
   return (
     <div className={css.snippet}>
-      <pre tabIndex={0} aria-label={label}>
+      <pre tabIndex={0} role="group" aria-label={label}>
         {text}
       </pre>
       <Copy text={text} label={`Copy ${label}`} />

@@ -12,7 +12,7 @@ export function Json({ text, exact = false }: { text: string; exact?: boolean })
     return shown.length > maxColoured ? [{ kind: 'other' as const, text: shown, at: 0 }] : piecesOf(shown)
   }, [text, exact])
   return (
-    <pre className={css.text} tabIndex={0} aria-label="JSON">
+    <pre className={css.text} tabIndex={0} role="group" aria-label="JSON">
       {pieces.map(({ kind, text, at }) =>
         kind === 'other' ? (
           text

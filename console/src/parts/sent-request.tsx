@@ -50,7 +50,7 @@ export function ExactBody({ body, words = requestWords }: { body: string; words?
 
 function Verbatim({ text, label }: { text: string; label: string }): ReactNode {
   return (
-    <pre tabIndex={0} aria-label={label}>
+    <pre tabIndex={0} role="group" aria-label={label}>
       {text}
     </pre>
   )

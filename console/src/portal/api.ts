@@ -1,4 +1,4 @@
-import { keepPreviousData, QueryCache, QueryClient } from '@tanstack/react-query'
+import { keepPreviousData, MutationCache, QueryCache, QueryClient } from '@tanstack/react-query'
 import { createClient, type Client } from 'millrace/client'
 import { isMillraceError } from 'millrace/errors'
 import { createContext, useContext } from 'react'
@@ -10,6 +10,7 @@ export type Endpoint = Answer<Client['webhooks']['get']>
 export type Delivery = Answer<Client['webhooks']['deliveries']>['deliveries'][number]
 export type Attempt = Answer<Client['webhooks']['attempts']>['attempts'][number]
 export type EventType = Answer<Client['eventTypes']['list']>[number]
+export type TestOutcome = Answer<Client['webhooks']['test']>
 export type Settings = NonNullable<Answer<Client['session']['get']>['portal']>
 export type Format = NonNullable<Settings['formats']>[number]
 
@@ -22,6 +23,10 @@ export interface Access {
   readOnly: boolean
   /** What new endpoints can have, the default first. Empty: the link names none. */
   formats: Format[]
+  /** The server no longer accepts the link. The page stays as it is. */
+  hasExpired: boolean
+  /** Where the customer gets a new link. */
+  returnUrl: string | null
 }
 
 export const AccessContext = createContext<Access | null>(null)
@@ -44,18 +49,32 @@ export function isExpired(error: unknown): boolean {
   return isMillraceError(error) && error.code === 'UNAUTHORIZED'
 }
 
-export const queries = new QueryClient({
+/** Asks the server about the link again. Only that answer decides whether it has expired: a refused request may have had an earlier link. */
+export function checkLink(options = { cancelRefetch: false }): void {
+  void queries.refetchQueries({ queryKey: ['session'] }, options)
+}
+
+/** The time until a query is repeated. With an expired link, it isn't. */
+export function whileValid(intervalMs: number): number | false {
+  return !isExpired(queries.getQueryState(['session'])?.error) && intervalMs
+}
+
+export const queries: QueryClient = new QueryClient({
   queryCache: new QueryCache({
     onError(error, query) {
-      if (isExpired(error) && query.queryKey[0] !== 'session')
-        void queries.resetQueries({ queryKey: ['session'] })
+      if (isExpired(error) && query.queryKey[0] !== 'session') checkLink()
+    },
+  }),
+  mutationCache: new MutationCache({
+    onError(error) {
+      if (isExpired(error)) checkLink()
     },
   }),
   defaultOptions: {
     queries: {
       retry: (count, error) => count < 2 && isMillraceError(error) && error.retryable,
       placeholderData: keepPreviousData,
-      refetchInterval: 5_000,
+      refetchInterval: () => whileValid(5_000),
       staleTime: 1_000,
     },
   },

@@ -1,11 +1,13 @@
 import './portal.css'
 import { createRoot } from 'react-dom/client'
-import { keepFocus } from '../parts/keep-focus.ts'
-import { takeToken } from './token.ts'
+import { checkLink } from './api.ts'
+import { catchFocus } from './catch-focus.ts'
+import { takeTokens } from './token.ts'
 import { Portal } from './portal.tsx'
 
 // a page that was open while the server got another version asks for files that are gone
 addEventListener('vite:preloadError', () => location.reload())
-keepFocus()
+catchFocus()
+takeTokens(() => checkLink({ cancelRefetch: true }))
 const root = document.getElementById('root')
-if (root !== null) createRoot(root).render(<Portal token={takeToken()} />)
+if (root !== null) createRoot(root).render(<Portal />)

@@ -1,10 +1,12 @@
-import { QueryClientProvider, useQuery } from '@tanstack/react-query'
-import { isMillraceError, MillraceError } from 'millrace/errors'
-import { lazy, Suspense, useEffect, useMemo, useState } from 'react'
+import { QueryClientProvider } from '@tanstack/react-query'
+import { lazy, Suspense, useEffect, useLayoutEffect, useMemo, useState, type ReactNode } from 'react'
 import { usePauseWhenIdle } from '../parts/pause-when-idle.ts'
-import { AccessContext, isExpired, openClient, queries, type Access, type Settings } from './api.ts'
+import { AccessContext, isExpired, queries, useAccess, type Access, type Settings } from './api.ts'
+import { settingsOfExpired, useLink, type Link } from './link.ts'
 import { EndpointsPage } from './pages/endpoints.tsx'
-import { Empty, Loading } from './parts/states.tsx'
+import { ExpiredNotice, WayBack } from './parts/expired.tsx'
+import { Page } from './parts/page.tsx'
+import { Loading } from './parts/states.tsx'
 import css from './portal.module.css'
 import { useRoute } from './route.ts'
 import { en, type Texts } from './texts/en.ts'
@@ -22,70 +24,58 @@ const EndpointSettings = lazy(async () => ({
 }))
 
 /** A customer's own webhooks, opened by the token of a link. */
-export function Portal({ token }: { token: string | undefined }) {
+export function Portal(): ReactNode {
   return (
     <QueryClientProvider client={queries}>
-      {!token ? <Stopped isExpired /> : <Entrance token={token} />}
+      <Entrance />
     </QueryClientProvider>
   )
 }
 
-/** Asks what the link opens, and how it is to look. Nothing of it is shown before the server has confirmed it. */
-function Entrance({ token }: { token: string }) {
-  const client = useMemo(() => openClient(token), [token])
-  const { data, error } = useQuery({
-    queryKey: ['session'],
-    async queryFn({ signal }) {
-      const { stream, portal = {}, appLogin } = await client.session.get({ signal })
-      // an admin's own login would show all customers
-      if (appLogin) throw new MillraceError('UNAUTHORIZED', 'the link is not valid')
-      applyTheme(portal.theme)
-      const languages = portal.language ? [portal.language] : navigator.languages
-      const access: Access = {
-        client,
-        stream: stream ?? '',
-        readOnly: portal.readOnly === true,
-        formats: portal.formats ?? [],
-      }
-      return { access, settings: portal, texts: await loadTexts(languages) }
-    },
-    refetchInterval: ({ state }) => isMillraceError(state.error) && state.error.retryable && 5_000,
-    staleTime: Infinity,
-  })
-  if (data === undefined) return error === null ? <Loading /> : <Stopped isExpired={isExpired(error)} />
+/** Nothing of a link is shown before the server has confirmed it. */
+function Entrance(): ReactNode {
+  const { data, error } = useLink()
+  if (data !== undefined) return <Opened link={data} hasExpired={isExpired(error)} />
+  return error === null ? <Loading /> : <Stopped error={error} />
+}
+
+function Opened({ link, hasExpired }: { link: Link; hasExpired: boolean }): ReactNode {
+  const access = useMemo((): Access => {
+    const { readOnly = false, formats = [], returnUrl = null } = link.settings
+    return { client: link.client, stream: link.stream, readOnly, formats, hasExpired, returnUrl }
+  }, [link, hasExpired])
   return (
-    <AccessContext value={data.access}>
-      <InLanguage texts={data.texts}>
-        <Frame settings={data.settings} />
-      </InLanguage>
+    <AccessContext value={access}>
+      <Look texts={link.texts} theme={link.settings.theme}>
+        <Frame settings={link.settings} />
+      </Look>
     </AccessContext>
   )
 }
 
-function InLanguage({ texts, children }: { texts: Texts; children: React.ReactNode }) {
+function Look(props: { texts: Texts; theme: Settings['theme']; children: ReactNode }): ReactNode {
+  const { texts, theme, children } = props
+  useLayoutEffect(() => applyTheme(theme), [theme])
   useEffect(() => {
     document.documentElement.lang = texts.language
   }, [texts])
   return <TextsContext value={texts}>{children}</TextsContext>
 }
 
-/** There is no way in: the link has expired, or nobody answers. */
-function Stopped({ isExpired }: { isExpired: boolean }) {
+/** There is no way in: the link had expired before the page was loaded, or nobody answers. */
+function Stopped({ error }: { error: Error }): ReactNode {
+  const { theme, language, returnUrl } = settingsOfExpired(error) ?? {}
   const [texts, setTexts] = useState(en)
-  useEffect(() => {
-    applyTheme()
-    void loadTexts(navigator.languages).then(setTexts)
-  }, [])
+  useEffect(() => void loadTexts(language).then(setTexts), [language])
+  const [title, help] = isExpired(error)
+    ? [texts.expired, texts.expiredHelp]
+    : [texts.noAnswer, texts.noAnswerHelp]
   return (
-    <InLanguage texts={texts}>
-      <main>
-        {isExpired ? (
-          <Empty title={texts.expired}>{texts.expiredHelp}</Empty>
-        ) : (
-          <Empty title={texts.noAnswer}>{texts.noAnswerHelp}</Empty>
-        )}
-      </main>
-    </InLanguage>
+    <Look texts={texts} theme={theme}>
+      <Page title={title}>
+        <p>{returnUrl ? <WayBack url={returnUrl} /> : help}</p>
+      </Page>
+    </Look>
   )
 }
 
@@ -94,6 +84,7 @@ function Frame({ settings }: { settings: Settings }) {
   const [place, ...rest] = useRoute()
   const logo = settings.theme?.logo
   const isTypes = place === 'types'
+  const { hasExpired } = useAccess()
   return (
     <>
       <div className={css.top}>
@@ -107,10 +98,11 @@ function Frame({ settings }: { settings: Settings }) {
           </a>
         </nav>
       </div>
+      <ExpiredNotice className={css.expired} />
       <Suspense key={[place, ...rest].join('/')} fallback={<Loading />}>
         <View place={place} rest={rest} />
       </Suspense>
-      <Paused />
+      {!hasExpired && <Paused />}
     </>
   )
 }

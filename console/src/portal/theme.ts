@@ -7,8 +7,8 @@ const surfaces: Record<'light' | 'dark', { surface: Colour; ink: Colour }> = {
   dark: { surface: [19, 24, 25], ink: [255, 255, 255] },
 }
 
-/** Colours the page as the link says, and follows the system where it says nothing. */
-export function applyTheme({ scheme, accent }: NonNullable<Settings['theme']> = {}): void {
+/** Colours the page as the link says, and follows the system where it says nothing. Returns a function that undoes it. */
+export function applyTheme({ scheme, accent }: NonNullable<Settings['theme']> = {}): () => void {
   const prefersDark = matchMedia('(prefers-color-scheme: dark)')
   const apply = (): void => {
     const chosen = scheme ?? (prefersDark.matches ? 'dark' : 'light')
@@ -19,6 +19,10 @@ export function applyTheme({ scheme, accent }: NonNullable<Settings['theme']> = 
   }
   apply()
   prefersDark.addEventListener('change', apply)
+  return () => {
+    prefersDark.removeEventListener('change', apply)
+    document.documentElement.removeAttribute('style')
+  }
 }
 
 /** Whatever colour somebody chose, what stands on it or is written in it can be read. */

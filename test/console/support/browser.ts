@@ -1,6 +1,7 @@
 import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
 import { createRequire } from 'node:module'
+import type Axe from 'axe-core'
 import { chromium, type Browser, type BrowserContext, type Locator, type Page } from 'playwright-core'
 import { expect } from 'vitest'
 import { isInstalled } from '../../support/installed.ts'
@@ -91,30 +92,49 @@ export function expectClean(page: Page): void {
   expect(complaints.get(page)).toEqual([])
 }
 
-const axe = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
+const axeSource = readFileSync(createRequire(import.meta.url).resolve('axe-core/axe.min.js'), 'utf8')
 
-/** Holds the page against axe's rules for WCAG 2.2 AA, and the practices that it knows. */
+/**
+ * Holds the page against axe's rules for WCAG 2.2 AA, and the practices that it knows. What axe can't decide counts as a
+ * violation. Where it can't tell the background of a text, the colours of the text's ancestors decide.
+ */
 export async function expectAccessible(page: Page): Promise<void> {
   // what moves in is half transparent, and would fail for its contrast
   await page.waitForFunction(() =>
     document.getAnimations().every(({ effect }) => effect?.getTiming().iterations !== 1),
   )
-  if (await page.evaluate(() => !('axe' in globalThis))) await page.evaluate(axe)
+  if (await page.evaluate(() => !('axe' in globalThis))) await page.evaluate(axeSource)
   const found = await page.evaluate(async () => {
-    const { axe } = globalThis as unknown as {
-      axe: { run(options: object): Promise<{ violations: Violation[] }> }
-    }
-    const { violations } = await axe.run({ resultTypes: ['violations'] })
-    return violations.flatMap(({ id, nodes }) =>
+    const { axe } = globalThis as unknown as { axe: typeof Axe & { commons: { color: AxeColours } } }
+    const { Color, flattenColors, getContrast } = axe.commons.color
+    const backgroundOf = (element: Element | null): object =>
+      element === null
+        ? new Color().parseString('white')
+        : flattenColors(
+            new Color().parseString(getComputedStyle(element).backgroundColor),
+            backgroundOf(element.parentElement),
+          )
+    const hasContrast = (element: Element): boolean =>
+      getContrast(backgroundOf(element), new Color().parseString(getComputedStyle(element).color)) >= 4.5
+    const { violations, incomplete } = await axe.run({
+      resultTypes: ['violations', 'incomplete'],
+      elementRef: true,
+    })
+    const undecided = incomplete.map(({ id, nodes }) => ({
+      id,
+      nodes: nodes.filter(({ element }) => id !== 'color-contrast' || !hasContrast(element!)),
+    }))
+    return [...violations, ...undecided].flatMap(({ id, nodes }) =>
       nodes.map(({ target, failureSummary }) => [id, target.join(' '), failureSummary]),
     )
   })
   expect({ url: page.url(), found }).toEqual({ url: page.url(), found: [] })
 }
 
-interface Violation {
-  id: string
-  nodes: { target: string[]; failureSummary: string }[]
+interface AxeColours {
+  Color: new () => { parseString(text: string): object }
+  flattenColors(top: object, bottom: object): object
+  getContrast(background: object, text: object): number
 }
 
 /** Checks a page in light on a screen, and in dark on a phone. */

@@ -3,7 +3,7 @@ import { afterAll, afterEach, beforeAll } from 'vitest'
 import { createClient, type Client } from '../../../src/client/client.ts'
 import { builtConsole } from '../../../src/runtime/node/console/built-console.ts'
 import { loginLink } from '../../../src/runtime/node/console/login-link.ts'
-import { systemClock } from '../../../src/base/ports/system-ports.ts'
+import { createSystemPorts, systemClock } from '../../../src/base/ports/system-ports.ts'
 import { createWorld, type World } from '../../delivery/support/world.ts'
 import { startProcess } from '../../support/start-process.ts'
 import { closePages, openPage, openProfile, startBrowser } from './browser.ts'
@@ -19,6 +19,8 @@ export interface TestConsole {
   browser: Browser
   /** A page that is logged in; all of them share a profile. */
   open(path?: string): Promise<Page>
+  /** Sets the server's clock ahead, so that its tokens expire. */
+  passTime(ms: number): void
   close(): Promise<void>
 }
 
@@ -51,7 +53,10 @@ async function startConsole(settings: Record<string, string>): Promise<TestConso
     ...settings,
   }
   const api = { port: 0, hostname: '127.0.0.1' }
-  const { port, stop } = await startProcess(env, { api, local: true, consoleFolder })
+  let aheadMs = 0
+  const clock = { ...systemClock, date: () => new Date(Date.now() + aheadMs) }
+  const ports = { ...createSystemPorts(), clock }
+  const { port, stop } = await startProcess(env, { api, local: true, consoleFolder, ports })
   const url = `http://localhost:${port}`
   let profile: BrowserContext | undefined
   return {
@@ -68,6 +73,7 @@ async function startConsole(settings: Record<string, string>): Promise<TestConso
       await page.goto(`${url}${path}`)
       return page
     },
+    passTime: (ms) => void (aheadMs += ms),
     async close() {
       await browser.close()
       await stop()

@@ -7,15 +7,14 @@ import { useState } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import form from '../../parts/form.module.css'
-import { count, fullTime, span } from '../../parts/format.ts'
+import { count, fullTime } from '../../parts/format.ts'
 import { NewSecret } from '../../parts/new-secret.tsx'
 import { sentence } from '../../parts/states.tsx'
-import { Status } from '../../parts/status.tsx'
 import { say } from '../../parts/toast.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
 import { hasOwnFormat, isChat } from '../../parts/webhook-formats.ts'
 import { useMay } from '../../shell/grant.ts'
-import css from './webhook.module.css'
+import { TestButton } from './test-button.tsx'
 
 /** Everything that can be done with a webhook. */
 export function WebhookActions({ webhook }: { webhook: Webhook }) {
@@ -27,7 +26,7 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
   if (!may('manage')) return null
   return (
     <>
-      {!suspended && <TestButton id={id} />}
+      {!suspended && <TestButton webhook={webhook} />}
       {state === 'active' ? (
         <Action
           run={() => client.webhooks.pause(id)}
@@ -71,38 +70,6 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
       </Modal>
       <Modal opened={open === 'delete'} onClose={close} title="Delete this webhook?">
         <Remove id={id} close={close} />
-      </Modal>
-    </>
-  )
-}
-
-function TestButton({ id }: { id: string }) {
-  const { mutate, isPending, data, error, reset } = useMutation({
-    mutationFn: () => client.webhooks.test(id),
-  })
-  return (
-    <>
-      <Button variant="default" loading={isPending} onClick={() => mutate()}>
-        Send a test event
-      </Button>
-      <Modal opened={data !== undefined || error !== null} onClose={reset} title="Test event" size="lg">
-        {error !== null && <p role="alert">{sentence(error.message)}</p>}
-        {data?.formatError !== undefined && (
-          <div className={css.answer}>
-            <Status tone="bad">The format has made no request</Status>
-            <pre tabIndex={0}>{data.formatError}</pre>
-          </div>
-        )}
-        {data !== undefined && data.formatError === undefined && (
-          <div className={css.answer}>
-            <Status tone={data.delivered ? 'good' : 'bad'}>
-              {data.status === undefined ? 'No response' : `Response ${data.status}`} after{' '}
-              {span(data.durationMs)}
-            </Status>
-            {data.error !== undefined && <p>{sentence(data.error)}</p>}
-            {data.answer !== undefined && data.answer !== '' && <pre tabIndex={0}>{data.answer}</pre>}
-          </div>
-        )}
       </Modal>
     </>
   )

@@ -15,9 +15,11 @@ import { useSelection } from '../../parts/selection.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
 import { useStandstill } from '../../parts/use-standstill.ts'
+import { hasOwnFormat } from '../../parts/webhook-formats.ts'
 import { When } from '../../parts/when.tsx'
-import { useMay } from '../../shell/grant.ts'
+import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { PublishButton } from '../stream/publish.tsx'
+import { DataPreview } from './data-preview.tsx'
 import { DeliveryDialog } from './delivery.tsx'
 import { DeliveryFilter, useDeliveryFilter } from './delivery-filter.tsx'
 import css from './webhook.module.css'
@@ -80,7 +82,7 @@ export function Deliveries({ webhook }: { webhook: Webhook }) {
             if (found.length > 0) {
               return (
                 <>
-                  <List id={id} isSending={isSending} deliveries={found} />
+                  <List webhook={webhook} isSending={isSending} deliveries={found} />
                   <More query={deliveries} />
                 </>
               )
@@ -137,8 +139,11 @@ function canRetry({ state }: Pick<Delivery, 'state'>): boolean {
   return state === 'retrying' || state === 'dead'
 }
 
-function List(props: { id: string; isSending: boolean; deliveries: Delivery[] }) {
-  const { id, isSending, deliveries } = props
+function List(props: { webhook: Webhook; isSending: boolean; deliveries: Delivery[] }) {
+  const { webhook, isSending, deliveries } = props
+  const { id } = webhook
+  // the server keeps it from a tenant, because the format may leave some of it out
+  const hasData = useOwnTenant() === null || !hasOwnFormat(webhook)
   const canSelect = useMay()('manage') && isSending
   const search = route.useSearch()
   const selection = useSelection(canSelect ? deliveries.filter(canRetry).map(({ offset }) => offset) : [])
@@ -202,6 +207,7 @@ function List(props: { id: string; isSending: boolean; deliveries: Delivery[] })
                   {type ?? 'Event is gone'}
                 </Link>{' '}
                 <span className={table.quiet}>{offset}</span>
+                {hasData && type !== null && <DataPreview id={id} offset={offset} />}
               </td>
               <td className={css.key} title={key ?? undefined}>
                 {key}

@@ -1,6 +1,7 @@
 import { Modal } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
-import { Link } from '@tanstack/react-router'
+import { Link, useSearch } from '@tanstack/react-router'
+import type { ReactNode } from 'react'
 import { client, type Delivery, type Webhook } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { Snippet } from '../../parts/copy.tsx'
@@ -10,6 +11,7 @@ import { Json } from '../../parts/json.tsx'
 import { ExactBody } from '../../parts/sent-request.tsx'
 import { Answer } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
+import { useBlocker } from '../../parts/use-blocker.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
 import { hasOwnFormat } from '../../parts/webhook-formats.ts'
 import { When } from '../../parts/when.tsx'
@@ -29,7 +31,7 @@ const without: Record<Delivery['state'], string> = {
   delivered: 'The log no longer has it.',
   retrying: 'The log no longer has any.',
   dead: 'The log no longer has any.',
-  waiting: 'Its turn has not come yet.',
+  waiting: 'None yet.',
   skipped:
     'The event doesn’t match the webhook’s types or filter, or comes before the place where the webhook began. Or a seek has skipped it: only then can you send it.',
 }
@@ -80,6 +82,7 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
             )}
             {publishedAt !== null && <span>{fullTime(new Date(publishedAt))}</span>}
           </p>
+          {state === 'waiting' && <WaitsFor webhook={webhook} delivery={{ offset, key }} />}
           {trouble?.formatError !== undefined && (
             <section className={css.answer}>
               <h3>The format has failed</h3>
@@ -151,5 +154,32 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
         </div>
       )}
     </Answer>
+  )
+}
+
+function WaitsFor(props: { webhook: Webhook; delivery: Pick<Delivery, 'offset' | 'key'> }): ReactNode {
+  const { webhook, delivery } = props
+  const { id, ordering, rateLimit } = webhook
+  const isSending = useStandstill(webhook) === null
+  const search = useSearch({ from: '/webhooks/$id' })
+  const earlier = useBlocker(client, webhook, delivery)
+  if (earlier === undefined) return null
+  if (earlier === null)
+    return isSending && <p>It waits for its turn{rateLimit !== null && `, at ${rateLimit} per second`}.</p>
+  const { offset, type, trouble } = earlier
+  return (
+    <p>
+      It waits for{' '}
+      <Link to="/webhooks/$id" params={{ id }} search={{ ...search, event: String(offset) }}>
+        event {offset}
+        {type !== null && ` (${type})`}
+      </Link>
+      , which {ordering === 'key' && 'has the same key and '}is being retried.{' '}
+      {isSending && trouble?.dueAt && (
+        <>
+          Its next attempt is <When at={trouble.dueAt} expected />.
+        </>
+      )}
+    </p>
   )
 }

@@ -64,8 +64,6 @@ function Link({ tenant, stream: given }: { tenant: string; stream: string | unde
               href={data.url}
               target="_blank"
               rel="noreferrer"
-              c="white"
-              td="none"
               rightSection={<IconExternalLink size={15} />}
             >
               Open

@@ -26,7 +26,7 @@ export function AddEndpoint() {
   }
   return (
     <Page key="made" title={t.added} back={back}>
-      {isChat(made) ? <p>{t.chatAdded}</p> : <SecretPanel endpoint={made} secret={made.secret} />}
+      {isChat(made) ? <p>{t.chatAdded}</p> : <SecretPanel endpoint={made} secret={made.secret} isNew />}
       <div>
         <ButtonLink look="main" href={`#/endpoints/${made.id}`}>
           {t.toEndpoint}

@@ -1,18 +1,19 @@
 import { useInfiniteQuery } from '@tanstack/react-query'
-import { useState, type ReactNode } from 'react'
+import { useState, type ComponentProps, type ReactNode } from 'react'
 import { findDeliveries, restOf } from '../../parts/find-deliveries.ts'
 import { pastedId } from '../../parts/pasted-id.ts'
 import { Status, type Tone } from '../../parts/status.tsx'
-import { useAccess, type Delivery, type Endpoint } from '../api.ts'
+import { typesOf } from '../../parts/types-of.ts'
+import { useAccess, whileValid, type Delivery, type Endpoint } from '../api.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Button } from '../parts/button.tsx'
 import { Choices, Select } from '../parts/fields.tsx'
 import fields from '../parts/fields.module.css'
 import list from '../parts/list.module.css'
 import { PeriodFields, type Period } from '../parts/period.tsx'
-import { Answer, Empty, More } from '../parts/states.tsx'
+import { Answer, Empty, Found, More } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
-import { DeliveryDetails } from './delivery-details.tsx'
+import { DeliveryDetails, useDelivery } from './delivery-details.tsx'
 import css from './endpoint.module.css'
 import { useEventTypes } from './types-field.tsx'
 
@@ -59,10 +60,12 @@ export function Deliveries(props: {
       ),
     initialPageParam: undefined as number | undefined,
     getNextPageParam: ({ next }) => next ?? undefined,
-    refetchInterval: (query) => restOf(query.state.data?.pages),
+    refetchInterval: (query) => whileValid(restOf(query.state.data?.pages)),
   })
   const found = (deliveries.data?.pages ?? []).flatMap((page) => page.deliveries)
   const isFiltered = [state, search, type, period.since, period.until].some(Boolean)
+  const [rows, keep] = useKept(found, JSON.stringify([state, search, type, period]))
+  const isSettled = deliveries.data !== undefined && !deliveries.isPlaceholderData
   return (
     <>
       <div className={css.tools}>
@@ -86,12 +89,20 @@ export function Deliveries(props: {
         <TypeFilter endpoint={endpoint} listed={found} value={type} onChange={setType} />
         <PeriodFields value={period} onChange={setPeriod} isFilter />
       </div>
+      <Found count={isFiltered && isSettled ? found.length : undefined} />
       <div className={list.list}>
         <Answer query={deliveries}>
           {() =>
-            found.length > 0 ? (
-              found.map((delivery) => (
-                <Row key={delivery.offset} endpoint={endpoint} delivery={delivery} isSending={isSending} />
+            rows.length > 0 ? (
+              rows.map((delivery, at) => (
+                <Row
+                  key={delivery.offset}
+                  endpoint={endpoint}
+                  delivery={delivery}
+                  isSending={isSending}
+                  isListed={found.includes(delivery)}
+                  onAction={() => keep({ delivery, at })}
+                />
               ))
             ) : isFiltered || deliveries.hasNextPage ? (
               <Empty title={t.noneFound}>
@@ -108,6 +119,22 @@ export function Deliveries(props: {
   )
 }
 
+interface Kept {
+  delivery: Delivery
+  /** Its place in the list. */
+  at: number
+}
+
+/** Keeps what the customer has acted on in its place until the filter changes, although it may no longer match. */
+function useKept(found: Delivery[], filter: string): [rows: Delivery[], keep: (row: Kept) => void] {
+  const [kept, setKept] = useState({ filter, rows: [] as Kept[] })
+  if (kept.filter !== filter) setKept({ filter, rows: [] })
+  const rows = [...found]
+  for (const { delivery, at } of kept.rows.toSorted((one, other) => one.at - other.at))
+    if (!rows.some(({ offset }) => offset === delivery.offset)) rows.splice(at, 0, delivery)
+  return [rows, (row) => setKept({ filter, rows: [...kept.rows, row] })]
+}
+
 /** Offers the described types that the endpoint takes, and the listed ones, because a stream needn't describe any. */
 function TypeFilter(props: {
   endpoint: Endpoint
@@ -117,10 +144,7 @@ function TypeFilter(props: {
 }): ReactNode {
   const { endpoint, listed, value, onChange } = props
   const t = useTexts()
-  const taken = endpoint.types ?? ['*']
-  const described = (useEventTypes().data ?? []).filter(({ type }) =>
-    taken.some((one) => (one.endsWith('*') ? type.startsWith(one.slice(0, -1)) : type === one)),
-  )
+  const described = typesOf(endpoint, useEventTypes().data)
   const [met, setMet] = useState<string[]>([])
   const types = [...new Set([...met, ...[...described, ...listed].flatMap(({ type }) => type ?? [])])]
   return (
@@ -166,8 +190,10 @@ function Search({ onSearch }: { onSearch: (text: string) => void }) {
   )
 }
 
-function Row(props: { endpoint: Endpoint; delivery: Delivery; isSending: boolean }) {
-  const { delivery } = props
+function Row({ isListed, ...props }: ComponentProps<typeof DeliveryDetails> & { isListed: boolean }) {
+  // the list no longer says how a kept one does
+  const { data } = useDelivery(props.endpoint.id, props.delivery.offset, !isListed)
+  const delivery = isListed ? props.delivery : (data ?? props.delivery)
   const { type, key, publishedAt, trouble } = delivery
   // to the customer, an event whose format fails only waits
   const state = trouble?.formatError === undefined ? delivery.state : 'waiting'
@@ -185,7 +211,7 @@ function Row(props: { endpoint: Endpoint; delivery: Delivery; isSending: boolean
           {trouble !== null && trouble.status !== null && ` · ${trouble.status}`}
         </span>
       </summary>
-      {isOpen && <DeliveryDetails {...props} />}
+      {isOpen && <DeliveryDetails {...props} delivery={delivery} />}
     </details>
   )
 }

@@ -1,4 +1,5 @@
 import { useMutation, useQuery } from '@tanstack/react-query'
+import { useState } from 'react'
 import { locationIn } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
 import { ExactBody, SentRequest } from '../../parts/sent-request.tsx'
@@ -8,9 +9,9 @@ import { refresh, useAccess, type Attempt, type Delivery, type Endpoint } from '
 import { Ago } from '../parts/ago.tsx'
 import { Button } from '../parts/button.tsx'
 import list from '../parts/list.module.css'
-import { Notice } from '../parts/notice.tsx'
+import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Snippet } from '../parts/snippet.tsx'
-import { Loading, problemText } from '../parts/states.tsx'
+import { Answer, tellProblem } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import css from './endpoint.module.css'
 import { WaitsFor } from './waits-for.tsx'
@@ -22,32 +23,51 @@ const tones: Record<Attempt['outcome'], Tone> = {
   disabled: 'bad',
 }
 
+/** One delivery with its data and attempts. */
+export function useDelivery(id: string, offset: number, enabled = true) {
+  const { client } = useAccess()
+  return useQuery({
+    queryKey: ['endpoint', id, 'delivery', offset],
+    async queryFn({ signal }) {
+      const [delivery, { attempts }] = await Promise.all([
+        client.webhooks.delivery(id, offset, { signal }),
+        client.webhooks.attempts(id, { offset, limit: 20, signal }),
+      ])
+      return { ...delivery, log: attempts }
+    },
+    enabled,
+  })
+}
+
 /** What was sent, what came back each time, and buttons to send it again or to give it up. */
-export function DeliveryDetails(props: { endpoint: Endpoint; delivery: Delivery; isSending: boolean }) {
-  const { endpoint, delivery, isSending } = props
+export function DeliveryDetails(props: {
+  endpoint: Endpoint
+  delivery: Delivery
+  isSending: boolean
+  onAction: () => void
+}) {
+  const { endpoint, delivery, isSending, onAction } = props
   const { id } = endpoint
   // such a format may send another id, and only a part of the data
   const isOwn = hasOwnFormat(endpoint)
   const { offset, messageId, state, trouble } = delivery
   const t = useTexts()
   const { client, readOnly } = useAccess()
-  const { data } = useQuery({
-    queryKey: ['endpoint', id, 'delivery', offset],
-    async queryFn({ signal }) {
-      const [{ dataText, body, type }, { attempts }] = await Promise.all([
-        client.webhooks.delivery(id, offset, { signal }),
-        client.webhooks.attempts(id, { offset, limit: 20, signal }),
-      ])
-      return { dataText, body, isThere: type !== null, attempts }
-    },
-  })
+  const details = useDelivery(id, offset)
+  const { data } = details
+  const [notice, tell] = useState<NoticeProps>()
   const action = useMutation({
     mutationFn: (call: 'retry' | 'giveUp') => client.webhooks[call](id, offset),
-    onSuccess: refresh,
+    onMutate: onAction,
+    onSuccess(_, call) {
+      tell({ title: call === 'retry' ? t.onItsWay : t.givenUp })
+      refresh()
+    },
+    onError: tellProblem(t, tell),
   })
   const canSend = isSending && state !== 'waiting' && trouble?.formatError === undefined
   const canGiveUp = !endpoint.suspended && (state === 'retrying' || state === 'waiting')
-  if (data === undefined) return <Loading />
+  if (data === undefined) return <Answer query={details}>{() => null}</Answer>
   return (
     <div className={list.open}>
       {trouble?.formatError !== undefined && (
@@ -68,15 +88,15 @@ export function DeliveryDetails(props: { endpoint: Endpoint; delivery: Delivery;
       {!isOwn && (
         <section>
           <h3>{t.data}</h3>
-          {data.isThere ? <Json text={data.dataText ?? 'null'} /> : <p>{t.trimmed}</p>}
+          {data.type !== null ? <Json text={data.dataText ?? 'null'} /> : <p>{t.trimmed}</p>}
         </section>
       )}
-      {data.body !== undefined && data.attempts.length > 0 && <ExactBody body={data.body} words={t.sent} />}
+      {data.body !== undefined && data.log.length > 0 && <ExactBody body={data.body} words={t.sent} />}
       <section>
         <h3>{t.attempts}</h3>
-        {data.attempts.length === 0 && <p className={list.quiet}>{t.noAttempts}</p>}
+        {data.log.length === 0 && <p className={list.quiet}>{t.noAttempts}</p>}
         <ul className={css.attempts}>
-          {data.attempts.map((attempt, index) => (
+          {data.log.map((attempt, index) => (
             <li key={attempt.id}>
               <AttemptLine attempt={attempt} />
               {locationIn(attempt.error) && <code>{locationIn(attempt.error)}</code>}
@@ -96,19 +116,18 @@ export function DeliveryDetails(props: { endpoint: Endpoint; delivery: Delivery;
       {!readOnly && (canSend || canGiveUp) && (
         <div className={css.buttons}>
           {canSend && (
-            <Button disabled={action.isPending} onClick={() => action.mutate('retry')}>
+            <Button isBusy={action.isPending} onClick={() => action.mutate('retry')}>
               {state === 'skipped' ? t.sendNow : t.sendAgain}
             </Button>
           )}
           {canGiveUp && (
-            <Button disabled={action.isPending} onClick={() => action.mutate('giveUp')}>
+            <Button isBusy={action.isPending} onClick={() => action.mutate('giveUp')}>
               {t.giveUp}
             </Button>
           )}
         </div>
       )}
-      {action.isSuccess && <Notice title={action.variables === 'retry' ? t.onItsWay : t.givenUp} />}
-      {action.isError && <Notice tone="bad" title={problemText(t, action.error)} />}
+      <Outcome notice={notice} />
     </div>
   )
 }

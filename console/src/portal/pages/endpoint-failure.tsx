@@ -8,10 +8,12 @@ import { refresh, useAccess, type Endpoint } from '../api.ts'
 import { Ago } from '../parts/ago.tsx'
 import { Button } from '../parts/button.tsx'
 import { Notice, type NoticeProps } from '../parts/notice.tsx'
-import { problemText } from '../parts/states.tsx'
+import { tellProblem } from '../parts/states.tsx'
+import type { Texts } from '../texts/en.ts'
 import { useTexts } from '../texts/texts.ts'
+import css from './endpoint.module.css'
 
-/** Why an endpoint fails, and one button for after the fix. */
+/** Why an endpoint fails or was disabled, and how to go on after the fix. */
 export function EndpointFailure({
   endpoint,
   tell,
@@ -26,26 +28,39 @@ export function EndpointFailure({
   const retry = useMutation({
     mutationFn: () => recover(client, endpoint, redrive),
     onSuccess: () => tell({ title: t.resent }),
-    onError: (error) => tell({ tone: 'bad', title: problemText(t, error) }),
+    onError: tellProblem(t, tell),
     onSettled: refresh,
   })
-  if (failure === null) return redrive.progress
-  const { title, advice } = isChat(endpoint) ? t.chat : t.causes[failure.cause]
+  const isDisabled = endpoint.state === 'disabled' && !endpoint.suspended
+  if (failure === null && !isDisabled) return redrive.progress
+  const cause = failure && (isChat(endpoint) ? t.chat : t.causes[failure.cause])
+  // the advice for a status that we retry would mislead after one that tells us to stop
+  const isRefused = isDisabled && endpoint.stateReason?.startsWith('answered ')
   const action = !readOnly && (
-    <Button disabled={retry.isPending} onClick={() => retry.mutate()}>
-      {t.retryAll}
-    </Button>
+    <span className={css.buttons}>
+      {isDisabled && <ResumeButton id={endpoint.id} tell={tell} words={t.enable} />}
+      {failure && (!isDisabled || endpoint.dead > 0) && (
+        <Button isBusy={retry.isPending} onClick={() => retry.mutate()}>
+          {t.retryAll}
+        </Button>
+      )}
+    </span>
   )
   return (
-    <Notice tone="bad" title={title} action={action}>
-      <p>{advice}</p>
-      <LastAnswer failure={failure} />
-      {failure.changedSince && (
+    <Notice
+      tone="bad"
+      title={isDisabled ? disabledText(t, endpoint.stateReason) : cause!.title}
+      action={action}
+    >
+      {cause && !isRefused && <p>{isDisabled ? `${cause.title}. ${cause.advice}` : cause.advice}</p>}
+      {failure && <LastAnswer failure={failure} />}
+      {isDisabled && <p>{isChat(endpoint) ? t.chat.disabledHelp : t.disabledHelp}</p>}
+      {failure?.changedSince && (
         <p>
           <b>{t.changedHint}</b>
         </p>
       )}
-      {failure.nextAttemptAt !== null && (
+      {!isDisabled && failure?.nextAttemptAt && (
         <p aria-live="off">
           {t.nextAttempt}: <Ago at={failure.nextAttemptAt} expected />
         </p>
@@ -53,4 +68,36 @@ export function EndpointFailure({
       {redrive.progress}
     </Notice>
   )
+}
+
+/** Lets a paused or disabled endpoint go on. */
+export function ResumeButton(props: {
+  id: string
+  words: string
+  tell: (notice: NoticeProps) => void
+}): ReactNode {
+  const { id, words, tell } = props
+  const t = useTexts()
+  const { client } = useAccess()
+  const resume = useMutation({
+    mutationFn: () => client.webhooks.resume(id),
+    onSuccess() {
+      tell({ title: t.resumed })
+      refresh()
+    },
+    onError: tellProblem(t, tell),
+  })
+  return (
+    <Button isBusy={resume.isPending} onClick={() => resume.mutate()}>
+      {words}
+    </Button>
+  )
+}
+
+/** Translates the server's reason. One that this page doesn't know is shown as it is. */
+function disabledText(t: Texts, reason: string | null): string {
+  if (reason === 'answered 410 Gone') return t.disabledGone
+  if (reason === 'every attempt has failed for 5 days') return t.disabledFailing
+  if (reason?.startsWith('answered ')) return t.disabledRefused(reason.slice('answered '.length))
+  return reason ?? t.disabled
 }

@@ -6,8 +6,7 @@ import { refresh, useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { EndpointFilter } from '../parts/endpoint-types.tsx'
 import { TextField } from '../parts/fields.tsx'
-import fields from '../parts/fields.module.css'
-import { problemText } from '../parts/states.tsx'
+import { Problem, problemText } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import { AuthField, HeadersField } from './credential-fields.tsx'
 import css from './endpoint-form.module.css'
@@ -94,13 +93,9 @@ export function EndpointForm(props: {
           <HeadersField key={`headers ${round}`} of={shown} />
         </>
       )}
-      {problem !== null && problem !== t.badUrl && (
-        <p className={fields.problem} role="alert">
-          {problem}
-        </p>
-      )}
+      {problem !== t.badUrl && <Problem error={error} />}
       <div className={css.actions}>
-        <Button type="submit" look="main" disabled={isPending}>
+        <Button type="submit" look="main" isBusy={isPending}>
           {submit}
         </Button>
         {cancel}

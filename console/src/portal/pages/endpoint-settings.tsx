@@ -4,9 +4,9 @@ import { hasOwnFormat, isChat, shownUrl } from '../../parts/webhook-formats.ts'
 import { refresh, useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { Dialog } from '../parts/dialog.tsx'
-import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
+import { Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
-import { Answer, problemText } from '../parts/states.tsx'
+import { Answer, tellProblem } from '../parts/states.tsx'
 import { goTo } from '../route.ts'
 import { useTexts } from '../texts/texts.ts'
 import { EndpointFailure } from './endpoint-failure.tsx'
@@ -35,14 +35,13 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
   const { client } = useAccess()
   const [notice, tell] = useState<NoticeProps>()
   const [isDeleting, setDeleting] = useState(false)
-  const onError = (error: Error): void => tell({ tone: 'bad', title: problemText(t, error) })
   const pause = useMutation({
     mutationFn: () => client.webhooks.pause(id),
     onSuccess() {
       refresh()
       goTo('endpoints', id)
     },
-    onError,
+    onError: tellProblem(t, tell),
   })
   const remove = useMutation({
     mutationFn: () => client.webhooks.delete(id),
@@ -50,7 +49,6 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
       refresh()
       goTo()
     },
-    onError,
   })
   return (
     <>
@@ -77,7 +75,7 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
             <h2>{t.pause}</h2>
             <p>{t.pausedHelp}</p>
           </div>
-          <Button disabled={pause.isPending} onClick={() => pause.mutate()}>
+          <Button isBusy={pause.isPending} onClick={() => pause.mutate()}>
             {t.pause}
           </Button>
         </section>
@@ -133,7 +131,11 @@ function Signing({ endpoint }: { endpoint: Endpoint }) {
           <Button onClick={() => setAsking(true)}>{action}</Button>
         </section>
       )}
-      <SecretPanel endpoint={{ ...endpoint, ...rotate.data }} secret={rotate.data?.secret} />
+      <SecretPanel
+        endpoint={{ ...endpoint, ...rotate.data }}
+        secret={rotate.data?.secret}
+        isNew={rotate.isSuccess && !isAsking}
+      />
       {isAsking && (
         <Dialog
           title={t.ask(action)}
@@ -145,7 +147,6 @@ function Signing({ endpoint }: { endpoint: Endpoint }) {
           <p>
             {help} {t.switchInTime}
           </p>
-          {rotate.isError && <Notice tone="bad" title={problemText(t, rotate.error)} />}
         </Dialog>
       )}
     </>

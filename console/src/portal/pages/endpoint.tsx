@@ -1,21 +1,21 @@
-import { useMutation, useQuery } from '@tanstack/react-query'
+import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { DeliveryProgress } from '../../parts/delivery-progress.tsx'
-import { locationIn } from '../../parts/format.ts'
-import { isChat, shownUrl } from '../../parts/webhook-formats.ts'
-import { refresh, useAccess, type Endpoint } from '../api.ts'
+import { shownUrl } from '../../parts/webhook-formats.ts'
+import { useAccess, type Endpoint } from '../api.ts'
 import { Button, ButtonLink } from '../parts/button.tsx'
 import { EndpointState, useIsFailing } from '../parts/endpoint-state.tsx'
 import { EndpointFilter, EndpointTypes } from '../parts/endpoint-types.tsx'
 import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
-import { Answer, problemText } from '../parts/states.tsx'
+import { Answer } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import { Deliveries } from './deliveries.tsx'
-import { EndpointFailure } from './endpoint-failure.tsx'
+import { EndpointFailure, ResumeButton } from './endpoint-failure.tsx'
 import css from './endpoint.module.css'
 import { EndpointFormat } from './format-field.tsx'
 import { ResendDialog } from './resend-dialog.tsx'
+import { TestButton } from './test-button.tsx'
 
 export function useEndpoint(id: string) {
   const { client } = useAccess()
@@ -42,38 +42,11 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
   const { client, readOnly } = useAccess()
   const { id, description, state, suspended } = endpoint
   const isSending = state === 'active' && !suspended
-  const words = isChat(endpoint) ? t.chat : t
   const [notice, tell] = useState<NoticeProps>()
   const [isResending, setResending] = useState(false)
-  const test = useMutation({
-    mutationFn: () => client.webhooks.test(id),
-    onSuccess: (outcome) =>
-      tell(outcome.formatError === undefined ? testNotice(outcome) : { tone: 'warn', title: t.notPrepared }),
-    onError: (error) => tell({ tone: 'bad', title: problemText(t, error) }),
-  })
-  const testNotice = ({
-    delivered,
-    status,
-    error,
-    answer,
-  }: Awaited<ReturnType<typeof client.webhooks.test>>) => ({
-    tone: delivered ? ('good' as const) : ('bad' as const),
-    title: delivered ? words.testWorked : words.testFailed,
-    children: (
-      <>
-        <p>{status === undefined ? (error ?? t.noResponse) : t.answered(status)}</p>
-        {locationIn(error) && <p>{locationIn(error)}</p>}
-        {!delivered && answer && <pre tabIndex={0}>{answer}</pre>}
-      </>
-    ),
-  })
   const actions = !readOnly && (
     <>
-      {!suspended && (
-        <Button disabled={test.isPending} onClick={() => test.mutate()}>
-          {t.sendTest}
-        </Button>
-      )}
+      {!suspended && <TestButton endpoint={endpoint} tell={tell} />}
       {isSending && <Button onClick={() => setResending(true)}>{t.resend}</Button>}
       <ButtonLink href={`#/endpoints/${id}/settings`}>{t.settings}</ButtonLink>
     </>
@@ -120,59 +93,28 @@ function Losses({ endpoint: { missed, missesAt, filter } }: { endpoint: Endpoint
   )
 }
 
-/** Why nothing is sent or nothing arrives, and how to go on. */
-function Trouble({
-  endpoint,
-  tell,
-}: {
-  endpoint: Endpoint
-  tell: (notice: NoticeProps | undefined) => void
-}) {
+/** Why nothing is sent, or soon won't be. */
+function Trouble({ endpoint, tell }: { endpoint: Endpoint; tell: (notice: NoticeProps) => void }) {
   const t = useTexts()
-  const { client, readOnly } = useAccess()
-  const { id, state, stateReason, suspended } = endpoint
+  const { readOnly } = useAccess()
+  const { id, state, suspended } = endpoint
   const isFailing = useIsFailing(endpoint)
-  const resume = useMutation({
-    mutationFn: () => client.webhooks.resume(id),
-    onSuccess() {
-      tell(undefined)
-      refresh()
-    },
-    onError: (error) => tell({ tone: 'bad', title: problemText(t, error) }),
-  })
-  const goOn = (words: string) =>
-    !readOnly && (
-      <Button disabled={resume.isPending} onClick={() => resume.mutate()}>
-        {words}
-      </Button>
-    )
   if (suspended) return <Notice tone="warn" title={t.suspendedHelp} />
   if (state === 'paused') {
     return (
-      <Notice tone="warn" title={t.paused} action={goOn(t.resume)}>
+      <Notice
+        tone="warn"
+        title={t.paused}
+        action={!readOnly && <ResumeButton id={id} tell={tell} words={t.resume} />}
+      >
         <p>{t.pausedHelp}</p>
       </Notice>
     )
   }
-  if (state === 'active') {
-    if (!isFailing) return null
-    return (
-      <Notice tone="warn" title={t.failingNow}>
-        <p>{t.failingHelp}</p>
-      </Notice>
-    )
-  }
+  if (state !== 'active' || !isFailing) return null
   return (
-    <Notice tone="bad" title={disabledText(t, stateReason)} action={goOn(t.enable)}>
-      <p>{isChat(endpoint) ? t.chat.disabledHelp : t.disabledHelp}</p>
+    <Notice tone="warn" title={t.failingNow}>
+      <p>{t.failingHelp}</p>
     </Notice>
   )
-}
-
-/** Translates the server's reason. One that this page doesn't know is shown as it is. */
-function disabledText(t: ReturnType<typeof useTexts>, reason: string | null): string {
-  if (reason === 'answered 410 Gone') return t.disabledGone
-  if (reason === 'every attempt has failed for 5 days') return t.disabledFailing
-  if (reason?.startsWith('answered ')) return t.disabledRefused(reason.slice('answered '.length))
-  return reason ?? t.disabled
 }

@@ -1,19 +1,23 @@
 import { useState } from 'react'
 import { Json } from '../../parts/json.tsx'
+import { linesOf } from '../../parts/json-text.ts'
 import type { EventType } from '../api.ts'
 import fields from '../parts/fields.module.css'
 import list from '../parts/list.module.css'
 import { Page } from '../parts/page.tsx'
-import { Answer, Empty } from '../parts/states.tsx'
+import { Answer, Empty, Found } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import { useEventTypes } from './types-field.tsx'
 
-/** Everything that can happen, with an example of each. */
+/** Everything that can happen, with an example and the schema of each. */
 export function EventTypesPage() {
   const t = useTexts()
   const types = useEventTypes()
   const [wanted, setWanted] = useState('')
   const word = wanted.trim().toLowerCase()
+  const found = (types.data ?? []).filter(({ type, description }) =>
+    `${type} ${description}`.toLowerCase().includes(word),
+  )
   return (
     <Page title={t.eventTypes}>
       <Answer query={types}>
@@ -32,11 +36,8 @@ export function EventTypesPage() {
                 placeholder={t.findType}
                 aria-label={t.findType}
               />
-              <Types
-                types={all.filter(({ type, description }) =>
-                  `${type} ${description}`.toLowerCase().includes(word),
-                )}
-              />
+              <Found count={word === '' ? undefined : found.length} />
+              <Types types={found} />
             </>
           )
         }
@@ -57,9 +58,10 @@ function Types({ types }: { types: EventType[] }) {
   )
 }
 
-/** Only opens if there is an example to show. */
-function Type({ type, description, deprecated, example }: EventType) {
+/** Only opens if there is an example or a schema to show. */
+function Type({ type, description, deprecated, example, schema }: EventType) {
   const t = useTexts()
+  const [isOpen, setOpen] = useState(false)
   const summary = (
     <>
       <span className={list.mono}>{type}</span>
@@ -67,16 +69,26 @@ function Type({ type, description, deprecated, example }: EventType) {
       <span className={list.quiet}>{description}</span>
     </>
   )
-  if (example === null) return <div className={list.row}>{summary}</div>
+  if (example === null && schema === null) return <div className={list.row}>{summary}</div>
   return (
-    <details>
+    <details onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary className={list.row}>{summary}</summary>
-      <div className={list.open}>
-        <section>
-          <h2>{t.example}</h2>
-          <Json text={JSON.stringify(example)} />
-        </section>
-      </div>
+      {isOpen && (
+        <div className={list.open}>
+          {example !== null && (
+            <section>
+              <h2>{t.example}</h2>
+              <Json text={JSON.stringify(example)} />
+            </section>
+          )}
+          {schema !== null && (
+            <section>
+              <h2>{t.schema}</h2>
+              <Json text={linesOf(schema)} exact />
+            </section>
+          )}
+        </div>
+      )}
     </details>
   )
 }

@@ -7,7 +7,6 @@ import { Choices } from '../parts/fields.tsx'
 import fields from '../parts/fields.module.css'
 import type { NoticeProps } from '../parts/notice.tsx'
 import { hoursAgo, PeriodFields, type Period } from '../parts/period.tsx'
-import { problemText } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 
 /** Sends many events again: all that failed, or everything since a time. */
@@ -22,15 +21,12 @@ export function ResendDialog(props: {
   const [which, setWhich] = useState<'failed' | 'since'>('failed')
   const [period, setPeriod] = useState<Period>({})
   const redrive = useRedrive(client, id, t)
-  const { mutateAsync, isPending, error } = useMutation({
+  const { mutateAsync, isPending } = useMutation({
     mutationFn: (): Promise<unknown> =>
       which === 'failed'
         ? redrive.run()
         : client.webhooks.seek(id, { time: period.since!, skipRetries: false }),
-    onSuccess() {
-      tell({ title: t.resent })
-      refresh()
-    },
+    onSuccess: refresh,
   })
   return (
     <Dialog
@@ -38,6 +34,7 @@ export function ResendDialog(props: {
       confirm={t.sendAgain}
       isBusy={isPending}
       onSubmit={() => mutateAsync()}
+      onDone={() => tell({ title: t.resent })}
       onClose={onClose}
     >
       <Choices
@@ -59,11 +56,6 @@ export function ResendDialog(props: {
         </>
       )}
       {redrive.progress}
-      {error !== null && (
-        <p className={fields.problem} role="alert">
-          {problemText(t, error)}
-        </p>
-      )}
     </Dialog>
   )
 }

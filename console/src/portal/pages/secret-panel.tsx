@@ -1,4 +1,4 @@
-import { useState } from 'react'
+import { useEffect, useId, useRef, useState } from 'react'
 import { hasOwnFormat } from '../../parts/webhook-formats.ts'
 import type { Endpoint } from '../api.ts'
 import { Choices } from '../parts/fields.tsx'
@@ -14,33 +14,45 @@ import { publicKeyCode, secretCode } from './verify-code.ts'
 export function SecretPanel(props: {
   endpoint: Pick<Endpoint, 'id' | 'format' | 'signature' | 'publicKey'>
   secret: string | undefined
+  /** It gets the focus, so that nobody misses it. */
+  isNew: boolean
 }) {
-  const { endpoint, secret } = props
+  const { endpoint, secret, isNew } = props
   const { id, signature, publicKey } = endpoint
   const t = useTexts()
   const hasCode = !hasOwnFormat(endpoint)
   if (signature === 'v1') {
     return (
       <>
-        {secret !== undefined && <Value title={t.secret} help={t.secretHelp} text={secret} />}
+        {secret !== undefined && <Value title={t.secret} help={t.secretHelp} text={secret} isNew={isNew} />}
         {hasCode && <VerifyCode code={secretCode} />}
       </>
     )
   }
   return (
     <>
-      {publicKey !== undefined && <Value title={t.publicKey} help={t.publicKeyHelp} text={publicKey} />}
+      {publicKey !== undefined && (
+        <Value title={t.publicKey} help={t.publicKeyHelp} text={publicKey} isNew={isNew} />
+      )}
       {signature === 'v2a' && <Value title={t.endpointId} text={id} />}
       {hasCode && <VerifyCode code={publicKeyCode(id, signature)} />}
     </>
   )
 }
 
-function Value({ title, help, text }: { title: string; help?: string; text: string }) {
+function Value(props: { title: string; help?: string; text: string; isNew?: boolean }) {
+  const { title, help, text, isNew = false } = props
+  const heading = useRef<HTMLHeadingElement>(null)
+  const helpId = useId()
+  useEffect(() => {
+    if (isNew) heading.current?.focus()
+  }, [isNew])
   return (
     <section className={css.part}>
-      <h2>{title}</h2>
-      {help !== undefined && <p>{help}</p>}
+      <h2 ref={heading} tabIndex={-1} aria-describedby={help && helpId}>
+        {title}
+      </h2>
+      {help !== undefined && <p id={helpId}>{help}</p>}
       <Snippet text={text} label={title} />
     </section>
   )

@@ -3,7 +3,7 @@ import { useState } from 'react'
 import { Json } from '../../parts/json.tsx'
 import { useAccess, type EventType } from '../api.ts'
 import { TextField } from '../parts/fields.tsx'
-import { Loading } from '../parts/states.tsx'
+import { Found, Loading } from '../parts/states.tsx'
 import fields from '../parts/fields.module.css'
 import list from '../parts/list.module.css'
 import { useTexts } from '../texts/texts.ts'
@@ -30,8 +30,9 @@ export function TypesField(props: {
 }) {
   const { value, onChange, problem } = props
   const t = useTexts()
-  const { data, isError } = useEventTypes()
-  const catalogue = isError ? [] : data
+  const { data, errorUpdateCount } = useEventTypes()
+  // another failure or attempt must not replace a field that has input
+  const catalogue = data ?? (errorUpdateCount > 0 ? [] : undefined)
   return (
     <fieldset className={css.field}>
       <legend>{t.events}</legend>
@@ -93,6 +94,7 @@ function Choose(props: { value: string[]; onChange: (value: string[]) => void; c
           aria-label={t.findType}
         />
       )}
+      <Found count={word === '' ? undefined : found.length} />
       {found.length === 0 ? (
         <p className={fields.help}>{t.noTypes}</p>
       ) : (

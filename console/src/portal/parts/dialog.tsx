@@ -1,23 +1,28 @@
-import { useEffect, useId, useRef, type ReactNode } from 'react'
+import { useEffect, useId, useRef, useState, type ReactNode } from 'react'
 import { useTexts } from '../texts/texts.ts'
 import { Button } from './button.tsx'
 import css from './dialog.module.css'
+import { ExpiredNotice } from './expired.tsx'
+import { Problem } from './states.tsx'
 
-/** Asks before something is done. It closes when `onSubmit` has worked, and stays open when that rejects. */
-export function Dialog(props: {
+/** Asks before something is done. It closes when `onSubmit` has worked, and says why when that rejects. */
+export function Dialog<Result>(props: {
   title: string
   confirm: string
   danger?: boolean
   isBusy: boolean
-  onSubmit: () => Promise<unknown>
+  onSubmit: () => Promise<Result>
+  /** It has worked and closed. Screen readers ignore what the page says while it is open. */
+  onDone?: (result: Result) => void
   /** It has closed. */
   onClose: () => void
   children: ReactNode
 }) {
-  const { title, confirm, danger = false, isBusy, onSubmit, onClose, children } = props
+  const { title, confirm, danger = false, isBusy, onSubmit, onDone, onClose, children } = props
   const t = useTexts()
   const dialog = useRef<HTMLDialogElement>(null)
   const titleId = useId()
+  const [error, setError] = useState<Error | null>(null)
   useEffect(() => dialog.current?.showModal(), [])
   const close = (): void => dialog.current?.close()
   return (
@@ -26,14 +31,19 @@ export function Dialog(props: {
       <form
         onSubmit={(event) => {
           event.preventDefault()
-          // whoever called says what went wrong
-          onSubmit().then(close, () => {})
+          setError(null)
+          onSubmit().then((result) => {
+            close()
+            onDone?.(result)
+          }, setError)
         }}
       >
         {children}
+        <Problem error={error} />
+        <ExpiredNotice />
         <div className={css.actions}>
           <Button onClick={close}>{t.cancel}</Button>
-          <Button type="submit" look={danger ? 'danger' : 'main'} disabled={isBusy}>
+          <Button type="submit" look={danger ? 'danger' : 'main'} isBusy={isBusy}>
             {confirm}
           </Button>
         </div>

@@ -15,11 +15,12 @@ export function TextField(
 ) {
   const { label, note, help, problem, rows, ...input } = props
   const id = useId()
+  const hasAbout = help !== undefined || Boolean(problem)
   const common = {
     id,
     className: css.input,
     'aria-invalid': problem ? true : undefined,
-    'aria-describedby': `${id}-about`,
+    'aria-describedby': hasAbout ? `${id}-about` : undefined,
   }
   return (
     <div className={css.field}>
@@ -38,7 +39,7 @@ export function TextField(
           defaultValue={input.defaultValue}
         />
       )}
-      {(help !== undefined || problem) && (
+      {hasAbout && (
         <div id={`${id}-about`}>
           {help !== undefined && <p className={css.help}>{help}</p>}
           {problem && (

@@ -7,11 +7,13 @@ export interface NoticeProps {
   title: string
   children?: ReactNode
   action?: ReactNode
+  /** Screen readers say it at once. Default: if it is bad. */
+  isUrgent?: boolean
 }
 
-export function Notice({ tone = 'good', title, children, action }: NoticeProps) {
+export function Notice({ tone = 'good', title, children, action, isUrgent = tone === 'bad' }: NoticeProps) {
   return (
-    <div className={`${css.notice} ${css[tone] ?? ''}`} role={tone === 'bad' ? 'alert' : 'status'}>
+    <div className={`${css.notice} ${css[tone] ?? ''}`} role={isUrgent ? 'alert' : 'status'}>
       <div>
         <strong>{title}</strong>
         {children}
@@ -21,16 +23,15 @@ export function Notice({ tone = 'good', title, children, action }: NoticeProps) 
   )
 }
 
-/** What became of an action. It scrolls into view, because the button may be far away. */
+/** What became of an action. It scrolls into view, because the button may be far away. Screen readers need its place beforehand. */
 export function Outcome({ notice }: { notice: NoticeProps | undefined }) {
   const shown = useRef<HTMLDivElement>(null)
   useEffect(() => {
     if (notice !== undefined) shown.current?.scrollIntoView({ block: 'nearest' })
   }, [notice])
-  if (notice === undefined) return null
   return (
-    <div ref={shown} className={css.outcome}>
-      <Notice {...notice} />
+    <div ref={shown} className={css.outcome} aria-live="polite">
+      {notice && <Notice {...notice} />}
     </div>
   )
 }

@@ -17,7 +17,8 @@ export function Page(props: {
     document.title = title
   }, [title])
   useEffect(() => {
-    if (!isFirst) heading.current?.focus()
+    // a part of the view may have taken it
+    if (!isFirst && !document.activeElement?.closest('main')) heading.current?.focus()
     isFirst = false
   }, [])
   return (

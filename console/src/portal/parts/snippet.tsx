@@ -19,10 +19,10 @@ export function Snippet({ text, label, isCode = false }: { text: string; label: 
   }
   return (
     <div className={`${copyCss.snippet} ${css.snippet} ${isCode ? css.code : ''}`}>
-      <pre ref={shown} tabIndex={0} aria-label={label}>
+      <pre ref={shown} tabIndex={0} role="group" aria-label={label}>
         {text}
       </pre>
-      <Button onClick={() => void copy()} onBlur={() => setCopied(false)}>
+      <Button aria-live="polite" onClick={() => void copy()} onBlur={() => setCopied(false)}>
         {isCopied ? t.copied : t.copy}
       </Button>
     </div>

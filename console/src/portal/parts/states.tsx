@@ -2,9 +2,12 @@ import type { UseQueryResult } from '@tanstack/react-query'
 import { isMillraceError } from 'millrace/errors'
 import type { ReactNode } from 'react'
 import css from '../../parts/states.module.css'
+import { isExpired } from '../api.ts'
 import type { Texts } from '../texts/en.ts'
 import { useTexts } from '../texts/texts.ts'
 import { Button } from './button.tsx'
+import fields from './fields.module.css'
+import type { NoticeProps } from './notice.tsx'
 
 export function Loading() {
   const t = useTexts()
@@ -40,6 +43,7 @@ export function Answer<Data>({
   const t = useTexts()
   if (query.data !== undefined) return children(query.data)
   if (query.error === null) return <Loading />
+  if (isExpired(query.error)) return <Empty title={t.notLoaded} />
   const title = problemText(t, query.error)
   return <Empty title={title}>{title === t.noAnswer ? t.noAnswerHelp : undefined}</Empty>
 }
@@ -53,10 +57,38 @@ export function More({
   const t = useTexts()
   if (!query.hasNextPage) return null
   return (
-    <Button disabled={query.isFetchingNextPage} onClick={() => void query.fetchNextPage()}>
+    <Button isBusy={query.isFetchingNextPage} onClick={() => void query.fetchNextPage()}>
       {t.showMore}
     </Button>
   )
+}
+
+/** Tells screen readers how much a search has found; undefined: there is no search, or no result yet. */
+export function Found({ count }: { count: number | undefined }): ReactNode {
+  const t = useTexts()
+  return (
+    <p className={fields.hidden} aria-live="polite">
+      {count !== undefined && t.found(count)}
+    </p>
+  )
+}
+
+/** Why a form or a dialog has failed. An expired link has its own notice. */
+export function Problem({ error }: { error: Error | null }): ReactNode {
+  const t = useTexts()
+  if (error === null || isExpired(error)) return null
+  return (
+    <p className={fields.problem} role="alert">
+      {problemText(t, error)}
+    </p>
+  )
+}
+
+/** The `onError` of an action that reports in a notice, like {@link Problem}. */
+export function tellProblem(t: Texts, tell: (notice: NoticeProps) => void): (error: Error) => void {
+  return (error) => {
+    if (!isExpired(error)) tell({ tone: 'bad', title: problemText(t, error) })
+  }
 }
 
 /** What went wrong, for a customer: the server's words are for programmers, and in English. */

@@ -21,6 +21,9 @@ export const texts: Texts = {
 
   expired: 'Diese Seite ist abgelaufen',
   expiredHelp: 'Öffnen Sie sie noch einmal aus der App, aus der Sie gekommen sind.',
+  expiredKept: 'Es wird nichts mehr aktualisiert oder gespeichert. Was hier steht, können Sie noch kopieren.',
+  continueAt: (host) => `Weiter bei ${host} (neuer Tab)`,
+  notLoaded: 'Nicht geladen',
   noAnswer: 'Der Server antwortet nicht',
   idle: 'Die Seite wird erst wieder aktualisiert, wenn Sie sie benutzen.',
   noAnswerHelp: 'Diese Seite versucht es von selbst noch einmal.',
@@ -43,6 +46,7 @@ export const texts: Texts = {
   typesHelp: 'Einer pro Zeile. Ein * am Ende steht für beliebigen Text: order.*',
   chooseOne: 'Wählen Sie mindestens einen Typ aus.',
   example: 'Beispiel',
+  schema: 'JSON-Schema',
   deprecated: 'Veraltet',
   noCatalogue: 'Noch keine Ereignistypen beschrieben',
   noCatalogueHelp: 'Endpunkte bekommen trotzdem alle Ereignisse.',
@@ -209,9 +213,12 @@ export const texts: Texts = {
   pausedHelp:
     'Es wird nichts gesendet. Ihre Ereignisse warten, solange wir sie speichern, und werden später der Reihe nach zugestellt.',
   pause: 'Pausieren',
+  resumed: 'Ereignisse werden wieder gesendet.',
   resume: 'Fortsetzen',
 
   sendTest: 'Testereignis senden',
+  plainTest: 'Ein einfaches Testereignis',
+  exampleHelp: 'Dieses Beispiel ist wie ein echtes Ereignis signiert. Ihr Server könnte es also verarbeiten.',
   testWorked: 'Es funktioniert: Ihr Server hat das Testereignis angenommen.',
   testFailed: 'Ihr Server hat das Testereignis nicht angenommen.',
   answered: (status) => `Antwort ${status}`,
@@ -230,6 +237,7 @@ export const texts: Texts = {
     'Ereignisse erscheinen hier, sobald sie eintreten. Mit einem Testereignis sehen Sie, ob Ihr Server antwortet.',
   idOrKey: 'webhook-id oder Schlüssel',
   search: 'Suchen',
+  found: (count) => `Treffer: ${count}`,
   noneFound: 'Keine Ereignisse gefunden',
   noneFoundHelp:
     'Geben Sie den ganzen Header webhook-id oder den ganzen Schlüssel ein. Testereignisse und gelöschte Ereignisse lassen sich nicht finden.',

@@ -27,6 +27,9 @@ export const en = {
 
   expired: 'This page has expired',
   expiredHelp: 'Open it again from the app that brought you here.',
+  expiredKept: 'Nothing is updated or saved any more. You can still copy what is here.',
+  continueAt: (host: string) => `Continue at ${host} (new tab)`,
+  notLoaded: 'Not loaded',
   noAnswer: 'The server is not responding',
   idle: 'Updates are paused until you use this page again.',
   noAnswerHelp: 'This page keeps trying.',
@@ -48,6 +51,7 @@ export const en = {
   typesHelp: 'One per line. Use * at the end to match several: order.*',
   chooseOne: 'Choose at least one type.',
   example: 'Example',
+  schema: 'JSON Schema',
   deprecated: 'Deprecated',
   noCatalogue: 'No event types listed yet',
   noCatalogueHelp: 'Endpoints still receive all events.',
@@ -118,9 +122,12 @@ export const en = {
   pausedHelp:
     'Nothing is sent. Your events wait for as long as we store them, and go out in order when you resume.',
   pause: 'Pause',
+  resumed: 'Events are being sent again.',
   resume: 'Resume',
 
   sendTest: 'Send test event',
+  plainTest: 'A plain test event',
+  exampleHelp: 'This example is signed like a real event, so your server may act on it.',
   testWorked: 'It works: your server accepted the test event.',
   testFailed: 'Your server did not accept the test event.',
   answered: (status: number) => `Response ${status}`,
@@ -139,6 +146,7 @@ export const en = {
     'Events show up here as they happen. Send a test event to see whether your server answers.',
   idOrKey: 'webhook-id or event key',
   search: 'Search',
+  found: (count: number) => `Results: ${count}`,
   noneFound: 'No events found',
   noneFoundHelp:
     'Enter the whole webhook-id header or the whole key. Test events and deleted events can’t be found.',

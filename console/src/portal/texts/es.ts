@@ -21,6 +21,9 @@ export const texts: Texts = {
 
   expired: 'Esta página ha caducado',
   expiredHelp: 'Vuelve a abrirla desde la aplicación en la que estabas.',
+  expiredKept: 'Ya no se actualiza ni se guarda nada. Aún puedes copiar lo que hay aquí.',
+  continueAt: (host) => `Continuar en ${host} (pestaña nueva)`,
+  notLoaded: 'No se ha cargado',
   noAnswer: 'El servidor no responde',
   idle: 'Las actualizaciones están en pausa hasta que vuelvas a usar esta página.',
   noAnswerHelp: 'Esta página lo vuelve a intentar sola.',
@@ -42,6 +45,7 @@ export const texts: Texts = {
   typesHelp: 'Uno por línea. Un * al final equivale a cualquier texto: order.*',
   chooseOne: 'Elige al menos un tipo.',
   example: 'Ejemplo',
+  schema: 'Esquema JSON',
   deprecated: 'Obsoleto',
   noCatalogue: 'Aún no hay tipos de evento descritos',
   noCatalogueHelp: 'Los endpoints reciben todos los eventos de todos modos.',
@@ -205,9 +209,12 @@ export const texts: Texts = {
   pausedHelp:
     'No se envía nada. Tus eventos esperan mientras los conservemos, y saldrán en orden cuando lo reanudes.',
   pause: 'Pausar',
+  resumed: 'Los eventos vuelven a enviarse.',
   resume: 'Reanudar',
 
   sendTest: 'Enviar evento de prueba',
+  plainTest: 'Un evento de prueba simple',
+  exampleHelp: 'Este ejemplo se firma como un evento real, así que tu servidor podría procesarlo.',
   testWorked: 'Funciona: tu servidor aceptó el evento de prueba.',
   testFailed: 'Tu servidor no aceptó el evento de prueba.',
   answered: (status) => `Respuesta ${status}`,
@@ -226,6 +233,7 @@ export const texts: Texts = {
     'Los eventos aparecen aquí cuando ocurren. Envía uno de prueba para ver si tu servidor responde.',
   idOrKey: 'webhook-id o clave del evento',
   search: 'Buscar',
+  found: (count) => `Resultados: ${count}`,
   noneFound: 'No se encontraron eventos',
   noneFoundHelp:
     'Escribe la cabecera webhook-id completa o la clave completa. Los eventos de prueba y los eliminados no se pueden encontrar.',

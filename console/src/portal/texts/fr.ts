@@ -21,6 +21,9 @@ export const texts: Texts = {
 
   expired: 'Cette page a expiré',
   expiredHelp: 'Ouvrez-la à nouveau depuis votre application.',
+  expiredKept: 'Plus rien n’est actualisé ni enregistré. Vous pouvez encore copier ce qui est affiché.',
+  continueAt: (host) => `Continuer sur ${host} (nouvel onglet)`,
+  notLoaded: 'Non chargé',
   noAnswer: 'Le serveur ne répond pas',
   idle: 'Les mises à jour reprendront dès que vous utiliserez cette page.',
   noAnswerHelp: 'Cette page réessaie d’elle-même.',
@@ -42,6 +45,7 @@ export const texts: Texts = {
   typesHelp: 'Un par ligne. Un * à la fin remplace n’importe quelle suite : order.*',
   chooseOne: 'Choisissez au moins un type.',
   example: 'Exemple',
+  schema: 'Schéma JSON',
   deprecated: 'Obsolète',
   noCatalogue: 'Aucun type d’événement n’est encore décrit',
   noCatalogueHelp: 'Les points de terminaison reçoivent quand même tous les événements.',
@@ -204,9 +208,12 @@ export const texts: Texts = {
   pausedHelp:
     'Rien n’est envoyé. Vos événements attendent tant que nous les conservons, et partiront dans l’ordre à la reprise.',
   pause: 'Mettre en pause',
+  resumed: 'Les événements sont de nouveau envoyés.',
   resume: 'Reprendre',
 
   sendTest: 'Envoyer un test',
+  plainTest: 'Un simple événement de test',
+  exampleHelp: 'Cet exemple est signé comme un vrai événement. Votre serveur pourrait donc le traiter.',
   testWorked: 'Tout fonctionne : votre serveur a accepté l’événement de test.',
   testFailed: 'Votre serveur n’a pas accepté l’événement de test.',
   answered: (status) => `Réponse ${status}`,
@@ -225,6 +232,7 @@ export const texts: Texts = {
     'Les événements apparaissent ici dès qu’ils se produisent. Envoyez un test pour voir si votre serveur répond.',
   idOrKey: 'webhook-id ou clé',
   search: 'Chercher',
+  found: (count) => `Résultats : ${count}`,
   noneFound: 'Aucun événement trouvé',
   noneFoundHelp:
     'Saisissez l’en-tête webhook-id en entier ou la clé en entier. Les événements de test et les événements supprimés sont introuvables.',

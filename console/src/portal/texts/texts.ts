@@ -7,8 +7,9 @@ const others: Record<string, () => Promise<{ texts: Texts }>> = {
   fr: () => import('./fr.ts'),
 }
 
-/** The texts in the first of these languages that there is, else in English. */
-export async function loadTexts(wanted: readonly string[]): Promise<Texts> {
+/** The texts in the link's language, or in the first of the browser's that there is, else in English. */
+export async function loadTexts(ofLink: string | null | undefined): Promise<Texts> {
+  const wanted = ofLink ? [ofLink] : navigator.languages
   for (const language of wanted.map((tag) => tag.split('-')[0] ?? '')) {
     if (language === 'en') return en
     const load = others[language]

@@ -1,0 +1,96 @@
+import { Button, Group, Modal, NativeSelect, Stack } from '@mantine/core'
+import { useMutation, useQuery } from '@tanstack/react-query'
+import { useState, type ReactNode } from 'react'
+import { client, type Webhook } from '../../api.ts'
+import { span } from '../../parts/format.ts'
+import { sentence } from '../../parts/states.tsx'
+import { Status } from '../../parts/status.tsx'
+import { typesOf } from '../../parts/types-of.ts'
+import { useMay } from '../../shell/grant.ts'
+import css from './webhook.module.css'
+
+const plainType = 'millrace.test'
+
+/** Sends a test event, and shows the response. If the webhook's types have examples, it asks which one. */
+export function TestButton({ webhook }: { webhook: Webhook }): ReactNode {
+  const { id, stream } = webhook
+  const catalogue = useQuery({
+    queryKey: ['stream', stream, 'types'],
+    queryFn: ({ signal }) => client.eventTypes.list(stream, { signal }),
+    enabled: useMay()('read'),
+    refetchInterval: false,
+  })
+  const types = typesOf(webhook, catalogue.data).flatMap(({ type, example }) =>
+    example === null ? [] : type,
+  )
+  const [isAsking, setAsking] = useState(false)
+  const [type, setType] = useState(plainType)
+  const { mutate, isPending, data, error, reset } = useMutation({
+    mutationFn: () => client.webhooks.test(id, type === plainType ? {} : { type }),
+  })
+  const close = (): void => {
+    setAsking(false)
+    setType(plainType)
+    reset()
+  }
+  return (
+    <>
+      <Button
+        variant="default"
+        loading={isPending && !isAsking}
+        disabled={catalogue.isLoading}
+        onClick={() => (types.length > 0 ? setAsking(true) : mutate())}
+      >
+        Send a test event
+      </Button>
+      <Modal
+        opened={isAsking || data !== undefined || error !== null}
+        onClose={close}
+        title="Test event"
+        size="lg"
+      >
+        <Stack gap="md">
+          {isAsking && (
+            <Group align="end">
+              <NativeSelect
+                label="Event type"
+                description="The example of a type is signed like a real event"
+                flex={1}
+                data={[...new Set([plainType, ...types])]}
+                value={type}
+                onChange={({ target }) => setType(target.value)}
+              />
+              <Button size="sm" loading={isPending} onClick={() => mutate()}>
+                Send
+              </Button>
+            </Group>
+          )}
+          {error !== null && <p role="alert">{sentence(error.message)}</p>}
+          {data !== undefined && <Outcome {...data} />}
+        </Stack>
+      </Modal>
+    </>
+  )
+}
+
+function Outcome(outcome: Awaited<ReturnType<typeof client.webhooks.test>>): ReactNode {
+  const { delivered, status, durationMs, error, answer, formatError } = outcome
+  return (
+    <div className={css.answer} role="status">
+      {formatError === undefined ? (
+        <>
+          <Status tone={delivered ? 'good' : 'bad'}>
+            {status === undefined ? 'No response' : `Response ${status}`} after {span(durationMs)}
+          </Status>
+          {error !== undefined && <p>{sentence(error)}</p>}
+          {answer && <pre tabIndex={0}>{answer}</pre>}
+        </>
+      ) : (
+        <>
+          <Status tone="bad">The format has made no request</Status>
+          <pre tabIndex={0}>{formatError}</pre>
+        </>
+      )}
+    </div>
+  )
+}
