@@ -50,8 +50,8 @@ export function isExpired(error: unknown): boolean {
 }
 
 /** Asks the server about the link again. Only that answer decides whether it has expired: a refused request may have had an earlier link. */
-export function checkLink(options = { cancelRefetch: false }): void {
-  void queries.refetchQueries({ queryKey: ['session'] }, options)
+export function checkLink(): void {
+  void queries.refetchQueries({ queryKey: ['session'] }, { cancelRefetch: false })
 }
 
 /** The time until a query is repeated. With an expired link, it isn't. */

@@ -1,6 +1,6 @@
 import './portal.css'
 import { createRoot } from 'react-dom/client'
-import { checkLink } from './api.ts'
+import { checkLink, queries } from './api.ts'
 import { catchFocus } from './catch-focus.ts'
 import { takeTokens } from './token.ts'
 import { Portal } from './portal.tsx'
@@ -8,6 +8,7 @@ import { Portal } from './portal.tsx'
 // a page that was open while the server got another version asks for files that are gone
 addEventListener('vite:preloadError', () => location.reload())
 catchFocus()
-takeTokens(() => checkLink({ cancelRefetch: true }))
+// an answer that is under way is about the earlier link
+takeTokens(() => void queries.cancelQueries({ queryKey: ['session'] }).then(checkLink))
 const root = document.getElementById('root')
 if (root !== null) createRoot(root).render(<Portal />)

@@ -25,7 +25,11 @@ export function Disk({ disk }: Pick<Overview, 'disk'>): ReactNode {
               </Link>
               <small>
                 {size(bytesPerDay)} a day,{' '}
-                {hasRetention ? 'with retention' : hasReset ? 'kept for rebuilds' : 'kept forever'}
+                {hasRetention
+                  ? 'with retention'
+                  : hasReset
+                    ? 'kept forever, so that a consumer can be rebuilt'
+                    : 'kept forever'}
               </small>
             </div>
             <span>about {size(bytes)}</span>

@@ -97,7 +97,12 @@ export function ResumeButton(props: {
 /** Translates the server's reason. One that this page doesn't know is shown as it is. */
 function disabledText(t: Texts, reason: string | null): string {
   if (reason === 'answered 410 Gone') return t.disabledGone
-  if (reason === 'every attempt has failed for 5 days') return t.disabledFailing
+  const [, count, unit] =
+    /^every attempt has failed for (\d+) (day|hour|minute|second)s?$/.exec(reason ?? '') ?? []
+  if (unit !== undefined)
+    return t.disabledFailing(
+      Number(count).toLocaleString(t.language, { style: 'unit', unit, unitDisplay: 'long' }),
+    )
   if (reason?.startsWith('answered ')) return t.disabledRefused(reason.slice('answered '.length))
   return reason ?? t.disabled
 }

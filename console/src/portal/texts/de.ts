@@ -135,12 +135,12 @@ export const texts: Texts = {
   missesFrom: (day) => `Ab dem ${day} werden die ältesten wartenden Ereignisse gelöscht.`,
   disabledGone:
     'Ihr Server hat mit 410 Gone geantwortet. Das heißt: Dorthin soll nichts mehr geschickt werden.',
-  disabledFailing: 'Fünf Tage lang ist jeder Versuch fehlgeschlagen.',
+  disabledFailing: (time) => `${time} lang ist jeder Versuch fehlgeschlagen.`,
   disabledRefused: (answer) => `Der Dienst hat diese URL abgelehnt, mit der Antwort ${answer}`,
   disabledHelp:
     'Ereignisse warten hier, solange wir sie speichern. Prüfen Sie Ihren Server und schalten Sie den Endpunkt wieder ein.',
   failingNow: 'Seit über einer Stunde schlägt jeder Versuch fehl.',
-  failingHelp: 'Hält das fünf Tage an, wird der Endpunkt abgeschaltet.',
+  failingHelp: 'Hält das an, kann der Endpunkt abgeschaltet werden.',
   causes: {
     dns: {
       title: 'Der Hostname wurde nicht gefunden',

@@ -133,12 +133,12 @@ export const texts: Texts = {
   missed: (amount) => `Eventos eliminados antes de que pudiéramos entregarlos: ${amount}`,
   missesFrom: (day) => `A partir del ${day} se eliminan los eventos en espera más antiguos.`,
   disabledGone: 'Tu servidor respondió 410 Gone, es decir, que no hay que enviarle nada más.',
-  disabledFailing: 'Todos los intentos fallaron durante 5 días.',
+  disabledFailing: (time) => `Todos los intentos fallaron durante ${time}.`,
   disabledRefused: (answer) => `El servicio rechazó esta URL con la respuesta ${answer}`,
   disabledHelp:
     'Los eventos esperan aquí mientras los conservemos. Revisa tu servidor y vuelve a activar el endpoint.',
   failingNow: 'Todos los intentos fallan desde hace más de una hora.',
-  failingHelp: 'Si sigue así 5 días, el endpoint se desactivará.',
+  failingHelp: 'Si sigue así, el endpoint podría desactivarse.',
   causes: {
     dns: {
       title: 'No se encuentra el nombre del host',

@@ -133,12 +133,12 @@ export const texts: Texts = {
   missed: (amount) => `Événements supprimés avant d’avoir pu être envoyés : ${amount}`,
   missesFrom: (day) => `À partir du ${day}, les plus anciens événements en attente sont supprimés.`,
   disabledGone: 'Votre serveur a répondu 410 Gone : il ne faut plus rien lui envoyer.',
-  disabledFailing: 'Toutes les tentatives ont échoué pendant 5 jours.',
+  disabledFailing: (time) => `Toutes les tentatives ont échoué pendant ${time}.`,
   disabledRefused: (answer) => `Le service a refusé cette URL, avec la réponse ${answer}`,
   disabledHelp:
     'Les événements attendent ici tant que nous les conservons. Vérifiez votre serveur, puis réactivez le point de terminaison.',
   failingNow: 'Toutes les tentatives échouent depuis plus d’une heure.',
-  failingHelp: 'Si cela dure 5 jours, le point de terminaison sera désactivé.',
+  failingHelp: 'Si cela continue, le point de terminaison pourra être désactivé.',
   causes: {
     dns: {
       title: 'Le nom d’hôte est introuvable',
