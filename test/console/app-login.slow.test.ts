@@ -14,6 +14,7 @@ import { appOfLoginRecipe, fromGitHub } from '../app/support/login.ts'
 import {
   button,
   closePages,
+  expectAccessible,
   expectClean,
   hasBrowser,
   openPage,
@@ -74,7 +75,10 @@ describe.runIf(hasBrowser)('the recipe "Use your own login"', { timeout }, () =>
   it('an admin works in the console without a key, until the app logs them out', async () => {
     const { id } = await app.store.keys.create({ name: 'an old key', scopes: ['read'] })
     const page = await openAs('admin')
-    await page.goto(at('app', '/millrace/keys'))
+    await page.goto(at('app', '/millrace/start'))
+    await page.getByRole('link', { name: 'Use my own URL' }).waitFor()
+    await expectAccessible(page)
+    await page.getByRole('link', { name: 'API keys' }).click()
     await page.getByText('an old key').first().waitFor()
     expect(await button(page, 'Log out').count()).toBe(0)
     const revoke = async (url: string): Promise<number> => (await fetch(url, { method: 'DELETE' })).status
