@@ -1,16 +1,7 @@
 import { useState, type ReactNode } from 'react'
 import type { Attempt } from '../api.ts'
+import { requestWords } from './request-words.ts'
 import css from './sent-request.module.css'
-
-/** The texts of {@link SentRequest}, in English. */
-export const requestWords = {
-  request: 'Request',
-  headers: 'Headers',
-  body: 'Body',
-  exactBody: 'Exact body',
-  hiddenHelp: '*** stands for a secret, which is not stored.',
-  cut: (kib: number) => `The whole body was sent. Only its first ${kib} KiB are stored.`,
-}
 
 type Words = typeof requestWords
 

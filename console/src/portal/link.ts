@@ -27,6 +27,7 @@ export function useLink(): UseQueryResult<Link> {
     queryFn: ({ signal }) => readLink(signal),
     refetchInterval({ state: { data, error } }) {
       if (error !== null) return isMillraceError(error) && error.retryable && recheckMs
+      // oxlint-disable-next-line no-restricted-properties -- a date is compared, and a wrong clock only moves the check
       return data !== undefined && Math.max(data.expiresAtMs - Date.now(), recheckMs)
     },
     refetchOnWindowFocus: ({ state }) => !isExpired(state.error),

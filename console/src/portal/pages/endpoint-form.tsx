@@ -4,7 +4,7 @@ import { credentialsIn, hasCredentials, type Credentials } from '../../parts/cre
 import { isChat } from '../../parts/webhook-formats.ts'
 import { refresh, useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
-import { EndpointFilter } from '../parts/endpoint-types.tsx'
+import { EndpointFilter } from '../parts/endpoint-filter.tsx'
 import { TextField } from '../parts/fields.tsx'
 import { Problem, problemText } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'

@@ -2,7 +2,7 @@ import { causes } from '../../parts/causes.ts'
 import { credentialWords } from '../../parts/credentials-form.ts'
 import { changedHint } from '../../parts/recovery.ts'
 import { english } from '../../parts/redrive.tsx'
-import { requestWords } from '../../parts/sent-request.tsx'
+import { requestWords } from '../../parts/request-words.ts'
 import { formatWords } from '../../parts/webhook-formats.ts'
 
 /** What the portal says, in English. The other languages have the same members. */
