@@ -115,7 +115,7 @@ function Trouble({ endpoint, tell }: { endpoint: Endpoint; tell: (notice: Notice
   if (state !== 'active' || !isFailing) return null
   return (
     <Notice tone="warn" title={t.failingNow}>
-      <p>{t.failingHelp}</p>
+      {endpoint.disableAfterMs !== null && <p>{t.failingHelp}</p>}
     </Notice>
   )
 }
