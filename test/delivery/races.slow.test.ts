@@ -225,6 +225,26 @@ describe('races at the database', () => {
     expect(await world.sql('select * from millrace.deliveries order by "offset"')).toEqual(before)
   })
 
+  it.each([
+    ['an old dead letter', 1, 'dead', { recorded: [], units: [] }],
+    ['a dead letter beyond the offset', 2, 'dead', { recorded: [2], units: [] }],
+    ['a blocked delivery', 1, 'blocked', { recorded: [], units: ['k'] }],
+  ])(
+    'a claim tells what a worker has to know of %s, beside a webhook without any (W1, W3)',
+    async (_, offset, state, known) => {
+      const [plain, troubled] = [await world.webhook(), await world.webhook()]
+      await world.publish(['k', 'k', 'k'])
+      await world.sql('update millrace.webhooks set "offset" = 1')
+      await world.sql(
+        `insert into millrace.deliveries (webhook_id, "offset", unit, state) values ($1, $2, 'k', $3)`,
+        [troubled.id, offset, state],
+      )
+      const { webhooks } = await claim()
+      expect(webhooks.find(({ id }) => id === troubled.id)).toMatchObject(known)
+      expect(webhooks.find(({ id }) => id === plain.id)).toMatchObject({ recorded: [], units: [] })
+    },
+  )
+
   it('a webhook whose holder died is claimed as due once its lease has run out, with no wake (W1)', async () => {
     const { id } = await world.webhook()
     await world.publish(['k'])

@@ -4,9 +4,11 @@ import { publishEvents } from '../../src/events/streams/publish-events.ts'
 import {
   claimWebhooks,
   tokensOfWorker,
+  unrouted,
   type Claim,
   type ClaimScope,
 } from '../../src/webhooks/engine/claim.ts'
+import { pageId } from '../../src/webhooks/engine/tenant-pages.ts'
 import { pauseWebhook, resumeWebhook } from '../../src/webhooks/registry/set-state.ts'
 import { countStatements, kindOf } from './support/counting-db.ts'
 import { startMember } from './support/fleet.ts'
@@ -29,9 +31,14 @@ describe('events of many tenants', () => {
   let newToken = tokensOfWorker()
   const claim = async (scope: ClaimScope, routed?: Claim['routed'], limit = 100) => {
     const lease = { token: newToken(), leaseMs: 30_000, limit, environment: null }
-    const claimed = await claimWebhooks(world.db, { scope, ...(routed && { routed }), ...lease })
+    const read = { events: 32, bytes: 1_000_000, positions: {} }
+    const claimed = await claimWebhooks(world.db, { scope, ...(routed && { routed }), ...lease, read })
     return { ...claimed, tenants: claimed.webhooks.map(({ tenant }) => tenant) }
   }
+  const idsOf = async (tenant: string): Promise<string[]> =>
+    (await world.sql<{ id: string }>('select id from millrace.webhooks where tenant = $1', [tenant])).map(
+      ({ id }) => id,
+    )
   const received = (path: string) =>
     world.receiver.requests
       .filter((request) => request.path === path)
@@ -116,6 +123,67 @@ describe('events of many tenants', () => {
     // the first ones were not claimed after all
     expect(meanwhile).toMatchObject({ held: true, nextDueInMs: 1000 })
     expect((await claim({ streams: 'all' }, meanwhile!.routed)).tenants).toEqual(['t0', 't1'])
+  })
+
+  /** Three customers, of whom the first is being served. */
+  async function withLease(): Promise<{ streamId: number; offset: number; routed: Claim['routed'] }> {
+    for (const tenant of tenantsOf(3)) await world.webhook({ tenant })
+    const [offset] = await publish('t0')
+    const { routed, webhooks } = await claim({ streams: 'all' })
+    return { streamId: webhooks[0]!.streamId, offset: offset!, routed }
+  }
+  const publishOpenly = (tenant: string) =>
+    world.transaction(
+      `select millrace.append('orders', '{t}', '{null}', '{1}', '{null}', null, null, '{${tenant}}')`,
+    )
+
+  it("are claimed without a look at the server's locks, if they follow an earlier claim without a gap", async () => {
+    const { streamId, routed } = await withLease()
+    const offsets = await publish('t1', 't2')
+    await world.sql('alter function millrace.horizon rename to gone')
+    const next = await claim({ streams: [streamId] }, routed)
+    expect(next).toMatchObject({
+      tenants: ['t1', 't2'],
+      held: false,
+      routed: new Map([[streamId, offsets[1]]]),
+    })
+    expect(next.pages.size).toBe(2)
+  })
+
+  it.each([
+    ['what the last claim returned', 0],
+    ['an offset that is too high', 1],
+  ])('W1: wait behind an open publish, if a claim is given %s', async (_, ahead) => {
+    const { streamId, offset } = await withLease()
+    await publishOpenly('t1')
+    await publish('t1')
+    const { held, webhooks, pages } = await claim(
+      { streams: [streamId], webhooks: await idsOf('t1') },
+      new Map([[streamId, offset + ahead]]),
+    )
+    expect({ held, webhooks }).toMatchObject({ held: true, webhooks: [{ tenant: 't1', offset }] })
+    expect(pages.get(pageId({ streamId, tenant: 't1' }, offset))).toMatchObject({
+      events: [],
+      horizon: offset,
+    })
+  })
+
+  it('W1: are not passed while they are uncommitted, by a worker that looks for the earliest one', async () => {
+    for (const tenant of tenantsOf(2)) await world.webhook({ tenant })
+    const [streamId] = (await claim({ streams: 'all' })).routed.keys()
+    await publish('nobody')
+    const open = await publishOpenly('t0')
+    await publish('t1')
+    const { routed } = await claim({ streams: 'all' }, new Map([[streamId!, unrouted]]))
+    await open.query('commit')
+    expect((await claim({ streams: [streamId!] }, routed)).tenants).toEqual(['t0', 't1'])
+  })
+
+  it.each([1, 7, 8, 70])('have their last one as the head of a claim, of %i', async (count) => {
+    const { streamId, routed } = await withLease()
+    const offsets = await publish(...Array.from({ length: count }, () => 't1'))
+    const { webhooks } = await claim({ streams: [streamId] }, routed)
+    expect(webhooks).toMatchObject([{ tenant: 't1', head: offsets.at(-1) }])
   })
 
   it('W1: that are committed below others of their tenant are not skipped', async () => {

@@ -9,6 +9,7 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_class oid := "millrace"."stream_lock_key"(p_stream_id)::oid;
   v_events oid := '"millrace"."events"'::regclass;
+  v_locks pg_catalog.pg_locks[];
   v_lowest bigint;
 BEGIN
   IF pg_is_in_recovery() THEN
@@ -26,13 +27,18 @@ BEGIN
   -- transaction ends, so whoever took an offset <= o_last holds both. While a transaction is being prepared
   -- (PREPARE TRANSACTION), the two may briefly show different owners, one of them without a pid. So locks without a
   -- pid always count, and while a lock on the table has no pid, all advisory locks count.
+  v_locks := ARRAY(
+    SELECT l FROM pg_catalog.pg_locks l
+      WHERE (l.classid = v_class OR l.relation = v_events AND l.mode = 'RowExclusiveLock') AND l.granted);
+  -- Usually nobody is publishing, and the query below would cost more than all the rest.
+  IF cardinality(v_locks) = 0 THEN
+    o_horizon := o_last;
+    RETURN;
+  END IF;
   WITH held AS MATERIALIZED (
-    SELECT l.locktype, l.objid, l.pid FROM pg_catalog.pg_locks l
-      WHERE l.granted
-        AND l.database = (SELECT d.oid FROM pg_catalog.pg_database d WHERE d.datname = current_database())
-        AND (l.locktype = 'advisory' AND l.classid = v_class AND l.objsubid = 2
-            AND l.pid IS DISTINCT FROM pg_backend_pid()
-          OR l.locktype = 'relation' AND l.relation = v_events AND l.mode = 'RowExclusiveLock')
+    SELECT l.locktype, l.objid, l.pid FROM unnest(v_locks) l
+      WHERE l.database = (SELECT d.oid FROM pg_catalog.pg_database d WHERE d.datname = current_database())
+        AND (l.locktype = 'advisory' AND l.objsubid = 2 AND l.pid IS DISTINCT FROM pg_backend_pid() OR l.locktype = 'relation')
   )
   SELECT min(o_last + CASE
       WHEN raw.difference >= 1048576 THEN raw.difference - 2147483648

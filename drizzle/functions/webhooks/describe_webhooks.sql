@@ -6,61 +6,70 @@
 CREATE OR REPLACE FUNCTION "millrace"."describe_webhooks"(p_ids text[], p_offsets bigint[], p_heads bigint[])
 RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-PLANNER (cached_plan, index_scans, nested_loops) AS $$
+PLANNER (cached_plan, index_scans, index_order, nested_loops) AS $$
+DECLARE
+  v_usual text;
+  v_has_rare boolean;
+  v_agents json[] := array_fill(NULL::json, ARRAY[cardinality(p_ids)]);
+  v_troubles json[] := v_agents;
 BEGIN
-  RETURN (
-    SELECT json_build_object(
-        'id', array_agg(t.id), 'streamId', array_agg(t.stream_id), 'stream', array_agg(t.stream),
-        'tenant', array_agg(t.tenant), 'url', array_agg(t.url), 'types', array_agg(to_json(t.types)),
-        'filter', array_agg(CASE WHEN NOT t.has_large_filter THEN t.filter END),
-        'filterStamps', json_object_agg(t.id, extract(epoch FROM t.updated_at)::text) FILTER (WHERE t.has_large_filter),
-        'ordering', array_agg(t.ordering), 'format', array_agg(t.format),
-        'agent', array_agg(t.agent), 'maxAttempts', array_agg(t.max_attempts), 'signature', array_agg(t.signature),
-        'scheduleMs', array_agg(to_json(t.schedule_ms)), 'jitterPercent', array_agg(t.jitter_percent),
-        'giveUpOn', json_object_agg(t.id, t.give_up_on) FILTER (WHERE t.give_up_on IS NOT NULL),
-        'disableAfterMs', json_object_agg(t.id, t.disable_after_ms) FILTER (WHERE t.disable_after_ms IS DISTINCT FROM 432000000),
-        'timeoutMs', array_agg(t.timeout_ms), 'rateLimit', array_agg(t.rate_limit), 'headers', array_agg(t.headers),
-        'eventHeaders', array_agg(t.event_headers), 'headerPrefix', array_agg(t.header_prefix),
-        'credentials', json_object_agg(t.id, json_build_object('auth', t.sealed_auth, 'headers', t.sealed_headers))
-          FILTER (WHERE t.credentials_origin IS NOT NULL),
-        'notes', json_object_agg(t.id, json_build_object('description', t.description, 'metadata', t.metadata))
-          FILTER (WHERE t.format NOT IN ('standard', 'raw', 'cloudevents', 'cloudevents-binary', 'mcp')),
-        'offset', array_agg(t.from_offset), 'head', array_agg(t.head), 'saturated', array_agg(t.saturated),
-        'settled', array_agg(t.settled), 'dueInMs', array_agg(t.due_in_ms), 'expiresInMs', array_agg(t.expires_in_ms),
-        'format1Through', (SELECT i.format_1_through FROM "millrace"."installation" i WHERE i.singleton = 1),
-        'version', array_agg(t.lease_version), 'trouble', array_agg(t.trouble), 'secrets', (
-          SELECT json_build_object('of', array_agg(k.position - 1), 'id', array_agg(k.id), 'sealed', array_agg(k.sealed),
-              'expiresInMs', array_agg(ceil(extract(epoch FROM k.expires_at - now()) * 1000)))
-            FROM (
-              SELECT c.position, k.* FROM unnest(p_ids) WITH ORDINALITY AS c (id, position)
-                CROSS JOIN LATERAL (
-                  SELECT k.id, k.sealed, k.expires_at, k.created_at FROM "millrace"."webhook_secrets" k
-                    WHERE k.webhook_id = c.id AND (k.expires_at IS NULL OR k.expires_at > now()) OFFSET 0) k
-                ORDER BY c.position, k.expires_at DESC NULLS FIRST, k.created_at DESC
-            ) k))::text
-      FROM (
-        SELECT w.*, s.name AS stream, coalesce(c."offset", w."offset") AS from_offset, c.head,
-            "millrace"."is_large_filter"(w.filter) AS has_large_filter,
-            ceil(extract(epoch FROM w.due_at - now()) * 1000) AS due_in_ms,
-            ceil(extract(epoch FROM w.expires_at - now()) * 1000) AS expires_in_ms,
-            CASE WHEN w.format = 'mcp' THEN json_build_object('event', w.subscription ->> 'event',
-              'lost', coalesce(w.lost_through > w."offset", false), 'numbers', CASE WHEN w.tenant IS NOT NULL THEN (
-                SELECT left("millrace"."tenant_secret"(i.id, w.tenant), 24) FROM "millrace"."installation" i) END) END AS agent,
-            CASE WHEN (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id LIMIT 1) IS NOT NULL
-              THEN json_build_object(
-                'units', (SELECT json_agg(DISTINCT d.unit) FROM "millrace"."deliveries" d
-                  WHERE d.webhook_id = w.id AND d.state <> 'dead' AND d.unit IS NOT NULL),
-                'recorded', (SELECT json_agg(d."offset") FROM "millrace"."deliveries" d
-                  WHERE d.webhook_id = w.id AND d."offset" > w."offset"),
-                'unorderedRetries', (SELECT count(*) FROM (
-                  SELECT FROM "millrace"."deliveries" d
-                    WHERE d.webhook_id = w.id AND d.state = 'retrying' AND d.unit IS NULL LIMIT 1000) t)) END AS trouble
-          FROM unnest(p_ids, p_offsets, p_heads) WITH ORDINALITY AS c (id, "offset", head, position)
-          -- OFFSET 0 makes Postgres use the index for each webhook, even if it misjudges the size of the table
-          CROSS JOIN LATERAL (SELECT * FROM "millrace"."webhooks" w WHERE w.id = c.id OFFSET 0) w
-          CROSS JOIN LATERAL (SELECT s.name FROM "millrace"."streams" s WHERE s.id = w.stream_id OFFSET 0) s
-          ORDER BY c.position
-      ) t
-  );
+  SELECT json_build_object(
+      'id', array_agg(t.id), 'streamId', array_agg(t.stream_id), 'stream', array_agg((SELECT s.name FROM "millrace"."streams" s WHERE s.id = t.stream_id)),
+      'tenant', array_agg(t.tenant), 'url', array_agg(t.url), 'types', array_agg(to_json(t.types)),
+      'filter', array_agg(CASE WHEN NOT t.has_large_filter THEN t.filter END),
+      'filterStamps', json_object_agg(t.id, extract(epoch FROM t.updated_at)::text) FILTER (WHERE t.has_large_filter),
+      'ordering', array_agg(t.ordering), 'format', array_agg(t.format),
+      'maxAttempts', array_agg(t.max_attempts), 'signature', array_agg(t.signature),
+      'scheduleMs', array_agg(to_json(t.schedule_ms)), 'jitterPercent', array_agg(t.jitter_percent),
+      'giveUpOn', json_object_agg(t.id, t.give_up_on) FILTER (WHERE t.give_up_on IS NOT NULL),
+      'disableAfterMs', json_object_agg(t.id, t.disable_after_ms) FILTER (WHERE t.disable_after_ms IS DISTINCT FROM 432000000),
+      'timeoutMs', array_agg(t.timeout_ms), 'rateLimit', array_agg(t.rate_limit), 'headers', array_agg(t.headers),
+      'eventHeaders', array_agg(t.event_headers), 'headerPrefix', array_agg(t.header_prefix),
+      'credentials', json_object_agg(t.id, json_build_object('auth', t.sealed_auth, 'headers', t.sealed_headers))
+        FILTER (WHERE t.credentials_origin IS NOT NULL),
+      'notes', json_object_agg(t.id, json_build_object('description', t.description, 'metadata', t.metadata))
+        FILTER (WHERE t.format NOT IN ('standard', 'raw', 'cloudevents', 'cloudevents-binary', 'mcp')),
+      'offset', array_agg(coalesce(c."offset", t."offset")), 'head', array_agg(c.head), 'saturated', array_agg(t.saturated),
+      'settled', array_agg(t.settled), 'dueInMs', array_agg(ceil(extract(epoch FROM t.due_at - now()) * 1000)),
+      'expiresInMs', array_agg(ceil(extract(epoch FROM t.expires_at - now()) * 1000)),
+      'format1Through', (SELECT i.format_1_through FROM "millrace"."installation" i WHERE i.singleton = 1),
+      'version', array_agg(t.lease_version), 'secrets', (
+        SELECT json_build_object('of', array_agg(k.position - 1), 'id', array_agg(k.id), 'sealed', array_agg(k.sealed),
+            'expiresInMs', array_agg(ceil(extract(epoch FROM k.expires_at - now()) * 1000)))
+          FROM (
+            SELECT c.position, k.* FROM unnest(p_ids) WITH ORDINALITY AS c (id, position)
+              CROSS JOIN LATERAL (
+                SELECT k.id, k.sealed, k.expires_at, k.created_at FROM "millrace"."webhook_secrets" k
+                  WHERE k.webhook_id = c.id AND (k.expires_at IS NULL OR k.expires_at > now()) OFFSET 0) k
+              ORDER BY c.position, k.expires_at DESC NULLS FIRST, k.created_at DESC
+          ) k)),
+      -- old dead letters are nothing that a worker has to know
+      bool_or(t.format = 'mcp' OR coalesce(
+        (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d."offset" > t."offset" ORDER BY d."offset" LIMIT 1),
+        (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)
+      ) IS NOT NULL)
+    INTO v_usual, v_has_rare
+    FROM unnest(p_ids, p_offsets, p_heads) AS c (id, "offset", head)
+    -- OFFSET 0 makes Postgres use the index for each webhook, even if it misjudges the size of the table
+    CROSS JOIN LATERAL (
+      SELECT w.*, "millrace"."is_large_filter"(w.filter) AS has_large_filter FROM "millrace"."webhooks" w WHERE w.id = c.id OFFSET 0) t;
+  IF v_has_rare THEN
+    SELECT array_agg(CASE WHEN w.format = 'mcp' THEN json_build_object('event', w.subscription ->> 'event',
+          'lost', coalesce(w.lost_through > w."offset", false), 'numbers', CASE WHEN w.tenant IS NOT NULL THEN (
+            SELECT left("millrace"."tenant_secret"(i.id, w.tenant), 24) FROM "millrace"."installation" i) END) END),
+        array_agg(CASE WHEN (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id LIMIT 1) IS NOT NULL
+          THEN json_build_object(
+            'units', (SELECT json_agg(DISTINCT d.unit) FROM "millrace"."deliveries" d
+              WHERE d.webhook_id = w.id AND d.state <> 'dead' AND d.unit IS NOT NULL),
+            'recorded', (SELECT json_agg(d."offset") FROM "millrace"."deliveries" d
+              WHERE d.webhook_id = w.id AND d."offset" > w."offset"),
+            'unorderedRetries', (SELECT count(*) FROM (
+              SELECT FROM "millrace"."deliveries" d
+                WHERE d.webhook_id = w.id AND d.state = 'retrying' AND d.unit IS NULL LIMIT 1000) t)) END)
+      INTO v_agents, v_troubles
+      FROM unnest(p_ids) AS c (id)
+      LEFT JOIN LATERAL (SELECT * FROM "millrace"."webhooks" w WHERE w.id = c.id OFFSET 0) w ON true;
+  END IF;
+  RETURN format('{"agent" : %s, "trouble" : %s, ', to_json(v_agents), to_json(v_troubles)) || substr(v_usual, 2);
 END
 $$;

@@ -2,12 +2,16 @@
 CREATE OR REPLACE FUNCTION "millrace"."next_retry_at"(p_formats text[], p_after timestamptz) RETURNS timestamptz
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order) AS $$
+DECLARE
+  v_format text;
+  v_at timestamptz;
 BEGIN
-  RETURN (
-    SELECT min(w.due_at) FROM unnest(p_formats) AS k (format)
-      CROSS JOIN LATERAL (
-        SELECT w.due_at FROM "millrace"."webhooks" w
-          WHERE "millrace"."format_key"(w.stream_id, w.format) = k.format AND w.state = 'active' AND NOT w.suspended
-            AND w.due_at > p_after ORDER BY w.due_at LIMIT 1) w);
+  FOREACH v_format IN ARRAY p_formats LOOP
+    v_at := least(v_at, (
+      SELECT w.due_at FROM "millrace"."webhooks" w
+        WHERE "millrace"."format_key"(w.stream_id, w.format) = v_format AND w.state = 'active' AND NOT w.suspended
+          AND w.due_at > p_after ORDER BY w.due_at LIMIT 1));
+  END LOOP;
+  RETURN v_at;
 END
 $$;

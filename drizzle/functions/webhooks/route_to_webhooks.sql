@@ -40,6 +40,7 @@ DECLARE
   v_looked boolean;
   v_found text[];
   v_held text[];
+  v_webhook record;
 BEGIN
   o_webhook_ids := '{}';
   o_elsewhere := '{}';
@@ -80,7 +81,7 @@ BEGIN
       END IF;
     ELSIF v_after < 0 THEN
       -- Find out where the events begin that are left.
-      SELECT coalesce(min(e.first) - 1, p_horizons[n]) INTO v_after
+      SELECT least(min(e.first) - 1, p_horizons[n]) INTO v_after
         FROM "millrace"."webhooks" w
         CROSS JOIN LATERAL (
           SELECT e."offset" AS first FROM "millrace"."events" e
@@ -98,11 +99,8 @@ BEGIN
             WHERE e.stream_id = v_stream AND e."offset" > v_after AND e."offset" <= p_horizons[n]
             ORDER BY e."offset" OFFSET v_step - 1 LIMIT 1), v_end);
       END IF;
-      SELECT o_webhook_ids || coalesce(array_agg(w.id) FILTER (WHERE w.free OR w.own), '{}'),
-          o_elsewhere || coalesce(array_agg(w.id) FILTER (WHERE NOT (w.free OR w.own)), '{}'),
-          v_free + count(*) FILTER (WHERE w.free)
-        INTO o_webhook_ids, o_elsewhere, v_free
-        FROM (
+      FOR v_webhook IN
+        SELECT w.* FROM (
             SELECT e.tenant, max(e."offset") AS "offset" FROM "millrace"."events" e
               WHERE e.stream_id = v_stream AND e."offset" > v_after AND e."offset" <= v_end AND e.tenant IS NOT NULL
               GROUP BY e.tenant
@@ -110,11 +108,19 @@ BEGIN
           -- BETWEEN and ORDER BY make Postgres use the index on stream and tenant, because only that one has this order.
           -- With `=`, it may use the index on streams if it expects few webhooks.
           CROSS JOIN LATERAL (
-            SELECT w.id, left(w.lease_token::text, 18) = v_worker AS own, w.lease_until IS NULL OR w.lease_until <= now() AS free
-              FROM "millrace"."webhooks" w
+            SELECT w.id, w.lease_token, w.lease_until > now() AS busy FROM "millrace"."webhooks" w
               WHERE w.stream_id = v_stream AND w.tenant BETWEEN t.tenant AND t.tenant AND w."offset" < t."offset"
                 AND "millrace"."format_key"(w.stream_id, w.format) = ANY (p_formats)
-              ORDER BY w.tenant) w;
+              ORDER BY w.tenant) w
+      LOOP
+        IF v_webhook.busy IS NOT TRUE THEN
+          v_free := v_free + 1;
+        ELSIF left(v_webhook.lease_token::text, 18) <> v_worker THEN
+          o_elsewhere := o_elsewhere || v_webhook.id;
+          CONTINUE;
+        END IF;
+        o_webhook_ids := o_webhook_ids || v_webhook.id;
+      END LOOP;
       -- If others hold all of these webhooks, take longer and longer steps: each looks up a tenant only once.
       IF v_free = 0 THEN
         v_step := least(2 * v_step, 10000);
