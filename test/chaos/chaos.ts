@@ -33,11 +33,32 @@ export interface ChaosReport {
 
 /** Runs everything under load, kills it at random, and holds what was seen against docs/reference/guarantees.md. */
 export async function chaos({ seed, durationMs, rounds }: ChaosOptions): Promise<ChaosReport> {
+  const history = await troubleProcesses({ seed, durationMs, rounds })
+  // on servers of its own, because the other guarantees count on all that was committed
+  const failover = await loseCommits(createRandom(`${seed} failover`))
+  // and because started apps would deliver webhooks, too
+  const pools = await killPools(createRandom(`${seed} pools`), 3 + Math.floor(durationMs / 5_000))
+  return {
+    history,
+    violations: [...checkHistory(history), ...failover.violations, ...pools.violations],
+    runs: `${failover.summary}; ${pools.summary}`,
+  }
+}
+
+/**
+ * The first part of {@link chaos}: load with trouble, and then silence.
+ *
+ * @param earlierScript the command of an earlier release, for one of the forwarders
+ */
+export async function troubleProcesses(
+  { seed, durationMs, rounds }: ChaosOptions,
+  earlierScript?: string,
+): Promise<History> {
   const history = emptyHistory()
   const postgres = await startThrowawayPostgres()
   try {
     await migrateDatabase(postgres.url)
-    const services = await startServices(postgres.url, history.failures)
+    const services = await startServices(postgres.url, history.failures, earlierScript)
     const victims = { ...services, postgres: victimOf(postgres, history.failures) }
     const trouble = (): Promise<void> => causeTrouble(victims, createRandom(`${seed} trouble`), durationMs)
     try {
@@ -49,15 +70,7 @@ export async function chaos({ seed, durationMs, rounds }: ChaosOptions): Promise
   } finally {
     await postgres.close()
   }
-  // on servers of its own, because the other guarantees count on all that was committed
-  const failover = await loseCommits(createRandom(`${seed} failover`))
-  // and because started apps would deliver webhooks, too
-  const pools = await killPools(createRandom(`${seed} pools`), 3 + Math.floor(durationMs / 5_000))
-  return {
-    history,
-    violations: [...checkHistory(history), ...failover.violations, ...pools.violations],
-    runs: `${failover.summary}; ${pools.summary}`,
-  }
+  return history
 }
 
 /** Like {@link chaos}, with the invocations of a platform in place of processes. */

@@ -21,8 +21,15 @@ const rootKey = 'a-root-key-for-the-chaos-run'
  */
 export const leaseMs = 10_000
 
-/** @param databaseUrl of a migrated database */
-export async function startServices(databaseUrl: string, failures: Failure[]): Promise<Services> {
+/**
+ * @param databaseUrl of a migrated database
+ * @param earlierScript the command of an earlier release, for the second forwarder
+ */
+export async function startServices(
+  databaseUrl: string,
+  failures: Failure[],
+  earlierScript?: string,
+): Promise<Services> {
   const program = await buildProgram()
   const { script } = program
   const env = {
@@ -35,7 +42,7 @@ export async function startServices(databaseUrl: string, failures: Failure[]): P
     startApi('api 1', { script, env }, failures),
     startApi('api 2', { script, env }, failures),
     startForwarder('forwarder 1', { script, env }, failures),
-    startForwarder('forwarder 2', { script, env }, failures),
+    startForwarder('forwarder 2', { script: earlierScript ?? script, env }, failures),
   ])
   const apis = [firstApi, secondApi]
   return {

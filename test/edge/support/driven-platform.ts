@@ -53,6 +53,8 @@ export interface PlatformOptions {
   env?: Environment
   /** The settings of deployments that run at once, and take invocations in turns. Default: one. */
   deployments?: Environment[]
+  /** That of an earlier release, which then runs every second invocation without an app. */
+  createEarlierEdge?: typeof createEdge
 }
 
 /** The code of an app, as a process loads it. */
@@ -237,7 +239,8 @@ export class DrivenPlatform implements Surroundings {
 
   #edgeIn(process: DrivenProcess, env: Environment, waitUntilMs: number): Handlers {
     const deployment = this.code && this.#load(this.code, process, env)
-    return createEdge(process.ports, {
+    const create = (this.processes.length % 2 === 0 && this.#options.createEarlierEdge) || createEdge
+    return create(process.ports, {
       deployment: deployment && (() => deployment),
       openDb: ({ url, environment = null }) => ({
         ...process.connect(this.#databases.find((database) => database.url === url)!),
