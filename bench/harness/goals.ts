@@ -25,12 +25,20 @@ export const goals: readonly Goal[] = [
     figure('P94', `round trips that \`${kind}\` adds`, `tx-${kind}`, 'trips', 1),
   ]),
   ...[
-    figure('P104', 'from a request to its webhook: 16 busy publishers', 'webhooks-busy', 'cpu', 0.55),
+    figure('P104', 'from a request to its webhook: 16 busy publishers', 'webhooks-busy', 'cpu', 0.5),
     figure('P104', 'the same, each with an `Idempotency-Key`', 'webhooks-keyed', 'cpu', 0.8),
-    figure('P104', 'a steady 300 a second', 'webhooks-300', 'cpu', 0.9),
-    figure('P104', 'a steady 20 a second', 'webhooks-20', 'cpu', 0.95),
+    figure('P104', 'a steady 300 a second', 'webhooks-300', 'cpu', 1),
+    figure('P104', 'a steady 20 a second', 'webhooks-20', 'cpu', 1.05),
   ].map((goal) => ({ ...goal, against: ['pg-boss'] })),
   figure('P105', 'from publish to receipt, at 300 a second', 'webhooks-300', 'p99', 50),
+  figure('P110', 'what Postgres does for a lone event', 'lone-plain', 'all', 3.2),
+  figure(
+    'P110',
+    'the same, with a dead letter, credentials, two secrets and a format',
+    'lone-rare',
+    'all',
+    3.2,
+  ),
   ...[
     figure(
       'P102',

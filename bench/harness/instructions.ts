@@ -82,7 +82,12 @@ async function startUnderCallgrind({ postgres, clusterDir, dumps, identity, port
   // vgdb only reaches children that are traced, and a session would inherit the count of the process that forks it
   const sessions = ['--trace-children=yes', '--zero-before=PostgresMain']
   const tool = ['-q', '--tool=callgrind', ...sessions, `--callgrind-out-file=${dumps}/%p`]
-  const settings = [`port=${port}`, 'listen_addresses=127.0.0.1', 'unix_socket_directories=', 'autovacuum=off']
+  const settings = [
+    `port=${port}`,
+    'listen_addresses=127.0.0.1',
+    'unix_socket_directories=',
+    'autovacuum=off',
+  ]
   const server = [postgres, '-D', clusterDir, ...settings.flatMap((setting) => ['-c', setting])]
   const options = { ...identity, cwd: '/', env: programEnvironment(), stdio: 'ignore' } as const
   const child = spawn('valgrind', [...tool, ...server], options)

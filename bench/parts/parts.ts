@@ -32,6 +32,7 @@ import { containsPart } from './contains.ts'
 import { jobRunsPart } from './job-runs.ts'
 import { latency } from './latency.ts'
 import { lentTransactionsPart } from './lent-transactions.ts'
+import { loneEvent } from './lone-event.ts'
 import { longJobs } from './long-jobs.ts'
 import { longRuns } from './long-runs.ts'
 import { memory } from './memory.ts'
@@ -65,6 +66,7 @@ export const parts: readonly Part[] = [
   installedJobs,
   installedTransactions,
   installedWebhooks,
+  loneEvent,
   installedWeight,
   contention,
   publish,

@@ -31,7 +31,7 @@ export const comparisons: Record<string, Row[]> = {
 /** The other tables, each with its parts. They have a row for each figure with a goal. */
 export const topics: Record<string, string[]> = {
   transactions: ['installed-transactions'],
-  requests: ['installed-webhooks'],
+  requests: ['installed-webhooks', 'lone-event'],
   contention: ['contention'],
   events: ['publish', 'outbox', 'read', 'inbound', 'tables', 'bulk-tables', 'table-update'],
   consumers: ['consumers', 'lent-transactions'],
