@@ -1,10 +1,12 @@
 import { setImmediate, setTimeout as delay } from 'node:timers/promises'
+import { eq } from 'drizzle-orm'
 import { createSystemPorts, silentLog } from '../../src/base/ports/system-ports.ts'
 import type { WebhookInput } from '../../src/base/api/webhook.ts'
 import type * as publisher from '../../src/events/streams/publish-events.ts'
 import type * as driver from '../../src/postgres/db/drivers/node-postgres.ts'
 import type * as migrator from '../../src/postgres/db/migrate/migrate.ts'
 import type * as files from '../../src/postgres/db/migrate/node-files.ts'
+import type { Db } from '../../src/postgres/db/port.ts'
 import type * as attempts from '../../src/webhooks/engine/attempt.ts'
 import type * as engines from '../../src/webhooks/engine/engine.ts'
 import { defaultEngineSettings as settings } from '../../src/webhooks/engine/settings.ts'
@@ -16,7 +18,7 @@ import { createNodeSigner } from '../../src/webhooks/signing/node-sign.ts'
 import { createDrivenClock } from '../../test/support/clock.ts'
 import { twoKilobytes } from './internet.ts'
 
-/** The publishing and the delivery engine of a checkout, in one session. Its clock stands still, so each run sends the same statements. */
+/** Publishing to one stream, and a delivery engine. Its clock stands still, so each run sends the same statements. */
 export interface DrivenForwarder {
   /** Publishes events of 2 KB in one call. */
   publish(tenants: readonly (string | null)[]): Promise<void>
@@ -24,10 +26,8 @@ export interface DrivenForwarder {
   deliver(count: number): Promise<void>
   /** Lets the time pass after which outcomes are saved. */
   flush(): Promise<void>
-  close(): Promise<void>
 }
 
-export const stream = 'events'
 const sealer = await createSealer({ current: crypto.randomUUID() })
 const formats: LocalFormats = () => ({
   formats: new Map([['envelope', ({ event }) => ({ body: `{"data":${event.dataText}}` })]]),
@@ -52,27 +52,38 @@ async function load(checkout: string) {
 export async function install(
   checkout: string,
   url: string,
-  webhooks: readonly Omit<WebhookInput, 'stream' | 'url'>[],
-  change = '',
+  webhooks: readonly Omit<WebhookInput, 'url'>[],
+  change: string,
 ): Promise<void> {
   const code = await load(checkout)
   const db = code.createNodePostgresDb({ url })
   await code.migrate(db, { files: await code.readMigrationFiles() })
   const rules = { sealer, policy: { allowInsecure: true } }
   for (const webhook of webhooks)
-    await code.createWebhook(db, { stream, url: 'https://customer.example/', ...webhook }, rules)
+    await code.createWebhook(db, { url: 'https://customer.example/', ...webhook }, rules)
   for (const statements of [change, 'vacuum analyze']) await db.drizzle.execute(statements)
   await db.close()
 }
 
-/** Every request succeeds at once, without a socket. With `hasFormat`, it has the format `envelope`. */
-export async function startDrivenForwarder(
-  checkout: string,
-  url: string,
-  hasFormat: boolean,
-): Promise<DrivenForwarder> {
+/** One session, with the code of a checkout. */
+export interface Session {
+  /** Every request succeeds at once, without a socket. With `hasFormat`, it has the format `envelope`. */
+  forward(stream: string, hasFormat: boolean): Promise<DrivenForwarder>
+  close(): Promise<void>
+}
+
+export async function openSession(checkout: string, url: string): Promise<Session> {
   const code = await load(checkout)
   const db = code.createNodePostgresDb({ url, maxConnections: 1, idleMs: 0 })
+  return { forward: (stream, hasFormat) => forward(code, db, stream, hasFormat), close: db.close }
+}
+
+async function forward(
+  code: Awaited<ReturnType<typeof load>>,
+  db: Db,
+  stream: string,
+  hasFormat: boolean,
+): Promise<DrivenForwarder> {
   const clock = createDrivenClock(new Date())
   const ports = { ...createSystemPorts(silentLog), clock }
   let sent = 0
@@ -85,9 +96,9 @@ export async function startDrivenForwarder(
     delivery: code.createDelivery({ sender, createSigner: createNodeSigner, sealer, formats, ports }),
     keyIds: [...sealer.keyIds, ...(hasFormat ? [`format ${stream} envelope`] : [])],
   })
-  await engine.claim({ streams: 'all' })
-  const { rows } = await db.drizzle.execute(`select id from millrace.streams where name = '${stream}'`)
-  const id = rows[0].id as number
+  const [row] = await db.drizzle.select().from(db.tables.streams).where(eq(db.tables.streams.name, stream))
+  const { id } = row!
+  await engine.claim({ streams: [id] })
   return {
     async publish(tenants) {
       const events = tenants.map((tenant, n) => ({ type: 'order.placed', tenant, dataText: twoKilobytes(n) }))
@@ -103,11 +114,7 @@ export async function startDrivenForwarder(
       while (sent < wanted) await delay(5)
     },
     async flush() {
-      for (; engine.active > 0; await delay(20)) await clock.advance(settings.flushMs / 5)
-    },
-    async close() {
-      engine.close()
-      await db.close()
+      for (; engine.active > 0; await delay(50)) await clock.advance(settings.flushMs / 5)
     },
   }
 }

@@ -6,9 +6,9 @@
 import { fileURLToPath } from 'node:url'
 import type { Case, Part, Sample } from '../harness/case.ts'
 import { customer } from '../harness/deliveries.ts'
-import { install, startDrivenForwarder, type DrivenForwarder } from '../harness/driven-forwarder.ts'
+import { install, openSession, type DrivenForwarder, type Session } from '../harness/driven-forwarder.ts'
 import { startCountingPostgres } from '../harness/instructions.ts'
-import { earlierBuild } from '../harness/options.ts'
+import { earlierBuild, isAmong } from '../harness/options.ts'
 
 interface Site {
   forwarder: DrivenForwarder
@@ -18,11 +18,19 @@ interface Site {
   next(count: number): string[]
 }
 
-const rareCases = `
-  update millrace.webhooks set format = 'envelope';
-  insert into millrace.deliveries (webhook_id, "offset", state) select id, 0, 'dead' from millrace.webhooks;
+/** So many webhooks of each stream are created by the library. */
+const created = 50
+
+/** Gives the webhooks of `rare` their cases, and `plain` more customers, whose secrets aren't encrypted. */
+const changeFor = (customers: number): string => `
+  update millrace.webhooks set format = 'envelope' where sealed_auth is not null;
+  insert into millrace.deliveries (webhook_id, "offset", state) select id, 0, 'dead' from millrace.webhooks where format = 'envelope';
+  insert into millrace.webhooks
+    select copy.* from (select * from millrace.webhooks where format = 'standard' limit 1) w, generate_series(${created}, ${customers - 1}) n,
+      jsonb_populate_record(null::millrace.webhooks, to_jsonb(w) || jsonb_build_object('id', 'wh_copy' || n, 'tenant', 'customer-' || n)) copy;
   insert into millrace.webhook_secrets (id, webhook_id, sealed, expires_at)
-    select id || 'old', webhook_id, 'v0.whsec_' || repeat('a', 32), now() + interval '24 hours' from millrace.webhook_secrets`
+    select id, id, 'v0.whsec_' || repeat('a', 32), case when format = 'envelope' then now() + interval '24 hours' end
+      from millrace.webhooks where format = 'envelope' or id ^@ 'wh_copy'`
 
 async function loneEvents({ forwarder, count, next }: Site, events: number): Promise<Sample> {
   async function trickle(length: number, perFlush: number): Promise<void> {
@@ -49,45 +57,50 @@ async function atOnce({ forwarder, count, next }: Site, events: number): Promise
 
 export const loneEvent: Part = {
   name: 'lone-event',
-  async open(_lab, { before, quick }) {
-    const [customers, events] = quick ? [100, 5] : [2_000, 20]
+  async open(_lab, { before, quick, who }) {
+    const [customers, events] = quick ? [100, 5] : [2_000, 10]
     const own = fileURLToPath(new URL('../..', import.meta.url))
-    const checkouts = Object.entries({ Millrace: own, ...(before && { [earlierBuild]: before }) })
-    const webhooksOf = (count: number) => Array.from({ length: count }, (_, n) => ({ tenant: customer(n) }))
+    const checkouts = Object.entries({ Millrace: own, ...(before && { [earlierBuild]: before }) }).filter(
+      ([name]) => isAmong(who, name),
+    )
     const auth = { type: 'basic', username: 'user', password: 'a password' } as const
+    const webhooks = Array.from({ length: created }, (_, n) => customer(n)).flatMap((tenant) => [
+      { stream: 'plain', tenant },
+      { stream: 'rare', tenant, auth },
+    ])
     const postgres = await startCountingPostgres(async (createDatabase) => {
       const urls = new Map<string, string>()
       for (const [name, checkout] of checkouts) {
-        for (const id of [`plain-${name}`, `rare-${name}`]) urls.set(id, await createDatabase(id))
-        await install(checkout, urls.get(`plain-${name}`)!, webhooksOf(customers))
-        const rare = webhooksOf(100).map((webhook) => ({ ...webhook, auth }))
-        await install(checkout, urls.get(`rare-${name}`)!, rare, rareCases)
+        urls.set(name, await createDatabase(name))
+        await install(checkout, urls.get(name)!, webhooks, changeFor(customers))
       }
       return urls
     })
+    const sessions: Session[] = []
     const sites = new Map<string, Site>()
-    async function siteOf(kind: string, name: string, checkout: string): Promise<Site> {
-      const url = postgres.prepared.get(`${kind}-${name}`)!
-      if (sites.has(url)) return sites.get(url)!
-      let turn = 0
-      const site: Site = {
-        forwarder: await startDrivenForwarder(checkout, url, kind === 'rare'),
-        count: async (work) => (await postgres.count(url, work)) / 1e6,
-        next: (length) => Array.from({ length }, () => customer(turn++ % customers)),
+    for (const [name, checkout] of checkouts) {
+      const url = postgres.prepared.get(name)!
+      const session = await openSession(checkout, url)
+      sessions.push(session)
+      for (const stream of ['plain', 'rare']) {
+        let turn = 0
+        sites.set(`${name} ${stream}`, {
+          forwarder: await session.forward(stream, stream === 'rare'),
+          count: async (work) => (await postgres.count(url, work)) / 1e6,
+          next: (length) => Array.from({ length }, () => customer(turn++ % customers)),
+        })
       }
-      sites.set(url, site)
-      return site
     }
     const caseOf = (
       about: Omit<Case, 'contestants'>,
-      kind: 'plain' | 'rare',
+      stream: 'plain' | 'rare',
       measure: (site: Site) => Promise<Sample>,
     ): Case => ({
       ...about,
       once: true,
-      contestants: checkouts.map(([name, checkout]) => ({
+      contestants: checkouts.map(([name]) => ({
         name,
-        measure: async () => measure(await siteOf(kind, name, checkout)),
+        measure: () => measure(sites.get(`${name} ${stream}`)!),
       })),
     })
     const lone = { all: 'million instructions', claim: 'in a first claim' }
@@ -108,7 +121,7 @@ export const loneEvent: Part = {
         ),
       ],
       async close() {
-        for (const { forwarder } of sites.values()) await forwarder.close()
+        for (const session of sessions) await session.close()
         await postgres.close()
       },
     }
