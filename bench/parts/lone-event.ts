@@ -29,7 +29,7 @@ const changeFor = (customers: number): string => `
     select copy.* from (select * from millrace.webhooks where format = 'standard' limit 1) w, generate_series(${created}, ${customers - 1}) n,
       jsonb_populate_record(null::millrace.webhooks, to_jsonb(w) || jsonb_build_object('id', 'wh_copy' || n, 'tenant', 'customer-' || n)) copy;
   insert into millrace.webhook_secrets (id, webhook_id, sealed, expires_at)
-    select id, id, 'v0.whsec_' || repeat('a', 32), case when format = 'envelope' then now() + interval '24 hours' end
+    select id, id, 'whsec_' || repeat('a', 32), case when format = 'envelope' then now() + interval '24 hours' end
       from millrace.webhooks where format = 'envelope' or id ^@ 'wh_copy'`
 
 async function loneEvents({ forwarder, count, next }: Site, events: number): Promise<Sample> {
@@ -116,8 +116,10 @@ export const loneEvent: Part = {
         caseOf({ id: 'lone-eight', title: 'eight events at once', units: many }, 'plain', (site) =>
           atOnce(site, 8),
         ),
-        caseOf({ id: 'lone-backlog', title: 'an event for each customer', units: many }, 'plain', (site) =>
-          atOnce(site, customers),
+        caseOf(
+          { id: 'lone-backlog', title: 'a backlog for a tenth of the customers', units: many },
+          'plain',
+          (site) => atOnce(site, customers / 10),
         ),
       ],
       async close() {
