@@ -27,7 +27,7 @@ BEGIN
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
   END IF;
   IF "millrace"."announce_wake"('stream', p_stream) THEN
-    PERFORM pg_catalog.set_config('synchronous_commit', 'off', true);
+    SET LOCAL synchronous_commit = off;
     SET LOCAL lock_timeout TO DEFAULT;
     COMMIT AND CHAIN;
   END IF;
@@ -47,7 +47,7 @@ BEGIN
     RETURN;
   END IF;
   -- Also for a repeated call, because the first one may have ended before this.
-  PERFORM pg_catalog.set_config('synchronous_commit', 'off', true);
+  SET LOCAL synchronous_commit = off;
   PERFORM "millrace"."wake_stream"(o_stream_id);
 END
 $$;

@@ -31,7 +31,7 @@ BEGIN
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
   END IF;
   IF "millrace"."announce_wake"('queue', p_queue) THEN
-    PERFORM pg_catalog.set_config('synchronous_commit', 'off', true);
+    SET LOCAL synchronous_commit = off;
     SET LOCAL lock_timeout TO DEFAULT;
     COMMIT AND CHAIN;
   END IF;
@@ -59,7 +59,7 @@ BEGIN
   COMMIT AND CHAIN;
   -- Also if there are only duplicates, because the call that sent them may have ended before this.
   IF pg_catalog.cardinality(o_ids) OPERATOR(pg_catalog.>) 0 THEN
-    PERFORM pg_catalog.set_config('synchronous_commit', 'off', true);
+    SET LOCAL synchronous_commit = off;
     PERFORM "millrace"."wake_queue"(o_queue_id);
   END IF;
 END
