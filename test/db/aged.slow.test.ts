@@ -31,7 +31,7 @@ const lastHour = () => ({ fromMs: Date.now() - 3_600_000, stepMs: 60_000, steps:
 /** `counts`: how many tables it reads in full at this size, because it counts or samples up to a higher limit. */
 type Routine = [name: string, work: (db: Db) => Promise<unknown>, counts?: number]
 
-const checkCleanUp = (db: Db) => runQuery(db, sql`select ${dueChores(db, true)}`)
+const checkCleanUp = (db: Db) => runQuery(db, sql`select ${dueChores(db)}`)
 const routines: Routine[] = [
   ['the first metrics of jobs', measureJobs],
   ['the check for clean-up', checkCleanUp],
@@ -79,7 +79,7 @@ it.for([
         dearer.push(`${name}: ${buffers} buffers, ${entries} entries, most in ${mostIn}`)
     }
     expect(dearer).toEqual([])
-    expect(await runQuery(db, sql`select ${dueChores(db, true)}::text as due`)).toEqual([
+    expect(await runQuery(db, sql`select ${dueChores(db)}::text as due`)).toEqual([
       { due: expect.not.stringContaining('true') },
     ])
   },

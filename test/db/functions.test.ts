@@ -433,6 +433,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('claim_backlog', crypto.randomUUID(), 1000, 0, 1000, ['k'])
     await call('move_in_backlog', ['w'])
     await call('first_pages', ['w'], 10, 1000)
+    for (const name of ['fill_backlog', 'claim_backlog', 'first_pages', 'route_to_jobs'])
+      called.add(`${name}_2`)
     await call('waiting_targets', 1)
     const job = checkJob({ name: 'job', cron: '@daily', concurrency: 1, on: [{ stream: 's' }] })
     const app = { app: '', hash: 'h', version: '', since: 'epoch', cronTimes: { job: '2100-01-01' } }

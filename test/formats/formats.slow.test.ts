@@ -73,7 +73,7 @@ it('a restricted role of format 6 goes on cleaning up', async () => {
     `insert into millrace.reader_states (stream_id, kind, tenant, name) values (1, 'webhook', '', 'deleted');
       update millrace.streams set retain_count = 1`,
   )
-  await runQuery(limited.db, sql`select ${dueChores(limited.db, true)}`)
+  await runQuery(limited.db, sql`select ${dueChores(limited.db)}`)
   for (const { run: cleanUp } of Object.values(cleanUpTasks))
     await cleanUp({ db: limited.db, clock: createSystemPorts().clock, mayGoOn: () => true })
   expect(await select(db, `select name from millrace.reader_states where name = 'deleted'`)).toEqual([])

@@ -9,30 +9,34 @@ DECLARE
   v_other_at timestamptz;
   v_overdue boolean;
   v_latest text;
-  v_unrouted jsonb;
+  v_unrouted jsonb := '[]';
+  v_waiting json := (SELECT json_agg(t) FROM "millrace"."waiting_queues"(p_count, true) t);
   v_once record;
 BEGIN
-  SELECT coalesce(jsonb_agg(jsonb_build_object('id', w.id, 'name', w.name, 'url', NULL, 'timeoutMs', v_timeouts -> w.name,
-        'concurrency', w.concurrency, 'ready', w.o_ready,
-        'dueInMs', ceil(extract(epoch FROM w.o_due_at - clock_timestamp()) * 1000)) ORDER BY w.turn)
-        FILTER (WHERE w.is_own AND w.o_ready IS NOT NULL), '[]'),
-      coalesce(jsonb_agg(w.name) FILTER (WHERE w.is_own AND w.o_ready IS NULL), '[]'),
-      -- the longer nobody has taken them, the less often it is worth another wake
-      min(greatest(w.o_due_at, v_now + least((v_now - w.turn) / 2, interval '1 hour'))) FILTER (WHERE NOT w.is_own),
-      bool_or(w.o_due_at <= v_now) FILTER (WHERE NOT w.is_own)
-    INTO o_queues, v_unrouted, v_other_at, v_overdue
-    FROM (
-      SELECT t.*, q.id, q.name, q.concurrency, greatest(t.o_due_at, q.claimed_at) AS turn,
-          CASE WHEN t.o_ready IS NOT NULL THEN v_timeouts ? q.name ELSE EXISTS (
-            SELECT FROM "millrace"."jobs" j
-              WHERE j.queue_id = q.id AND j.declaration -> 'routing' = p_deployment -> 'routings' -> q.name) END AS is_own
-        FROM "millrace"."waiting_queues"(p_count, true) t
-        CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.o_queue_id OFFSET 0) q
-    ) w
-    WHERE w.is_own OR (
-      SELECT coalesce(j.retired_at, v_now) > v_now - interval '24 hours'
-          AND (SELECT d.app FROM "millrace"."deployments" d WHERE d.id = j.deployment_id) = p_deployment ->> 'app'
-        FROM "millrace"."jobs" j WHERE j.queue_id = w.id);
+  o_queues := '[]';
+  IF v_waiting IS NOT NULL THEN
+    SELECT coalesce(jsonb_agg(jsonb_build_object('id', w.id, 'name', w.name, 'url', NULL, 'timeoutMs', v_timeouts -> w.name,
+          'concurrency', w.concurrency, 'ready', w.o_ready,
+          'dueInMs', ceil(extract(epoch FROM w.o_due_at - clock_timestamp()) * 1000)) ORDER BY w.turn)
+          FILTER (WHERE w.is_own AND w.o_ready IS NOT NULL), '[]'),
+        coalesce(jsonb_agg(w.name) FILTER (WHERE w.is_own AND w.o_ready IS NULL), '[]'),
+        -- the longer nobody has taken them, the less often it is worth another wake
+        min(greatest(w.o_due_at, v_now + least((v_now - w.turn) / 2, interval '1 hour'))) FILTER (WHERE NOT w.is_own),
+        bool_or(w.o_due_at <= v_now) FILTER (WHERE NOT w.is_own)
+      INTO o_queues, v_unrouted, v_other_at, v_overdue
+      FROM (
+        SELECT t.*, q.id, q.name, q.concurrency, greatest(t.o_due_at, q.claimed_at) AS turn,
+            CASE WHEN t.o_ready IS NOT NULL THEN v_timeouts ? q.name ELSE EXISTS (
+              SELECT FROM "millrace"."jobs" j
+                WHERE j.queue_id = q.id AND j.declaration -> 'routing' = p_deployment -> 'routings' -> q.name) END AS is_own
+          FROM json_to_recordset(v_waiting) AS t (o_queue_id integer, o_due_at timestamptz, o_ready integer)
+          CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.o_queue_id OFFSET 0) q
+      ) w
+      WHERE w.is_own OR (
+        SELECT coalesce(j.retired_at, v_now) > v_now - interval '24 hours'
+            AND (SELECT d.app FROM "millrace"."deployments" d WHERE d.id = j.deployment_id) = p_deployment ->> 'app'
+          FROM "millrace"."jobs" j WHERE j.queue_id = w.id);
+  END IF;
   -- for jobs with `atMostOnce`: see src/runtime/drains/once-backlogs.ts
   IF p_deployment ? 'asksForHelp' THEN
     FOR v_once IN

@@ -19,12 +19,13 @@ DECLARE
   v_most integer;
   v_highest integer;
   v_keeps boolean;
-  v_targets json;
-  v_targets_due boolean;
+  v_targets json := '[]';
+  v_targets_due boolean := false;
+  v_erasure_at timestamptz;
   v_now timestamptz;
   v_commit text := current_setting('synchronous_commit');
   v_state text;
-  v_alerts integer;
+  v_alerts integer := 0;
   v_routed record;
   v_job_queues jsonb := '[]';
   v_job_facts jsonb;
@@ -48,8 +49,10 @@ BEGIN
   IF v_ask.deployment IS NOT NULL THEN
     v_state := "millrace"."note_deployment"(v_ask.deployment ->> 'hash');
   END IF;
-  v_alerts := "millrace"."publish_alerts"(false);
-  SELECT * INTO v_routed FROM "millrace"."route_to_jobs"();
+  IF (SELECT f.at FROM "millrace"."unreported_failures" f ORDER BY f.queue_id, f.at LIMIT 1) IS NOT NULL THEN
+    v_alerts := "millrace"."publish_alerts"(false);
+  END IF;
+  v_routed := "millrace"."route_to_jobs_2"();
   v_deadline := ("millrace"."cancel_overdue"()).o_next_at;
   -- if Postgres crashes and forgets this call, the next one finds the same work
   PERFORM set_config('synchronous_commit', 'off', true);
@@ -76,34 +79,37 @@ BEGIN
       AND (d.drain = v_ask.drain OR v_highest IS NULL OR d.slot <= v_highest)
     ORDER BY d.drain IS DISTINCT FROM v_ask.drain, d.slot LIMIT 1 FOR UPDATE SKIP LOCKED;
 
-  SELECT * INTO v_filled FROM "millrace"."fill_backlog"(v_ask."streamIds",
-    CASE WHEN v_ask."cronTimeoutMs" IS NULL THEN interval '36 hours' ELSE interval '1 hour' END);
+  v_filled := "millrace"."fill_backlog_2"(v_ask."streamIds",
+    CASE WHEN v_ask."cronTimeoutMs" IS NULL THEN interval '36 hours' ELSE interval '1 hour' END, v_routed.o_horizons);
   v_now := clock_timestamp();
-  SELECT * INTO v_claim FROM "millrace"."claim_backlog"(
-    v_ask.token, v_ask."leaseMs", CASE WHEN v_slot IS NULL THEN 0 ELSE v_ask."limit" END, v_ask."timeoutMs", v_ask."keyIds");
+  v_claim := "millrace"."claim_backlog_2"(
+    v_ask.token, v_ask."leaseMs", CASE WHEN v_slot IS NULL THEN 0 ELSE v_ask."limit" END, v_ask."timeoutMs", v_ask."keyIds", v_filled.p_horizons);
   IF v_claim.o_ids <> '{}' THEN
     o_webhooks := "millrace"."describe_webhooks"(v_claim.o_ids, '{}', v_claim.o_heads);
-    o_pages := "millrace"."first_pages"(v_claim.o_ids, least(v_ask."pageEvents", (
+    o_pages := "millrace"."first_pages_2"(v_claim.o_ids, least(v_ask."pageEvents", (
         SELECT v_ask."tenantEvents" / nullif(count(w.tenant), 0) FROM "millrace"."webhooks" w WHERE w.id = ANY (v_claim.o_ids)
-      ))::integer, v_ask."pageBytes");
+      ))::integer, v_ask."pageBytes", v_claim.p_horizons);
   END IF;
   v_formats := "millrace"."known_formats"(v_ask."keyIds");
   IF v_ask."wakesApps" THEN
-    SELECT * INTO v_app_urls, v_apps_at FROM "millrace"."apps_to_wake"(v_formats, v_ask.deployment ->> 'app', '0');
+    SELECT * INTO v_app_urls, v_apps_at FROM "millrace"."apps_to_wake"(v_formats, v_ask.deployment ->> 'app', '0')
+      WHERE (SELECT f.name FROM "millrace"."webhook_formats" f ORDER BY f.stream_id, f.name LIMIT 1) IS NOT NULL;
   END IF;
 
-  SELECT coalesce(json_agg(json_build_object('id', q.id, 'name', q.name, 'url', q.target_url,
-        'timeoutMs', q.target_timeout_ms, 'secret', q.target_secret, 'auth', q.target_auth, 'version', q.target_version,
-        'concurrency', q.concurrency, 'ready', t.o_ready,
-        'dueInMs', ceil(extract(epoch FROM t.o_due_at - clock_timestamp()) * 1000)) ORDER BY t.turn), '[]'),
-      coalesce(bool_or(t.o_due_at <= clock_timestamp() AND q.target_timeout_ms <= v_ask."timeoutMs"), false)
-    INTO v_targets, v_targets_due
-    FROM (
-      -- queues take turns, however old their backlogs are
-      SELECT t.*, greatest(t.o_due_at, (SELECT q.claimed_at FROM "millrace"."queues" q WHERE q.id = t.o_queue_id)) AS turn
-        FROM "millrace"."waiting_queues"(v_ask."readyCount", false) t ORDER BY turn LIMIT 256
-    ) t
-    CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.o_queue_id OFFSET 0) q;
+  IF (SELECT q.id FROM "millrace"."queues" q WHERE q.target_url IS NOT NULL ORDER BY q.id LIMIT 1) IS NOT NULL THEN
+    SELECT coalesce(json_agg(json_build_object('id', q.id, 'name', q.name, 'url', q.target_url,
+          'timeoutMs', q.target_timeout_ms, 'secret', q.target_secret, 'auth', q.target_auth, 'version', q.target_version,
+          'concurrency', q.concurrency, 'ready', t.o_ready,
+          'dueInMs', ceil(extract(epoch FROM t.o_due_at - clock_timestamp()) * 1000)) ORDER BY t.turn), '[]'),
+        coalesce(bool_or(t.o_due_at <= clock_timestamp() AND q.target_timeout_ms <= v_ask."timeoutMs"), false)
+      INTO v_targets, v_targets_due
+      FROM (
+        -- queues take turns, however old their backlogs are
+        SELECT t.*, greatest(t.o_due_at, (SELECT q.claimed_at FROM "millrace"."queues" q WHERE q.id = t.o_queue_id)) AS turn
+          FROM "millrace"."waiting_queues"(v_ask."readyCount", false) t ORDER BY turn LIMIT 256
+      ) t
+      CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.o_queue_id OFFSET 0) q;
+  END IF;
 
   IF v_ask.deployment IS NOT NULL THEN
     SELECT j.o_queues, j.o_facts || jsonb_build_object('state', v_state) INTO v_job_queues, v_job_facts
@@ -125,6 +131,8 @@ BEGIN
     PERFORM "millrace"."note_worker"(v_ask.worker, v_ask.environment);
   END IF;
 
+  v_erasure_at := least((SELECT e.due_at FROM "millrace"."erased_events" e ORDER BY e.due_at LIMIT 1),
+    (SELECT v_now FROM "millrace"."tenants" t WHERE t.erasing_since IS NOT NULL ORDER BY t.erasing_since LIMIT 1));
   o_facts := to_jsonb(v_owner) || jsonb_build_object(
     'admitted', v_slot IS NOT NULL, 'holdsSlot', v_keeps, 'targets', v_targets::jsonb || v_job_queues, 'jobs', v_job_facts,
     'waiting', v_claim.o_waiting, 'unreadable', v_claim.o_unreadable, 'appUrls', v_app_urls,
@@ -137,17 +145,21 @@ BEGIN
       SELECT coalesce(json_agg(json_build_array(w.id, a.o_last)), '[]') FROM "millrace"."webhooks" w
         CROSS JOIN LATERAL "millrace"."events_after"(w.stream_id, w.tenant, w."offset") a
         WHERE w.id = ANY (v_ask."webhookIds") AND a.o_last IS NOT NULL),
+    'erases', (v_erasure_at <= v_now) IS TRUE, 'now', ceil(1000 * extract(epoch FROM clock_timestamp())),
+    'timerRows', coalesce(v_job_facts -> 'timers', to_jsonb(ARRAY(
+      SELECT round(1000 * extract(epoch FROM t.at)) FROM "millrace"."timers" t WHERE t.at > clock_timestamp() ORDER BY t.at LIMIT 10))),
+    'scheduleInMs', (SELECT ceil(1000 * extract(epoch FROM greatest(s.next_at, s.retry_at) - clock_timestamp())) FROM "millrace"."schedules" s
+      WHERE NOT s.paused AND s.next_at IS NOT NULL ORDER BY greatest(s.next_at, s.retry_at) LIMIT 1),
     'nextDueInMs', ceil(1000 * extract(epoch FROM least(
       "millrace"."next_retry_at"(v_formats, v_now),
       v_apps_at,
       v_deadline,
       (SELECT min(l.ends_at) FROM "millrace"."webhook_leases" l WHERE l.ends_at > now()),
       -- if it is due, another call has it
-      (SELECT greatest(a.at, v_now + interval '1 second') FROM "millrace"."next_alert_at"(false) AS a (at) WHERE a.at IS NOT NULL),
+      (SELECT greatest(a.at, v_now + interval '1 second') FROM "millrace"."next_alert_at"(false) AS a (at)
+        WHERE a.at IS NOT NULL AND (SELECT f.at FROM "millrace"."unreported_failures" f ORDER BY f.queue_id, f.at LIMIT 1) IS NOT NULL),
       -- Erasures only continue when a drain starts, so they are always left to a later one.
-      (SELECT v_now + interval '1 minute' FROM "millrace"."tenants" t WHERE t.erasing_since IS NOT NULL
-        ORDER BY t.erasing_since LIMIT 1),
-      (SELECT greatest(e.due_at, v_now + interval '1 minute') FROM "millrace"."erased_events" e ORDER BY e.due_at LIMIT 1)
+      CASE WHEN v_erasure_at IS NOT NULL THEN greatest(v_erasure_at, v_now + interval '1 minute') END
     ) - clock_timestamp())));
 END
 $$;

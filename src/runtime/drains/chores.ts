@@ -10,9 +10,9 @@ import { cleanUpTasks, type CleanUpTask } from './clean-up-tasks.ts'
 /** Which kinds of cleaning up are due. */
 export type DueChores = Partial<Record<keyof typeof cleanUpTasks, boolean>>
 
-/** An SQL expression: {@link DueChores} as JSON. Only erasures are urgent; to check `all` reads every queue. */
-export function dueChores(db: Db, all: boolean): SQL {
-  const tasks = Object.entries(all ? cleanUpTasks : { erasures: cleanUpTasks.erasures })
+/** An SQL expression: {@link DueChores} as JSON. It reads every queue. */
+export function dueChores(db: Db): SQL {
+  const tasks = Object.entries(cleanUpTasks)
   const fields = tasks.map(([name, { isDue }]) => sql`${sql.raw(`'${name}'`)}, ${isDue(db)}`)
   return sql`json_build_object(${sql.join(fields, sql`, `)})`
 }

@@ -313,9 +313,10 @@ class Drain {
     const leasedAt = this.#now
     this.#isStale = false
     const bounds = { ms: this.#capacity.time.leftMs, what: 'the search for work' }
-    const chores = isFirst ? dueChores(db, cause === 'cron' || cause === 'chores') : null
+    const chores = isFirst && (cause === 'cron' || cause === 'chores') ? dueChores(db) : null
     const work = await within(ports.clock, bounds, this.#patience(findWork(db, request, chores)))
     if (!work.ours) return void (this.#foreign = { environment: work.environment })
+    if (isFirst) work.chores ??= { erasures: work.erases }
     this.#options.onTime?.(work.timers.now, leasedAt)
     this.#jobs.cancelled.learn(work.cancelled)
     this.#jobs.backlogs.saw(work.targets, readyCount)

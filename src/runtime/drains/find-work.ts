@@ -1,15 +1,12 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { WorkerNote } from '../../admin/health/workers.ts'
 import { arrayLiteral } from '../../postgres/db/array-literal.ts'
-import { databaseMsText } from '../../postgres/db/database-clock.ts'
-import { toNumber, toNumberOrNull } from '../../postgres/db/decode.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Deployment, DeploymentState } from '../../work/jobs/deployment.ts'
 import type { JobQueue, TargetQueue } from '../../work/queues/push/find-targets.ts'
 import { cancelledLeases } from '../../work/queues/work/cancelled-runs.ts'
-import { nextScheduleAt } from '../../work/schedules/next-due.ts'
 import { pageOfRows, type EventRow } from '../../events/streams/read-events.ts'
 import { readWebhooks, type ClaimedWebhook } from '../../webhooks/engine/claim.ts'
 import { pageId, type PagesById, type Source } from '../../webhooks/engine/tenant-pages.ts'
@@ -97,8 +94,6 @@ export interface JobFacts {
   othersWait: boolean
   /** Its own jobs whose events wait for their code. */
   unrouted: string[]
-  /** The timers that count for this deployment. */
-  timers: number[]
 }
 
 interface Facts {
@@ -131,6 +126,12 @@ interface Facts {
   cronTimeoutMs: number | null
   /** Milliseconds until a webhook's retry is due, its lease ends, an app has to be woken, or an erasure continues; null: never. */
   nextDueInMs: number | null
+  /** Milliseconds until the next schedule is due; null: never. */
+  scheduleInMs: number | null
+  /** An erasure is due, the only chore that doesn't wait for a cron. */
+  erases: boolean
+  now: number
+  timerRows: number[]
 }
 
 /** The database's time and the timers that are on their way, in milliseconds since 1970. */
@@ -148,8 +149,6 @@ export interface Work extends Facts {
   pages: PagesById
   /** The versions of those `webhookIds` that are still active; null: none were asked for. */
   versions: Record<string, number> | null
-  /** Milliseconds until the next schedule is due; null: never. */
-  scheduleInMs: number | null
   timers: KnownTimers
   /** Null unless they were asked for. */
   chores: DueChores | null
@@ -168,9 +167,6 @@ interface Row {
   webhooks: string | null
   pages: string | null
   versions: string | null
-  now: string
-  schedule: string | null
-  timers: string
   chores: string | null
   cancelled: string | null
 }
@@ -182,10 +178,6 @@ export async function findWork(db: Db, request: WorkRequest, chores: SQL | null)
   const [row] = await runQuery<Row>(
     db,
     sql`select f.o_facts as facts, f.o_webhooks as webhooks, f.o_pages as pages,
-        ${sql.raw(databaseMsText)} as now,
-        ceil(extract(epoch from ${nextScheduleAt(db)} - clock_timestamp()) * 1000.0)::text as schedule,
-        to_json(array(select round(extract(epoch from t.at) * 1000.0) from ${db.tables.timers} t
-          where t.at > clock_timestamp() order by t.at limit 10))::text as timers,
         ${request.busy && request.deployment ? cancelledLeases(db) : sql`null`}::text as cancelled,
         ${versionsOf(db, request.webhookIds)}::text as versions, ${chores ?? sql`null`}::text as chores
       from ${qualified(db, 'find_work')}(${JSON.stringify({ ...request, countsConnections })}::text::json) f`,
@@ -194,6 +186,8 @@ export async function findWork(db: Db, request: WorkRequest, chores: SQL | null)
     throw new MillraceError('NOT_MIGRATED', 'the installation row is missing')
   const facts = JSON.parse(row.facts) as Facts | Foreign
   if (!facts.ours) return facts
+  if (facts.now === undefined)
+    throw new MillraceError('NOT_MIGRATED', 'a function is too old: run `millrace migrate`')
   check?.saw(facts.backendId)
   // a pooler keeps its connections open, and more drains don't make it open more than it may
   const wasMisjudged = check?.isPooled === true && facts.maxDrains < request.maxDrains
@@ -204,12 +198,7 @@ export async function findWork(db: Db, request: WorkRequest, chores: SQL | null)
     pages: readPages(row.pages ?? '[]'),
     versions: JSON.parse(row.versions ?? 'null') as Work['versions'],
     cancelled: row.cancelled,
-    scheduleInMs: toNumberOrNull(row.schedule),
-    timers: {
-      now: toNumber(row.now),
-      rows: facts.jobs?.timers ?? (JSON.parse(row.timers) as number[]),
-      owner: request.deployment?.owner,
-    },
+    timers: { now: facts.now, rows: facts.timerRows, owner: request.deployment?.owner },
     chores: JSON.parse(row.chores ?? 'null') as DueChores | null,
   }
 }

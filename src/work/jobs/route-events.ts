@@ -2,7 +2,7 @@ import { fixedStatement } from '../../postgres/db/fixed-statement.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 
-/** The result of {@link routeEvents}: see drizzle/functions/jobs/route_to_jobs.sql. */
+/** The result of {@link routeEvents}: see drizzle/functions/jobs/route_to_jobs_2.sql. */
 export interface Routed {
   routed: number
   more: boolean

@@ -36,7 +36,7 @@ export function nextDueStatement(db: Executor, after?: Date): SQL {
 }
 
 /** An SQL expression: when the next schedule is due. Reads the first entry of the index `schedules_due`. */
-export function nextScheduleAt({ tables: { schedules } }: Executor, after?: Date): SQL {
+function nextScheduleAt({ tables: { schedules } }: Executor, after?: Date): SQL {
   const later = after && sql` and greatest(s.next_at, s.retry_at) > ${after.toISOString()}::timestamptz`
   return sql`(
     select greatest(s.next_at, s.retry_at) from ${schedules} s

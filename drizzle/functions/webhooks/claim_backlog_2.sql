@@ -6,13 +6,14 @@
 -- It only looks at the formats that p_key_ids lists (W11), each with the same chance to come first.
 --
 -- o_waiting: how many more there are for other drains, counted up to 20. o_more: call again at once. o_held: an open
--- transaction holds back some work.
-CREATE OR REPLACE FUNCTION "millrace"."claim_backlog"(
+-- transaction holds back some work. p_horizons: see fill_backlog_2.
+CREATE OR REPLACE FUNCTION "millrace"."claim_backlog_2"(
   p_token uuid,
   p_lease_ms integer,
   p_limit integer,
   p_timeout_ms integer,
   p_key_ids text[],
+  INOUT p_horizons jsonb,
   OUT o_ids text[],
   OUT o_heads bigint[],
   OUT o_unreadable text[],
@@ -27,10 +28,11 @@ DECLARE
   v_turn integer := 1 + floor(random() * cardinality(v_formats)::double precision);
   v_webhook record;
   v_events record;
-  v_horizons jsonb := '{}';
+  v_computed integer[] := '{}';
   v_row tid;
   v_rows tid[] := '{}';
   v_idle text[] := '{}';
+  v_moves boolean := false;
   v_waiting text[] := '{}';
   v_ended uuid[];
   v_until timestamptz := clock_timestamp() + p_lease_ms * interval '1 millisecond';
@@ -42,7 +44,7 @@ BEGIN
   o_more := false;
   o_held := false;
   FOR v_webhook IN
-    SELECT c.id, c.listed, w.stream_id, w.tenant, w."offset", w.timeout_ms, w.lease_version,
+    SELECT c.id, c.listed, c.listed AND c.due_at >= now() AS is_new, w.stream_id, w.tenant, w."offset", w.timeout_ms, w.lease_version,
         -- a row under another format is moved to the right one
         coalesce(w.state = 'active' AND NOT w.suspended AND "millrace"."format_key"(w.stream_id, w.format) = k.format, false) AS active,
         coalesce(w.due_at <= v_now, false) AS due,
@@ -67,7 +69,7 @@ BEGIN
       WHERE (w.lease_until IS NULL OR w.lease_until <= v_now) AND (w.expires_at IS NULL OR w.expires_at > v_now)
   LOOP
     CONTINUE WHEN v_webhook.id = ANY (o_ids) OR v_webhook.id = ANY (v_waiting);
-    SELECT * INTO v_events FROM "millrace"."events_after"(v_webhook.stream_id, v_webhook.tenant, v_webhook."offset");
+    v_events := "millrace"."events_after"(v_webhook.stream_id, v_webhook.tenant, v_webhook."offset");
     IF NOT v_webhook.active OR (NOT v_webhook.due AND (v_webhook.saturated OR v_events.o_first IS NULL)) THEN
       CONTINUE WHEN NOT v_webhook.listed;
       v_idle := v_idle || v_webhook.id;
@@ -75,11 +77,11 @@ BEGIN
       EXIT WHEN o_more;
       CONTINUE;
     END IF;
-    IF NOT v_horizons ? v_webhook.stream_id::text THEN
-      SELECT v_horizons || jsonb_build_object(v_webhook.stream_id::text, h.o_horizon) INTO v_horizons
-        FROM "millrace"."horizon"(v_webhook.stream_id) h;
+    IF (v_events.o_first <= (p_horizons ->> v_webhook.stream_id::text)::bigint) IS NOT TRUE AND v_webhook.stream_id <> ALL (v_computed) THEN
+      p_horizons := p_horizons || jsonb_build_object(v_webhook.stream_id, ("millrace"."horizon"(v_webhook.stream_id)).o_horizon);
+      v_computed := v_computed || v_webhook.stream_id;
     END IF;
-    IF NOT v_webhook.due AND v_events.o_first > (v_horizons ->> v_webhook.stream_id::text)::bigint THEN
+    IF NOT v_webhook.due AND v_events.o_first > (p_horizons ->> v_webhook.stream_id::text)::bigint THEN
       o_held := true;
     ELSIF NOT v_webhook.opens OR EXISTS (
       SELECT FROM "millrace"."webhook_secrets" k
@@ -99,6 +101,7 @@ BEGIN
       o_held := o_held OR NOT FOUND;
       CONTINUE WHEN NOT FOUND;
       v_rows := v_rows || v_row;
+      v_moves := v_moves OR NOT v_webhook.is_new;
       o_ids := o_ids || v_webhook.id;
       o_heads := o_heads || v_events.o_last;
     END IF;
@@ -110,16 +113,17 @@ BEGIN
     INSERT INTO "millrace"."webhook_leases" (token, webhook_ids, held, ends_at)
       VALUES (p_token, o_ids, cardinality(o_ids), v_until);
   END IF;
-  IF o_ids || v_idle <> '{}' THEN
+  -- a row that was added just now is at the end already, unless others came with it and have to wait
+  IF v_moves OR v_idle <> '{}' OR o_waiting > 0 AND o_ids <> '{}' THEN
     PERFORM "millrace"."move_in_backlog"(o_ids || v_idle);
   END IF;
   SELECT array_agg(l.token) INTO v_ended FROM "millrace"."webhook_leases" l WHERE l.ends_at <= now();
   -- forwarders don't read the backlog, so the claims of dead workers are kept for them while there is work
-  IF v_ended IS NOT NULL AND NOT "millrace"."review_leases"(v_ended, ARRAY(
-    SELECT b.webhook_id FROM "millrace"."webhook_leases" l
-      CROSS JOIN LATERAL (SELECT b.webhook_id FROM "millrace"."backlog" b WHERE b.webhook_id = ANY (l.webhook_ids) OFFSET 0) b
-      WHERE l.token = ANY (v_ended))) THEN
-    o_held := true;
+  IF v_ended IS NOT NULL THEN
+    o_held := NOT "millrace"."review_leases"(v_ended, ARRAY(
+      SELECT b.webhook_id FROM "millrace"."webhook_leases" l
+        CROSS JOIN LATERAL (SELECT b.webhook_id FROM "millrace"."backlog" b WHERE b.webhook_id = ANY (l.webhook_ids) OFFSET 0) b
+        WHERE l.token = ANY (v_ended))) OR o_held;
   END IF;
 END
 $$;
