@@ -137,6 +137,8 @@ export const goals: readonly Goal[] = [
   ),
   figure('P25', 'as above, for a single job', 'drain-cost', 'jobStatements', 5),
   figure('P25', 'as above, while idle', 'drain-cost', 'idle', 0),
+  figure('P112', "Postgres's instructions for a lone event in a drain", 'drain-warm', 'millions', 17),
+  figure('P112', 'as above, in a fresh session', 'drain-fresh', 'millions', 125),
   {
     row: 'P26',
     what: 'a burst after a quiet time, against fresh statistics',

@@ -15,6 +15,7 @@ import { customers } from './customers.ts'
 import { delivery } from './delivery.ts'
 import { depthPart } from './depth.ts'
 import { drainCost } from './drain-cost.ts'
+import { drainInstructions } from './drain-instructions.ts'
 import { fanOutPart } from './fan-out.ts'
 import { files } from './files.ts'
 import { formatsPart } from './formats.ts'
@@ -110,6 +111,7 @@ export const parts: readonly Part[] = [
   serverless,
   workerJobs,
   drainCost,
+  drainInstructions,
   wakes,
   longJobs,
   depthPart,

@@ -67,7 +67,16 @@ export const topics: Record<string, string[]> = {
     'job-runs',
     'contains',
   ],
-  serverless: ['serverless', 'worker-jobs', 'drain-cost', 'wakes', 'long-jobs', 'bundle', 'app-start'],
+  serverless: [
+    'serverless',
+    'worker-jobs',
+    'drain-cost',
+    'drain-instructions',
+    'wakes',
+    'long-jobs',
+    'bundle',
+    'app-start',
+  ],
   pages: ['pages', 'output', 'console'],
   operations: ['files', 'import', 'upgrade'],
 }
