@@ -145,9 +145,7 @@ BEGIN
       SELECT coalesce(json_agg(json_build_array(w.id, a.o_last)), '[]') FROM "millrace"."webhooks" w
         CROSS JOIN LATERAL "millrace"."events_after"(w.stream_id, w.tenant, w."offset") a
         WHERE w.id = ANY (v_ask."webhookIds") AND a.o_last IS NOT NULL),
-    'erases', (v_erasure_at <= v_now) IS TRUE, 'now', ceil(1000 * extract(epoch FROM clock_timestamp())),
-    'timerRows', coalesce(v_job_facts -> 'timers', to_jsonb(ARRAY(
-      SELECT round(1000 * extract(epoch FROM t.at)) FROM "millrace"."timers" t WHERE t.at > clock_timestamp() ORDER BY t.at LIMIT 10))),
+    'erases', (v_erasure_at <= v_now) IS TRUE,
     'scheduleInMs', (SELECT ceil(1000 * extract(epoch FROM greatest(s.next_at, s.retry_at) - clock_timestamp())) FROM "millrace"."schedules" s
       WHERE NOT s.paused AND s.next_at IS NOT NULL ORDER BY greatest(s.next_at, s.retry_at) LIMIT 1),
     'nextDueInMs', ceil(1000 * extract(epoch FROM least(
@@ -160,6 +158,8 @@ BEGIN
         WHERE a.at IS NOT NULL AND (SELECT f.at FROM "millrace"."unreported_failures" f ORDER BY f.queue_id, f.at LIMIT 1) IS NOT NULL),
       -- Erasures only continue when a drain starts, so they are always left to a later one.
       CASE WHEN v_erasure_at IS NOT NULL THEN greatest(v_erasure_at, v_now + interval '1 minute') END
-    ) - clock_timestamp())));
+    ) - clock_timestamp())),
+    'timers', jsonb_build_object('now', ceil(1000 * extract(epoch FROM clock_timestamp())), 'rows', coalesce(v_job_facts -> 'timers', to_jsonb(ARRAY(
+      SELECT round(1000 * extract(epoch FROM t.at)) FROM "millrace"."timers" t WHERE t.at > clock_timestamp() ORDER BY t.at LIMIT 10)))));
 END
 $$;

@@ -130,8 +130,7 @@ interface Facts {
   scheduleInMs: number | null
   /** An erasure is due, the only chore that doesn't wait for a cron. */
   erases: boolean
-  now: number
-  timerRows: number[]
+  timers: KnownTimers
 }
 
 /** The database's time and the timers that are on their way, in milliseconds since 1970. */
@@ -149,7 +148,6 @@ export interface Work extends Facts {
   pages: PagesById
   /** The versions of those `webhookIds` that are still active; null: none were asked for. */
   versions: Record<string, number> | null
-  timers: KnownTimers
   /** Null unless they were asked for. */
   chores: DueChores | null
   /** For `CancelledRuns`. Only a drain that is busy with jobs asks for them. */
@@ -186,7 +184,7 @@ export async function findWork(db: Db, request: WorkRequest, chores: SQL | null)
     throw new MillraceError('NOT_MIGRATED', 'the installation row is missing')
   const facts = JSON.parse(row.facts) as Facts | Foreign
   if (!facts.ours) return facts
-  if (facts.now === undefined)
+  if (facts.timers === undefined)
     throw new MillraceError('NOT_MIGRATED', 'a function is too old: run `millrace migrate`')
   check?.saw(facts.backendId)
   // a pooler keeps its connections open, and more drains don't make it open more than it may
@@ -198,7 +196,7 @@ export async function findWork(db: Db, request: WorkRequest, chores: SQL | null)
     pages: readPages(row.pages ?? '[]'),
     versions: JSON.parse(row.versions ?? 'null') as Work['versions'],
     cancelled: row.cancelled,
-    timers: { now: facts.now, rows: facts.timerRows, owner: request.deployment?.owner },
+    timers: { ...facts.timers, owner: request.deployment?.owner },
     chores: JSON.parse(row.chores ?? 'null') as DueChores | null,
   }
 }
