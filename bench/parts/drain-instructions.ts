@@ -149,6 +149,7 @@ export const drainInstructions: Part = {
         id: `drain-${kind}`,
         title: `a lone event in a drain of the manual's Worker, in ${session}`,
         units: { millions: 'million instructions', statements: 'statements' },
+        once: true,
         contestants: sites.map(({ name, measure }) => ({ name, measure: () => measure(kind === 'fresh') })),
       })),
       async close() {
