@@ -108,7 +108,7 @@ const fromCiOn = named({
 const onlyInRelease = named({
   app: 'chosen-jobs.slow first-call.slow held-keys.slow',
   cancel: 'key-turn.slow under-load.slow',
-  chaos: 'consumers.slow serverless.slow silence.slow steps.slow workerd.slow',
+  chaos: 'consumers.slow last-release.slow serverless.slow silence.slow steps.slow workerd.slow',
   chat: 'guide.slow',
   cli: 'doctor-deployed.slow',
   console: `behind-proxy.slow failures.slow jobs.slow on-call.slow pages.slow pictures.slow

@@ -77,4 +77,5 @@ export const migrationNames: readonly string[] = [
   '0072_consumers_and_lent_transactions',
   '0073_copies_and_erased_events',
   '0074_disable_after_ms',
+  '0075_cheaper_lone_events',
 ]
