@@ -85,6 +85,29 @@ it.each(files)('gives the same webhooks from %s', async (_name, file, ...flags) 
   })
 })
 
+const times = ['', 'NULL', 'none', '60000']
+
+it.each([
+  ['CSV', ['id,url,tenant,disable_after_ms', ...times.map((ms, n) => `${n},${url}${n},t${n},${ms}`)]],
+  [
+    'NDJSON',
+    ['', null, 'none', 60_000].map((ms, id) =>
+      JSON.stringify({ id, url: url + id, tenant: `t${id}`, disable_after_ms: ms }),
+    ),
+    '--table',
+  ],
+])('in %s, an empty disable_after_ms is the default, and none is never', async (_name, lines, ...flags) => {
+  const stream = freshName()
+  await cli(stream, lines.join('\n'), ...flags)
+  const { webhooks } = await client.webhooks.list({ stream })
+  expect(Object.fromEntries(webhooks.map((one) => [one.tenant, one.disableAfterMs]))).toEqual({
+    t0: 432_000_000,
+    t1: 432_000_000,
+    t2: null,
+    t3: 60_000,
+  })
+})
+
 it('cuts the same rows wherever a chunk ends', async () => {
   const bytes = Buffer.from('\ufeffa;b\r\n"é""\r\n";\r\n\r\n"";"""c"')
   for (let at = 0; at <= bytes.length; at++) {

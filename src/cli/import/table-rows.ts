@@ -64,6 +64,8 @@ function inputOf({ values, separator }: TableRow, flags: ImportFlags): Omit<Webh
     if ((field === 'active' || field === 'paused') && typeof value !== 'boolean')
       throw invalidInput(field, 'must be true or false')
     if (field === 'active') input.paused = !value
+    // to the server, its null means never
+    else if (field === 'disableAfterMs') input[field] = value === 'none' ? null : (value ?? undefined)
     else if (field !== 'id') input[field] = field === 'types' ? typesOf(value) : value
   }
   if (!values.id || !input.url) throw invalidInput(values.id ? 'url' : 'id', 'is missing')
