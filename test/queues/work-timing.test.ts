@@ -213,7 +213,10 @@ describe('a lease', () => {
     await spied.waitForCalls('extend_messages', 1)
     await clock.advance(70_000)
     await spied.waitForCalls('ack_messages', 1)
-    await vi.waitFor(() => expect(warned).toEqual(['A message was settled after its lease was lost']), 10_000)
+    await vi.waitFor(
+      () => expect(warned).toEqual(['A message was settled after its lease was lost, or it was erased']),
+      10_000,
+    )
     expect(await messageStates(open, 'late')).toMatchObject([{ state: 'leased', attempts: 2 }])
   })
 

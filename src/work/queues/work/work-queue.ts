@@ -451,7 +451,10 @@ function settle(
     parts.options.onSettled?.(isFollowed)
     if (held === false) {
       const facts = messageFacts(parts.queue, message)
-      parts.options.ports.log.warn(facts, `A ${nounOf(parts)} was settled after its lease was lost`)
+      parts.options.ports.log.warn(
+        facts,
+        `A ${nounOf(parts)} was settled after its lease was lost, or it was erased`,
+      )
     }
   })
 }
