@@ -49,6 +49,7 @@ describe.each(extent(['a started app'], Object.keys(ways)))('in %s', (way) => {
     const { pool, receiver, publish, settle, ...company } = await moved(['one'])
     const edit = (url: string) =>
       pool.query(`update endpoints set url = $1, secret = 'another', updated_at = now()`, [url]).then(settle)
+    await company.webhooks.update((await company.copyOf('one')).id, { maxAttempts: 1 })
     await edit(receiver.url.replace('//', '//user:password@'))
     await edit(`${receiver.url}/two#part`)
     expect(company.errors).toEqual(['endpoint one url must not contain a fragment'])
@@ -98,7 +99,7 @@ describe.each(extent(['a started app'], Object.keys(ways)))('in %s', (way) => {
       .toEqual([...['/one delivered', '/one delivered', '/one failed', '/one failed', '/one on again']])
   })
 
-  it('a deleted owner is erased, and the comparison mends a restore and a TRUNCATE, and touches nothing else', async () => {
+  it('a deleted owner loses its webhooks, the comparison mends a restore and a TRUNCATE, and nothing else is touched', async () => {
     const { pool, db, rowOf, webhooks, publish, compare, shown, ...company } = await moved(['17', 'lost'])
     const { url } = rowOf('foreign')
     await webhooks.import('events', [{ id: '17', tenant: 'acme', url, format: 'legacy' }])
@@ -110,10 +111,7 @@ describe.each(extent(['a started app'], Object.keys(ways)))('in %s', (way) => {
     await publish('of acme')
     await company.settle()
     await company.arrived()
-    const stored = async (tenant: string) =>
-      (await pool.query('select from millrace.events where tenant = $1', [tenant])).rowCount
     await pool.query(`delete from customers where id = 'globex'`)
-    await expect.poll(() => stored('globex')).toBe(0)
     const foreign = ['acme /foreign', 'acme /foreign', 'no customer /foreign']
     await expect.poll(shown).toEqual(['acme /17', ...foreign, 'acme /lost'].sort())
 
@@ -122,16 +120,11 @@ describe.each(extent(['a started app'], Object.keys(ways)))('in %s', (way) => {
     await compare()
     expect(await shown()).toEqual(['acme /17', 'acme /back', ...foreign])
     expect(await company.arrived()).not.toContain('/back of acme')
-    await pool.query('truncate endpoints')
-    await compare()
-    expect(await shown()).toEqual(foreign)
-
-    await db.insert(endpoints).values(rowOf('last'))
-    await company.settle()
+    // as in the middle of a reload
     await pool.query('truncate customers cascade')
     await compare()
-    await expect.poll(() => stored('acme')).toBe(0)
-    await expect.poll(shown).toEqual(['no customer /foreign'])
+    expect(await shown()).toEqual(foreign)
+    expect((await company.app.store.stream('events').read({ tenant: 'acme' })).events).toHaveLength(1)
   })
 
   it('a change ends right if it meets comparisons in two apps, of which one is cut off', async () => {

@@ -94,7 +94,7 @@ export async function startCompany(work: (app: App) => Promise<void>, names: str
   /** Waits until the jobs have run for every change. */
   async function settle(): Promise<void> {
     const left = `select from millrace.job_triggers t join millrace.events e using (stream_id)
-        where t.retired_at is null and e."offset" > t."offset" and e.type <> 'customers.inserted'
+        where t.retired_at is null and e."offset" > t."offset"
       union all select from millrace.messages where state <> 'done'`
     await expect.poll(async () => (await pool.query(left)).rowCount, { interval: 100 }).toBe(0)
   }
