@@ -99,7 +99,8 @@ export type FormatResult =
        * - A request that Millrace aborts, such as at a stop, has an `error` that begins with `aborted`. It is sent again
        *   with the same `attempt`.
        * - If a request is repeated within its attempt, such as with a new token after a 401, it gets the last answer.
-       * - On Cloudflare, a drain keeps one subrequest for each call.
+       * - On Cloudflare, a drain keeps one subrequest for each call. The next drain waits for its calls, so slow ones
+       *   delay a backlog.
        */
       onAnswer?: ((answer: AttemptAnswer) => unknown) | undefined
     }
@@ -115,8 +116,8 @@ export type FormatResult =
  * - Later events with the same key wait. Other keys go on, until 1,000 keys of that webhook are failing.
  * - Each process logs the error once an hour for each format, without the webhook's secrets.
  *
- * A format can run more than once for one request, so only its `onAnswer` may change anything. One that blocks the thread, such as
- * with an endless loop, blocks the whole process.
+ * A format can run more than once for one request, so only its `onAnswer` may change anything. One that blocks the
+ * thread, such as with an endless loop, blocks the whole process.
  */
 export type Format<Events extends EventMap = EventMap, Env = unknown> = (
   input: FormatInput<Events, Env>,
