@@ -3,6 +3,7 @@ import { days, defineApp, hours, type App } from '../../src/app/entries/node-app
 import type { DrivenPlatform, PlatformOptions } from '../edge/support/driven-platform.ts'
 import { usePlatform } from '../edge/support/use-platform.ts'
 import { startedApps, withObjects } from '../edge/support/ways.ts'
+import { extent } from '../support/extent.ts'
 
 const start = usePlatform()
 
@@ -38,10 +39,12 @@ async function publish(platform: DrivenPlatform, forMs: number): Promise<void> {
   await platform.advance(forMs)
 }
 
-it.for([
+const ways: [string, PlatformOptions][] = [
   ['started apps', startedApps],
   ['drains', withObjects],
-] as const)(
+]
+
+it.for(extent(ways.slice(0, 1), ways))(
   'W17: in %s, a quiet endpoint is only disabled when an event has used all its attempts, and a job is told',
   async ([, way]) => {
     const platform = await open(way, 503)

@@ -49,10 +49,12 @@ async function saved(platform: DrivenPlatform, id: string): Promise<number> {
   return (await platform.store.webhooks.attempts(id, { limit: 100 })).attempts.length
 }
 
-describe.for([
+const ways: [string, PlatformOptions][] = [
   ['started apps', startedApps],
   ['drains on Durable Objects', withObjects],
-] as const)('in %s', ([, way]) => {
+]
+
+describe.for(extent(ways.slice(1), ways))('in %s', ([, way]) => {
   it('W16: each attempt is reported, however it ends', async () => {
     const platform = await open(way)
     const once = { maxAttempts: 1, timeoutMs: 1_000 }
@@ -92,7 +94,9 @@ describe.for([
       },
     )
   })
+})
 
+describe.for(extent(ways.slice(0, 1), ways))('in %s', ([, way]) => {
   it('W16: no outcome is saved before its report, also under load, so a crash loses none', async () => {
     const written = new Set<number>()
     const platform = await open(way, ({ data }) => after(1_500).then(() => written.add(data)))
