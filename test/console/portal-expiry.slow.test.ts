@@ -163,10 +163,8 @@ async function embed(link: string): Promise<{ page: Page; frame: Frame }> {
   return { page, frame }
 }
 
-const renew = async (page: Page, more?: Partial<NewPortalLink>): Promise<void> =>
-  page
-    .locator('iframe')
-    .evaluate((frame: HTMLIFrameElement, url) => void (frame.src = url), await linkFor(more))
+const give = (page: Page, link: string): Promise<void> =>
+  page.locator('iframe').evaluate((frame: HTMLIFrameElement, url) => void (frame.src = url), link)
 
 describe.skipIf(!hasBrowser)('a portal whose link expires', { timeout }, () => {
   useConsole(
@@ -201,14 +199,49 @@ describe.skipIf(!hasBrowser)('a portal whose link expires', { timeout }, () => {
       await expect.poll(() => page.evaluate('told')).toEqual([{ type: 'millrace:expired' }])
 
       await page.evaluate('told.pop()')
-      await renew(page)
+      await give(page, await linkFor())
       await notice.waitFor({ state: 'detached' })
       expect([name, await contentOf(frame)]).toEqual([name, before])
       await end.click()
       await portal.getByText(done).first().waitFor()
     }
-    await renew(page, { tenant: 'globex' })
+    expectClean(page)
+  })
+
+  it('keeps nothing for a link with another tenant or other rights, and ignores the same link', async () => {
+    const expired = await linkFor({ tenant: 'globex' })
+    site.passTime(hourMs)
+    const { page, frame } = await embed(await linkFor())
+    await frame.getByRole('link', { name: 'Add endpoint' }).click()
+    await frame.getByLabel('Endpoint URL').waitFor()
+    await give(page, await linkFor({ readOnly: true }))
+    await frame.getByRole('heading', { name: 'Webhooks' }).waitFor()
+
+    await give(page, expired)
+    await frame.getByRole('heading', { name: 'This page has expired' }).waitFor()
+    expect(await frame.locator('body').innerText()).not.toContain('Billing')
+    const asked: unknown[] = []
+    page.on('request', (request) => {
+      if (request.url().endsWith('/session')) asked.push(request.headers().authorization)
+    })
+    const valid = await linkFor({ tenant: 'globex' })
+    for (const link of [expired, valid]) {
+      const entries = await page.evaluate(() => history.length)
+      await give(page, link)
+      await frame.waitForFunction((before) => history.length > before && location.hash === '#/', entries)
+    }
     await frame.getByText('No endpoints yet').waitFor()
+    expect(new Set(asked)).toEqual(new Set([`Bearer ${valid.split('#token=')[1]}`]))
+
+    // the entry of the first customer, which has the same address
+    const tokenOfEntry = await frame.evaluate(
+      () =>
+        new Promise((resolve) => {
+          addEventListener('popstate', () => resolve(history.state.token))
+          history.go(-3)
+        }),
+    )
+    expect(valid).toContain(`#token=${String(tokenOfEntry)}`)
     expectClean(page)
   })
 

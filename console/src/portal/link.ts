@@ -3,7 +3,6 @@ import type { Client } from 'millrace/client'
 import { isMillraceError, MillraceError } from 'millrace/errors'
 import { useEffect } from 'react'
 import { isExpired, openClient, queries, type Settings } from './api.ts'
-import { goTo } from './route.ts'
 import type { Texts } from './texts/en.ts'
 import { loadTexts } from './texts/texts.ts'
 import { currentToken } from './token.ts'
@@ -11,7 +10,6 @@ import { currentToken } from './token.ts'
 /** What the server has confirmed of a link. */
 export interface Link {
   client: Client
-  tenant: string | null
   stream: string
   expiresAtMs: number
   settings: Settings
@@ -55,18 +53,13 @@ async function readLink(signal: AbortSignal): Promise<Link> {
   const token = currentToken()
   if (!token) throw notValid()
   const client = openClient(token)
-  const { tenant, stream, expiresAt, portal = {}, appLogin } = await client.session.get({ signal })
+  const { stream, expiresAt, portal = {}, appLogin } = await client.session.get({ signal })
   // an admin's own login would show all customers
   if (appLogin) throw notValid()
-  const shown = queries.getQueryData<Link>(['session'])
-  if (shown !== undefined && (shown.tenant !== tenant || shown.stream !== (stream ?? ''))) {
-    // nothing of one customer may stay in the page of another
-    goTo()
-    location.reload()
-    return shown
-  }
   return {
-    ...{ client, tenant, stream: stream ?? '', settings: portal },
+    client,
+    stream: stream ?? '',
+    settings: portal,
     expiresAtMs: expiresAt === undefined ? Infinity : Date.parse(expiresAt),
     texts: await loadTexts(portal.language),
   }

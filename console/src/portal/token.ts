@@ -13,18 +13,35 @@ export function currentToken(): string | undefined {
  * refuse an embedded page its cookies and storage, or share them between two portals on one page. Since the browser sends it
  * nowhere by itself, a page that frames the portal has nothing to gain from a click on it.
  *
- * @param onNewLink another link was opened in this tab or frame, which still shows the same view
+ * @param onNewLink another link with the same access was opened here, and the view stays. Any other one reloads the page.
  */
 export function takeTokens(onNewLink: () => void): void {
   const first = tokenInAddress()
   token = first ?? (history.state as { token?: string } | null)?.token
   if (first !== null) history.replaceState({ token }, '', '#/')
+  // also for an entry with the same address, which may still have an earlier link
+  addEventListener('popstate', () => history.replaceState({ token }, ''))
   addEventListener('hashchange', ({ oldURL }) => {
     const given = tokenInAddress()
+    // nothing of one customer may stay in the page of another, whatever the server answers
+    if (given !== null && accessOf(given) !== accessOf(token)) return location.reload()
+    // a host that answers an expired link with the same one would be asked again without end
+    const isNew = given !== null && given !== token
     token = given ?? token
     history.replaceState({ token }, '', given === null ? undefined : oldURL)
-    if (given !== null) onNewLink()
+    if (isNew) onNewLink()
   })
+}
+
+/** The tenant, stream and rights that a token claims. Only good for comparing: nobody has checked its signature. */
+function accessOf(token = ''): string {
+  try {
+    const claims = /^mr_token_([\w-]+)/.exec(token)![1]!
+    const { tenantKey, stream, portal } = JSON.parse(atob(claims.replaceAll('-', '+').replaceAll('_', '/')))
+    return JSON.stringify([tenantKey, stream, portal.readOnly === true, portal.format, portal.formats])
+  } catch {
+    return token
+  }
 }
 
 export function tokenInAddress(): string | null {
