@@ -17,8 +17,11 @@ export function DataPreview({ id, offset }: { id: string; offset: number }): Rea
   }, [])
   const { data } = useQuery({
     queryKey: ['webhook', id, 'preview', offset],
-    queryFn: async ({ signal }) =>
-      (await client.webhooks.delivery(id, offset, { signal })).dataText?.slice(0, previewLength) ?? '',
+    async queryFn({ signal }) {
+      const { dataText } = await client.webhooks.delivery(id, offset, { signal })
+      // a copy, because a slice keeps the whole text in memory
+      return structuredClone(dataText?.slice(0, previewLength) ?? '')
+    },
     enabled: isInSight,
     // an event never changes
     staleTime: 'static',
