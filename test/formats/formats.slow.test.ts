@@ -170,7 +170,11 @@ describe.each(extent([1, formats.at(-1)!], formats))('a database that was filled
     expect(await select(app.db, 'select millrace.later()')).toEqual([7])
     const after = await custom()
     const all = ['SELECT', 'INSERT', 'UPDATE', 'DELETE']
-    const hasRuns = before.some((grant) => (grant as { name: string }).name === 'runs')
+    const had = (name: string) => before.some((grant) => (grant as { name: string }).name === name)
+    const hasRuns = had('runs')
+    const successors = Object.fromEntries(
+      ['route_to_jobs', 'fill_backlog', 'claim_backlog', 'first_pages'].filter(had).map((name) => [`${name}_2`, ['EXECUTE']]),
+    )
     const needed = {
       reader_states: ['SELECT', 'UPDATE', 'DELETE'],
       held_ranges: ['SELECT'],
@@ -181,7 +185,7 @@ describe.each(extent([1, formats.at(-1)!], formats))('a database that was filled
       run_events: hasRuns && format < 4 ? ['SELECT', 'INSERT'] : [],
     }
     // from format 7 on, a role has had these from the start
-    const added = Object.entries({ ...(format < 7 && needed), ancestry: ['SELECT'] }).flatMap(
+    const added = Object.entries({ ...(format < 7 && needed), ...successors, ancestry: ['SELECT'] }).flatMap(
       ([name, privileges]) =>
         privileges.map((privilege) => ({ role: limited.name, name, privilege, grantable: false })),
     )
@@ -244,6 +248,26 @@ it('lets roles with hand-picked grants go on migrating, adopting and failing run
     expect(await select(admin.db, `select has_table_privilege('millrace.${table}', 'insert')`)).toEqual([
       true,
     ])
+})
+
+it('lets a role with hand-picked grants go on finding work, where new functions are closed to PUBLIC', async () => {
+  const { db, addRole } = await createPlace()
+  await restore(db, 7)
+  const limited = await addRole('limited')
+  await grantAsIn(db, 7, limited.name)
+  await runScript(
+    db,
+    `revoke insert on millrace.api_keys from ${limited.name};
+    alter default privileges revoke execute on functions from public`,
+  )
+  await migrate(db, { files })
+  for (const call of [
+    'route_to_jobs()',
+    `fill_backlog(null, '1 hour')`,
+    `claim_backlog(gen_random_uuid(), 1000, 1, 60000, '{}')`,
+    `first_pages('{}', 1, 1000)`,
+  ])
+    expect(await select(limited.db, `select true from millrace.${call}`)).toEqual([true])
 })
 
 describe('a database in format 1', () => {

@@ -99,6 +99,7 @@ export function extendGrants(
     ...(routines.includes('continue_scans') ? grantsFor(needsOfCleanUp, grants, schema) : []),
     ...(routines.includes('renew_ancestry') ? grantsFor(needsOfAncestry, grants, schema) : []),
     ...(routines.includes('pass_on_events') ? grantsFor(needsOfErasures, grants, schema) : []),
+    ...(routines.includes('fill_backlog_2') ? grantsFor(needsOfLooks, grants, schema) : []),
   ].map(ifItExists)
 }
 
@@ -151,6 +152,14 @@ const needsOfErasures: Needs = {
   'INSERT runs': [['SELECT, INSERT', 'run_events']],
   'DELETE runs': [['SELECT, INSERT', 'run_events']],
   'INSERT job_alerts': [['SELECT, INSERT, UPDATE', 'failed_events']],
+}
+
+/** These functions and their callers now call their successors, which run with the caller's privileges too. */
+const needsOfLooks: Needs = {
+  'EXECUTE route_to_jobs': [['EXECUTE', 'route_to_jobs_2']],
+  'EXECUTE fill_backlog': [['EXECUTE', 'fill_backlog_2']],
+  'EXECUTE claim_backlog': [['EXECUTE', 'claim_backlog_2']],
+  'EXECUTE first_pages': [['EXECUTE', 'first_pages_2']],
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {
