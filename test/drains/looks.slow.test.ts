@@ -141,6 +141,7 @@ describe('with a job, two customers and a webhook for all events', () => {
   it.for([
     { ends: 'with the stream', request: {}, a: [1, 2, 3], page: { next: 4, more: false } },
     { ends: 'at its number of events', request: { pageEvents: 2 }, a: [1, 2], page: { next: 2, more: true } },
+    { ends: 'at once, without room', request: { tenantEvents: 0 }, a: [], page: { next: 0, more: true } },
     {
       ends: 'with the event that fills it',
       request: { pageBytes: 3_300 },

@@ -26,7 +26,7 @@ BEGIN
       p_horizons := p_horizons || jsonb_build_object(v_start.stream_id, v_horizon);
     END IF;
     v_rows := '{}';
-    v_more := false;
+    v_more := p_max_events < 1;
     -- As in read_events, this snapshot is newer than the horizon. `= ANY` and the order by tenant select the index of tenants.
     FOR v_event IN
       (SELECT e."offset", e.type, e.key, e.data, e.headers, e.published_at, e.tenant FROM "millrace"."events" e
