@@ -168,6 +168,33 @@ describe('events of many tenants', () => {
     })
   })
 
+  it('W1: wait behind an open publish, after the sequence was set back to the last event', async () => {
+    for (const tenant of tenantsOf(2)) await world.webhook({ tenant })
+    const [offset] = await publish('t0')
+    await (await publishOpenly('t1')).query('rollback')
+    const { routed } = await claim({ streams: 'all' })
+    await world.sql(`select setval('millrace.event_offset', max("offset")) from millrace.events`)
+    await publishOpenly('t1')
+    await publish('t1')
+    expect(await claim({ streams: 'all' }, routed)).toMatchObject({ held: true, webhooks: [] })
+    expect((await claim({ streams: 'all', webhooks: await idsOf('t1') })).webhooks).toMatchObject([{ offset }])
+  })
+
+  it('are claimed without reading all leases once for each stream', async () => {
+    await withLease()
+    const scansFor = async (streams: number): Promise<number> => {
+      const session = await world.transaction(
+        `select from millrace.claim_webhooks_and_events(false, array(select generate_series(1, ${streams})),
+          '{}', '{}', gen_random_uuid(), 1000, 0, 0, null, '{}', 0, 0, '{}')`,
+      )
+      const { rows } = await session.query<{ scans: number }>(
+        `select pg_stat_get_xact_numscans('millrace.webhook_leases'::regclass)::integer as scans`,
+      )
+      return rows[0]!.scans
+    }
+    expect(await scansFor(20)).toBe(await scansFor(1))
+  })
+
   it('W1: are not passed while they are uncommitted, by a worker that looks for the earliest one', async () => {
     for (const tenant of tenantsOf(2)) await world.webhook({ tenant })
     const [streamId] = (await claim({ streams: 'all' })).routed.keys()

@@ -137,7 +137,9 @@ BEGIN
           ORDER BY "millrace"."format_key"(w.stream_id, w.format) LIMIT 1) AS has_shared,
         l.horizon, ARRAY(SELECT e."offset" FROM "millrace"."events" e
           WHERE e.stream_id = v_stream AND e."offset" > l.horizon ORDER BY e."offset" LIMIT 64) AS since
-      INTO v_found FROM (SELECT max(l.horizon) AS horizon FROM "millrace"."webhook_leases" l WHERE l.stream_id = v_stream) l;
+      INTO v_found FROM (
+        -- only for the first stream, because it reads all leases
+        SELECT max(l.horizon) AS horizon FROM "millrace"."webhook_leases" l WHERE l.stream_id = v_stream AND v_stream = v_asked[1]) l;
     v_has_others := v_has_others OR v_found.has_shared OR NOT v_found.has_tenants;
     CONTINUE WHEN NOT v_found.has_tenants;
     v_streams := v_streams || v_stream;
@@ -310,8 +312,10 @@ BEGIN
     v_lease_until := clock_timestamp() + p_lease_ms * interval '1 millisecond';
     SET LOCAL synchronous_commit = off;
     PERFORM "millrace"."lease_webhooks"(v_rows, p_token, v_lease_until);
+    -- No horizon above an event that exists: if somebody sets the sequence back, the offsets after the last one are taken again.
+    v_head := v_heads[cardinality(v_heads)];
     INSERT INTO "millrace"."webhook_leases" (token, webhook_ids, held, ends_at, stream_id, horizon)
-      VALUES (p_token, v_ids, cardinality(v_ids), v_lease_until, v_streams[1], v_horizons[1]);
+      VALUES (p_token, v_ids, cardinality(v_ids), v_lease_until, v_streams[1], CASE WHEN v_head > 0 THEN least(v_horizons[1], v_head) END);
     o_webhooks := "millrace"."describe_webhooks"(v_ids, v_offsets, v_heads);
   END IF;
   FOR n IN 1 .. coalesce(cardinality(v_streams), 0) LOOP

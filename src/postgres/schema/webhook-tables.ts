@@ -150,7 +150,7 @@ export function webhookTables(schema: PgSchema) {
     held: integer('held').notNull(),
     /** The first of the leases ends then, or later if it was renewed. */
     endsAt: timestamptz('ends_at').notNull(),
-    /** A stream that the claim looked at, and its horizon then. Later claims go on from there. */
+    /** A stream that the claim looked at, and at most its horizon then. Later claims go on from there. */
     streamId: integer('stream_id'),
     horizon: bigint('horizon', { mode: 'number' }),
   })
