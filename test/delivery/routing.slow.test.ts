@@ -177,7 +177,9 @@ describe('events of many tenants', () => {
     await publishOpenly('t1')
     await publish('t1')
     expect(await claim({ streams: 'all' }, routed)).toMatchObject({ held: true, webhooks: [] })
-    expect((await claim({ streams: 'all', webhooks: await idsOf('t1') })).webhooks).toMatchObject([{ offset }])
+    expect((await claim({ streams: 'all', webhooks: await idsOf('t1') })).webhooks).toMatchObject([
+      { offset },
+    ])
   })
 
   it('are claimed without reading all leases once for each stream', async () => {

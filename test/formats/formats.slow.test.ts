@@ -173,7 +173,9 @@ describe.each(extent([1, formats.at(-1)!], formats))('a database that was filled
     const had = (name: string) => before.some((grant) => (grant as { name: string }).name === name)
     const hasRuns = had('runs')
     const successors = Object.fromEntries(
-      ['route_to_jobs', 'fill_backlog', 'claim_backlog', 'first_pages'].filter(had).map((name) => [`${name}_2`, ['EXECUTE']]),
+      ['route_to_jobs', 'fill_backlog', 'claim_backlog', 'first_pages']
+        .filter(had)
+        .map((name) => [`${name}_2`, ['EXECUTE']]),
     )
     const needed = {
       reader_states: ['SELECT', 'UPDATE', 'DELETE'],
