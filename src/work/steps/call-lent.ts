@@ -11,6 +11,11 @@ const longMs = 15_000
 /** Databases for which that was looked into. */
 const checked = new WeakSet<object>()
 
+function nextTick(): Promise<void> {
+  const { process } = globalThis as { process?: { nextTick?: (then: () => void) => void } }
+  return new Promise((resolve) => (process?.nextTick ?? queueMicrotask)(resolve))
+}
+
 /**
  * Calls the user's function with a transaction that is lent. It resolves when the function and all its statements have ended. If the
  * attempt is cut off, it rejects as soon as the transaction can roll back, whatever the function does.
@@ -23,12 +28,16 @@ export async function callLent(
 ): Promise<unknown> {
   const { log } = code.ports
   const loan = loanOf(tx)!
+  // the statements of Prisma don't pass through the loan
+  const isUngated = isPrisma8(tx) || hasMethod(tx, '$queryRawUnsafe')
   const checkRights = (): void => void (checked.add(db), logMissingRights(db, log))
   const timer = checked.has(db) ? undefined : systemClock.setTimeout(checkRights, longMs)
   try {
     const result = await attempt.unlessCutOff(async () => {
       const returned = await work(tx, attempt)
       if (loan.isBusy) await loan.idle()
+      // Prisma sends the statements of one tick together, so one that nobody awaits would take our last one's answer
+      else if (isUngated) await nextTick()
       return returned
     })
     if (loan.misuse !== undefined) throw loan.misuse
@@ -43,9 +52,7 @@ export async function callLent(
     return result
   } catch (error) {
     loan.isClosed = true
-    // the statements of Prisma don't pass through the loan
-    const mayBeBusy = loan.isBusy || isPrisma8(tx) || hasMethod(tx, '$queryRawUnsafe')
-    if (attempt.isOver && mayBeBusy && attempt.mark !== undefined)
+    if (attempt.isOver && (loan.isBusy || isUngated) && attempt.mark !== undefined)
       await cancelStatement(db, log, attempt.mark, loan)
     throw error
   } finally {
