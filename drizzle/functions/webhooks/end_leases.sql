@@ -4,12 +4,15 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, nested_loops) AS $$
 DECLARE
   v_tokens uuid[];
+  v_ended integer;
 BEGIN
   -- one that another worker is reviewing at this moment is left to the next review
   v_tokens := ARRAY(
     SELECT l.token FROM "millrace"."webhook_leases" l WHERE l.token = ANY (p_tokens) FOR UPDATE SKIP LOCKED);
-  UPDATE "millrace"."webhook_leases" l SET held = l.held - g.count
-    FROM unnest(p_tokens, p_counts) AS g (token, count) WHERE l.token = g.token AND l.token = ANY (v_tokens);
-  DELETE FROM "millrace"."webhook_leases" l WHERE l.token = ANY (v_tokens) AND l.held <= 0;
+  DELETE FROM "millrace"."webhook_leases" l WHERE l.token = ANY (v_tokens) AND l.held <= p_counts[array_position(p_tokens, l.token)];
+  GET DIAGNOSTICS v_ended = ROW_COUNT;
+  IF v_ended < cardinality(v_tokens) THEN
+    UPDATE "millrace"."webhook_leases" l SET held = l.held - p_counts[array_position(p_tokens, l.token)] WHERE l.token = ANY (v_tokens);
+  END IF;
 END
 $$;

@@ -36,7 +36,7 @@ DECLARE
   v_claims uuid[];
   v_counts integer[];
 BEGIN
-  SELECT * INTO v_held FROM "millrace"."hold_webhooks"(p_ids, p_tokens);
+  v_held := "millrace"."hold_webhooks"(p_ids, p_tokens);
   SELECT '{}'::text[] AS o_keys, '{}'::text[] AS o_data INTO v_dead;
   IF coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
     SELECT * INTO v_dead
@@ -53,7 +53,7 @@ BEGIN
           SELECT a.id FROM json_to_recordset(p_log) AS a (id text, outcome text) WHERE a.outcome = 'dead') THEN 128 ELSE 0 END
         FROM unnest(p_ids, p_flags) WITH ORDINALITY AS l (id, flags, place) ORDER BY l.place);
   END IF;
-  SELECT * INTO v_now FROM "millrace"."write_webhooks"(
+  v_now := "millrace"."write_webhooks"(
     v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,
     p_ids, p_offsets, p_flags, p_versions, p_disable, p_settled, p_lease_ms);
   SELECT array_agg(c.token), array_agg(c.count) INTO v_claims, v_counts
