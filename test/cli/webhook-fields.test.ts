@@ -120,9 +120,10 @@ describe('the fields of a webhook', () => {
   it('reach the engine', async () => {
     const client = createClient({ url: server.url, key: server.rootKey })
     const { id } = await client.webhooks.create({ ...shown, stream: 'sampled', url: samples.url[1] })
-    const [row] = await runQuery<{ json: string }>(
+    const [row] = await runQuery<{ json: string; few: string }>(
       server.db,
-      sql`select millrace.describe_webhooks(array[${id}::text], null, null) as json`,
+      sql`select millrace.describe_webhooks(array[${id}::text], null, null) as json,
+        millrace.describe_few_webhooks(array[${id}::text], null, null) as few`,
     )
     const described = JSON.parse(row!.json) as object
     expect(
@@ -132,6 +133,7 @@ describe('the fields of a webhook', () => {
     expect(readWebhooks(row!.json)[0], 'readWebhooks in src/webhooks/engine/claim.ts').toMatchObject(
       Object.fromEntries(ofEngine.map((name) => [name, shown[name]])),
     )
+    expect(readWebhooks(row!.few), 'describe_few_webhooks.sql').toStrictEqual(readWebhooks(row!.json))
   })
 
   it('are used in src/webhooks/engine, beyond the claim', () => {

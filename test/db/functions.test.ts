@@ -416,6 +416,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     const lane = [['w'], [2], [16], [0], '{"w":"why"}', '{"w":{"to":9,"open":[3]}}']
     await call('hold_webhooks', ['w'], [token])
     await call('describe_webhooks', ['w'], null, null)
+    await call('describe_few_webhooks', ['w'], null, null)
     await call('route_events', [1], [null], [10], 1, token)
     await call('route_to_webhooks', [1], [null], [10], 1, token, [''])
     await call('format_key', 1, 'legacy')

@@ -1,7 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { sleep } from '../../src/base/ports/sleep.ts'
 import { createSystemPorts } from '../../src/base/ports/system-ports.ts'
-import { claimWebhooks, type ClaimRequest } from '../../src/webhooks/engine/claim.ts'
+import { claimWebhooks, readWebhooks, type ClaimRequest } from '../../src/webhooks/engine/claim.ts'
 import { drain } from './support/drain.ts'
 import { writeOutcomes, type DeliveryRow } from '../../src/webhooks/engine/write-outcomes.ts'
 import { createGate } from '../support/receiver.ts'
@@ -273,6 +273,31 @@ describe('races at the database', () => {
     expect(await world.sql(left)).toHaveLength(2)
     await flush(true)
     expect(await world.sql(left)).not.toContainEqual({ token })
+  })
+
+  it('both descriptions of webhooks say the same, and an earlier release gets the one that it reads', async () => {
+    const ids = [(await world.webhook()).id, (await world.webhook()).id]
+    await world.publish(['k'])
+    const [earlier] = await world.sql<{ lists: { id: string[] } }>(`select o_webhooks::json as lists
+      from millrace.claim_webhooks(true, '{}', '{}', '{}', gen_random_uuid(), 1000, 5, 5, null, '{}')`)
+    expect(earlier!.lists.id.toSorted()).toEqual(ids.toSorted())
+    await world.sql(
+      `with rare as (
+        update millrace.webhooks set format = 'own', description = 'd', credentials_origin = '', sealed_headers = 'h',
+          filter = json_build_object('type', repeat('x', 5000)), disable_after_ms = 7, settled = '{"to":3,"open":[2]}',
+          "offset" = 1, due_at = now(), expires_at = now() + interval '2 hours' where id = $1
+      ), dead as (insert into millrace.deliveries (webhook_id, "offset", state) values ($1, 1, 'dead'))
+      insert into millrace.webhook_secrets (id, webhook_id, sealed, expires_at) values ('old', $1, 's', now() + interval '1 hour')`,
+      [ids[1]],
+    )
+    const both = `select millrace.describe_webhooks($1, '{5,NULL}', '{NULL,9}') as lists,
+      millrace.describe_few_webhooks($1, '{5,NULL}', '{NULL,9}') as few`
+    const [described] = await world.sql<{ lists: string; few: string }>(both, [ids])
+    expect(readWebhooks(described!.few)).toStrictEqual(readWebhooks(described!.lists))
+    for (const trouble of [`state = 'blocked'`, `state = 'dead', "offset" = 2`]) {
+      await world.sql(`update millrace.deliveries set ${trouble}`)
+      expect(await world.sql(both, [ids])).toMatchObject([{ few: null }])
+    }
   })
 
   it('a database of another environment hands out nothing (W7)', async () => {

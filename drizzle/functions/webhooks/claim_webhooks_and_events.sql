@@ -316,7 +316,9 @@ BEGIN
     v_head := v_heads[cardinality(v_heads)];
     INSERT INTO "millrace"."webhook_leases" (token, webhook_ids, held, ends_at, stream_id, horizon)
       VALUES (p_token, v_ids, cardinality(v_ids), v_lease_until, v_streams[1], CASE WHEN v_head > 0 THEN least(v_horizons[1], v_head) END);
-    o_webhooks := "millrace"."describe_webhooks"(v_ids, v_offsets, v_heads);
+    o_webhooks := coalesce(
+      CASE WHEN cardinality(v_ids) <= 10 AND 'webhook rows' = ANY (p_key_ids) THEN "millrace"."describe_few_webhooks"(v_ids, v_offsets, v_heads) END,
+      "millrace"."describe_webhooks"(v_ids, v_offsets, v_heads));
   END IF;
   FOR n IN 1 .. coalesce(cardinality(v_streams), 0) LOOP
     v_through := v_through || json_build_array(v_streams[n], v_ends[n]);

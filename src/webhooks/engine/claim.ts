@@ -191,6 +191,9 @@ export function tokensOfWorker(): () => string {
   return () => worker + crypto.randomUUID().slice(half)
 }
 
+/** Among the ids of the keys, this says that a worker can read what `describe_few_webhooks` returns. */
+const knowsRows = 'webhook rows'
+
 const claimStatement = fixedStatement(
   (
     named,
@@ -222,7 +225,7 @@ export async function claimWebhooks(db: Db, request: ClaimRequest): Promise<Clai
       limit,
       tenantLimit,
       environment,
-      arrayLiteral([...keyIds, knowsCredentials, knowsLargeFilters]),
+      arrayLiteral([...keyIds, knowsCredentials, knowsLargeFilters, knowsRows]),
       events,
       bytes,
       JSON.stringify(positions),
@@ -290,8 +293,37 @@ interface DescribedWebhook extends Omit<
   trouble: { recorded: number[] | null; units: string[] | null; unorderedRetries: number } | null
 }
 
-/** Reads what `describe_webhooks` returns. */
+/** What `describe_few_webhooks` returns for each. It has null for undefined. */
+interface DescribedRow extends Omit<ClaimedWebhook, 'secrets' | 'secretsForMs'> {
+  expiresInMs: number | null
+  secrets: { id: string; sealed: string; expiresInMs: number | null }[]
+}
+
+const defaultDisableAfterMs = 432_000_000
+
+function readRow({ expiresInMs, secrets, ...row }: DescribedRow): ClaimedWebhook {
+  const expiries = [expiresInMs, ...secrets.map((secret) => secret.expiresInMs)].filter((ms) => ms !== null)
+  return {
+    ...row,
+    filterStamp: row.filterStamp ?? undefined,
+    giveUpOn: row.giveUpOn ?? undefined,
+    disableAfterMs: row.disableAfterMs === defaultDisableAfterMs ? undefined : row.disableAfterMs,
+    headers: row.headers ?? {},
+    credentials: row.credentials ?? undefined,
+    notes: row.notes ?? undefined,
+    secrets: secrets.map(({ id, sealed }) => ({ id, sealed })),
+    secretsForMs: expiries.length === 0 ? null : Math.min(...expiries),
+    signer: undefined,
+    agent: null,
+    recorded: [],
+    units: [],
+    unorderedRetries: 0,
+  }
+}
+
+/** Reads what `describe_webhooks` or `describe_few_webhooks` returns. */
 export function readWebhooks(json: string): ClaimedWebhook[] {
+  if (json.startsWith('[')) return (JSON.parse(json) as DescribedRow[]).map(readRow)
   const { secrets, ...lists } = JSON.parse(json) as DescribedColumns
   const webhooks = lists.id.map((id, n): ClaimedWebhook => {
     const trouble = lists.trouble[n]
