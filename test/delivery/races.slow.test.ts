@@ -300,6 +300,30 @@ describe('races at the database', () => {
     }
   })
 
+  it.each([
+    ['suspended = true', { state: 'paused' }, { offset: 1, held: false }],
+    ['lease_version = 9', { version: 9 }, { offset: 0, held: true }],
+    ['due_at = now()', { dueInMs: null }, { offset: 1, held: false }],
+    [`settled = '{"to":1,"open":[]}'`, {}, { offset: 1, held: false }],
+    ['failing_since = now()', {}, { offset: 1, held: false }],
+  ])('a flush that only gives webhooks back notices one with %s', async (change, news, stored) => {
+    const ids = [(await world.webhook()).id, (await world.webhook()).id]
+    await world.publish(['k'])
+    const token = crypto.randomUUID()
+    await claim({ token })
+    await world.sql(`update millrace.webhooks set ${change} where id = $1`, [ids[1]])
+    const done = { offset: 1, release: true, renew: false, succeeded: true }
+    const parts = ids.map((id) => flushPart(id, token, done))
+    expect((await writeOutcomes(world.db, parts, 30_000)).held).toMatchObject([{ state: 'active' }, news])
+    expect(
+      await world.sql(
+        `select "offset"::integer, lease_token is not null as held from millrace.webhooks
+          where num_nonnulls(due_at, settled, failing_since) = 0 order by id = $1`,
+        [ids[1]],
+      ),
+    ).toEqual([{ offset: 1, held: false }, stored])
+  })
+
   it('a database of another environment hands out nothing (W7)', async () => {
     await world.webhook()
     await world.publish(['k'])

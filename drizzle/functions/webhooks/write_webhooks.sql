@@ -41,7 +41,25 @@ DECLARE
   -- Earlier releases read disable_after as this long after the first failure, so it is that for every disable_after_ms.
   v_default_limit CONSTANT interval := interval '120 hours';
   v_lease CONSTANT interval := p_lease_ms * interval '1 millisecond';
+  v_released text[];
 BEGIN
+  -- Usually all went well, and the webhooks are given back. Setting up the statement below would cost more than that work.
+  IF p_flags <@ '{1,9}' AND p_not_healthy IS NULL AND p_disable IS NULL AND p_settled IS NULL THEN
+    WITH released AS (
+      UPDATE "millrace"."webhooks" w
+        SET "offset" = greatest(w."offset", l."offset"), saturated = false, lease_token = NULL, lease_until = NULL
+        FROM unnest(p_ids, p_offsets, p_versions) AS l (id, "offset", version)
+        WHERE w.id = ANY (p_held_ids) AND w.id = l.id AND w.lease_version = l.version
+          AND NOT w.suspended AND w.due_at IS NULL AND w.settled IS NULL
+        RETURNING w.id
+    )
+    SELECT ARRAY(SELECT r.id FROM released r) INTO v_released;
+    IF cardinality(v_released) = cardinality(p_held_ids) THEN
+      o_news := '[]';
+      RETURN;
+    END IF;
+    p_held_ids := ARRAY(SELECT unnest(p_held_ids) EXCEPT SELECT unnest(v_released));
+  END IF;
   WITH lane AS MATERIALIZED (
     SELECT l.id, l."offset", l.version, l.flags & 1 <> 0 AS release, l.flags & 2 <> 0 AS renew,
         l.flags & 4 <> 0 AS saturated, l.flags & 8 <> 0 AS succeeded, l.flags & 16 <> 0 AS failed,
