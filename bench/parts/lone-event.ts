@@ -50,6 +50,10 @@ async function loneEvents({ forwarder, count, next }: Site, events: number): Pro
 }
 
 async function atOnce({ forwarder, count, next }: Site, events: number): Promise<Sample> {
+  // a claim of many webhooks has statements of its own, which have to be planned first
+  await forwarder.publish(next(20))
+  await forwarder.deliver(20)
+  await forwarder.flush()
   await forwarder.publish(next(events))
   const claim = await count(() => forwarder.deliver(events))
   return { claim, flush: await count(forwarder.flush) }
