@@ -422,6 +422,48 @@ BEGIN
 END
 $$;
 --> statement-breakpoint
+-- From drizzle/functions/webhooks/describe_few_webhooks.sql
+-- Like describe_webhooks, but returns a JSON list of objects. That needs no aggregates, which cost most for a few webhooks.
+-- Returns null if one of them is an agent's, or has deliveries in trouble.
+CREATE OR REPLACE FUNCTION "millrace"."describe_few_webhooks"(p_ids text[], p_offsets bigint[], p_heads bigint[])
+RETURNS text
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off AS $$
+DECLARE
+  v_rows text[];
+BEGIN
+  SELECT ARRAY(SELECT (SELECT row_to_json(t)::text FROM (
+      SELECT w.id, w.stream_id AS "streamId", (SELECT s.name FROM "millrace"."streams" s WHERE s.id = w.stream_id) AS stream,
+          w.tenant, w.url, w.types, w.ordering, w.format, w.signature, w.max_attempts AS "maxAttempts",
+          w.schedule_ms AS "scheduleMs", w.jitter_percent AS "jitterPercent", w.give_up_on AS "giveUpOn",
+          w.disable_after_ms AS "disableAfterMs", w.timeout_ms AS "timeoutMs", w.rate_limit AS "rateLimit", w.headers,
+          w.event_headers AS "eventHeaders", w.header_prefix AS "headerPrefix", w.saturated, w.settled, w.lease_version AS version,
+          CASE WHEN NOT "millrace"."is_large_filter"(w.filter) THEN w.filter END AS filter,
+          CASE WHEN "millrace"."is_large_filter"(w.filter) THEN extract(epoch FROM w.updated_at)::text END AS "filterStamp",
+          CASE WHEN w.credentials_origin IS NOT NULL
+            THEN json_build_object('auth', w.sealed_auth, 'headers', w.sealed_headers) END AS credentials,
+          CASE WHEN "millrace"."format_key"(w.stream_id, w.format) <> ''
+            THEN json_build_object('description', w.description, 'metadata', w.metadata) END AS notes,
+          coalesce(p_offsets[n], w."offset") AS "offset", p_heads[n] AS head,
+          ceil(extract(epoch FROM w.due_at - now()) * 1000) AS "dueInMs",
+          ceil(extract(epoch FROM w.expires_at - now()) * 1000) AS "expiresInMs",
+          (SELECT i.format_1_through FROM "millrace"."installation" i WHERE i.singleton = 1) AS "format1Through",
+          ARRAY(
+            SELECT json_build_object('id', k.id, 'sealed', k.sealed, 'expiresInMs', ceil(extract(epoch FROM k.expires_at - now()) * 1000))
+              FROM "millrace"."webhook_secrets" k WHERE k.webhook_id = w.id AND (k.expires_at IS NULL OR k.expires_at > now())
+              ORDER BY k.expires_at DESC NULLS FIRST, k.created_at DESC) AS secrets
+        FROM "millrace"."webhooks" w
+        WHERE w.id = p_ids[n] AND w.format <> 'mcp' AND coalesce(
+          (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" > w."offset" ORDER BY d."offset" LIMIT 1),
+          (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)
+        ) IS NULL) t)
+    FROM generate_subscripts(p_ids, 1) n) INTO v_rows;
+  RETURN CASE WHEN array_position(v_rows, NULL) IS NULL THEN '[' || array_to_string(v_rows, ',') || ']' END;
+END
+$$;
+--> statement-breakpoint
 -- From drizzle/functions/webhooks/describe_webhooks.sql
 -- Returns everything that is needed to deliver to some webhooks, as a JSON object that has a list for each field: Postgres
 -- writes that in a third of the time that a list of objects takes. The three arrays are parallel: p_offsets has the offset
@@ -645,7 +687,9 @@ BEGIN
           ORDER BY "millrace"."format_key"(w.stream_id, w.format) LIMIT 1) AS has_shared,
         l.horizon, ARRAY(SELECT e."offset" FROM "millrace"."events" e
           WHERE e.stream_id = v_stream AND e."offset" > l.horizon ORDER BY e."offset" LIMIT 64) AS since
-      INTO v_found FROM (SELECT max(l.horizon) AS horizon FROM "millrace"."webhook_leases" l WHERE l.stream_id = v_stream) l;
+      INTO v_found FROM (
+        -- only for the first stream, because it reads all leases
+        SELECT max(l.horizon) AS horizon FROM "millrace"."webhook_leases" l WHERE l.stream_id = v_stream AND v_stream = v_asked[1]) l;
     v_has_others := v_has_others OR v_found.has_shared OR NOT v_found.has_tenants;
     CONTINUE WHEN NOT v_found.has_tenants;
     v_streams := v_streams || v_stream;
@@ -818,9 +862,13 @@ BEGIN
     v_lease_until := clock_timestamp() + p_lease_ms * interval '1 millisecond';
     SET LOCAL synchronous_commit = off;
     PERFORM "millrace"."lease_webhooks"(v_rows, p_token, v_lease_until);
+    -- No horizon above an event that exists: if somebody sets the sequence back, the offsets after the last one are taken again.
+    v_head := v_heads[cardinality(v_heads)];
     INSERT INTO "millrace"."webhook_leases" (token, webhook_ids, held, ends_at, stream_id, horizon)
-      VALUES (p_token, v_ids, cardinality(v_ids), v_lease_until, v_streams[1], v_horizons[1]);
-    o_webhooks := "millrace"."describe_webhooks"(v_ids, v_offsets, v_heads);
+      VALUES (p_token, v_ids, cardinality(v_ids), v_lease_until, v_streams[1], CASE WHEN v_head > 0 THEN least(v_horizons[1], v_head) END);
+    o_webhooks := coalesce(
+      CASE WHEN cardinality(v_ids) <= 10 AND 'webhook rows' = ANY (p_key_ids) THEN "millrace"."describe_few_webhooks"(v_ids, v_offsets, v_heads) END,
+      "millrace"."describe_webhooks"(v_ids, v_offsets, v_heads));
   END IF;
   FOR n IN 1 .. coalesce(cardinality(v_streams), 0) LOOP
     v_through := v_through || json_build_array(v_streams[n], v_ends[n]);
@@ -833,6 +881,28 @@ BEGIN
   SELECT least(ceil(extract(epoch FROM least(min(l.ends_at), "millrace"."next_retry_at"(v_formats, now())) - clock_timestamp()) * 1000),
       CASE WHEN v_missed OR NOT v_reviewed THEN 1000 END)
     INTO o_next_due_in_ms FROM "millrace"."webhook_leases" l WHERE l.ends_at > now();
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/end_leases.sql
+-- Notes that webhooks of these claims were given back: p_counts has their number for each claim. Forgets claims that hold none.
+CREATE OR REPLACE FUNCTION "millrace"."end_leases"(p_tokens uuid[], p_counts integer[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_hashjoin = off SET enable_mergejoin = off AS $$
+DECLARE
+  v_tokens uuid[];
+  v_ended integer;
+BEGIN
+  -- one that another worker is reviewing at this moment is left to the next review
+  v_tokens := ARRAY(
+    SELECT l.token FROM "millrace"."webhook_leases" l WHERE l.token = ANY (p_tokens) FOR UPDATE SKIP LOCKED);
+  DELETE FROM "millrace"."webhook_leases" l WHERE l.token = ANY (v_tokens) AND l.held <= p_counts[array_position(p_tokens, l.token)];
+  GET DIAGNOSTICS v_ended = ROW_COUNT;
+  IF v_ended < cardinality(v_tokens) THEN
+    UPDATE "millrace"."webhook_leases" l SET held = l.held - p_counts[array_position(p_tokens, l.token)] WHERE l.token = ANY (v_tokens);
+  END IF;
 END
 $$;
 --> statement-breakpoint
@@ -1064,7 +1134,7 @@ BEGIN
       p_horizons := p_horizons || jsonb_build_object(v_start.stream_id, v_horizon);
     END IF;
     v_rows := '{}';
-    v_more := false;
+    v_more := p_max_events < 1;
     -- As in read_events, this snapshot is newer than the horizon. `= ANY` and the order by tenant select the index of tenants.
     FOR v_event IN
       (SELECT e."offset", e.type, e.key, e.data, e.headers, e.published_at, e.tenant FROM "millrace"."events" e
@@ -1271,6 +1341,234 @@ $$;
 CREATE OR REPLACE FUNCTION "millrace"."first_pages"(p_ids text[], p_max_events integer, p_max_bytes integer) RETURNS text
 LANGUAGE sql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
   SELECT "millrace"."first_pages_2"(p_ids, p_max_events, p_max_bytes, '{}')
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/write_webhooks.sql
+-- Writes the state of webhooks locked by hold_webhooks: their offset, whether they work, and whether the lease is
+-- kept.
+--
+-- p_flags is a sum: 1 releases the lease, 2 renews it, 4: as many deliveries are in trouble as allowed, 8: an
+-- attempt has succeeded, 16: the last attempt failed, 32: deliveries in trouble were written, 64: the caller knows that
+-- the webhook was changed, 128: an event has failed its last attempt. p_disable has the reasons for webhooks to disable, by
+-- id, and p_settled what is done beyond the offset.
+--
+-- A webhook is also disabled when an event fails its last attempt, and all attempts have failed for disable_after_ms.
+--
+-- After a change, the next worker has to look at all events after the offset again, because it may want some that this
+-- one has skipped. So the offset stays. The lease is only released if the caller knows about the change, because only
+-- then does p_settled list what must not be sent again.
+--
+-- o_news has, as JSON, the state of webhooks for which it is news to the caller: those that are no longer active
+-- (or whose tenant is suspended, which counts as paused), have a retry, or have another version than in p_versions.
+-- o_kept has the webhooks that were to be released, but weren't because of such a change. The other results are the
+-- operational events: a webhook works again, or was disabled.
+CREATE OR REPLACE FUNCTION "millrace"."write_webhooks"(
+  p_held_ids text[],
+  p_not_healthy text[],
+  p_states text[],
+  p_failing_since timestamptz[],
+  p_disable_after timestamptz[],
+  p_ids text[],
+  p_offsets bigint[],
+  p_flags integer[],
+  p_versions bigint[],
+  p_disable json,
+  p_settled json,
+  p_lease_ms integer,
+  OUT o_news text,
+  OUT o_kept text[],
+  OUT o_types text[],
+  OUT o_keys text[],
+  OUT o_data text[]
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_nestloop = off SET enable_mergejoin = off AS $$
+DECLARE
+  -- Earlier releases read disable_after as this long after the first failure, so it is that for every disable_after_ms.
+  v_default_limit CONSTANT interval := interval '120 hours';
+  v_lease CONSTANT interval := p_lease_ms * interval '1 millisecond';
+  v_released text[];
+BEGIN
+  -- Usually all went well, and the webhooks are given back. Setting up the statement below would cost more than that work.
+  IF p_flags <@ '{1,9}' AND p_not_healthy IS NULL AND p_disable IS NULL AND p_settled IS NULL THEN
+    WITH released AS (
+      UPDATE "millrace"."webhooks" w
+        SET "offset" = greatest(w."offset", l."offset"), saturated = false, lease_token = NULL, lease_until = NULL
+        FROM unnest(p_ids, p_offsets, p_versions) AS l (id, "offset", version)
+        WHERE w.id = ANY (p_held_ids) AND w.id = l.id AND w.lease_version = l.version
+          AND NOT w.suspended AND w.due_at IS NULL AND w.settled IS NULL
+        RETURNING w.id
+    )
+    SELECT ARRAY(SELECT r.id FROM released r) INTO v_released;
+    IF cardinality(v_released) = cardinality(p_held_ids) THEN
+      o_news := '[]';
+      RETURN;
+    END IF;
+    p_held_ids := ARRAY(SELECT unnest(p_held_ids) EXCEPT SELECT unnest(v_released));
+  END IF;
+  WITH lane AS MATERIALIZED (
+    SELECT l.id, l."offset", l.version, l.flags & 1 <> 0 AS release, l.flags & 2 <> 0 AS renew,
+        l.flags & 4 <> 0 AS saturated, l.flags & 8 <> 0 AS succeeded, l.flags & 16 <> 0 AS failed,
+        l.flags & 32 <> 0 AS troubled, l.flags & 64 <> 0 AS changed,
+        p_disable ->> l.id AS disable, coalesce(h.state, 'active') AS was, h.failing_since AS failed_since,
+        p_disable ->> l.id IS NOT NULL OR (l.flags & 152 = 144 AND h.disable_after - v_default_limit + (
+          SELECT w.disable_after_ms * interval '1 millisecond' FROM "millrace"."webhooks" w WHERE w.id = l.id
+        ) < clock_timestamp()) AS over
+      FROM unnest(p_ids, p_offsets, p_flags, p_versions) AS l (id, "offset", flags, version)
+      LEFT JOIN unnest(p_not_healthy, p_states, p_failing_since, p_disable_after)
+        AS h (id, state, failing_since, disable_after) ON h.id = l.id
+  ), flushed AS (
+    UPDATE "millrace"."webhooks" w SET
+        "offset" = CASE WHEN w.lease_version = l.version THEN greatest(w."offset", l."offset") ELSE w."offset" END,
+        -- the change may have made room
+        saturated = l.saturated AND w.lease_version = l.version,
+        settled = CASE
+          WHEN w.lease_version <> l.version AND NOT l.changed THEN w.settled
+          WHEN w.lease_version <> l.version OR greatest((coalesce(p_settled -> l.id, w.settled) ->> 'to')::bigint,
+            (coalesce(p_settled -> l.id, w.settled) -> 'done' ->> -1)::bigint) > l."offset"
+          THEN coalesce(p_settled -> l.id, w.settled) END,
+        lease_token = CASE WHEN l.release AND (l.changed OR w.lease_version = l.version) THEN NULL
+          ELSE w.lease_token END,
+        -- Keeping the old end saves index updates. An end that is near is always replaced: a claim that saw it pass
+        -- has older data than what is written here, and must find the row changed.
+        lease_until = CASE WHEN l.release AND (l.changed OR w.lease_version = l.version) THEN NULL
+          WHEN l.renew OR w.lease_until < clock_timestamp() + v_lease / 2 THEN clock_timestamp() + v_lease
+          ELSE w.lease_until END,
+        -- a webhook without a retry only gets one when rows are written
+        due_at = CASE WHEN w.due_at IS NOT NULL OR l.troubled THEN (
+          SELECT d.due_at FROM "millrace"."deliveries" d
+            WHERE d.webhook_id = w.id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1) END,
+        failing_since = CASE
+          WHEN l.succeeded AND NOT l.failed THEN NULL
+          WHEN l.succeeded THEN clock_timestamp()
+          WHEN l.failed THEN coalesce(w.failing_since, clock_timestamp())
+          ELSE w.failing_since END,
+        disable_after = CASE
+          -- once it is enabled again, its time starts anew
+          WHEN l.over OR (l.succeeded AND NOT l.failed) THEN NULL
+          WHEN l.succeeded THEN clock_timestamp() + v_default_limit
+          WHEN l.failed THEN coalesce(w.disable_after, clock_timestamp() + v_default_limit)
+          ELSE w.disable_after END,
+        state = CASE WHEN w.state = 'active' AND l.over THEN 'disabled' ELSE w.state END,
+        state_reason = CASE WHEN w.state <> 'active' THEN w.state_reason ELSE coalesce(l.disable,
+          CASE WHEN l.over THEN (
+            SELECT format('every attempt has failed for %s %s%s', w.disable_after_ms / u.ms, u.name,
+                CASE WHEN w.disable_after_ms > u.ms THEN 's' END)
+              FROM (VALUES (86400000, 'day'), (3600000, 'hour'), (60000, 'minute'), (1000, 'second'), (1, 'millisecond')) AS u (ms, name)
+              WHERE w.disable_after_ms % u.ms = 0 ORDER BY u.ms DESC LIMIT 1) END, w.state_reason) END,
+        updated_at = CASE WHEN w.state = 'active' AND l.over THEN clock_timestamp() ELSE w.updated_at END
+      FROM lane l
+      WHERE w.id = ANY (p_held_ids) AND w.id = l.id
+      RETURNING w.id, w.stream_id, w.state, w.suspended, w.state_reason, w.due_at, w.lease_version, l.version,
+        l.release AND w.lease_token IS NOT NULL AS kept, l.failed_since,
+        CASE WHEN l.was = 'active' AND w.state = 'disabled' THEN 'webhook.disabled'
+          WHEN l.failed_since IS NOT NULL AND l.succeeded AND NOT l.failed AND NOT l.over
+          THEN 'webhook.recovered' END AS news
+  ), told AS (
+    -- for webhooks on the operational stream itself, only report that they were disabled, which happens once
+    SELECT f.id, f.news, CASE f.news
+        WHEN 'webhook.disabled' THEN json_build_object('webhookId', f.id, 'stream', s.name, 'reason', f.state_reason)
+        ELSE json_build_object('webhookId', f.id, 'stream', s.name, 'failingSince',
+          to_char(f.failed_since AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')) END AS data
+      FROM flushed f JOIN "millrace"."streams" s ON s.id = f.stream_id
+      WHERE f.news = 'webhook.disabled' OR (f.news IS NOT NULL AND s.name <> 'millrace.webhooks')
+  )
+  SELECT
+      (SELECT coalesce(json_agg(json_build_object('webhookId', f.id, 'state',
+        CASE WHEN f.suspended AND f.state = 'active' THEN 'paused' ELSE f.state END, 'version', f.lease_version,
+        'dueInMs', ceil(extract(epoch FROM f.due_at - clock_timestamp()) * 1000))), '[]')
+        FROM flushed f
+        WHERE f.state <> 'active' OR f.suspended OR f.due_at IS NOT NULL OR f.lease_version <> f.version)::text,
+      (SELECT array_agg(f.id) FROM flushed f WHERE f.kept),
+      (SELECT array_agg(t.news) FROM told t),
+      (SELECT array_agg(t.id) FROM told t),
+      (SELECT array_agg(t.data::text) FROM told t)
+    INTO o_news, o_kept, o_types, o_keys, o_data;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/flush_outcomes.sql
+-- Writes the outcomes of many webhooks: offsets, deliveries in trouble, the attempt log and leases. Publishes
+-- operational events, such as a disabled webhook. The arrays p_ids to p_versions, p_success_counts and p_successes
+-- have an entry for each webhook; write_webhooks and log_successes explain them. The lease token guards each
+-- webhook's part, so a worker that lost its lease changes nothing. The results are JSON: nothing was written for
+-- webhooks in o_lost, which lost their lease, and in o_busy, which someone else is changing right now. For all
+-- others, o_news has their state if it is news to the caller.
+--
+-- This is a function because sessions cache the plans of functions: as a plain statement, it took 2 ms to parse and
+-- plan, and 0.3 ms to run.
+CREATE OR REPLACE FUNCTION "millrace"."flush_outcomes"(
+  p_ids text[],
+  p_tokens uuid[],
+  p_offsets bigint[],
+  p_flags integer[],
+  p_versions bigint[],
+  p_disable json,
+  p_settled json,
+  p_rows json,
+  p_promote json,
+  p_log json,
+  p_success_counts integer[],
+  p_successes text[],
+  p_lease_ms integer,
+  OUT o_news text,
+  OUT o_busy text,
+  OUT o_lost text
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_held record;
+  v_dead record;
+  v_now record;
+  v_types text[];
+  v_told integer;
+  -- the claims whose webhooks were released, and how many webhooks of each
+  v_claims uuid[];
+  v_counts integer[];
+BEGIN
+  v_held := "millrace"."hold_webhooks"(p_ids, p_tokens);
+  SELECT '{}'::text[] AS o_keys, '{}'::text[] AS o_data INTO v_dead;
+  IF coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
+    SELECT * INTO v_dead
+      FROM "millrace"."write_deliveries"(
+        v_held.o_ids, p_rows, "millrace"."units_to_promote"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log);
+  END IF;
+  IF p_success_counts IS NOT NULL THEN
+    PERFORM "millrace"."log_successes"(p_ids, p_success_counts, p_successes, coalesce(v_held.o_busy || v_held.o_lost, '{}'));
+  END IF;
+  -- The log says which events have used their last attempt, whichever release the worker has.
+  IF p_log IS NOT NULL AND v_held.o_not_healthy IS NOT NULL THEN
+    p_flags := ARRAY(
+      SELECT l.flags | CASE WHEN l.id IN (
+          SELECT a.id FROM json_to_recordset(p_log) AS a (id text, outcome text) WHERE a.outcome = 'dead') THEN 128 ELSE 0 END
+        FROM unnest(p_ids, p_flags) WITH ORDINALITY AS l (id, flags, place) ORDER BY l.place);
+  END IF;
+  v_now := "millrace"."write_webhooks"(
+    v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,
+    p_ids, p_offsets, p_flags, p_versions, p_disable, p_settled, p_lease_ms);
+  SELECT array_agg(c.token), array_agg(c.count) INTO v_claims, v_counts
+    FROM (
+      SELECT l.token, count(*) FROM unnest(p_ids, p_tokens, p_flags) AS l (id, token, flags)
+        WHERE l.flags & 1 <> 0 AND l.id <> ALL (coalesce(v_held.o_busy || v_held.o_lost || v_now.o_kept, '{}'))
+        GROUP BY l.token
+    ) c;
+  IF v_claims IS NOT NULL THEN
+    PERFORM "millrace"."end_leases"(v_claims, v_counts);
+  END IF;
+  v_types := array_fill('webhook.exhausted'::text, ARRAY[coalesce(cardinality(v_dead.o_keys), 0)]) || v_now.o_types;
+  IF cardinality(v_types) > 0 THEN
+    SELECT a.o_stream_id INTO v_told FROM "millrace"."append"(
+      'millrace.webhooks', v_types, v_dead.o_keys || v_now.o_keys, v_dead.o_data || v_now.o_data,
+      array_fill(NULL::text, ARRAY[cardinality(v_types)]), NULL, NULL) a;
+    PERFORM "millrace"."wake_stream"(v_told);
+  END IF;
+  o_news := v_now.o_news;
+  o_busy := array_to_json(coalesce(v_held.o_busy, '{}'));
+  o_lost := array_to_json(coalesce(v_held.o_lost, '{}'));
+END
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/events/publish.sql

@@ -173,9 +173,9 @@ describe.each(extent([1, formats.at(-1)!], formats))('a database that was filled
     const had = (name: string) => before.some((grant) => (grant as { name: string }).name === name)
     const hasRuns = had('runs')
     const successors = Object.fromEntries(
-      ['route_to_jobs', 'fill_backlog', 'claim_backlog', 'first_pages']
+      ['route_to_jobs', 'fill_backlog', 'claim_backlog', 'first_pages', 'describe_webhooks']
         .filter(had)
-        .map((name) => [`${name}_2`, ['EXECUTE']]),
+        .map((name) => [name === 'describe_webhooks' ? 'describe_few_webhooks' : `${name}_2`, ['EXECUTE']]),
     )
     const needed = {
       reader_states: ['SELECT', 'UPDATE', 'DELETE'],
@@ -268,6 +268,7 @@ it('lets a role with hand-picked grants go on finding work, where new functions 
     `fill_backlog(null, '1 hour')`,
     `claim_backlog(gen_random_uuid(), 1000, 1, 60000, '{}')`,
     `first_pages('{}', 1, 1000)`,
+    `describe_few_webhooks('{}', '{}', '{}')`,
   ])
     expect(await select(limited.db, `select true from millrace.${call}`)).toEqual([true])
 })

@@ -154,12 +154,13 @@ const needsOfErasures: Needs = {
   'INSERT job_alerts': [['SELECT, INSERT, UPDATE', 'failed_events']],
 }
 
-/** These functions and their callers now call their successors, which run with the caller's privileges too. */
+/** The callers of these functions now call new ones, which run with the caller's privileges too. */
 const needsOfLooks: Needs = {
   'EXECUTE route_to_jobs': [['EXECUTE', 'route_to_jobs_2']],
   'EXECUTE fill_backlog': [['EXECUTE', 'fill_backlog_2']],
   'EXECUTE claim_backlog': [['EXECUTE', 'claim_backlog_2']],
   'EXECUTE first_pages': [['EXECUTE', 'first_pages_2']],
+  'EXECUTE describe_webhooks': [['EXECUTE', 'describe_few_webhooks']],
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {
