@@ -53,7 +53,10 @@ export class DrivenEndpoints {
         to: new URL(url).hostname.split('.')[0]!,
         url,
         sender,
-        headers: init.headers as Arrival['headers'],
+        // as a server reads them, whatever their spelling
+        headers: Object.fromEntries(
+          Object.entries(init.headers!).map(([name, value]) => [name.toLowerCase(), value]),
+        ),
       },
       ...{ body, data: /^\w+=/.test(body) ? NaN : (JSON.parse(body) as { data: number }).data },
       ...{ begun: this.#clock.now(), ended: Infinity, status: 0, cutAt: null },
