@@ -1,4 +1,5 @@
 import type { EventFilter } from '../../base/api/event-filter.ts'
+import { webhookSettings } from '../../base/api/webhook.ts'
 import type { FormatName } from '../../base/api/webhook-format.ts'
 import { arrayLiteral, numbersLiteral } from '../../postgres/db/array-literal.ts'
 import { databaseMsText } from '../../postgres/db/database-clock.ts'
@@ -299,25 +300,25 @@ interface DescribedRow extends Omit<ClaimedWebhook, 'secrets' | 'secretsForMs'> 
   secrets: { id: string; sealed: string; expiresInMs: number | null }[]
 }
 
-const defaultDisableAfterMs = 432_000_000
-
 function readRow({ expiresInMs, secrets, ...row }: DescribedRow): ClaimedWebhook {
   const expiries = [expiresInMs, ...secrets.map((secret) => secret.expiresInMs)].filter((ms) => ms !== null)
   return {
-    ...row,
-    filterStamp: row.filterStamp ?? undefined,
-    giveUpOn: row.giveUpOn ?? undefined,
-    disableAfterMs: row.disableAfterMs === defaultDisableAfterMs ? undefined : row.disableAfterMs,
-    headers: row.headers ?? {},
-    credentials: row.credentials ?? undefined,
-    notes: row.notes ?? undefined,
-    secrets: secrets.map(({ id, sealed }) => ({ id, sealed })),
-    secretsForMs: expiries.length === 0 ? null : Math.min(...expiries),
     signer: undefined,
     agent: null,
     recorded: [],
     units: [],
     unorderedRetries: 0,
+    // not first: Node 20 would give each object a shape of its own, which slows down every read of a field
+    ...row,
+    filterStamp: row.filterStamp ?? undefined,
+    giveUpOn: row.giveUpOn ?? undefined,
+    disableAfterMs:
+      row.disableAfterMs === webhookSettings.disableAfterMs.default ? undefined : row.disableAfterMs,
+    headers: row.headers ?? {},
+    credentials: row.credentials ?? undefined,
+    notes: row.notes ?? undefined,
+    secrets: secrets.map(({ id, sealed }) => ({ id, sealed })),
+    secretsForMs: expiries.length === 0 ? null : Math.min(...expiries),
   }
 }
 
