@@ -29,8 +29,11 @@ export const suites = {
   slow: { extent: 'short', allowance: 300 },
 }
 
-/** The number of shards of these suites. Each shard is a part of `.ci/run release`, and has to fit into half an hour. */
-export const releaseShards = { release: 6, platforms: 3 }
+/**
+ * The number of shards of each `npm run test:NAME`. Each shard is a part of `.ci/run release`, and has to fit into half
+ * an hour.
+ */
+export const releaseShards = { release: 6, platforms: 3, 'last-release': 2 }
 
 /** The CPU seconds that CI spends on release tests for recently changed folders. */
 const recentBudgetSeconds = 80

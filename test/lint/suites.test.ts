@@ -13,8 +13,8 @@ it('test/suites.mjs only lists files that exist', () => {
 })
 
 it("the release's parts run every test file, and none twice", () => {
-  const inParts = Object.entries(releaseShards).flatMap(([suite, count]) =>
-    shardsOf(runsOf(suite), 'full', count).flatMap(({ runs }) => runs),
+  const inParts = ['release', 'platforms'].flatMap((suite) =>
+    shardsOf(runsOf(suite), 'full', releaseShards[suite]).flatMap(({ runs }) => runs),
   )
   expect(inParts.map(nameOf).toSorted()).toEqual(allRuns().map(nameOf).toSorted())
   expect(new Set(inParts.map(({ file }) => file))).toEqual(
