@@ -36,7 +36,7 @@ export const suites = {
 export const releaseShards = { release: 6, platforms: 3, 'last-release': 2 }
 
 /** The CPU seconds that CI spends on release tests for recently changed folders. */
-const recentBudgetSeconds = 80
+const recentBudgetSeconds = 40
 /** The CPU seconds that `check:changed` spends on related tests. It skips slow files that you haven't edited. */
 export const changedBudgetSeconds = 40
 
@@ -109,13 +109,13 @@ const fromCiOn = named({
 
 /** These repeat what CI has in another way, or take long for a rare case. */
 const onlyInRelease = named({
-  app: 'chosen-jobs.slow first-call.slow held-keys.slow',
+  app: 'chosen-jobs.slow first-call.slow held-keys.slow testing.slow',
   cancel: 'key-turn.slow under-load.slow',
   chaos: 'consumers.slow last-release.slow serverless.slow silence.slow steps.slow workerd.slow',
   chat: 'guide.slow',
   cli: 'doctor-deployed.slow',
-  console: `behind-proxy.slow failures.slow jobs.slow on-call.slow pages.slow pictures.slow
-    readers.slow redrive.slow support-requests.slow webhooks.slow`,
+  console: `behind-proxy.slow failures.slow jobs.slow journeys.slow on-call.slow pages.slow
+    pictures.slow readers.slow redrive.slow support-requests.slow webhooks.slow`,
   databases: 'broken-off.slow http-suite.slow killed.slow many.slow moving.slow process.slow',
   db: `close.slow generate-migration.slow http-suite.slow migrate.slow own-pool.slow pglite.slow
     restored-privileges.slow search-path.slow upgrade.slow`,
@@ -153,6 +153,7 @@ const onlyInRelease = named({
     webhooks-of-tenants.slow`,
   steps: 'closed-runs-model.slow everywhere.slow pools.slow rest-of-program.slow',
   streams: 'many-subscribers.slow restart.slow',
+  year: 'year.slow',
 })
 
 /** These also run on Postgres 14, with a role that is no superuser. */

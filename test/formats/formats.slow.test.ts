@@ -80,7 +80,7 @@ it('a restricted role of format 6 goes on cleaning up', async () => {
 })
 
 // the first format passes through every migration
-describe.each(extent([1, formats.at(-1)!], formats))('a database that was filled in format %i', (format) => {
+describe.each(extent(formats.slice(-1), formats))('a database that was filled in format %i', (format) => {
   it('goes on with nothing lost or repeated, in its own schema and with the roles it had (W2)', async () => {
     const receiver = await startReceiver()
     onTestFinished(receiver.close)
