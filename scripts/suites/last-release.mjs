@@ -12,6 +12,9 @@ import { git } from './git.mjs'
 /** The tests, and the programs that they run: what users wrote against that release. */
 const releasePaths = ['test', 'vitest.config.ts', 'examples', 'docs', 'README.md', 'CHANGELOG.md', 'llms.txt']
 
+/** Copied, because a link would lead the bundlers and the workspace back to this checkout. */
+const installed = ['node_modules', 'console/node_modules', '.ci/provider-sdks/node_modules']
+
 /** Vitest's modes in that release, which together have all tests but the platforms'. */
 const modes = ['test', 'slow']
 
@@ -31,8 +34,9 @@ function makeProject(folder) {
   git('-C', folder, 'add', '--all')
   const author = ['-c', 'user.name=Test', '-c', 'user.email=test@example.com']
   git('-C', folder, ...author, 'commit', '--no-gpg-sign', '-m', 'Take the tests of the last release')
-  for (const flags of [[], ['--prefix', '.ci/provider-sdks', '--ignore-scripts']])
-    execFileSync('npm', ['ci', '--no-audit', '--no-fund', ...flags], { cwd: folder, stdio: 'inherit' })
+  for (const path of installed.filter((path) => existsSync(path)))
+    cpSync(path, join(folder, path), { recursive: true, verbatimSymlinks: true })
+  execFileSync(process.execPath, ['scripts/build.mjs'], { cwd: folder, stdio: 'inherit' })
 }
 
 /**
