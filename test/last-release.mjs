@@ -5,9 +5,19 @@
 export const lastRelease = 'c83801d0b904df81391a6ace45946794370e4e23'
 
 /**
- * A reason, and the failures that it explains. A failure is a line `test/FILE > TEST: MESSAGE`.
+ * The only changes to its tests, oldest first. These commits stub DNS and connections where a test names another machine,
+ * so that a hole in today's target guard can't let a request out.
+ */
+export const networkStubs = [
+  '82828da3155b764ca4e31317601c228efb893f4a',
+  '73fdc8623548f19c6e13db95222a3e927618dcd6',
+  'e2a51ad3b47a67f961031db44fd7b7125055d002',
+]
+
+/**
+ * A reason, and the failures that it explains. Each is the start of a line `FILE > TEST: MESSAGE`, without `test/`.
  *
- * @typedef {[reason: string, ...failures: RegExp[]]} Explanation
+ * @typedef {[reason: string, ...failures: string[]]} Explanation
  */
 
 /**
@@ -18,18 +28,47 @@ export const lastRelease = 'c83801d0b904df81391a6ace45946794370e4e23'
 const correctedResults = []
 
 /**
- * These tests reach into what no program can use.
+ * These tests reach into internals, or hold fixed what docs/operate/upgrade.md lets change.
  *
  * @type {Explanation[]}
  */
-const internals = []
+const internals = [
+  [
+    'It compares a whole result, which has gained a field.',
+    'health/disk.test.ts > estimates the size and growth of streams',
+    'http/node.test.ts > answers with the defaults and, this once, the secret',
+    'real-senders/preview.test.ts > a preview is the request that is then sent',
+  ],
+  [
+    'It compares the words of a message for people.',
+    'consumers/consumers.test.ts > C3: blocks at an event that its schema rejects',
+    'environment/adopt.test.ts > W7: in a named database, a worker without a log',
+    'queues/work-timing.test.ts > that is lost while its settling waits is told of once',
+  ],
+  [
+    'It asks for a case of each route, call, field or SQL function, and there are new ones.',
+    'cli/webhook-fields.test.ts > can be changed and reset by the command line',
+    'db/functions.test.ts > runs into none of them',
+    'http/access-matrix.test.ts > each operation at',
+    'library/http-parity.test.ts > everything that the HTTP API does',
+    'library/wakes.test.ts > has a case here',
+    'silence/operations.test.ts > N6: everything that locks or writes messages',
+  ],
+  [
+    "It expects its own manual to describe today's code.",
+    'cli/webhook-fields.test.ts > are all in docs/reference/http.md',
+    'docs/version.test.ts > is in the name of every package file',
+    'docs/version.test.ts > leads the changelog',
+  ],
+  ["It tests the project's own scripts, which have changed.", 'lint/affected-tests.test.ts'],
+]
 
 /**
  * @param {string} failure
  * @returns {string | undefined}
  */
 export function reasonFor(failure) {
-  return [...correctedResults, ...internals].find(([, ...patterns]) =>
-    patterns.some((pattern) => pattern.test(failure)),
+  return [...correctedResults, ...internals].find(([, ...starts]) =>
+    starts.some((start) => failure.startsWith(`test/${start}`)),
   )?.[0]
 }

@@ -1,10 +1,10 @@
-// Runs the last release's tests, unchanged, against today's code. Its arguments go to Vitest, such as a path or a shard.
+// Runs the last release's tests against today's code. Its arguments go to Vitest, such as a path or a shard.
 // It fails for each failure that test/last-release.mjs doesn't explain.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { chmodSync, cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { lastRelease, reasonFor } from '../../test/last-release.mjs'
+import { lastRelease, networkStubs, reasonFor } from '../../test/last-release.mjs'
 import { git } from './git.mjs'
 
 /** @typedef {{ passed: number, skipped: number, failures: string[] }} Counts */
@@ -34,6 +34,7 @@ function makeProject(folder) {
   git('-C', folder, 'add', '--all')
   const author = ['-c', 'user.name=Test', '-c', 'user.email=test@example.com']
   git('-C', folder, ...author, 'commit', '--no-gpg-sign', '-m', 'Take the tests of the last release')
+  for (const commit of networkStubs) git('-C', folder, ...author, 'cherry-pick', '--no-gpg-sign', commit)
   for (const path of installed.filter((path) => existsSync(path)))
     cpSync(path, join(folder, path), { recursive: true, verbatimSymlinks: true })
   execFileSync(process.execPath, ['scripts/build.mjs'], { cwd: folder, stdio: 'inherit' })
