@@ -60,6 +60,10 @@ const internals = [
     'docs/version.test.ts > is in the name of every package file',
     'docs/version.test.ts > leads the changelog',
   ],
+  [
+    "It gives a role the grants of 0.3.0 only after the last migration, so `migrate` can't extend them.",
+    'formats/releases.slow.test.ts > J1 J11: pools of this version take over',
+  ],
   ["It tests the project's own scripts, which have changed.", 'lint/affected-tests.test.ts'],
 ]
 

@@ -263,12 +263,12 @@ describe('the migration files', () => {
       text
         .split('\n')
         .filter((line) => !line.trimStart().startsWith('--'))
-        // names of settings of the session, of a stream, of headers, of the command and of the product, not of the schema
+        // names of settings of the session, of a stream, of headers, of a cursor, of the command and of the product, not of the schema
         .map((line) =>
           line
             .replaceAll('"millrace"', '')
             .replaceAll(
-              /millrace\.(held|offsets|announced|arriving|called_at|claims_next|database_identity|shared_dedupe_key|watch|worker|schedule:)|['"]millrace(-|\.(webhooks|jobs)?['"])|(`|of )millrace /g,
+              /millrace\.(held|offsets|announced|arriving|called_at|claims_next|database_identity|shared_dedupe_key|watch|worker|schedule:)|['"]millrace(-|\.(webhooks|jobs)?['"])|(`|of )millrace |DECLARE millrace_batch/g,
               '',
             ),
         )
