@@ -92,6 +92,8 @@ describe.each(Object.entries(ways))('with the newer code in %s', (_, start) => {
     expect(await web.job.signal(run, 'approval', 'yes')).toBe(true)
     const worker = open((data) => ({ dedupeKey: `new ${data.id}`, key: 'new' }), undefined, true)
     await start(worker.app)
+    // `result` locks the run for a moment, and a locked run keeps its earlier delay: see settle_early.sql
+    await worker.settled()
     expect(await worker.job.result(id)).toBe('yes')
     expect(await worker.job.get({ dedupeKey: 'new a' })).toMatchObject({ id })
     expect(await worker.job.get(run)).toBeUndefined()
