@@ -295,7 +295,10 @@ interface DescribedWebhook extends Omit<
 }
 
 /** What `describe_few_webhooks` returns for each. It has null for undefined. */
-interface DescribedRow extends Omit<ClaimedWebhook, 'secrets' | 'secretsForMs'> {
+interface DescribedRow extends Omit<
+  ClaimedWebhook,
+  'secrets' | 'secretsForMs' | 'signer' | 'agent' | 'recorded' | 'units' | 'unorderedRetries'
+> {
   expiresInMs: number | null
   secrets: { id: string; sealed: string; expiresInMs: number | null }[]
 }
