@@ -15,7 +15,8 @@ export const networkStubs = [
 ]
 
 /**
- * A reason, and the failures that it explains. Each is the start of a line `FILE > TEST: MESSAGE`, without `test/`.
+ * A reason, and the failures that it explains. Each is `FILE > START OF A TITLE`, or only `FILE` if that fails outside its
+ * tests.
  *
  * @typedef {[reason: string, ...failures: string[]]} Explanation
  */
@@ -25,7 +26,22 @@ export const networkStubs = [
  *
  * @type {Explanation[]}
  */
-const correctedResults = []
+const correctedResults = [
+  [
+    "Header names now go out as a format spells them. This test's `fetch` looks them up in lower case.",
+    'real-senders/shapes.slow.test.ts > W9 every receiver accepts the first attempt',
+  ],
+  [
+    'One failed request no longer disables an endpoint while it has attempts left.',
+    'delivery/operational-events.slow.test.ts > tell once that five days of failing disabled a webhook',
+  ],
+  [
+    'The gateway now resets a session as Neon does, and this test counts those statements.',
+    'runtime/cron.slow.test.ts > makes one statement when nothing is due',
+    'runtime/cron.slow.test.ts > Q1: a function at the edge claims, works and settles in two round trips',
+    'runtime/delivery.slow.test.ts > publishes with one round trip',
+  ],
+]
 
 /**
  * These tests reach into internals, or hold fixed what docs/operate/upgrade.md lets change.
@@ -36,7 +52,14 @@ const internals = [
   [
     'It compares a whole result, which has gained a field.',
     'health/disk.test.ts > estimates the size and growth of streams',
-    'http/node.test.ts > answers with the defaults and, this once, the secret',
+    ...[
+      'databases/http-suite.slow',
+      'db/http-suite.slow',
+      'http/node',
+      'http/node.slow',
+      'runtime/hyperdrive.slow',
+      'runtime/workerd.slow',
+    ].map((name) => `${name}.test.ts > answers with the defaults and, this once, the secret`),
     'real-senders/preview.test.ts > a preview is the request that is then sent',
   ],
   [
@@ -47,12 +70,34 @@ const internals = [
   ],
   [
     'It asks for a case of each route, call, field or SQL function, and there are new ones.',
+    'app/first-call.slow.test.ts > J1: the table has every call',
     'cli/webhook-fields.test.ts > can be changed and reset by the command line',
     'db/functions.test.ts > runs into none of them',
+    'fuzz/fuzz.slow.test.ts > answers each as its document says',
     'http/access-matrix.test.ts > each operation at',
     'library/http-parity.test.ts > everything that the HTTP API does',
     'library/wakes.test.ts > has a case here',
     'silence/operations.test.ts > N6: everything that locks or writes messages',
+    'silence/routing.slow.test.ts',
+  ],
+  [
+    "It lists Millrace's tables, or the grants on them and on its functions, and there are new ones.",
+    'db/runtime-role.slow.test.ts > is told by name what it lacks',
+    'formats/formats.slow.test.ts > extends the grants of the roles that run or publish',
+    'numbers/other-server.slow.test.ts',
+    'year/year.slow.test.ts > after 90 quiet days',
+  ],
+  [
+    "It takes the name of a cursor for the schema's.",
+    'db/migrate.slow.test.ts > write the schema in double quotes everywhere',
+  ],
+  [
+    "It expects certain sizes of a consumer's batches.",
+    'edge/consumers.slow.test.ts > C1: works off a backlog that needs several invocations',
+  ],
+  [
+    "It clicks through the portal, which now asks for a test event's type.",
+    'console/first-visit.slow.test.ts > leads a customer from an address to a first delivery',
   ],
   [
     "It expects its own manual to describe today's code.",
@@ -68,11 +113,11 @@ const internals = [
 ]
 
 /**
- * @param {string} failure
+ * @param {string} failure a line of test/support/summary-reporter.ts
  * @returns {string | undefined}
  */
 export function reasonFor(failure) {
-  return [...correctedResults, ...internals].find(([, ...starts]) =>
-    starts.some((start) => failure.startsWith(`test/${start}`)),
-  )?.[0]
+  const matches = (/** @type {string} */ listed) =>
+    listed.includes(' > ') ? failure.startsWith(`test/${listed}`) : failure === `test/${listed}`
+  return [...correctedResults, ...internals].find(([, ...listed]) => listed.some(matches))?.[0]
 }
