@@ -151,9 +151,9 @@ it('publishes with one round trip, and drains ten events of a webhook with three
   const [, published] = await edge.settled()
   expect(edge.statements(published!)).toBe(1 + 3)
   expect(published!.total).toBe(1 + 3 + 10)
-  // and as the server counts them
+  // and as the server counts them, for which the two looks for work are one statement
   const atServer = await counted?.read()
-  if (atServer !== undefined) expect(atServer.map(({ calls }) => calls).sort()).toEqual([1, 1, 1, 1])
+  if (atServer !== undefined) expect(atServer.map(({ calls }) => calls).sort()).toEqual([1, 1, 2])
   await vi.waitFor(async () => {
     const [webhook] = (await edge.call('GET', '/v1/webhooks')).webhooks as { lag: number }[]
     expect(webhook).toMatchObject({ lag: 0 })
