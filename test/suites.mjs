@@ -33,7 +33,7 @@ export const suites = {
  * The number of shards of each `npm run test:NAME`. Each shard is a part of `.ci/run release`, and has to fit into half
  * an hour.
  */
-export const releaseShards = { release: 6, platforms: 3, 'last-release': 2 }
+export const releaseShards = { release: 6, platforms: 3, 'last-release': 3 }
 
 /** The CPU seconds that CI spends on release tests for recently changed folders. */
 const recentBudgetSeconds = 40
