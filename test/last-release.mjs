@@ -1,8 +1,11 @@
 // The last release's tests run against today's code (`npm run test:last-release`). A test that then fails has found a
 // break, which has to be undone. There are only two other reasons, and each failure that has one is listed here.
 
-/** The commit of 0.4.0. When it changes, the lists start empty. */
+/** The commit of 0.4.0. */
 export const lastRelease = 'c83801d0b904df81391a6ace45946794370e4e23'
+
+/** Vitest's modes in that release, which together have all tests but the platforms'. */
+export const modes = ['test', 'slow']
 
 /**
  * The only changes to its tests, oldest first. These commits stub DNS and connections where a test names another machine,
@@ -36,7 +39,7 @@ const correctedResults = [
     'delivery/operational-events.slow.test.ts > tell once that five days of failing disabled a webhook',
   ],
   [
-    'The gateway now resets a session as Neon does, and this test counts those statements.',
+    'The gateway keeps query plans, as Neon does. This test also counts the statements that reset the rest of a session.',
     'runtime/cron.slow.test.ts > makes one statement when nothing is due',
     'runtime/cron.slow.test.ts > Q1: a function at the edge claims, works and settles in two round trips',
     'runtime/delivery.slow.test.ts > publishes with one round trip',

@@ -4,7 +4,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { chmodSync, cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
-import { lastRelease, networkStubs, reasonFor } from '../../test/last-release.mjs'
+import { lastRelease, modes, networkStubs, reasonFor } from '../../test/last-release.mjs'
 import { git } from './git.mjs'
 
 /** @typedef {{ passed: number, skipped: number, failures: string[] }} Counts */
@@ -14,9 +14,6 @@ const releasePaths = ['test', 'vitest.config.ts', 'examples', 'docs', 'README.md
 
 /** Copied, because a link would lead the bundlers and the workspace back to this checkout. */
 const installed = ['node_modules', 'console/node_modules', '.ci/provider-sdks/node_modules']
-
-/** Vitest's modes in that release, which together have all tests but the platforms'. */
-const modes = ['test', 'slow']
 
 /**
  * It is a clone with a commit, because some tests read the history or install from git.

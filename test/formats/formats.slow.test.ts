@@ -79,7 +79,7 @@ it('a restricted role of format 6 goes on cleaning up', async () => {
   expect(await select(db, `select name from millrace.reader_states where name = 'deleted'`)).toEqual([])
 })
 
-// a new migration also meets the last format
+// the last format is enough to try a new migration
 describe.each(extent(formats.slice(-1), formats))('a database that was filled in format %i', (format) => {
   it('goes on with nothing lost or repeated, in its own schema and with the roles it had (W2)', async () => {
     const receiver = await startReceiver()

@@ -151,7 +151,7 @@ it('publishes with one round trip, and drains ten events of a webhook with three
   const [, published] = await edge.settled()
   expect(edge.statements(published!)).toBe(1 + 3)
   expect(published!.total).toBe(1 + 3 + 10)
-  // and as the server counts them, for which the two looks for work are one statement
+  // the server counts both looks for work as two calls of one statement
   const atServer = await counted?.read()
   if (atServer !== undefined) expect(atServer.map(({ calls }) => calls).sort()).toEqual([1, 1, 2])
   await vi.waitFor(async () => {

@@ -311,7 +311,7 @@ function readRow({ expiresInMs, secrets, ...row }: DescribedRow): ClaimedWebhook
     recorded: [],
     units: [],
     unorderedRetries: 0,
-    // not first: Node 20 would give each object a shape of its own, which slows down every read of a field
+    // with the spread first, Node 20 would give each object a shape of its own, which slows down every read of a field
     ...row,
     filterStamp: row.filterStamp ?? undefined,
     giveUpOn: row.giveUpOn ?? undefined,
