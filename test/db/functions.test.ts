@@ -606,6 +606,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('wake_committed', JSON.stringify([{ server, id: '1', subject: 'q1' }]), '["soon q1"]')
     await call('assert_origin', 'sql', null, ['{"source":"a"}'])
     await call('is_from', '[{"origin":"source:a"}]', 'unknown', 'a', '{"source":"b","source-id":"1"}')
+    await call('is_from_now', '[{}]', 0, 0)
     await owner.query(`create schema mine authorization ${role.role}`)
     await client.query('create table mine.t (id integer primary key, a integer)')
     await call('watch_table', 'mine.t', ['a'])

@@ -7,6 +7,8 @@ import { publishGrantStatements } from '../../src/postgres/db/grants/grant-state
 import { steeringHeaders } from '../../src/work/queues/run-headers.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { call, rootKey, useApps } from '../app/support/apps.ts'
+import { openTransaction } from '../jobs/support/open-transaction.ts'
+import { createGate } from '../support/receiver.ts'
 import { createSender } from './support/senders.ts'
 import { siteOf } from './support/site.ts'
 
@@ -173,6 +175,39 @@ describe.each(['started', 'in drains'])('%s', (mode) => {
       table: [{ new: { id: 1, seenAt: expect.stringMatching(/^2030-01-01T/) } }],
     })
     expect((await source.info())!.consumers).toMatchObject([{ unread: 0 }])
+  })
+
+  it('C1: a consumer of a table gets a change that commits while its batch is being read', async () => {
+    const [table, app] = [`${name}_clicks`, apps.create()]
+    await session.query(`create table ${table} (id integer primary key);
+      select millrace.watch_table('${table}', '{id}')`)
+    const changes = app.table(pgTable(table, { id: integer() }), { columns: ['id'] })
+    const writer = await openTransaction(apps.url())
+    const keys: unknown[] = []
+    const gate = createGate()
+    app.consumer(table, { on: changes.on(), batchSize: 1 }, async ({ events }) => {
+      keys.push(events[0]!.key)
+      await gate.opened
+    })
+    await open(app)
+    await session.query(`insert into ${table} values (1)`)
+    const draining = mode === 'in drains' && runtimeOf(app).drainAll(60_000)
+    await expect.poll(() => keys).toEqual(['1'])
+
+    // the lock stops the next read after it has begun, and before it takes the horizon
+    const locking = writer.query(`insert into public.${table} values (2); lock millrace.streams`)
+    const locks = `select from pg_locks join pg_stat_activity using (pid)
+      where datname = current_database() and relation = 'millrace.streams'::regclass`
+    const untilLock = (condition: string) =>
+      expect.poll(async () => (await session.query(`${locks} and ${condition}`)).rowCount).toBe(1)
+    await untilLock(`mode = 'AccessExclusiveLock'`)
+    gate.open()
+    await locking
+    await untilLock(`not granted and query like '%read_batch%'`)
+    await writer.query('commit')
+    await draining
+    await settle(app, mode)
+    expect(keys).toEqual(['1', '2'])
   })
 })
 

@@ -70,6 +70,16 @@ const later =
   (options: ChosenOptions): Choose =>
   ({ id }) => ({ dedupeKey: id, key: id, delayMs: hour, ...options })
 
+/** Ends once a worker pauses between its tries for a lock. Postgres watches, because this process could be too late. */
+const untilRetry = `set local statement_timeout = '60s';
+  do $$ begin
+    while not exists (select from pg_stat_activity where datname = current_database() and wait_event = 'PgSleep') loop
+      perform pg_sleep(0.002), pg_stat_clear_snapshot();
+    end loop;
+  end $$`
+const lockRun = 'millrace.mark_awaited(array[id])'
+const lockKey = 'pg_advisory_xact_lock(millrace.key_lock(queue_id, key))'
+
 describe.each(Object.entries(ways))('with the newer code in %s', (_, start) => {
   it('J5: a read skips no event', async () => {
     const open = versions()
@@ -92,12 +102,28 @@ describe.each(Object.entries(ways))('with the newer code in %s', (_, start) => {
     expect(await web.job.signal(run, 'approval', 'yes')).toBe(true)
     const worker = open((data) => ({ dedupeKey: `new ${data.id}`, key: 'new' }), undefined, true)
     await start(worker.app)
-    // `result` locks the run for a moment, and a locked run keeps its earlier delay: see settle_early.sql
-    await worker.settled()
     expect(await worker.job.result(id)).toBe('yes')
     expect(await worker.job.get({ dedupeKey: 'new a' })).toMatchObject({ id })
     expect(await worker.job.get(run)).toBeUndefined()
   })
+
+  it.each([
+    ['delay', 'the run', { delayMs: hour }, lockRun],
+    ['key', 'the run', { key: 'old' }, lockRun],
+    ['key', 'that key', { key: 'old' }, lockKey],
+  ])(
+    'R26: a run loses its earlier %s although %s is locked for a moment',
+    async (_lost, _locked, old, lock) => {
+      const open = versions()
+      const web = open(({ id }) => ({ dedupeKey: id, ...old }))
+      await web.job.send({ id: 'ahead', n: 0 }, { key: 'old', delayMs: hour })
+      const { id } = (await web.job.get(await web.publish('a', 1)))!
+      const tx = await begin()
+      await tx.query(`select ${lock} from millrace.messages where id = $1`, [id])
+      await Promise.all([tx.query(`${untilRetry}; commit`), start(open(byId).app)])
+      await expect.poll(() => web.handled).toEqual([1])
+    },
+  )
 
   it('J3, R26: with the same code, each event runs once, in order', async () => {
     const open = versions()
@@ -179,6 +205,35 @@ it("J5: the worker doesn't wait for a transaction that has signalled an early ru
   await expect.poll(() => web.handled).toEqual([2])
   await tx.query('commit')
   await expect.poll(worker.settled).toEqual(['1 cancelled', '2 succeeded'])
+})
+
+it('J5: a delayed early run that stays locked holds up no other event, and gets the newer options when it is due', async () => {
+  const open = versions()
+  const web = open(later({}))
+  const run = await web.publish('a', 1)
+  const { id } = (await web.job.get(run))!
+  const tx = await begin()
+  await web.job.signal(run, 'approval', 1, { tx })
+  await web.publish('b', 2)
+  const worker = open((data) => data.n === 2 && byId(data))
+  await worker.app.start()
+  await expect.poll(() => web.handled).toEqual([2])
+  await tx.query('commit')
+  await web.app.store.queue(web.job.name).update(id, { delayMs: 0 })
+  await expect.poll(worker.settled).toEqual(['1 cancelled', '2 succeeded'])
+})
+
+it('J5: a worker holds no early run while it waits for another one', async () => {
+  const open = versions()
+  const web = open(later({}))
+  const free = (await web.job.get(await web.publish('a', 1)))!
+  const tx = await begin()
+  await web.job.signal(await web.publish('b', 2), 'approval', 1, { tx })
+  await Promise.all([
+    tx.query(`${untilRetry}; select millrace.lock_run(${free.id}); commit`),
+    open(byId).app.start(),
+  ])
+  await expect.poll(() => web.handled.toSorted()).toEqual([1, 2])
 })
 
 it('R26: a signal reaches an early run that is just getting its options', async () => {

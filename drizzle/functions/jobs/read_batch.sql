@@ -43,9 +43,11 @@ BEGIN
   RETURN QUERY
     SELECT r.o_offset, r.o_type, r.o_key,
         CASE WHEN r.o_type IS NULL OR r.o_offset > coalesce((SELECT t.erase_through FROM "millrace"."tenants" t WHERE t.name = r.o_tenant), 0)
-          AND (v_from IS NULL OR (
+          AND (v_from IS NULL OR coalesce((
             SELECT "millrace"."is_from"(v_from, e.origin, e.type, e.headers) FROM "millrace"."events" e
-              WHERE e.stream_id = v_place.stream_id AND e."offset" = r.o_offset)) THEN r.o_data END,
+              WHERE e.stream_id = v_place.stream_id AND e."offset" = r.o_offset),
+            -- read_events has a newer snapshot than this statement
+            "millrace"."is_from_now"(v_from, v_place.stream_id, r.o_offset))) THEN r.o_data END,
         r.o_headers, r.o_published, r.o_tenant
       FROM "millrace"."read_events"(v_place.selected ->> 'stream', v_place."offset", p_limit, v_place.types, v_place.type_patterns, p_max_bytes, p_scan_limit) r;
 END

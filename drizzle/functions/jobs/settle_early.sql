@@ -4,6 +4,9 @@
 -- It only waits for a run to cancel it: the transaction that has signalled one may need the trigger next. decide_run
 -- gives a busy run its options, like one that `runOptions` has failed for.
 --
+-- But decide_run only sees a run once it is claimed, and an outdated delay or key can put that off for long. So this first tries
+-- for 200 ms to lock all runs whose key changes, or whose delay gets over a second shorter. It holds no run while it sleeps.
+--
 -- @param p_trigger a row of job_triggers
 -- @param p_through with p_ahead, the events of the page. Those without a choice are skipped
 CREATE OR REPLACE FUNCTION "millrace"."settle_early"(p_trigger record, p_choices jsonb, p_through bigint, p_ahead bigint[]) RETURNS jsonb
@@ -17,7 +20,30 @@ DECLARE
   v_keeps_key boolean;
   v_is_free boolean;
   v_settled bigint[] := '{}';
+  v_outdated bigint[];
+  v_old_keys bigint[];
 BEGIN
+  SELECT array_agg(m.id), array_agg("millrace"."key_lock"(p_trigger.queue_id, m.old_key)) FILTER (WHERE m.old_key IS NOT NULL)
+    INTO v_outdated, v_old_keys
+    FROM jsonb_each_text(p_trigger.early_runs) e
+      CROSS JOIN jsonb_to_record(v_choices -> e.key) AS c (key text, "delayMs" double precision, at timestamptz, error text, unreadable text)
+      CROSS JOIN LATERAL (
+        SELECT m.id, m.state, m.sent_at, m.due_at, nullif(m.key, c.key) AS old_key FROM "millrace"."messages" m
+          WHERE m.id = e.value::bigint AND e.key::bigint = (SELECT n."offset" FROM "millrace"."run_events" n WHERE n.run_id = m.id) OFFSET 0) m
+    WHERE (e.key::bigint <= p_through OR e.key::bigint = ANY (p_ahead)) AND c.error IS NULL AND c.unreadable IS NULL
+      AND (m.old_key IS NOT NULL OR m.state <> 'leased'
+        AND m.due_at > greatest(clock_timestamp(), c.at, m.sent_at + c."delayMs" * interval '1 ms') + interval '1 second');
+  FOR v_try IN 1..20 LOOP
+    EXIT WHEN v_outdated IS NULL;
+    -- all or none: the exception gives the locks back
+    BEGIN
+      EXIT WHEN "millrace"."try_locks"(v_old_keys, 0) IS NULL AND "millrace"."try_lock_runs"(v_outdated, true, 0) IS NULL;
+      RAISE no_data_found;
+    EXCEPTION WHEN no_data_found THEN
+      PERFORM pg_sleep(0.01);
+    END;
+  END LOOP;
+
   FOR v_event IN
     SELECT u.*, r.*, u."offset" <> (SELECT n."offset" FROM "millrace"."run_events" n WHERE n.run_id = u.id) AS is_duplicate
       FROM (SELECT e.key::bigint AS "offset", e.value::bigint AS id, v_choices -> e.key AS choice

@@ -78,4 +78,5 @@ export const migrationNames: readonly string[] = [
   '0073_copies_and_erased_events',
   '0074_disable_after_ms',
   '0075_cheaper_lone_events',
+  '0076_late_commits_and_busy_early_runs',
 ]
