@@ -1,4 +1,5 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { createGate } from '../support/receiver.ts'
 import { countStatements, kindOf } from './support/counting-db.ts'
 import { createWorld, firstArrivals, offsetOf, type World } from './support/world.ts'
 
@@ -141,6 +142,29 @@ describe('retries', () => {
     expect(dead).toMatchObject({ offset: String(bad), state: 'dead' })
     expect(dead!.last_error).toMatch(/trimmed/)
     expect(firstArrivals(world.receiver.requests).map(offsetOf)).toEqual(offsets)
+  })
+
+  // A move can put a tenant's delivery before another tenant's retry, here `second`. Those two had no order between them.
+  it('hold their key back even if a later delivery of it is due too (W3)', async () => {
+    const { id } = await world.webhook({ ordering: 'key', scheduleMs: [0, 50] })
+    const [first, second, last, other] = await world.publish(['k', 'k', 'k', 'other'])
+    await world.sql('update millrace.webhooks set "offset" = $1, due_at = now()', [last])
+    await world.sql(
+      `insert into millrace.deliveries (webhook_id, "offset", unit, state, due_at)
+        values ($1, $2, 'k', 'retrying', now()), ($1, $3, 'k', 'retrying', now()), ($1, $4, 'k', 'blocked', null)`,
+      [id, first, second, last],
+    )
+    const gate = createGate()
+    world.receiver.answer((request) =>
+      request === arrivalsOf(first!)[0] ? { status: 503, until: gate.opened } : { status: 200 },
+    )
+    world.start()
+    // that flush tells the worker that a retry is still due
+    await world.until(`select from millrace.webhooks where "offset" = ${other}`, (found) => found.length > 0)
+    gate.open()
+    await world.until(openWork, isDone)
+    const sent = world.receiver.requests.map(offsetOf)
+    expect(sent.filter((offset) => offset === first || offset === last)).toEqual([first, first, last])
   })
 
   it('survive an answer that Postgres cannot store as it is', async () => {

@@ -140,11 +140,11 @@ export class Outbox {
     })
   }
 
-  /** The units with blocked rows that aren't in the database yet. */
-  growingUnits(): Set<string | null> {
+  /** The units with rows in this state that aren't in the database yet. */
+  unitsWith(wanted: DeliveryRow['state']): Set<string | null> {
     const units = new Set<string | null>()
     for (const rows of this.#rowsOf())
-      for (const { unit, state } of rows.values()) if (state === 'blocked') units.add(unit)
+      for (const { unit, state } of rows.values()) if (state === wanted) units.add(unit)
     return units
   }
 

@@ -263,10 +263,15 @@ export class Retries {
 
   #reloadUnits(): void {
     const { order, outbox } = this.#options
-    const names = order.takeReloads(maxUnitsPerLoad)
+    const wanted = order.takeReloads(maxUnitsPerLoad)
+    if (wanted.length === 0) return
+    // After a tenant's move, a unit can have two heads. A load would skip one that has just failed, and pass it (W3).
+    const failed = outbox.unitsWith('retrying')
+    for (const name of wanted) if (failed.has(name)) order.reloadAfterFlush(name)
+    const names = wanted.filter((name) => !failed.has(name))
     if (names.length === 0) return
     // by the time the load is answered, these rows may be in the database and no longer in the outbox
-    const growing = outbox.growingUnits()
+    const growing = outbox.unitsWith('blocked')
     for (const name of names) if (growing.has(name)) order.mayMiss(name)
     void this.#fetch(() => this.#fetchUnits(names))
   }
@@ -291,7 +296,7 @@ export class Retries {
   }
 
   #takeUnits(names: readonly string[], found: readonly LoadedDelivery[]): void {
-    const growing = this.#options.outbox.growingUnits()
+    const growing = this.#options.outbox.unitsWith('blocked')
     const units = new Map<string, LoadedDelivery[]>(names.map((name) => [name, []]))
     for (const delivery of found) units.get(delivery.unit!)!.push(delivery)
     for (const [name, deliveries] of units) this.#takeUnit(name, deliveries, growing.has(name))
