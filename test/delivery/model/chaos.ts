@@ -4,6 +4,7 @@ import { publishEvents } from '../../../src/events/streams/publish-events.ts'
 import { resumeTenant, suspendTenant } from '../../../src/admin/tenants/change-tenant.ts'
 import { eraseTenant } from '../../../src/admin/tenants/erase-tenant.ts'
 import { isMillraceError } from '../../../src/base/errors/millrace-error.ts'
+import { harmlessStep } from '../../../src/webhooks/engine/versions.ts'
 import { giveUpDelivery } from '../../../src/webhooks/registry/give-up.ts'
 import { listDeliveries } from '../../../src/webhooks/registry/list-deliveries.ts'
 import { retryDelivery } from '../../../src/webhooks/registry/redrive.ts'
@@ -324,6 +325,7 @@ export async function startChaos(crew: Crew, stream: string): Promise<Chaos> {
     const fitting = deliveries.filter(({ state }) => states.includes(state)).toReversed()
     const offset = fitting[Math.round((fitting.length - 1) * share)]?.offset
     if (offset === undefined) return
+    const version = await versionOf(webhookId)
     const tick = Math.floor(endpoint.tick)
     try {
       await (kind === 'giveUp' ? giveUpDelivery : retryDelivery)(crew.db, webhookId, offset)
@@ -332,8 +334,15 @@ export async function startChaos(crew: Crew, stream: string): Promise<Chaos> {
       if (isMillraceError(error) && error.code === 'CONFLICT') return
       throw error
     }
+    // it has died meanwhile, and giving up leaves a dead letter as it is
+    if (kind === 'giveUp' && (await versionOf(webhookId)) < version + harmlessStep) return
     chaos.calls.push({ kind, webhookId, offset, tick, skips: chaos.skips.length })
     crew.wake()
+  }
+
+  async function versionOf(webhookId: string): Promise<number> {
+    const [row] = await crew.sql('select lease_version from millrace.webhooks where id = $1', [webhookId])
+    return Number(row!.lease_version)
   }
 
   async function trim(share: number): Promise<void> {
