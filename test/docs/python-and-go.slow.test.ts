@@ -170,12 +170,12 @@ describe.for(languages)('the page in $name', { timeout: 180_000 }, ({ name: lang
 
         // A client that was frozen sees 25P03 or only a closed socket, so the trigger raises that code at the next try.
         await until(async () => expect(await rowsOf(`select 1 ${stopped(252)}`)).toHaveLength(1))
-        survivor.signal('SIGSTOP')
+        await survivor.freeze()
         await db.query('select pg_advisory_unlock(7, 252)')
         await until(async () =>
           expect(await rowsOf(`select 1 from pg_stat_activity where usename = '${role}'`)).toEqual([]),
         )
-        survivor.signal('SIGCONT')
+        survivor.thaw()
         await until(async () =>
           expect((await rowsOf('select cents from applied order by position')).flat()).toEqual(range(1, 252)),
         )

@@ -1,10 +1,10 @@
 // The programs of the page "From Python or Go", as they are printed.
-import { execFile, spawn, spawnSync } from 'node:child_process'
+import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
 import { dirname, join } from 'node:path'
 import { promisify } from 'node:util'
-import { onTestFailed, onTestFinished } from 'vitest'
+import { expect, onTestFailed, onTestFinished } from 'vitest'
 import { canRun, isInstalled } from '../../support/installed.ts'
 import { blocksOf } from './code-blocks.ts'
 
@@ -24,7 +24,9 @@ export interface Copy {
   /** All that it has printed. */
   output(): string
   kill(): Promise<unknown>
-  signal(name: NodeJS.Signals): void
+  /** Resolves once it has stopped. Until one of its threads has taken the signal, the others go on. */
+  freeze(): Promise<void>
+  thaw(): void
 }
 
 /** Debian's libraries are for Debian's Python, which may not be the first on the path. */
@@ -98,5 +100,9 @@ export function startCopy([command, ...options]: string[], env: Record<string, s
   const kill = (): Promise<unknown> => (child.kill('SIGKILL'), ended)
   onTestFinished(async () => void (await kill()))
   onTestFailed(() => void process.stderr.write(output))
-  return { output: () => output, kill, signal: (name) => void child.kill(name) }
+  async function freeze(): Promise<void> {
+    child.kill('SIGSTOP')
+    await expect.poll(() => String(execFileSync('ps', ['-o', 'state=', '-p', `${child.pid}`]))).toMatch(/^T/)
+  }
+  return { output: () => output, kill, freeze, thaw: () => void child.kill('SIGCONT') }
 }
