@@ -262,7 +262,9 @@ describe.skipIf(!hasBrowser)('a portal whose link expires', { timeout }, () => {
     await page.emulateMedia({ colorScheme: 'light' })
     await page.reload()
     await notice.waitFor()
-    expect(await page.evaluate(() => getComputedStyle(document.body).backgroundColor)).toBe('rgb(19, 24, 25)')
+    await expect
+      .poll(() => page.evaluate(() => getComputedStyle(document.body).backgroundColor))
+      .toBe('rgb(19, 24, 25)')
     const wayBack = page.getByRole('link', { name: 'Weiter bei shop.example' })
     expect(await wayBack.evaluate(({ href, target }: HTMLAnchorElement) => [href, target])).toEqual([
       returnUrl,

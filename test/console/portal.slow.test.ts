@@ -304,7 +304,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     await page.getByText('Points de terminaison').waitFor()
     expect(await page.getByRole('link', { name: 'Ajouter' }).count()).toBe(0)
     const colours = () => page.evaluate(() => getComputedStyle(document.body).backgroundColor)
-    expect(await colours()).toBe('rgb(19, 24, 25)')
+    await expect.poll(colours).toBe('rgb(19, 24, 25)')
     await expectAccessible(page)
     expectClean(page)
   })
