@@ -105,6 +105,7 @@ const internals = [
   [
     "It expects its own manual to describe today's code.",
     'cli/webhook-fields.test.ts > are all in docs/reference/http.md',
+    'docs/costs.test.ts > the page on costs has the table',
     'docs/version.test.ts > is in the name of every package file',
     'docs/version.test.ts > leads the changelog',
   ],
