@@ -1,4 +1,4 @@
-import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { configureQueue } from '../../src/work/queues/configure-queue.ts'
 import { listDeadLetters } from '../../src/work/queues/dead-letters.ts'
 import type { NewMessage } from '../../src/work/queues/message.ts'
@@ -46,6 +46,26 @@ async function restartUntilEmpty(options: MemberOptions): Promise<number> {
   return crashes
 }
 
+/** Another transaction holds the message until the claim has skipped it, and is about to lease another one. */
+async function wakeWhileLocked(id: number): Promise<void> {
+  await open.pool.query(`
+    create function public.wait_for_test() returns trigger language plpgsql as
+      'begin perform pg_advisory_xact_lock(1); return new; end';
+    create trigger wait_for_test before update on millrace.messages
+      for each row when (new.state = 'leased') execute function public.wait_for_test()`)
+  const tx = await open.pool.connect()
+  onTestFinished(async () => {
+    await tx.query('rollback; drop function public.wait_for_test cascade').finally(() => tx.release())
+  })
+  await tx.query('begin; select pg_advisory_xact_lock(1)')
+  await tx.query('select from millrace.messages where id = $1 for update', [id])
+  const woken = crew.wake()
+  const waiters = 'select from pg_locks where not granted and pg_backend_pid() = any(pg_blocking_pids(pid))'
+  await expect.poll(async () => (await tx.query(waiters)).rowCount).toBe(1)
+  await tx.query('rollback')
+  await woken
+}
+
 describe.each(['work', 'push'] as const)('%s', (kind) => {
   beforeEach(async () => {
     crew = await Crew.create(open, kind)
@@ -60,6 +80,20 @@ describe.each(['work', 'push'] as const)('%s', (kind) => {
     await restartUntilEmpty(options)
     expect(new Set(startedIds())).toEqual(new Set(ids))
     expect(await dead()).toEqual([])
+  })
+
+  it('Q8: a message loses no attempt if its claim went on to take an older one, which started first', async () => {
+    const member = await crew.start({ concurrency: 1 })
+    await send(1, { maxAttempts: 5 })
+    const [older, newer] = await send(1, { maxAttempts: 5, key: 'k' })
+    // the claim blocks this one, and so looks for more
+    await send(1, { key: 'k' })
+    await wakeWhileLocked(older!)
+    expect(startedIds()).toEqual([older])
+    expect(await left()).toMatchObject([{ state: 'leased' }, { state: 'leased' }, { state: 'blocked' }])
+    await crew.kill(member)
+    await crew.start()
+    expect(crew.started.filter(({ id }) => id === newer).map(({ attempt }) => attempt)).toEqual([1])
   })
 
   it('Q8: only messages that started die, however often their process is killed', async () => {

@@ -75,6 +75,8 @@ DECLARE
   v_bytes bigint;
   v_fitting bigint[];
   v_unsure boolean;
+  -- the only message so far, if it can start at once
+  v_lone_id bigint;
   v_full boolean := false;
   v_noted_at timestamptz;
   v_room bigint := 3145728;
@@ -317,7 +319,12 @@ BEGIN
       IF v_in_turns AND v_start_room IS DISTINCT FROM 0 THEN
         PERFORM "millrace"."pass_turn"(v_queue_id, v_ids);
       END IF;
+      -- a message of this round may start before it (Q8)
+      IF v_lone_id IS NOT NULL THEN
+        UPDATE "millrace"."messages" m SET provisional = true WHERE m.id = v_lone_id;
+      END IF;
       v_unsure := NOT p_can_start OR v_taken > 0 OR cardinality(v_ids) > 1 OR v_gap IS NOT NULL;
+      v_lone_id := CASE WHEN NOT v_unsure THEN v_ids[1] END;
       RETURN QUERY
         UPDATE "millrace"."messages" m
           SET state = 'leased', lease_token = v_token, attempts = m.attempts + 1, counted = v_counted, stamp = v_stamp,

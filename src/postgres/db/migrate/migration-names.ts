@@ -79,4 +79,5 @@ export const migrationNames: readonly string[] = [
   '0074_disable_after_ms',
   '0075_cheaper_lone_events',
   '0076_late_commits_and_busy_early_runs',
+  '0077_claims_of_several_rounds',
 ]
