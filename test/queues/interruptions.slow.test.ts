@@ -354,3 +354,27 @@ it('an acknowledgement that also claims still waits for the disk, and wakes othe
   client.release(true)
   expect(rows).toEqual([{ durability: 'on' }])
 })
+
+it('Q8: a message loses no attempt while its worker waits to hear whether the queue is paused', async () => {
+  crew = await Crew.create(open, 'work')
+  const [first, second] = await send(2, { maxAttempts: 5, key: 'k' })
+  await send(1)
+  const member = await crew.start({ concurrency: 1, prefetch: 1 })
+  const asked = new Promise<() => void>((resolve) => {
+    member.onAnswer = () => new Promise(resolve)
+  })
+  member.wake()
+  await member.clock.advance(50)
+  const answer = await asked
+  member.onAnswer = async () => {}
+  // it gives back what it had claimed ahead, so its next acknowledgement claims
+  await member.clock.advance(500)
+  crew.started[0]!.succeed()
+  await expect.poll(left).toMatchObject([{ id: second, state: 'leased' }, { state: 'ready' }])
+  expect(startedIds()).toEqual([first])
+  member.isDead = true
+  answer()
+  await crew.kill(member)
+  await crew.start()
+  expect(crew.started[1]).toMatchObject({ id: second, attempt: 1 })
+})

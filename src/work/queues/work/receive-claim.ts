@@ -21,7 +21,7 @@ export async function receive<Claim extends PacedClaim>(
 ): Promise<Claim> {
   const { options, stock } = state
   const claimedAt = options.ports.clock.now()
-  const canStart = freeHandlers(state) > stock.size && (options.gate?.isFree ?? true)
+  const canStart = !stock.isHeld && freeHandlers(state) > stock.size && (options.gate?.isFree ?? true)
   changeStock(state, claimBytes)
   const claimed = await statement({
     limit,

@@ -75,6 +75,10 @@ export class Stock {
     return this.#ready.length + this.#suspects.length > 0
   }
 
+  get isHeld(): boolean {
+    return this.#isHeld
+  }
+
   get waiters(): number {
     return this.#waiters.length
   }
