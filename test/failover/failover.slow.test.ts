@@ -68,22 +68,25 @@ it('S1 W1 Q2 Q3 Q4: nothing is acknowledged before a synchronous standby has it'
   const { messages } = await claimMessages(db, 'jobs')
   postgres.cutReplication()
   const acknowledged: string[] = []
-  const calls = {
-    publish: publishEvents(db, 'orders', [event]),
-    'publish in a transaction': db.transaction(({ drizzle: tx }) =>
-      publishEvents(db, 'orders', [event], { tx }),
-    ),
-    send: sendMessages(db, 'jobs', [message]),
-    ack: ackMessages(db, 'jobs', messages),
-    lock: tryAcquireLock(db, 'nightly', { ttlMs: 60_000 }),
-  }
-  for (const [name, call] of Object.entries(calls))
-    call.then(
+  const calls = Object.entries({
+    publish: () => publishEvents(db, 'orders', [event]),
+    send: () => sendMessages(db, 'jobs', [message]),
+    ack: () => ackMessages(db, 'jobs', messages),
+    lock: () => tryAcquireLock(db, 'nightly', { ttlMs: 60_000 }),
+    // Last, because its commit notifies. While that waits, a publish or a send waits for its lock, not for the standby.
+    'publish in a transaction': () =>
+      db.transaction(({ drizzle: tx }) => publishEvents(db, 'orders', [event], { tx })),
+  })
+  const waiting = sql`select from pg_catalog.pg_stat_activity where wait_event = 'SyncRep'`
+  for (const [index, [name, call]] of calls.entries()) {
+    call().then(
       () => acknowledged.push(name),
       () => {},
     )
-  const waiting = sql`select from pg_catalog.pg_stat_activity where wait_event = 'SyncRep'`
-  await expect.poll(async () => [...acknowledged, ...(await runQuery(db, waiting))].length, patience).toBe(5)
+    await expect
+      .poll(async () => [...acknowledged, ...(await runQuery(db, waiting))].length, patience)
+      .toBe(index + 1)
+  }
   expect(acknowledged).toEqual([])
   await postgres.failOver()
 }, 600_000)
