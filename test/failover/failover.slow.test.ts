@@ -73,7 +73,7 @@ it('S1 W1 Q2 Q3 Q4: nothing is acknowledged before a synchronous standby has it'
     send: () => sendMessages(db, 'jobs', [message]),
     ack: () => ackMessages(db, 'jobs', messages),
     lock: () => tryAcquireLock(db, 'nightly', { ttlMs: 60_000 }),
-    // Last, because its commit notifies. While that waits, a publish or a send waits for its lock, not for the standby.
+    // Last, because its commit may notify. While that waits, a publish or a send waits for its lock, not for the standby.
     'publish in a transaction': () =>
       db.transaction(({ drizzle: tx }) => publishEvents(db, 'orders', [event], { tx })),
   })

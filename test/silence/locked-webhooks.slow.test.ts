@@ -1,5 +1,7 @@
 import { describe, expect, it } from 'vitest'
+import { sleep } from '../../src/base/ports/sleep.ts'
 import { claimWebhooks } from '../../src/webhooks/engine/claim.ts'
+import type { Declare } from '../edge/support/driven-app.ts'
 import { numbered } from '../edge/support/use-platform.ts'
 import type { OpenTransaction } from './support/contended-database.ts'
 import { startsWithinMs } from './support/pairs.ts'
@@ -150,4 +152,64 @@ it('N6: without a queue, a drain outwaits a short transaction that holds its eve
   const open = await holdHorizon(stage)
   await publish(stage, 1)
   await expectAfterRollback(stage, open, 1_000)
+})
+
+describe.each([
+  ['locks its webhook', lockWebhooks],
+  ['holds its event back', holdHorizon],
+])('without a queue, a drain that looks for work after each of its jobs', (what, hold) => {
+  async function startBusy(): Promise<[Stage, OpenTransaction]> {
+    const app: Declare = (app) => {
+      const child = app.job('child', {}, () => {})
+      app.job('parent', {}, async ({ step }) => {
+        await step.call('first', child, null)
+        await step.call('second', child, null)
+      })
+    }
+    const stage = await start('drains', {}, { app, queue: undefined })
+    await stage.platform.webhook('shop')
+    await publish(stage, 0)
+    await stage.platform.advance(5_000)
+    const open = await hold(stage)
+    await stage.platform.quietStore.queue('parent').send({ data: null })
+    await publish(stage, 1)
+    return [stage, open]
+  }
+
+  it(`N6: outwaits a short transaction that ${what}`, async () => {
+    const [stage, open] = await startBusy()
+    await expectAfterRollback(stage, open, 1_000)
+  })
+
+  it(`doesn't stay for a long transaction that ${what}`, async () => {
+    const [{ platform }, open] = await startBusy()
+    await platform.advance(3_000)
+    const { length } = platform.running
+    await open.end('rollback')
+    expect(length).toBe(0)
+  })
+})
+
+it("N6: without a queue, a drain outwaits a short transaction that holds its job's event back, right after a long one", async () => {
+  const app: Declare = (app) =>
+    void app.job('late', {}, async () => {
+      await sleep(platform.time.clock, 2_500)
+      await app.store.stream('orders').publish({ type: 'made', data: 2 })
+    })
+  const stage = await start('drains', {}, { app, queue: undefined })
+  const { platform } = stage
+  await platform.webhook('shop')
+  await publish(stage, 0)
+  await platform.advance(5_000)
+  const long = await holdHorizon(stage)
+  await platform.quietStore.queue('late').send({ data: null })
+  await publish(stage, 1)
+  await platform.advance(2_450)
+  const short = await holdHorizon(stage)
+  await platform.advance(100)
+  await long.end('rollback')
+  await platform.advance(500)
+  await short.end('rollback')
+  await platform.advance(startsWithinMs)
+  expect(platform.endpoints.arrivals.map(({ data }) => data)).toEqual([0, 1, 2])
 })

@@ -98,6 +98,8 @@ class Drain {
   readonly #help: Help
   readonly #patience: Patience
   readonly #whileHeld = createBackoff({ minMs: 100, maxMs: soonMs })
+  /** When a look first found work held back, since a job last wrote something; null: none has. */
+  #heldSince: number | null = null
   #wasSilent = false
   /** The result of the last look, without the events; null: there was none yet. */
   #seen: Omit<Work, 'pages' | 'webhooks'> | null = null
@@ -128,6 +130,7 @@ class Drain {
     this.#patience = createPatience(ports.clock, 'the search for work')
     const relief = callAnother === undefined ? 'none' : othersBudgetMs === undefined ? 'queue' : 'request'
     const onWork = (isCommitted = true): void => {
+      this.#heldSince = null
       this.#polls.afterWrite(isCommitted)
       this.#help.noteNews()
       waker.wake()
@@ -353,8 +356,13 @@ class Drain {
   /** A transaction that rolls back wakes nobody (N6). Once the pause has grown to `soonMs`, an idle drain hands it on. */
   #heldPauseMs({ held, admitted }: Work): number {
     if (!held) this.#whileHeld.reset()
+    this.#heldSince = held ? (this.#heldSince ?? this.#seenAt) : null
     const waits = admitted && !this.#leavesWork && this.#options.isTimeStopped !== true
-    return held && waits ? this.#whileHeld.next() : Infinity
+    if (this.#heldSince === null || !waits) return Infinity
+    const ms = this.#whileHeld.next()
+    // a busy drain looks so often that its pause has grown before a short transaction ends
+    const leftMs = this.#heldSince + soonMs - this.#seenAt
+    return ms >= soonMs && leftMs > 0 ? Math.min(leftMs, soonMs - 1) : ms
   }
 
   #request(kind: 'next' | 'poll' | 'last'): WorkRequest {
