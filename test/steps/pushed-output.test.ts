@@ -1,5 +1,7 @@
 // What a page costs that follows a run's output on a server with wakes. The server's time is driven.
 import { setImmediate as turn } from 'node:timers/promises'
+import { setFlagsFromString } from 'node:v8'
+import { runInNewContext } from 'node:vm'
 import { expect, it, onTestFinished } from 'vitest'
 import { createSystemPorts, silentLog } from '../../src/base/ports/system-ports.ts'
 import { createWaker, type AttachWaker } from '../../src/base/ports/waker.ts'
@@ -109,6 +111,9 @@ it('reads a silent run every 2 seconds, and sends nothing once the page has gone
   statements.length = 0
   await pass(10_500)
   expect(statements).toHaveLength(10)
+  // on Node, a request that was collected no longer passes an abort on
+  setFlagsFromString('--expose-gc')
+  runInNewContext('gc()')
   gone.abort()
   await pass(3_000)
   expect([statements.length, clock.pending()]).toEqual([10, 0])

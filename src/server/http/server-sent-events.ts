@@ -71,7 +71,8 @@ export function serverSentEvents(
         return null
       })
       if (cancelled.signal.aborted) return
-      if (message !== null) return controller.enqueue(encoder.encode(message))
+      // This also keeps the request alive. On Node, its signal never aborts once it has been collected.
+      if (message !== null && !request.signal.aborted) return controller.enqueue(encoder.encode(message))
       cancelled.abort()
       controller.close()
     },
