@@ -29,7 +29,7 @@ const untested = tagOnly ? [] : missingParts()
 
 const problems = [
   !env.GITHUB_REPOSITORY &&
-    `Publishing needs a repository on GitHub and an account on npm. See "Release" in CONTRIBUTING.md, and push the tag ${tag}.`,
+    `Publishing needs a repository on GitHub and an account on npm. See docs/contributing/release.md, and push the tag ${tag}.`,
   env.GITHUB_REPOSITORY &&
     env.GITHUB_REF !== `refs/tags/${tag}` &&
     `package.json has the version ${manifest.version}, so the tag has to be ${tag}.`,

@@ -10,7 +10,7 @@ import { fillPortal } from './support/portal.ts'
 
 const folder = process.env.MILLRACE_PICTURES === '1' ? 'docs/images' : '.build/pictures'
 
-/** Takes the pictures of the documentation again: see CONTRIBUTING.md. */
+/** Takes the pictures of the documentation again: see docs/contributing/documentation.md. */
 describe.runIf(hasBrowser)('the pictures in docs/images', { timeout }, () => {
   let site: TestConsole
   let event: number
