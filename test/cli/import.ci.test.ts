@@ -1,9 +1,10 @@
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { runInNewContext } from 'node:vm'
 import { afterAll, beforeAll, expect, it } from 'vitest'
 import { createClient, type Client } from '../../src/client/client.ts'
+import { migrationScript } from '../project/docs/support/run-recipe.ts'
 import { startApiServer, type ApiServer } from '../support/api-server.ts'
 import { envOf, run } from './support/run.ts'
 
@@ -363,9 +364,32 @@ it.each([[[]], [['--json']]])('prints no password, and stops at invalid JSON (%j
   expect(out + err).not.toContain('§')
 })
 
+/** Runs a script of the guide, and returns the lines that it prints. */
+async function exportWith(name: string, fetch: unknown, env: object): Promise<object[]> {
+  const entries: object[] = []
+  await runInNewContext(`(async () => {${migrationScript(name)}})()`, {
+    fetch,
+    process: { env },
+    console: { log: (line: string) => entries.push(JSON.parse(line) as object) },
+  })
+  return entries
+}
+
+it("exports the destinations from all pages of Outpost's tenants with the guide's script", async () => {
+  const responses: Record<string, object> = {
+    '/api/tenants?limit=100': { models: [{ id: 'a' }], pagination: { next: 'more' } },
+    '/api/tenants?limit=100&next=more': { models: [{ id: 'b' }], pagination: { next: null } },
+    '/api/tenants/a/destinations': [{ id: 'one' }],
+    '/api/tenants/b/destinations': [{ id: 'two' }],
+  }
+  const fetch = async (url: string) => Response.json(responses[url])
+  expect(await exportWith('outpost-destinations.mjs', fetch, { OUTPOST_URL: '/api' })).toEqual([
+    { id: 'one', tenant: 'a' },
+    { id: 'two', tenant: 'b' },
+  ])
+})
+
 it("reports what the guide's script finds in the region of a Svix token", async () => {
-  const guide = readFileSync(new URL('../../docs/choosing/migrate-svix.md', import.meta.url), 'utf8')
-  const script = guide.split('// svix-endpoints.mjs')[1]!.split('```')[0]
   const answers: Record<string, object> = {
     '': { done: true, data: [{ id: 'eu', throttleRate: 5 }] },
     'eu/endpoint/': { done: true, data: ['a', 'b', 'c'].map((id) => ({ id, url: svix.url })) },
@@ -381,12 +405,7 @@ it("reports what the guide's script finds in the region of a Svix token", async 
       status: answers[path] ? 200 : path.endsWith('mtls') ? 403 : 404,
     })
   }
-  const entries: object[] = []
-  await runInNewContext(`(async () => {${script}})()`, {
-    fetch,
-    process: { env: { SVIX_TOKEN: 'token.eu' } },
-    console: { log: (line: string) => entries.push(JSON.parse(line) as object) },
-  })
+  const entries = await exportWith('svix-endpoints.mjs', fetch, { SVIX_TOKEN: 'token.eu' })
   expect((await runImport(save('script', entries))).lines).toMatchObject([
     { problem: expect.stringContaining('transformation') },
     { problem: expect.stringContaining('OAuth') },

@@ -1,4 +1,4 @@
-// Runs each sample that loops and then ends, as it is printed. Two copies lose their connections in the middle of their work,
+// Runs each sample that loops and then ends, as it is printed or shipped. Two copies lose their connections in the middle of their work,
 // which is all that Postgres sees of a kill or leaves of a restart. Then two more run at once.
 import { sql } from 'drizzle-orm'
 import { days, defineApp, hours, seconds, type App } from 'millrace/app'
@@ -8,7 +8,7 @@ import { z } from 'zod'
 import { run as runCommand } from '../../cli/support/run.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { scripts } from './support/looping-samples.ts'
-import { recipeOf, runRecipe } from './support/run-recipe.ts'
+import { migrationScript, recipeOf, runRecipe } from './support/run-recipe.ts'
 
 /** What one copy of a script has. */
 interface Copy {
@@ -28,6 +28,13 @@ interface Scene {
   effects: [query: string, row: object]
 }
 
+/** The script for BullMQ has no scene: its page says to run one copy at a time, and it needs Redis. */
+const codes: Record<string, string> = {
+  ...Object.fromEntries(Object.entries(scripts).map(([name, [page, text]]) => [name, recipeOf(page, text)])),
+  fromPgBoss: migrationScript('from-pg-boss.mjs'),
+  fromGraphile: migrationScript('from-graphile-worker.mjs'),
+}
+
 const declareMail = (app: App) => app.job('mail', {}, () => {})
 /** Or a script would wait for the obstacle before its first line. */
 const storeDeclarations: Scene['prepare'] = (app) => app.store.queue(declareMail(app).name).stats()
@@ -36,7 +43,7 @@ const moveJobs: Scene['run'] = ({ code, app }) => {
   // the script ends its process once it has written everything
   const process = { stdout: { write() {} } }
   const given = { sql, days, hours, seconds, app, process, mail: declareMail(app), ...output }
-  return runRecipe(`${recipeOf('choosing/migrate-jobs.md', '// move.mjs')}\n${code}`, given, '0')
+  return runRecipe(`${migrationScript('move.mjs')}\n${code}`, given, '0')
 }
 const eachOnce = (what: string, from: string, count: number): Scene['effects'] => [
   `select count(*)::integer as all, count(distinct ${what})::integer as distinct from ${from}`,
@@ -44,7 +51,7 @@ const eachOnce = (what: string, from: string, count: number): Scene['effects'] =
 ]
 const customers = ['a', 'b', 'c'].map((id) => ({ id, bank: id, cron: '@yearly' }))
 
-const scenes: Record<keyof typeof scripts, Scene> = {
+const scenes: Record<keyof typeof scripts | 'fromPgBoss' | 'fromGraphile', Scene> = {
   backfill: {
     tables: `create table public.orders (id int primary key); insert into public.orders select generate_series(1, 2000);
       select millrace.watch_table('public.orders', '{id}')`,
@@ -125,10 +132,7 @@ it.each(Object.entries(scenes))(
       const app = defineApp({ env: { DATABASE_URL: url } })
       const pool = new pg.Pool({ connectionString: url, options: '-c search_path=public' })
       pool.on('error', () => {}).on('connect', (client) => client.on('error', () => {}))
-      const [page, text] = scripts[name as keyof typeof scripts]
-      return use({ code: recipeOf(page, text), app, url, pool }).finally(() =>
-        Promise.all([app.close(), pool.end()]),
-      )
+      return use({ code: codes[name]!, app, url, pool }).finally(() => Promise.all([app.close(), pool.end()]))
     }
 
     const waiting = `from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`

@@ -39,6 +39,15 @@ describe('the packed package', { timeout }, () => {
       expect(readdirSync(join(folder, 'docs')).filter((name) => others.test(name))).toEqual([])
     })
 
+    it('has the scripts that the guides for migrating say to copy', () => {
+      const text = pagesIn(root)
+        .map((page) => readFileSync(join(root, page), 'utf8'))
+        .join()
+      const folder = 'node_modules/millrace/examples/migrate'
+      const named = text.match(new RegExp(`(?<=${folder}/)[a-z-]+[.]mjs`, 'g'))
+      expect(new Set(readdirSync(project(folder)))).toEqual(new Set(named))
+    })
+
     it("has the console's and the portal's scripts only once", () => {
       const folder = project('node_modules/millrace')
       const scripts = readdirSync(folder, { recursive: true, encoding: 'utf8' })

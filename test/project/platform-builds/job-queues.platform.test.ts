@@ -3,7 +3,7 @@ import { delimiter, dirname, join } from 'node:path'
 import { transformSync } from 'esbuild'
 import { afterAll, beforeAll, describe, expect, inject, it } from 'vitest'
 import { hasRedis, startRedis, type Redis } from '../../../bench/harness/redis.ts'
-import { recipeOf } from '../docs/support/run-recipe.ts'
+import { migrationScript, recipeOf } from '../docs/support/run-recipe.ts'
 import { root, runProgram } from '../package/support/programs.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { installFromConda } from './support/conda.ts'
@@ -27,14 +27,18 @@ beforeAll(async () => {
 })
 
 function copyBlock(page: string, text: string, path: string): void {
+  save(path, transformSync(recipeOf(`choosing/${page}`, text), { loader: 'ts', format: 'esm' }).code)
+}
+
+function copyScript(name: string, path: string): void {
   // checks share a Redis, so each has a prefix of its own
-  const code = recipeOf(`choosing/${page}`, text).replace("prefix: 'bull'", 'prefix: process.env.PREFIX')
+  save(path, migrationScript(name).replace("prefix: 'bull'", 'prefix: process.env.PREFIX'))
+}
+
+function save(path: string, code: string): void {
   const file = join(project, 'pages', path)
   mkdirSync(dirname(file), { recursive: true })
-  writeFileSync(
-    file,
-    text.endsWith('.mjs') ? code : transformSync(code, { loader: 'ts', format: 'esm' }).code,
-  )
+  writeFileSync(file, code)
 }
 
 function installAndStartRedis(): Promise<Redis> {
@@ -76,8 +80,8 @@ for (const tool of tools)
 
     beforeAll(async () => {
       copyBlock(page, 'defineApp', `${tool}/jobs.js`)
-      copyBlock('migrate-jobs.md', '// move.mjs', `${tool}/move.mjs`)
-      copyBlock(page, script, `${tool}/${script}`)
+      copyScript('move.mjs', `${tool}/move.mjs`)
+      copyScript(`from-${tool}.mjs`, `${tool}/${script}`)
       if (tool === 'bullmq') redis = await installAndStartRedis()
       const template = await createMigratedDatabase()
       const printed = await runProgram(project, ['node', 'run.js', tool], {

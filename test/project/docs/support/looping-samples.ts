@@ -5,7 +5,7 @@ import { blocksOf, pagesWithCode, type CodeBlock } from './code-blocks.ts'
 export type Sample = readonly [page: string, text: string]
 
 const scriptLoops =
-  /\b(?:for|while) (?:await )?\(|\bsetInterval\(|\.(?:work|start|lock|subscribe|follow)\(|\bstartWithServer\(\w+, |'\.\/move\.mjs'/
+  /\b(?:for|while) (?:await )?\(|\bsetInterval\(|\.(?:work|start|lock|subscribe|follow)\(|\bstartWithServer\(\w+, /
 const shellLoops = /\bmillrace backfill\b|(?:^|; )do\b|[^&]&$/m
 
 /** Every block of the manual and the README that loops or keeps running. */
@@ -40,8 +40,6 @@ export const scripts = {
   lock: ['advanced/library.md', '.lock('],
   moveSchedules: ['jobs/rename.md', 'sync.unschedule('],
   clearQueue: ['choosing/migrate-jobs.md', 'function clear('],
-  fromPgBoss: ['choosing/migrate-pg-boss.md', '// move-jobs.mjs'],
-  fromGraphile: ['choosing/migrate-graphile-worker.md', '// move-jobs.mjs'],
 } as const satisfies Record<string, Sample>
 
 /** The others, by the reason why they have no scene. */
@@ -64,11 +62,7 @@ export const withoutScene: Record<string, Sample[]> = {
   'each of its calls can be repeated, and test/webhooks/import runs it twice': [
     ['choosing/migrate-svix.md', 'function switchOver('],
   ],
-  'the loop only reads and prints': [
-    ['choosing/migrate-svix.md', '// svix-endpoints.mjs'],
-    ['choosing/migrate-svix.md', '// outpost-destinations.mjs'],
-    ['jobs/progress.md', 'answer.output('],
-  ],
+  'the loop only reads and prints': [['jobs/progress.md', 'answer.output(']],
   'it only prints, and `service.slow.test.ts` runs it': [['deploy/service.md', 'receiver.js']],
   'it leaves the loop in its first round': [['advanced/library.md', 'of doors']],
   'it is the call of `poolWorker`, with other jobs': [
@@ -76,9 +70,5 @@ export const withoutScene: Record<string, Sample[]> = {
     ['deploy/kubernetes.md', 'app.start({ jobs: [] })'],
     ['deploy/nestjs.md', 'app.start('],
     ['deploy/nestjs.md', 'startWithServer(app'],
-  ],
-  'the scenes `fromPgBoss` and `fromGraphile` run it': [['choosing/migrate-jobs.md', '// move.mjs']],
-  'its page says to run one copy at a time, and it needs Redis': [
-    ['choosing/migrate-bullmq.md', '// move-jobs.mjs'],
   ],
 }

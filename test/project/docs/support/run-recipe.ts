@@ -1,5 +1,7 @@
+import { readFileSync } from 'node:fs'
+import { join } from 'node:path'
 import { transformSync } from 'esbuild'
-import { blocksOf } from './code-blocks.ts'
+import { blocksOf, root } from './code-blocks.ts'
 
 const AsyncFunction = (async () => {}).constructor as FunctionConstructor
 
@@ -8,6 +10,11 @@ export function recipeOf(page: string, text: string): string {
   const [block, ...others] = blocksOf(`docs/${page}`).filter(({ code }) => code.includes(text))
   if (block === undefined || others.length > 0) throw new Error(`${page} must have one block with ${text}`)
   return block.code
+}
+
+/** The code of a script that the package ships for moving from another tool. */
+export function migrationScript(name: string): string {
+  return readFileSync(join(root, 'examples/migrate', name), 'utf8')
 }
 
 /**
