@@ -8,7 +8,7 @@ export function appOfLoginRecipe(defineApp: (options: AppOptions) => App): Promi
     const role = /\brole=(\w+)/.exec(headers.get('cookie') ?? '')?.[1]
     return role === undefined ? null : { role }
   }
-  const code = recipeOf('operate/production.md', 'currentUser(request)')
+  const code = recipeOf('operate/console.md', 'currentUser(request)')
   return runRecipe(code, { defineApp, currentUser }, 'app')
 }
 

@@ -72,7 +72,7 @@ it("the login for Express sees each request's own user, also behind a body parse
     setImmediate(next)
   })
   const given = { server, AsyncLocalStorage, expressHandler, defineApp: apps.create }
-  await runRecipe(recipeOf('operate/production.md', 'AsyncLocalStorage'), given, 'app')
+  await runRecipe(recipeOf('operate/console.md', 'AsyncLocalStorage'), given, 'app')
   const listening = server.listen(0, '127.0.0.1')
   onTestFinished(() => void listening.close().closeAllConnections())
   await once(listening, 'listening')

@@ -164,9 +164,6 @@ describe.runIf(hasPgBouncer && isInstalled('curl') && isInstalled('jq'))('the pa
     const page = await openPage()
     await runLocally(page)
     await deploy(page)
-    expect(Array.from(page.unused, ({ code }) => code)).toEqual([
-      expect.stringContaining('ssh root@'),
-      expect.stringContaining('docker compose'),
-    ])
+    expect(Array.from(page.unused, ({ code }) => code)).toEqual([expect.stringContaining('docker compose')])
   }, 600_000)
 })
