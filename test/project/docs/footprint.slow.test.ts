@@ -60,7 +60,9 @@ it.runIf(await canDump())("the page's statements remove all that Millrace has ad
   const text = readFileSync(join(root, page), 'utf8')
   for (const [what, amount] of Object.entries(found)) {
     const said = Number(new RegExp(`(\\d[\\d.]*) ${what}`).exec(text)![1])
-    expect(Math.abs(Number(amount) / said - 1), `${amount} ${what}`).toBeLessThan(0.2)
+    // the counts are exact, but the size depends on Postgres's version
+    const tolerance = what === 'MB' ? 0.2 : 0
+    expect.soft(Math.abs(Number(amount) / said - 1), `${amount} ${what}`).toBeLessThanOrEqual(tolerance)
   }
 
   await query(url, (await run(['grants', '--role', appRole], { env })).out)
