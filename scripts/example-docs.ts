@@ -11,7 +11,7 @@ export function withExamples(page: string): string {
     /^(<!-- ((?:examples|deploy)\/\S+) -->\n\n)(?:```[^]*?^```\n\n?)?/gm,
     (_all, marker: string, file: string) => {
       const code = readFileSync(new URL(file, root), 'utf8')
-      const language = file.split('.').at(-1)!.replace('service', 'ini')
+      const language = file.split('.').at(-1)!.replace('service', 'ini').replace(/^py$/, 'python')
       return `${marker}\`\`\`${language}\n${code}\`\`\`\n\n`
     },
   )

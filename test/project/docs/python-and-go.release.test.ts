@@ -30,7 +30,7 @@ async function place(app: App, numbers: number[]): Promise<number> {
 }
 
 describe.for(languages)('the page in $name', { timeout: 180_000 }, ({ name: language, isHere, prepare }) => {
-  describe.runIf(isHere)('as it is printed', () => {
+  describe.runIf(isHere)('as the package ships it', () => {
     let folder: string
     let commandOf: (program: Program) => string[]
     beforeAll(async () => {

@@ -1,12 +1,12 @@
-// The programs of the page "From Python or Go", as they are printed.
+// The programs of examples/python-and-go, which the page "From Python or Go" explains.
 import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
-import { existsSync, mkdirSync, writeFileSync } from 'node:fs'
-import { dirname, join } from 'node:path'
+import { cpSync, existsSync } from 'node:fs'
+import { join } from 'node:path'
 import { promisify } from 'node:util'
 import { expect, onTestFailed, onTestFinished } from 'vitest'
 import { canRun, isInstalled } from '../../../support/installed.ts'
-import { blocksOf } from './code-blocks.ts'
+import { root } from './code-blocks.ts'
 
 export const page = 'docs/events/python-and-go.md'
 
@@ -15,7 +15,7 @@ export type Program = 'invoices' | 'totals' | 'receive'
 export interface Language {
   name: string
   isHere: boolean
-  /** Writes the programs into a folder, and returns their commands. */
+  /** Copies the programs into a folder, and returns their commands. */
   prepare(folder: string): Promise<(program: Program) => string[]>
 }
 
@@ -35,25 +35,14 @@ const python = ['/usr/bin/python3', 'python3'].find(
 )
 const debianGoPath = '/usr/share/gocode'
 
-/** The reader's own part. */
-const goMain = `package main
-
-import ("fmt"; "net"; "net/http"; "os")
-
-func main() {
-	map[string]func(){"invoices": invoices, "totals": totals, "receive": func() {
-		listener, _ := net.Listen("tcp", "127.0.0.1:0")
-		fmt.Printf("http://%s\\n", listener.Addr())
-		http.Serve(listener, http.HandlerFunc(receive))
-	}}[os.Args[1]]()
-}`
+const examples = join(root, 'examples/python-and-go')
 
 export const languages: Language[] = [
   {
     name: 'Python',
     isHere: isInstalled('python3 with Flask, psycopg and requests', python !== undefined),
     async prepare(folder) {
-      writeFiles(folder, 'python', 'verify.py')
+      cpSync(join(examples, 'python'), folder, { recursive: true })
       const flask = ['-m', 'flask', '--app', join(folder, 'receive.py'), 'run', '--port', '0']
       return (program) => [
         python!,
@@ -70,8 +59,7 @@ export const languages: Language[] = [
     ),
     async prepare(folder) {
       const cwd = join(folder, 'src/example.com/shop')
-      writeFiles(cwd, 'go', 'webhooks/verify.go')
-      writeFileSync(join(cwd, 'main.go'), goMain)
+      cpSync(join(examples, 'go'), cwd, { recursive: true })
       // without modules, nothing is downloaded
       const env = { ...process.env, GO111MODULE: 'off', GOPATH: `${folder}:${debianGoPath}` }
       await promisify(execFile)('go', ['build', '-ldflags=-s -w', '-o', 'shop'], { cwd, env })
@@ -79,17 +67,6 @@ export const languages: Language[] = [
     },
   },
 ]
-
-/** Each block of the page begins with the name of its file. */
-function writeFiles(folder: string, language: string, verifyFile: string): void {
-  const codeOf = (of: string): string[] =>
-    blocksOf(of).flatMap((block) => (block.language === language ? block.code : []))
-  const files = codeOf(page).map((code) => [/^\S+ (\w+\.\w+)\n/.exec(code)![1]!, code] as const)
-  for (const [name, code] of [...files, [verifyFile, codeOf('docs/webhooks/verify.md')[0]!] as const]) {
-    mkdirSync(dirname(join(folder, name)), { recursive: true })
-    writeFileSync(join(folder, name), code)
-  }
-}
 
 /** Starts a program with only these variables. It is killed after the test. */
 export function startCopy([command, ...options]: string[], env: Record<string, string>): Copy {
