@@ -1,5 +1,6 @@
-// The recipes of docs/webhooks/index.md for events with several owners.
+// Runs examples/bookings, whose events have several owners.
 import { describe, expect, it } from 'vitest'
+import * as example from '../../../examples/bookings/bookings.ts'
 import type { App } from '../../../src/app/entries/node-app.ts'
 import type { DrivenPlatform } from '../../runtime/edge/support/driven-platform.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
@@ -8,46 +9,31 @@ import { startEventApp, ways } from '../../work/jobs/support/event-app.ts'
 const start = usePlatform()
 const minuteMs = 60_000
 
-interface Booking {
-  id: string
-  owners: string[]
-  page: string
-  startsAt: string
-}
-
-const copiesOf = (type: string, data: Booking) =>
-  [...new Set(data.owners)].map((tenant) => ({ type, tenant, key: data.id, data }))
-
 function declare(app: App): void {
   const events = app.stream('events')
-  const bookings = app.stream<Record<`booking.${'created' | 'moved' | 'cancelled'}`, Booking>>('bookings')
-  app.job(
-    'meeting-start',
-    {
-      on: bookings.on('booking.created', 'booking.moved'),
-      runOptions: ({ data }) => ({ at: new Date(data.startsAt) }),
-      cancelOn: bookings.on('booking.moved', 'booking.cancelled'),
-    },
-    ({ data, step }) =>
-      step.run('publish', async ({ idempotencyKey }) => {
-        const { replayed } = await events.publishMany(copiesOf('meeting.started', data), { idempotencyKey })
-        if (!replayed) throw new Error('it fails after the publish, and is retried')
-      }),
-  )
+  example.declareBookings(app, {
+    publishMany: (async (...given: Parameters<typeof events.publishMany>) => {
+      const { replayed } = await events.publishMany(...given)
+      if (!replayed) throw new Error('it fails after the publish, and is retried')
+    }) as never,
+  })
 }
 
-function announce({ store }: DrivenPlatform, type: string, data: Booking, fails = false): Promise<void> {
+function announce(
+  { store }: DrivenPlatform,
+  type: example.Change,
+  data: example.Booking,
+  fails = false,
+): Promise<void> {
   return store.transaction(async (tx) => {
-    const options = { tx, idempotencyKey: `${type} ${data.id}` }
-    await store.stream('bookings').publish({ type, tenant: data.owners[0], key: data.id, data }, options)
-    await store.stream('events').publishMany(copiesOf(type, data), options)
+    await example.announce(store, tx, type, data)
     if (fails) throw new Error('rolled back')
   })
 }
 
-function bookingOf({ time }: DrivenPlatform, id: string, inMs: number, page = 'intro'): Booking {
+function bookingOf({ time }: DrivenPlatform, id: string, inMs: number, version = 1): example.Booking {
   const startsAt = new Date(time.clock.date().getTime() + inMs).toISOString()
-  return { id, owners: ['user_1', 'team_1', 'org_1', 'team_1'], page, startsAt }
+  return { id, owners: ['user_1', 'team_1', 'org_1', 'team_1'], version, page: 'intro', startsAt }
 }
 
 function received({ endpoints }: DrivenPlatform, wanted: string): string[] {
@@ -81,9 +67,13 @@ describe.each(ways)('in %s', (_name, way) => {
     expect(await runs('meeting-start')).toHaveLength(2)
 
     await platform.time.finish(platform.store.tenants.erase('user_1'))
-    await platform.store
-      .stream('events')
-      .publishMany(copiesOf('booking.created', booking), { idempotencyKey: 'booking.created a' })
+    const copies = ['user_1', 'team_1', 'org_1'].map((tenant) => ({
+      type: 'booking.created',
+      tenant,
+      key: 'a',
+      data: booking,
+    }))
+    await platform.store.stream('events').publishMany(copies, { idempotencyKey: 'a:1' })
     expect(await platform.sql('select tenant from millrace.events order by 1')).toEqual([
       { tenant: 'org_1' },
       { tenant: 'team_1' },
@@ -98,8 +88,8 @@ describe.each(ways)('in %s', (_name, way) => {
     for (const id of ['kept', 'moved', 'cancelled'])
       await announce(platform, 'booking.created', bookingOf(platform, id, minuteMs))
     await platform.advance(3_000)
-    await announce(platform, 'booking.moved', bookingOf(platform, 'moved', 2 * minuteMs))
-    await announce(platform, 'booking.cancelled', bookingOf(platform, 'cancelled', 0))
+    await announce(platform, 'booking.moved', bookingOf(platform, 'moved', 2 * minuteMs, 2))
+    await announce(platform, 'booking.cancelled', bookingOf(platform, 'cancelled', 0, 2))
     await platform.advance(50_000)
     expect(received(platform, 'meeting.started')).toEqual([])
     await platform.advance(minuteMs)

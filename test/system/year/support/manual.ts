@@ -1,3 +1,4 @@
+import { deepStrictEqual } from 'node:assert'
 import { readFileSync } from 'node:fs'
 
 /** A row of the manual's table of how long data is kept. */
@@ -9,11 +10,93 @@ export interface Kind {
 
 const page = readFileSync(new URL('../../../../docs/operate/retention.md', import.meta.url), 'utf8')
 
-export const kinds: Kind[] = page
-  .split('\n')
+/** Where each kind of data is stored, by the first cell of its row. */
+const tablesOf: Record<string, string[]> = {
+  events: ['events', 'horizon_marks'],
+  'events of a source or a watched table': ['events'],
+  'alerts on `millrace.jobs` and `millrace.webhooks`': ['events'],
+  'unfinished runs and messages': [
+    'messages',
+    'runs',
+    'steps',
+    'run_entries',
+    'run_events',
+    'fan_outs',
+    'fan_out_children',
+    'dedupe_keys',
+  ],
+  'ended runs, also failed ones, with steps and logs': [
+    'runs',
+    'steps',
+    'run_entries',
+    'run_events',
+    'fan_outs',
+    'fan_out_children',
+    'dead_letters',
+    'resumptions',
+  ],
+  'finished messages of a queue': ['messages'],
+  'dead letters of a queue': ['dead_letters'],
+  'dedupe keys': ['dedupe_keys', 'dedupe_tenants'],
+  'idempotency keys': ['publish_keys', 'receipts'],
+  "ids of a source's events": ['publish_keys'],
+  "a webhook's retries": ['deliveries'],
+  "a webhook's dead letters": ['deliveries'],
+  'which events a format has skipped': ['skipped_events'],
+  'logged successes at the first attempt, with responses if `logAnswers` is on': [
+    'successes',
+    'sent_requests',
+  ],
+  'other logged attempts, with their responses': ['attempts', 'sent_requests'],
+  'the tenant of an event that has failed at a webhook for all tenants (an erasure needs it)': [
+    'failed_events',
+  ],
+  'counts of deliveries': ['delivery_counts'],
+  'names of locks': ['locks'],
+  'the starts that rate limits have counted': ['starts', 'paces'],
+  'tenants, webhooks, consumers, API keys, sources, schedules': [
+    'tenants',
+    'webhooks',
+    'webhook_secrets',
+    'webhook_spans',
+    'offsets',
+    'reader_states',
+    'api_keys',
+    'sources',
+    'source_rejections',
+    'schedules',
+    'topic_bindings',
+    'event_types',
+  ],
+  'names, settings and counters of streams, queues, jobs and deploys': [
+    'streams',
+    'queues',
+    'jobs',
+    'job_triggers',
+    'job_limits',
+    'job_alerts',
+    'queue_turns',
+    'run_totals',
+    'uncounted_endings',
+    'webhook_formats',
+    'deployments',
+  ],
+}
+
+const rows = page
+  .split(/^## /m)
+  .find((section) => section.startsWith('Each kind of data'))!
+  .match(/^\|.*/gm)!
+  .slice(2)
   .map((line) => line.split('|').map((cell) => cell.trim()))
-  .filter((cells) => cells.length === 6 && cells[4]!.startsWith('`'))
-  .map(([, data, keptFor, , tables]) => ({ data: data!, keptFor: keptFor!, tables: tables!.match(/\w+/g)! }))
+
+deepStrictEqual(new Set(rows.map(([, data]) => data)), new Set(Object.keys(tablesOf)))
+
+export const kinds: Kind[] = rows.map(([, data, keptFor]) => ({
+  data: data!,
+  keptFor: keptFor!,
+  tables: tablesOf[data!]!,
+}))
 
 /** Whether the manual says that the rows of this table stay for good, or until somebody deletes what they belong to. */
 export function isConfiguration(table: string): boolean {
