@@ -1,5 +1,5 @@
 // Runs the samples of the page about consumers, as they are printed.
-import { sql } from 'drizzle-orm'
+import { eq, sql } from 'drizzle-orm'
 import { integer, pgSchema, text } from 'drizzle-orm/pg-core'
 import { describe, expect, it } from 'vitest'
 import { z } from 'zod'
@@ -47,13 +47,21 @@ describe.each(Object.entries(ways))('the notice, in %s', (_, work) => {
     const warnings: unknown[] = []
     const log = { ...silentLog, warn: (...line: unknown[]) => void warnings.push(line) }
 
-    /** The sample, or a copy with a new name and a new table. */
+    /** The first sample with the call at the end of its loop, or a copy with a new name and a new table. */
     async function deploy(name: string, table: string): Promise<[App, Consumer]> {
       const app = shop.create({ log })
-      const code = recipeOf(page, 'insert(notices)').replace("'balances'", `'${name}'`)
+      const first = recipeOf(page, 'defineApp()')
+        .replace("'balances'", `'${name}'`)
+        .replace(/^ {4}\}$/m, 'await announceGold(data.customer, tx) }')
+      const code = first + recipeOf(page, 'insert(notices)')
       const given = {
-        ...{ app, sql, text, pgTable: pgSchema(schema).table },
-        ...{ invoices: app.stream('invoices'), totals: await createTotals(shop, schema, table) },
+        eq,
+        sql,
+        text,
+        z,
+        defineApp: () => app,
+        pgTable: pgSchema(schema).table,
+        totals: await createTotals(shop, schema, table),
       }
       const consumer = await runRecipe<Consumer>(code, given, 'balances')
       await work(app)

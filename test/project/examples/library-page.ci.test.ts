@@ -30,7 +30,9 @@ it('the program on the page about the library runs, and prints what it says', as
   const log = vi.spyOn(console, 'log').mockImplementation((...words) => void printed.push(words))
   try {
     const file = join(folder, 'program.ts')
-    await writeFile(file, await programOf(await readFile(join(root, 'docs/advanced/library.md'), 'utf8')))
+    const page = await readFile(join(root, 'docs/advanced/library.md'), 'utf8')
+    // the consumer loop is a second program, which never ends: docs/services.release.test.ts runs it
+    await writeFile(file, await programOf(page.split('## Your own consumer loop')[0]!))
     const program = (await import(/* @vite-ignore */ pathToFileURL(file).href)) as { run(): Promise<void> }
     await program.run()
   } finally {

@@ -24,7 +24,7 @@ export function loopingBlocks(): CodeBlock[] {
 export const services = {
   queueWorker: ['advanced/queues.md', 'emails.work('],
   httpWorker: ['advanced/queues.md', 'createClient('],
-  consumer: ['advanced/consumer-loop.md', 'billing.subscribe('],
+  consumer: ['advanced/library.md', 'billing.subscribe('],
   follower: ['events/live-updates.md', 'orders.follow('],
   firstWorker: ['start/first-job.md', 'app.start('],
   nodeWorker: ['deploy/node.md', '// src/worker.ts'],
@@ -53,7 +53,6 @@ export const withoutScene: Record<string, Sample[]> = {
   ],
   'the loop is inside a batch of a consumer, which test/system/chaos runs with two workers and kills': [
     ['events/consumers.md', 'defineApp()'],
-    ['events/consumers.md', 'insert(notices)'],
     ['start/hono-drizzle-neon.md', 'app.consumer('],
   ],
   'the loop is inside a transaction of its caller': [
