@@ -89,7 +89,15 @@ export interface Millrace {
     StreamHandle<Events>,
     'publish' | 'publishMany'
   >
-  /** Lists streams by name, one page at a time. */
+  /**
+   * Returns a page of streams, sorted by name, as `{ streams, next }`. `next` is null on the last page.
+   *
+   * @param range.cursor The `next` of the previous page.
+   * @param range.limit The size of the page: 1 to 100, default 50.
+   * @param range.prefix Only streams whose names begin with this. Default: all.
+   * @example
+   * const { streams } = await app.store.streams({ prefix: 'order' })
+   */
   streams(range?: Parameters<typeof listStreams>[1]): Promise<StreamList>
   /** The event types of streams, and their schemas. */
   readonly eventTypes: EventTypes
@@ -116,13 +124,13 @@ export interface Millrace {
   /** Listens to a channel. Anyone can send to it with `pg_notify`. */
   listen(channel: string, options?: ListenOptions): Listener
   /**
-   * Runs `work` in a transaction. It commits when `work` resolves, and rolls back when it rejects. `tx` is a Drizzle
-   * transaction: use it for your own tables, and pass it as `{ tx }` to every Millrace call.
+   * Runs `work` in a transaction, and returns its result. It commits when `work` resolves, and rolls back when `work`
+   * rejects. `tx` is a Drizzle transaction: use it for your own tables, and pass it as `{ tx }` to every Millrace call.
    *
    * @example
-   * await store.transaction(async (tx) => {
-   *   await tx.insert(orders).values(order)
-   *   await store.stream('orders').publish({ type: 'order.created', data: order }, { tx })
+   * await app.store.transaction(async (tx) => {
+   *   await tx.insert(sales).values(order)
+   *   await orders.publish({ type: 'order.placed', data: order }, { tx })
    * })
    * @throws TRANSACTION_UNSUPPORTED with neon-http, except in `app.store`; INVALID_INPUT for a call without `{ tx }`, which would
    *   commit on its own (runtimes without `AsyncLocalStorage` can't detect that)
@@ -131,18 +139,19 @@ export interface Millrace {
   /** The same. Types that are derived with `Parameters` get this one, which fits any Drizzle transaction. */
   transaction<T>(work: (tx: DrizzlePg) => Promise<T>): Promise<T>
   /**
-   * Commits several writes together, all or none. It works with every driver; with neon-http, it is one request. `work`
-   * creates the writes with `{ tx }`, or with `tx` itself for your own tables, and returns them without awaiting any.
+   * Commits several writes together, all or none, and returns their results in order. It works with every driver, and
+   * with neon-http it is one request. `work` returns the writes without awaiting them.
+   *
+   * These writes need several statements: `trim`; `put`, `resume` and `runNow` of schedules; `pause`, `resume`,
+   * `rotateSecret`, `redrive`, `retry`, `retryAll` and `giveUp` of webhooks; `suspend` and `resume` of tenants.
    *
    * @example
-   * const [, { offset }] = await store.batch((tx) => [
-   *   tx.insert(orders).values(order),
-   *   store.stream('orders').publish({ type: 'order.created', data: order }, { tx }),
+   * await app.store.batch((tx) => [
+   *   tx.insert(sales).values(order),
+   *   orders.publish({ type: 'order.placed', data: order }, { tx }),
    * ])
-   * @throws TRANSACTION_UNSUPPORTED for writes that need several statements, and so `transaction`: `trim`; `put`,
-   *   `resume` and `runNow` of schedules; `pause`, `resume`, `rotateSecret`, `redrive`, `retry`, `retryAll` and `giveUp` of
-   *   webhooks; `suspend` and `resume` of tenants. INVALID_INPUT for a call without `{ tx }`, which would commit on
-   *   its own
+   * @throws TRANSACTION_UNSUPPORTED for a write with several statements, such as `trim`, which needs `transaction`;
+   *   INVALID_INPUT for a call without `{ tx }`, which would commit on its own
    */
   batch: Db['batch']
   /** Delivers whatever is due, if `deliver` was set: for example, what you wrote with SQL. The library's calls do this themselves. */

@@ -1,6 +1,15 @@
 import type { OutputChunk, OutputPart } from '../base/api/output.ts'
 
-/** Keeps a list of a run's chunks right: adds a chunk, or removes those of a restart. Returns whether it has changed. */
+/**
+ * Keeps a list of a run's chunks up to date: adds a chunk, or removes those that a restart withdraws. Returns whether
+ * the list has changed.
+ *
+ * @param chunks your list, which is changed in place.
+ * @param part a part from `job.output` or `job.readOutput`.
+ * @example
+ * const chunks: OutputChunk[] = []
+ * parts.forEach((part) => applyOutput(chunks, part))
+ */
 export function applyOutput<Value>(chunks: OutputChunk<Value>[], part: OutputPart<Value>): boolean {
   const { length } = chunks
   if (part.type === 'chunk') chunks.push(part)

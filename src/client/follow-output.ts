@@ -7,8 +7,9 @@ import { isHidden } from './visibility.ts'
 
 /** Where to read the output of a run. */
 export interface OutputOptions {
-  /** The position of the last part that you have. Default: 0, from the start. */
+  /** The `position` of the last part that you have. 0 is the start. Default: 0. */
   after?: number
+  /** Ends the iteration. */
   signal?: AbortSignal
 }
 

@@ -27,13 +27,16 @@ const undecidedMs = 50
 /** Options of {@link eraseTenant}. */
 export interface EraseOptions {
   clock: Clock
-  /** The time limit of this call. Housekeeping, or the next call, does the rest. Default: 10,000 ms. */
+  /**
+   * The time limit of this call. After it, `done` is false, and housekeeping or the next call does the rest. Default:
+   * 10,000.
+   */
   budgetMs?: number
-  /** Stops it early. */
+  /** Stops the call early. */
   signal?: AbortSignal
   /**
-   * The tenant has moved to another database: only delete what is left of it here, and keep its keys. Default:
-   * false.
+   * For a tenant that has moved to another database: only deletes what is left of it here, and keeps its API keys.
+   * Default: `false`.
    */
   left?: boolean
 }

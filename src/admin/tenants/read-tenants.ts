@@ -15,7 +15,7 @@ const maxLimit = 100
 export interface TenantListRange {
   /** The `next` of the previous page. */
   cursor?: string | undefined
-  /** The maximum number: 1 to 100, default 20. */
+  /** The size of the page: 1 to 100, default 20. */
   limit?: number | undefined
 }
 

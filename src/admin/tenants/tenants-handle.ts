@@ -21,20 +21,50 @@ import { getTenant, listTenants, type TenantListRange } from './read-tenants.ts'
  * `tenant: undefined` is the same as none. The log warns of the first webhook or key that the library creates with it.
  */
 export interface Tenants {
-  /** Lists tenants by name, with the state of their webhooks. */
+  /**
+   * Returns a page of tenants, sorted by name, as `{ tenants, next }`. `next` is null on the last page.
+   *
+   * @example
+   * const { tenants } = await app.store.tenants.list()
+   */
   list(range?: TenantListRange): Promise<TenantPage>
-  /** @throws NOT_FOUND */
+  /**
+   * Returns a tenant with its `description`, `suspendedAt` and `lastEventAt`. It also counts the tenant's `webhooks`,
+   * `failing` webhooks, `dead` letters and API `keys`, each up to 1000.
+   *
+   * @example
+   * const { failing } = await app.store.tenants.get('acme')
+   * @throws NOT_FOUND
+   */
   get(tenant: string, options?: TxOption): Promise<Tenant>
-  /** Creates a tenant, or changes its description. */
+  /**
+   * Creates a tenant or changes its description, and returns the tenant.
+   *
+   * @example
+   * await app.store.tenants.put('acme', { description: 'Acme Ltd.' })
+   */
   put(tenant: string, input?: TenantInput, options?: TxOption): Promise<Tenant>
-  /** Stops all deliveries to a tenant. Its events wait, as long as their stream keeps them. */
+  /**
+   * Stops all deliveries to a tenant, and returns the tenant. Its events wait, as long as their stream keeps them.
+   *
+   * @example
+   * await app.store.tenants.suspend('acme')
+   */
   suspend(tenant: string, options?: TxOption): Promise<Tenant>
-  /** Resumes deliveries where they stopped, in order. @throws NOT_FOUND */
+  /**
+   * Resumes a tenant's deliveries where they stopped, in order, and returns the tenant.
+   *
+   * @example
+   * await app.store.tenants.resume('acme')
+   * @throws NOT_FOUND
+   */
   resume(tenant: string, options?: TxOption): Promise<Tenant>
   /**
-   * Deletes a tenant for good, with its events, webhooks and keys. Works in small steps.
+   * Deletes a tenant for good, with its events, webhooks, runs and API keys. Returns `{ done, events, webhooks }`.
+   * Don't call it in a transaction, because it commits in small steps.
    *
-   * Don't call it in a transaction: each step commits.
+   * @example
+   * const { done } = await app.store.tenants.erase('acme')
    */
   erase(tenant: string, options?: Omit<EraseOptions, 'clock'>): Promise<Erasure>
 }

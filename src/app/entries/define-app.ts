@@ -38,10 +38,18 @@ import { declareTable, type TableEvents, type TableOptions, type TypedTable } fr
 /** Your streams and jobs, and what runs them. */
 export interface App<Env = Variables> {
   /**
-   * Declares a stream. `publish` checks each event with the schema of its type, and stores the schema's output.
+   * Declares a stream, and returns it. `publish` checks each event with the schema of its type, and stores the schema's
+   * output. Without options, it returns the stream that the app has already declared under this name, if there is one.
    *
    * @example
-   * export const orders = app.stream('orders', { events: { 'order.placed': z.object({ total: z.number() }) } })
+   * const Order = z.object({ id: z.string(), total: z.number() })
+   * export const orders = app.stream('orders', {
+   *   events: { 'order.placed': Order },
+   *   retention: { ageMs: days(90) },
+   * })
+   *
+   * // without schemas, only the compiler checks the events
+   * export const views = app.stream<{ 'page.viewed': { path: string } }>('views')
    * @throws INVALID_NAME; INVALID_INPUT
    */
   stream<Events extends EventSchemas, Shape = unknown>(
@@ -59,7 +67,8 @@ export interface App<Env = Variables> {
     ...none: OnlyWithout<Shape, { events: object }>
   ): AppStream<Events, { [Type in keyof Events]: AsJson<Events[Type]> }>
   /**
-   * Declares a job. A run starts with `send`, with an event (`on`), or at the times of a `cron`.
+   * Declares a job, and returns it. A run starts with `send`, with an event (`on`), or at the times of a `cron`. What
+   * the handler returns is the run's result. If the handler throws, the run is retried.
    *
    * Messages that you send to its queue over HTTP or with `store` run too, but with their own `maxAttempts`, `backoff`,
    * `leaseMs` and `priority`, which default to those of a plain queue. Its `timeoutMs` and limits still apply. Schedules,
@@ -70,27 +79,51 @@ export interface App<Env = Variables> {
    * Declare each name once. Outside of development and tests, a second handler is refused. One whose text may be the same
    * code replaces the first for all runs, with a warning.
    *
+   * @param options.concurrency How many runs are worked on at once, in all processes together: 1 to 100,000. Default:
+   *   no limit.
+   * @param options.rateLimit A number limits the attempts that start per second: 0.001 to 100,000. An object limits the
+   *   runs that have their first start in any period. Both count all processes. Default: no limit.
+   * @param options.keyOrder With `false`, a run that waits for a delay, a retry or a step lets the next run with its
+   *   ordering key go first. Default: `true`.
+   * @param options.retainFinishedMs How long finished runs and their results are kept. Default: 7 days.
+   * @param options.priority Runs with a lower number start first: -32,768 to 32,767, default 0.
+   * @param options.maxAttempts How many attempts a run gets before it fails for good: 1 to 1000, default 25. With the
+   *   default `backoff`, 25 attempts take about a day.
+   * @param options.leaseMs How long a crashed worker holds a run before another worker can take it: up to a day,
+   *   default 30,000.
    * @example
-   * export const welcome = app.job('welcome', { input: User }, ({ data }) => sendEmail(data.email))
+   * export const welcome = app.job(
+   *   'welcome',
+   *   { input: z.object({ email: z.string() }), maxAttempts: 5 },
+   *   ({ data }) => sendEmail(data.email),
+   * )
    * @throws INVALID_NAME; INVALID_INPUT
    */
   job: DeclareJob<Env>
   /**
-   * Declares a consumer, which keeps your tables current from a stream. Its handler gets batches of events in order, and what it
-   * writes in `tx` commits together with the offset: exactly once, however many processes run (C1).
+   * Declares a consumer, which keeps your tables current from a stream, and returns it. Its handler gets batches of
+   * events in order, beginning with the oldest stored event. What it writes in `tx` commits together with the
+   * consumer's offset: exactly once, however many processes run (C1).
    *
-   * A new consumer begins with the first event that is stored. One that keeps failing blocks it, until you fix the code or
-   * skip that event. Only `tx` is exactly once, so leave emails and other calls to a job.
+   * An event that keeps failing blocks the consumer, until you fix the code or skip that event. Only `tx` is exactly
+   * once, so leave emails and other calls to a job.
    *
    * @example
-   * export const balances = app.consumer('balances', { on: invoices.on('invoice.paid'), db, timeoutMs: 60_000 }, async ({ events, tx }) => {
-   *   await tx.insert(payments).values(events.map(({ data }) => data))
-   * })
+   * export const report = app.consumer(
+   *   'report',
+   *   {
+   *     on: orders.on('order.placed'),
+   *     reset: ({ tx }) => tx.delete(sales),
+   *     timeoutMs: 60_000,
+   *   },
+   *   ({ events, tx }) => tx.insert(sales).values(events.map(({ data }) => data)),
+   * )
    * @throws INVALID_NAME; INVALID_INPUT
    */
   consumer: DeclareConsumer<Env>
   /**
-   * Declares a limit that several jobs share, in all processes together (Q14). The jobs that wait for it take turns.
+   * Declares a limit that several jobs share, in all processes together (Q14). Pass the result as the `limit` of each
+   * job. The jobs that wait for it take turns.
    *
    * - Priorities and tenants order the runs of one job. Between jobs, only turns count. If none of a job's workers
    *   claims in its turn, the others pass it 750 ms after they have asked.
@@ -111,21 +144,28 @@ export interface App<Env = Variables> {
    *   app isn't woken by the other one, and checks again when the other's lease would have ended.
    *
    * @example
-   * const openai = app.limit('openai', { concurrency: 20, rateLimit: { starts: 500, perMs: 60_000 } })
-   * export const summarize = app.job('summarize', { input: Text, limit: openai }, ({ data }) => summaryOf(data))
+   * const openai = app.limit('openai', {
+   *   concurrency: 20,
+   *   rateLimit: { starts: 500, perMs: 60_000 },
+   * })
+   * export const summary = app.job('summary', { limit: openai }, () => summarize())
    * @throws INVALID_NAME; INVALID_INPUT
    */
   limit(name: string, options: LimitOptions): SharedLimit
   /**
-   * Creates a link to the page where a customer manages their webhooks. It is relative if the app doesn't know its
-   * address (`MILLRACE_PUBLIC_URL`).
+   * Creates a link to the portal, where a customer manages their webhooks. Returns `{ url, expiresAt }`. The URL is
+   * relative if the app doesn't know its own address (`MILLRACE_PUBLIC_URL`).
    *
+   * @example
+   * const { url } = await app.portalLink('acme', { stream: 'orders' })
    * @throws INVALID_INPUT; INVALID_SETTING without `MILLRACE_ROOT_KEY`
    */
   portalLink(tenant: string, options?: PortalLinkOptions): Promise<PortalLink>
   /**
-   * Receives a provider's webhooks at `/in/{name}` below the base path, and returns their stream. The data of an event is
-   * the provider's whole body. Only the compiler checks `Events`.
+   * Receives a provider's webhooks at `/in/{name}` below the base path, and returns their stream. The data of an event
+   * is the provider's whole body.
+   *
+   * Only the compiler checks `Events`.
    *
    * Only verified requests start jobs that have this stream in `on` (I4).
    *
@@ -134,7 +174,10 @@ export interface App<Env = Variables> {
    *   With several databases, only the home database checks this.
    *
    * @example
-   * export const stripe = app.source('stripe', { provider: 'stripe', secret: (env) => env.STRIPE_WEBHOOK_SECRET })
+   * export const stripe = app.source('stripe', {
+   *   provider: 'stripe',
+   *   secret: (env) => env.STRIPE_WEBHOOK_SECRET,
+   * })
    * @throws INVALID_NAME; INVALID_INPUT
    */
   source<Events extends EventMap = Record<string, unknown>>(
@@ -142,11 +185,13 @@ export interface App<Env = Variables> {
     options: SourceOptions<Env>,
   ): AppStream<Events>
   /**
-   * Declares the stream of a table that a migration of yours watches with `millrace.watch_table`. Its events have the
-   * names and types of the Drizzle table.
+   * Declares the stream of a table's changes, and returns it. A migration of yours has to watch the table with
+   * `millrace.watch_table`.
    *
+   * @param table a Drizzle table, which gives the events their field names and types. With other ORMs, use
+   *   `app.stream`.
    * @example
-   * export const changes = app.table(orders, { columns: ['id', 'status'] })
+   * export const changes = app.table(sales, { columns: ['id', 'total'] })
    * @throws INVALID_NAME; INVALID_INPUT
    */
   table<

@@ -47,13 +47,15 @@ export interface JobRun<
   Chunk = unknown,
   Progress = unknown,
 > extends Omit<RunContext<Chunk, Progress>, 'message' | 'input'> {
-  /** The input, or the data of the event. */
+  /** The run's input, or the data of its event. */
   readonly data: Data
+  /** The event that has started the run. Undefined for a run that was sent or scheduled. */
   readonly event: Event
-  /** The same for every attempt of this run. */
+  /** The run's id, which is the same for every attempt. */
   readonly id: number
-  /** From 1. */
+  /** The number of this attempt, from 1. */
   readonly attempt: number
+  /** The app's environment variables or bindings. */
   readonly env: Env
 }
 
@@ -98,7 +100,7 @@ interface End {
 /** The options of `app.job`. */
 export interface JobOptions<Run = JobRun, CancelOn = Selections> extends JobSettings {
   /**
-   * Checks the data of each run. The handler gets its output, as JSON.
+   * Checks and types the data of each run. The handler gets the schema's output, as JSON. Default: any data.
    *
    * - Data from HTTP, `app.store` or SQL is checked at each attempt, so a random default can differ.
    * - To reject data, report an issue. An error that a transform throws could be an outage, so it counts as one of your
@@ -112,11 +114,12 @@ export interface JobOptions<Run = JobRun, CancelOn = Selections> extends JobSett
   input?: StandardSchema
   /** Checks and types each chunk of `emit`. It has to be synchronous. Readers get its output, as JSON. */
   output?: StandardSchema
-  /** The same for the values of `progress`. */
+  /** Checks and types the values of `progress`. It has to be synchronous. */
   progress?: StandardSchema
   /**
-   * A synchronous schema for each signal, by name. It types `step.waitFor`, which gets its output, and `job.signal`. The sender
-   * gets INVALID_INPUT for a value that it rejects, also over the app's HTTP API. Other names take any value.
+   * A synchronous schema for each signal, by name. It types `job.signal` and `step.waitFor`, which gets the schema's
+   * output. The sender gets INVALID_INPUT for a value that the schema rejects, also over the app's HTTP API. Other
+   * names take any value.
    *
    * - A name that isn't listed is a type error, unless it is computed.
    * - The value is checked and stored as JSON. A server without the app's code, such as `millrace forward`, accepts
@@ -130,7 +133,7 @@ export interface JobOptions<Run = JobRun, CancelOn = Selections> extends JobSett
    */
   signals?: SignalSchemas
   /**
-   * Starts one run for each of these events, in order for each key.
+   * Starts one run for each of these events. Events with the same ordering key run in order.
    *
    * - Events become runs in order, 1,000 at a time. In a backlog, a tenant with at most 100 events among the next
    *   200,000 offsets goes first.
@@ -139,9 +142,12 @@ export interface JobOptions<Run = JobRun, CancelOn = Selections> extends JobSett
    */
   on?: EventSelection | readonly EventSelection[]
   /**
-   * Chooses the options of the run for each event of `on`. True: the usual ones. False, null, 0 or '': the event gets no
-   * run. If it returns undefined, throws or takes more than 5 seconds, the run fails. It may be called more than once for
-   * an event.
+   * Chooses the options of the run for each event of `on`. It gets `{ data, event, tenant, env }`. Return any of `key`,
+   * `priority`, `delayMs`, `at` and the dedupe options of `job.send`, or `true` for the usual options, or `false` to
+   * skip the event. If it returns undefined, throws or takes more than 5 seconds, the run fails. It may be called more
+   * than once for an event.
+   *
+   * Null, 0 and '' also skip the event.
    *
    * - Without a `key`, the run gets the event's, and with `key: null` none. Neither changes `event.key`. The run
    *   always has the event's tenant. Delays and windows count from when the run is created.
@@ -161,7 +167,8 @@ export interface JobOptions<Run = JobRun, CancelOn = Selections> extends JobSett
    */
   runOptions?: (from: FromEvent<Run>) => ChosenOptions | true | Falsy | Promise<ChosenOptions | true | Falsy>
   /**
-   * Each of these events cancels the earlier runs with its key and its tenant, and the runs that they have called.
+   * Each of these events cancels the earlier runs with its ordering key and its tenant, and the runs that they have
+   * called.
    *
    * - A run is earlier if its event has a lower offset, in any stream, or if it was sent before this event was
    *   published. An earlier event that has no run yet still gets one, which is cancelled before it starts.
@@ -176,7 +183,8 @@ export interface JobOptions<Run = JobRun, CancelOn = Selections> extends JobSett
    */
   cancelOn?: CancelOn
   /**
-   * The key of the runs that an event of `cancelOn` cancels; without one, it cancels none. Default: the event's key.
+   * Returns the ordering key of the runs that an event of `cancelOn` cancels. It gets `{ data, event, tenant, env }`.
+   * If it returns no key, nothing is cancelled. Default: the event's key.
    *
    * Each process warns of the first event without a key. Return false to skip an event without a warning. If it
    * fails, nothing is cancelled, and an error is logged.
@@ -185,16 +193,17 @@ export interface JobOptions<Run = JobRun, CancelOn = Selections> extends JobSett
     from: FromEvent<EventRun<CancelOn, Run extends { env: infer Env } ? Env : never>>,
   ) => string | Falsy | undefined | Promise<string | Falsy | undefined>
   /**
-   * Called when a run has failed for good or was failing at its `finishWithinMs`, unless its data was invalid. It is
-   * retried, and can have steps.
+   * Called when a run has failed for good or was failing at its `finishWithinMs`, unless its data was invalid. The hook
+   * gets a handler's argument with `error`. It is retried, and can have steps.
    *
    * It has a run of its own in the same job, with at least 10 attempts and no deadlines. If the job also has
    * `onEnd`, a failure calls both, in any order.
    */
   onFailure?: (run: Run & { readonly error: string }) => unknown
   /**
-   * Called once each time a run ends: when it succeeds, fails for good or is cancelled (R21). It is retried, and can have steps.
-   * It runs as the job `NAME.onEnd`, so the limits of this job don't hold it up.
+   * Called once each time a run succeeds, fails for good or is cancelled (R21). The hook gets a handler's argument with
+   * `run: { id, state, result, error }` and `isDataValid`. It is retried, and can have steps. It runs as the job
+   * `NAME.onEnd`, so the limits of this job don't hold it up.
    *
    * - `data`, `event`, `tenant` and `id` are those of the run that has ended. `step`, `log`, `signal`, `progress`,
    *   `emit` and `attempt` belong to the hook's own run.
@@ -221,7 +230,7 @@ export interface JobOptions<Run = JobRun, CancelOn = Selections> extends JobSett
 /** The options of one run. They come before those of its job. */
 export interface RunOptions extends Omit<NewMessage, 'dataText' | 'type'> {
   /**
-   * The customer that the run belongs to. It is erased with that tenant.
+   * The customer that the run belongs to. Erasing that tenant erases the run.
    *
    * Erasing deletes the runs that are committed by the time it finishes. All tenants share a job's dedupe keys, so put
    * the tenant into the key.
@@ -232,17 +241,27 @@ export interface RunOptions extends Omit<NewMessage, 'dataText' | 'type'> {
 /** What the runs of a job have emitted (R19). Both calls throw NOT_FOUND if the job has no such run. */
 export interface Outputs<Chunk = unknown> {
   /**
-   * Yields what a run emits, until it has ended or the signal aborts. It continues after an outage.
+   * Returns an async iterator over what a run emits, until the run has ended. It continues after an outage. A part of
+   * the type `chunk` has a `value`. One of the type `restart` withdraws the chunks of a step that starts again.
    *
    * To answer 404 for an unknown run, call `get` before your response begins. Text that you have sent on can't be
    * withdrawn. So send an API client the parts, for example as lines of JSON, and let it call `applyOutput`. If it
    * only takes plain text, send the run's result at the end.
+   *
+   * @example
+   * for await (const part of summary.output(id)) {
+   *   if (part.type === 'chunk') console.log(part.value)
+   * }
    */
   output(run: RunAddress, options?: OutputOptions): AsyncIterable<OutputPart<Chunk>>
   /**
-   * One page of what a run has emitted so far.
+   * Returns a page of what a run has emitted so far, with `parts`, `next`, `hasMore` and `ended`. Pass `next` as
+   * `after` to continue.
    *
    * If a failover loses output, positions can repeat. If you read pages yourself, start again when `history` changes.
+   *
+   * @example
+   * const { parts } = await summary.readOutput(id)
    */
   readOutput(run: RunAddress, options?: Pick<OutputOptions, 'after'>): Promise<OutputPage<Chunk>>
 }
@@ -259,7 +278,12 @@ export interface Runs<
   Progress = unknown,
   Signals = unknown,
 > extends Outputs<Chunk> {
-  /** Undefined if the job has no such run, or no longer keeps it. */
+  /**
+   * Returns a run, or undefined if the job has no such run, or no longer keeps it.
+   *
+   * @example
+   * const run = await welcome.get(id)
+   */
   get(run: RunAddress, options?: TxOption): Promise<Run<Saved<Result>, Date, Progress> | undefined>
   /**
    * Waits until a run has ended, and returns what its handler has returned, as JSON (R24). It waits through retries, sleeps
@@ -273,19 +297,27 @@ export interface Runs<
    * - In a handler, it holds the run's worker while it waits. `step.call` doesn't.
    * - In `millrace/testing`, it first runs what is due.
    *
+   * @param options.signal Ends the wait.
+   * @example
+   * const result = await welcome.result(id, { signal: AbortSignal.timeout(10_000) })
    * @throws RUN_FAILED if the run fails for good or is cancelled: `details.state` says which, and `cause` has the run's
    *   `error` as its message; NOT_FOUND if the job has no such run, also if it isn't committed yet; ABORTED; STORE_CLOSED
    *   if the app of a process closes; INVALID_INPUT, also inside `app.store.transaction` or `step.transaction`
    */
   result(run: RunAddress, options?: { signal?: AbortSignal | undefined }): Promise<Saved<Result>>
   /**
-   * A page of the runs that the job keeps, the newest first, without those of `onFailure`. With only the `state` of an ending,
-   * those that have ended last come first. Go on until `next` is null, because a page can be short or empty.
+   * Returns a page of the job's runs, newest first, as `{ runs, next }`. Go on until `next` is null, because a page can
+   * be short or empty.
+   *
+   * It leaves out the runs of `onFailure`. If the only filter is the `state` of an ending, the runs that have ended
+   * last come first.
    *
    * Each run is what `get` returns, with its `key` and `dedupeKey`. Without a `tenant`, it lists those of all
    * tenants. A page reads a few thousand runs at most, and ends when its results and progress reach 3 MiB. To
    * count or sort runs, or to filter by their data, use the view `millrace.job_runs`.
    *
+   * @example
+   * const { runs, next } = await welcome.list({ tenant: 'acme', state: 'failed' })
    * @throws INVALID_INPUT, also for an unknown field
    */
   list(query?: RunQuery, options?: TxOption): Promise<RunList<Saved<Result>, Progress>>
@@ -295,11 +327,14 @@ export interface Runs<
     name: SignalName<WithoutValue<Signals>, Name>,
   ): Promise<boolean>
   /**
-   * Gives a value of up to 1 MiB to `step.waitFor` of this name, now or when the run gets there (R3). Returns false if the
-   * run is unknown or has ended, if it already has this signal, or if the wait has timed out.
+   * Sends a signal with a value of up to 1 MiB to the run's `step.waitFor` of this name. The signal is kept until the
+   * run gets there (R3). Returns false if the run is unknown or has ended, if it already has this signal, or if the
+   * wait has timed out.
    *
    * With `tx`, it locks the run until the transaction ends, so keep that short.
    *
+   * @example
+   * await welcome.signal(id, 'confirmed', { plan: 'pro' })
    * @throws INVALID_INPUT, also if the job's `signals` reject the value; BODY_TOO_LARGE; ISOLATION_LEVEL unless `tx` is READ COMMITTED
    */
   signal<Tx extends Transaction = Transaction, Name extends string = string>(
@@ -309,8 +344,8 @@ export interface Runs<
     options?: WithTx<TxOption, Tx>,
   ): Answer<boolean, Tx>
   /**
-   * Ends a run. A step that is running may finish, but isn't saved (R5). A run that has ended keeps its state, but its
-   * unfinished children are cancelled (R17). Returns false if there was nothing to cancel.
+   * Cancels a run, and returns false if there was nothing to cancel. A step that is running may finish, but isn't saved
+   * (R5). A run that has ended keeps its state, but the unfinished runs of its `step.callMany` are cancelled (R17).
    *
    * With `tx`, it locks the run until the transaction ends, so keep that short. At the latest, the run's worker
    * notices with its next save or lease renewal.
@@ -326,6 +361,8 @@ export interface Runs<
    * Its `signal` aborts at once in a long-running process, or within a second without LISTEN. A serverless function
    * takes up to 5 seconds, or longer if it is short of subrequests.
    *
+   * @example
+   * await welcome.cancel({ dedupeKey: 'user-42' })
    * @throws INVALID_INPUT; ISOLATION_LEVEL unless `tx` is READ COMMITTED
    */
   cancel<Tx extends Transaction = Transaction>(
@@ -333,8 +370,8 @@ export interface Runs<
     options?: WithTx<CancelScope & TxOption, Tx>,
   ): Answer<boolean, Tx>
   /**
-   * Cancels all unfinished runs of the job with a key, a tenant, or both (R14), and the runs that they have called. Returns
-   * how many matched.
+   * Cancels all unfinished runs of the job with an ordering key, a tenant, or both (R14), and the runs that they have
+   * called. Returns how many matched.
    *
    * - Without `tenant`, it matches the runs of every tenant. An empty or null field is refused too, because
    *   ignoring it would cancel more runs.
@@ -343,6 +380,10 @@ export interface Runs<
    * - With `tx`, it locks these runs and their keys until the transaction ends, so keep that short. To avoid a
    *   deadlock, call it before the transaction signals or cancels other runs.
    *
+   * @param selection.key Only runs with this ordering key. Pass this, `tenant` or both. Default: all.
+   * @param selection.tenant Only the runs of this tenant. Default: all.
+   * @example
+   * const cancelled = await welcome.cancelAll({ tenant: 'acme' })
    * @throws INVALID_INPUT, also for a field that is undefined or unknown; ISOLATION_LEVEL unless `tx` is READ COMMITTED
    */
   cancelAll<Tx extends Transaction = Transaction>(
@@ -350,8 +391,9 @@ export interface Runs<
     options?: WithTx<CancelScope & TxOption, Tx>,
   ): Answer<number, Tx>
   /**
-   * Lets a failed run continue at the step that failed (R7), and so one that was failing at its `finishWithinMs` (R16).
-   * If it waits for its next attempt, or a run that it has called does, that starts now. Returns false for any other run.
+   * Continues a failed run at the step that failed (R7). That includes a run that was failing at its `finishWithinMs`
+   * (R16). If the run, or one that it has called, is waiting for its next attempt, that attempt starts now. Returns
+   * false for any other run.
    *
    * - Callers that have failed because of it go on too, once all of their failed calls were retried. One stays failed if something
    *   has closed it, such as a cancellation, a later run with its dedupe key or its `onFailure` (R25).
@@ -363,6 +405,8 @@ export interface Runs<
    *   run of its key would. Without a key, or with a free slot in `keyConcurrency`, the two overlap.
    * - The run gets its dedupe key back, unless another run has it.
    *
+   * @example
+   * await welcome.retry(id)
    * @throws INVALID_INPUT if the run has no step `fromStep`
    */
   retry<Tx extends Transaction = Transaction>(
@@ -370,7 +414,8 @@ export interface Runs<
     options?: WithTx<RetryPoint & TxOption, Tx>,
   ): Answer<boolean, Tx>
   /**
-   * Creates a token with which a web page follows this run: see `followRun` in `millrace/live`.
+   * Creates a token with which a web page follows this run, through `followRun` of `millrace/live`. Returns
+   * `{ token, expiresAt }`.
    *
    * It names the run by its id and the time when it was sent (D1). So it needs replacing when a `debounce` or
    * `replace` has waited its longest, and a new run takes the old one's id.
@@ -380,6 +425,8 @@ export interface Runs<
    * that, by the app's clock. Tokens of earlier releases lack the time, and work until they expire. If commits were
    * lost in the 24 hours before then, they show no run that was sent after Millrace noticed the loss.
    *
+   * @example
+   * const { token } = await welcome.token(id)
    * @throws INVALID_INPUT; NOT_FOUND for an unknown dedupe key; INVALID_SETTING without MILLRACE_ROOT_KEY
    */
   token(run: RunAddress, options?: NewRunToken): Promise<CreatedToken>
@@ -393,7 +440,8 @@ export type JobSchedule<Input = unknown> = Timing &
 /** The schedules of a job, such as one for each customer. Their names are yours: 1 to 256 characters. */
 export interface JobSchedules<Input = unknown> {
   /**
-   * Creates or changes a schedule that starts a run at each due time (J9). It keeps its next time unless its timing changes.
+   * Creates or changes a schedule that starts a run at each due time (J9), and returns the schedule. It needs either
+   * `cron` or `everyMs`. An existing schedule keeps its next time unless its timing changes.
    *
    * - The name is unique within the job. The console and `app.store.schedules` list it as `JOB:NAME`. Characters
    *   that such a name can't have are replaced. Then, or if another target has that name, a hash is added.
@@ -403,10 +451,25 @@ export interface JobSchedules<Input = unknown> {
    * - Thousands of schedules that are due at once take one statement each, so spread them over the hour. Other jobs'
    *   schedules stay on time.
    *
+   * @param schedule.data The data of each run. Required if the job's `input` needs any.
+   * @param schedule.key The ordering key of each run: 1 to 512 characters.
+   * @param schedule.tenant The customer of its runs. Erasing that tenant erases the schedule. Default: none, or
+   *   unchanged.
+   * @example
+   * await summary.schedule('acme', {
+   *   cron: '0 9 * * MON',
+   *   timeZone: 'Europe/Berlin',
+   *   tenant: 'acme',
+   * })
    * @throws INVALID_INPUT, also if the job's schema rejects the data; CONFLICT if another tenant has this name
    */
   schedule(name: string, schedule: JobSchedule<Input>, options?: TxOption): Promise<Schedule>
-  /** Deletes a schedule, but not its runs. Returns whether it existed. */
+  /**
+   * Deletes a schedule, but not its runs. Returns whether it existed.
+   *
+   * @example
+   * await summary.unschedule('acme')
+   */
   unschedule<Tx extends Transaction = Transaction>(
     name: string,
     options?: WithTx<TxOption, Tx>,
@@ -426,8 +489,24 @@ export interface Job<
     Omit<Callable<Input, Result>, '~withoutInput'>,
     JobSchedules<Input> {
   /**
-   * Starts a run. With `{ tx }`, it exists if and only if your transaction commits.
+   * Starts a run, and returns `{ id, duplicate }`. If a dedupe key has prevented the run, `duplicate` is true, and `id`
+   * is that of the earlier run. With `{ tx }`, the run exists if and only if your transaction commits. Options that the
+   * job also has default to the job's values.
    *
+   * @param options.key The ordering key: 1 to 512 characters. Runs with the same key go one at a time, in the order in
+   *   which they were sent, unless the job sets `keyConcurrency` or `keyOrder`.
+   * @param options.headers Metadata of the run: at most 64 names, 8 KiB in total.
+   * @param options.at Instead of `delayMs`: when the run may start, by the database's clock. Default: now.
+   * @param options.dedupeKey Prevents duplicates among the job's runs, of all tenants: 1 to 256 characters.
+   * @param options.dedupeMode What happens if an earlier run has the dedupe key. `window` drops the new run during
+   *   `dedupeWindowMs`. `unlessFailed` does too, unless the earlier run has failed or was cancelled. `untilDone` drops
+   *   it until the earlier run has ended. `debounce` replaces an earlier run that hasn't started. `replace` also
+   *   replaces one that waits for a retry or in a step. Default: `window`.
+   * @example
+   * const { id } = await welcome.send(
+   *   { email: 'ada@example.com' },
+   *   { delayMs: minutes(10), dedupeKey: 'user-42' },
+   * )
    * @throws INVALID_INPUT, also if the job's schema rejects the data
    */
   send<Tx extends Transaction = Transaction>(
@@ -435,7 +514,13 @@ export interface Job<
       ? [data?: Input, options?: WithTx<RunOptions & SendOptions, Tx>]
       : [data: Input, options?: WithTx<RunOptions & SendOptions, Tx>]
   ): Answer<SentMessage, Tx>
-  /** Starts several runs, all or none, with one statement. */
+  /**
+   * Starts several runs, all or none, with one statement. Returns `{ id, duplicate }` for each, in order.
+   *
+   * @param runs.data The run's input.
+   * @example
+   * await welcome.sendMany(users.map((data) => ({ data, tenant: 'acme' })))
+   */
   sendMany<Tx extends Transaction = Transaction>(
     runs: readonly (RunOptions & { data: Input })[],
     options?: WithTx<SendOptions, Tx>,

@@ -18,7 +18,12 @@ import type { Runtime } from '../lifecycle/runtime.ts'
 /** The options of `app.portalLink`. */
 export interface PortalLinkOptions extends Omit<NewPortalLink, 'tenant' | 'stream'> {
   /** The stream whose events the customer's webhooks get, or its name. Default: the app's only stream. */
-  stream?: string | { readonly name: string }
+  stream?:
+    | string
+    | {
+        /** The stream's name. What `app.stream` returns has it. */
+        readonly name: string
+      }
 }
 
 export async function portalLink(

@@ -13,11 +13,11 @@ type Setting<Value, Env> = Value | ((env: Env) => Value)
 /** The options of `app.source`. */
 export interface SourceOptions<Env = Record<string, string | undefined>> extends SourceSettings {
   /**
-   * As the provider shows it; it is never stored. During a rotation, pass a list with the new one first. Those that aren't
-   * set are skipped, and without any, requests get a 500.
+   * The signing secret as the provider shows it, or a function that reads it from `env`. It is never stored. During a
+   * rotation, pass a list with the new secret first. Unset secrets are skipped, and if none is set, requests get a 500.
    */
   secret: Setting<string | undefined | readonly (string | undefined)[], Env>
-  /** For Meta: the token that you enter there with the address. */
+  /** For Meta: the token that you enter in its dashboard beside the URL. */
   verifyToken?: Setting<string | undefined, Env>
 }
 

@@ -25,6 +25,7 @@ import type { Format } from '../../webhooks/sending/own-format.ts'
 
 /** An event type's schema, with what the catalogue and the portal say about it. */
 export interface DescribedEvent extends Partial<Omit<EventTypeFields, 'schema'>> {
+  /** Checks and types the event's data. */
   schema: StandardSchema
 }
 
@@ -34,7 +35,8 @@ export type EventSchemas = Record<string, StandardSchema | DescribedEvent>
 /** The options of `app.stream`. */
 export interface StreamOptions<Events extends EventSchemas = EventSchemas> {
   /**
-   * The only types that the app may publish. Default: any type, with any data.
+   * The only event types that the app may publish. Give each type a schema, or an object with its schema and details.
+   * Default: any type and data.
    *
    * A schema or example that the catalogue can't hold is left out, with a warning.
    *
@@ -44,7 +46,10 @@ export interface StreamOptions<Events extends EventSchemas = EventSchemas> {
    * Older code needs this option to recognize a new event type, and to leave it to the newer deployment (J2, W11).
    */
   events?: Events
-  /** How long events are kept, unless an operator has set more (J14). Default: what is set in the database, at first forever. */
+  /**
+   * How long events are kept. If an operator has set a longer retention, that one stays (J14). Default: the stored one,
+   * at first forever.
+   */
   retention?: Partial<Retention>
 }
 
@@ -104,7 +109,10 @@ export type Filtered<Events, Filter> = string extends keyof Events
   ? Events
   : { [Type in keyof Events as Type extends Matched<Filter> ? Type : never]: Events[Type] }
 
-type WithTypes<Options, Filter> = Omit<Options, 'types'> & { types?: readonly Filter[] }
+type WithTypes<Options, Filter> = Omit<Options, 'types'> & {
+  /** Only events of these types, or of patterns such as `order.*`. Default: all. */
+  types?: readonly Filter[]
+}
 
 /** Events that start a job: pass this as its `on`. */
 export interface EventSelection<Event = unknown> {
@@ -123,22 +131,37 @@ export interface AppConsumer<Events extends EventMap> extends Omit<
   'save' | 'read' | 'subscribe'
 > {
   /**
-   * Saves the position. A lower offset than the saved one changes nothing (S3). Returns the saved offset.
+   * Saves the reader's offset, and returns the saved offset. An offset below the saved one changes nothing (S3).
    *
    * @example
-   * await billing.save(page.next, { from: page.after, tx }) // your writes in `tx` commit once for each event
+   * await app.store.transaction(async (tx) => {
+   *   await billing.save(page.next, { from: page.after, tx })
+   *   // your other writes in `tx` commit once for each event
+   * })
    * @throws CONFLICT if the saved offset isn't `from`
    */
   save<Tx extends Transaction = Transaction>(
     offset: number,
     options?: WithTx<SaveOptions, Tx>,
   ): Answer<number, Tx>
-  /** Reads the events after the saved offset, without saving. */
+  /**
+   * Reads a page of events after the saved offset, and saves nothing. Returns what `stream.read` returns, with the
+   * saved offset as `after`. `missed` counts the events that were deleted before they were read.
+   *
+   * @example
+   * const page = await billing.read({ limit: 500 })
+   */
   read<Filter extends TypeFilter<Events> = '*'>(
     range?: WithTypes<Omit<ReadRange, 'after'>, Filter>,
     options?: TxOption,
   ): Promise<PageOf<Filtered<Events, Filter>> & ConsumerPlace>
-  /** Follows the stream from the saved offset. */
+  /**
+   * Returns a subscription: an async iterator that yields the events after the saved offset, and then each new one.
+   * Call `save` once you have handled an event.
+   *
+   * @example
+   * const subscription = billing.subscribe({ types: ['order.*'] })
+   */
   subscribe<Filter extends TypeFilter<Events> = '*'>(
     options?: WithTypes<FollowOptions, Filter>,
   ): Subscription<ReadEventOf<Filtered<Events, Filter>>>
@@ -150,39 +173,63 @@ export interface AppStream<Written extends EventMap = EventMap, Read extends Eve
   'publish' | 'publishMany' | 'read' | 'subscribe' | 'consumer'
 > {
   /**
-   * Publishes an event. With `{ tx }`, it exists if and only if your transaction commits.
+   * Publishes an event, and returns `{ offset, replayed }`. With `{ tx }`, the event exists if and only if your
+   * transaction commits.
+   *
+   * In Drizzle's `db.batch([…])`, pass `{ tx: db }`.
    *
    * @example
-   * await db.batch([db.insert(orders).values(order), events.publish(event, { tx: db })]) // with Drizzle's neon-http
+   * const { offset } = await orders.publish({
+   *   type: 'order.placed',
+   *   data: { id: 'o-42', total: 99 },
+   *   key: 'o-42',
+   *   tenant: 'acme',
+   * })
    */
   publish<Tx extends Transaction = Transaction>(
     event: EventOf<Written>,
     options?: WithTx<PublishOptions, Tx>,
   ): Answer<PublishedOne, Tx>
-  /** Publishes several events, all or none. */
+  /**
+   * Publishes several events, all or none. Returns `{ offsets, replayed }`.
+   *
+   * @example
+   * const { offsets } = await orders.publishMany([
+   *   { type: 'order.placed', data: { id: 'o-43', total: 20 } },
+   *   { type: 'order.placed', data: { id: 'o-44', total: 35 } },
+   * ])
+   */
   publishMany<Tx extends Transaction = Transaction>(
     events: readonly EventOf<Written>[],
     options?: WithTx<PublishOptions, Tx>,
   ): Answer<PublishedMany, Tx>
   /**
-   * Selects the events that start a job; without a type, all of them.
+   * Returns a selection of events, for the `on` of a job or a consumer. Pass types or patterns such as `order.*`, or
+   * nothing for all events.
    *
    * @example
-   * app.job('receipt', { on: orders.on('order.placed') }, ({ data }) => sendReceipt(data))
+   * app.job('log-order', { on: orders.on('order.placed') }, ({ data, log }) => {
+   *   log.info(data.total)
+   * })
    * @throws INVALID_INPUT for a filter that matches no declared type
    */
   on<Filter extends TypeFilter<Read> = '*'>(
     ...types: Filter[]
   ): EventSelection<ReadEventOf<Filtered<Read, Filter>>>
   /**
-   * Returns the request that a webhook would get for an event, and neither sends nor stores anything. Null: the webhook doesn't
+   * Returns the request that a webhook would get for an event, as `{ url, headers, headerNames, body }`. It sends and
+   * stores nothing. The result contains the endpoint's credentials, so don't log it. It is null if the webhook doesn't
    * take the event, or its format skips it.
    *
-   * It runs the schema and the format, whatever the webhook's state. The event has no offset yet, so its
-   * `event.id` and `webhook-id` are made up. The result contains the endpoint's credentials, so don't log it. No
-   * OAuth 2 token is requested: the header says `Bearer preview`. The URL of a Slack or Discord webhook stays
-   * hidden.
+   * It runs the schema and the format, whatever the webhook's state. The event has no offset yet, so its `event.id` and
+   * `webhook-id` are made up. No OAuth 2 token is requested: the header says `Bearer preview`. The URL of a Slack or
+   * Discord webhook stays hidden.
    *
+   * @example
+   * const request = await orders.preview(webhookId, {
+   *   type: 'order.placed',
+   *   data: order,
+   * })
    * @throws NOT_FOUND if the stream has no such webhook; CONFLICT if its format fails; what `publish` throws for the event
    */
   preview(
@@ -190,17 +237,43 @@ export interface AppStream<Written extends EventMap = EventMap, Read extends Eve
     event: EventOf<Written>,
     options?: PreviewOptions,
   ): Promise<PreviewedRequest | null>
-  /** Creates a token with which a browser follows this stream. Without a `tenant`, it sees the events of all tenants. */
+  /**
+   * Creates a token with which a browser follows this stream. Returns `{ token, expiresAt }`. Without a `tenant`, the
+   * token shows the events of all tenants.
+   *
+   * @example
+   * const { token } = await orders.token({ tenant: 'acme' })
+   */
   token(options?: Omit<NewToken, 'stream'>): Promise<CreatedToken>
-  /** Reads a page of events. */
+  /**
+   * Reads a page of events, oldest first. Returns `{ events, next, more, horizon, held }`. While `more` is true, pass
+   * `next` as `after` to continue. Readers see nothing beyond the offset `horizon`, and `held` is true if an open
+   * transaction holds back later events.
+   *
+   * @example
+   * const { events, next } = await orders.read({ after: 0, limit: 50 })
+   */
   read<Filter extends TypeFilter<Read> = '*'>(
     range?: WithTypes<ReadRange, Filter>,
     options?: TxOption,
   ): Promise<PageOf<Filtered<Read, Filter>>>
-  /** The events after an offset, or from now on, and then each as it comes. */
+  /**
+   * Returns an async iterator that yields the stored events, and then each new one. Leave the loop, or call its
+   * `close()`, to end it.
+   *
+   * @example
+   * for await (const event of orders.subscribe({ from: 'now' })) {
+   *   console.log(event.type, event.data)
+   * }
+   */
   subscribe<Filter extends TypeFilter<Read> = '*'>(
     options?: WithTypes<FollowOptions, Filter>,
   ): Following<ReadEventOf<Filtered<Read, Filter>>>
-  /** A named reader that saves its position. */
+  /**
+   * Returns a reader that saves its offset under this name.
+   *
+   * @example
+   * const billing = orders.consumer('billing')
+   */
   consumer(name: string): AppConsumer<Read>
 }

@@ -11,9 +11,12 @@ import { declareStream } from './stream.ts'
 export interface TableOptions<Name extends string = string, EventName extends string = string> {
   /** The watched columns, by their names in Drizzle. */
   columns: readonly Name[]
-  /** For a table that was renamed: the name under which it was first watched, which its events keep. */
+  /**
+   * For a table that was renamed: the name under which it was first watched, which its events keep. Default: the
+   * table's name.
+   */
   name?: EventName
-  /** Default: `name`, or the table's name. */
+  /** The stream that gets the changes. Default: `name`. */
   stream?: string
 }
 

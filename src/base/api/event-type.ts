@@ -23,22 +23,22 @@ export interface EventTypeFields {
   description: string
   /** The schema for the data, at most 64 KiB; null, the default: any data. */
   schema: JsonSchema | null
-  /** Example data, at most 64 KiB. It has to match the schema. Null, the default: none. */
+  /** Example data that matches the schema: at most 64 KiB. Default: none. */
   example: unknown
-  /** Your own version of the schema: at most 64 characters. Null, the default: none. */
+  /** Your own version of the schema: at most 64 characters. Default: none. */
   version: string | null
-  /** Receivers should no longer rely on it. Default: false. */
+  /** Tells receivers to no longer rely on this type. Default: `false`. */
   deprecated: boolean
   /**
-   * What happens to an event that doesn't match the schema: `refuse`, the default, or `report`, which logs a
-   * warning.
+   * What the catalogue does with an event that doesn't match the schema: `refuse` it, or accept it and `report` it in
+   * the log. The `publish` of an app's stream always refuses what its own schema rejects. Default: `refuse`.
    */
   onMismatch: 'refuse' | 'report'
 }
 
 /** What `eventTypes.set` takes. */
 export interface GivenEventType extends Partial<Omit<EventTypeFields, 'schema'>> {
-  /** A JSON Schema, or a schema whose library can give one, as Zod 4 and ArkType do. */
+  /** A JSON Schema, or a schema whose library can give one, as Zod 4 and ArkType do. Default: any data. */
   schema?: JsonSchema | { readonly '~standard': object } | null
 }
 

@@ -241,9 +241,9 @@ export interface RunStep {
 
 /** The settings of a token with which a web page follows one run. */
 export interface NewRunToken {
-  /** 60 to 86,400, default 3600. */
+  /** How long the token works: 60 to 86,400, default 3600. */
   expiresInSeconds?: number
-  /** Show the run's error, too. Default: false, because errors can reveal internals. */
+  /** Also shows the run's error, which can reveal internals. Default: `false`. */
   showError?: boolean
 }
 

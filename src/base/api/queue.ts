@@ -35,15 +35,18 @@ export interface QueueTarget {
  * that wait for a key's are `delayed` or `blocked`.
  */
 export interface StartLimit {
-  /** 1 to 1,000,000. */
+  /** How many may start in any period: 1 to 1,000,000. */
   starts: number
-  /** 1 to 31622400000 (366 days). */
+  /** The length of the period: 1 ms to 366 days. */
   perMs: number
 }
 
 /** The settings of a queue. */
 export interface QueueSettings {
-  /** How long finished messages are kept, in milliseconds; null, the default: they are deleted at once. */
+  /**
+   * How long finished messages are kept, in milliseconds. With null, the default, a queue deletes them at once, and a
+   * job keeps its runs for 7 days.
+   */
   retainFinishedMs: number | null
   /** While this is true, no messages are handed out or sent. Those that are being processed continue. */
   paused: boolean
@@ -119,7 +122,7 @@ export interface QueueChange extends Partial<
    * - While a quota is used up, retries and continuing runs go by priority and age, not by tenant.
    */
   rateLimit?: number | StartLimit | null
-  /** Like `rateLimit`, but for each key separately. */
+  /** Like `rateLimit`, but for each ordering key separately. Default: no limit. */
   keyRateLimit?: number | StartLimit | null
   target?: {
     url: string

@@ -10,7 +10,7 @@ export interface ReaderProgress {
    * dead letters don't. Its `filter` only applies once it reads an event. Counts up to 10,000, or less in long lists.
    */
   unread: number
-  /** The age of the first of them; 0: there is none. */
+  /** The age of the oldest unread event, or 0 if there is none. */
   lagMs: number
   /** How many events retention or a trim has ever deleted while they were unread (U3). */
   missed: number

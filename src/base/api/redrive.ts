@@ -3,9 +3,13 @@ export const maxRedriveLimit = 10_000
 
 /** Which dead letters of a webhook to send again. */
 export interface RedriveRange {
-  /** Only those that died at or after this time. */
+  /** Only events that became dead letters at or after this time. */
   since?: Date | undefined
-  /** Only those that died before this time. Default: now. To continue a redrive that was cut off, pass its `until`. */
+  /**
+   * Only events that became dead letters before this time. Default: now.
+   *
+   * To continue a redrive that was cut off, pass its `until`.
+   */
   until?: Date | undefined
 }
 

@@ -21,15 +21,20 @@ export interface CancelScope {
 /** Where a failed run goes on. */
 export interface RetryPoint {
   /**
-   * The name of a step. The run forgets it and all steps that were saved after it, so they run again, with the same idempotency
-   * keys (R27). Default: the run keeps all that have succeeded.
+   * The name of a step. The run forgets it and all steps that were saved after it, so they run again, with the same
+   * idempotency keys (R27). Without this option, the run keeps all steps that have succeeded.
    */
   fromStep?: string | undefined
 }
 
 /** A run of a job. */
 export interface Run<Result = unknown, Time = Date, Progress = unknown> {
+  /** The id that `send` has returned. */
   id: number
+  /**
+   * A `queued` run waits for a worker, a delay or a retry of the whole job. A `waiting` one waits in a step, such as a
+   * sleep.
+   */
   state: RunState
   /** What the job has returned; undefined until it has succeeded. */
   result: Result | undefined
@@ -37,24 +42,35 @@ export interface Run<Result = unknown, Time = Date, Progress = unknown> {
   error: string | null
   /** The last value that the job has reported; null: none. */
   progress: Progress | null
-  /** The sum of its `callMany` steps; missing until one has children. */
+  /**
+   * Counts the runs of its `callMany` steps: `total`, `started`, `succeeded`, `failed` and `cancelled`. Missing until
+   * there are any.
+   */
   children?: ChildCounts
+  /** The customer that the run belongs to. */
   tenant: string | null
   /** Who runs it now, or made the attempt that ended it, as in `GET /v1/workers`. Null: nobody, or an earlier release. */
   worker: string | null
+  /** When the run was created. */
   sentAt: Time
+  /** When it ended, or null if it hasn't. */
   endedAt: Time | null
 }
 
 /** Which runs `job.list` returns. They match all that is given. */
 export interface RunQuery {
-  /** Their `key`, not their dedupe key. */
+  /** Only runs with this ordering key. Default: all. */
   key?: string | undefined
+  /** Only the runs of this tenant. Default: all. */
   tenant?: string | undefined
+  /** Only runs in this state. Default: all. */
   state?: RunState | undefined
-  /** A text in their input's JSON, in either case: up to 256 characters. A page checks at most 1,000 runs. */
+  /**
+   * Only runs with this text in their input's JSON, in upper or lower case: up to 256 characters. A page checks at most
+   * 1,000 runs.
+   */
   contains?: string | undefined
-  /** 1 to 100, default 20. */
+  /** The size of the page: 1 to 100, default 20. */
   limit?: number | undefined
   /** The `next` of the previous page, which had the same filters. */
   after?: string | undefined

@@ -38,25 +38,25 @@ export interface HmacSettings {
   header: string
   /** What comes before a signature, such as `sha256=`. Default: nothing. */
   prefix?: string
-  /** Default: `sha256`. */
+  /** The hash function. Default: `sha256`. */
   algorithm?: 'sha1' | 'sha256' | 'sha512'
-  /** Default: `hex`. */
+  /** How the signature is written. Default: `hex`. */
   encoding?: 'hex' | 'base64'
   /** What is signed. It ends with `{body}`, and can contain `{timestamp}`. Default: `{body}`. */
   content?: string
   /** The header with the timestamp, in seconds. */
   timestampHeader?: string
-  /** Or what comes before the timestamp in the signature's header, such as `t=`. */
+  /** Instead of `timestampHeader`: what comes before the timestamp in the signature's header, such as `t=`. */
   timestampPrefix?: string
   /** How old the timestamp may be: up to 604800, a week. Raise it if retries keep the first timestamp. Default: 300. */
   toleranceSeconds?: number
   /** The header with the event's id. Without an id, events with the same type and body count as repeats. */
   idHeader?: string
-  /** Or the path of the id in the body, such as `meta.id`. */
+  /** Instead of `idHeader`: the path of the id in the body, such as `meta.id`. */
   idField?: string
-  /** The header with the event's type. Without a type, it is `received`. */
+  /** The header with the event's type. An event without one gets the type `received`. */
   typeHeader?: string
-  /** Or the path of the type in the body. */
+  /** Instead of `typeHeader`: the path of the type in the body. */
   typeField?: string
 }
 
@@ -66,7 +66,7 @@ export type TypeVersion = 1 | 2
 /** The settings of a source that aren't secret. */
 export interface SourceSettings {
   /**
-   * Who sends the requests.
+   * Who sends the requests. Use `hmac` for any other sender that signs with a shared secret.
    *
    * **Signed times.** A retry may carry the time of the first attempt. So a source accepts old times for as long as
    * the provider retries, unless the provider says that it signs each attempt anew. A time may be five minutes in the
@@ -113,17 +113,20 @@ export interface SourceSettings {
    * | 5xx | The database is down, or the secret is missing. Most providers retry. |
    */
   provider: ProviderName
-  /** Where its events go. Default: a stream with the source's name. A new one keeps 30 days, and what is unread. */
+  /**
+   * The stream that gets the events. A new stream keeps events for 30 days, and unread ones for longer. Default: the
+   * source's name.
+   */
   stream?: string | null | undefined
   /** The tenant of all its events. Default: none. */
   tenant?: string | null | undefined
-  /** Required for the provider `hmac`. */
+  /** How the sender signs. Required for the provider `hmac`. */
   hmac?: HmacSettings | null | undefined
   /** For Standard Webhooks with v2a signatures: the id that the sender gave you with its public key. */
   endpointId?: string | null | undefined
   /**
    * How the events of Twilio and Meta get their types. Version 2 gives the same kind of event the same type on every
-   * channel. Default: what the source has, and 2 for a new one.
+   * channel. An existing source keeps its version unless you set one. Default: 2.
    *
    * | request | version 2 | version 1 |
    * | --- | --- | --- |

@@ -1,10 +1,13 @@
 /** How long a stream keeps its events. */
 export interface Retention {
-  /** Events are deleted after this many milliseconds; null: never by age. */
+  /** Events expire at this age: 1 second to 100 years, or null for no limit. Default: no limit. */
   ageMs: number | null
-  /** Only this many of the newest events are kept; null: all. */
+  /** Only this many of the newest events are kept, or all with null. Default: no limit. */
   count: number | null
-  /** An event is only deleted once no consumer or webhook has it unread (U2). */
+  /**
+   * Keeps an expired event until every webhook and reader has handled it (U2). Jobs and the consumers of `app.consumer`
+   * keep their unread events anyway. Default: `false`.
+   */
   keepUnread: boolean
 }
 

@@ -30,6 +30,7 @@ export interface Tenant {
 
 /** The fields to change. Absent fields stay as they are. */
 export interface TenantInput {
+  /** A name for people, such as `Acme Ltd.`: at most 1024 characters. Default: unchanged. */
   description?: string | null
 }
 

@@ -16,9 +16,9 @@ import { webhookChoices, type WebhookChoices } from './webhook.ts'
 export interface NewToken {
   /** Only allow this stream. Null or absent: all streams. */
   stream?: string | null
-  /** Only allow this tenant's events. Null or absent: events of all tenants. */
+  /** Only allow this tenant's events. Default: all. */
   tenant?: string | null
-  /** 60 to 86,400, default 3600. */
+  /** How long the token works: 60 to 86,400, default 3600. */
   expiresInSeconds?: number
 }
 
@@ -31,15 +31,16 @@ export interface CreatedToken {
 
 /** The appearance of a customer's portal, and what the customer can do there. */
 export interface PortalSettings {
+  /** How the portal looks. */
   theme?: {
-    /** Default: the customer's system setting. */
+    /** Light or dark colours. Default: the customer's system setting. */
     scheme?: 'light' | 'dark' | null
-    /** The colour of buttons and links, such as `#0f726b`. Text on it stays readable. */
+    /** The colour of buttons and links, such as `#0f726b`. Text on it stays readable. Default: the portal's own. */
     accent?: string | null
     /** The https address of an image. It is shown 28 pixels high. */
     logo?: string | null
   }
-  /** Default: the first supported language of the customer's browser, or English. */
+  /** The portal's language. Default: the browser's first supported one, or English. */
   language?: PortalLanguage | null
   /**
    * Where the customer gets a new link once this one has expired: an http or https address of up to 1,024 characters. It
@@ -48,10 +49,10 @@ export interface PortalSettings {
   returnUrl?: string | null
   /** The customer can see everything, but not change anything. Default: false. */
   readOnly?: boolean
-  /** The format of the webhooks that the customer creates. Default `standard`. */
+  /** The format of the webhooks that the customer creates. Default: `standard`. */
   format?: WebhookChoices['format'] | null
   /**
-   * Instead of `format`: 1 to 20 formats that the customer chooses from. The first is the default.
+   * Instead of `format`: 1 to 20 formats that the customer chooses from. The first is preselected.
    *
    * The server refuses any other format, because it may send data that this customer shouldn't get.
    *
@@ -68,6 +69,7 @@ export interface PortalSettings {
 
 /** A format that a portal offers. */
 export interface PortalFormat {
+  /** A built-in format, or one that the app declares for the stream. */
   name: WebhookChoices['format']
   /** What the customer reads, in their language: up to 64 characters. Built-in formats, Slack and Discord don't need one. */
   label?: string
@@ -90,7 +92,7 @@ export interface NewPortalLink extends PortalSettings {
   tenant: string
   /** The stream whose events the webhooks deliver. */
   stream: string
-  /** 60 to 86,400, default 3600. */
+  /** How long the link works: 60 to 86,400, default 3600. */
   expiresInSeconds?: number
 }
 

@@ -7,8 +7,11 @@ import { body, list, object, oneOf, orNull, text, textMap, type Fields, type Sch
  * with `***@`: a changed URL with `***@` keeps the credentials, and one without removes them.
  */
 export interface BasicAuth {
+  /** HTTP Basic authentication, or OAuth 2 with client credentials. */
   type: 'basic'
+  /** For `basic`: the user name. */
   username: string
+  /** For `basic`: the password. */
   password: string
 }
 
@@ -29,18 +32,20 @@ export interface BasicAuth {
 export interface OAuth2 {
   type: 'oauth2'
   /**
-   * Has to be `https` and a public address, unless the server allows others.
+   * For `oauth2`: where to get tokens. It has to be `https` and a public address, unless the server allows others.
    *
    * It is checked when you store it, and whenever it is called. Redirects aren't followed.
    */
   tokenUrl: string
+  /** For `oauth2`: the client's id. */
   clientId: string
+  /** For `oauth2`: the client's secret. */
   clientSecret: string
-  /** Separate several with spaces. Default: none. */
+  /** For `oauth2`: the scopes, separated by spaces. Default: none. */
   scope?: string
-  /** The API that the token is for, if the provider asks for it. Default: none. */
+  /** For `oauth2`: the API that the token is for, if the provider asks for it. Default: none. */
   audience?: string
-  /** How the id and the secret are sent: as Basic authentication (default), or in the body. */
+  /** For `oauth2`: whether the id and the secret are sent as Basic authentication, or in the body. Default: `basic`. */
   clientAuth?: 'basic' | 'body'
 }
 
@@ -58,10 +63,10 @@ export type WebhookAuth = BasicAuth | OAuth2
  * decrypt its secrets. They send test events and queue messages without credentials, and their `reseal` skips them.
  */
 export interface WebhookCredentials {
-  /** Sets the `authorization` header. */
+  /** Credentials for the `authorization` header. They are stored like the signing secret. */
   auth?: WebhookAuth | null
   /**
-   * Like `headers`, for values such as API keys. They replace `headers` of the same name.
+   * Like `headers`, for values such as API keys, which no call returns. They replace `headers` of the same name.
    *
    * They have the same limits, and a change replaces all of them. `auth` wins over them. They win over an event's
    * headers.

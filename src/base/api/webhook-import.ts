@@ -19,11 +19,11 @@ export const maxImported = 1000
 
 /** An endpoint of your earlier sender. It has the fields of a new webhook, except the stream. */
 export interface ImportedEndpoint extends Omit<WebhookInput, 'stream' | 'tenant'> {
-  /** Your own id for it. It is stored as `metadata.importedFrom`, by which a repeat finds the tenant's webhook. */
+  /** Your own id for the endpoint. It is stored as `metadata.importedFrom`, so that a repeated import finds the webhook. */
   id: string
-  /** Required, because null means the events of all tenants. */
+  /** The customer whose events it gets. Pass null for the events of all tenants. */
   tenant: string | null
-  /** Accept that another tenant has an endpoint with this id and URL. Default: false, because that is usually a mistake. */
+  /** Accept that another tenant has an endpoint with this id and URL, which is usually a mistake. Default: `false`. */
   shared?: boolean | null
 }
 

@@ -33,11 +33,11 @@ export interface WebhookSettings {
    * path and query.
    */
   url: string
-  /** Event types to deliver: 1 to 100, with `*` allowed at the end; null, the default: all. */
+  /** The event types to deliver: 1 to 100 types, or patterns such as `order.*`. Default: all. */
   types: string[] | null
   /**
-   * Only deliver events that match this filter: at most 128 KiB as JSON, or 4 KiB if a customer's key sets it; null, the
-   * default: all.
+   * Only deliver events whose `type`, `key` and `data` match this pattern, such as `{ data: { status: ['paid'] } }`. At
+   * most 128 KiB as JSON, or 4 KiB if a customer's API key sets it. Default: all.
    *
    * 128 KiB hold 1,000 ids of 120 characters, and matching takes as long for 1,000 ids as for one. An empty list is
    * refused, because some senders mean "all" by it, and others "none". The console can change a filter. The portal only
@@ -61,15 +61,15 @@ export interface WebhookSettings {
    */
   maxAttempts: number
   /**
-   * The delay before each attempt in milliseconds: 1 to 50 entries of at most 7 days. The first one is 0, and the
-   * last one repeats. Null, the default: 0 s, 5 s, 5 min, 30 min, 2 h, 5 h, 10 h, 14 h, 20 h, 24 h.
+   * The delay before each attempt: 1 to 50 entries of at most 7 days. The first one is 0, and the last one repeats.
+   * Default: 0 s, 5 s, 5 min, 30 min, 2 h, 5 h, 10 h, 14 h, 20 h, 24 h.
    */
   scheduleMs: number[] | null
   /** Adds up to this percentage to each delay at random (jitter): 0 to 100, default 20. */
   jitterPercent: number
   /**
-   * Responses that make the event a dead letter at once: up to 50 statuses from 300 to 599, or `'4xx'`, which leaves out
-   * 408, 410 and 429. Null, the default: all are retried.
+   * Responses that make the event a dead letter at once: up to 50 statuses from 300 to 599, or `'4xx'`, which leaves
+   * out 408, 410 and 429. Default: none.
    *
    * They are failures like others: they publish `webhook.exhausted`, and count towards `disableAfterMs`.
    * A 410 that you list no longer disables it at once. The rules of Slack and Discord come first. Processes of 0.3.0 and
@@ -77,8 +77,8 @@ export interface WebhookSettings {
    */
   giveUpOn: (number | '4xx')[] | null
   /**
-   * Disables the webhook when an event fails its last attempt, and every attempt has failed for this long: 1000 ms to 365
-   * days, default 5 days. Here, null is not the default: it means never.
+   * Disables the webhook when an event fails its last attempt, and every attempt has failed for this long: 1 second to
+   * 365 days. With null, it is never disabled. Default: 432,000,000 (5 days).
    *
    * With null, a 410 is retried like any other failure, and so is a refusal by Slack or Discord. Processes of 0.4.0 and
    * earlier still disable the webhook for those.
@@ -86,21 +86,28 @@ export interface WebhookSettings {
   disableAfterMs: number | null
   /** The time limit of an attempt, until the response is complete: 1000 to 30,000 ms, default 15,000. */
   timeoutMs: number
-  /** Requests per second: 1 to 10,000; null, the default: no limit. */
+  /**
+   * The webhook's rate limit in requests per second, including retries: a whole number from 1 to 10,000. Events over
+   * the limit wait, and aren't dropped. The formats for Slack and Discord use their service's rate instead. Default: no
+   * limit.
+   */
   rateLimit: number | null
-  /** Headers to send with each request: at most 32, 4 KiB in total. */
+  /** Headers to send with each request: at most 32, 4 KiB in total. Put credentials into `secretHeaders`. */
   headers: Record<string, string>
-  /** Also send the event's own headers. Default: false. */
+  /**
+   * Also sends the `headers` that each event was published with, as HTTP headers: up to 32, and 4 KiB. It skips
+   * `authorization`, `cookie`, the webhook's own headers, reserved ones such as `content-type` and `webhook-*`, and
+   * values that aren't printable ASCII. Default: `false`.
+   */
   eventHeaders: boolean
   /**
-   * Also send the id, timestamp and signature with this prefix, for receivers that verify those headers: `svix`
-   * adds `svix-id`, `svix-timestamp` and `svix-signature`. At most 32 letters, digits and `-`; null, the default:
-   * none.
+   * Also sends the id, timestamp and signature with this prefix, for receivers that verify those headers: `svix` adds
+   * `svix-id`, `svix-timestamp` and `svix-signature`. At most 32 letters, digits and `-`. Default: none.
    */
   headerPrefix: string | null
   /**
-   * Also log the response when a first attempt succeeds: its first 16 KiB, with `***` in place of credentials. Default:
-   * false, which only logs those to failures and retries.
+   * Also logs the response when a first attempt succeeds: its first 16 KiB, with `***` in place of credentials.
+   * Responses to failed attempts and to retries are always logged. Default: `false`.
    *
    * A response stays as long as its attempt, also after you turn this off. Processes of 0.5.0 and earlier ignore this
    * setting.
@@ -116,14 +123,18 @@ export interface WebhookSettings {
 export interface WebhookChoices {
   /** The stream to deliver; created if it does not exist. */
   stream: string
-  /** Only deliver this tenant's events: 1 to 128 characters; null, the default: events of all tenants. */
+  /** Only deliver this tenant's events: 1 to 128 characters. Default: all tenants. */
   tenant: string | null
-  /** What is delivered in order: the whole stream, the events of each key (default), or nothing. */
+  /** What is delivered in order: the whole `stream`, the events of each ordering `key`, or `none`. Default: `key`. */
   ordering: 'stream' | 'key' | 'none'
-  /** The format of the request: a built-in one, or one that the app declares for the stream. Default: `standard`. */
+  /**
+   * The format of requests: `standard`, `raw`, `cloudevents`, `cloudevents-binary`, `mcp` (for AI agents), or one that
+   * the app declares for the stream. Default: `standard`.
+   */
   format: FormatName
   /**
-   * `v1` (HMAC-SHA256), `v2a` (ed25519, with the webhook's id as the endpoint id) or the older `v1a` (ed25519). Default:
+   * How requests are signed: `v1` (HMAC-SHA256), `v2a` (ed25519, with the webhook's id as the endpoint id) or the older
+   * `v1a` (ed25519). With ed25519, `secret` is a private key, so give receivers the webhook's `publicKey`. Default:
    * `v1`, or `v1a` if `secret` is a private key.
    *
    * Upgrade all processes that deliver before you use `v2a`: releases without it sign these requests with `v1a`.
@@ -148,6 +159,7 @@ export interface AgentSubscription {
 export interface WebhookStatus extends ReaderProgress {
   /** `wh_` and 20 letters and digits. */
   id: string
+  /** Only an active webhook gets events. Millrace disables one that keeps failing, or whose endpoint responds with 410. */
   state: 'active' | 'paused' | 'disabled'
   /** Why it is disabled. */
   stateReason: string | null
@@ -158,7 +170,7 @@ export interface WebhookStatus extends ReaderProgress {
    * or there was none yet.
    */
   failingSince: string | null
-  /** The agent that subscribed; null: an ordinary webhook. */
+  /** The subscription of an AI agent, or null for an ordinary webhook. */
   agent: AgentSubscription | null
   /**
    * Every matching event up to here was delivered, or is counted in `retrying`, `blocked` and `dead`. For a
@@ -171,8 +183,8 @@ export interface WebhookStatus extends ReaderProgress {
    */
   ahead: boolean
   /**
-   * While it is paused, disabled or suspended: from when on retention deletes its unread events for their age. Null: it
-   * doesn't, or none is unread.
+   * While it is paused, disabled or suspended: when retention will begin to delete its unread events for their age.
+   * Null if that won't happen, or if none is unread.
    */
   missesAt: string | null
   /** The same as `unread`. */
@@ -181,7 +193,7 @@ export interface WebhookStatus extends ReaderProgress {
   lagCapped: boolean
   /** Deliveries that failed and will be retried. */
   retrying: number
-  /** Deliveries that wait for an earlier one with the same key. */
+  /** Deliveries that wait for an earlier one with the same ordering key. */
   blocked: number
   /** Deliveries that ran out of attempts, or were given up. */
   dead: number
@@ -190,7 +202,7 @@ export interface WebhookStatus extends ReaderProgress {
    * lists.
    */
   deliveriesCapped: boolean
-  /** ISO 8601, UTC. */
+  /** When it was created: ISO 8601, UTC. */
   createdAt: string
 }
 
@@ -209,13 +221,21 @@ type OrDefault<Fields> = { [Name in keyof Fields]?: Fields[Name] | null }
 /** The settings of a new webhook. */
 export interface WebhookInput
   extends OrDefault<Omit<WebhookChoices & WebhookSettings, 'stream' | 'url'>>, WebhookCredentials {
+  /** The stream whose events it gets. It is created if it doesn't exist. */
   stream: string
+  /**
+   * Where to send events: at most 2048 characters. It has to be `https` and a public address, unless the server allows
+   * others. `user:password@` is moved to `auth`.
+   */
   url: string
-  /** Which events to deliver: new ones (`now`, the default), all (`start`), or those after an offset. */
+  /**
+   * Where in the stream the webhook begins. `now` only sends new events. `start` first sends all events that the stream
+   * still has. An offset sends the events after it. Default: `now`.
+   */
   from?: 'now' | 'start' | number | null
   /**
-   * The signing secret: `whsec_` and 24 to 64 bytes in base64, or `whsk_` and 32. With a format of the app: any text of 1
-   * to 1024 characters. Default: a new one.
+   * The signing secret: `whsec_` and 24 to 64 bytes in base64, or a private key, `whsk_` and 32 bytes. With a format in
+   * code, any text of 1 to 1024 characters. Default: a new one.
    */
   secret?: string | null
   /** Start paused: events wait until you resume it. Default: false. */
@@ -224,6 +244,7 @@ export interface WebhookInput
 
 /** The settings to change. Absent ones stay as they are, and null restores the default, except for `disableAfterMs`. */
 export interface WebhookChange extends OrDefault<Omit<WebhookSettings, 'url'>>, WebhookCredentials {
+  /** The new URL. If it has another origin, pass the webhook's `auth` and `secretHeaders` again. Default: unchanged. */
   url?: string
 }
 
@@ -414,15 +435,18 @@ function shown(fields: Record<string, Schema>): Record<string, Schema> {
 
 /** Where to move a webhook: to an offset, or to the first event published at or after a time. */
 export type SeekTarget = ({ offset: number } | { time: Date }) & {
-  /** Earlier events that wait for a retry, or behind one, become dead letters. Default: they are still sent. */
+  /**
+   * Makes dead letters of the earlier events that wait for a retry, or behind one. Otherwise they are still sent.
+   * Default: `false`.
+   */
   skipRetries?: boolean | undefined
 }
 
 /** What happens to the events that have waited for a paused or disabled webhook. */
 export interface ResumeOption {
   /**
-   * Skips them, like a seek to now with `skipRetries`, in the same commit (W13). An active webhook skips nothing, so a
-   * repeat loses no new events. Default: they are sent.
+   * Skips the events that have waited, like a `seek` to now with `skipRetries` in the same commit (W13). An active
+   * webhook skips nothing, so a repeated call loses no new events. Default: `false`.
    */
   skipWaiting?: boolean | undefined
 }
@@ -430,7 +454,8 @@ export interface ResumeOption {
 /** How far to count when one webhook is read. */
 export interface CountOption {
   /**
-   * Where `unread`, `lag`, `retrying`, `blocked` and `dead` stop: up to 1,000,000. Default: 10,000. Counting more takes longer.
+   * How far to count `unread`, `lag`, `retrying`, `blocked` and `dead`: up to 1,000,000. Counting further takes longer.
+   * Default: 10,000.
    *
    * `unread` is the number of events that are still to be sent, including retries and those that the webhook's
    * filter will leave out. The console and the portal show it every 5 seconds while an active webhook has

@@ -29,11 +29,20 @@ const maxPatternBytes = 16 * 1024 * 1024
 
 /** The catalogue of a stream: its event types, and the schemas that their data must match. */
 export interface EventTypes {
-  /** Lists all event types of a stream by name; none if the stream doesn't exist. One statement. */
+  /**
+   * Returns all event types of a stream, sorted by name. The list is empty if the stream doesn't exist.
+   *
+   * One statement.
+   *
+   * @example
+   * const types = await app.store.eventTypes.list('orders')
+   */
   list(stream: string, options?: TxOption): Promise<EventType[]>
   /**
-   * Describes an event type, and replaces its earlier description. Once this returns, every process checks new
-   * events against it; existing events stay as they are. One statement.
+   * Describes an event type, or replaces its description, and returns the type. From then on, every process checks new
+   * events against its schema. Existing events stay as they are.
+   *
+   * One statement.
    *
    * - The schema is a JSON Schema (draft 2020-12). A `$ref` has to refer to the same schema, as in `#/$defs/address`.
    * - Of a schema of Zod 4 or ArkType, the JSON Schema is stored, so refinements, transforms and defaults don't apply.
@@ -47,10 +56,21 @@ export interface EventTypes {
    *
    * Types that an app declares count towards a stream's limits, but are never refused because of them.
    *
+   * @example
+   * await app.store.eventTypes.set('invoices', 'invoice.paid', {
+   *   schema: { type: 'object', required: ['total'] },
+   *   example: { total: 99 },
+   * })
    * @throws INVALID_NAME; INVALID_INPUT if the schema is invalid, or the example doesn't match it
    */
   set(stream: string, type: string, fields?: GivenEventType, options?: TxOption): Promise<EventType>
-  /** Removes the description of a type; its events may then have any data. @throws NOT_FOUND */
+  /**
+   * Removes the description of a type. Its events may then have any data.
+   *
+   * @example
+   * await app.store.eventTypes.remove('invoices', 'invoice.paid')
+   * @throws NOT_FOUND
+   */
   remove(stream: string, type: string, options?: TxOption): Promise<void>
 }
 

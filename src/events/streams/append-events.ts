@@ -18,14 +18,11 @@ import type { NewEvent } from './event.ts'
 /** Options of publishEvents. */
 export interface PublishOptions extends TxOption {
   /**
-   * A repeat with the same key within 24 hours returns the first call's offsets and publishes nothing:
-   * 1 to 256 characters, per stream.
+   * Makes the call safe to repeat: 1 to 256 characters. For 24 hours, a repeat on this stream publishes nothing, and
+   * returns the first call's offsets with `replayed: true`.
    */
   idempotencyKey?: string
-  /**
-   * The W3C `traceparent` that events get as a header if they have none. Default: that of the active OpenTelemetry span, if
-   * there is one.
-   */
+  /** The W3C trace context, which events get as a header if they have none. Default: the active OpenTelemetry span. */
   traceparent?: string | undefined
 }
 

@@ -25,8 +25,8 @@ export interface ConsumerId {
 /** The options of {@link saveOffset}. */
 export interface SaveOptions extends TxOption {
   /**
-   * Fails with CONFLICT unless this is the saved offset, which is 0 before the first save. With `{ tx }`, the transaction
-   * can then only roll back (S10).
+   * The saved offset that you expect, which is 0 before the first save. If it differs, the call throws, and `tx` can
+   * only roll back (S10). Default: no check.
    */
   from?: number | undefined
   /** @internal Called if Millrace runs the consumer, which then has work. Takes no extra statement. */

@@ -20,10 +20,13 @@ export interface StoredEvent {
   /** Its position in the stream. Offsets only go up, and there can be gaps. */
   offset: number
   type: string
+  /** Its ordering key. */
   key: string | null
+  /** The customer that it belongs to. */
   tenant: string | null
   /** The data, byte for byte as published. */
   dataText: string
+  /** The metadata that it was published with. */
   headers: Record<string, string> | null
   /** When it was published, by the database's clock. Its transaction may have committed later. */
   publishedAt: Date

@@ -19,13 +19,13 @@ export const filterScanLimit = 10_000
 
 /** The options of {@link readEvents}. */
 export interface ReadRange {
-  /** Read the events after this offset. Default 0: from the start. */
+  /** Read the events after this offset. 0 is the start of the stream. Default: 0. */
   after?: number
   /** The maximum number of events: 1 to 1000, default 100. With 0 or less, nothing is read. */
   limit?: number
-  /** Only events of these types. `*` at the end matches everything that begins like this. */
+  /** Only events of these types, or of patterns such as `order.*`. Default: all. */
   types?: readonly string[]
-  /** Only the events of this tenant. */
+  /** Only the events of this tenant. Default: all. */
   tenant?: string | undefined
 }
 

@@ -17,15 +17,15 @@ const scanLimit = 10_000
 
 /** The options of {@link searchEvents}. */
 export interface EventSearch {
-  /** Only events before this offset: pass `next` of the previous page. Default: start with the newest event. */
+  /** Only events before this offset: pass the `next` of the previous page. */
   before?: number
   /** The maximum number of events: 1 to 100, default 50. */
   limit?: number
-  /** Only events of these types. `*` at the end matches everything that begins like this. */
+  /** Only events of these types, or of patterns such as `order.*`. Default: all. */
   types?: readonly string[]
-  /** Only events with this key. */
+  /** Only events with this ordering key. Default: all. */
   key?: string
-  /** Only the events of this tenant. */
+  /** Only the events of this tenant. Default: all. */
   tenant?: string
 }
 

@@ -44,19 +44,27 @@ export type EventMap = Record<string, unknown>
 /** An event to publish. */
 export type EventOf<Events extends EventMap> = {
   [Type in keyof Events & string]: {
+    /** What happened, such as `order.placed`: 1 to 256 characters. */
     type: Type
+    /** The event's data, as its type declares it. */
     data: Events[Type]
-    /** What the event is about, such as an order's id. Events with the same key are delivered in order. */
+    /** The ordering key, such as an order's id: 1 to 512 characters. Events with the same key are delivered in order. */
     key?: string | null
-    /** The customer that the event belongs to, by your own id. */
+    /** The customer that the event belongs to, by your own id: 1 to 128 characters. */
     tenant?: string | null
+    /** Metadata of the event: at most 64 names, 8 KiB in total. */
     headers?: Record<string, string> | null
   }
 }[keyof Events & string]
 
 /** An event that was read. */
 export type ReadEventOf<Events extends EventMap> = {
-  [Type in keyof Events & string]: Omit<StoredEvent, 'type'> & { type: Type; data: Events[Type] }
+  [Type in keyof Events & string]: Omit<StoredEvent, 'type'> & {
+    /** What happened, such as `order.placed`. */
+    type: Type
+    /** The stored data, parsed. */
+    data: Events[Type]
+  }
 }[keyof Events & string]
 
 /**
@@ -85,7 +93,12 @@ export interface PageOf<Events extends EventMap> {
 /** A consumer of a stream. */
 export interface ConsumerHandle<Events extends EventMap> {
   readonly name: string
-  /** The saved offset; 0 before the first save. */
+  /**
+   * Returns the saved offset, which is 0 before the first save.
+   *
+   * @example
+   * const position = await billing.offset()
+   */
   offset(options?: TxOption): Promise<number>
   /**
    * Saves the position. A lower offset than the saved one changes nothing (S3). Returns the saved offset.
@@ -95,11 +108,23 @@ export interface ConsumerHandle<Events extends EventMap> {
    * @throws CONFLICT if the saved offset isn't `from`
    */
   save(offset: number, options?: SaveOptions): Promise<number>
-  /** Moves the saved position, back or forward. A loop that saves without `from` can undo that (S12). */
+  /**
+   * Moves the saved offset back or forward, and returns it. A running loop that saves without `from` can undo the move
+   * (S12).
+   *
+   * @example
+   * await billing.seek(0) // read everything again
+   */
   seek(offset: number, options?: TxOption): Promise<number>
   /** Reads the events after the saved offset, without saving. */
   read(range?: Omit<ReadRange, 'after'>, options?: TxOption): Promise<PageOf<Events> & ConsumerPlace>
-  /** Deletes the consumer, so that retention no longer waits for it. Returns whether it existed. A save creates it again. */
+  /**
+   * Deletes the saved offset, so that retention no longer waits for this reader. Returns whether it existed. A save
+   * creates it again.
+   *
+   * @example
+   * await billing.delete()
+   */
   delete(options?: TxOption): Promise<boolean>
   /** Follows the stream from the saved offset. */
   subscribe(options?: SubscribeOptions): Subscription<ReadEventOf<Events>>
@@ -122,26 +147,61 @@ export interface StreamHandle<Events extends EventMap> {
   subscribe(options?: FollowOptions): Following<ReadEventOf<Events>>
   /** A named reader that saves its position. */
   consumer(name: string): ConsumerHandle<Events>
-  /** Searches the stream, newest events first. Made for people: use `read` to process events. */
+  /**
+   * Searches the stream, newest events first. Returns `{ events, next }`, where `next` is null on the last page. Use it
+   * to show events to people, and `read` to process them.
+   *
+   * @example
+   * const found = await orders.search({ key: 'o-42' })
+   */
   search(search?: EventSearch): Promise<{ events: ReadEventOf<Events>[]; next: number | null }>
-  /** Deletes the events up to an offset, whether they were read or not, and returns how many. */
+  /**
+   * Deletes the events up to and including an offset, whether they were read or not. Returns how many it has deleted.
+   *
+   * @example
+   * const deleted = await orders.trim(offset)
+   */
   trim(through: number, options?: TxOption): Promise<number>
   /**
-   * Erases up to 1,000 events for good, with their deliveries and the runs that they have started, even if retention has already
-   * deleted the events. Readers go on, but a debounce loses its run with its newest event.
-   * After `budgetMs` (default: 10,000), `done` is false, and housekeeping does the rest.
+   * Erases up to 1,000 events for good, with their deliveries and the runs that they have started. Returns
+   * `{ done, events }`. Don't call it in a transaction, because it commits in steps.
    *
-   * Don't call it in a transaction: each step commits.
+   * It also works if retention has already deleted the events. Readers go on, but a debounce loses its run with its
+   * newest event.
+   *
+   * @param options.budgetMs The time limit of this call. After it, `done` is false, and housekeeping does the rest.
+   *   Default: 10,000.
+   * @param options.signal Stops the call early.
+   * @example
+   * const { done } = await orders.erase([offset])
    */
   erase(
     offsets: readonly number[],
     options?: { budgetMs?: number; signal?: AbortSignal },
   ): Promise<EventErasure>
-  /** Null when the stream does not exist. */
+  /**
+   * Returns the stream's `first` and `last` offset, its `retention`, the progress of its `consumers` and `jobs`, and in
+   * `heldBy` the open transactions that hold back readers. Returns null if the stream doesn't exist.
+   *
+   * @example
+   * const info = await orders.info()
+   */
   info(options?: TxOption): Promise<StreamInfo | null>
-  /** Sets the retention of the stream. */
+  /**
+   * Changes the stream's retention as an operator would, and returns the new retention. Fields that you leave out stay
+   * as they are.
+   *
+   * @example
+   * await orders.configure({ ageMs: days(365) })
+   */
   configure(retention: Partial<Retention>, options?: TxOption): Promise<Retention>
-  /** Allows AI agents to read the stream and subscribe to it, or ends that and all their subscriptions. */
+  /**
+   * With `true`, allows AI agents to read the stream and subscribe to it. With `false`, ends that access and all their
+   * subscriptions.
+   *
+   * @example
+   * await orders.openToAgents(true)
+   */
   openToAgents(open: boolean, options?: TxOption): Promise<void>
 }
 

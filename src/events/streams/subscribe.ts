@@ -22,13 +22,13 @@ import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
 export interface FollowOptions {
   /** Ends the subscription. */
   signal?: AbortSignal
-  /** Only events of these types. `*` at the end matches everything that begins like this. Default: all. */
+  /** Only events of these types, or of patterns such as `order.*`. Default: all. */
   types?: readonly string[]
-  /** Only the events of this tenant. Default: all tenants. */
+  /** Only the events of this tenant. Default: all. */
   tenant?: string | undefined
-  /** Start after this offset. Default 0: from the start. */
+  /** Start after this offset. Default: 0, or a reader's saved offset. */
   after?: number | undefined
-  /** `now` starts with events that are published after you ask for the first one. Use it instead of `after`. */
+  /** Instead of `after`: start with the events that are published after you ask for the first one. */
   from?: 'now' | undefined
   /** How many events to read ahead: 1 to 1000, default 100. Reading waits for a slow consumer. */
   buffer?: number
@@ -45,12 +45,19 @@ export interface Following<Event = StoredEvent> extends AsyncIterableIterator<Ev
   /** The offset of the last event that was yielded; null before the first (S8). */
   readonly position: number | null
   /**
-   * The next event if one is available now; null if there is none.
+   * Returns the next event if one is available now, and otherwise null. To wait for events, use `for await`.
    *
+   * @example
+   * const event = await subscription.tryNext()
    * @throws STORE_CLOSED if the store was closed
    */
   tryNext(): Promise<Event | null>
-  /** Ends the subscription. A pending `next` resolves as done. */
+  /**
+   * Ends the subscription, and with it a loop that waits for the next event.
+   *
+   * @example
+   * subscription.close()
+   */
   close(): void
 }
 
@@ -64,9 +71,11 @@ export interface Subscription<Event = StoredEvent> extends Following<Event> {
    */
   readonly after: number
   /**
-   * Saves the position as the consumer's offset, or beyond it if the filter has left out the next events. Does nothing before
-   * the first event (S8). Returns the saved offset.
+   * Saves the offset of the last event that was yielded, or a later offset if the filter has left out the next events.
+   * Returns the saved offset. Does nothing before the first event (S8).
    *
+   * @example
+   * await subscription.save()
    * @throws STORE_CLOSED if the store was closed
    */
   save(): Promise<number | null>

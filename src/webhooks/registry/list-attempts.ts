@@ -14,10 +14,11 @@ import { isWebhookId } from './webhook-id.ts'
 export interface AttemptListRange {
   /** The `next` of the previous page. */
   cursor?: string | undefined
-  /** The maximum number: 1 to 100, default 20. */
+  /** The size of the page: 1 to 100, default 20. */
   limit?: number | undefined
+  /** Only attempts with this outcome: `delivered`, `retry`, `dead` or `disabled`. Default: all. */
   outcome?: string | undefined
-  /** Only those of this event. */
+  /** Only the attempts for the event with this offset. Default: all. */
   offset?: number | undefined
   /** Only those that ended at or after this time. */
   since?: Date | undefined

@@ -13,11 +13,11 @@ import { readFates, type FateRange, type SeenFate } from './read-fates.ts'
 
 /** Which deliveries of a webhook to list. */
 export interface DeliveryListRange extends FateRange {
-  /** The maximum number: 1 to 100, default 20. */
+  /** The size of the page: 1 to 100, default 20. */
   limit?: number | undefined
-  /** Only these types. `*` at the end matches everything that begins like this. */
+  /** Only events of these types, or of patterns such as `order.*`. Default: all. */
   types?: readonly string[] | undefined
-  /** Only events with this key. */
+  /** Only events with this ordering key. Default: all. */
   key?: string | undefined
   /** Only the delivery with this `webhook-id` header, however old it is. */
   messageId?: string | undefined

@@ -18,7 +18,7 @@ import { isWebhookId } from './webhook-id.ts'
 export interface EventDeliveryRange {
   /** The `next` of the previous page. */
   cursor?: string | undefined
-  /** The maximum number: 1 to 100, default 20. */
+  /** The size of the page: 1 to 100, default 20. */
   limit?: number | undefined
   /**
    * Only webhooks of this tenant, and only if the event belongs to it. Default: all webhooks that can receive the

@@ -20,17 +20,17 @@ const maxLimit = 100
 export interface WebhookListRange {
   /** The `next` of the previous page. */
   cursor?: string
-  /** The maximum number: 1 to 100, default 20. */
+  /** The size of the page: 1 to 100, default 20. */
   limit?: number
-  /** Only the webhooks of this stream. */
+  /** Only the webhooks of this stream. Default: all. */
   stream?: string
-  /** Only the webhooks of this tenant. */
+  /** Only the webhooks of this tenant. Default: all. */
   tenant?: string
-  /** Only webhooks of AI agents, or only the others. Default: both. */
+  /** `true` lists only the webhooks of AI agents, and `false` only the others. Default: both. */
   agents?: boolean
   /**
-   * Only those that are disabled or currently fail every attempt, or only the others. Paused webhooks and those of
-   * suspended tenants aren't failing. Default: both.
+   * `true` lists only those that are disabled or currently fail every attempt, and `false` only the others. Paused
+   * webhooks and those of suspended tenants aren't failing. Default: both.
    */
   failing?: boolean
 }

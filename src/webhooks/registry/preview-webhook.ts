@@ -21,9 +21,9 @@ import { isWebhookId } from './webhook-id.ts'
 
 /** The attempt whose request you want to see. */
 export interface PreviewOptions {
-  /** Its number: 1 to 50, default 1. */
+  /** The number of the attempt: 1 to 50, default 1. */
   attempt?: number | undefined
-  /** When it is made. Default: now. */
+  /** When the attempt is made. Default: now. */
   time?: Date | undefined
   /** When the event was published. Default: `time`. */
   publishedAt?: Date | undefined

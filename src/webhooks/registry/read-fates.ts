@@ -18,6 +18,7 @@ import { isWebhookId } from './webhook-id.ts'
 export interface FateRange {
   /** The `next` of the previous page. */
   cursor?: number | undefined
+  /** Only deliveries in this state: `delivered`, `retrying`, `waiting`, `dead` or `skipped`. Default: all. */
   state?: string | undefined
   /** Only events that were published at or after this time. */
   since?: Date | undefined

@@ -20,11 +20,14 @@ import { awaitQuiet } from './await-quiet.ts'
 
 /** The options of {@link rotateSecret}. */
 export interface Rotation {
-  /** The new secret, for the webhook's signature version; with a format of the app, any text. Default: a generated one. */
+  /**
+   * The new secret, of the kind that the webhook's `signature` needs. With a format in code, any text. Default: a
+   * generated one.
+   */
   secret?: string
   /**
-   * How long the old secret still signs: 0 to 604800000 (7 days), default 86400000. 0 also ends all earlier ones.
-   * Pass 0 if the old one's encryption key is lost, because deliveries wait for as long as it signs.
+   * How long the old secret still signs: 0 to 7 days. 0 also ends all earlier secrets. Pass 0 if the old secret's
+   * encryption key is lost, because deliveries wait for as long as that secret signs. Default: 24 hours.
    */
   overlapMs?: number
 }

@@ -77,14 +77,26 @@ export interface WebhookOptions {
  */
 export interface Webhooks {
   /**
-   * Creates a webhook, and its stream if needed. The secret is returned only once.
+   * Creates a webhook, and returns its settings, its status and its signing `secret`. The secret is returned only once.
+   * Each call creates another webhook, even for the same URL.
    *
-   * Each call creates another webhook. With `v2a` or `v1a`, `secret` is a private key: show the customer `publicKey`.
+   * With `v2a` or `v1a`, `secret` is a private key: show the customer `publicKey`.
+   *
+   * @example
+   * const { webhooks } = app.store
+   *
+   * const { id, secret } = await webhooks.create({
+   *   stream: 'orders',
+   *   url: 'https://example.com/hooks',
+   *   tenant: 'acme',
+   *   types: ['order.*'],
+   * })
    */
   create(input: WebhookInput, options?: TxOption): Promise<CreatedWebhook>
   /**
-   * Creates the webhooks that are missing for up to 1,000 endpoints, with one statement. Returns a result for each, in
-   * order: an endpoint that fails doesn't stop the others. A repeat creates nothing twice, and changes nothing.
+   * Creates the webhooks that are missing for up to 1,000 endpoints, with one statement. Returns an object for each
+   * endpoint, in order, whose `result` is `created`, `exists`, `failed`, or `new` in a dry run. An endpoint that fails
+   * doesn't stop the others. A repeat creates nothing twice, and changes nothing.
    *
    * - That also holds after a crash, or from two processes at once. Use `update` and `rotateSecret` for what
    *   `differs`. A webhook that was deleted is created again.
@@ -95,49 +107,114 @@ export interface Webhooks {
    *   that is right, set `shared: true`. An id that was imported without a tenant fails for every tenant. With several
    *   databases, both checks only see one of them. Stored URLs of Slack and Discord are sealed, and aren't compared.
    * - `{ tx }` needs READ COMMITTED. Other imports to the stream wait until it ends.
+   *
+   * @example
+   * const results = await webhooks.import('orders', [
+   *   { id: '17', tenant: 'acme', url: 'https://example.com/hooks', secret },
+   * ])
    */
   import(
     stream: string,
     endpoints: readonly ImportedEndpoint[],
     options?: TxOption & ImportOptions,
   ): Promise<ImportResult[]>
-  /** Lists them by id, one page at a time. */
+  /**
+   * Returns a page of webhooks, sorted by id, as `{ webhooks, next }`. `next` is null on the last page.
+   *
+   * @example
+   * const page = await webhooks.list({ tenant: 'acme', failing: true })
+   */
   list(range?: WebhookListRange): Promise<WebhookPage>
+  /**
+   * Returns a webhook's settings and status, without its secrets. With the signatures `v2a` and `v1a`, it also has the
+   * `publicKey` for receivers.
+   *
+   * @example
+   * const { state, unread, dead } = await webhooks.get(id)
+   */
   get(id: string, options?: TxOption & CountOption): Promise<Webhook>
   /**
-   * Changes the given settings. Null restores a default.
+   * Changes the settings that you pass, such as the URL or the rate limit, and returns the webhook. Null restores a
+   * default, except for `disableAfterMs`. You can't change `stream`, `tenant`, `ordering`, `format` or `signature`.
    *
    * With `{ tx }`, an empty change locks the webhook and returns its settings, so that concurrent edits lose nothing.
+   *
+   * @example
+   * // at most 10 requests per second, and events of all types
+   * await webhooks.update(id, { rateLimit: 10, types: null })
    */
   update(id: string, change: WebhookChange, options?: TxOption): Promise<Webhook>
+  /**
+   * Deletes a webhook with its secrets, retries, dead letters and log of attempts. The events stay in their stream. A
+   * request that is under way can still arrive.
+   *
+   * @example
+   * await webhooks.delete(id)
+   */
   delete(id: string, options?: TxOption): Promise<void>
-  /** Pauses deliveries. Events wait, as long as the stream keeps them. */
+  /**
+   * Pauses deliveries, and returns the webhook. Its events wait, as long as the stream keeps them.
+   *
+   * @example
+   * await webhooks.pause(id)
+   */
   pause(id: string, options?: TxOption): Promise<Webhook>
-  /** Resumes deliveries where they stopped, or with `skipWaiting` at the next new event. */
+  /**
+   * Resumes a paused or disabled webhook where it stopped, and returns it.
+   *
+   * @example
+   * await webhooks.resume(id)
+   */
   resume(id: string, options?: TxOption & ResumeOption): Promise<Webhook>
   /**
-   * Sends a signed test event now: `millrace.test`, or the example of `type`, which looks like a real event.
+   * Sends a signed test event now. Returns `delivered` and `durationMs`, with the response's `status` and its body as
+   * `answer`, or with an `error`.
    *
-   * @throws CONFLICT without a `sender`; INVALID_INPUT if the type has no example
+   * @param options.type Sends the example of this event type, which looks like a real event. Default: a `millrace.test`
+   *   event.
+   * @param options.signal Aborts the request.
+   * @example
+   * const { delivered, status } = await webhooks.test(id)
+   * @throws INVALID_INPUT if the type has no example; CONFLICT in a store without a `sender` (an app always has one)
    */
   test(id: string, options?: { type?: string | undefined; signal?: AbortSignal }): Promise<TestOutcome>
-  /** Asks the endpoint to prove that it has the secret. @throws CONFLICT without a `sender` */
+  /**
+   * Asks the endpoint to prove that it has the secret, which it can do with `answerChallenge`. Returns
+   * `{ verified, error }`.
+   *
+   * @param options.signal Aborts the request.
+   * @example
+   * const { verified } = await webhooks.challenge(id)
+   * @throws CONFLICT in a store without a `sender` (an app always has one)
+   */
   challenge(id: string, options?: { signal?: AbortSignal }): Promise<ChallengeOutcome>
   /**
-   * Creates a new secret. The old one also signs for a while.
+   * Replaces the signing secret, and returns `{ secret, overlapUntil }`. Until that time, the old secret also signs, so
+   * that the receiver can switch.
    *
    * A built-in format signs with both secrets, for 24 hours by default. A format in code chooses from its `secrets`.
    *
    * The old secret expires by the database's clock.
+   *
+   * @example
+   * const rotated = await webhooks.rotateSecret(id, { overlapMs: hours(48) })
    */
   rotateSecret(id: string, rotation?: Rotation & TxOption): Promise<RotatedSecret>
   /**
-   * Moves the webhook to an offset, or to the first event at or after a time. Returns the offset. If you move it forward
-   * without `skipRetries`, a warning says how many earlier events still wait.
+   * Moves the webhook back to replay events, or forward to skip them. Returns its new offset.
+   *
+   * If you move it forward without `skipRetries`, a warning says how many earlier events still wait.
+   *
+   * @param target.offset Continue with the event after this offset. Pass either this or `time`.
+   * @param target.time Continue with the first event that was published at or after this time. Pass either this or
+   *   `offset`.
+   * @example
+   * // replay the last six hours
+   * await webhooks.seek(id, { time: new Date(Date.now() - hours(6)) })
    */
   seek(id: string, target: SeekTarget, options?: TxOption): Promise<number>
   /**
-   * Sends dead letters again, with a new set of attempts: all, or those of a period. Returns how many.
+   * Replays dead letters, each with a new set of attempts. Returns how many it has queued.
    *
    * They go out in no particular order. Only those that died before the call are taken, so one that dies again isn't
    * queued twice. Those whose event was trimmed stay dead.
@@ -145,50 +222,89 @@ export interface Webhooks {
    * This queues everything in one call, with a statement for each 10,000, as does an HTTP request without `limit`. If a
    * serverless function has more than that to queue, use the HTTP route with `limit`, or the client, which reports to
    * `onProgress` and continues with `until: new Date(until)`.
+   *
+   * @example
+   * const queued = await webhooks.redrive(id, { since: new Date('2026-03-01') })
    */
   redrive(id: string, options?: TxOption & RedriveRange): Promise<number>
   /**
-   * Sends one event again now, even if it was delivered, or if a `seek` has skipped it.
+   * Replays one event now, even if it was delivered, or if a `seek` has skipped it.
    *
-   * @throws CONFLICT if it waits for its turn, or the webhook's types, filter or format leave it out
+   * @example
+   * await webhooks.retry(id, offset)
+   * @throws CONFLICT if the event still waits for its turn, or the webhook's types, filter or format leave it out
    */
   retry(id: string, offset: number, options?: TxOption): Promise<void>
   /**
-   * Makes one event that waits or is retried a dead letter, so that those behind it go on. A repeat changes nothing.
+   * Turns one waiting or failing event into a dead letter, so that the events behind it go on. A repeat changes
+   * nothing.
    *
    * It publishes no `webhook.exhausted`, and `retry` or `redrive` can still send the event. Requests that are under way
    * finish first, so one for this event may still arrive. Like `pause`, it waits up to 3 seconds for a worker to notice.
    *
-   * @throws CONFLICT if it was delivered or skipped
+   * @example
+   * await webhooks.giveUp(id, offset)
+   * @throws CONFLICT if the event was delivered or skipped
    */
   giveUp(id: string, offset: number, options?: TxOption): Promise<void>
-  /** Makes up to 5,000 waiting retries due now. Each counts as an attempt. Returns how many. */
+  /**
+   * Makes up to 5,000 waiting retries due now, and returns how many. Each counts as an attempt.
+   *
+   * @example
+   * const due = await webhooks.retryAll(id)
+   */
   retryAll(id: string, options?: TxOption): Promise<number>
   /**
-   * Why it is failing; null: it isn't, or the log no longer says why.
+   * Returns why the webhook is failing, as `{ cause, error, answer, nextAttemptAt }`. `answer` is the start of the
+   * response's body. Returns null if the webhook isn't failing, or if the log no longer says why.
    *
    * A failure stays until deliveries succeed again and no failed event waits for a later retry, or until its event is
    * skipped by a seek or given up. A successful test event doesn't count. After a new URL or new credentials, it has `changedSince: true` until a
    * delivery succeeds, and the console and the portal suggest a retry.
+   *
+   * @example
+   * const failure = await webhooks.failure(id)
    */
   failure(id: string): Promise<CurrentFailure | null>
   /**
-   * Its deliveries, newest first.
+   * Returns a page of the webhook's deliveries, newest first, as `{ deliveries, next }`. Each has its event's `offset`,
+   * `type` and `key`, its `messageId` and its `state`. After a failure, `trouble` has the details. Go on until `next`
+   * is null, because a filtered page can be short or empty.
    *
    * A page of webhooks, or of an event's deliveries, ends early once its filters have 3 MiB. The log of deliveries
    * remembers a webhook's last 100 changes of `types`, `filter` or position, with up to 1 MiB of filters. For events
    * before those, it can confuse `delivered` and `skipped`.
+   *
+   * @example
+   * const { deliveries } = await webhooks.deliveries(id, { state: 'dead' })
    */
   deliveries(id: string, range?: DeliveryListRange): ReturnType<typeof listDeliveries>
-  /** The state of one event at the webhook, with the event's data. */
+  /**
+   * Returns the delivery of one event to the webhook, with the event's data as `dataText`.
+   *
+   * @example
+   * const { trouble, dataText } = await webhooks.delivery(id, offset)
+   */
   delivery(id: string, offset: number): Promise<DeliveredEvent>
-  /** The deliveries of one event to each webhook. */
+  /**
+   * Returns a page of one event's deliveries to all its webhooks, as `{ deliveries, next }`. Each also has the
+   * `webhookId` and the `url`.
+   *
+   * @example
+   * const sent = await webhooks.eventDeliveries('orders', offset)
+   */
   eventDeliveries(
     stream: string,
     offset: number,
     range?: EventDeliveryRange,
   ): ReturnType<typeof listEventDeliveries>
-  /** Recent attempts, newest first. */
+  /**
+   * Returns a page of the webhook's recent attempts, newest first, as `{ attempts, next }`. Each has its event's
+   * `offset`, its time `at`, and its `outcome`, `status`, `error` and `durationMs`.
+   *
+   * @example
+   * const { attempts } = await webhooks.attempts(id, { offset })
+   */
   attempts(id: string, range?: AttemptListRange): ReturnType<typeof listAttempts>
 }
 

@@ -28,11 +28,15 @@ export type FormatEvent<Events extends EventMap = EventMap> =
 
 /** What a format gets for each attempt. */
 export type FormatInput<Events extends EventMap = EventMap, Env = unknown> = AttemptFields<Env> & {
+  /**
+   * The event's `type`, `data`, `dataText`, `key`, `tenant`, `headers` and `publishedAt`. Its `id` is the `webhook-id`,
+   * and `isTest` marks a test event or a challenge.
+   */
   event: FormatEvent<Events>
 }
 
 interface AttemptFields<Env> {
-  /** A copy: changing it has no effect. */
+  /** The webhook's `id`, `url`, `stream`, `tenant`, `description` and `metadata`. Changing this copy has no effect. */
   webhook: {
     id: string
     url: string
@@ -91,13 +95,16 @@ export interface AttemptAnswer {
  */
 export type FormatResult =
   | {
-      /** Sent as UTF-8: at most 16 MiB. */
+      /** The request's body, sent as UTF-8: at most 16 MiB. */
       body: string
-      /** At most 8 KiB. Undefined values are left out. The default `content-type` is `application/json`. */
+      /**
+       * Optional headers: at most 8 KiB. Undefined values are left out. The default `content-type` is
+       * `application/json`.
+       */
       headers?: Record<string, string | undefined> | undefined
       /**
-       * Called after the attempt with this request, before its outcome is saved. So an attempt that counts is reported at
-       * least once, and again if a crash repeats it.
+       * An optional function that gets `{ status, headers, body, error, durationMs, isLast }` after the attempt, before
+       * its outcome is saved. If the process crashes before that save, the request is sent and reported again.
        *
        * - Saving waits up to 5 seconds for it, or less at the end of a drain or of `graceMs`. Other requests don't wait, so
        *   calls can overlap. A retry's delay counts from the save.

@@ -83,7 +83,8 @@ export function parseStoredSecret(secret: string): SigningKey {
  * `whsec_` secret stays as it is.
  *
  * @example
- * await verifyWebhook({ secret: textSecret(process.env.WEBHOOK_SECRET), headers, body })
+ * const converted = textSecret(process.env.WEBHOOK_SECRET)
+ * await verifyWebhook({ secret: converted, headers, body })
  * @throws INVALID_INPUT (field `secret`) if it is missing or empty
  */
 export function textSecret(text: string | undefined): string {

@@ -17,7 +17,7 @@ export type WebhookRefusal =
 
 /** A received webhook, and how to verify it. */
 export interface VerifyWebhookInput {
-  /** `whsec_…` (v1) or `whpk_…` (v1a and v2a). Use either this or `secrets`. */
+  /** The signing secret `whsec_…` (v1), or the public key `whpk_…` (v1a and v2a). Either this or `secrets` is required. */
   secret?: string | undefined
   /** Several secrets, for a rotation. One of them has to match. */
   secrets?: readonly string[]
@@ -26,13 +26,13 @@ export interface VerifyWebhookInput {
    * request. With it, v1a signatures don't count, because they may be for another endpoint.
    */
   endpointId?: string | undefined
-  /** A `Headers` object, or a plain object with names in upper or lower case. */
+  /** The request's headers: a `Headers` object, or a plain object with names in upper or lower case. */
   headers: HeadersLike
   /** The raw body, as bytes or text. Don't parse and serialize it first. */
   body: string | Uint8Array
-  /** How much the timestamp may differ from `now`, in both directions. Default: 300 s. */
+  /** How much the timestamp may differ from `now`, in both directions. Default: 300. */
   toleranceSeconds?: number
-  /** Default: the current time. */
+  /** The time to compare the timestamp with. Default: the current time. */
   now?: Date
 }
 
@@ -53,11 +53,18 @@ const defaultToleranceSeconds = 300
 const maxSignatures = 16
 
 /**
- * Verifies a received webhook (Standard Webhooks: v1, v1a and v2a) in constant time. Signatures of unknown
- * versions are ignored. The headers can also begin with `svix-`.
+ * Verifies the signature and age of a received webhook, and returns `{ id, timestamp }`. The `id` is the same on every
+ * attempt, so save it to drop duplicates. The headers can begin with `webhook-` or `svix-`.
  *
- * @throws WEBHOOK_INVALID if the signature is wrong or too old; see `details.reason`
- * @throws INVALID_INPUT (fields `secret`, `secrets`, `headers`, `body`, `now`, `toleranceSeconds`) if the call
+ * It checks v1, v1a and v2a of Standard Webhooks in constant time, and ignores signatures of unknown versions.
+ *
+ * @example
+ * const message = await verifyWebhook({
+ *   secret: process.env.WEBHOOK_SECRET,
+ *   headers: request.headers,
+ *   body: await request.text(),
+ * })
+ * @throws WEBHOOK_INVALID with a `details.reason` if the signature is wrong or too old; INVALID_INPUT if the call
  *   itself is wrong
  */
 export async function verifyWebhook(input: VerifyWebhookInput): Promise<VerifiedWebhook> {
@@ -91,10 +98,12 @@ export async function verifyWithKeys(
 }
 
 /**
- * Answers the `webhook-challenge` with which a sender checks an endpoint. Call it first: a challenge isn't an event. It
- * uses the first secret, so put the newest one first.
+ * Returns the `Response` to a `webhook-challenge`, with which a sender checks an endpoint, or null for any other
+ * request. Call it before you verify, because a challenge isn't an event. It uses the first of `secrets`, so put the
+ * newest one first.
  *
- * @returns the response to send; null: the request is no challenge
+ * @example
+ * const response = await answerChallenge({ secret, headers })
  * @throws INVALID_INPUT (fields `secret`, `secrets`, `endpointId`, `headers`)
  */
 export async function answerChallenge(
@@ -106,8 +115,10 @@ export async function answerChallenge(
 }
 
 /**
- * Verifies a received webhook, then parses its body as JSON.
+ * Verifies a received webhook, then parses its body as JSON. Returns `{ id, timestamp, payload }`.
  *
+ * @example
+ * const { payload } = await parseWebhook({ secret, headers, body })
  * @throws INVALID_JSON if the signature is valid, but the body isn't JSON; otherwise like {@link verifyWebhook}
  */
 export async function parseWebhook<Payload = unknown>(

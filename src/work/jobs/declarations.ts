@@ -19,7 +19,7 @@ type Deadlines = Pick<JobSettings, 'startWithinMs' | 'finishWithinMs'>
 
 /** The options of a job: those of its queue, the defaults of its messages, and how its handler runs. */
 export interface JobSettings extends JobLimits, Pick<NewMessage, MessageDefault> {
-  /** Limits from `app.limit` that it shares with other jobs (Q14). They apply beside its own. Default: none. */
+  /** Limits from `app.limit` that the job shares with other jobs (Q14). They apply beside its own. Default: none. */
   limit?: SharedLimit | readonly SharedLimit[]
   /**
    * The name that this job had before (J13). Both names share one position in each stream of `on`, so an event gets one run, also
@@ -40,18 +40,22 @@ export interface JobSettings extends JobLimits, Pick<NewMessage, MessageDefault>
   cron?: string
   /** The IANA time zone of `cron`. Default: UTC. */
   timeZone?: string
-  /** What happens to the times that `cron` has missed. Default: `last`. */
+  /**
+   * Which times of `cron` still fire after a downtime: `all` (up to the newest 64), the `last`, or `none` unless the
+   * newest is at most five minutes late. Default: `last`.
+   */
   catchUp?: CatchUp
   /**
-   * `skip`: its cron, or a schedule of it, starts no run until its previous one has ended (J8). Default: they overlap.
+   * With `skip`, the job's cron and each of its schedules start no run until their previous run has ended (J8).
+   * Default: runs can overlap.
    *
    * "Run now" is skipped like a due time. A failed run that you retry can overlap with a later one. When you add
    * the option, the runs that exist by then don't count.
    */
   overlap?: 'skip'
   /**
-   * How long the handler may take, or each of its steps: 1 to 86400000. Default: as long as the function lives, and no
-   * limit in a long-lived process.
+   * How long the handler may take, or each of its steps: 1 ms to a day. Default: no limit, or that of a serverless
+   * function.
    *
    * A serverless invocation only starts an attempt if it has this time left, or 250 seconds by default (J4). A job
    * that needs more than a whole invocation starts at the beginning of one, and gets what is left. Without this option
@@ -61,8 +65,8 @@ export interface JobSettings extends JobLimits, Pick<NewMessage, MessageDefault>
    */
   timeoutMs?: number
   /**
-   * Cancels a run that hasn't started this long after it was sent, or after its delay: 1 to 31622400000 (366 days).
-   * Default: no limit.
+   * Cancels a run that hasn't started this long after it was sent, or after its delay: 1 ms to 366 days. Default: no
+   * limit.
    *
    * For an event, it counts from when the run is created. It includes waiting for a key, a limit or a worker, and a
    * pause of the job. For both deadlines:
@@ -76,8 +80,8 @@ export interface JobSettings extends JobLimits, Pick<NewMessage, MessageDefault>
    */
   startWithinMs?: number
   /**
-   * Cancels a run that hasn't ended this long after its start, with all its waits and retries. The same range and
-   * default.
+   * Cancels a run that hasn't ended this long after its start, with all its waits and retries: 1 ms to 366 days.
+   * Default: no limit.
    *
    * If the run is running, its `signal` aborts at the deadline. An outcome that reaches the database before the
    * cancellation still counts. If you add the option, runs that have started get it when they continue. See also

@@ -10,8 +10,8 @@ export type StoredLimits = Omit<QueueChange, 'paused' | 'target'>
 /** The options of a job that limit its queue. */
 export interface JobLimits extends Omit<StoredLimits, 'startLimit' | 'keyStartLimit'> {
   /**
-   * How many runs of each key are processed at the same time: 1 to 100,000, or `Infinity`. Default: one at a time, in the
-   * order in which they were sent. Above 1, they have no order.
+   * How many runs with the same ordering key are worked on at once: 1 to 100,000, or `Infinity`. By default they go in
+   * the order in which they were sent. Above 1, they have no order. Default: 1.
    *
    * `Infinity` is stored as 100,000. Without an order, the runs of a key start by `priority`, then by age.
    */

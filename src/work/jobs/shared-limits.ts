@@ -8,16 +8,22 @@ import { checkLimits, type StoredLimits } from './limits.ts'
 
 /** The options of `app.limit`. Each counts the runs of all jobs that have the limit. It needs at least one. */
 export interface LimitOptions {
-  /** How many runs are processed at the same time: 1 to 100,000. A run that sleeps or waits doesn't count. */
+  /**
+   * How many runs are processed at the same time: 1 to 100,000. A run that sleeps or waits doesn't count. Default: no
+   * limit.
+   */
   concurrency?: number | undefined
-  /** The same for the runs of each key. It gives them no order across jobs, and doesn't apply to runs without a key. */
+  /**
+   * Like `concurrency`, for the runs of each ordering key. It gives them no order across jobs, and doesn't apply to
+   * runs without a key. Default: no limit.
+   */
   keyConcurrency?: number | undefined
   /**
-   * As `{ starts, perMs }`: how many runs have their first start in any period. As a number: how many attempts start per
-   * second (0.001 to 100,000), including retries and runs that continue.
+   * As `{ starts, perMs }`: how many runs have their first start in any period. As a number: how many attempts start
+   * per second (0.001 to 100,000), including retries and runs that continue. Default: no limit.
    */
   rateLimit?: number | StartLimit | undefined
-  /** The same for the runs of each key. */
+  /** Like `rateLimit`, for the runs of each ordering key. Default: no limit. */
   keyRateLimit?: number | StartLimit | undefined
 }
 

@@ -2,11 +2,11 @@ import type { ClaimedFields, DedupeMode } from '../../base/api/message.ts'
 
 /** The delays between attempts. */
 export interface Backoff {
-  /** The longest delay after the first attempt, in milliseconds: 0 to 604800000, default 1000. */
+  /** The longest delay after the first attempt: 0 to 7 days, default 1000. */
   baseMs?: number
   /** The factor by which each further delay grows: 1 to 100, default 2. */
   factor?: number
-  /** The longest delay, in milliseconds: 0 to 604800000, default 10800000 (3 hours). */
+  /** The longest delay after any attempt: 0 to 7 days, default 10,800,000 (3 hours). */
   maxMs?: number
 }
 
@@ -32,7 +32,11 @@ export interface NewMessage {
   headers?: Record<string, string> | null
   /** Lower is claimed first: -32768 to 32767, default 0. */
   priority?: number
-  /** Delay in milliseconds: 0 to 31622400000 (366 days), default 0. Not with `at`. */
+  /**
+   * How long to wait before the start: up to 366 days, default 0.
+   *
+   * Not with `at`.
+   */
   delayMs?: number
   /** When it can be claimed, by the database's clock. Not with `delayMs`. */
   at?: Date
@@ -54,7 +58,7 @@ export interface NewMessage {
    * How long a claim holds it, in milliseconds, unless the claim sets another time: 1 to 86400000, default 30000.
    */
   leaseMs?: number
-  /** The delay between attempts. Half of each delay is random (jitter). */
+  /** The delay between attempts. Half of each delay is random (jitter). Default: from 1 second, doubling, up to 3 hours. */
   backoff?: Backoff
   /**
    * Prevents duplicates: while this key is valid, no other message with it is sent to the queue. 1 to 256
@@ -62,8 +66,8 @@ export interface NewMessage {
    */
   dedupeKey?: string | null
   /**
-   * How long `dedupeKey` is valid in the modes `window` and `unlessFailed`: 1 to 2592000000 ms (30 days), default
-   * 86400000 (a day).
+   * How long `dedupeKey` is valid in the modes `window` and `unlessFailed`: 1 ms to 30 days, default 86,400,000 (a
+   * day).
    */
   dedupeWindowMs?: number
   /**
@@ -79,8 +83,8 @@ export interface NewMessage {
    */
   dedupeMode?: DedupeMode
   /**
-   * In the modes `debounce` and `replace`: it is due at most this long after the first of the sends that have replaced
-   * each other. 1 to 31622400000 ms; default: no limit.
+   * In the modes `debounce` and `replace`: the longest wait, counted from the first of the sends that have replaced
+   * each other. 1 ms to 366 days. Default: no limit.
    */
   maxDelayMs?: number
 }

@@ -14,10 +14,7 @@ export const maxMessagesPerSend = 10_000
 
 /** Options of sending. */
 export interface SendOptions extends TxOption {
-  /**
-   * The W3C `traceparent` that messages get as a header if they have none. Default: that of the active OpenTelemetry span,
-   * if there is one.
-   */
+  /** The W3C trace context, which is added to `headers` if they have none. Default: the active OpenTelemetry span. */
   traceparent?: string | undefined
 }
 

@@ -33,8 +33,8 @@ export interface Timing {
   /** The IANA time zone of `cron`, such as `Europe/Berlin`. Default: UTC. */
   timeZone?: string | null
   /**
-   * The interval in milliseconds, from 100 to 31,536,000,000 (a year). It is counted from 1970-01-01T00:00:00Z, so
-   * putting the schedule again doesn't shift it, and daylight saving time doesn't matter.
+   * Instead of `cron`: an interval from 100 ms to 365 days. It is counted from 1970-01-01T00:00:00Z, so saving the
+   * schedule again doesn't shift it, and daylight saving time doesn't matter.
    */
   everyMs?: number | null
 }
@@ -42,7 +42,10 @@ export interface Timing {
 /** The settings of a schedule. */
 export interface NewSchedule extends Timing {
   target: ScheduleTarget
-  /** Default `last`. */
+  /**
+   * Which times still fire after a downtime: `all` (up to the newest 64), the `last`, or `none` unless the newest is at
+   * most five minutes late. Default: `last`.
+   */
   catchUp?: CatchUp
   /** The type of each message: 1 to 256 characters. Optional for queues. */
   type?: string | null
@@ -52,7 +55,7 @@ export interface NewSchedule extends Timing {
   tenant?: string | null
   /** One JSON document, the data of each message byte for byte (outer white space is trimmed). */
   dataText: string
-  /** Default: false for a new schedule, otherwise unchanged. */
+  /** A paused schedule doesn't fire. Default: `false`, or unchanged. */
   paused?: boolean
 }
 

@@ -15,31 +15,35 @@ const finalCauses = sharedByCopies('finalCauses', () => new WeakSet<object>())
 const standsForCause = Symbol.for('millrace.standsForCause')
 
 /**
- * An error that isn't retried. Throw it in a step to fail that step, or outside of steps to fail the run.
+ * Returns an error that isn't retried. Throw it in a step to fail that step, or outside of steps to fail the run.
  *
  * After `giveUp(text, { cause })`, the `cause` of STEP_FAILED has the code GIVEN_UP, and your error is
  * `cause.cause`. The failure stays final if another error has it as a cause, in a field or in a list, as with
  * `Promise.any`.
  *
  * @param reason a text, or an error that you have caught. That error becomes the `cause` of STEP_FAILED.
- * @param options `cause`: the error that has led to a text
+ * @param options.cause The error behind a `reason` that is a text.
+ * @example
+ * if (response.status === 404) throw giveUp('the account no longer exists')
  */
 export function giveUp(reason: string | Error, options?: { cause?: unknown }): MillraceError {
   return errorFor('GIVEN_UP', reason, { cause: options?.cause })
 }
 
 /**
- * An error that says when to try again, instead of the backoff. Throw it in a step or outside of steps. It counts as an
- * attempt, so after the last one, the step or the run fails (R18).
+ * Returns an error that says when to try again, instead of the backoff. Throw it in a step or outside of steps. It
+ * counts as an attempt, so after the last one, the step or the run fails (R18).
  *
  * The time is exact: it has no jitter, and `backoff.maxMs` doesn't cap it. If one error wraps several, the latest
  * time applies, and a final error among them wins. The log's warning has `error` and `retryInMs`. Only the run's
  * failed attempts keep the stack.
  *
- * @param when milliseconds from now, or a time. It may come straight from a header: unless it is in the next 366 days, the
- *   usual backoff applies. That includes 0, NaN and an invalid date.
- * @param reason as for {@link giveUp}
- * @param options `cause`: the error that has led to a text
+ * @param when milliseconds from now, or a time. If it isn't within the next 366 days, as with 0, NaN or an invalid
+ *   date, the usual backoff applies. So a value from a header needs no check.
+ * @param reason as for {@link giveUp}.
+ * @param options.cause The error behind a `reason` that is a text.
+ * @example
+ * if (response.status === 429) throw retryAfter(minutes(1), 'too many requests')
  */
 export function retryAfter(
   when: number | Date,
@@ -50,14 +54,17 @@ export function retryAfter(
 }
 
 /**
- * An error that postpones a step, or outside of steps the run. It starts again from its top at that time. That is no failure and
- * uses no attempt, so only a deadline or a cancellation limits how often it happens (R29).
+ * Returns an error that postpones a step, or the run if you throw it outside of steps. The step or handler then starts
+ * again from its top. That is no failure and uses no attempt, so only a deadline or a cancellation limits how often it
+ * happens (R29).
  *
  * Saved steps don't run again, so throw it in the step that checks what you are waiting for. It also works if another error
  * wraps it, and in the handlers of consumers and of `queue.work`.
  *
  * @param when milliseconds from now, or a time. If that has already come, as with 0, it waits for a second. NaN, an invalid date
  *   and more than 366 days make it an ordinary error, which uses an attempt.
+ * @example
+ * if (response.status === 202) throw snooze(minutes(5))
  */
 export function snooze(when: number | Date): MillraceError {
   const details = timeDetails(when)

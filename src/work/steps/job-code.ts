@@ -29,8 +29,11 @@ export interface RunContext<Chunk = unknown, Progress = unknown> {
   readonly message: ClaimedMessage
   /** What the caller of the run's handler has passed along. */
   readonly input: unknown
+  /** The customer that the run belongs to. */
   readonly tenant: string | null
+  /** Splits the run into steps, whose results are saved. */
   readonly step: Step
+  /** Aborts when the attempt times out, or the run is cancelled or has to stop. */
   readonly signal: AbortSignal
   /**
    * Writes to the app's logger, and keeps the last 1,000 lines with the run. It also works inside steps.

@@ -10,7 +10,10 @@ import type { Backoff, NewMessage } from '../queues/message.ts'
 export interface StepContext {
   /** The same for every attempt of this step in this run, and for no other step. At most 48 ASCII characters. */
   readonly idempotencyKey: string
-  /** From 1. An attempt that was interrupted, by a crash or a deadline, is repeated with the same number. */
+  /**
+   * The number of the step's attempt, from 1. An attempt that a crash or a deadline has interrupted is repeated with
+   * the same number.
+   */
   readonly attempt: number
   /** Aborts when the step times out, or the run is cancelled or has to stop. */
   readonly signal: AbortSignal
@@ -18,11 +21,11 @@ export interface StepContext {
 
 /** The retries of a step. */
 export interface StepOptions {
-  /** 1 to 1000. Default: that of the run. */
+  /** How many attempts the step gets: 1 to 1000. Default: the run's. */
   maxAttempts?: number
-  /** Default for each field: that of the run. */
+  /** The delay between those attempts. Default: the run's, for each field. */
   backoff?: Backoff
-  /** How long an attempt may take: 1 to 86400000. The job's `timeoutMs` applies too. */
+  /** How long an attempt may take: 1 ms to a day. The job's `timeoutMs` applies too. */
   timeoutMs?: number
 }
 
@@ -38,7 +41,7 @@ export interface CallManyOptions<Input = unknown> extends Omit<CallOptions, 'key
   concurrency?: number
   /** Wait for every run, and return outcomes like those of `Promise.allSettled`. Default: false. */
   allSettled?: boolean
-  /** The key of all runs, or a function that gives the key for an input. */
+  /** The ordering key of all runs, or a function that returns the key for an input and its index. */
   key?: CallOptions['key'] | ((input: Input, index: number) => string | null | undefined)
 }
 
@@ -104,7 +107,7 @@ export type Saved<Result> = Result extends void ? Result : AsJson<Result>
  */
 export interface Step {
   /**
-   * Runs `work` at least once, and saves its result.
+   * Runs `work` at least once, then saves its result and returns it as JSON.
    *
    * - The result is JSON, even the first time: a `Date` becomes a string, and a `Map` an empty object.
    * - Don't wrap a step in a limiter or lock that runs share: a step that waits or retries never releases it. The
@@ -113,6 +116,11 @@ export interface Step {
    *   the limited function with `signal.throwIfAborted()`, or it still runs after its step was interrupted.
    * - `work` is called at once. So if you start more than 1,000 steps together, the first 1,000 still run.
    * - Some limiters, such as `p-limit` 3, switch `AsyncLocalStorage` contexts, so set yours inside their callback.
+   *
+   * @example
+   * const emailId = await step.run('email', ({ idempotencyKey }) =>
+   *   sendEmail(user.email, { idempotencyKey }),
+   * )
    */
   run<Result>(
     name: string,
@@ -120,7 +128,8 @@ export interface Step {
     options?: StepOptions,
   ): Promise<Saved<Awaited<Result>>>
   /**
-   * Runs `work` in a transaction that also saves its result, so it commits exactly once (R2).
+   * Runs `work` in a transaction that also saves its result, so it commits exactly once (R2). Returns the result as
+   * JSON.
    *
    * - If the step is interrupted, a transaction of Millrace or Prisma rolls back at once. With other clients, it
    *   stays open until `work` has ended, and then rolls back.
@@ -141,6 +150,13 @@ export interface Step {
    * - A step that can never commit fails at once: in a read-only transaction, in another database, or without
    *   Millrace's grants.
    * - With `set local role`, `publish` and `send` need grants, so call them before it, or after `reset role`.
+   *
+   * @param db your own client, in the second form: Drizzle, Prisma, Kysely, Knex, postgres.js, or a pool of `pg`.
+   *   Without it, `tx` is a Drizzle transaction.
+   * @example
+   * await step.transaction('record', async (tx) => {
+   *   await tx.insert(sales).values(order)
+   * })
    */
   transaction<Result>(
     name: string,
@@ -167,17 +183,39 @@ export interface Step {
     work: (tx: TransactionOf<Source>, context: StepContext) => Result,
     options?: StepOptions,
   ): Promise<Saved<Awaited<Result>>>
-  /** Commits the writes that `work` returns exactly once, with any driver (R2). It has no result. */
+  /**
+   * Commits the writes that `work` returns exactly once, with any driver (R2). It has no result.
+   *
+   * @example
+   * await step.batch('record', (tx) => [tx.insert(sales).values(order)])
+   */
   batch(
     name: string,
     work: (tx: DrizzlePg, context: StepContext) => readonly unknown[],
     options?: StepOptions,
   ): Promise<void>
-  /** Waits for up to 3,660 days, counted from when the run first got here. */
+  /**
+   * Pauses the run for `ms`, counted from when it first got here: up to 3,660 days.
+   *
+   * @example
+   * await step.sleep('trial', days(14))
+   */
   sleep(name: string, ms: number): Promise<void>
-  /** Waits until a time, by the database's clock. */
+  /**
+   * Pauses the run until a time, by the database's clock.
+   *
+   * @example
+   * await step.sleepUntil('launch', new Date('2030-01-01T09:00:00Z'))
+   */
   sleepUntil(name: string, time: Date): Promise<void>
-  /** Waits for the signal of this name, which may have come already (R3). Undefined after the timeout; default: none. */
+  /**
+   * Waits for the `job.signal` of this name, which may have come already (R3). Returns `{ value }`, or undefined after
+   * the timeout.
+   *
+   * @param options.timeoutMs How long to wait. Default: no limit.
+   * @example
+   * const confirmed = await step.waitFor('confirmed', { timeoutMs: days(3) })
+   */
   waitFor<Value = unknown>(
     name: string,
     options?: {
@@ -193,13 +231,17 @@ export interface Step {
     },
   ): Promise<{ value: Value } | undefined>
   /**
-   * Starts exactly one run of a job, and waits for its result. Fails if that run fails or is cancelled.
+   * Starts exactly one run of a job, waits for it, and returns its result. The step fails if that run fails or is
+   * cancelled.
    *
    * The `cause` of STEP_FAILED is what made the called run fail. There is none after a crash or a cancellation. If
    * you start more than 1,000 calls at once, none of them runs.
    *
    * A waiting run blocks its `key`, unless the job has `keyOrder: false`. So calling its own job with its own key
    * fails, and runs that call each other's keys deadlock (J12).
+   *
+   * @example
+   * const sent = await step.call('greet', welcome, user)
    */
   call<Input, Result>(
     name: string,
@@ -208,8 +250,9 @@ export interface Step {
     options?: CallOptions,
   ): Promise<Saved<Result>>
   /**
-   * Starts exactly one run of a job for each of up to 100,000 inputs, and returns their results in that order (R17). It
-   * fails as soon as one fails or is cancelled. Then no more start, and those that have started go on.
+   * Starts exactly one run of a job for each of up to 100,000 inputs, and returns their results in that order (R17).
+   * The step fails as soon as one run fails or is cancelled. Then no more runs start, and those that have started go
+   * on.
    *
    * - All inputs are checked and saved first. If one is invalid or they are too large, the run fails, and no child
    *   starts. When the run continues, the inputs and options that the code passes are ignored.
@@ -221,6 +264,9 @@ export interface Step {
    *   and the run fails. The children keep their own results.
    * - Cancelling the run cancels its children. If it fails, those that were sent still run, and the others wait for a retry.
    *   If it succeeds first, as when the step loses a race, they go on, and the run is kept until they have ended.
+   *
+   * @example
+   * const all = await step.callMany('greet all', welcome, users, { concurrency: 10 })
    */
   callMany<Input, Result, Shape = unknown>(
     name: string,
