@@ -16,15 +16,6 @@ if (!existsSync(vitepress)) {
   })
   if (status !== 0) process.exit(status ?? 1)
 }
-// the parts of the reference that are generated from the code
-const node = (...args) =>
-  spawnSync(process.execPath, args, { cwd: `${docs}..`, stdio: 'inherit' }).status ?? 1
-const failed = [
-  node('scripts/type-docs.mjs'),
-  node('--import', 'tsx', 'scripts/http-docs.ts'),
-  node('--import', 'tsx', 'scripts/cli-docs.ts'),
-].some((status) => status !== 0)
-if (failed) process.exit(1)
 
 const [command = 'dev', ...options] = process.argv.slice(2)
 // run it in its own folder: otherwise it would put a link to Vue into node_modules

@@ -18,7 +18,7 @@ it('a function in drizzle/functions/queues reads each limit', () => {
   expect(names.filter((name) => !new RegExp(`\\.${columnOf(name)}\\b`).test(source))).toEqual([])
 })
 
-it('docs/reference/app.md lists each limit', () => {
-  const docs = sourceOf('docs/reference/app.md')
+it('docs/reference/jobs.md lists each limit', () => {
+  const docs = sourceOf('docs/reference/jobs.md')
   expect(queueLimits.map(({ name }) => name).filter((name) => !docs.includes(`\`${name}\``))).toEqual([])
 })

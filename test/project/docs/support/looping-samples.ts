@@ -61,7 +61,12 @@ export const withoutScene: Record<string, Sample[]> = {
   'each of its calls can be repeated, and test/webhooks/import runs it twice': [
     ['choosing/migrate-svix.md', 'function switchOver('],
   ],
-  'the loop only reads and prints': [['jobs/progress.md', 'answer.output(']],
+  'the loop only reads and prints': [
+    ['jobs/progress.md', 'answer.output('],
+    ['reference/jobs.md', 'summary.output('],
+    ['reference/streams.md', 'orders.subscribe('],
+  ],
+  'it opens a subscription, and has no loop': [['reference/consumers.md', 'billing.subscribe(']],
   'it only prints, and `service.slow.test.ts` runs it': [['deploy/service.md', 'receiver.js']],
   'it leaves the loop in its first round': [['advanced/library.md', 'of doors']],
   'it is the call of `poolWorker`, with other jobs': [
