@@ -1,6 +1,8 @@
 import { defineConfig } from 'vitepress'
 import { headingSlug } from '../../scripts/heading-slug.mjs'
+import { miniSearch } from './search.ts'
 import { sidebar } from './sidebar.ts'
+import { markTables } from './tables.ts'
 
 export default defineConfig({
   title: 'Millrace',
@@ -11,8 +13,9 @@ export default defineConfig({
   markdown: {
     theme: { light: 'github-light', dark: 'github-dark' },
     anchor: { slugify: headingSlug },
-    // files to download: the site has them at its root, the repository in `public`
     config(md) {
+      markTables(md)
+      // files to download: the site has them at its root, the repository in `public`
       const { normalizeLink } = md
       md.normalizeLink = (url) => normalizeLink(url.replace(/^\.\.\/public\//, '/'))
     },
@@ -23,25 +26,14 @@ export default defineConfig({
     logo: '/logo.svg',
     nav: [
       { text: 'Start', link: '/start/install', activeMatch: '^/start/' },
-      { text: 'Jobs', link: '/jobs/', activeMatch: '^/jobs/' },
       { text: 'Events', link: '/events/publish', activeMatch: '^/events/' },
       { text: 'Webhooks', link: '/webhooks/', activeMatch: '^/webhooks/' },
+      { text: 'Jobs', link: '/jobs/', activeMatch: '^/jobs/' },
       { text: 'Deploy', link: '/deploy/', activeMatch: '^/(deploy|operate)/' },
       { text: 'Reference', link: '/reference/app', activeMatch: '^/reference/' },
     ],
     sidebar,
     outline: [2, 3],
-    search: {
-      provider: 'local',
-      options: {
-        miniSearch: {
-          // show explanations before generated pages, and before those for contributors
-          searchOptions: {
-            boostDocument: (page: string) =>
-              /\/reference\/(?:types|endpoints|cli)|\/contributing\//.test(page) ? 0.2 : 1,
-          },
-        },
-      },
-    },
+    search: { provider: 'local', options: { miniSearch } },
   },
 })
