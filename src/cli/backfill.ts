@@ -15,7 +15,7 @@ export function addBackfill(program: Command, cli: Cli): void {
     .summary('publish the rows that a watched table has already')
     .description('Publishes the rows that a watched table has already.')
     .argument('<table>', 'its name, with the schema if several tables have that name')
-    .option('--yes', "don't ask; without a terminal, it never does")
+    .option('--yes', "don't ask for confirmation; without a terminal, it never asks")
     .addHelpText('after', notes)
     .action(async (table: string, flags: { yes?: boolean }) => {
       const { runBackfill } = await import('./run-backfill.ts')

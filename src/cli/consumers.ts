@@ -15,7 +15,7 @@ Examples:
   $ millrace consumers delete orders old-billing`
 
 const repeats = `Whatever the handler sends or publishes goes out again, unless it checks \`isReplay\`.
-Events that were skipped come again, and can block it.`
+Events that were skipped come again, and can block the consumer.`
 
 /** `millrace consumers list | rebuild | retry | skip | delete` */
 export function addConsumers(program: Command, cli: Cli): void {
@@ -35,7 +35,7 @@ export function addConsumers(program: Command, cli: Cli): void {
     .option('--force', "rebuild although the stream's first events were deleted")
     .addHelpText('after', `\n${repeats}`)
   serverCommand(consumers, cli, 'retry <stream> <consumer>', retry).description(
-    "Have an app's consumer that fails try again now.",
+    "Retry an app's failing consumer now.",
   )
   serverCommand(consumers, cli, 'skip <stream> <consumer> <offset>', skip).description(
     "Leave out the event that blocks an app's consumer. `list` shows its offset.",

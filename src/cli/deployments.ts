@@ -8,7 +8,7 @@ those of a newer one. So after a rollback, find the deployment that runs again, 
   $ millrace deployments list
   $ millrace deployments use 7`
 
-const idArgument = ['<id>', 'its number in the list', wholeNumber(1, 2 ** 31 - 1)] as const
+const idArgument = ['<id>', "the deployment's number in the list", wholeNumber(1, 2 ** 31 - 1)] as const
 
 /** `millrace deployments` */
 export function addDeployments(program: Command, { io }: Cli): void {

@@ -10,7 +10,7 @@ export function addErase(program: Command, cli: Cli): void {
   serverCommand(program, cli, 'erase <stream> <offsets...>', erase)
     .summary('delete events, with their deliveries and runs')
     .description('Deletes single events for good, with their deliveries and the runs that they have started.')
-    .option('--yes', "don't ask")
+    .option('--yes', "don't ask for confirmation")
     .addHelpText('after', '\nExample:\n  $ millrace erase orders 1042 1043')
 }
 

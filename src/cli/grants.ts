@@ -25,7 +25,10 @@ export function addGrants(program: Command, cli: Cli): void {
     .command('grants')
     .summary('print or check the grants of a least-privilege role')
     .description('Prints the GRANTs for a role that can run Millrace and nothing else.')
-    .option('--role <role>', 'the name of the role (default with --check: the one in DATABASE_URL)')
+    .option(
+      '--role <role>',
+      'the name of the role to print grants for; --check defaults to the one in DATABASE_URL',
+    )
     .option('--schema <schema>', 'the schema that holds Millrace (default: MILLRACE_SCHEMA, or millrace)')
     .option(
       '--publish-only',

@@ -31,7 +31,7 @@ export function addRetention(program: Command, cli: Cli): void {
     .option('--days <n>', 'delete events after this many days, or none', numberOrNone(1, 36_500))
     .option('--count <n>', 'keep only this many events, or none', numberOrNone(0, Number.MAX_SAFE_INTEGER))
     .option('--keep-unread', "keep the events that a consumer or webhook hasn't read yet")
-    .option('--no-keep-unread', 'delete them too')
+    .option('--no-keep-unread', 'delete unread events too')
     .addHelpText('after', notes)
 }
 

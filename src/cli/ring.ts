@@ -7,7 +7,7 @@ import type { Cli, Io } from './io.ts'
 import { createStyle } from './style.ts'
 
 const notes = `
-It wakes a sleeping forwarder (MILLRACE_SLEEP=1), and makes it check for work at once. Ringing too often does no harm.
+It wakes a sleeping forwarder (MILLRACE_SLEEP=1), and makes it check for work at once. Calling it too often does no harm.
 
 Settings:
   MILLRACE_DOORBELL_URL     its address (default: http://127.0.0.1:8790/doorbell)
@@ -21,10 +21,10 @@ const timeoutMs = 10_000
 export function addRing(program: Command, cli: Cli): void {
   program
     .command('ring')
-    .summary("ring a forwarder's doorbell")
-    .description("Rings a forwarder's doorbell.")
+    .summary('wake a sleeping forwarder')
+    .description("Sends a signed request to a forwarder's doorbell.")
     .option('--database <name>', 'the database to wake, if there are several (default: the first)')
-    .option('--json', 'print the answer as JSON')
+    .option('--json', 'print the response as JSON')
     .addHelpText('after', notes)
     .action(async ({ json = false, database }: { json?: boolean; database?: string }) => {
       const { io } = cli

@@ -53,8 +53,8 @@ export function serverCommand(
 ): Command {
   const command = parent
     .command(usage)
-    .option('--json', 'print JSON')
-    .option('--database <name>', 'use this database, if the server has several')
+    .option('--json', 'print JSON; a list has one object per line')
+    .option('--database <name>', 'use this database, if the server has several (default: the server chooses)')
   return command.action(async () => {
     const { json = false, database, ...flags } = command.opts<{ json?: boolean; database?: string }>()
     await run(callOf(cli, { json, database }, flags as never), ...(command.processedArgs as never[]))

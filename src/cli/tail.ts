@@ -39,12 +39,12 @@ export function addTail(program: Command, cli: Cli): void {
     .argument('<stream>', 'the name of the stream')
     .option(
       '-f, --from <position>',
-      'start, now, or an offset to begin after (default: now when following, else start)',
+      'begin at start, now, or after an offset (default: now when following, else start)',
       position,
     )
     .option('-t, --types <types>', 'only these types, separated by commas, such as order.*', list)
     .option('--tenant <id>', 'only the events of this tenant')
-    .option('--follow', 'wait for new events (default on a terminal)')
+    .option('--follow', 'wait for new events (default: on in a terminal)')
     .option('--no-follow', 'stop after the last event')
     .option('-n, --count <n>', 'stop after this many events', wholeNumber(1, Number.MAX_SAFE_INTEGER))
     .option('--json', 'print each event as a line of JSON')

@@ -29,7 +29,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     name: string,
     description: string,
     run: (call: Call<never>, id: string, ...args: never[]) => unknown,
-  ) => serverCommand(webhooks, cli, name, run).description(description).argument('<id>', 'wh_…')
+  ) => serverCommand(webhooks, cli, name, run).description(description).argument('<id>', "the webhook's id")
 
   action(
     'pause',
@@ -54,20 +54,20 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     'Create a new signing secret, which is printed only once. The old one stays valid for a while.',
     rotate,
   )
-    .option('--secret <secret>', 'use this one instead of a new one')
+    .option('--secret <secret>', 'the new signing secret (default: generated)')
     .option(
       '--overlap-hours <n>',
-      'how long the old one stays valid: 0 to 168 (default: 24)',
+      'how long the old secret stays valid: 0 to 168 (default: 24)',
       wholeNumber(0, 168),
     )
   action(
     'seek',
-    'Move a webhook to another place in its stream. It sends every event after that place, even if it was sent before.',
+    'Move a webhook in its stream, to replay or skip events. It sends every event after the new position, even if it was sent before.',
     seek,
   )
     .argument(
       '<place>',
-      'start, now, an offset to continue after, or a time such as 2026-01-15T12:00:00Z',
+      'the new position: start, now, an offset to continue after, or a time such as 2026-01-15T12:00:00Z',
       place,
     )
     .option('--skip-retries', 'earlier events that wait for a retry become dead letters')
@@ -81,7 +81,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
       await call.client.webhooks.retry(id, offset, call.options)
       call.done({ offset }, `offset ${offset} will be sent again${await readHoldLines(call, id)}`)
     },
-  ).argument('<offset>', 'the offset of its event', anyOffset)
+  ).argument('<offset>', "the event's offset", anyOffset)
   action(
     'give-up',
     'Make one event a dead letter, so that those behind it go on.',
@@ -89,18 +89,18 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
       await call.client.webhooks.giveUp(id, offset, call.options)
       call.done({ offset }, `offset ${offset} is a dead letter${await readHoldLines(call, id)}`)
     },
-  ).argument('<offset>', 'the offset of its event', anyOffset)
+  ).argument('<offset>', "the event's offset", anyOffset)
   action('deliveries', 'List events and the state of their delivery, newest first.', deliveries)
-    .option('--state <state>', deliveryStates.join(', '), deliveryState)
+    .option('--state <state>', `only this state: ${deliveryStates.join(', ')}`, deliveryState)
     .option('-t, --types <list>', 'only these event types, such as order.*', list)
-    .option('--key <key>', 'only events with this key')
+    .option('--key <key>', 'only events with this ordering key')
     .option('--since <time>', 'only events published at or after this time', time)
     .option('--until <time>', 'only events published before this time', time)
     .option('-n, --limit <n>', 'at most this many', wholeNumber(1, 10_000), 20)
   action('attempts', 'List recent attempts, newest first.', attempts)
     .option(
       '--outcome <outcome>',
-      'delivered, retry, dead or disabled',
+      'only this outcome: delivered, retry, dead, disabled',
       oneOf('delivered', 'retry', 'dead', 'disabled'),
     )
     .option('--offset <offset>', 'only those of this event', anyOffset)
@@ -110,8 +110,8 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     .option('-n, --limit <n>', 'at most this many', wholeNumber(1, 10_000), 20)
   serverCommand(webhooks, cli, 'trace', trace)
     .description('List the deliveries of an event to each webhook.')
-    .argument('<stream>', 'its stream')
-    .argument('<offset>', 'its offset', anyOffset)
+    .argument('<stream>', "the event's stream")
+    .argument('<offset>', "the event's offset", anyOffset)
 }
 
 async function resume(call: Call<{ skipWaiting?: true }>, id: string): Promise<void> {

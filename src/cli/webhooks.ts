@@ -47,7 +47,7 @@ export function addWebhooks(program: Command, cli: Cli): void {
   withFields(create, creation)
   const update = serverCommand(webhooks, cli, 'update', updateOne)
     .description('Change settings of a webhook. The others stay as they are.')
-    .argument('<id>', 'wh_…')
+    .argument('<id>', "the webhook's id")
     .option('--reset <settings>', 'reset these settings to their defaults, such as types,rate-limit', list)
   withFields(update, changeable)
   addWebhookActions(webhooks, cli)
@@ -55,13 +55,13 @@ export function addWebhooks(program: Command, cli: Cli): void {
     show(await client.webhooks.get(id, options)),
   )
     .description('Show the settings, state and progress of a webhook.')
-    .argument('<id>', 'wh_…')
+    .argument('<id>', "the webhook's id")
   serverCommand(webhooks, cli, 'delete', async ({ client, options, done }, id: string) => {
     await client.webhooks.delete(id, options)
     done({ deleted: true }, `deleted ${id}`)
   })
     .description('Delete a webhook. Undelivered events are not sent.')
-    .argument('<id>', 'wh_…')
+    .argument('<id>', "the webhook's id")
 }
 
 interface ListFlags {

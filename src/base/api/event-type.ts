@@ -57,12 +57,12 @@ export interface EventType extends EventTypeFields {
 export const eventTypeFields = {
   description: { ...text, maxLength: 4096, description: 'what the event means' },
   schema: { ...(anyObject as Schema<JsonSchema>), description: 'a JSON Schema that the data has to match' },
-  example: { ...anyJson, description: 'the data of such an event' },
+  example: { ...anyJson, description: 'example data, which has to match the schema' },
   version: { ...text, maxLength: 64, description: 'the version of the schema' },
   deprecated: { ...boolean, description: 'receivers should no longer rely on it' },
   onMismatch: {
     ...oneOf('refuse', 'report'),
-    description: 'what to do with an event that breaks the schema',
+    description: 'whether an event that breaks the schema is refused (default: refuse)',
   },
 } satisfies Fields<EventTypeFields>
 

@@ -174,7 +174,7 @@ export const queueLimits: readonly Limit[] = [
   {
     name: 'keyConcurrency',
     schema: places,
-    help: 'how many messages of each key are processed at the same time (default: 1, in order)',
+    help: 'how many messages of each ordering key are processed at once; without a limit, one, in order',
   },
   {
     name: 'rateLimit',
@@ -185,13 +185,13 @@ export const queueLimits: readonly Limit[] = [
   {
     name: 'keyRateLimit',
     schema: rate,
-    help: 'the same, for the messages of each key',
+    help: 'a rate limit for each ordering key, in the same forms',
     inPeriod: 'keyStartLimit',
   },
   {
     name: 'keyOrder',
     schema: boolean,
-    help: 'false: a message that waits lets the next one with its key go',
+    help: 'if false, a message that waits lets the next one with its ordering key go',
   },
 ]
 

@@ -98,13 +98,14 @@ export const webhookCredentials = {
     oneOf: [body({ ...basic, username: part, password: part }), body({ ...client, clientSecret: part })],
     writeOnly: true,
     default: null,
-    description: 'such as {"type":"oauth2", "tokenUrl":…, "clientId":…, "clientSecret":…}',
+    description:
+      'credentials for the endpoint, such as {"type":"oauth2", "tokenUrl":…, "clientId":…, "clientSecret":…}',
   },
   secretHeaders: {
     ...textMap,
     writeOnly: true,
     default: null,
-    description: 'sent with each request, and never shown',
+    description: 'headers to send with each request, whose values are never shown',
   },
 } satisfies Fields<WebhookCredentials>
 

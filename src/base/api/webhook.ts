@@ -268,13 +268,13 @@ const dayMs = 24 * 60 * 60 * 1000
  * generated from this table and the two below. AGENTS.md says what else a new setting needs.
  */
 export const webhookSettings = {
-  url: { ...text, description: 'where to deliver' },
+  url: { ...text, description: 'the URL that receives the events' },
   types: {
     ...list(text),
     minItems: 1,
     maxItems: 100,
     default: null,
-    description: 'event types to deliver, such as order.*',
+    description: 'event types to deliver, such as order.* (default: all)',
   },
   filter: {
     ...(anyObject as Schema<EventFilter>),
@@ -293,7 +293,8 @@ export const webhookSettings = {
     minItems: 1,
     maxItems: 50,
     default: null,
-    description: 'delay before each attempt, in milliseconds; the first is 0',
+    description:
+      'delay before each attempt, in milliseconds; the first is 0, and the last repeats (default: 0 s, 5 s, 5 min, 30 min, 2 h, 5 h, 10 h, 14 h, 20 h, 24 h)',
   },
   jitterPercent: {
     ...integer,
@@ -313,7 +314,8 @@ export const webhookSettings = {
     minimum: 1000,
     maximum: 365 * dayMs,
     default: 5 * dayMs,
-    description: 'disable it after every attempt has failed for this long; without a time, never',
+    description:
+      'disable the webhook after every attempt has failed for this long, or never if you remove the time',
   },
   timeoutMs: {
     ...integer,
@@ -322,8 +324,14 @@ export const webhookSettings = {
     default: 15_000,
     description: 'time limit of an attempt',
   },
-  rateLimit: { ...integer, minimum: 1, maximum: 10_000, default: null, description: 'requests per second' },
-  headers: { ...textMap, default: {}, description: 'sent with each request' },
+  rateLimit: {
+    ...integer,
+    minimum: 1,
+    maximum: 10_000,
+    default: null,
+    description: 'the rate limit, in requests per second',
+  },
+  headers: { ...textMap, default: {}, description: 'headers to send with each request' },
   eventHeaders: { ...boolean, default: false, description: "send the event's own headers, too" },
   headerPrefix: {
     ...text,
@@ -332,14 +340,14 @@ export const webhookSettings = {
     description: 'also send the signature headers with this prefix, such as svix',
   },
   logAnswers: { ...boolean, default: false, description: 'log the responses to successes, too' },
-  description: { ...text, maxLength: 1024, default: null, description: 'what it is for' },
+  description: { ...text, maxLength: 1024, default: null, description: 'what the webhook is for' },
   metadata: {
     ...textMap,
     maxProperties: 50,
     maxBytes: 4096,
     countedApart: ['importedFrom', 'importedState'],
     default: {},
-    description: 'kept with the webhook',
+    description: 'your own data, kept with the webhook',
   },
 } satisfies Fields<WebhookSettings>
 
@@ -347,7 +355,11 @@ export const webhookSettings = {
 export const webhookChoices = {
   stream: { ...text, description: 'the stream to deliver; created if it does not exist' },
   tenant: { ...text, maxLength: 128, default: null, description: "deliver this tenant's events only" },
-  ordering: { ...oneOf('stream', 'key', 'none'), default: 'key', description: 'what is delivered in order' },
+  ordering: {
+    ...oneOf('stream', 'key', 'none'),
+    default: 'key',
+    description: 'whether order holds for the whole stream, for each ordering key, or not at all',
+  },
   format: {
     ...text,
     maxLength: 64,
@@ -369,7 +381,7 @@ export const webhookBeginning = {
     default: 'now',
     description: 'deliver from now on, from the start, or after an offset',
   },
-  secret: { ...text, default: null, description: 'sign with this secret instead of a new one' },
+  secret: { ...text, default: null, description: 'the signing secret (default: generated)' },
   paused: { ...boolean, default: false, description: 'start paused: its events wait' },
 } satisfies Fields<Omit<WebhookInput, keyof Webhook | keyof WebhookCredentials>>
 

@@ -31,7 +31,7 @@ export function addDoctor(program: Command, cli: Cli): void {
     .description('Checks that everything works, and reports what does not.')
     .argument('[url]', 'the address of a deployed app')
     .option('--header <name=value>', 'send this header to the app, to pass a login; repeatable', pair)
-    .option('--wait <seconds>', 'how long the probe may take (default: 30)', wholeNumber(1, 3000))
+    .option('--wait <seconds>', 'how many seconds the probe may take (default: 30)', wholeNumber(1, 3000))
     .option('--json', 'print each finding as a line of JSON')
     .addHelpText('after', notes)
     .action(async (url: string | undefined, { json = false, header, wait }: Flags) => {

@@ -23,7 +23,7 @@ Other JSON files have one endpoint per line, as the API of Svix or Outpost lists
 its secret, and its tenant in "app" (Svix), "tenant_id" (Outpost) or "tenant". The manual's
 docs/choosing/migrate-svix.md has a script that makes them.
 
-A JSON array works, too, and - reads stdin. Warnings name what a customer could notice.
+A JSON array works, too, and - reads stdin. Warnings report what a customer could notice.
 Running it again creates only what is missing: each webhook has the id of its endpoint
 in its metadata, as importedFrom. Endpoints that are disabled become paused webhooks.
 With --paused, the metadata also has importedState: only resume those where it is "on".

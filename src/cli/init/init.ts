@@ -17,7 +17,7 @@ export function addInit(program: Command, cli: Cli): void {
     .command('init')
     .summary('add Millrace to the app in this folder')
     .description('Adds Millrace to an app: its file, the routes, keys, and a migration for each deploy.')
-    .option('-y, --yes', "don't ask")
+    .option('-y, --yes', "don't ask for confirmation")
     .option('--dry-run', 'show the changes, and write nothing')
     .addHelpText('after', notes)
     .action(async (flags: InitFlags) => {

@@ -56,20 +56,28 @@ export function addListen(program: Command, cli: Cli): void {
     .option('-s, --stream <stream>', 'register a webhook for this stream, until Ctrl-C')
     .option('--tenant <id>', 'with --stream: only the events of this tenant, as its own webhooks get them')
     .option('-t, --types <types>', 'with --stream: only these types, separated by commas', list)
-    .option('-f, --from <position>', 'with --stream: start, now (default), or an offset', position)
+    .option(
+      '-f, --from <position>',
+      'with --stream: begin at start, now, or after an offset (default: now)',
+      position,
+    )
     .option(
       '--ordering <unit>',
-      'with --stream: stream, key (default) or none',
+      'with --stream: what stays in order: stream, key, none (default: key)',
       oneOf('stream', 'key', 'none'),
     )
     .option(
       '--public-url <url>',
-      'with --stream: the URL where the server can reach this receiver, such as a tunnel',
+      'with --stream: the URL where the server can reach this receiver, such as a tunnel (default: its local address)',
     )
     .option('--secret <secret>', 'verify with this secret (whsec_… or whpk_…)', verifyingSecret)
-    .option('--answer <statuses>', 'statuses to answer with, in turn (default: 200)', statuses)
-    .option('--delay <ms>', 'wait this long before each answer', wholeNumber(0, 600_000), 0)
-    .option('--retry-after <seconds>', 'the Retry-After header of failed answers', wholeNumber(0, 86_400))
+    .option('--answer <statuses>', 'statuses to respond with, in turn (default: 200)', statuses)
+    .option('--delay <ms>', 'wait this many milliseconds before each response', wholeNumber(0, 600_000), 0)
+    .option(
+      '--retry-after <seconds>',
+      'the Retry-After header of error responses, in seconds',
+      wholeNumber(0, 86_400),
+    )
     .option('--json', 'print each delivery as a line of JSON')
     .addHelpText('after', examples)
     .action((flags: ListenFlags) => listen(cli.io, flags))

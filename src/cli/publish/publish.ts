@@ -41,14 +41,18 @@ export function addPublish(program: Command, cli: Cli): void {
       'Publishes an event to a stream, or many from a file. The stream is created with its first event.',
     )
     .argument('<stream>', 'the name of the stream')
-    .argument('[data]', 'the data as JSON (default, or with -: read from stdin)')
-    .option('-t, --type <type>', 'what happened, such as order.created')
-    .option('-k, --key <key>', 'what it is about: events with the same key are delivered in order')
+    .argument('[data]', 'the data as JSON; - reads stdin (default: stdin)')
+    .option('-t, --type <type>', 'what happened, such as order.created; required without --ndjson')
+    .option('-k, --key <key>', 'the ordering key: events with the same key are delivered in order')
     .option('--tenant <id>', 'the customer it belongs to, by your own id')
     .option('--header <name=value>', 'metadata of the event; may be repeated', pair)
     .option('--idempotency-key <key>', 'a repeat with the same key within 24 hours publishes nothing new')
     .option('--ndjson <file>', 'publish the events of a JSON or NDJSON file; - reads stdin')
-    .option('--from-line <n>', 'with --ndjson: begin at this line', wholeNumber(1, Number.MAX_SAFE_INTEGER))
+    .option(
+      '--from-line <n>',
+      'with --ndjson: begin at this line (default: 1)',
+      wholeNumber(1, Number.MAX_SAFE_INTEGER),
+    )
     .option(
       '--skip <n>',
       'with --ndjson: leave out this many events first',

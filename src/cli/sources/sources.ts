@@ -21,14 +21,14 @@ export function addSources(program: Command, cli: Cli): void {
     .addHelpText('after', examples)
   withSigning(serverCommand(sources, cli, 'put <name>', put))
     .description('Create a source, or replace it.')
-    .requiredOption('--secret <secret>', 'as the provider shows it')
-    .option('--previous-secret <secret>', 'also accept this one, during a rotation')
+    .requiredOption('--secret <secret>', 'the signing secret, as the provider shows it')
+    .option('--previous-secret <secret>', 'also accept this secret, during a rotation')
     .option('--verify-token <token>', 'for Meta: the token that you enter there')
     .option('--stream <stream>', "where its events go (default: the source's name)")
     .option('--tenant <tenant>', 'the tenant of its events')
     .option(
       '--type-version <version>',
-      "for Twilio and Meta: 1 or 2 (default: the source's own, or 2)",
+      "how the events of Twilio and Meta get their types: 1, 2 (default: the source's own, or 2)",
       oneOf('1', '2'),
     )
   serverCommand(sources, cli, 'list', listAll).description('List the sources, with their addresses.')
@@ -37,11 +37,11 @@ export function addSources(program: Command, cli: Cli): void {
   ).description('Show a source, with its last events and rejections.')
   withSigning(serverCommand(sources, cli, 'sample', sendSample))
     .description(
-      'Send a request that is signed as the provider would sign it. Fails unless the answer is a 2xx.',
+      'Send a request that is signed as the provider would sign it. Fails unless the response is a 2xx.',
     )
     .argument('<source>', 'its name on the server, or its address in your app')
     .requiredOption('--secret <secret>', "the source's secret; for a public key, the private one")
-    .option('-t, --type <type>', 'the type of the event')
+    .option('-t, --type <type>', "the type of the event (default: the sample's own)")
     .option('--id <id>', 'its id: use one twice to see the repeat dropped (default: a new one)')
     .option('--data <json>', 'an object whose fields replace those of the body', json)
   serverCommand(sources, cli, 'delete <name>', async ({ client, options, done }, name: string) => {
@@ -52,9 +52,16 @@ export function addSources(program: Command, cli: Cli): void {
 
 function withSigning(command: Command): Command {
   return command
-    .option('--provider <provider>', providerNames.join(', '), oneOf(...providerNames))
+    .option(
+      '--provider <provider>',
+      `who signs the requests (required, except when you send a sample to a source by name): ${providerNames.join(', ')}`,
+      oneOf(...providerNames),
+    )
     .option('--hmac <json>', 'for the provider hmac: how it signs, such as {"header":"x-signature"}', json)
-    .option('--endpoint-id <id>', 'for v2a signatures of Standard Webhooks')
+    .option(
+      '--endpoint-id <id>',
+      'for v2a signatures of Standard Webhooks: the id that came with the public key',
+    )
 }
 
 type PutFlags = Omit<SourceInput, 'typeVersion'> & {

@@ -22,7 +22,7 @@ Examples:
   $ millrace types list orders --json > event-types.json
   $ millrace types generate orders > events.ts
 
-The file has one type, a JSON array of types, or one per line:
+The file for \`types apply\` has one type, a JSON array of types, or one per line:
   {"type":"order.created","description":"…","schema":{…},"example":{…}}`
 
 /** `millrace types list | set | apply | remove | generate` */

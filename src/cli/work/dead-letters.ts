@@ -29,7 +29,7 @@ export function addDeadLetters(queues: Command, cli: Cli): void {
   ).description('List the dead letters of a queue, oldest first.')
   serverCommand(queues, cli, 'redrive <queue>', redrive)
     .description('Send all dead letters again, or only some.')
-    .option('--id <id>', 'only this one; may be repeated', ids)
+    .option('--id <id>', 'only this dead letter; may be repeated', ids)
   serverCommand(
     queues,
     cli,
@@ -42,8 +42,8 @@ export function addDeadLetters(queues: Command, cli: Cli): void {
     },
   )
     .description('Delete dead letters for good.')
-    .option('--id <id>', 'only this one; may be repeated', ids)
-    .option('--all', 'all of the queue')
+    .option('--id <id>', 'delete this dead letter; may be repeated', ids)
+    .option('--all', 'delete all dead letters of the queue')
 }
 
 async function redrive({ cli, client, options, flags, done }: Chosen, queue: string): Promise<void> {

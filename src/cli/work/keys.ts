@@ -25,8 +25,8 @@ export function addKeys(program: Command, cli: Cli): void {
     .addHelpText('after', notes)
   serverCommand(keys, cli, 'create', create)
     .description('Create a key. It is printed only once.')
-    .argument('<name>', 'what it is for')
-    .requiredOption('--scopes <scopes>', 'publish, read, manage, separated by commas', list)
+    .argument('<name>', 'what the API key is for')
+    .requiredOption('--scopes <scopes>', 'any of publish, read and manage, separated by commas', list)
     .option('--stream-prefix <prefix>', 'only streams whose name begins with this, and nothing else')
     .option('--tenant <tenant>', 'only what belongs to this tenant')
   serverCommand(keys, cli, 'list', ({ client, list }) =>
@@ -50,7 +50,7 @@ export function addKeys(program: Command, cli: Cli): void {
     done({ id, revoked: true }, `revoked ${id}`)
   })
     .description('Revoke a key. All servers reject it within 10 seconds.')
-    .argument('<id>', 'key_…')
+    .argument('<id>', "the API key's id")
 }
 
 async function create(

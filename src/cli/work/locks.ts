@@ -36,7 +36,7 @@ export function addLocks(program: Command, cli: Cli): void {
     },
   )
     .description('Extend a lock.')
-    .requiredOption('--ttl-ms <ms>', 'from now on', ttl)
+    .requiredOption('--ttl-ms <ms>', 'how long the lock is held from now on', ttl)
   serverCommand(locks, cli, 'release <name> <token>', async (call, name: string, token: string) => {
     await call.client.lock(name).release(token, call.options)
     call.done({ released: true }, `released ${name}`)

@@ -31,32 +31,32 @@ export interface MessageFlags {
 /** Adds the argument for a message's data, and options for everything else. */
 export function withMessageOptions(command: Command): Command {
   return command
-    .argument('[data]', 'the data as JSON (default, or with -: read from stdin)')
-    .option('-t, --type <type>', 'claims can select by it')
-    .option('-k, --key <key>', 'messages with the same key are processed in order')
+    .argument('[data]', 'the data as JSON; - reads stdin (default: stdin)')
+    .option('-t, --type <type>', 'a type that claims can select')
+    .option('-k, --key <key>', 'the ordering key: messages with the same key are processed in order')
     .option('--header <name=value>', 'metadata of the message; may be repeated', pair)
-    .option('--priority <n>', 'lower is claimed first (default 0)', wholeNumber(-32_768, 32_767))
+    .option('--priority <n>', 'lower is claimed first (default: 0)', wholeNumber(-32_768, 32_767))
     .option('--delay-ms <ms>', 'how long to wait before it can be claimed', wholeNumber(0, 366 * day))
-    .option('--at <time>', 'or at this time, such as 2030-01-31T09:00:00Z')
+    .option('--at <time>', 'when it is due, instead of --delay-ms, such as 2030-01-31T09:00:00Z')
     .option(
       '--max-attempts <n>',
-      'attempts before it becomes a dead letter (default 25)',
+      'attempts before it becomes a dead letter (default: 25)',
       wholeNumber(1, 1000),
     )
-    .option('--lease-ms <ms>', 'how long a claim holds it (default 30000)', wholeNumber(1, day))
+    .option('--lease-ms <ms>', 'how long a claim holds it (default: 30000)', wholeNumber(1, day))
     .option(
       '--backoff-base-ms <ms>',
-      'how long the first retry waits (default 1000)',
+      'how long the first retry waits (default: 1000)',
       wholeNumber(0, 7 * day),
     )
     .option(
       '--backoff-factor <n>',
-      'each retry waits this many times longer than the last (default 2)',
+      'each retry waits this many times longer than the last (default: 2)',
       decimal(1, 100),
     )
     .option(
       '--backoff-max-ms <ms>',
-      'the longest wait between retries (default 10800000)',
+      'the longest wait between retries (default: 10800000)',
       wholeNumber(0, 7 * day),
     )
     .option(
@@ -66,7 +66,7 @@ export function withMessageOptions(command: Command): Command {
     .option('--dedupe-window-ms <ms>', 'how long the window is (default: a day)', wholeNumber(1, 30 * day))
     .option(
       '--dedupe-mode <mode>',
-      'window; unlessFailed: a failure frees the key; untilDone: no duplicate until this one is done; debounce: replaces one that has not started; replace: replaces a waiting one',
+      'what happens to a duplicate. window: it is dropped; unlessFailed: a failure frees the dedupe key; untilDone: no duplicate until this one is done; debounce: replaces one that has not started; replace: replaces a waiting one (default: window)',
       oneOf(...dedupeModes),
     )
     .option(

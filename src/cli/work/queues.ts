@@ -122,8 +122,8 @@ function addSettles(queues: Command, cli: Cli): void {
     )
       .description(description)
       .argument('<queue>')
-      .argument('<id>', 'of the message', wholeNumber(0, Number.MAX_SAFE_INTEGER))
-      .argument('<lease>', 'from the claim')
+      .argument('<id>', "the message's id", wholeNumber(0, Number.MAX_SAFE_INTEGER))
+      .argument('<lease>', 'the lease that the claim printed')
   settle('ack', 'Acknowledge a message: it is done.', (queue, held, _, call) => queue.ack([held], call))
   settle('return', 'Give back an unprocessed message: no attempt counts.', (queue, held, _, call) =>
     queue.giveBack([held], call),
@@ -135,8 +135,12 @@ function addSettles(queues: Command, cli: Cli): void {
     .option('--error <text>', 'what went wrong, kept with the message')
   settle('extend', 'Extend the lease of a message.', (queue, held, flags, call) =>
     queue.extend([held], { ...flags, ...call }),
-  ).option('--lease-ms <ms>', "from now on (default: the message's own time)", wholeNumber(1, 86_400_000))
+  ).option(
+    '--lease-ms <ms>',
+    "how long the lease lasts from now on (default: the message's own time)",
+    wholeNumber(1, 86_400_000),
+  )
   settle('fail', 'Give up on a message: it becomes a dead letter.', (queue, held, { reason = '' }, call) =>
     queue.fail([{ ...held, reason }], call),
-  ).requiredOption('--reason <text>', 'why, kept with the dead letter')
+  ).requiredOption('--reason <text>', 'what went wrong, kept with the dead letter')
 }

@@ -19,29 +19,31 @@ export function addRunCommands(jobs: Command, cli: Cli): void {
   const add = (name: string, act: Parameters<typeof serverCommand>[3]): Command =>
     serverCommand(jobs, cli, `${name} <job>`, act).argument(
       '<run>',
-      'its id, or "key:" and its dedupe key',
+      'the id of the run, or "key:" and its dedupe key',
       address,
     )
   add('get', get).description('Show a run with its input, progress and result.')
   add('steps', steps)
     .description('List the steps of a run.')
-    .option('--name <name>', 'only this one, with all of its result')
-    .option('--from-step <name>', 'only those that a retry from this one runs again')
+    .option('--name <name>', 'only this step, with all of its result')
+    .option('--from-step <name>', 'only the steps that a retry from this one runs again')
   add('logs', printLogs).description('Print the lines that a run has logged.')
   add('attempts', printAttempts)
     .description('Print the last failed attempts of a run, with their stacks.')
     .option('--source-map <file>', 'show the lines of your source, with the map of the bundle that ran')
   add('signal', signal)
     .description('Send a signal to a run.')
-    .argument('<name>', 'as in step.waitFor')
-    .argument('[value]', 'JSON', 'null')
+    .argument('<name>', "the signal's name, as in step.waitFor")
+    .argument('[value]', 'the value that the run receives, as JSON', 'null')
   add('cancel', cancel)
     .description('Cancel a run, or the children that it has left behind.')
-    .option('--called-runs', 'also the runs of its step.call, at any depth')
+    .option('--called-runs', 'also cancel the runs of its step.call, at any depth')
   serverCommand(jobs, cli, 'cancel-all <job>', cancelAll)
-    .description('Cancel the unfinished runs of a key or a tenant, and the runs that they have called.')
-    .option('--key <key>', 'those with this key (not a dedupe key)')
-    .option('--tenant <tenant>', 'those of this tenant')
+    .description(
+      'Cancel the unfinished runs of an ordering key or a tenant, and the runs that they have called.',
+    )
+    .option('--key <key>', 'cancel the runs with this ordering key')
+    .option('--tenant <tenant>', 'cancel the runs of this tenant')
     .option('--no-called-runs', 'let the runs of their step.call go on')
   add('retry', retry)
     .description('Continue a failed run at its failed step, or start its next attempt now.')

@@ -75,17 +75,17 @@ function addPut(schedules: Command, cli: Cli): void {
   })
     .description('Create a schedule, or change it.')
     .argument('<name>')
-    .argument('[data]', 'the data of each message as JSON (default, or with -: read from stdin)')
+    .argument('[data]', 'the data of each message as JSON; - reads stdin (default: stdin)')
     .option('--queue <queue>', 'send to this queue')
-    .option('--stream <stream>', 'or publish to this stream')
-    .option('--cron <cron>', 'five fields, or six with seconds first')
-    .option('--time-zone <zone>', 'the time zone of the cron (default UTC)')
-    .option('--every-ms <ms>', 'or an interval instead of a cron', wholeNumber(100, 31_536_000_000))
+    .option('--stream <stream>', 'publish to this stream, instead of --queue')
+    .option('--cron <cron>', 'a cron expression: five fields, or six with seconds first')
+    .option('--time-zone <zone>', 'the time zone of the cron (default: UTC)')
+    .option('--every-ms <ms>', 'an interval, instead of --cron', wholeNumber(100, 31_536_000_000))
     .option(
       '--catch-up <policy>',
-      'which missed times to catch up on: all, last (default) or none',
+      'which missed times to catch up on: all, last, none (default: last)',
       oneOf('all', 'last', 'none'),
     )
     .option('-t, --type <type>', 'the type of each message')
-    .option('-k, --key <key>', 'the key of each message')
+    .option('-k, --key <key>', 'the ordering key of each message')
 }

@@ -9,7 +9,7 @@ import { counted } from '../../base/errors/text.ts'
 
 const examples = `
 A tenant is one of your customers, named by your own id. You don't have to create it: it is
-listed here once it has a webhook or an API key, or after "put".
+listed once it has a webhook or an API key, or after "put".
 
 Examples:
   $ millrace tenants put org_123 --description 'Acme Ltd.'
@@ -78,7 +78,7 @@ export function addTenants(program: Command, cli: Cli): void {
     })
   serverCommand(tenants, cli, 'erase <tenant>', erase)
     .description('Delete a tenant for good, with its events, webhooks and keys.')
-    .option('--yes', "don't ask")
+    .option('--yes', "don't ask for confirmation")
 }
 
 function stateOf({ erasingSince, suspendedAt }: Tenant, style: Style): string {

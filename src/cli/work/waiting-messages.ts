@@ -17,12 +17,12 @@ export function addWaitingMessages(queues: Command, cli: Cli): void {
     .description('Show the next messages, without claiming them.')
     .option(
       '--state <state>',
-      'ready, delayed, leased or blocked',
+      'the state to list: ready, delayed, leased, blocked',
       oneOf('ready', 'delayed', 'leased', 'blocked'),
       'ready' as const,
     )
-    .option('-n, --limit <n>', 'at most this many (default 50)', wholeNumber(1, 100))
-  const id = ['<id>', 'of the message', wholeNumber(0, Number.MAX_SAFE_INTEGER)] as const
+    .option('-n, --limit <n>', 'at most this many (default: 50)', wholeNumber(1, 100))
+  const id = ['<id>', "the message's id", wholeNumber(0, Number.MAX_SAFE_INTEGER)] as const
   serverCommand(queues, cli, 'update', update)
     .description('Change a waiting message, or when it is due.')
     .argument('<queue>')
@@ -36,7 +36,7 @@ export function addWaitingMessages(queues: Command, cli: Cli): void {
       'a new delay from now, in milliseconds; 0: at once',
       wholeNumber(0, 366 * 86_400_000),
     )
-    .option('--at <time>', 'or at this time, such as 2030-01-31T09:00:00Z')
+    .option('--at <time>', 'when it is due, instead of --delay-ms, such as 2030-01-31T09:00:00Z')
   serverCommand(queues, cli, 'cancel', async (call: Call, queue: string, message: number) => {
     await call.client.queue(queue).cancel(message, call.options)
     call.done({ cancelled: true }, `cancelled ${message}`)

@@ -7,7 +7,7 @@ export function addWorkers(program: Command, cli: Cli): void {
   serverCommand(program, cli, 'workers', listWorkers)
     .summary('list the processes that do the work')
     .description(
-      'Lists the forwarders and started apps that work on the database, and when drains last ran. Names the jobs that none of them runs.',
+      'Lists the forwarders and started apps that work on the database, and when drains (serverless invocations) last ran. Reports the jobs that none of them runs.',
     )
     .addHelpText('after', '\nExamples:\n  $ millrace workers\n  $ millrace workers --json')
 }

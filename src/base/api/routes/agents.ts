@@ -15,7 +15,7 @@ export const agentRoutes = {
     answers: ok(anyJson),
   },
   'POST /mcp/:key': {
-    summary: 'The same, for clients that cannot send a key',
+    summary: 'The endpoint for AI agents that cannot send an API key in a header. It refuses the root key',
     scopes: [],
     callers: 'key or token of an agent',
     database: 'tenant',
@@ -33,7 +33,7 @@ export const agentRoutes = {
     answers: ok({ ...object({ resource: text }), additionalProperties: true }),
   },
   'GET /.well-known/oauth-protected-resource/mcp': {
-    summary: 'The same',
+    summary: 'Show the identity provider, for clients that add the path of /mcp',
     scopes: [],
     callers: 'everyone',
     database: 'home only',

@@ -13,7 +13,7 @@ export const consumerRoutes = {
     answers: ok(named('Offset')),
   },
   'PUT /v1/streams/:stream/consumers/:consumer': {
-    summary: 'Save an offset; a lower one changes nothing. With `from`, 409 unless that is the saved one',
+    summary: "Save a consumer's offset. An offset below the saved one changes nothing",
     scopes: ['read'],
     callers: ['keys', 'tenant keys'],
     shows: 'own data',
@@ -56,7 +56,7 @@ export const consumerRoutes = {
     answers: ok(named('Offset')),
   },
   'POST /v1/streams/:stream/consumers/:consumer/retry': {
-    summary: "Have an app's consumer that fails try again now",
+    summary: "Retry an app's failing consumer now",
     scopes: ['manage'],
     callers: ['keys'],
     database: 'home',

@@ -3,7 +3,7 @@ import { ok, type Routes } from './route.ts'
 
 export const documentRoutes = {
   'GET /openapi.json': {
-    summary: 'This document',
+    summary: 'Get the OpenAPI document',
     scopes: [],
     callers: 'everyone',
     database: 'home only',
@@ -11,7 +11,7 @@ export const documentRoutes = {
     answers: ok(anyJson),
   },
   'GET /docs': {
-    summary: 'This document as a page',
+    summary: 'Show the OpenAPI document as a page',
     scopes: [],
     callers: 'everyone',
     database: 'home only',

@@ -49,12 +49,13 @@ export const jobRoutes = {
       state: runState,
       contains: {
         ...text,
-        description: 'A text in the input, in either case. By itself, it searches all jobs.',
+        description:
+          'Only runs with this text in their input, ignoring case. By itself, it searches all jobs.',
       },
       after: {
         ...text,
         description:
-          'With `job`, instead of `cursor`: the pages of `job.list`, which are never capped. 0, or the `next` of the last page.',
+          'With `job`, instead of `cursor`: lists all runs, as `job.list` does. Pass 0, and then the `next` of the previous page.',
       },
     },
     answers: ok(runPage),
@@ -116,7 +117,7 @@ export const jobRoutes = {
   },
   'POST /v1/jobs/:job/cancel': {
     ...reading,
-    summary: 'Cancel the unfinished runs of a key or a tenant',
+    summary: 'Cancel the unfinished runs of an ordering key or a tenant',
     scopes: ['manage'],
     wakes: 'all work',
     repeat: 'replays',

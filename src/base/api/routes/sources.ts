@@ -40,7 +40,7 @@ export const sourceRoutes = {
     answers: none,
   },
   'POST /in/:name': {
-    summary: "Receive a provider's webhook. Its signature replaces the key",
+    summary: "Receive a provider's webhook. Its signature replaces the API key",
     scopes: [],
     callers: 'secret of a source',
     database: 'tenant events',

@@ -64,7 +64,7 @@ export const webhookActionRoutes = {
     answers: ok(object({ secret: text, 'publicKey?': text, overlapUntil: time, 'warning?': text })),
   },
   'POST /v1/webhooks/:id/seek': {
-    summary: 'Move a webhook to an offset or a time',
+    summary: 'Move a webhook to an offset or a time, to replay or skip events',
     scopes: ['manage', 'read'],
     callers: ['keys', 'tenant keys', 'portal tokens'],
     shows: 'own webhook',

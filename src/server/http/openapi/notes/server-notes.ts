@@ -3,7 +3,7 @@ import type { RouteName } from '../../../../base/api/routes/routes.ts'
 /** About keys, sessions and the installation as a whole. */
 export const serverNotes = {
   'DELETE /v1/keys/:id': [
-    'It stops working at once in this process, and within 10 seconds in others. Requests that wait with ' +
+    'The API key stops working at once in this process, and within 10 seconds in others. Requests that wait with ' +
       'it end.',
   ],
   'POST /v1/session': [
@@ -20,7 +20,7 @@ export const serverNotes = {
     'Has failing webhooks and queues, failed deliveries, dead letters, the age of the oldest waiting ' +
       'event, and the next schedules. `runs` says how many of the messages and dead letters are runs of ' +
       "jobs. `stalled` has work that is due and doesn't move, `stuck` what only a person can move, `disk` has sizes and growth, and `formats` " +
-      'lists your own formats that have a problem. `capped` names the counts that have stopped at a limit.',
+      'lists your own formats that have a problem. `capped` lists the counts that have stopped at a limit.',
   ],
   'GET /v1/activity': [
     '`span` is `hour` (60 minutes) or `day` (48 half hours). Events and runs only count while they are ' +

@@ -32,16 +32,16 @@ export const streamNotes = {
   'GET /v1/streams': ['A key with a `streamPrefix` has to pass `prefix`.'],
   'GET /v1/streams/:stream': [
     'Includes up to 100 consumers, 100 webhooks and 100 jobs with their `unread`, `lagMs` and `missed`. ' +
-      '`readerProblems` names the readers that need attention, and `heldBy` the transactions that hold readers back.',
+      '`readerProblems` lists the readers that need attention, and `heldBy` the transactions that hold readers back.',
   ],
   'PATCH /v1/streams/:stream': [
-    "Creates the stream if needed. The answer has a `warning` if a consumer's rebuild needs every event.",
+    "Creates the stream if needed. The response has a `warning` if a consumer's rebuild needs every event.",
   ],
   'GET /v1/streams/:stream/types': [
-    "A tenant's key sees them once the tenant has an event, a consumer or a webhook on the stream.",
+    "A tenant's key sees the types once the tenant has an event, a consumer or a webhook on the stream.",
   ],
   'GET /v1/streams/:stream/consumers/:consumer': [
-    "It is 0 before the first save. The consumers of a tenant's key can have the same names as yours " +
+    "The offset is 0 before the first save. The consumers of a tenant's key can have the same names as yours " +
       "without a conflict, and never delay a stream's retention.",
   ],
   'POST /v1/streams/:stream/consumers/:consumer/rebuild': [

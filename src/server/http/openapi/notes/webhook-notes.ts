@@ -8,13 +8,13 @@ export const webhookNotes = {
       "event's own headers, only `traceparent` is sent, unless you set `eventHeaders`.",
     "Only a 2xx counts as success, and redirects aren't followed. A 410 disables the webhook. " +
       'Everything else is retried on schedule, but not before the time in `Retry-After`.',
-    'Changes of its state are events on the stream `millrace.webhooks`, with its id as their key and ' +
-      'its tenant as theirs: `webhook.disabled`, `webhook.exhausted` (a dead letter), `webhook.recovered` ' +
+    'Changes of state are events on the stream `millrace.webhooks`, with the tenant of the webhook, and ' +
+      'its id as their ordering key: `webhook.disabled`, `webhook.exhausted` (a dead letter), `webhook.recovered` ' +
       '(the first success after failures) and `webhook.secret_rotated`. To prevent loops, a webhook on ' +
-      'that stream only causes the first and the last.',
+      'that stream only causes `webhook.disabled` and `webhook.secret_rotated`.',
   ],
   'POST /v1/webhooks/import': [
-    "The body can have 1 MiB. With several databases, each endpoint goes to its tenant's.",
+    "The body can have 1 MiB. With several databases, each endpoint goes to its tenant's database.",
   ],
   'GET /v1/webhooks': [
     '`failing=true` finds the webhooks that are disabled or currently fail every attempt. It leaves out ' +
@@ -27,7 +27,8 @@ export const webhookNotes = {
       "the secret. Lists don't have it.",
   ],
   'PATCH /v1/webhooks/:id': [
-    'Null restores a default. Changed `types` or a changed `filter` apply to the events that the ' +
+    'Fields that you leave out stay as they are. Null restores a default, except in `disableAfterMs`. ' +
+      'Changed `types` or a changed `filter` apply to the events that the ' +
       "webhook hasn't reached yet.",
   ],
   'POST /v1/webhooks/:id/pause': [
@@ -40,7 +41,7 @@ export const webhookNotes = {
       'An active webhook skips nothing.',
   ],
   'POST /v1/webhooks/:id/test': [
-    "Sends an event of the type `millrace.test`, or the example of `type`, and returns the endpoint's answer.",
+    "Sends an event of the type `millrace.test`, or the example of `type`, and returns the endpoint's response.",
   ],
   'POST /v1/webhooks/:id/rotate-secret': [
     'The old secret stays valid for `overlapMs`: 24 hours by default, and up to 7 days. 0 ends all ' +
@@ -49,22 +50,22 @@ export const webhookNotes = {
       'then the public key.',
   ],
   'POST /v1/webhooks/:id/seek': [
-    'Delivers what comes after it, again if needed, and forgets the deliveries and dead letters beyond ' +
-      'it.',
+    'Sends every event after the new position, even if it was sent before, and forgets the deliveries ' +
+      'and dead letters beyond that position.',
     '`waiting` counts the earlier events that are still to be retried. `skipRetries` makes them dead letters.',
     "With a portal's token and `skipRetries: false`, a `time` only moves it back.",
   ],
-  'POST /v1/webhooks/:id/retry': ['Up to 5,000 in one request.'],
+  'POST /v1/webhooks/:id/retry': ['One request covers up to 5,000 retries.'],
   'POST /v1/webhooks/:id/deliveries/:offset/retry': [
-    'Also one that was delivered, or that a `seek` has skipped.',
+    'This also works for an event that was delivered, or that a `seek` has skipped.',
   ],
   'POST /v1/webhooks/:id/deliveries/:offset/give-up': [
-    'Events that wait for it go on. One that was delivered or skipped answers 409.',
+    'Events that wait behind this one go on. Returns 409 if the event was delivered or skipped.',
   ],
   'GET /v1/webhooks/:id/deliveries': [
     'An event is `delivered` after a 2xx. It is `retrying` after a failure, and `trouble` has the last ' +
-      'answer and the next time. It is `waiting` if it is next in line, or waits for an earlier one with ' +
-      'its key. It is `dead` if it ran out of attempts or was given up, and `trouble` says why. It is `skipped` if it ' +
+      'response and the time of the next attempt. It is `waiting` if it is next in line, or waits for an earlier one with ' +
+      'its ordering key. It is `dead` if it ran out of attempts or was given up, and `trouble` says why. It is `skipped` if it ' +
       "doesn't match the webhook, is older than it, or was skipped by a `seek` or by its format.",
     "`messageId` is the `webhook-id` header of a delivery's requests, or null if the event was deleted. " +
       'As a parameter, it finds that delivery in one request, however old it is. Otherwise a page covers ' +
@@ -79,7 +80,7 @@ export const webhookNotes = {
   ],
   'GET /v1/webhooks/:id/attempts': [
     "The log keeps a webhook's newest 1,000 successful attempts for 7 days, and the newest 10,000 " +
-      'others for 30 days, with the response. While many webhooks fail, it can be longer for a while.',
+      'others for 30 days, with the response. While many webhooks fail, the log can be longer for a while.',
     "If a process can't decrypt a webhook's secrets, its events wait, and no attempt counts. The log " +
       'and `millrace doctor` show this.',
   ],
@@ -96,7 +97,7 @@ export const webhookNotes = {
       'that `GET /v1/webhooks?failing=true` finds.',
   ],
   'POST /v1/tenants/:tenant/suspend': [
-    'This also stops test events. Its webhooks show `suspended: true`, and keep their own `state`.',
+    'This also stops test events. The webhooks show `suspended: true`, and keep their own `state`.',
   ],
   'DELETE /v1/tenants/:tenant': [
     'Erases its events in all streams, its webhooks with their secrets, deliveries and attempts, and ' +

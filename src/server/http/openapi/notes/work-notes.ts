@@ -7,17 +7,17 @@ export const workNotes = {
       '`keyConcurrency` or `keyOrder: false`.',
   ],
   'GET /v1/queues/:queue/messages': ['`state` is `ready`, `delayed`, `leased` or `blocked`.'],
-  'GET /v1/queues/:queue/messages/:id': ['404 once it is done.'],
-  'PATCH /v1/queues/:queue/messages/:id': ['409 while it is being processed.'],
-  'DELETE /v1/queues/:queue/messages/:id': ['409 while it is being processed.'],
+  'GET /v1/queues/:queue/messages/:id': ['Returns 404 once the message is done.'],
+  'PATCH /v1/queues/:queue/messages/:id': ['Returns 409 while the message is being processed.'],
+  'DELETE /v1/queues/:queue/messages/:id': ['Returns 409 while the message is being processed.'],
   'POST /v1/queues/:queue/claim': [
     'Reserves messages for `leaseMs`, and returns a `lease` for each. Send it when you acknowledge, ' +
       'retry or return the message. In those responses, `held: false` means that you no longer held the ' +
       'lease, and nothing was changed. If the queue is empty, the claim waits up to `waitMs` for a ' +
       'message (0 to 30,000, default 0).',
   ],
-  'POST /v1/queues/:queue/return': ['No attempt counts.'],
-  'POST /v1/queues/:queue/retry': ["Without `delayMs`, after each message's own backoff."],
+  'POST /v1/queues/:queue/return': ['The claim does not count as an attempt.'],
+  'POST /v1/queues/:queue/retry': ['Without `delayMs`, each message waits for its own backoff.'],
   'POST /v1/queues/:queue/extend': ['`leaseMs` counts from now.'],
   'PATCH /v1/queues/:queue': [
     'Null removes a setting. A rate limit is a number, or `{starts, perMs}`, which the settings show as ' +
@@ -27,10 +27,10 @@ export const workNotes = {
       'The `secret` is only returned when you set the target.',
   ],
   'DELETE /v1/queues/:queue/dead': [
-    'All of them, or those of `id`. With a slash at the end of the path, which could be an empty id, ' +
+    'Deletes all dead letters, or those in `id`. With a slash at the end of the path, which could be an empty id, ' +
       'deleting all needs `all=true`.',
   ],
-  'POST /v1/queues/:queue/redrive': ['Up to 10,000 in one request, each with all its attempts.'],
+  'POST /v1/queues/:queue/redrive': ['One request sends up to 10,000, each with a new set of attempts.'],
   'GET /v1/jobs': [
     'Counts stop at 5,000, and earlier in a list of jobs. `recent` covers a day, or as long as that ' +
       'many runs took.',
@@ -38,14 +38,14 @@ export const workNotes = {
   'GET /v1/jobs/:job': [
     '`input` says how a new run is checked: `schema`, `any` (the job has none), `event` (only events ' +
       "start it) or `unknown` (this server doesn't have its code). `limits` are its shared limits. Its " +
-      'own are those of the queue with the same name, through which you can also pause it.',
+      'own limits are those of the queue with the same name, through which you can also pause it.',
   ],
   'GET /v1/jobs/:job/activity': ['`span` is `hour` or `day`. Runs are counted as in `GET /v1/activity`.'],
   'POST /v1/jobs/:job/runs': [
     "Takes the options of `job.send`, with the job's defaults. If `duplicate` is true, no run was started, " +
       'and `id` is that of the run that has the `dedupeKey`.',
     "Only your app has a job's schema, and its API checks the input as `send` does. Any other server, " +
-      'such as `millrace serve`, answers 409 unless you pass `unchecked: true`. The app then checks the ' +
+      'such as `millrace serve`, returns 409 unless you pass `unchecked: true`. The app then checks the ' +
       'input when the run starts, and fails the run before it calls the handler.',
   ],
   'GET /v1/runs': [
@@ -65,9 +65,9 @@ export const workNotes = {
     'The list leaves out results over 500 bytes. `name` returns one step in full.',
   ],
   'GET /v1/jobs/:job/runs/:run/logs': ['To poll for new lines, pass the last `cursor` as `after`.'],
-  'GET /v1/jobs/:job/runs/:run/attempts': ['The last 20.'],
+  'GET /v1/jobs/:job/runs/:run/attempts': ['Returns the last 20.'],
   'POST /v1/jobs/:job/runs/:run/cancel': [
-    '`cancelled` is false if it had ended, and left no children to cancel.',
+    '`cancelled` is false if the run had ended, and left no children to cancel.',
   ],
   'POST /v1/jobs/:job/runs/:run/retry': [
     'Also continues callers that failed with it, and a run that was failing at its deadline.',
@@ -77,7 +77,7 @@ export const workNotes = {
       'in ids, email addresses, or numbers other than an HTTP status. `pattern` has a `#` for each of ' +
       'those, and ends after 200 characters.',
     'You get the 20 largest groups of each state. They count the 3,000 newest failed runs, and the ' +
-      'retrying ones among the 3,000 that are due next. `capped` names the states that have more.',
+      'retrying ones among the 3,000 that are due next. `capped` lists the states that have more.',
   ],
   'POST /v1/jobs/:job/failures/retry': [
     'Retrying runs skip the pause before their next attempt. Failed runs continue at the step that ' +
@@ -91,15 +91,17 @@ export const workNotes = {
       "can't be retried. Continue with `cursor` as for a retry of the group, or use the client's " +
       '`cancelFailures`.',
   ],
-  'POST /v1/locks/:name': ['409 `CONFLICT` if it is held. `waitMs` waits up to 30 seconds for it.'],
-  'PUT /v1/locks/:name': ['409 `LEASE_LOST` if you no longer hold it.'],
-  'DELETE /v1/locks/:name': ['409 `LEASE_LOST` if you no longer hold it.'],
+  'POST /v1/locks/:name': [
+    'Returns 409 `CONFLICT` if the lock is held. `waitMs` waits up to 30 seconds for it.',
+  ],
+  'PUT /v1/locks/:name': ['Returns 409 `LEASE_LOST` if you no longer hold the lock.'],
+  'DELETE /v1/locks/:name': ['Returns 409 `LEASE_LOST` if you no longer hold the lock.'],
   'PUT /v1/schedules/:name': [
     'Pass `cron` or `everyMs`. `target.kind` is `queue` or `stream`. `catchUp` decides which times to ' +
       'catch up on if nothing was running: `last` (the default), `all` (up to 64) or `none`. The header ' +
       '`millrace-due-at` of each message has its due time.',
     "409 `CONFLICT` if it would give a declared job's cron or schedule another target.",
   ],
-  'DELETE /v1/schedules/:name': ['What it has sent stays.'],
+  'DELETE /v1/schedules/:name': ['The events and messages that it has sent stay.'],
   'POST /v1/schedules/:name/pause': ['Times that pass during a pause are skipped.'],
 } satisfies Partial<Record<RouteName, string[]>>
