@@ -152,8 +152,10 @@ describe('the fields of a webhook', () => {
     expect(Object.keys(webhookSettings).filter((name) => !form!.includes(` ${name}: `))).toEqual(notInForm)
   })
 
-  it('are all in docs/reference/http.md', () => {
-    const docs = sourceOf('docs/reference/http.md')
+  it('are all in docs/reference/endpoints.md', () => {
+    const docs = sourceOf('docs/reference/endpoints.md')
+      .split('### ')
+      .find((section) => section.startsWith('POST /v1/webhooks\n'))
     for (const name of Object.keys({ ...webhookChoices, ...webhookSettings, ...webhookBeginning }))
       expect(docs).toMatch(new RegExp(`^\\| .*\`${name}\`.* \\|`, 'm'))
   })

@@ -1,29 +1,12 @@
-import { spawnSync } from 'node:child_process'
 import { readFileSync } from 'node:fs'
-import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import type { Command } from 'commander'
 import { describe, expect, it } from 'vitest'
 import type { Io } from '../../../src/cli/io.ts'
 import { createProgram } from '../../../src/cli/program.ts'
 import { knownSettings } from '../../../src/admin/settings/unknown-settings.ts'
-import { blocksOf, pagesWithCode, root, type CodeBlock } from './support/code-blocks.ts'
-
-/** The calls of `millrace` in pieces of shell. One Bash takes them all apart, and finds no other program. */
-function callsIn(blocks: CodeBlock[]): string[][] {
-  // one write for each call, since those of a pipeline run at the same time
-  const note = String.raw`npx() { [ "$1" != millrace ] || { shift; printf -v call '%s\037' "$@"; echo "$call"; } >&3; }`
-  const each = `PATH=\n${note}\nfor code; do (eval "$code"); done`
-  const { output, stderr } = spawnSync('/bin/bash', ['-c', each, 'bash', ...blocks.map(({ code }) => code)], {
-    cwd: tmpdir(),
-    encoding: 'utf8',
-    env: { DATABASE_URL: 'postgres://' },
-    stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
-  })
-  expect(stderr).not.toContain('syntax error')
-  const lines = output[3]!.split('\n').filter((line) => line !== '')
-  return lines.map((line) => line.split('\u001f').slice(0, -1))
-}
+import { blocksOf, pagesWithCode, root } from './support/code-blocks.ts'
+import { callsIn } from './support/shell-calls.ts'
 
 /** Parses a call as the command line does, and does nothing. @throws for what it would refuse */
 function parse(program: Command, call: string[]): void {
@@ -37,7 +20,7 @@ function parse(program: Command, call: string[]): void {
   }
   const { operands, unknown } = command.parseOptions(rest)
   const least = command.registeredArguments.filter(({ required }) => required).length
-  const most = command.registeredArguments.length
+  const most = command.registeredArguments.at(-1)?.variadic ? Infinity : command.registeredArguments.length
   expect({ call, unknown, operands: operands.length >= least && operands.length <= most }).toEqual({
     call,
     unknown: [],
@@ -53,9 +36,10 @@ describe('the documentation', () => {
       exitCode: 0,
     })
     const blocks = pagesWithCode().flatMap(blocksOf)
-    const calls = callsIn(blocks.filter(({ language }) => language === 'sh'))
+    const shell = blocks.filter(({ language }) => language === 'sh')
+    const calls = callsIn(shell, 'npx').filter(([name]) => name === 'millrace')
     expect(calls.length).toBeGreaterThan(20)
-    for (const call of calls) parse(program, call)
+    for (const [, ...call] of calls) parse(program, call)
   })
 
   it('names every setting, and none that there is not', () => {

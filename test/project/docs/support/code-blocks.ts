@@ -14,13 +14,10 @@ export interface CodeBlock {
   line: number
 }
 
-/** Made whenever the site is built, and not in the repository. */
-export const madeFromCode = /node_modules|^reference\/(?:types|endpoints|cli)/
-
 /** The pages with code that a reader may copy, from the root of the repository. */
 export function pagesWithCode(): string[] {
   const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
-  const pages = docs.filter((name) => name.endsWith('.md') && !madeFromCode.test(name))
+  const pages = docs.filter((name) => name.endsWith('.md') && !name.includes('node_modules'))
   return ['README.md', ...pages.map((name) => join('docs', name))]
 }
 

@@ -1,7 +1,6 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname, join, relative } from 'node:path'
 import { headingSlug } from '../../../../scripts/heading-slug.mjs'
-import { madeFromCode } from './code-blocks.ts'
 
 /** The pages that people read in the repository or in the installed package, from its root. */
 export function pagesIn(root: string): string[] {
@@ -9,7 +8,7 @@ export function pagesIn(root: string): string[] {
     .filter((folder) => existsSync(join(root, folder)))
     .flatMap((folder) =>
       readdirSync(join(root, folder), { recursive: folder !== '.', encoding: 'utf8' })
-        .filter((name) => /\.md$|^llms\.txt$/.test(name) && !madeFromCode.test(name))
+        .filter((name) => /\.md$|^llms\.txt$/.test(name) && !name.includes('node_modules'))
         .map((name) => join(folder, name)),
     )
 }
@@ -23,12 +22,9 @@ export function deadLinksIn(root: string): string[] {
       if (/^[a-z]+:/.test(target!)) continue
       const [path, anchor] = target!.split('#')
       const file = path === '' ? page : join(dirname(page), path!)
-      // the repository doesn't have these, even if a build of the site has left them here
-      const isKept = !madeFromCode.test(relative(site, file))
       // the site has no other pages
       const isShown = !page.startsWith(site) || file.startsWith(site)
-      const leads =
-        isKept && isShown && existsSync(file) && (anchor === undefined || anchorsOf(file).has(anchor))
+      const leads = isShown && existsSync(file) && (anchor === undefined || anchorsOf(file).has(anchor))
       if (!leads) dead.push(`${relative(root, page)}: ${target}`)
     }
   }

@@ -68,6 +68,7 @@ export const withoutScene: Record<string, Sample[]> = {
   ],
   'it opens a subscription, and has no loop': [['reference/consumers.md', 'billing.subscribe(']],
   'it only prints, and `service.slow.test.ts` runs it': [['deploy/service.md', 'receiver.js']],
+  'the scene `backfill` runs the same command': [['reference/cli.md', 'millrace backfill']],
   'it leaves the loop in its first round': [['advanced/library.md', 'of doors']],
   'it is the call of `poolWorker`, with other jobs': [
     ['deploy/node.md', 'on the large machines'],
