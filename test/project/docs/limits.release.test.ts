@@ -187,7 +187,7 @@ const refused: Record<string, (amount: number) => Promise<unknown>> = {
   'entries of giveUpOn': (n) => hook({ giveUpOn: times(n, (index) => 500 + index) }),
   'a status in giveUpOn': (status) => hook({ giveUpOn: [status, '4xx'] }),
   disableAfterMs: (disableAfterMs) => hook({ disableAfterMs }),
-  'time for an answer': (timeoutMs) => hook({ timeoutMs }),
+  'time for a response': (timeoutMs) => hook({ timeoutMs }),
   'messages in a send': (n) =>
     call(
       'POST /queues/many/messages',
@@ -198,7 +198,7 @@ const refused: Record<string, (amount: number) => Promise<unknown>> = {
   rateLimit: (rateLimit) => configure({ rateLimit }),
   'starts of a rate limit': (starts) => configure({ rateLimit: { starts, perMs: 1000 } }),
   'period of a rate limit': (perMs) => configure({ keyRateLimit: { starts: 1, perMs } }),
-  "time for a target's answer": (timeoutMs) => configure({ target: { url, timeoutMs } }),
+  "time for a target's response": (timeoutMs) => configure({ target: { url, timeoutMs } }),
   delayMs: (delayMs) => send({ delayMs }),
   maxDelayMs: (maxDelayMs) => send({ dedupeKey: 'k', dedupeMode: 'debounce', maxDelayMs }),
   'the year of at': (year) => send({ at: new Date(Date.UTC(year, 5)) }),
