@@ -24,6 +24,8 @@ export async function runCli(args: readonly string[], given: Io): Promise<number
   const io: Io = { ...given, ...withEnvFiles(given.env, given.cwd, (line) => complain(given, line)) }
   const cli: Cli = { io, exitCode: 0 }
   const program = createProgram(cli)
+  // Commander would take the `--version` of `types set` for the program's, wherever it stands
+  if (namesIn(program, args).join(' ') === 'types set') program.enablePositionalOptions()
   try {
     if (args.length === 0) program.outputHelp()
     else await program.parseAsync(args, { from: 'user' })

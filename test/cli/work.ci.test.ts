@@ -309,6 +309,12 @@ describe('millrace keys', () => {
 })
 
 describe('millrace types', () => {
+  it("takes `--version` as the type's version, and elsewhere as Millrace's", async () => {
+    await cli(['types', 'set', 'versioned', 'order.paid', '--version', '2'])
+    expect((await cli(['types', 'list', 'versioned'])).out).toMatch(/^order\.paid +2 /m)
+    expect((await cli(['types', 'list', '--version'])).out).toMatch(/^\d+\.\d+\.\d+\n$/)
+  })
+
   it('sets one by options and many from a file, which its own list makes', async () => {
     const schema = '{"required":["total"]}'
     const set = await cli(['types', 'set', 'typed', 'order.created', '--schema', schema, '--deprecated'])
