@@ -54,6 +54,10 @@ const correctedResults = [
  */
 const internals = [
   [
+    "It tests that release's own test set-up, and fails if an earlier file has called `vi.resetModules()`.",
+    'support/lost-connections.test.ts > fails for a connection of Millrace without a listener, also at a drop and while it ends',
+  ],
+  [
     'It lists every field of a webhook, and `logAnswers` is new.',
     'cli/webhook-fields.test.ts > the fields of a webhook > each have a sample in this file',
     'cli/webhook-fields.test.ts > the fields of a webhook > can be changed and reset by the command line',
