@@ -3,17 +3,18 @@ import { readFile, writeFile } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import type { PartResult } from '../harness/results.ts'
 import { chartGrowth } from './chart-growth.ts'
+import { withFigures } from './copy-figures.ts'
 import { withCostTable } from './cost-table.ts'
 import { machinesTable } from './machines.ts'
 import { withBlock } from './markdown.ts'
+import { quotesOf } from './quotes.ts'
 import { comparisonTable, peersAheadList, sourceOf, topicTable } from './tables.ts'
 import { comparisons, topics } from './topics.ts'
 
 const root = fileURLToPath(new URL('../../', import.meta.url))
 const readme = new URL('../README.md', import.meta.url)
-const costsPage = new URL('../../docs/choosing/performance.md', import.meta.url)
 
-/** Writes the tables into bench/README.md between their marks, draws the chart, and writes the table of costs into its page. */
+/** Writes the tables into bench/README.md between their marks, draws the chart, and updates the pages that quote a figure. */
 export async function writeReport(results: readonly PartResult[]): Promise<void> {
   const blocks = [
     ...Object.entries(comparisons).map(([name, rows]) => [name, comparisonTable(rows, results)]),
@@ -31,8 +32,15 @@ export async function writeReport(results: readonly PartResult[]): Promise<void>
     readme,
     blocks.reduce((text, [name, content]) => withBlock(text, name!, content!), page),
   )
-  const costs = results.find(({ part }) => part === 'costs')
-  if (costs === undefined) return
-  await writeFile(costsPage, withCostTable(await readFile(costsPage, 'utf8'), costs))
-  execFileSync('npx', ['oxfmt', fileURLToPath(costsPage)], { cwd: root, shell: process.platform === 'win32' })
+  await writeManual(results)
+}
+
+async function writeManual(results: readonly PartResult[]): Promise<void> {
+  const change = async (path: string, edit: (page: string) => string): Promise<void> =>
+    writeFile(root + path, edit(await readFile(root + path, 'utf8')))
+  const pages = quotesOf(results)
+  for (const [path, quotes] of Object.entries(pages)) await change(path, (page) => withFigures(page, quotes))
+  const costs = results.find(({ part }) => part === 'costs')!
+  await change('docs/choosing/performance.md', (page) => withCostTable(page, costs))
+  execFileSync('npx', ['oxfmt', ...Object.keys(pages)], { cwd: root, shell: process.platform === 'win32' })
 }

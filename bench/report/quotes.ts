@@ -1,0 +1,154 @@
+// Every passage of the README and the manual that quotes the bench. The table of costs is in cost-table.ts.
+import type { PartResult } from '../harness/results.ts'
+import { spread } from '../harness/stats.ts'
+import type { Quote } from './copy-figures.ts'
+
+/** The medians of a case's metric, for these contestants, or else for Millrace. */
+type Medians = (inCase: string, metric: string, ...contestants: string[]) => number[]
+
+const inMs = (microseconds: number[]): number[] => microseconds.map((value) => value / 1000)
+const withPgBoss = ['Millrace', 'pg-boss']
+
+function readme(of: Medians): Quote[] {
+  return [
+    ['An event takes **# ms**', ...of('webhooks-lone', 'p50')],
+    ['delivers **# webhooks a second**', ...of('internet', 'rate')],
+    ['endpoints, in # MB', ...of('internet', 'rss')],
+    [
+      '**# ms of CPU time** from the request to its webhook, against # ms',
+      ...inMs(of('webhooks-busy', 'cpu', ...withPgBoss)),
+    ],
+    ['it installs # MB, and pg-boss # MB', ...of('size', 'disk', ...withPgBoss)],
+  ]
+}
+
+function webhooks(of: Medians): Quote[] {
+  const cpu = (load: string): number[] => inMs(of(`webhooks-${load}`, 'cpu', ...withPgBoss))
+  const delay = (load: string): number[] => of(`webhooks-${load}`, 'p50', ...withPgBoss)
+  return [
+    ['to a local endpoint | # ms', ...of('webhooks-lone', 'p50')],
+    ['in one process | # ms; p99 # ms', ...of('latency', 'p50'), ...of('latency', 'p99')],
+    ['from a forwarder | # a second, in # MB', ...of('internet', 'rate'), ...of('internet', 'rss')],
+    ['from a started app | # a second', ...of('formats', 'rate', 'standard format')],
+    ['one local endpoint | # a second', ...of('deliver-1', 'rate')],
+    ['10,000 local endpoints | # a second', ...of('customers', 'rate')],
+    ['16 busy publishers | # ms | # ms', ...cpu('busy')],
+    ['`Idempotency-Key` | # ms | # ms', ...cpu('keyed')],
+    ['CPU time at 300 events a second | # ms | # ms', ...cpu('300')],
+    ['CPU time at 20 events a second | # ms | # ms', ...cpu('20')],
+    ['delay at 300 events a second | # ms | # ms', ...delay('300')],
+    ['delay at 20 events a second | # ms | # ms', ...delay('20')],
+  ]
+}
+
+function growth(of: Medians): Quote[] {
+  const rows = {
+    'a poll that finds nothing': 'idle-poll',
+    'a single event, found by polling': 'polled-event',
+    'each retry after an outage': 'due-retries',
+    'an event for all customers': 'to-all',
+    'a restart of the forwarder': 'restart',
+    'a request for `/metrics`': 'metrics',
+    '`millrace doctor`': 'doctor',
+    'the first start of a forwarder': 'first-start',
+  }
+  const delays = (way: string): number[] => ['p50', 'p99'].flatMap((metric) => of(`bad-day-${way}`, metric))
+  return [
+    ...Object.entries(rows).map(([words, id]): Quote => [
+      `${words} | # | # |`,
+      ...[500, 50_000].flatMap((size) => of(`${id}-${size}`, 'buffers')),
+    ]),
+    ['idle customers needs # MB', ...of('customers-idle', 'rss')],
+    [
+      '# buffers with 10 streams, and # with',
+      ...[10, 1000].flatMap((streams) => of(`idle-streams-${streams}`, 'buffers')),
+    ],
+    [
+      '# events a second from a stream of 1,000 events, and # from',
+      ...of('growth-stored', 'deliver', '1000', '10000000'),
+    ],
+    ['# ms (p99 # ms) with `LISTEN`, and # ms (p99 # ms)', ...delays('listening'), ...delays('polling')],
+    ['took # seconds and # MB', ...of('bad-day-catch-up', 'seconds'), ...of('bad-day-catch-up', 'rss')],
+    [
+      'Postgres spends # ms of CPU time on an event at 300 events a second, and # ms',
+      ...inMs([...of('webhooks-300', 'postgres'), ...of('webhooks-busy', 'postgres')]),
+    ],
+    ['carried # events a second', ...of('event', 'rate')],
+    [
+      'finished # jobs a second, and four finished #',
+      ...of('worker-processes', 'rate', 'one process', 'Millrace'),
+    ],
+  ]
+}
+
+function transactions(of: Medians): Quote[] {
+  const rates = (inCase: string): number[] => of(inCase, 'rate', 'Millrace', 'bare')
+  return [
+    ['| `publish` | # | # |', ...rates('tx-publish')],
+    ['| `send` | # | # |', ...rates('tx-send')],
+    ['| `publish`, with the database 20 ms away | # | # |', ...rates('tx-publish-far')],
+    [
+      'takes # single-row writes a second, against # with a plain outbox trigger, and # without',
+      ...of('watched-rows', 'rate', 'Millrace', 'outbox trigger', 'no trigger'),
+    ],
+  ]
+}
+
+function jobs(of: Medians): Quote[] {
+  const all = [...withPgBoss, 'graphile-worker', 'bullmq']
+  const rates = (inCase: string, ...others: string[]): number[] => [
+    ...of(inCase, 'rate', ...withPgBoss),
+    Math.max(...of(inCase, 'rate', 'graphile-worker', 'graphile-worker, batching')),
+    ...others.flatMap((name) => of(inCase, 'rate', name)),
+  ]
+  return [
+    ['one by one and finished | # | # | # | # |', ...rates('jobs', 'bullmq')],
+    ['with an `INSERT` | # | # | # |', ...rates('jobs-tx')],
+    ['one by one, with the database 20 ms away | # | # | # | # |', ...rates('jobs-far', 'bullmq')],
+    ['in transactions, 20 ms away | # | # | # |', ...rates('jobs-tx-far')],
+    [
+      'to start | # ms | # ms with `useListenNotify` | # ms | # ms',
+      ...of('start', 'p50', ...all.with(1, 'pg-boss, notify')),
+    ],
+    ['has run | # MB | # MB | # MB | # MB', ...of('first-job', 'rss', ...all)],
+    ['until then | # ms | # ms | # ms | # ms', ...of('first-job', 'cpu', ...all)],
+    ['installed size | # MB | # MB | # MB | # MB', ...of('size', 'disk', ...all)],
+    ['100,000 inputs needs # MB', ...of('small-container', 'rss')],
+    ['three steps takes # ms', ...of('steps-far', 'time')],
+    ['takes # ms with OpenWorkflow 0.10, and # ms', ...of('steps-far', 'time', 'OpenWorkflow', 'DBOS')],
+  ]
+}
+
+function consumers(of: Medians): Quote[] {
+  const all = ['Millrace', 'bare', 'emmett']
+  return [
+    ['for each batch | # µs | # µs', ...of('consumer-catch-up', 'cpu', 'Millrace', 'bare')],
+    ['for each event | # µs | | # µs', ...of('consumer-each', 'cpu', 'Millrace', 'emmett')],
+    ['50 a second | # ms | # ms | # ms', ...inMs(of('consumer-steady', 'cpu', ...all))],
+    ['publish to write | # ms | # ms | # ms', ...of('consumer-steady', 'p50', ...all)],
+    [
+      'takes # seconds and # MB for 200,000 events, and # seconds and # MB',
+      ...['a tenth', 'Millrace'].flatMap((name) =>
+        ['time', 'rss'].flatMap((metric) => of('consumer-scale', metric, name)),
+      ),
+    ],
+  ]
+}
+
+/** The passages of each page, by its path. */
+export function quotesOf(results: readonly PartResult[]): Record<string, Quote[]> {
+  const cases = results.flatMap((result) => result.cases)
+  const of: Medians = (inCase, metric, ...contestants) =>
+    (contestants.length > 0 ? contestants : ['Millrace']).map((name) => {
+      const found = cases.find(({ id }) => id === inCase)?.contestants.find((one) => one.name === name)
+      if (found?.samples[0]?.[metric] === undefined)
+        throw new Error(`The results of ${inCase} have no ${metric} for ${name}.`)
+      return spread(found.samples.map((sample) => sample[metric]!)).median
+    })
+  return {
+    'README.md': readme(of),
+    'docs/choosing/performance.md': [webhooks, growth, transactions, jobs, consumers].flatMap((topic) =>
+      topic(of),
+    ),
+  }
+}
