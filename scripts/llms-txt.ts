@@ -2,7 +2,7 @@
 // checks that it is up to date.
 import { writeFileSync } from 'node:fs'
 import { pathToFileURL } from 'node:url'
-import { sidebar } from '../docs/.vitepress/sidebar.ts'
+import { sidebar, unlisted } from '../docs/.vitepress/sidebar.ts'
 
 /** The file of a page, from the root of the package. */
 function fileOf(link: string): string {
@@ -11,11 +11,9 @@ function fileOf(link: string): string {
 
 /** The text of llms.txt. */
 export function llmsTxt(): string {
-  const sections = sidebar.flatMap(({ text: title, items }) => {
-    const lines = items
-      .filter(({ about }) => about !== undefined)
-      .map(({ text, link, about }) => `- [${text}](${fileOf(link)}): ${about}\n`)
-    return lines.length === 0 ? [] : [`## ${title}\n\n${lines.join('')}`]
+  const sections = [...sidebar, unlisted].map(({ text: title, items }) => {
+    const lines = items.map(({ text, link, about }) => `- [${text}](${fileOf(link)}): ${about}\n`)
+    return `## ${title}\n\n${lines.join('')}`
   })
   return `# Millrace
 
@@ -24,7 +22,7 @@ export function llmsTxt(): string {
 These pages are the manual of the installed version. Their paths are relative to this file. Most apps only need
 \`defineApp\` from \`millrace/app\`, and none of the pages under "Advanced".
 
-The types in \`dist/src\` describe each option, and \`npx millrace --help\` each command. \`npx millrace dev\` serves
+"Reference" has each call, route and command. The types in \`dist/src\` add rare cases. \`npx millrace dev\` serves
 the HTTP API's description at \`/openapi.json\`. [The changelog](CHANGELOG.md) says what is new.
 
 ${sections.join('\n')}`

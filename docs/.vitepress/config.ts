@@ -30,7 +30,7 @@ export default defineConfig({
       { text: 'Webhooks', link: '/webhooks/', activeMatch: '^/webhooks/' },
       { text: 'Jobs', link: '/jobs/', activeMatch: '^/jobs/' },
       { text: 'Deploy', link: '/deploy/', activeMatch: '^/(deploy|operate)/' },
-      { text: 'Reference', link: '/reference/app', activeMatch: '^/reference/' },
+      { text: 'Reference', link: '/reference/streams', activeMatch: '^/reference/' },
     ],
     sidebar,
     outline: [2, 3],

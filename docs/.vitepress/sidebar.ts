@@ -5,8 +5,8 @@ export interface Page {
   text: string
   /** Its address on the site. */
   link: string
-  /** What llms.txt says about it. Generated pages have none, because the package leaves them out. */
-  about?: string
+  /** What llms.txt says about it. */
+  about: string
 }
 
 /** A group of the sidebar. */
@@ -16,7 +16,7 @@ export interface Section {
   collapsed?: boolean
 }
 
-const page = (link: string, text: string, about?: string): Page => ({ text, link, about })
+const page = (link: string, text: string, about: string): Page => ({ text, link, about })
 
 export const sidebar: Section[] = [
   {
@@ -24,9 +24,45 @@ export const sidebar: Section[] = [
     items: [
       page('/start/how-it-works', 'How it works', 'offsets, LISTEN and polling, forwarders and drains'),
       page('/start/install', 'Install', 'add Millrace to an app with `init`, or by hand'),
-      page('/start/first-job', 'Your first job', 'declare, send and run a background job'),
       page('/start/first-webhook', 'Your first webhook', 'publish an event, and receive it'),
+      page('/start/first-job', 'Your first job', 'declare, send and run a background job'),
       page('/start/hono-drizzle-neon', 'Hono, Drizzle and Neon', 'a whole Worker, from schema to deploy'),
+    ],
+  },
+  {
+    text: 'Events',
+    items: [
+      page('/events/publish', 'Publish events', 'streams, and the transactional outbox'),
+      page('/events/schemas', 'Schemas', 'typed and validated events'),
+      page(
+        '/events/consumers',
+        'Consumers',
+        'keep a table current from a stream, exactly once, and rebuild it',
+      ),
+      page('/events/live-updates', 'Live updates', 'subscribe to a stream from a web page'),
+      page('/events/providers', 'Webhooks from providers', 'receive those of Stripe, GitHub and others'),
+      page('/events/table-changes', 'Table changes', 'turn inserts, updates and deletes into events'),
+      page('/events/python-and-go', 'From Python or Go', 'send a job, consume a stream, verify a webhook'),
+      page('/events/ai-agents', 'AI agents', 'let agents read and subscribe over MCP'),
+    ],
+  },
+  {
+    text: 'Webhooks',
+    items: [
+      page(
+        '/webhooks/',
+        'Send webhooks',
+        "create, list, change, limit, test and delete your customers' endpoints",
+      ),
+      page('/webhooks/portal', 'Customer portal', 'a page where customers manage their endpoints'),
+      page(
+        '/webhooks/retries',
+        'Retries and order',
+        'failed deliveries, disabled endpoints, replays, rotating secrets',
+      ),
+      page('/webhooks/authentication', 'Authentication', 'passwords, tokens and OAuth 2 for endpoints'),
+      page('/webhooks/formats', 'Formats', 'your own payloads and signatures, Slack and Discord'),
+      page('/webhooks/verify', 'Verify a webhook', 'check the signature in a receiver'),
     ],
   },
   {
@@ -49,38 +85,6 @@ export const sidebar: Section[] = [
     ],
   },
   {
-    text: 'Events',
-    items: [
-      page('/events/publish', 'Publish events', 'streams, the transactional outbox, retention'),
-      page('/events/schemas', 'Schemas', 'typed and validated events'),
-      page(
-        '/events/consumers',
-        'Consumers',
-        'keep a table current from a stream, exactly once, and rebuild it',
-      ),
-      page('/events/live-updates', 'Live updates', 'subscribe to a stream from a web page'),
-      page('/events/providers', 'Webhooks from providers', 'receive those of Stripe, GitHub and others'),
-      page('/events/table-changes', 'Table changes', 'turn inserts, updates and deletes into events'),
-      page('/events/python-and-go', 'From Python or Go', 'send a job, consume a stream, verify a webhook'),
-      page('/events/ai-agents', 'AI agents', 'let agents read and subscribe over MCP'),
-    ],
-  },
-  {
-    text: 'Webhooks',
-    items: [
-      page('/webhooks/', 'Send webhooks', "your customers' endpoints, tenants and filters"),
-      page('/webhooks/portal', 'Customer portal', 'a page where customers manage their endpoints'),
-      page(
-        '/webhooks/retries',
-        'Retries and order',
-        'failed deliveries, disabled endpoints, redrives, rotating secrets',
-      ),
-      page('/webhooks/authentication', 'Authentication', 'passwords, tokens and OAuth 2 for endpoints'),
-      page('/webhooks/formats', 'Formats', 'your own payloads and signatures, Slack and Discord'),
-      page('/webhooks/verify', 'Verify a webhook', 'check the signature in a receiver'),
-    ],
-  },
-  {
     text: 'Deploy',
     items: [
       page('/deploy/', 'Platforms', 'what runs where; Netlify, AWS Lambda, Deno and Neon Functions'),
@@ -95,29 +99,32 @@ export const sidebar: Section[] = [
       page('/deploy/nestjs', 'NestJS', 'jobs in providers, Prisma, a worker, tests and shutdown'),
       page('/deploy/kubernetes', 'Kubernetes', 'manifests, pools of workers, and scaling to zero with KEDA'),
       page('/deploy/forwarder', 'Forwarder', 'an optional process that delivers webhooks sooner'),
-      page('/deploy/database', 'Your database', 'providers, poolers, TLS, and letting it sleep'),
+      page(
+        '/deploy/database',
+        'Your database',
+        'poolers, TLS, migrations beside yours, and letting it sleep',
+      ),
       page('/deploy/environments', 'Environments', 'previews, database branches, deploys and rollbacks'),
       page(
         '/deploy/footprint',
         'What it puts into a database',
         'for whoever approves it: contents, rights, idle cost and removal',
       ),
-      page('/deploy/test-hosted', 'Test your services', 'check Millrace on your own database and platform'),
     ],
   },
   {
     text: 'Operate',
     items: [
-      page(
-        '/operate/production',
-        'Going to production',
-        'keys, roles, migrations, the console and its login',
-      ),
+      page('/operate/production', 'Going to production', 'keys, roles, proxies, connections and memory'),
+      page('/operate/console', 'The console', 'open it, and use your own login'),
       page('/operate/monitoring', 'Monitoring', 'alerts, metrics, logs and traces'),
-      page('/operate/retention', 'How long data is kept', 'each kind of data, clean-up, and erasures'),
+      page('/operate/retention', 'How long data is kept', 'retention, clean-up, and erasures'),
       page('/operate/troubleshooting', 'Troubleshooting', 'symptoms and error messages, with their fixes'),
-      page('/operate/backups', 'Move or restore a database', 'the commands, missing data, and lost keys'),
-      page('/operate/failovers', 'Failovers', 'standbys, and lost commits'),
+      page(
+        '/operate/backups',
+        'Backups, moves and failovers',
+        'the commands, lost commits, and lost encryption keys',
+      ),
       page('/operate/upgrade', 'Upgrade', 'the steps, and what stays compatible'),
     ],
   },
@@ -130,6 +137,13 @@ export const sidebar: Section[] = [
         'Performance and costs',
         'measured rates, scaling, and what it costs to run',
       ),
+      page('/choosing/migrate-webhooks', 'Migrate webhooks', 'keep your sender, and run it as a job'),
+      page(
+        '/choosing/import-webhooks',
+        'Import endpoints',
+        'replace your sender with a format and the portal',
+      ),
+      page('/choosing/migrate-svix', 'From Svix or Outpost', 'export endpoints, import them, and switch'),
       page(
         '/choosing/migrate-jobs',
         'Migrate jobs',
@@ -139,20 +153,23 @@ export const sidebar: Section[] = [
       page('/choosing/migrate-pg-boss', 'From pg-boss', 'what each option and policy becomes'),
       page('/choosing/migrate-graphile-worker', 'From Graphile Worker', 'tasks, job keys and the crontab'),
       page('/choosing/migrate-inngest', 'From Inngest', 'also from Trigger.dev and QStash'),
-      page('/choosing/migrate-webhooks', 'Migrate webhooks', 'keep your sender, and run it as a job'),
-      page(
-        '/choosing/import-webhooks',
-        'Import endpoints',
-        'replace your sender with a format and the portal',
-      ),
-      page('/choosing/migrate-svix', 'From Svix or Outpost', 'export endpoints, import them, and switch'),
     ],
   },
   {
     text: 'Reference',
     items: [
-      page('/reference/app', 'The app', '`defineApp`, and the options and methods of jobs'),
-      page('/reference/steps', 'Steps', 'the methods of `step`, with their rules and limits'),
+      page('/reference/streams', 'Streams', 'the calls and options of streams, sources and event types'),
+      page(
+        '/reference/webhooks',
+        'Webhooks',
+        'the calls and options of webhooks, the portal, tenants and receivers',
+      ),
+      page('/reference/jobs', 'Jobs', 'the calls and options of jobs and steps'),
+      page('/reference/consumers', 'Consumers', 'the calls and options of consumers'),
+      page('/reference/http', 'HTTP API', 'API keys, scopes, idempotency keys, and the filters of webhooks'),
+      page('/reference/endpoints', 'HTTP endpoints', 'each route, with an example and its fields'),
+      page('/reference/cli', 'Command line', 'each command, with an example and its options'),
+      page('/reference/app', 'The app', '`defineApp`, `start`, middleware, schemas and `testApp`'),
       page('/reference/settings', 'Settings', 'all environment variables'),
       page('/reference/import', 'Import files', 'columns, fields and file formats of `millrace import`'),
       page('/reference/limits', 'Limits', 'sizes, counts and durations'),
@@ -164,14 +181,18 @@ export const sidebar: Section[] = [
       page('/reference/errors', 'Error codes', 'each code, its HTTP status, and whether to retry'),
       page('/reference/guarantees', 'Guarantees', 'what holds through crashes, deploys and failovers'),
       page('/reference/security', 'Security', "what Millrace protects against, and what it doesn't"),
-      page(
-        '/reference/http',
-        'HTTP API',
-        'keys, scopes, idempotency keys, and the fields and filters of webhooks',
-      ),
-      page('/reference/endpoints', 'HTTP endpoints'),
       page('/reference/sql', 'SQL', 'public functions and views'),
-      page('/reference/cli', 'Command line'),
+      page(
+        '/reference/steps',
+        'Rules for steps',
+        'parallel steps, transactions, savepoints and changed code',
+      ),
+      page(
+        '/reference/attempts',
+        'Rules for attempts',
+        'what counts as an attempt, and rare cases of retries',
+      ),
+      page('/reference/environments', 'Rules for environments', 'active deployments, copies and names'),
       page(
         '/reference/monitoring',
         'What monitoring counts',
@@ -186,27 +207,23 @@ export const sidebar: Section[] = [
     ],
   },
   {
-    text: 'Types',
-    collapsed: true,
-    items: [
-      page('/reference/types/app', 'The app'),
-      page('/reference/types/millrace', 'Library'),
-      page('/reference/types/client', 'HTTP client'),
-      page('/reference/types/webhooks', 'Webhook verification'),
-      page('/reference/types/databases', 'Databases and migrations'),
-    ],
-  },
-  {
     text: 'Advanced',
     collapsed: true,
     items: [
       page('/advanced/library', 'The low-level library', '`createMillrace`: streams, consumers and locks'),
-      page('/advanced/consumer-loop', 'Your own consumer loop', 'read a stream without `app.consumer`'),
       page('/advanced/queues', 'Queues and workers', 'messages without `defineApp`'),
       page('/advanced/serverless', 'Serverless building blocks', '`createEdge`, and how invocations work'),
       page('/advanced/several-databases', 'Several databases', 'spread tenants over databases'),
       page('/advanced/node-ts-bus', '@node-ts/bus', 'Millrace as its transport'),
-      page('/advanced/earlier-versions', 'Earlier versions', 'further steps to upgrade from before 0.4.0'),
     ],
   },
 ]
+
+/** Few people need these pages. Other pages link to them, and only llms.txt lists them. */
+export const unlisted: Section = {
+  text: 'Optional',
+  items: [
+    page('/deploy/test-hosted', 'Test your services', 'check Millrace on your own database and platform'),
+    page('/advanced/earlier-versions', 'Earlier versions', 'further steps and limits for older releases'),
+  ],
+}

@@ -21,7 +21,7 @@ secret, format, types, active, and the other settings of a webhook. In psql:
 
 Other JSON files have one endpoint per line, as the API of Svix or Outpost lists it, with
 its secret, and its tenant in "app" (Svix), "tenant_id" (Outpost) or "tenant". The manual's
-docs/choosing/migrate-svix.md has a script that makes them.
+docs/choosing/migrate-svix.md says how to make them.
 
 A JSON array works, too, and - reads stdin. Warnings report what a customer could notice.
 Running it again creates only what is missing: each webhook has the id of its endpoint

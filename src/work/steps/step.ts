@@ -131,10 +131,8 @@ export interface Step {
    * Runs `work` in a transaction that also saves its result, so it commits exactly once (R2). Returns the result as
    * JSON.
    *
-   * - If the step is interrupted, a transaction of Millrace or Prisma rolls back at once. With other clients, it
-   *   stays open until `work` has ended, and then rolls back.
-   * - If the transaction has rolled back without an error, the step fails at once. Millrace can't undo your own
-   *   `commit`, or notice a `rollback` sent as SQL.
+   * - If the step is interrupted, its transaction rolls back at once, and `tx` refuses further statements.
+   * - Return to commit, and throw to roll back. Your own `commit` or `rollback` fails the step.
    * - Lease renewals, `progress`, signals and other steps cause no serialization failure. Above READ COMMITTED, the
    *   commit briefly needs a second connection, even behind a pooler, and `signal` or `cancel` with `tx` fails the
    *   step at its first attempt.

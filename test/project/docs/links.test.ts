@@ -13,7 +13,7 @@ it('llms.txt is what the sidebar makes: `npm run docs:code` writes it', () => {
   expect(readFileSync(join(root, 'llms.txt'), 'utf8')).toBe(llmsTxt())
 })
 
-it('the sidebar and llms.txt list every page of the manual', () => {
+it('llms.txt lists every page of the manual', () => {
   const manual = pagesIn(root).filter((page) => /^docs\/(?!index\.md|contributing\/)/.test(page))
   const listed = llmsTxt()
   expect(manual.filter((page) => !listed.includes(`](${page})`))).toEqual([])
