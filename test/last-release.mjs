@@ -71,8 +71,9 @@ const internals = [
     'runtime/workerd.slow.test.ts > the HTTP API in workerd over neon-http > creating a webhook > answers with the defaults and, this once, the secret',
   ],
   [
-    "It compares that release's llms.txt with today's generator, whose first sentence follows the README.",
-    'docs/links.test.ts > llms.txt is what the sidebar makes: `npm run docs:code` writes it',
+    "It expects that release's manual to name today's version.",
+    'docs/version.test.ts > the version in package.json > is in the name of every package file that a page installs',
+    'docs/version.test.ts > the version in package.json > leads the changelog',
   ],
   [
     "It uses the class `Pace`, or its stored figures. Today's tests hold the batches' sizes, which now only shrink under a time limit.",

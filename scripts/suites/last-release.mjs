@@ -21,7 +21,10 @@ const releasePaths = [
   'docs',
   'README.md',
   'CHANGELOG.md',
+  'AGENTS.md',
+  'CONTRIBUTING.md',
   'llms.txt',
+  'scripts/llms-txt.ts',
 ]
 const otherPaths = releasePaths.map((path) => `:!${path}`)
 
