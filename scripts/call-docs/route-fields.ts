@@ -125,7 +125,7 @@ export const routeFields: Partial<Record<RouteName, Helps>> = {
   'POST /v1/webhooks/:id/test': { type: 'send the example of this event type' },
   'POST /v1/webhooks/:id/rotate-secret': {
     secret: 'the new signing secret (default: generated)',
-    overlapMs: 'how long the old secret keeps signing (default: a day)',
+    overlapMs: 'how long the old secret keeps signing, up to 7 days (default: a day)',
   },
   'POST /v1/webhooks/:id/seek': {
     offset: 'continue after this offset. Pass either `offset` or `time`',
@@ -189,7 +189,7 @@ export const routeFields: Partial<Record<RouteName, Helps>> = {
     force: "rebuild although the stream's first events were deleted",
   },
 
-  'PUT /v1/tenants/:tenant': { description: 'a name or a note' },
+  'PUT /v1/tenants/:tenant': { description: 'a name or a note (default: unchanged)' },
   'GET /v1/tenants': shortPage,
 
   'PUT /v1/sources/:name': {
@@ -272,7 +272,7 @@ export const routeFields: Partial<Record<RouteName, Helps>> = {
     limit: 'how many messages to claim, up to 1000 (default: 1)',
     types: 'only messages of these types',
     leaseMs: "how long the messages are reserved (default: each message's own)",
-    waitMs: 'how long to wait for a message (default: 0)',
+    waitMs: 'how long to wait for a message, up to 30000 (default: 0)',
   },
   'POST /v1/queues/:queue/ack': held,
   'POST /v1/queues/:queue/return': held,
@@ -311,7 +311,7 @@ export const routeFields: Partial<Record<RouteName, Helps>> = {
   'GET /v1/queues/:queue/dead': longPage,
   'POST /v1/queues/:queue/redrive': {
     ids: 'only these dead letters',
-    limit: 'at most this many (default: 10000)',
+    limit: 'at most this many, up to 10000 (default: 10000)',
     after: 'only higher ids. To continue, pass the last id of the previous response',
   },
   'DELETE /v1/queues/:queue/dead': { '?id': 'only these ids, separated by commas', ...confirmAll },
@@ -334,7 +334,7 @@ export const routeFields: Partial<Record<RouteName, Helps>> = {
     paused: "don't fire (default: unchanged, or false)",
   },
   'GET /v1/schedules': longPage,
-  'POST /v1/locks/:name': { ...ttl, waitMs: 'how long to wait for the lock (default: 0)' },
+  'POST /v1/locks/:name': { ...ttl, waitMs: 'how long to wait for the lock, up to 30000 (default: 0)' },
   'PUT /v1/locks/:name': { ...lockToken, ...ttl },
   'DELETE /v1/locks/:name': lockToken,
   'GET /v1/locks': longPage,

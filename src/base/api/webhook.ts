@@ -315,7 +315,7 @@ export const webhookSettings = {
     maximum: 365 * dayMs,
     default: 5 * dayMs,
     description:
-      'disable the webhook after every attempt has failed for this long, or never if you remove the time',
+      'disable the webhook when an event fails its last attempt, and every attempt has failed for this long; never if you remove the time',
   },
   timeoutMs: {
     ...integer,
@@ -370,7 +370,8 @@ export const webhookChoices = {
   signature: {
     ...oneOf('v1', 'v1a', 'v2a'),
     default: 'v1',
-    description: 'HMAC-SHA256 (v1) or ed25519 (v2a, or the older v1a)',
+    description:
+      'HMAC-SHA256 (v1) or ed25519 (v2a, or the older v1a, which is the default if the secret is a private key)',
   },
 } satisfies Fields<WebhookChoices>
 

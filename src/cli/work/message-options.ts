@@ -46,7 +46,7 @@ export function withMessageOptions(command: Command): Command {
     .option('--lease-ms <ms>', 'how long a claim holds it (default: 30000)', wholeNumber(1, day))
     .option(
       '--backoff-base-ms <ms>',
-      'how long the first retry waits (default: 1000)',
+      'the longest wait before the first retry (default: 1000)',
       wholeNumber(0, 7 * day),
     )
     .option(

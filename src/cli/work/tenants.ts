@@ -53,7 +53,7 @@ export function addTenants(program: Command, cli: Cli): void {
       done(await client.tenants.put(tenant, flags, options), `put ${cell(tenant)}`),
   )
     .description('Create a tenant, or change its description.')
-    .option('--description <text>', 'a name or a note')
+    .option('--description <text>', 'a name or a note (default: unchanged)')
   serverCommand(tenants, cli, 'suspend <tenant>', async ({ client, options, done }, tenant: string) => {
     const suspended = await client.tenants.suspend(tenant, options)
     // any name is accepted, so this is how a typo shows

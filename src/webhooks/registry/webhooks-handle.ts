@@ -205,9 +205,9 @@ export interface Webhooks {
    *
    * If you move it forward without `skipRetries`, a warning says how many earlier events still wait.
    *
-   * @param target.offset Continue with the event after this offset. Pass either this or `time`.
+   * @param target.offset Continue with the event after this offset. Pass either this or `time`. Default: none.
    * @param target.time Continue with the first event that was published at or after this time. Pass either this or
-   *   `offset`.
+   *   `offset`. Default: none.
    * @example
    * // replay the last six hours
    * await webhooks.seek(id, { time: new Date(Date.now() - hours(6)) })
