@@ -15,6 +15,9 @@ export interface WebhookProfile {
   act(random: Random, event: { key: string | null; number: number }): Act
 }
 
+/** In real time, a busy machine can delay an answer by this much. Its sender may then time out, and rightly sends again. */
+export const longestStallMs = 10_000
+
 const patient = { maxAttempts: 50, timeoutMs: 30_000 }
 
 export const webhookProfiles: readonly WebhookProfile[] = [

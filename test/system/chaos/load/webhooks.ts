@@ -3,7 +3,7 @@ import { createClient } from 'millrace/client'
 import { attemptOnce, persist, type Run } from './run.ts'
 import { startChaosReceiver, type ChaosReceiver } from './receiver.ts'
 import { stream } from './streams.ts'
-import { webhookProfiles } from './webhook-profiles.ts'
+import { longestStallMs, webhookProfiles } from './webhook-profiles.ts'
 
 /** The webhooks of a run, and who receives them. */
 export interface WebhookLoad {
@@ -29,7 +29,7 @@ export async function createWebhookLoad(run: Run, url: string): Promise<WebhookL
     })
     receiver.expect(profile, secret)
     ids.set(name, id)
-    const answersInTime = timeoutMs > 10_000
+    const answersInTime = timeoutMs > longestStallMs
     history.webhooks.push({ webhook: name, stream, ordering, maxAttempts, broken, answersInTime })
   }
   return {

@@ -34,8 +34,9 @@ export class Load {
     platform.endpoints.answer = (arrival) => this.#answer(arrival)
   }
 
-  async prepare(scheduleMs = [0, 1_000, 5_000, 30_000, 300_000]): Promise<void> {
-    await this.#platform.target('jobs', 5_000)
+  /** @param stallMs how late an answer may reach its sender, which in driven time it never does */
+  async prepare(scheduleMs = [0, 1_000, 5_000, 30_000, 300_000], stallMs = 0): Promise<void> {
+    await this.#platform.target('jobs', 5_000 + stallMs)
     for (const [n, profile] of [...webhookProfiles, ...webhookProfiles, ...webhookProfiles].entries()) {
       const { ordering, maxAttempts, timeoutMs, broken } = profile
       const tenant = `c${n}`
@@ -53,7 +54,7 @@ export class Load {
         ordering,
         maxAttempts,
         broken,
-        answersInTime: true,
+        answersInTime: timeoutMs > stallMs,
       })
     }
   }

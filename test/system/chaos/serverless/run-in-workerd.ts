@@ -6,6 +6,7 @@ import { createRandom, type Random } from '../../../support/random.ts'
 import type { ChaosReport } from '../chaos.ts'
 import { checkHistory } from '../check/check-history.ts'
 import { emptyHistory, type History } from '../history.ts'
+import { longestStallMs } from '../load/webhook-profiles.ts'
 import { Load } from './load.ts'
 import { OrderLoad } from './order-load.ts'
 
@@ -25,7 +26,7 @@ export async function runInWorkerd(url: string, seed: string, durationMs: number
   const orders = new OrderLoad(platform, createRandom(`${seed} orders`))
   const random = createRandom(`${seed} trouble`)
   try {
-    await load.prepare([0, 1_000, 2_000, 5_000, 10_000])
+    await load.prepare([0, 1_000, 2_000, 5_000, 10_000], longestStallMs)
     await orders.prepare()
     for (const endAt = platform.now + durationMs; platform.now < endAt;) {
       await orders.write()
