@@ -8,17 +8,17 @@ import { createProgram } from '../src/cli/program.ts'
 import { commandExamples } from './call-docs/command-examples.ts'
 import {
   block,
-  code,
   createTables,
   linkTo,
   marked,
+  optionTable,
   paragraphs,
   rowOf,
   sentence,
-  table,
   type Row,
   type Tables,
 } from './call-docs/markdown.ts'
+import { code } from './markdown.ts'
 
 const intro = `# Command line
 
@@ -57,7 +57,7 @@ export function cliDocs(): string {
     intro,
     Object.keys(commandExamples).map(linkTo).join(' · '),
     '## Shared options',
-    table(shared.map((option) => optionRow(option))),
+    optionTable(shared.map((option) => optionRow(option))),
     ...sections,
   )}\n`
 }

@@ -7,16 +7,8 @@ import { methodAndPath, type Route } from '../src/base/api/routes/route.ts'
 import { routes, type RouteName } from '../src/base/api/routes/routes.ts'
 import { components } from '../src/server/http/openapi/components.ts'
 import { notesOn } from '../src/server/http/openapi/notes/route-notes.ts'
-import {
-  block,
-  code,
-  createTables,
-  linkTo,
-  paragraphs,
-  rowOf,
-  sentence,
-  type Row,
-} from './call-docs/markdown.ts'
+import { block, createTables, linkTo, paragraphs, rowOf, sentence, type Row } from './call-docs/markdown.ts'
+import { code } from './markdown.ts'
 import { pathValues, sections, type RouteExample } from './call-docs/route-examples.ts'
 import { routeFields } from './call-docs/route-fields.ts'
 import { fieldsOf, nameOf, nestedFieldsOf, typeOf } from './call-docs/schema-words.ts'

@@ -1,5 +1,5 @@
+import { table } from '../../scripts/markdown.ts'
 import type { PartResult } from '../harness/results.ts'
-import { table } from './markdown.ts'
 
 function describe({ machine }: PartResult): string[] {
   const { cpu, cores, memoryGb, node, postgres } = machine

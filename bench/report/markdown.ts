@@ -1,10 +1,3 @@
-/** A table without padding, which would double the size of the page. */
-export function table(head: string[], rows: string[][]): string {
-  const line = (cells: string[]): string =>
-    `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`
-  return [line(head), line(head.map(() => '---')), ...rows.map((row) => line(row))].join('\n')
-}
-
 /** Replaces what stands between `<!-- NAME -->` and the next `<!-- end -->`. */
 export function withBlock(page: string, name: string, content: string): string {
   const mark = `<!-- ${name} -->`

@@ -1,7 +1,7 @@
+import { table } from '../../scripts/markdown.ts'
 import { compact } from '../harness/format.ts'
 import type { PartResult } from '../harness/results.ts'
 import { machineOf } from './machines.ts'
-import { table } from './markdown.ts'
 import { goalRows, measuredRows, peerOf, peersAhead, type Measured, type Row } from './rows.ts'
 import { comparisons, furtherRows, partFiles, topics } from './topics.ts'
 import { valueText } from './verdict-text.ts'

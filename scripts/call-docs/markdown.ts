@@ -1,5 +1,6 @@
 // The Markdown that the pages about routes and commands share.
 import { headingSlug } from '../heading-slug.mjs'
+import { code, table } from '../markdown.ts'
 
 /** An option, an argument or a field. All but the name is Markdown. */
 export interface Row {
@@ -9,7 +10,6 @@ export interface Row {
   description: string
 }
 
-export const code = (text: string): string => `\`${text}\``
 export const block = (language: string, text: string): string => `\`\`\`${language}\n${text}\n\`\`\``
 export const linkTo = (heading: string): string => `[${heading}](#${headingSlug(heading)})`
 export const paragraphs = (...parts: (string | false | undefined)[]): string =>
@@ -41,13 +41,12 @@ export function rowOf(name: string, type: string, help: string, preset?: string)
   }
 }
 
-export function table(rows: Row[]): string {
+export function optionTable(rows: Row[]): string {
   if (rows.length === 0) return ''
-  const lines = rows.map(({ name, type, preset, description }) => {
-    const cells = [code(name), type, preset, description].map((cell) => cell.replaceAll('|', '\\|'))
-    return `| ${cells.join(' | ')} |`
-  })
-  return ['| option | type | default | description |', '| --- | --- | --- | --- |', ...lines].join('\n')
+  return table(
+    ['option', 'type', 'default', 'description'],
+    rows.map(({ name, type, preset, description }) => [code(name), type, preset, description]),
+  )
 }
 
 /** Fewer rows are quicker to read again than to look up. */
@@ -63,12 +62,12 @@ export function createTables(): Tables {
       const shared = rows.filter((row) => theirs.some((other) => repeats(row, other)))
       if (shared.length < leastShared) continue
       return paragraphs(
-        table(rows.filter((row) => !shared.includes(row))),
+        optionTable(rows.filter((row) => !shared.includes(row))),
         `It also takes these options of ${linkTo(earlier)}: ${shared.map(({ name }) => code(name)).join(', ')}.`,
       )
     }
     printed.set(heading, rows)
-    return table(rows)
+    return optionTable(rows)
   }
 }
 

@@ -1,7 +1,7 @@
 // Reads the fields and the type of a JSON Schema, for a table.
 import type { Schema } from '../../src/base/api/json-schema.ts'
 import { components } from '../../src/server/http/openapi/components.ts'
-import { code } from './markdown.ts'
+import { code } from '../markdown.ts'
 
 export interface Field {
   /** With its parents, such as `backoff.baseMs`. */

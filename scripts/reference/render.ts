@@ -1,5 +1,6 @@
 // Turns the calls and their comments into Markdown.
 import { headingSlug } from '../heading-slug.mjs'
+import { code, table } from '../markdown.ts'
 import { splitDefault } from './comment.ts'
 import { otherDefault } from './defaults.ts'
 import { namedTypes, optionOrder, pages, type Page } from './pages.ts'
@@ -12,8 +13,6 @@ interface Place {
   /** The options that have a row so far, by their id. */
   shown: Map<string, { link: string; path: string; summary: string }>
 }
-
-const code = (text: string): string => `\`${text}\``
 
 /** Returns the text of each page, by its file name. Throws with all that the comments lack. */
 export function renderPages(subjects: Subjects): Map<string, string> {
@@ -132,10 +131,4 @@ function typeCell(types: string[]): string {
   return types
     .map((type) => (namedTypes[type] ? `[${code(type)}](${namedTypes[type]})` : code(type)))
     .join(' | ')
-}
-
-function table(header: string[], rows: string[][]): string {
-  return [header, header.map(() => '---'), ...rows]
-    .map((cells) => `| ${cells.map((cell) => cell.replaceAll('|', '\\|')).join(' | ')} |`)
-    .join('\n')
 }
