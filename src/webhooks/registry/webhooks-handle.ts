@@ -280,7 +280,8 @@ export interface Webhooks {
    */
   deliveries(id: string, range?: DeliveryListRange): ReturnType<typeof listDeliveries>
   /**
-   * Returns the delivery of one event to the webhook, with the event's data as `dataText`.
+   * Returns the delivery of one event to the webhook, with the event's data as `dataText`. Its `body` is the exact body of
+   * the requests, unless the format is `mcp` or your own.
    *
    * @example
    * const { trouble, dataText } = await webhooks.delivery(id, offset)
