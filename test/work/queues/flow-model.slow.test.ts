@@ -37,6 +37,8 @@ interface Known {
   due: number
   priority: number
   hasStarted: boolean
+  /** A start limit has let it go on, so it may pass more urgent ones, also once that limit is gone (Q12). */
+  mayPass?: boolean
   held?: ClaimedMessage | undefined
 }
 
@@ -93,6 +95,7 @@ class Group {
   }
 
   async #deploy(): Promise<void> {
+    for (const model of this.models) model.noteWhoMayPass()
     for (const change of [0, 1].map(() => this.#random.pick(sharedChanges)))
       this.shared = { ...this.shared, ...change }
     const limit = this.hasShared ? [{ name: this.#name, options: this.shared }] : []
@@ -146,6 +149,12 @@ class Model {
     return this.#group.now
   }
 
+  get #hasStartLimit(): boolean {
+    return [this.#settings, this.#group.shared].some(
+      ({ rateLimit, keyRateLimit }) => rateLimit || keyRateLimit,
+    )
+  }
+
   async step(): Promise<void> {
     const roll = this.#random.next()
     if (roll < 0.15) await this.#send()
@@ -165,7 +174,13 @@ class Model {
     )
   }
 
+  /** Call it before limits change. */
+  noteWhoMayPass(): void {
+    if (this.#hasStartLimit) for (const one of this.#open.values()) one.mayPass = one.hasStarted
+  }
+
   async change(change: QueueChange): Promise<void> {
+    this.noteWhoMayPass()
     await configureQueue(open.db, this.queue, change)
     this.#settings = { ...this.#settings, ...change }
   }
@@ -299,10 +314,9 @@ class Model {
   }
 
   /** Start limits let messages pass that have started before (Q11). */
-  #assertNoneMoreUrgent({ id, key, priority }: Known): void {
-    const { keyOrder = true, keyConcurrency, rateLimit, keyRateLimit } = this.#settings
-    if (key === null || (keyOrder && !keyConcurrency) || rateLimit || keyRateLimit) return
-    if (this.#group.shared.rateLimit || this.#group.shared.keyRateLimit) return
+  #assertNoneMoreUrgent({ id, key, priority, mayPass }: Known): void {
+    const { keyOrder = true, keyConcurrency } = this.#settings
+    if (key === null || (keyOrder && !keyConcurrency) || this.#hasStartLimit || mayPass) return
     const passed = [...this.#open.values()].filter(
       (one) => one.key === key && !one.held && one.due <= this.#now && one.priority < priority,
     )
