@@ -318,7 +318,7 @@ async function followTenant(
     const next = await placeOf(options, tags)
     if (next === name) {
       const isLate = clock.now() >= endAt
-      if (!isMoving || (isLate && refused)) return answer
+      if (!isMoving || (isLate && code === 'TENANT_MOVING')) return answer
       if (isLate) throw new MillraceError('TENANT_MOVING', 'the tenant is being moved to another database')
       await sleep(clock, lookMs)
     }
