@@ -282,7 +282,8 @@ const patience = { timeout: 60_000 }
 const tables = Object.keys(clients).flatMap((client, row) =>
   Object.keys(kinds).flatMap((kind, column) =>
     Object.keys(ways)
-      .filter((_, way) => extent(row % 4 === 2 * way + column, true))
+      // Prisma is only installed in other projects, which run the short form
+      .filter((_, way) => client === 'Prisma' || extent(row % 4 === 2 * way + column, true))
       .map((way) => [kind, client, way] as const),
   ),
 )
