@@ -67,6 +67,7 @@ const internals = [
     'db/http-suite.slow.test.ts > the HTTP API with only the printed grants, unusual settings and planted functions > creating a webhook > answers with the defaults and, this once, the secret',
     'http/node.slow.test.ts > the HTTP API in Node, through a socket, over node-postgres > creating a webhook > answers with the defaults and, this once, the secret',
     'http/node.test.ts > the HTTP API in Node over neon-http > creating a webhook > answers with the defaults and, this once, the secret',
+    'lint/type-assertions.slow.test.ts > the compiler confirms what tests assert about types',
     'runtime/hyperdrive.slow.test.ts > the HTTP API in workerd over TCP, with a local Hyperdrive binding > creating a webhook > answers with the defaults and, this once, the secret',
     'runtime/workerd.slow.test.ts > the HTTP API in workerd over neon-http > creating a webhook > answers with the defaults and, this once, the secret',
   ],
