@@ -58,6 +58,10 @@ const internals = [
     'support/lost-connections.test.ts > fails for a connection of Millrace without a listener, also at a drop and while it ends',
   ],
   [
+    "Its limit on the heap leaves no room for warming up, and that release can exceed it too. Today's copy checks the same answers.",
+    'fuzz/fuzz.slow.test.ts > the HTTP API under 6000 valid, nearly valid and hostile requests > answers each as its document says, keeps its memory, and works as before afterwards',
+  ],
+  [
     'It lists every field of a webhook, and `logAnswers` is new.',
     'cli/webhook-fields.test.ts > the fields of a webhook > each have a sample in this file',
     'cli/webhook-fields.test.ts > the fields of a webhook > can be changed and reset by the command line',

@@ -14,7 +14,8 @@ describe(`the HTTP API under ${requests} valid, nearly valid and hostile request
       const report = await fuzz({ databaseUrl: database.url, seed: testSeed(), requests })
       // a fault names its request; the seed repeats the run: npm run fuzz -- --seed …
       expect(report).toMatchObject({ faults: [], neverWentWell: [] })
-      expect(report.heapGrowthBytes).toBeLessThan((requests / 2_000) * megabyte)
+      // in the short form, the server is still warming up when its heap is first measured
+      expect(report.heapGrowthBytes).toBeLessThan(extent(5, 10) * megabyte)
     } finally {
       await database.drop()
     }
