@@ -22,8 +22,12 @@ afterAll(() => observer.close())
 /** A pool of two that the app shares with Millrace. Its counts show what Millrace's calls have cost it. */
 function sharedPool(url = apps.url(), options?: string) {
   const pool = new pg.Pool({ connectionString: url, max: 2, options }).on('error', () => {})
-  const counts = { connections: 0, uses: 0 }
-  pool.on('connect', () => counts.connections++).on('acquire', () => counts.uses++)
+  const counts = { connections: new Set(), uses: 0 }
+  // listeners for `connect` also hear of the spare connections that a slow moment opens
+  pool.on('acquire', (client) => {
+    counts.connections.add(client)
+    counts.uses++
+  })
   onTestFinished(() => pool.end())
   return { pool, counts, db: createNodePostgresDb({ pool }) }
 }
@@ -147,7 +151,7 @@ describe('a key that an open transaction holds', () => {
     await tx.query('commit')
     expect(await waiting.results).toEqual(Array(6).fill(result))
     expect(declared.waits()).toHaveLength(1)
-    expect(counts.connections).toBe(2)
+    expect(counts.connections.size).toBe(2)
     expect((await pool.query('show lock_timeout')).rows).toEqual([{ lock_timeout: '0' }])
   })
 
