@@ -319,11 +319,18 @@ async function followTenant(
     if (next === name) {
       const isLate = clock.now() >= endAt
       if (!isMoving || (isLate && code === 'TENANT_MOVING')) return answer
+      if (isLate && refused && !(await isBeingMoved(options.databases, known(tags)))) return answer
       if (isLate) throw new MillraceError('TENANT_MOVING', 'the tenant is being moved to another database')
       await sleep(clock, lookMs)
     }
     name = next
   }
+}
+
+/** Near the end of a move, both databases say that the tenant lives elsewhere. Only the home database knows why. */
+async function isBeingMoved(databases: Databases, tags: readonly string[]): Promise<boolean> {
+  const placed = await readPlacements(homeOf(databases)[1], tags)
+  return [...placed.values()].some(({ copyIn }) => copyIn !== null)
 }
 
 /** Whether a database knows that one of the tenants lives in another one. */

@@ -7,27 +7,17 @@ import { problemResponse } from '../../../src/server/http/problem.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { createDrivenClock } from '../../support/clock.ts'
 
-const refuse = (code: 'TENANT_MOVING' | 'TENANT_ELSEWHERE') => problemResponse(new MillraceError(code, code))
-
 it('a request that has waited for a tenant to move goes after it, however late that is', async () => {
-  expect((await publishDuringMove('eu')).status).toBe(201)
-})
-
-it('a request can be retried if its wait ends before the directory has learned of the move', async () => {
-  const answer = await publishDuringMove('home')
-  expect([answer.status, await answer.json()]).toMatchObject([503, { code: 'TENANT_MOVING' }])
-})
-
-/** The tenant leaves `home` after 5 seconds. From then on, the directory names `listedIn`. */
-async function publishDuringMove(listedIn: string): Promise<Response> {
   const clock = createDrivenClock()
   let askedAt: number | undefined
   let lives = 'home'
+  const refuse = (code: 'TENANT_MOVING' | 'TENANT_ELSEWHERE') =>
+    problemResponse(new MillraceError(code, code))
   const apps: Record<string, () => Response> = {
     home: () => {
       askedAt ??= clock.now()
       if (clock.now() < askedAt + 5_000) return refuse('TENANT_MOVING')
-      lives = listedIn
+      lives = 'eu'
       return refuse('TENANT_ELSEWHERE')
     },
     eu: () => new Response('{}', { status: 201 }),
@@ -63,5 +53,5 @@ async function publishDuringMove(listedIn: string): Promise<Response> {
     await clock.advance(50)
     await new Promise((resolve) => setImmediate(resolve))
   }
-  return answer
-}
+  expect(status).toBe(201)
+})

@@ -97,6 +97,22 @@ describe('a request', () => {
     }
   })
 
+  it('can be retried if its wait ends between two databases, but not after an interrupted placement', async () => {
+    const [fromHome, fromUs, unsettled] = [await place('home'), await place('us'), await place('eu')]
+    const { placements } = installation.db('home').tables
+    for (const [from, tenant] of Object.entries({ home: fromHome, us: fromUs })) {
+      const change = (name, set) =>
+        runQuery(installation.db(name), sql`update ${placements} set ${set} where tenant = ${tenant}`)
+      await change('home', sql`copy_in = 'eu'`)
+      await change(from, sql`database = 'eu', away = true`)
+    }
+    await runQuery(installation.db('eu'), sql`delete from ${placements} where tenant = ${unsettled}`)
+    const codes = [fromHome, fromUs, unsettled].map(
+      async (tenant) => (await (await publish(freshName(), event(tenant))).json()).code,
+    )
+    expect(await Promise.all(codes)).toEqual(['TENANT_MOVING', 'TENANT_MOVING', 'TENANT_ELSEWHERE'])
+  })
+
   it('finds a webhook by its id alone', async () => {
     const acme = await place('us')
     const input = { stream: freshName(), url: 'https://example.com/', tenant: acme }
