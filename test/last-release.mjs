@@ -62,6 +62,10 @@ const internals = [
     'fuzz/fuzz.slow.test.ts > the HTTP API under 6000 valid, nearly valid and hostile requests > answers each as its document says, keeps its memory, and works as before afterwards',
   ],
   [
+    "It also counts spare connections, so it fails on that release too if a statement waits 200 ms for the pool. Today's copy counts the pool's own.",
+    'app/held-keys.slow.test.ts > a key that an open transaction holds > holds up only its own calls, and doctor names it (D5): schedule',
+  ],
+  [
     'It lists every field of a webhook, and `logAnswers` is new.',
     'cli/webhook-fields.test.ts > the fields of a webhook > each have a sample in this file',
     'cli/webhook-fields.test.ts > the fields of a webhook > can be changed and reset by the command line',
