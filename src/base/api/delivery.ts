@@ -64,7 +64,7 @@ export interface DeliveredEvent extends WebhookDelivery {
    * it if the webhook has a format in code.
    */
   dataText: string | null
-  /** The exact body of its requests. Absent for `mcp`, and for a format in code, where each attempt has its `request`. */
+  /** The request's body in the webhook's current format. Absent for `mcp`, and for a format in code, where each attempt has its `request`. */
   body?: string
 }
 

@@ -281,7 +281,7 @@ export interface Webhooks {
   deliveries(id: string, range?: DeliveryListRange): ReturnType<typeof listDeliveries>
   /**
    * Returns the delivery of one event to the webhook, with the event's data as `dataText`. Its `body` is the request's
-   * body in the webhook's current format. It is absent for `mcp`, for a format in code, and once the event is deleted.
+   * body in the webhook's current format. There is no `body` for `mcp`, for a format in code, or once the event is deleted.
    *
    * @example
    * const { trouble, dataText } = await webhooks.delivery(id, offset)

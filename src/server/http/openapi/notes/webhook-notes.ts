@@ -74,7 +74,7 @@ export const webhookNotes = {
       "days, but can't be sent again without its event.",
   ],
   'GET /v1/webhooks/:id/deliveries/:offset': [
-    '`body` is what was sent. With a format in code, there is no `body`, and each attempt has its ' +
+    "`body` is in the webhook's current format. With a format in code, there is no `body`, and each attempt has its " +
       "`request`. While the format fails, `trouble.formatError` says why. A tenant's key or token gets a " +
       'general text there, and null as `data`.',
   ],
