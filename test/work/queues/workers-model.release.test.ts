@@ -252,7 +252,8 @@ it.each(cases)(
     onTestFinished(await crew.listen())
     const random = createRandom(daySeed)
     const day = new Day(crew, random)
-    for (let round = 0; round < 30; round++) {
+    // with some seeds, a pause or a rate holds nearly everything back for the first 30 rounds
+    for (let round = 0; round < (crew.started.length > 10 ? 30 : 150); round++) {
       for (let left = random.whole(1, 3); left > 0 || crew.members.size === 0; left--) await day.step()
       if (random.chance(0.5)) await day.sendAndHold()
       expect(await day.silence(), `round ${round}`).toEqual([])
