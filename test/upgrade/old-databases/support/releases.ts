@@ -20,10 +20,11 @@ const commits = {
   6: '9e3f899d3c2859921016a3ad1436056205dbb503',
   7: 'c83801d0b904df81391a6ace45946794370e4e23',
   8: '721b059db991eac0b0076a01f83c64239984524b',
+  9: 'cd497e7bf5441ac89b67ac3d1a89f000cf6cb0de',
 }
 
 export type Format = keyof typeof commits
-export const formats: Format[] = [1, 2, 3, 4, 5, 6, 7, 8]
+export const formats: Format[] = [1, 2, 3, 4, 5, 6, 7, 8, 9]
 /** Those whose fixture has the jobs, sources and watched table of the shop. */
 export const formatsWithShop: Format[] = formats.filter((format) => format >= 3)
 
