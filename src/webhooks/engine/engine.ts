@@ -106,7 +106,7 @@ export class Engine {
     const { db, ports, settings, allowance } = options
     this.#isNewerType = createTypeCheck(db, allowance ?? unlimited)
     const { clock, log } = ports
-    const { leaseMs, maxSends, maxSendsPerHost } = settings
+    const { maxSends, maxSendsPerHost } = settings
     this.#tenants = createTenantLoad(settings)
     this.#heldUp = new Alarm(clock, () => this.#passHeldUp())
     this.#heldBack = new Alarm(clock, () => this.#wakeHeldBack())
@@ -126,9 +126,11 @@ export class Engine {
     this.#flusher = new Flusher({
       clock,
       writers: () => (this.#savesTogether ? [] : this.#lanes.values()),
-      write: (outcomes) => this.#askAgain(() => writeOutcomes(db, outcomes, leaseMs)),
+      write: (outcomes, leaseMs) => this.#askAgain(() => writeOutcomes(db, outcomes, leaseMs)),
+      writeBeside: (outcomes, leaseMs) => this.#ask(() => writeOutcomes(db, outcomes, leaseMs)),
       onError: (error) => log.warn({ err: error }, 'Could not write delivery outcomes; retrying'),
-      leaseMs,
+      onCaughtUp: () => this.#laneEnded({ at: 'nothing', retryAt: Infinity }, true),
+      settings,
     })
     allowance?.onLow(() => this.#windDown())
   }
@@ -238,7 +240,7 @@ export class Engine {
     const { maxLanes, leaseMs } = this.#options.settings
     const limit = maxLanes - this.#shared
     const tenantLimit = this.#tenants.roomFor(this.#tenantLanes)
-    if ((limit <= 0 && tenantLimit <= 0) || this.#stopping) return noRoom
+    if ((limit <= 0 && tenantLimit <= 0) || this.#stopping || this.#flusher.holdsClaims()) return noRoom
     const token = this.#newToken()
     const leasedAt = ports.clock.now()
     const routed = this.#routed.begin()
@@ -397,8 +399,10 @@ export class Engine {
       this.#feed.offer(lane, pages)
       lane.start(loaded.filter(({ webhookId }) => webhookId === webhook.id))
     }
-    // from now on, leases are renewed
-    this.#flusher.request(this.#options.settings.leaseMs / 4)
+    // from now on, leases are renewed; after a slow claim, at once
+    const { ports, settings } = this.#options
+    const tickMs = settings.leaseMs / 4
+    this.#flusher.request(ports.clock.now() - leasedAt > tickMs ? 0 : tickMs)
   }
 
   /**

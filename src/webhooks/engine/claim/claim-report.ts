@@ -26,7 +26,7 @@ export interface ClaimReport {
   foreignEnvironment: { environment: string | null } | null
 }
 
-/** The report if nothing can be claimed, because the engine is full or stops. */
+/** The report if nothing can be claimed, because the engine is full, stops, or has to save first. */
 export const noRoom: ClaimReport = {
   started: 0,
   full: true,

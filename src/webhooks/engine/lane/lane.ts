@@ -88,7 +88,7 @@ export class Lane implements Writer {
     const { clock, settings } = services
     const look = (): void => this.look()
     this.webhook = webhook
-    this.lease = new Lease(clock, settings.leaseMs, webhook, leasedAt)
+    this.lease = new Lease(clock, settings, webhook, leasedAt)
     this.#services = services
     this.#leasedAt = leasedAt
     const alarm = (this.#alarm = new Alarm(clock, look))
@@ -107,7 +107,7 @@ export class Lane implements Writer {
       webhook,
       services,
       alarm,
-      hasNext: () => !this.isDone && this.#hasReady,
+      hasNext: () => !this.isDone && this.#hasReady && !this.lease.isOverdue,
       next: () => this.#next(),
       onPlace: () => {
         if (!this.isDone) this.#heedChange()
@@ -311,6 +311,10 @@ export class Lane implements Writer {
     if (isNews || this.#isBusy) this.look()
   }
 
+  renewal(): WebhookOutcomes {
+    return this.#outbox.renewal()
+  }
+
   notWritten(): void {
     if (this.#held === null) this.#outbox.giveBack()
   }
@@ -481,10 +485,9 @@ export class Lane implements Writer {
     return this.#phase === 'working' && !this.intake.atEnd && !this.#isSaturated
   }
 
-  /** Returns what to send now. */
+  /** Returns what to send now. An overdue lane starts nothing until a flush has renewed its lease. */
   #next(): Item | undefined {
-    if (this.lease.isOverdue) this.lose()
-    if (this.#phase === 'ended') return undefined
+    if (this.#phase === 'ended' || this.lease.isOverdue) return undefined
     return this.#phase === 'stopping' ? this.#order.nextBelow(this.#finishBelow) : this.#order.next()
   }
 

@@ -1,6 +1,7 @@
 import type { Clock } from '../../../base/ports/ports.ts'
 import type { ClaimedWebhook } from '../claim/claim.ts'
 import { isHarmless } from '../claim/versions.ts'
+import type { EngineSettings } from '../limits/settings.ts'
 
 /** A lease is trusted for this share of its length, so that a slow clock can't overlap with the next holder. */
 const trustedShare = 0.9
@@ -11,6 +12,8 @@ const ageingShare = 1 / 3
  * more luck.
  */
 const patientShare = 1 / 10
+/** The same for a short lease, as a share of its longest length. It ends soon after, and a slow read has to fit. */
+const shortPatientShare = 2 / 3
 
 /**
  * The lease on a webhook, by the local clock. The database's clock decides, and this one is only ever stricter
@@ -19,7 +22,9 @@ const patientShare = 1 / 10
  */
 export class Lease {
   readonly #clock: Clock
-  readonly #leaseMs: number
+  /** Its length at the claim or the last renewal. */
+  lengthMs: number
+  readonly #patientMs: number
   readonly #version: number
   #since: number
   #asked = false
@@ -30,12 +35,14 @@ export class Lease {
   /** @param leasedAt local time just before the claim was sent */
   constructor(
     clock: Clock,
-    leaseMs: number,
+    { leaseMs, longestLeaseMs }: EngineSettings,
     { version, secretsForMs }: Pick<ClaimedWebhook, 'version' | 'secretsForMs'>,
     leasedAt: number,
   ) {
     this.#clock = clock
-    this.#leaseMs = leaseMs
+    this.lengthMs = leaseMs
+    this.#patientMs =
+      longestLeaseMs === undefined ? leaseMs * patientShare : longestLeaseMs * shortPatientShare
     this.#version = version
     this.#since = leasedAt
     this.#outdatedAt = secretsForMs === null ? Infinity : leasedAt + secretsForMs
@@ -57,13 +64,13 @@ export class Lease {
   get isToRenew(): boolean {
     if (this.#asked) return true
     const now = this.#clock.now()
-    if (now - this.#since <= this.#leaseMs * ageingShare) return false
-    return this.#waiting === null || now - this.#waiting.since <= this.#leaseMs * patientShare
+    if (now - this.#since <= this.lengthMs * ageingShare) return false
+    return this.#waiting === null || now - this.#waiting.since <= this.#patientMs
   }
 
-  /** The lease may have expired, so it can't be trusted. */
+  /** The lease may have expired. Only the next flush can tell whether another worker has taken the webhook. */
   get isOverdue(): boolean {
-    return this.#clock.now() - this.#since > this.#leaseMs * trustedShare
+    return this.#clock.now() - this.#since > this.lengthMs * trustedShare
   }
 
   /**

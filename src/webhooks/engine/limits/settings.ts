@@ -1,6 +1,11 @@
 /** Settings of the delivery engine; all durations in milliseconds. */
 export interface EngineSettings {
   leaseMs: number
+  /**
+   * @internal Makes `leaseMs` a short lease, which only a lost worker lets end. It grows up to this length while the
+   * database answers slowly, and it has a grace period: see grant_grace.sql. Default: the lease is exactly `leaseMs`.
+   */
+  longestLeaseMs?: number | undefined
   /** Concurrent requests to one webhook. */
   maxConcurrency: number
   /** Events of one webhook above its stored offset. */
@@ -26,6 +31,9 @@ export interface EngineSettings {
 
 /** How long to wait before looking again at work that a transaction holds back: if it rolls back, it wakes nobody. */
 export const heldBackMs = 1_000
+
+/** For processes that no code of users can block. With the grace period of 1.5 seconds, others take over after 5. */
+export const shortLease: Partial<EngineSettings> = { leaseMs: 3_500, longestLeaseMs: 30_000 }
 
 export const defaultEngineSettings: EngineSettings = {
   // long enough that renewals are rare, short enough that others soon take over a killed worker's webhooks

@@ -1,6 +1,9 @@
 import { Alarm } from '../../../base/ports/alarm.ts'
+import { isMillraceError } from '../../../base/errors/millrace-error.ts'
 import type { Clock } from '../../../base/ports/ports.ts'
 import type { Lease } from '../lane/lease.ts'
+import type { EngineSettings } from '../limits/settings.ts'
+import { ShortLeases } from './short-leases.ts'
 import type { Flushed, FlushedWebhook, WebhookOutcomes } from './write-outcomes.ts'
 
 /** Something that works on a leased webhook and has outcomes to write. */
@@ -8,11 +11,15 @@ export interface Writer {
   readonly lease: Lease
   /** Returns what to write now; null if there is nothing and no renewal is due. */
   takeOutcomes(): WebhookOutcomes | null
+  /** Returns outcomes that only renew the lease. */
+  renewal(): WebhookOutcomes
+  /** Call this when the lease can be trusted again. */
+  look(): void
   /** The outcomes were written, by a statement that was sent at the local time `sentAt`. */
   written(outcomes: WebhookOutcomes, answer: FlushedWebhook, sentAt: number): void
   /** The outcomes were not written: the next flush takes them again. */
   notWritten(): void
-  /** The lease was lost, or may have been: nothing more is written for this webhook (W5). */
+  /** The lease was lost, or is given up: nothing more is written for this webhook (W5). */
   lose(): void
 }
 
@@ -21,9 +28,13 @@ export interface FlusherOptions {
   clock: Clock
   writers: () => Iterable<Writer>
   /** Runs the statement; see write-outcomes.ts. */
-  write(outcomes: WebhookOutcomes[]): Promise<Flushed>
+  write(outcomes: WebhookOutcomes[], leaseMs: number): Promise<Flushed>
+  /** The same beside a flush that is under way. It is never repeated. */
+  writeBeside: FlusherOptions['write']
   onError(error: unknown): void
-  leaseMs: number
+  /** The database has answered a flush after `holdsClaims` had returned true. */
+  onCaughtUp(): void
+  settings: EngineSettings
 }
 
 /** The pause after a failed flush. */
@@ -35,6 +46,10 @@ const fullFlush = 2_000_000
 export class Flusher {
   readonly #options: FlusherOptions
   readonly #alarm: Alarm
+  /** Undefined: leases have a fixed length. */
+  readonly #short: ShortLeases | undefined
+  #answeredAt = -Infinity
+  #hasHeldClaims = false
   #running = false
   /** The next flush became due while this one was still running. */
   #overdue = false
@@ -43,6 +58,8 @@ export class Flusher {
   constructor(options: FlusherOptions) {
     this.#options = options
     this.#alarm = new Alarm(options.clock, () => void this.#run())
+    const { longestLeaseMs } = options.settings
+    if (longestLeaseMs !== undefined) this.#short = new ShortLeases(options, longestLeaseMs)
   }
 
   /** Requests a flush within this many milliseconds. The earliest request wins. */
@@ -50,10 +67,28 @@ export class Flusher {
     if (!this.#closed) this.#alarm.ring(withinMs)
   }
 
+  /**
+   * Whether claims have to wait for a flush. After an outage, a claim would otherwise take the engine's own overdue
+   * webhooks, and send again what their lanes haven't saved.
+   */
+  holdsClaims(): boolean {
+    const { clock, writers } = this.#options
+    // flushes get through, so an overdue webhook is locked, and must not delay the others
+    if (clock.now() - this.#answeredAt < 2 * retryMs) return false
+    for (const { lease } of writers()) {
+      if (!lease.isOverdue) continue
+      if (!this.#hasHeldClaims) this.request(0)
+      this.#hasHeldClaims = true
+      return true
+    }
+    return false
+  }
+
   /** Anything not flushed by now is dropped. */
   close(): void {
     this.#closed = true
     this.#alarm.cancel()
+    this.#short?.ended()
   }
 
   async #run(): Promise<void> {
@@ -68,18 +103,29 @@ export class Flusher {
 
   /** Returns after how many milliseconds to flush again; null: no need. */
   async #flush(): Promise<number | null> {
-    const { clock, write, onError, leaseMs } = this.#options
+    const { clock, write, onError, settings } = this.#options
     const { flying, open, full } = this.#take()
     // a webhook with nothing to write still needs its lease renewed in time
-    const next = full ? 0 : open === 0 ? null : leaseMs / 4
+    let next = full ? 0 : open === 0 ? null : settings.leaseMs / 4
     if (flying.size === 0) return next
     const sentAt = clock.now()
+    const leaseMs = this.#short?.lengthMs ?? settings.leaseMs
+    this.#short?.sent()
     try {
-      const { held, busy } = await write([...flying.values()].map(({ outcomes }) => outcomes))
+      const { held, busy } = await write(
+        [...flying.values()].map(({ outcomes }) => outcomes),
+        leaseMs,
+      )
+      this.#answered(sentAt)
       for (const answer of held) {
         const { writer, outcomes } = flying.get(answer.webhookId)!
         flying.delete(answer.webhookId)
+        if (outcomes.renew) writer.lease.lengthMs = leaseMs
         writer.written(outcomes, answer, sentAt)
+        if (outcomes.release || !writer.lease.isOverdue) continue
+        // the answer took so long that it is no proof any more
+        writer.lease.ask()
+        next = 0
       }
       for (const id of busy) {
         flying.get(id)!.writer.notWritten()
@@ -89,9 +135,18 @@ export class Flusher {
       return busy.length > 0 ? Math.min(retryMs, next ?? retryMs) : next
     } catch (error) {
       onError(error)
-      for (const { writer } of flying.values()) writer.notWritten()
+      for (const { writer } of flying.values()) takeBack(writer, error)
       return retryMs
+    } finally {
+      this.#short?.ended()
     }
+  }
+
+  #answered(sentAt: number): void {
+    this.#answeredAt = this.#options.clock.now()
+    this.#short?.answered(this.#answeredAt - sentAt)
+    if (this.#hasHeldClaims) this.#options.onCaughtUp()
+    this.#hasHeldClaims = false
   }
 
   /** Takes as many outcomes as fit into one statement. The rest waits for the next one. */
@@ -101,14 +156,24 @@ export class Flusher {
     let size = 0
     for (const writer of this.#options.writers()) {
       open++
-      if (writer.lease.isOverdue) writer.lose()
-      const outcomes = size < fullFlush ? writer.takeOutcomes() : null
+      if (size >= fullFlush) continue
+      const outcomes = writer.takeOutcomes()
+      // it has nothing to save, and has waited too long for a read to renew its lease
+      if (outcomes === null && writer.lease.isOverdue) writer.lose()
       if (outcomes === null) continue
       flying.set(outcomes.webhookId, { writer, outcomes })
       size += sizeOf(outcomes)
     }
     return { flying, open, full: size >= fullFlush }
   }
+}
+
+/** An overdue writer outwaits an outage. But outcomes that the database refuses would fail every later flush too. */
+function takeBack(writer: Writer, error: unknown): void {
+  writer.notWritten()
+  if (!writer.lease.isOverdue) return
+  if (isMillraceError(error) && error.retryable) writer.lease.ask()
+  else writer.lose()
 }
 
 function sizeOf({ rows, log, formatRows }: WebhookOutcomes): number {
