@@ -1,3 +1,4 @@
+import { unquoted } from '../postgres/db/address/read-address.ts'
 import { builtConsole } from '../runtime/node/console/built-console.ts'
 import { loginLink } from '../runtime/node/console/login-link.ts'
 import { openBrowser } from '../runtime/node/console/open-browser.ts'
@@ -5,13 +6,14 @@ import { describeAttempt, describePush } from '../runtime/node/describe-attempt.
 import { tellLocalUrl } from '../runtime/node/local-url.ts'
 import { withLocalKeys } from '../runtime/node/local-keys.ts'
 import { createJsonLog, createTerminalLog } from '../runtime/node/log.ts'
-import { runProcess } from '../runtime/node/run-process.ts'
+import { runProcess, type ProcessOptions } from '../runtime/node/run-process.ts'
 import { welcome } from '../runtime/node/welcome.ts'
 import type { Ports } from '../base/ports/ports.ts'
 import { aborted } from '../base/ports/sleep.ts'
 import { createSystemPorts } from '../base/ports/system-ports.ts'
 import { required, type Settings } from '../admin/settings/settings.ts'
 import { warnOfUnknownSettings } from '../admin/settings/unknown-settings.ts'
+import { shortLease } from '../webhooks/engine/limits/settings.ts'
 import { warnOfIgnoredProxy } from '../webhooks/sending/ignored-proxy.ts'
 import { forDevelopment, isNamedByFile, originOf, settingsIn, startingEmbedded } from './chosen-database.ts'
 import type { Io } from './io.ts'
@@ -75,7 +77,11 @@ export async function runServe(
   const { host: hostname = '0.0.0.0', deliver = false } = flags
   const api = { port: settings.port, hostname }
   const consoleFolder = builtConsole((line) => ports.log.info({}, line))
-  await runProcess({ name: 'millrace serve', settings, ports, deliver, api, consoleFolder }, io.signal)
+  const engine = engineOf(io)
+  await runProcess(
+    { name: 'millrace serve', settings, ports, deliver, engine, api, consoleFolder },
+    io.signal,
+  )
 }
 
 /** Runs the worker for a VM, which delivers webhooks and fires schedules. Several can run on one database. */
@@ -83,7 +89,15 @@ export async function runForward(io: Io): Promise<void> {
   const ports = jsonPorts(io)
   const settings = settingsOf(io, ports)
   required(settings.databaseUrl, 'DATABASE_URL')
-  await runProcess({ name: 'millrace forwarder', settings, ports, deliver: true }, io.signal)
+  await runProcess(
+    { name: 'millrace forwarder', settings, ports, deliver: true, engine: engineOf(io) },
+    io.signal,
+  )
+}
+
+/** These commands run no code of users, which could block the process for longer than a short lease. */
+function engineOf({ env }: Io): ProcessOptions['engine'] {
+  return unquoted(env.MILLRACE_LEASE_MS?.trim() ?? '') === '' ? shortLease : {}
 }
 
 function settingsOf(io: Io, { log }: Ports, { port }: { port?: number } = {}): Settings {

@@ -24,6 +24,10 @@ DECLARE
   v_found record;
   v_ended uuid[];
 BEGIN
+  SELECT array_agg(l.token) INTO v_ended FROM "millrace"."webhook_leases" l WHERE l.ends_at <= now();
+  IF v_ended IS NOT NULL THEN
+    PERFORM "millrace"."grant_grace"(v_ended);
+  END IF;
   v_found := "millrace"."waiting_webhooks"("millrace"."known_formats"(p_key_ids), p_key_ids, true, NULL, NULL, p_limit, p_timeout_ms, p_horizons);
   p_horizons := v_found.p_horizons;
   o_ids := v_found.o_ids;
@@ -43,7 +47,6 @@ BEGIN
   IF v_found.o_stale <> '{}' THEN
     PERFORM "millrace"."move_in_backlog"(v_found.o_stale);
   END IF;
-  SELECT array_agg(l.token) INTO v_ended FROM "millrace"."webhook_leases" l WHERE l.ends_at <= now();
   -- forwarders that listen rarely read the backlog, so the claims of dead workers are kept for them while there is work
   IF v_ended IS NOT NULL THEN
     o_held := NOT "millrace"."review_leases"(v_ended, ARRAY(

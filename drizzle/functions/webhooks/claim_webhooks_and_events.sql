@@ -19,6 +19,7 @@
 -- or 4 if it has several events. p_limit is the maximum number of all others.
 --
 -- It leaves out webhooks with a format that p_key_ids doesn't list (W11), and says nothing about them: see known_formats.
+-- If p_key_ids lists 'short lease', its leases have a grace period: see grant_grace.
 --
 -- The other results:
 -- - o_pages: up to p_page_events events for each tenant's webhook, as tenant_pages returns them. That includes those that
@@ -144,6 +145,8 @@ DECLARE
   v_missed boolean := false;
   -- claims of which a lease may have ended
   v_ended uuid[];
+  -- their webhooks that were locked, and may not be taken before they have had a grace period
+  v_spared text[] := '{}';
   v_reviewed boolean := true;
   v_lease_until timestamptz;
 BEGIN
@@ -161,6 +164,9 @@ BEGIN
   o_held := false;
   IF NOT o_ours THEN
     RETURN;
+  END IF;
+  IF v_ended <> '{}' THEN
+    v_spared := "millrace"."grant_grace"(v_ended);
   END IF;
 
   IF p_all THEN
@@ -331,7 +337,7 @@ BEGIN
       -- same time would all want the same ones.
       v_has_room := CASE WHEN v_webhook.tenant IS NULL THEN v_shared_room
         WHEN v_is_new OR v_webhook.has_waited THEN v_tenant_room ELSE v_tenant_room - v_reserve END > 0;
-      IF v_has_room THEN
+      IF v_has_room AND v_webhook.id <> ALL (v_spared) THEN
         -- a row that has changed since has another ctid
         SELECT w.ctid = v_webhook.row INTO v_is_locked FROM "millrace"."webhooks" w WHERE w.ctid = v_webhook.row FOR UPDATE SKIP LOCKED;
       END IF;
@@ -402,8 +408,9 @@ BEGIN
     PERFORM "millrace"."lease_webhooks"(v_rows, p_token, v_lease_until);
     -- No horizon above an event that exists: if somebody sets the sequence back, the offsets after the last one are taken again.
     v_head := v_heads[cardinality(v_heads)];
-    INSERT INTO "millrace"."webhook_leases" (token, webhook_ids, held, ends_at, stream_id, horizon)
-      VALUES (p_token, v_ids, cardinality(v_ids), v_lease_until, v_streams[1], CASE WHEN v_head > 0 THEN least(v_horizons[1], v_head) END);
+    INSERT INTO "millrace"."webhook_leases" (token, webhook_ids, held, ends_at, stream_id, horizon, graced_ids)
+      VALUES (p_token, v_ids, cardinality(v_ids), v_lease_until, v_streams[1], CASE WHEN v_head > 0 THEN least(v_horizons[1], v_head) END,
+        CASE WHEN 'short lease' = ANY (p_key_ids) THEN '{}'::text[] END);
     o_webhooks := coalesce(
       CASE WHEN cardinality(v_ids) <= 10 AND 'webhook rows' = ANY (p_key_ids) THEN "millrace"."describe_few_webhooks"(v_ids, v_offsets, v_heads) END,
       "millrace"."describe_webhooks"(v_ids, v_offsets, v_heads));

@@ -76,7 +76,10 @@ export interface Settings {
   port: number
   /** False behind a pooler in transaction mode: only poll. Default: true. */
   listen: boolean
-  /** If a forwarder crashes, others take over its webhooks after this many milliseconds. Default: 30000. */
+  /**
+   * If a worker crashes, others take over its webhooks after this many milliseconds. Default: 30000. Without
+   * `MILLRACE_LEASE_MS`, the webhooks of `millrace forward` and `millrace serve --deliver` are taken over after 5 seconds.
+   */
   leaseMs: number
   /**
    * How often to poll if no wakes arrive: after `minMs`, then in doubling intervals up to `maxMs` while idle.

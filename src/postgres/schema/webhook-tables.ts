@@ -155,6 +155,8 @@ export function webhookTables(schema: PgSchema) {
     /** A stream that the claim looked at, and at most its horizon then. Later claims go on from there. */
     streamId: integer('stream_id'),
     horizon: bigint('horizon', { mode: 'number' }),
+    /** The webhooks that have had their grace period since the last renewal; null: these leases have none. */
+    gracedIds: text('graced_ids').array(),
   })
 
   const webhookSecrets = schema.table(

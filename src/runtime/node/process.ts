@@ -23,7 +23,10 @@ import { startSchedules } from './start-schedules.ts'
 import { workerName } from './worker-name.ts'
 
 /** The options of {@link startProcess}. */
-export interface ProcessSetup extends Pick<DeliverySetup, 'onAttempt' | 'onPush' | 'onClaim' | 'shared'> {
+export interface ProcessSetup extends Pick<
+  DeliverySetup,
+  'onAttempt' | 'onPush' | 'onClaim' | 'shared' | 'engine'
+> {
   /** False: it only listens, for requests that wait, and leaves all work to others. */
   deliver: boolean
   /** Whose jobs it runs. Default: none. */

@@ -18,7 +18,7 @@ import { startHttp, type Address, type RunningHttp } from './start-http.ts'
 import { createStartingApp } from './starting-app.ts'
 
 /** The options of {@link runProcess}. */
-export interface ProcessOptions extends Pick<DeliverySetup, 'onAttempt' | 'onPush'> {
+export interface ProcessOptions extends Pick<DeliverySetup, 'onAttempt' | 'onPush' | 'engine'> {
   /** The name in `pg_stat_activity`. */
   name: string
   settings: Settings

@@ -41,7 +41,7 @@ export async function startDatabase(
   options: ProcessOptions,
   { resources, stops, signal, lost, shared, check, join }: DatabaseSetup,
 ): Promise<RunningProcess | null> {
-  const { api, deliver, onAttempt, onPush } = options
+  const { api, deliver, onAttempt, onPush, engine } = options
   const { db, ports } = resources
   if (!(await awaitDatabase(db, ports, signal))) return null
   await prepareTables(resources, options, signal).catch((error: unknown) => {
@@ -51,7 +51,7 @@ export async function startDatabase(
   const { deployment, formats = resources.formats } = (await join?.()) ?? {}
   const withCode = { ...resources, formats }
   const running = await startProcess(withCode, {
-    ...{ deliver, onAttempt, onPush, shared, deployment },
+    ...{ deliver, onAttempt, onPush, engine, shared, deployment },
     async check() {
       await check?.()
       if (api === undefined) await assertEnvironment(db)

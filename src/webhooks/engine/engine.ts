@@ -237,7 +237,7 @@ export class Engine {
    */
   async claim(scope: ClaimScope): Promise<ClaimReport> {
     const { db, ports, environment, keyIds, formatKeys } = this.#options
-    const { maxLanes, leaseMs } = this.#options.settings
+    const { maxLanes, leaseMs, longestLeaseMs } = this.#options.settings
     const limit = maxLanes - this.#shared
     const tenantLimit = this.#tenants.roomFor(this.#tenantLanes)
     if ((limit <= 0 && tenantLimit <= 0) || this.#stopping || this.#flusher.holdsClaims()) return noRoom
@@ -253,6 +253,7 @@ export class Engine {
       routed,
       token,
       leaseMs,
+      isShort: longestLeaseMs !== undefined,
       limit,
       tenantLimit,
       environment,

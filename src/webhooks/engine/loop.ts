@@ -1,3 +1,4 @@
+import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import { warnOfRetry } from '../../base/ports/warn-of-retry.ts'
 import { foreignDatabaseNamed } from '../../postgres/db/translate-error.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
@@ -25,6 +26,8 @@ export interface LoopOptions {
 
 /** The pause after a failed claim. It doubles with each further failure, up to a minute. */
 const errorPauses = { minMs: 1_000, maxMs: 60_000 }
+/** The longest pause while the database can't be reached: it may be back at any moment, and without LISTEN, nothing says so. */
+const outagePauseMs = 2_000
 /**
  * If some of a stream's webhooks are being worked on here, a wake is most likely for them, and they are reading
  * already. The claim, for all others, waits a moment and serves several wakes.
@@ -62,10 +65,10 @@ export async function claimInLoop(options: LoopOptions): Promise<void> {
       gathering.beforeClaim()
       const report = await claimOrLog(engine, scope, ports)
       const now = ports.clock.now()
-      if (report === null || report === noRoom) scope.webhooks.forEach(wanted.webhook)
-      if (report === null) {
+      if (typeof report === 'string' || report === noRoom) scope.webhooks.forEach(wanted.webhook)
+      if (typeof report === 'string') {
         wanted.everything()
-        dueAt = now + backoff.next()
+        dueAt = now + Math.min(backoff.next(), report === 'outage' ? outagePauseMs : Infinity)
       } else {
         backoff.reset()
         onClaim?.(report)
@@ -76,7 +79,8 @@ export async function claimInLoop(options: LoopOptions): Promise<void> {
         }
         noteSkipped(scope, report, wanted)
         dueAt = report.nextDueInMs === null ? Infinity : now + Math.max(report.nextDueInMs, 0)
-        if (report.started > 0) waker.active()
+        // a worker that polls has to be near if the one that does the work is lost
+        if (report.started > 0 || report.elsewhere.length > 0) waker.active()
         told = tellForeign(report, told, ports)
         await gathering.afterClaim(report.more || report.full)
       }
@@ -131,12 +135,12 @@ async function claimOrLog(
   engine: Engine,
   scope: ClaimScope,
   ports: Pick<Ports, 'clock' | 'log'>,
-): Promise<ClaimReport | null> {
+): Promise<ClaimReport | 'outage' | 'error'> {
   try {
     return await engine.claim(scope)
   } catch (error) {
     warnOfRetry(ports, { err: error }, 'Could not claim webhooks; retrying')
-    return null
+    return isMillraceError(error) && error.code === 'DATABASE_UNAVAILABLE' ? 'outage' : 'error'
   }
 }
 

@@ -103,6 +103,7 @@ export function extendGrants(
     ...(routines.includes('keep_requests_2') ? grantsFor(needsOfAnswers, grants, schema) : []),
     ...(routines.includes('unrouted_streams') ? grantsFor(needsOfClaims, grants, schema) : []),
     ...(routines.includes('webhooks_behind') ? grantsFor(needsOfMonitoring, grants, schema) : []),
+    ...(routines.includes('grant_grace') ? grantsFor(needsOfGrace, grants, schema) : []),
   ].map(ifItExists)
 }
 
@@ -211,6 +212,9 @@ const needsOfMonitoring: Needs = {
     'first_event',
   ),
 }
+
+/** Claims now call a new function, which runs with the caller's privileges. */
+const needsOfGrace: Needs = { 'EXECUTE review_leases': toExecute('grant_grace') }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {
   return grants.flatMap((grant) =>

@@ -37,6 +37,8 @@ export interface ClaimRequest extends WorkerKeys {
   /** A new UUID that proves that the lease belongs to this worker; see {@link tokensOfWorker}. */
   token: string
   leaseMs: number
+  /** The leases get a grace period when they end. Default: false. */
+  isShort?: boolean
   /** The maximum number of webhooks without a tenant. */
   limit: number
   /** The limit for tenants' webhooks: each counts 3, or 4 if it has several events. Default: 3 × `limit`. */
@@ -222,7 +224,7 @@ export async function claimWebhooks(db: Db, request: ClaimRequest): Promise<Clai
       limit,
       tenantLimit,
       environment,
-      arrayLiteral(keyIdsOf(request)),
+      arrayLiteral(request.isShort === true ? [...keyIdsOf(request), 'short lease'] : keyIdsOf(request)),
       events,
       bytes,
       JSON.stringify(positions),

@@ -1,0 +1,119 @@
+import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { sleep } from '../../../src/base/ports/sleep.ts'
+import { shortLease } from '../../../src/webhooks/engine/limits/settings.ts'
+import { kindOf } from './support/counting-db.ts'
+import { createOutageScene, type OutageScene } from './support/outage-scene.ts'
+import { ageLeases, createWorld, type World } from './support/world.ts'
+
+let world: World
+let scene: OutageScene
+beforeEach(async () => {
+  world = await createWorld()
+  scene = await createOutageScene(world)
+})
+afterEach(() => world.close())
+
+/** The workers that begin a request in this time. */
+async function sendersIn(ms: number): Promise<string[]> {
+  return [...new Set((await scene.requestsIn(ms)).map(({ engine }) => engine))]
+}
+
+describe('a worker whose lease is overdue', () => {
+  it('sends nothing more, saves its outcomes after the outage, and goes on (W1, W5)', async () => {
+    const { network, wake } = await scene.start('holder', { leaseMs: 6_000 })
+    network.refuse()
+    await scene.pass(6_000)
+    expect(await sendersIn(3_000)).toEqual([])
+    network.heal()
+    // as when LISTEN is back before the next flush
+    wake('all')
+    expect(await sendersIn(1_000)).toEqual(['holder'])
+    expect(scene.repeats()).toEqual([])
+  })
+
+  it('gives up outcomes that the database refuses, so that they block no later ones', async () => {
+    await scene.start('holder', { leaseMs: 2_000 })
+    const [stored] = await world.sql<{ offset: string }>('select "offset" from millrace.webhooks')
+    await world.sql(
+      `alter table millrace.webhooks add constraint stuck check ("offset" <= ${stored!.offset})`,
+    )
+    await scene.pass(3_000)
+    await world.sql('alter table millrace.webhooks drop constraint stuck')
+    expect(await sendersIn(4_000)).toEqual(['holder'])
+    expect(scene.repeats()).not.toEqual([])
+  })
+})
+
+describe('a short lease', () => {
+  it('goes to another worker within six seconds, and the first sends nothing when it is back (W1, W5)', async () => {
+    const { network } = await scene.start('holder', shortLease)
+    await scene.start('other', {})
+    network.refuse()
+    expect(await sendersIn(6_000)).toEqual(['holder', 'other'])
+    network.heal()
+    expect(await sendersIn(2_000)).toEqual(['other'])
+  })
+
+  it('outlasts each outage, even if another worker reaches the database first (W1)', async () => {
+    const holder = await scene.start('holder', shortLease)
+    const other = await scene.start('other', {})
+    for (let outage = 0; outage < 2; outage++) {
+      for (const { network } of [holder, other]) network.refuse()
+      await scene.pass(7_000)
+      other.network.heal()
+      other.wake('all')
+      await scene.pass(500)
+      holder.network.heal()
+      expect(await sendersIn(3_000)).toEqual(['holder'])
+    }
+    expect(scene.repeats()).toEqual([])
+  })
+
+  it('outlasts a transaction that locks its webhook (W1)', async () => {
+    await scene.start('holder', shortLease)
+    const other = await scene.start('other', shortLease)
+    // the lock would hold this up
+    await ageLeases(world, 7_000)
+    const lock = await world.transaction('select from millrace.webhooks for update')
+    await scene.clock.advance(7_000)
+    await scene.settle()
+    await lock.query('rollback')
+    other.wake('all')
+    await scene.settle()
+    expect(await sendersIn(3_000)).toEqual(['holder'])
+    expect(scene.repeats()).toEqual([])
+  })
+
+  it('has its grace period with a drain too (W1)', async () => {
+    const { network } = await scene.start('holder', shortLease)
+    network.refuse()
+    await scene.pass(7_000)
+    await world.sql('update millrace.webhooks set due_at = now()')
+    const claim = `select o_ids as ids from millrace.claim_backlog_2(gen_random_uuid(), 30000, 1, null, '{}', '{}')`
+    expect(await world.sql(claim)).toEqual([{ ids: [] }])
+    await scene.pass(2_000)
+    expect(await world.sql(claim)).toEqual([{ ids: [expect.any(String)] }])
+  })
+
+  it('is renewed beside a flush that gets no answer, and delivery goes on (W1)', async () => {
+    const { counting } = await scene.start('holder', shortLease)
+    await scene.start('other', shortLease)
+    let flushes = 0
+    counting.before((text) =>
+      kindOf(text) === 'flush' && flushes++ === 0 ? new Promise(() => {}) : undefined,
+    )
+    await scene.pass(6_000)
+    expect(await sendersIn(1_000)).toEqual(['holder'])
+    expect(await sendersIn(3_000)).toEqual(['holder'])
+    expect(scene.repeats()).toEqual([])
+  })
+
+  it('grows while every answer of the database takes longer than it lasts (W1)', async () => {
+    const { counting } = await scene.start('holder', shortLease)
+    await scene.start('other', shortLease)
+    counting.after(() => sleep(scene.clock, 3_500))
+    await scene.pass(12_000)
+    expect(await sendersIn(2_000)).toEqual(['holder'])
+    expect(scene.repeats()).toEqual([])
+  })
+})
