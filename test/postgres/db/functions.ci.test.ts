@@ -505,6 +505,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('stalled_queues_and_events', 'infinity', 10, false)
     await call('with_answer', '{"answer_attempt_id":1}')
     await call('review_leases', [token], ['w'])
+    await call('grant_grace', [token])
     await call('end_leases', [token], [1])
     await call('write_deliveries', ['w'], rows, promote, log)
     for (const units of [null, ['k']]) await call('load_deliveries', ['w'], units, [0], 10, 10, 1000)
