@@ -460,6 +460,8 @@ BEGIN
   -- Look again after a second at webhooks that others were just claiming or changing.
   SELECT least(ceil(extract(epoch FROM least(min(l.ends_at), "millrace"."next_retry_at"(v_formats, now())) - clock_timestamp()) * 1000),
       CASE WHEN v_missed OR NOT v_reviewed THEN 1000 END)
-    INTO o_next_due_in_ms FROM "millrace"."webhook_leases" l WHERE l.ends_at > now();
+    INTO o_next_due_in_ms FROM "millrace"."webhook_leases" l
+    -- The caller claims again if it loses a lease. A look at the end of its own short one would cost most events a statement.
+    WHERE l.ends_at > now() AND (l.token <> p_token OR l.graced_ids IS NULL);
 END
 $$;

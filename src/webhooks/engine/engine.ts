@@ -237,7 +237,8 @@ export class Engine {
    */
   async claim(scope: ClaimScope): Promise<ClaimReport> {
     const { db, ports, environment, keyIds, formatKeys } = this.#options
-    const { maxLanes, leaseMs, longestLeaseMs } = this.#options.settings
+    const { maxLanes, longestLeaseMs } = this.#options.settings
+    const { leaseMs } = this.#flusher
     const limit = maxLanes - this.#shared
     const tenantLimit = this.#tenants.roomFor(this.#tenantLanes)
     if ((limit <= 0 && tenantLimit <= 0) || this.#stopping || this.#flusher.holdsClaims()) return noRoom
@@ -261,6 +262,7 @@ export class Engine {
       formatKeys,
     }
     const [claim] = await Promise.all([this.#ask(() => claimWebhooks(db, request)), this.#readAhead(scope)])
+    this.#flusher.took(ports.clock.now() - leasedAt)
     this.#options.onTime?.(claim.databaseMs, leasedAt)
     for (const [id, head] of claim.busy) {
       if (!this.wakeTo(id, head)) claim.elsewhere.push(id)
@@ -271,7 +273,7 @@ export class Engine {
     const tookAll = this.#tenants.claimed(claim.webhooks, tenantLimit) || shared >= limit
     if (tookAll) this.#places.expectMore()
     this.#routed.claimed(claim.routed)
-    await this.start(claim, token, leasedAt)
+    await this.start(claim, token, leasedAt, leaseMs)
     this.#passHeldUp()
     if (tookAll) this.#turns.ring(slowMs)
     for (const [streamId, active] of claim.activeOf)
@@ -382,6 +384,7 @@ export class Engine {
     { webhooks, installationId, unreadable, pages }: Leased,
     token: string,
     leasedAt: number,
+    leaseMs: number = this.leaseMs,
   ): Promise<void> {
     this.#tellUnreadable(unreadable)
     if (webhooks.length === 0) return
@@ -393,6 +396,7 @@ export class Engine {
       // the database has just moved the lease from the old lane to this one
       this.#lanes.get(webhook.id)?.lose()
       const lane = new Lane(webhook, token, leasedAt, services)
+      lane.lease.lengthMs = leaseMs
       this.#lanes.set(webhook.id, lane)
       if (webhook.tenant === null) this.#shared++
       else this.#tenants.add(lane)

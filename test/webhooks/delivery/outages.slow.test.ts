@@ -84,6 +84,19 @@ describe('a short lease', () => {
     expect(scene.repeats()).toEqual([])
   })
 
+  it("costs a tenant's lone event no claim when it would have ended", async () => {
+    await world.sql('delete from millrace.webhooks')
+    await world.webhook({ tenant: 'acme' })
+    const { counting, wake } = await scene.start('holder', shortLease)
+    await world.publishFor(['acme'])
+    const { length } = counting.statements
+    wake('all')
+    await scene.settle()
+    await scene.pass(6_000)
+    expect(scene.history).toHaveLength(1)
+    expect(counting.statements.slice(length).map(kindOf)).toEqual(['claim', 'flush'])
+  })
+
   it('has its grace period with a drain too (W1)', async () => {
     const { network } = await scene.start('holder', shortLease)
     network.refuse()

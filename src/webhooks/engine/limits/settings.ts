@@ -2,8 +2,8 @@
 export interface EngineSettings {
   leaseMs: number
   /**
-   * @internal Makes `leaseMs` a short lease, which only a lost worker lets end. It grows up to this length while the
-   * database answers slowly, and it has a grace period: see grant_grace.sql. Default: the lease is exactly `leaseMs`.
+   * @internal Makes `leaseMs` a short lease, which only a lost worker lets end. It grows up to this length while
+   * statements are slow, and it has a grace period: see grant_grace.sql. Default: the lease is exactly `leaseMs`.
    */
   longestLeaseMs?: number | undefined
   /** Concurrent requests to one webhook. */

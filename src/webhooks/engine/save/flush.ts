@@ -62,6 +62,16 @@ export class Flusher {
     if (longestLeaseMs !== undefined) this.#short = new ShortLeases(options, longestLeaseMs)
   }
 
+  /** The length for the next claim or renewal. */
+  get leaseMs(): number {
+    return this.#short?.lengthMs ?? this.#options.settings.leaseMs
+  }
+
+  /** Call this with the round trip of a claim: a short lease grows with it. */
+  took(ms: number): void {
+    this.#short?.took(ms)
+  }
+
   /** Requests a flush within this many milliseconds. The earliest request wins. */
   request(withinMs: number): void {
     if (!this.#closed) this.#alarm.ring(withinMs)
@@ -109,14 +119,14 @@ export class Flusher {
     let next = full ? 0 : open === 0 ? null : settings.leaseMs / 4
     if (flying.size === 0) return next
     const sentAt = clock.now()
-    const leaseMs = this.#short?.lengthMs ?? settings.leaseMs
+    const { leaseMs } = this
     this.#short?.sent()
     try {
       const { held, busy } = await write(
         [...flying.values()].map(({ outcomes }) => outcomes),
         leaseMs,
       )
-      this.#answered(sentAt)
+      this.#answered()
       for (const answer of held) {
         const { writer, outcomes } = flying.get(answer.webhookId)!
         flying.delete(answer.webhookId)
@@ -138,13 +148,14 @@ export class Flusher {
       for (const { writer } of flying.values()) takeBack(writer, error)
       return retryMs
     } finally {
+      this.took(clock.now() - sentAt)
       this.#short?.ended()
     }
   }
 
-  #answered(sentAt: number): void {
+  #answered(): void {
     this.#answeredAt = this.#options.clock.now()
-    this.#short?.answered(this.#answeredAt - sentAt)
+    this.#short?.answered()
     if (this.#hasHeldClaims) this.#options.onCaughtUp()
     this.#hasHeldClaims = false
   }

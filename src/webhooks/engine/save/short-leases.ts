@@ -1,17 +1,16 @@
 import { Alarm } from '../../../base/ports/alarm.ts'
 import type { FlusherOptions } from './flush.ts'
 
-/** A lease lasts for at least this many round trips of a flush. */
+/** A lease lasts for at least this many round trips of a recent statement. */
 const roundTrips = 4
 
 /** Keeps short leases from ending while their worker is alive, but its flushes are slow or one of them hangs. */
 export class ShortLeases {
-  /** The length for the next renewal. */
-  lengthMs: number
   readonly #options: FlusherOptions
   readonly #longestMs: number
   readonly #alarm: Alarm
-  #lastTookMs = 0
+  /** No lease ends before this time. So a renewal never shortens one, which other workers would not notice. */
+  #slowUntil = -Infinity
   /** When the first flush was sent after the last answer; null: none was. */
   #unansweredSince: number | null = null
   /** Identifies the flush that is under way; null: none is. */
@@ -20,23 +19,31 @@ export class ShortLeases {
   constructor(options: FlusherOptions, longestMs: number) {
     this.#options = options
     this.#longestMs = longestMs
-    this.lengthMs = options.settings.leaseMs
     this.#alarm = new Alarm(options.clock, () => void this.#renewBeside())
+  }
+
+  /** The length for the next claim or renewal. */
+  get lengthMs(): number {
+    const { clock, settings } = this.#options
+    return Math.max(settings.leaseMs, Math.ceil(this.#slowUntil - clock.now()))
   }
 
   /** A flush was sent. */
   sent(): void {
     this.#flush = {}
     this.#unansweredSince ??= this.#options.clock.now()
-    this.#alarm.ring(this.lengthMs / 4)
+    this.#alarm.ring(this.#options.settings.leaseMs / 4)
   }
 
-  /** The flush was answered. It takes two slow ones to make leases longer, because a single one was probably an outage. */
-  answered(tookMs: number): void {
-    const neededMs = Math.ceil(roundTrips * Math.min(tookMs, this.#lastTookMs))
-    this.lengthMs = Math.min(Math.max(neededMs, this.#options.settings.leaseMs), this.#longestMs)
-    this.#lastTookMs = tookMs
+  /** The flush was answered. */
+  answered(): void {
     this.#unansweredSince = null
+  }
+
+  /** A statement has taken this long, because the database is slow or this process is short of CPU time. */
+  took(ms: number): void {
+    const neededMs = Math.min(roundTrips * ms, this.#longestMs)
+    this.#slowUntil = Math.max(this.#slowUntil, this.#options.clock.now() + neededMs)
   }
 
   /** The flush has ended, with or without an answer. */
@@ -47,13 +54,13 @@ export class ShortLeases {
 
   /** A flush on a silent connection is only repeated after the leases would have ended. So another connection renews them. */
   async #renewBeside(): Promise<void> {
-    const { clock } = this.#options
+    const { clock, settings } = this.#options
     const flush = this.#flush
     // a worker that can't save leaves its webhooks to one that can
-    if (clock.now() + this.lengthMs - this.#unansweredSince! > this.#longestMs) return
+    if (clock.now() - this.#unansweredSince! > this.#longestMs / 2) return
     // the flush reports what is wrong with the database
     await this.#renew().catch(() => {})
-    if (this.#flush === flush) this.#alarm.ring(this.lengthMs / 4)
+    if (this.#flush === flush) this.#alarm.ring(settings.leaseMs / 4)
   }
 
   async #renew(): Promise<void> {
@@ -65,6 +72,7 @@ export class ShortLeases {
     const { lengthMs } = this
     const sentAt = clock.now()
     const { held } = await writeBeside(renewals, lengthMs)
+    this.took(clock.now() - sentAt)
     for (const { webhookId, state, version } of held) {
       const n = places.get(webhookId)!
       // only a flush can tell the lane of a pause or a change
