@@ -2,9 +2,9 @@ import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { keptHeaders } from './answer-headers.ts'
 import { loggedBody, readAnswerText } from './answer-text.ts'
 import { createCancel, type Cancel } from './cancel.ts'
-import { startDeadline } from './deadline.ts'
+import { startDeadline, type Deadline } from './deadline.ts'
 import { forbiddenTarget, spelledHeaders } from './send-request.ts'
-import { toSendFailure } from './send-error.ts'
+import { knownReasonOf, notHttp, toSendFailure } from './send-error.ts'
 import type { SendAnswer, Sender, SendRequest, SendResult } from './sender.ts'
 import { checkTargetUrl, type TargetPolicy } from './target-url.ts'
 
@@ -44,41 +44,63 @@ async function send(request: SendRequest, options: FetchSenderOptions, closing: 
   const check = checkTargetUrl(request.url, options.policy)
   if (!check.ok) return forbiddenTarget(check.reason)
   const deadline = startDeadline(request.timeoutMs, [request.cancel, closing])
+  const post = (): Promise<Response> =>
+    deadline.race(startRequest(check.url, request, options, deadline.signal))
+  let isRepeat = false
   try {
-    const answer = await deadline.race(exchange(check.url, request, options, deadline.signal))
+    const response = await post().catch((error: unknown) => {
+      isRepeat = lostKeptConnection(error)
+      return isRepeat ? post() : Promise.reject(error)
+    })
+    const answer = await readAnswer(response, request, deadline)
     return { kind: 'answer', ...answer, durationMs: nowMs() - startMs }
   } catch (error) {
-    return toSendFailure(error, deadline.ended(), request.timeoutMs, nowMs() - startMs)
+    // workerd's errors have no codes, and don't say how far the request got
+    const mayHaveArrived = isRepeat || knownReasonOf(error) === undefined
+    return toSendFailure(error, deadline.ended(), request.timeoutMs, nowMs() - startMs, mayHaveArrived)
   } finally {
     deadline.clear()
   }
 }
 
-async function exchange(
+function startRequest(
   url: URL,
   request: SendRequest,
   // destructured: some runtimes refuse to run fetch as a method of another object
   { fetch }: FetchSenderOptions,
   signal: AbortSignal,
-): Promise<Omit<SendAnswer, 'kind' | 'durationMs'>> {
-  const headers = spelledHeaders(request)
+): Promise<Response> {
   // the type also allows shared memory, which we never pass
-  const sent = request.body as string | Uint8Array<ArrayBuffer>
-  const post = (): Promise<Response> =>
-    fetch(url.href, { method: 'POST', headers, body: sent, redirect: 'manual', signal })
-  const response = await post().catch((error: unknown) =>
-    lostKeptConnection(error) ? post() : Promise.reject(error),
-  )
-  const body = await readBody(response)
-  const location = response.headers.get('location') ?? undefined
-  const challengeResponse = response.headers.get('webhook-challenge-response') ?? undefined
-  return {
-    status: statusOf(response),
-    retryAfter: response.headers.get('retry-after'),
-    location,
-    challengeResponse,
-    headers: request.keepsHeaders ? keptHeaders(response.headers) : undefined,
+  const body = request.body as string | Uint8Array<ArrayBuffer>
+  return fetch(url.href, {
+    method: 'POST',
+    headers: spelledHeaders(request),
     body,
+    redirect: 'manual',
+    signal,
+  })
+}
+
+async function readAnswer(
+  response: Response,
+  request: SendRequest,
+  deadline: Deadline,
+): Promise<Omit<SendAnswer, 'kind' | 'durationMs'>> {
+  const { headers, body } = response
+  const status = statusOf(response)
+  // workerd passes on any number, and takes an interim response for the final one
+  if (status < 200 || status > 999) {
+    body?.cancel().catch(() => {})
+    throw notHttp()
+  }
+  const text = body === null ? '' : await readAnswerText(chunksOf(body, deadline))
+  return {
+    status,
+    retryAfter: headers.get('retry-after'),
+    location: headers.get('location') ?? undefined,
+    challengeResponse: headers.get('webhook-challenge-response') ?? undefined,
+    headers: request.keepsHeaders ? keptHeaders(headers) : undefined,
+    body: loggedBody(headers.get('content-encoding'), () => text),
   }
 }
 
@@ -93,17 +115,20 @@ function statusOf(response: Response): number {
   return response.type === 'opaqueredirect' ? 302 : response.status
 }
 
-async function readBody(response: Response): Promise<string> {
-  const text = response.body === null ? '' : await readAnswerText(chunksOf(response.body))
-  return loggedBody(response.headers.get('content-encoding'), () => text)
-}
-
-async function* chunksOf(stream: ReadableStream<Uint8Array>): AsyncGenerator<Uint8Array> {
+/** Ends early if the body breaks off or outlasts the deadline: the status stands either way. */
+async function* chunksOf(stream: ReadableStream<Uint8Array>, deadline: Deadline): AsyncGenerator<Uint8Array> {
   const reader = stream.getReader()
+  // not awaited: a receiver that never stops sending may never confirm
+  const stop = (): void => void reader.cancel().catch(() => {})
+  const read = (): Promise<Uint8Array | undefined> =>
+    reader.read().then(
+      ({ value }) => value,
+      () => undefined,
+    )
+  deadline.signal.addEventListener('abort', stop)
   try {
-    for (let next = await reader.read(); !next.done; next = await reader.read()) yield next.value
+    for (let chunk = await read(); chunk !== undefined; chunk = await read()) yield chunk
   } finally {
-    // not awaited: a receiver that never stops sending may never confirm
-    reader.cancel().catch(() => {})
+    stop()
   }
 }

@@ -2,12 +2,16 @@ import type * as undici from 'undici'
 import { createLinkedList, type Link } from './linked-list.ts'
 import { socketLimit } from './node-descriptors.ts'
 import { Client } from './node-undici.ts'
+import { Wire } from './node-wire.ts'
 
 export interface Connection {
   readonly origin: string
   readonly client: Client
+  readonly wire: Wire
   /** Its socket was kept open after an answer, so the receiver may have closed it since. */
   keptAlive: boolean
+  /** When the first request on its socket began, by the sender's clock. */
+  firstUsedAtMs: number
   /** Its position among the idle connections; null: it is in use. */
   idle: Link<Connection> | null
   /** The same among those of the whole process. */
@@ -41,7 +45,10 @@ const ofProcess = { count: 0, idle: createLinkedList<() => void>() }
  *
  * @param maxIdle beyond this number, the connection that has been idle the longest is closed
  */
-export function createConnections(options: undici.Client.Options, maxIdle: () => number): Connections {
+export function createConnections(
+  options: undici.Client.Options & { connect?: undici.buildConnector.connector },
+  maxIdle: () => number,
+): Connections {
   /** `idle`: the one that was used last comes last. `count` includes those in use. */
   const origins = new Map<string, { idle: Connection[]; count: number }>()
   const all = new Set<Connection>()
@@ -66,10 +73,13 @@ export function createConnections(options: undici.Client.Options, maxIdle: () =>
 
   function open(name: string): Connection {
     if (ofProcess.count++ >= socketLimit()) ofProcess.idle.first?.value()
+    const wire = new Wire()
     const connection: Connection = {
       origin: name,
-      client: new Client(name, options),
+      client: new Client(name, { ...options, connect: options.connect && wire.around(options.connect) }),
+      wire,
       keptAlive: false,
+      firstUsedAtMs: 0,
       idle: null,
       idleInProcess: null,
     }

@@ -1,12 +1,14 @@
 import type { Dispatcher } from 'undici'
 import { keptHeaders } from './answer-headers.ts'
 import { collectAnswer, loggedBody, type AnswerCollector } from './answer-text.ts'
+import { isWornOut } from './connection-age.ts'
 import type { Link, LinkedList } from './linked-list.ts'
 import type { Connection, Connections } from './node-connections.ts'
 import type { Deadlines, RunningDeadline } from './node-deadlines.ts'
-import { reasonOf, toSendFailure, type AttemptEnd } from './send-error.ts'
+import type { ResponseHead } from './response-head.ts'
+import { toSendFailure, type AttemptEnd } from './send-error.ts'
 import { spelledHeaders } from './send-request.ts'
-import type { SendRequest, SendResult } from './sender.ts'
+import type { SendAnswer, SendRequest, SendResult } from './sender.ts'
 
 /** The parts of a target URL that a request needs, parsed once. */
 export interface Destination {
@@ -44,12 +46,8 @@ export class Exchange implements Dispatcher.DispatchHandler {
   #controller: Dispatcher.DispatchController | null = null
   #path = ''
   #connection: Connection | null = null
-  #status = 0
-  #retryAfter: string | null = null
-  #location: string | undefined
-  #challengeResponse: string | undefined
-  #encoding: string | null = null
-  #headers: Record<string, string> | undefined
+  /** null: the request hasn't been written to any connection. */
+  #head: ResponseHead | null = null
 
   constructor(request: SendRequest, shared: Exchanges) {
     this.#request = request
@@ -77,31 +75,29 @@ export class Exchange implements Dispatcher.DispatchHandler {
 
   onRequestStart(controller: Dispatcher.DispatchController): void {
     this.#controller = controller
-    if (this.#settle === null) controller.abort(new Error('the attempt is over'))
-  }
-
-  onResponseStart(
-    ...[, status, headers]: Parameters<NonNullable<Dispatcher.DispatchHandler['onResponseStart']>>
-  ): void {
-    this.#status = status
-    this.#retryAfter = firstOf(headers['retry-after'])
-    this.#location = firstOf(headers.location) ?? undefined
-    this.#challengeResponse = headers['webhook-challenge-response']?.toString()
-    this.#encoding = firstOf(headers['content-encoding'])
-    if (this.#request.keepsHeaders) this.#headers = keptHeaders(Object.entries(headers))
+    const connection = this.#connection
+    if (this.#settle === null || connection === null)
+      return controller.abort(new Error('the attempt is over'))
+    if (!connection.keptAlive) connection.firstUsedAtMs = this.#startMs
+    this.#head = connection.wire.expectResponse()
   }
 
   onResponseData(controller: Dispatcher.DispatchController, chunk: Uint8Array): void {
     this.#answer ??= collectAnswer()
     if (this.#answer.add(chunk)) return
-    this.#succeed()
+    this.#conclude(null, null)
     controller.abort(new Error('the rest of the answer is not read'))
   }
 
   onResponseEnd(): void {
-    if (this.#connection !== null) this.#shared.connections.giveBack(this.#connection)
+    const connection = this.#connection
+    if (connection === null) return
+    const { connections } = this.#shared
+    const ageMs = this.#startMs - connection.firstUsedAtMs
+    if (connection.wire.isReusable && !isWornOut(ageMs, this.#head!.status)) connections.giveBack(connection)
+    else connections.discard(connection)
     this.#connection = null
-    this.#succeed()
+    this.#conclude(null, null)
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {
@@ -110,11 +106,10 @@ export class Exchange implements Dispatcher.DispatchHandler {
     const { connections } = this.#shared
     connections.discard(connection)
     this.#connection = null
-    const isUnanswered = this.#settle !== null && this.#status === 0
+    const isUnanswered = this.#settle !== null && !this.#head?.status
     // the receiver may have closed it as idle while the request was on its way, and its other idle ones too
-    if (isUnanswered && connection.keptAlive && reasonOf(error) === 'reset')
-      this.#sendOn(connections.open(connection.origin))
-    else this.#fail(error, null)
+    if (isUnanswered && connection.keptAlive) this.#sendOn(connections.open(connection.origin))
+    else this.#conclude(error, null)
   }
 
   #sendOn(connection: Connection): void {
@@ -126,34 +121,20 @@ export class Exchange implements Dispatcher.DispatchHandler {
     )
   }
 
-  #succeed(): void {
-    const body = loggedBody(this.#encoding, () => this.#answer?.text() ?? '')
-    const durationMs = this.#shared.nowMs() - this.#startMs
-    this.#finish({
-      kind: 'answer',
-      status: this.#status,
-      retryAfter: this.#retryAfter,
-      location: this.#location,
-      challengeResponse: this.#challengeResponse,
-      headers: this.#headers,
-      body,
-      durationMs,
-    })
-  }
-
   /** Aborts what is still open of the exchange. */
   #end(how: AttemptEnd): void {
-    this.#fail(null, how)
+    this.#conclude(null, how)
     this.#controller?.abort(new Error('the attempt is over'))
   }
 
-  #fail(error: Error | null, how: AttemptEnd | null): void {
-    this.#finish(toSendFailure(error, how, this.#request.timeoutMs, this.#shared.nowMs() - this.#startMs))
-  }
-
-  /** Only the first call counts. */
-  #finish(result: SendResult): void {
+  /** Once a status has come, it is the result, however the rest of the response ends. */
+  #conclude(error: Error | null, how: AttemptEnd | null): void {
     if (this.#settle === null) return
+    const head = this.#head
+    const durationMs = this.#shared.nowMs() - this.#startMs
+    const result = head?.status
+      ? this.#answerOf(head, durationMs)
+      : toSendFailure(error, how, this.#request.timeoutMs, durationMs, head !== null)
     const settle = this.#settle
     this.#settle = null
     this.#shared.deadlines.clear(this.#deadline)
@@ -161,8 +142,17 @@ export class Exchange implements Dispatcher.DispatchHandler {
     if (this.#link !== null) this.#request.cancel?.delete(this.#link)
     settle(result)
   }
-}
 
-function firstOf(value: string | string[] | undefined): string | null {
-  return (Array.isArray(value) ? value[0] : value) ?? null
+  #answerOf(head: ResponseHead, durationMs: number): SendAnswer {
+    return {
+      kind: 'answer',
+      status: head.status,
+      retryAfter: head.first('retry-after') ?? null,
+      location: head.first('location'),
+      challengeResponse: head.all('webhook-challenge-response'),
+      headers: this.#request.keepsHeaders ? keptHeaders(head.headers) : undefined,
+      body: loggedBody(head.first('content-encoding') ?? null, () => this.#answer?.text() ?? ''),
+      durationMs,
+    }
+  }
 }

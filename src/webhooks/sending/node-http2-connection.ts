@@ -15,6 +15,8 @@ export interface Http2Connection {
   ready: Promise<ClientHttp2Session>
   /** It was kept open after an answer, so the peer may have closed it since. */
   keptAlive: boolean
+  /** When it was opened, by the sender's clock. */
+  openedAtMs: number
   /** Whether the connection has ended, and not just one of its streams. */
   lost(): boolean
   /** Bytes received since it opened. */
@@ -43,7 +45,12 @@ export interface Http2Connection {
  * @param forget called once, when it takes no more requests
  */
 export function createHttp2Connection(
-  { origin, opening, expectedLimit }: { origin: string; opening: Promise<Socket>; expectedLimit: number },
+  {
+    origin,
+    opening,
+    expectedLimit,
+    openedAtMs,
+  }: { origin: string; opening: Promise<Socket>; expectedLimit: number; openedAtMs: number },
   forget: () => void,
 ): Http2Connection {
   let socket: Socket | null = null
@@ -85,6 +92,7 @@ export function createHttp2Connection(
   return {
     ready,
     keptAlive: false,
+    openedAtMs,
     lost: () => session?.destroyed === true || socket?.destroyed === true,
     heardBytes,
     users: () => users,
@@ -117,7 +125,12 @@ function watchSilence(heardBytes: () => number): (waiting: boolean) => boolean {
 
 function startSession(origin: string, socket: Socket): ClientHttp2Session {
   if ((socket as TLSSocket).alpnProtocol !== 'h2') throw refuse(socket, noHttp2())
-  return connect(origin, { createConnection: () => socket, settings: { enablePush: false } })
+  // by default, Node resets a stream whose response has more than 128 headers
+  return connect(origin, {
+    createConnection: () => socket,
+    settings: { enablePush: false },
+    maxHeaderListPairs: 2_000,
+  })
 }
 
 function noHttp2(): Error {

@@ -1,4 +1,5 @@
 import type { Socket } from 'node:net'
+import { isWornOut } from './connection-age.ts'
 import { createHttp2Connection, type Http2Connection } from './node-http2-connection.ts'
 import { createGuardedConnector, type TargetGuardOptions } from './node-target-guard.ts'
 
@@ -13,13 +14,15 @@ export interface Http2Connections {
   pick(url: URL): Http2Connection
   /** Whether {@link Http2Connections.pick} would return one with room. */
   hasRoom(url: URL): boolean
+  /** Notes a response, after which the connection may be too old for more requests. */
+  answered(connection: Http2Connection, status: number): void
   /** Stops using the connections to an origin that were kept alive. */
   renew(url: URL): void
   /** Ends them all. */
   end(): void
 }
 
-export function createHttp2Connections(options: TargetGuardOptions): Http2Connections {
+export function createHttp2Connections(options: TargetGuardOptions, nowMs: () => number): Http2Connections {
   const connector = createGuardedConnector({ ...options, connectTimeoutMs, http2: true })
   /** The connections that take requests. */
   const origins = new Map<string, Http2Connection[]>()
@@ -45,7 +48,7 @@ export function createHttp2Connections(options: TargetGuardOptions): Http2Connec
     const others = origins.get(origin) ?? []
     const expectedLimit = others[0]?.limit() ?? Infinity
     const connection: Http2Connection = createHttp2Connection(
-      { origin, opening: connect(url), expectedLimit },
+      { origin, opening: connect(url), expectedLimit, openedAtMs: nowMs() },
       () => forget(origin, connection),
     )
     origins.set(origin, [...others, connection])
@@ -71,6 +74,9 @@ export function createHttp2Connections(options: TargetGuardOptions): Http2Connec
     hasRoom(url) {
       const some = usable(url)
       return some.length < maxPerOrigin || some.some((connection) => connection.free())
+    },
+    answered(connection, status) {
+      if (isWornOut(nowMs() - connection.openedAtMs, status)) connection.retire()
     },
     renew({ origin }) {
       for (const connection of origins.get(origin) ?? []) if (connection.keptAlive) connection.retire()

@@ -13,6 +13,12 @@ export type Answer = Omit<SendAnswer, 'kind' | 'durationMs'>
 /** The work's result, or a rejection at the deadline. */
 type Race = <Result>(work: Promise<Result>) => Promise<Result>
 
+/** How far an exchange got. */
+interface Progress {
+  /** The request was written to a connection. */
+  mayHaveArrived: boolean
+}
+
 interface Limits {
   deadline: Deadline
   race: Race
@@ -30,6 +36,7 @@ export async function exchange(
   url: URL,
   request: SendRequest,
   deadline: Deadline,
+  progress: Progress,
 ): Promise<Answer> {
   // shared by all waits: each would add a listener to the deadline's signal
   const over = deadline.race(new Promise<never>(() => {}))
@@ -38,14 +45,17 @@ export async function exchange(
   for (let refusals = 0, losses = 0; ;) {
     deadline.signal.throwIfAborted()
     const connection = connections.pick(url)
-    const outcome = await visit(connection, connections, url, request, { deadline, race })
+    const outcome = await visit(connection, connections, url, request, { deadline, race }, progress)
     if (outcome === 'elsewhere') continue
     if (outcome === 'lost') {
       if (++losses > 1) throw connectionReset('the connection closed before the answer')
       connections.renew(url)
       continue
     }
-    if (outcome !== 'refused') return outcome
+    if (outcome !== 'refused') {
+      connections.answered(connection, outcome.status)
+      return outcome
+    }
     if (++refusals > maxRefusals) throw connectionReset('the receiver refused the request')
   }
 }
@@ -56,6 +66,7 @@ async function visit(
   url: URL,
   request: SendRequest,
   { deadline, race }: Limits,
+  progress: Progress,
 ): Promise<Answer | 'elsewhere' | 'refused' | 'lost'> {
   let heardBytes = connection.heardBytes()
   connection.enter()
@@ -67,6 +78,7 @@ async function visit(
     heardBytes = connection.heardBytes()
     const path = url.pathname + url.search
     const stream = session.request({ ...prepareHeaders(request.headers), ':method': 'POST', ':path': path })
+    progress.mayHaveArrived = true
     return await answerOn(stream, connection, request, { deadline, race })
   } finally {
     // nothing else reveals a path that drops everything
@@ -81,61 +93,56 @@ async function answerOn(
   { body, keepsHeaders = false }: SendRequest,
   { deadline, race }: Limits,
 ): Promise<Answer | 'refused' | 'lost'> {
-  let mayBeStale = connection.keptAlive
-  stream.once('response', () => {
-    mayBeStale = false
-    connection.keptAlive = true
-  })
+  const mayBeStale = connection.keptAlive
+  stream.once('response', () => void (connection.keptAlive = true))
+  const { ended, answer } = readAnswer(stream, keepsHeaders)
   try {
-    const answer = readAnswer(stream, keepsHeaders)
     stream.end(body)
-    return await race(answer)
+    return await race(ended)
   } catch (error) {
+    // the status stands, even if the body breaks off or never ends
+    const partial = answer()
+    if (partial !== null) return partial
     const isRefused = connection.refused(stream)
     if (deadline.ended() !== null || !(isRefused || (mayBeStale && connection.lost()))) throw error
     connection.retire()
     return isRefused ? 'refused' : 'lost'
   } finally {
+    if (stream.rstCode === constants.NGHTTP2_PROTOCOL_ERROR) connection.retire()
     // a finished stream needs no reset, and peers limit how many they accept
     if (!stream.readableEnded || !stream.writableFinished) stream.close(constants.NGHTTP2_CANCEL)
   }
 }
 
-/** Rejects with `ECONNRESET` when the answer is cut short, unless we stopped reading it. */
-function readAnswer(stream: ClientHttp2Stream, keepsHeaders: boolean): Promise<Answer> {
+/** `ended` resolves with the end of the body, or once we have enough of it. `answer` is what has come so far. */
+function readAnswer(
+  stream: ClientHttp2Stream,
+  keepsHeaders: boolean,
+): { ended: Promise<Answer>; answer(): Answer | null } {
   const collected = collectAnswer()
-  let headers: IncomingHttpHeaders & { ':status'?: number } = {}
-  let bytes = 0
-  const answer = (): Answer => ({
-    status: Number(headers[':status']),
-    retryAfter: headers['retry-after'] ?? null,
-    location: headers.location,
-    challengeResponse: headers['webhook-challenge-response']?.toString(),
-    headers: keepsHeaders ? keptHeaders(Object.entries(headers)) : undefined,
-    body: loggedBody(headers['content-encoding'] ?? null, collected.text),
-  })
-  return new Promise((resolve, reject) => {
+  let headers: (IncomingHttpHeaders & { ':status'?: number }) | null = null
+  const answer = (): Answer | null =>
+    headers && {
+      status: Number(headers[':status']),
+      retryAfter: headers['retry-after'] ?? null,
+      location: headers.location,
+      challengeResponse: headers['webhook-challenge-response']?.toString(),
+      headers: keepsHeaders ? keptHeaders(Object.entries(headers)) : undefined,
+      body: loggedBody(headers['content-encoding'] ?? null, collected.text),
+    }
+  const ended = new Promise<Answer>((resolve, reject) => {
+    const end = (): void => {
+      const whole = answer()
+      if (whole !== null) resolve(whole)
+    }
     stream.on('response', (came) => void (headers = came))
     stream.on('data', (chunk: Uint8Array) => {
-      bytes += chunk.length
-      if (!collected.add(chunk)) resolve(answer())
+      if (!collected.add(chunk)) end()
     })
-    stream.on('end', () => {
-      if (isWhole(stream, headers, bytes)) resolve(answer())
-    })
+    stream.on('end', end)
     // the promise has reported it; later errors concern nobody
     stream.on('error', reject)
-    stream.on('close', () => reject(connectionReset('the connection closed in the middle of the answer')))
+    stream.on('close', () => reject(connectionReset('the connection closed before the answer')))
   })
-}
-
-/**
- * Node ends the body of a broken stream like that of a complete one. A complete body ends while the stream is open, or
- * has the announced length, or at least ends without an error.
- */
-function isWhole(stream: ClientHttp2Stream, headers: IncomingHttpHeaders, bytes: number): boolean {
-  if (headers[':status'] === undefined) return false
-  if (!stream.closed || stream.endAfterHeaders) return true
-  const announced = headers['content-length']
-  return announced === undefined ? stream.rstCode === constants.NGHTTP2_NO_ERROR : bytes === Number(announced)
+  return { ended, answer }
 }

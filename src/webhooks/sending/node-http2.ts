@@ -2,7 +2,6 @@ import { createCancel } from './cancel.ts'
 import { startDeadline } from './deadline.ts'
 import { createHttp2Connections } from './node-http2-connections.ts'
 import { exchange } from './node-http2-exchange.ts'
-import type { TargetGuardOptions } from './node-target-guard.ts'
 import { forbiddenTarget } from './send-request.ts'
 import { toSendFailure } from './send-error.ts'
 import type { Sender, SendRequest, SendResult } from './sender.ts'
@@ -13,8 +12,8 @@ import { checkTargetUrl } from './target-url.ts'
  * A sender for HTTP/2 only, with many requests at once on one connection and the same guard as for HTTP/1.1. It uses
  * Node's own client: undici 7 sends the POSTs of a connection one after the other, so one that hangs blocks the rest.
  */
-export function createHttp2Sender(options: TargetGuardOptions): Sender {
-  const connections = createHttp2Connections(options)
+export function createHttp2Sender(options: NodeSenderOptions): Sender {
+  const connections = createHttp2Connections(options, options.monotonicMs ?? (() => performance.now()))
   const closing = createCancel()
   return {
     async send(request) {
@@ -22,11 +21,18 @@ export function createHttp2Sender(options: TargetGuardOptions): Sender {
       const check = checkTargetUrl(request.url, options.policy)
       if (!check.ok) return forbiddenTarget(check.reason)
       const deadline = startDeadline(request.timeoutMs, [request.cancel, closing])
+      const progress = { mayHaveArrived: false }
       try {
-        const answer = await exchange(connections, check.url, request, deadline)
+        const answer = await exchange(connections, check.url, request, deadline, progress)
         return { kind: 'answer', ...answer, durationMs: performance.now() - startMs }
       } catch (error) {
-        return toSendFailure(error, deadline.ended(), request.timeoutMs, performance.now() - startMs)
+        return toSendFailure(
+          error,
+          deadline.ended(),
+          request.timeoutMs,
+          performance.now() - startMs,
+          progress.mayHaveArrived,
+        )
       } finally {
         deadline.clear()
       }

@@ -39,14 +39,16 @@ function maxIdle({ waitingHosts }: NodeSenderOptions): number {
  *
  * Connections are reused. An idle one stays open for 4 seconds, or a little less than the endpoint's `Keep-Alive`
  * header allows. Up to 256 idle HTTP/1.1 connections are kept, and more while hundreds of hosts wait for their turn.
+ * A busy connection is replaced after five minutes, or after ten seconds if a response is no 2xx, so that requests follow
+ * a change in DNS. One whose response has a flaw is never reused.
  * TLS sessions are resumed, also by later drains in the same process, except on Bun. After ten minutes, a new
  * connection checks the certificate again.
  *
  * In two cases, a request to a webhook or a queue's target is sent again at once, within the same attempt and timeout:
- * - once, on a new connection, if a reused one is closed or reset before the answer begins;
+ * - once, on a new connection, if a reused one fails before a status has come;
  * - up to twice, if an HTTP/2 endpoint says that it hasn't processed the request (`GOAWAY`, `REFUSED_STREAM`).
  *
- * If a new connection breaks, or the answer has begun, the attempt fails.
+ * If a new connection breaks before the status, the attempt fails. Once a status has come, it is the result.
  */
 export function createNodeSender(options: NodeSenderOptions): Sender {
   const nowMs = options.monotonicMs ?? (() => performance.now())

@@ -23,6 +23,7 @@ const reasonsByCode: Readonly<Record<string, SendErrorReason>> = {
   DEPTH_ZERO_SELF_SIGNED_CERT: 'tls',
   SELF_SIGNED_CERT_IN_CHAIN: 'tls',
   HOSTNAME_MISMATCH: 'tls',
+  NOT_HTTP: 'protocol',
   // undici's parser asserts, for example that a status is at least 100
   ERR_ASSERTION: 'protocol',
   // undici's parser gives most of its errors no code
@@ -47,12 +48,24 @@ export function connectionReset(message: string): Error {
   return Object.assign(new Error(message), { code: 'ECONNRESET' })
 }
 
-/** Why an attempt failed. If we ended it, that counts, and not the error that this caused. */
+const notHttpText = 'the answer is not valid HTTP'
+
+/** The error of a response that doesn't begin with a status line. */
+export function notHttp(): Error {
+  return Object.assign(new Error(notHttpText), { code: 'NOT_HTTP' })
+}
+
+/**
+ * Why an attempt failed. If we ended it, that counts, and not the error that this caused.
+ *
+ * @param mayHaveArrived the request may have been written to a connection
+ */
 export function toSendFailure(
   error: unknown,
   ended: AttemptEnd | null,
   timeoutMs: number,
   durationMs: number,
+  mayHaveArrived = false,
 ): SendFailure {
   if (ended === 'timeout') {
     return { kind: 'error', reason: 'timeout', message: `no complete answer in ${timeoutMs} ms`, durationMs }
@@ -60,7 +73,7 @@ export function toSendFailure(
   if (ended === 'aborted') {
     return { kind: 'error', reason: 'aborted', message: 'the attempt was aborted', durationMs }
   }
-  const reason = reasonOf(error)
+  const reason = mayHaveArrived ? reasonAfterSending(error) : reasonOf(error)
   const text = cleanLine(describe(error)) || 'no answer'
   // "connect ECONNREFUSED": the reason is already shown before the message
   const message = text.startsWith(`${reason} `) ? text.slice(reason.length + 1) : text
@@ -73,14 +86,29 @@ export function brokenAttempt(error: unknown): SendFailure {
   return { kind: 'error', reason: 'protocol', message, durationMs: 0 }
 }
 
+/** With TLS 1.3, a server that wants a client certificate only ends the handshake after we have written the request. */
+const refusedHandshake = /^ERR_SSL_.*ALERT_(?:CERTIFICATE_REQUIRED|HANDSHAKE_FAILURE)$/
+
+/** `connect`, `dns` and `tls` promise that the receiver hasn't seen the request. */
+function reasonAfterSending(error: unknown): SendErrorReason {
+  const reason = reasonOf(error)
+  if (reason !== 'connect' && reason !== 'dns' && reason !== 'tls') return reason
+  return causesOf(error).some(({ code }) => refusedHandshake.test(String(code))) ? 'tls' : 'reset'
+}
+
 /** Classifies by the error codes of the causes. Unknown ones count as connection errors. */
 export function reasonOf(error: unknown): SendErrorReason {
+  return knownReasonOf(error) ?? 'connect'
+}
+
+/** The same, but an unknown error has no reason. */
+export function knownReasonOf(error: unknown): SendErrorReason | undefined {
   if (isLocalFailure(error)) return 'local'
   for (const code of causesOf(error).flatMap(codesOf)) {
     const known = reasonsByCode[code] ?? reasonsByPrefix.find(([prefix]) => code.startsWith(prefix))?.[1]
     if (known !== undefined) return known
   }
-  return 'connect'
+  return undefined
 }
 
 /** The error and its causes, up to a bound, since they may form a cycle. */
@@ -102,7 +130,7 @@ function describe(error: unknown): string {
   return describeSafely(() => {
     const chain = causesOf(error)
     const telling = chain.find(({ code }) => typeof code === 'string') ?? chain.at(-1)
-    if (telling?.code === 'ERR_ASSERTION') return 'the answer is not valid HTTP'
+    if (telling?.code === 'ERR_ASSERTION') return notHttpText
     // when several addresses failed, there is a code but no message
     return String(telling?.message || telling?.code || error)
   })

@@ -2,10 +2,10 @@ import type { SendFailure, SendRequest } from './sender.ts'
 
 /**
  * The headers that every sender adds. `identity`: a compressed answer could be a decompression bomb,
- * and we only need its start.
+ * and we only need its start. `accept`: some firewalls refuse requests without it.
  */
 export function prepareHeaders(headers: Record<string, string>): Record<string, string> {
-  return { 'user-agent': 'Millrace', ...headers, 'accept-encoding': 'identity' }
+  return { 'user-agent': 'Millrace', accept: '*/*', ...headers, 'accept-encoding': 'identity' }
 }
 
 /** The same, with names as a format has spelled them. This is the last step, so that all others compare lower case. */

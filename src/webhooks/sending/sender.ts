@@ -18,7 +18,7 @@ export interface SendRequest {
   cancel?: Cancel
 }
 
-/** Why no complete answer came. */
+/** Why no status came. After `connect`, `dns` and `tls`, the receiver can't have seen the request. */
 export type SendErrorReason =
   | 'timeout'
   | 'connect'
@@ -35,6 +35,7 @@ export type SendErrorReason =
   | 'aborted'
   | 'protocol'
 
+/** A response with a status. Whatever goes wrong after the status only shortens the body. */
 export interface SendAnswer {
   kind: 'answer'
   /** May be a 3xx: redirects are never followed. */

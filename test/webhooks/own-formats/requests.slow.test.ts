@@ -131,7 +131,7 @@ it('sends a form, with the content type and the user agent of the format', async
   expect(sent()[0]!.headers).not.toHaveProperty('x-unset')
   const preview = await orders.preview(id, { type: 'order.placed', data: { total: 1 } })
   expect(preview!.headerNames.filter((name) => !name.startsWith('webhook-')).toSorted()).toEqual([
-    ...['Content-Type', 'User-Agent', 'accept-encoding', 'x-no'],
+    ...['Content-Type', 'User-Agent', 'accept', 'accept-encoding', 'x-no'],
   ])
 })
 

@@ -41,14 +41,27 @@ describe.each<[string, string, () => Sender, Handle]>([
   it.each<[string, Handle[]]>([
     ['the new one breaks too', [ok, cut, cut]],
     ['it was a new one', [(_request, response) => void response.setHeader('connection', 'close').end(), cut]],
-    [
-      'the answer has begun',
-      [ok, (request, response) => void response.write('a', () => close(request, response))],
-    ],
   ])('fails if %s', async (_what, script) => {
     const { server, send } = await start(create(), [...script])
     expect([await send(), await send()]).toMatchObject([delivered, failed])
     expect(server.requests).toHaveLength(script.length)
+  })
+
+  it('sends nothing again once the status has come (W1)', async () => {
+    const begin: Handle = (request, response) => void response.write('a', () => close(request, response))
+    const { server, send } = await start(create(), [ok, begin])
+    expect([await send(), await send()]).toMatchObject([delivered, delivered])
+    expect(server.requests).toHaveLength(2)
+  })
+
+  it("doesn't report a failed connect if the server went down with the first request", async () => {
+    const crash: Handle = (request, response) => {
+      cut(request, response)
+      void server.close()
+    }
+    const { server, send } = await start(create(), [ok, crash])
+    expect([await send(), await send()]).toMatchObject([delivered, failed])
+    expect(await send()).toMatchObject({ reason: 'connect' })
   })
 
   it('can cancel the second request', async () => {

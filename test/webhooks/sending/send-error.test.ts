@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { reasonOf } from '../../../src/webhooks/sending/send-error.ts'
+import { reasonOf, toSendFailure } from '../../../src/webhooks/sending/send-error.ts'
 
 const withCode = (code: string, cause?: unknown) => Object.assign(new Error('x', { cause }), { code })
 
@@ -24,4 +24,15 @@ describe('reasonOf', () => {
     error.cause = error
     expect(reasonOf(error)).toBe('connect')
   })
+})
+
+it.each([
+  ['EHOSTUNREACH', 'reset'],
+  ['DNS_FAILED', 'reset'],
+  ['EWHATEVER', 'reset'],
+  ['ERR_SSL_DECRYPTION_FAILED_OR_BAD_RECORD_MAC', 'reset'],
+  ['ERR_SSL_TLSV13_ALERT_CERTIFICATE_REQUIRED', 'tls'],
+  ['ETIMEDOUT', 'timeout'],
+])('%s after the request was written is a failure of %s', (code, reason) => {
+  expect(toSendFailure(withCode(code), null, 1_000, 1, true)).toMatchObject({ reason })
 })

@@ -95,6 +95,7 @@ describe.each(senders)('the %s sender', (_name, create) => {
     expect(seen).toMatchObject({ url: '/hook?x=1', body: '{"é":1.0}' })
     expect(seen?.headers).toMatchObject({
       ...headers,
+      accept: '*/*',
       'accept-encoding': 'identity',
       'user-agent': 'Millrace',
     })
@@ -181,40 +182,37 @@ describe.each(senders)('the %s sender', (_name, create) => {
     }
   })
 
-  it.each<[string, Handle]>([
-    ['headers', () => {}],
-    ['body', (_request, response) => void response.writeHead(200).write('start')],
-    [
-      'endless slow body',
-      (_request, response) => {
-        const timer = setInterval(() => response.write('.'), 10)
-        response.on('close', () => clearInterval(timer))
-      },
-    ],
-  ])(
-    'gives up at the deadline when the %s does not come, and frees the connection',
-    async (_what, handle) => {
-      const server = await receiver(handle)
-      const result = await post(server.origin, { timeoutMs: 150 })
-      expect(result).toMatchObject({
-        kind: 'error',
-        reason: 'timeout',
-        message: 'no complete answer in 150 ms',
-      })
-      expect(result.durationMs).toBeGreaterThan(100)
-      expect(result.durationMs).toBeLessThan(2000)
-      await server.allClosed()
-    },
-  )
+  it('gives up at the deadline when no status comes, and frees the connection', async () => {
+    const server = await receiver(() => {})
+    const result = await post(server.origin, { timeoutMs: 150 })
+    expect(result).toMatchObject({
+      kind: 'error',
+      reason: 'timeout',
+      message: 'no complete answer in 150 ms',
+    })
+    expect(result.durationMs).toBeGreaterThan(100)
+    expect(result.durationMs).toBeLessThan(2000)
+    await server.allClosed()
+  })
 
-  it('calls a broken connection a reset, before and inside the body', async () => {
+  it('keeps the status of a slow body that outlasts the deadline, and frees the connection (W1)', async () => {
+    const server = await receiver((_request, response) => {
+      const timer = setInterval(() => response.write('.'), 10)
+      response.on('close', () => clearInterval(timer))
+    })
+    const result = await post(server.origin, { timeoutMs: 1500 })
+    expect(result).toMatchObject({ kind: 'answer', status: 200, body: expect.stringMatching(/^\.+$/) })
+    await server.allClosed()
+  })
+
+  it('calls a broken connection a reset, but only before the status (W1)', async () => {
     const early = await receiver((request) => request.socket.resetAndDestroy())
     expect(await post(early.origin)).toMatchObject({ kind: 'error', reason: 'reset' })
     const late = await receiver((request, response) => {
       response.writeHead(200, { 'content-length': '1000' })
       response.write('start', () => request.socket.destroy())
     })
-    expect(await post(late.origin)).toMatchObject({ kind: 'error', reason: 'reset' })
+    expect(await post(late.origin)).toMatchObject({ kind: 'answer', status: 200 })
   })
 
   it('calls a closed port a failed connect', async () => {
@@ -234,11 +232,8 @@ describe.each(senders)('the %s sender', (_name, create) => {
     expect(result).toMatchObject({ kind: 'error', reason: 'tls' })
   })
 
-  it.each([
-    ['what is not HTTP', 'hello there\r\n\r\n'],
-    ['oversized headers', `HTTP/1.1 200 OK\r\nx-big: ${'x'.repeat(100_000)}\r\n\r\n`],
-  ])('calls %s a failure of the protocol', async (_what, text) => {
-    const url = await rawServer((socket) => socket.end(text))
+  it('calls what is not HTTP a failure of the protocol', async () => {
+    const url = await rawServer((socket) => socket.end('hello there\r\n\r\n'))
     expect(await post(url)).toMatchObject({ kind: 'error', reason: 'protocol' })
   })
 
@@ -395,6 +390,12 @@ describe('the fetch sender alone', () => {
     const sender = createFetchSender({ policy: {}, fetch: async () => hidden })
     const result = await sender.send({ url: 'https://example.com/', headers: {}, body: '', timeoutMs: 1000 })
     expect(result).toMatchObject({ kind: 'answer', status: 302 })
+  })
+
+  it('calls an error without a code a reset, because the request may have arrived', async () => {
+    const sender = createFetchSender({ policy: {}, fetch: () => Promise.reject(new Error('lost')) })
+    const result = await sender.send({ url: 'https://example.com/', headers: {}, body: '', timeoutMs: 1000 })
+    expect(result).toMatchObject({ kind: 'error', reason: 'reset', message: 'lost' })
   })
 
   it('asks for manual redirects', async () => {

@@ -8,10 +8,14 @@ export interface RawStream {
   connection: number
   /** Status 200; `length` is the content-length. */
   head(length?: number, end?: boolean): void
+  /** A head or a trailer with exactly these fields, each shorter than 127 bytes. */
+  fields(fields: [name: string, value: string][], end?: boolean): void
   data(text: string, end?: boolean): void
   reset(code: number): void
   /** Closes the connection without a word. */
   cut(): void
+  /** The same, but after all that was written. */
+  end(): void
   /** Says that no stream above the given one is looked at. */
   goAway(code: number, lastStreamId: number): void
   id: number
@@ -67,9 +71,17 @@ function streamOf(socket: TLSSocket, connection: number, id: number): RawStream 
       const parts = length === undefined ? [[0x88]] : [[0x88, 0x0f, 0x0d, value.length], value]
       socket.write(frame(type.headers, endHeaders | flags(end), id, Buffer.concat(parts.map(Buffer.from))))
     },
+    fields(fields, end = false) {
+      // HPACK: a zero, and then the name and the value, each after its length
+      const block = fields.map(
+        (field) => `\0${field.map((text) => String.fromCharCode(text.length) + text).join('')}`,
+      )
+      socket.write(frame(type.headers, endHeaders | flags(end), id, Buffer.from(block.join(''), 'latin1')))
+    },
     data: (text, end = false) => void socket.write(frame(type.data, flags(end), id, Buffer.from(text))),
     reset: (code) => void socket.write(frame(type.reset, 0, id, numbers(code))),
     cut: () => void socket.destroy(),
+    end: () => void socket.end(),
     goAway: (code, lastStreamId) => void socket.write(frame(type.goAway, 0, 0, numbers(lastStreamId, code))),
   }
 }

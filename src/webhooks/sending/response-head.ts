@@ -1,0 +1,88 @@
+/** Workers read as much. It includes interim responses, so that these can't go on without end. */
+const maxHeadBytes = 128 * 1024
+
+const statusLine = /^HTTP\/(\d(?:\.\d)?)[ \t]+([1-9]\d\d)(?!\d)/i
+/** Source: RFC 9110, section 5.6.2. */
+const token = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/
+// oxlint-disable-next-line no-control-regex -- it finds them
+const controlCharacters = /[\u0000-\u0008\u000a-\u001f\u007f]/g
+
+/**
+ * The status and the headers of an HTTP/1 response, read as they arrive. It needs a status line, and nothing else:
+ * whatever else breaks the rules is mended or skipped, and makes the head `isFlawed`.
+ */
+export class ResponseHead {
+  /** `cut`: it is too long, and the rest isn't read. `foreign`: it doesn't begin with a status line. */
+  state: 'reading' | 'whole' | 'cut' | 'foreign' = 'reading'
+  /** Never that of an interim response. 0: none has come yet. */
+  status = 0
+  /** Such as `1.1`. */
+  version = ''
+  /** Names are in lower case. */
+  readonly headers: [name: string, value: string][] = []
+  isFlawed = false
+  #isInterim = false
+  /** The start of a line whose end hasn't come yet. */
+  #pending = ''
+  #bytes = 0
+
+  /** Takes a piece of the response, and returns how many of its bytes belong to the head. */
+  read(chunk: Buffer): number {
+    let at = 0
+    while (this.state === 'reading' && at < chunk.length) {
+      const lineEnd = chunk.indexOf(0x0a, at)
+      const end = lineEnd === -1 ? chunk.length : lineEnd + 1
+      const text = this.#pending + chunk.toString('latin1', at, end)
+      this.#bytes += end - at
+      this.#pending = lineEnd === -1 ? text : ''
+      at = end
+      if (this.#bytes > maxHeadBytes) this.state = this.status === 0 ? 'foreign' : 'cut'
+      else if (lineEnd !== -1) this.#readLine(text)
+    }
+    return at
+  }
+
+  /** The value of the first header with this name. */
+  first(name: string): string | undefined {
+    return this.headers.find((header) => header[0] === name)?.[1]
+  }
+
+  /** The values of all headers with this name, joined by commas. */
+  all(name: string): string | undefined {
+    let joined: string | undefined
+    for (const header of this.headers)
+      if (header[0] === name) joined = joined === undefined ? header[1] : `${joined},${header[1]}`
+    return joined
+  }
+
+  #readLine(text: string): void {
+    const given = text.slice(0, text.endsWith('\r\n') ? -2 : -1)
+    const line = given.replace(controlCharacters, ' ')
+    if (line !== given || given.length === text.length - 1) this.isFlawed = true
+    if (this.#isInterim) this.#isInterim = line !== ''
+    else if (this.status === 0) this.#readStatus(line)
+    else if (line === '') this.state = 'whole'
+    else this.#readHeader(line)
+  }
+
+  #readStatus(line: string): void {
+    if (line === '') return void (this.isFlawed = true)
+    const [, version = '', code] = statusLine.exec(line) ?? []
+    // after a 101, the connection speaks another protocol
+    if (code === undefined || code === '101') return void (this.state = 'foreign')
+    if (code.startsWith('1')) return void (this.#isInterim = true)
+    this.status = Number(code)
+    this.version = version
+  }
+
+  #readHeader(line: string): void {
+    const colon = line.indexOf(':')
+    const name = line.slice(0, Math.max(colon, 0)).toLowerCase()
+    if (token.test(name)) return void this.headers.push([name, line.slice(colon + 1).trim()])
+    this.isFlawed = true
+    const last = this.headers.at(-1)
+    // a line that begins with a space continues the one before it
+    if (last !== undefined && /^[ \t]/.test(line)) last[1] = `${last[1]} ${line.trim()}`.trim()
+    else if (token.test(name.trim())) this.headers.push([name.trim(), line.slice(colon + 1).trim()])
+  }
+}
