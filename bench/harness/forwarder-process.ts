@@ -45,9 +45,10 @@ export async function deployedNode(): Promise<{ options: string[]; variables: No
 export async function startForwarderProcess(
   url: string,
   env: NodeJS.ProcessEnv = {},
+  checkout: string = '.',
 ): Promise<ForwarderProcess> {
   const { options, variables } = await deployedNode()
-  return startSendingProcess([...options, 'dist/workers/forwarder.js'], {
+  return startSendingProcess([...options, `${checkout}/dist/workers/forwarder.js`], {
     ...variables,
     DATABASE_URL: url,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',

@@ -7,6 +7,8 @@
 //
 // The bare loop (bare-loop.ts) signs its requests, sends as many at once as a forwarder, and doesn't wait for those
 // that hang. It shares one TLS context, never closes a connection, retries nothing and has no heap limit.
+//
+// With `--before`, the forwarder of that checkout takes part, too, on today's tables.
 import { defaultEngineSettings } from '../../src/webhooks/engine/limits/settings.ts'
 import type { OpenPart, Part, Sample } from '../harness/case.ts'
 import { addDistance } from '../harness/distance.ts'
@@ -25,6 +27,7 @@ import {
   type Internet,
 } from '../harness/internet.ts'
 import type { Lab } from '../harness/lab.ts'
+import { earlierBuild } from '../harness/options.ts'
 
 /** From the moment a new process is ready until the last event has reached a healthy endpoint. */
 async function watch(sender: ForwarderProcess, internet: Internet, events: number): Promise<Sample> {
@@ -45,7 +48,7 @@ async function watch(sender: ForwarderProcess, internet: Internet, events: numbe
   }
 }
 
-async function forward(lab: Lab, internet: Internet, events: number): Promise<Sample> {
+async function forward(lab: Lab, internet: Internet, events: number, checkout?: string): Promise<Sample> {
   const base = await lab.openBase('internet')
   const url = new URL(base.url)
   const distance = await addDistance(Number(url.port), 20)
@@ -53,7 +56,7 @@ async function forward(lab: Lab, internet: Internet, events: number): Promise<Sa
   try {
     await addCustomers(base, 'orders', internet)
     await publishBacklog(base, 'orders', events, internet.urls.length)
-    return await watch(await startForwarderProcess(url.href, internet.env), internet, events)
+    return await watch(await startForwarderProcess(url.href, internet.env, checkout), internet, events)
   } finally {
     distance.close()
     await base.close()
@@ -67,7 +70,7 @@ async function sendBare(internet: Internet, events: number): Promise<Sample> {
 
 export const internetPart: Part = {
   name: 'internet',
-  async open(lab, { quick }): Promise<OpenPart> {
+  async open(lab, { quick, before }): Promise<OpenPart> {
     if (process.platform !== 'linux')
       return { cases: [], notes: ['This part runs on Linux only.'], close: async () => {} }
     await bundleForwarder()
@@ -95,6 +98,9 @@ export const internetPart: Part = {
               settings: `a new process with undici's Agent, one TLS context, connections that stay open and no heap limit; ${defaultEngineSettings.maxSends} signed requests at once, besides those that hang; no database, no retries`,
               measure: () => sendBare(internet, events),
             },
+            ...(before === undefined
+              ? []
+              : [{ name: earlierBuild, measure: () => forward(lab, internet, events, before) }]),
           ],
         },
       ],
