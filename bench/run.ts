@@ -84,7 +84,7 @@ try {
     const result = await runPart(part, lab, options)
     results.push(result)
     if (!keeps(part)) continue
-    await saveResult(withoutEarlierBuild(result))
+    await saveResult(part.keepsEarlierBuild ? result : withoutEarlierBuild(result))
     await writeReport(await readResults())
   }
 } finally {

@@ -166,6 +166,23 @@ export const goals: readonly Goal[] = [
     figure('P115', 'as above, needless requests', `bad-day-${id}`, 'unexplained', 0),
   ]),
   figure('P116', 'as above, its memory', 'bad-day-catch-up', 'rss', 256),
+  ...Object.entries({ '10s': '10 s', '20min': '20 minutes' }).flatMap(([id, time]) => [
+    figure('P117', `down for ${time}: the next event of a waiting key`, `delays-down-${id}`, 'next', 2),
+    figure('P117', "as above, the backlog's start", `delays-down-${id}`, 'backlog', 2),
+  ]),
+  // a second of jitter, and a second between a key's early tries
+  figure('P117', 'down for 10 s, with no later event: what order adds', 'delays-no-later-event', 'added', 2),
+  figure('P118', 'a burst of 200 to an endpoint that takes 10 a second', 'delays-burst', 'last', 30),
+  figure('P118', 'as above, refused requests', 'delays-burst', 'refusals', 60),
+  figure('P119', 'one request hangs: another key', 'delays-hang', 'other', 2),
+  ...['killed', 'frozen', 'cut off'].flatMap((loss) => [
+    figure('P120', `a forwarder is ${loss}`, `delays-${loss.replace(' ', '-')}`, 'worst', 6),
+    figure('P120', 'the same, behind PgBouncer', `delays-${loss.replace(' ', '-')}-pooler`, 'worst', 6),
+  ]),
+  ...[7, 40].flatMap((seconds) => [
+    figure('P121', `Postgres is away for ${seconds} s`, `delays-away-${seconds}s-1`, 'repeats', 0),
+    figure('P121', 'the same, with two forwarders', `delays-away-${seconds}s-2`, 'repeats', 0),
+  ]),
 ]
 
 function one(

@@ -60,9 +60,9 @@ async function openIn(dataDir: string): Promise<Lab> {
     // the tools of a case take turns, and keep their pools meanwhile
     settings: { shared_preload_libraries: 'pg_stat_statements', max_connections: 200 },
   })
-  const admin = new pg.Client({ connectionString: server.url })
+  // a pool, so that databases can be opened at the same time
+  const admin = new pg.Pool({ connectionString: server.url, max: 1, idleTimeoutMillis: 0 })
   admin.on('error', lost)
-  await admin.connect()
   await admin.query('create extension pg_stat_statements')
   const { rows } = await admin.query<{ build: string }>(
     `select substring(version() from 'PostgreSQL (.*?),') as build`,
@@ -87,12 +87,12 @@ async function openIn(dataDir: string): Promise<Lab> {
 function lost(): void {}
 
 async function openBase(
-  admin: pg.Client,
+  admin: pg.Pool,
   serverUrl: string,
   name: string,
   { maxConnections = 20, isEmpty = false }: BaseOptions = {},
 ): Promise<Base> {
-  await admin.query(`create database ${admin.escapeIdentifier(name)}`)
+  await admin.query(`create database ${pg.escapeIdentifier(name)}`)
   const address = new URL(serverUrl)
   address.pathname = `/${name}`
   const url = address.href
@@ -117,9 +117,9 @@ async function openBase(
  * Not by force: sessions that are just ending would take that for an error. What still has one after a while stays
  * until the server goes.
  */
-async function dropBase(admin: pg.Client, name: string): Promise<void> {
+async function dropBase(admin: pg.Pool, name: string): Promise<void> {
   for (let tries = 0; tries < 50; tries++) {
-    const gone = await admin.query(`drop database ${admin.escapeIdentifier(name)}`).then(
+    const gone = await admin.query(`drop database ${pg.escapeIdentifier(name)}`).then(
       () => true,
       (error: { code?: string }) => {
         if (error.code !== objectInUse) throw error
@@ -132,7 +132,7 @@ async function dropBase(admin: pg.Client, name: string): Promise<void> {
 }
 
 /** Counted at the server, for one database; only what clients send, not what functions run inside, or the gateway's resets. */
-async function countStatements(admin: pg.Client, name: string): Promise<number> {
+async function countStatements(admin: pg.Pool, name: string): Promise<number> {
   const { rows } = await admin.query<{ sum: string }>(
     `select coalesce(sum(s.calls), 0)::text as sum from pg_stat_statements s
        join pg_database d on d.oid = s.dbid where d.datname = $1 and s.toplevel and s.query <> all ($2)`,

@@ -5,6 +5,7 @@ import { watchPostgres } from './cpu-time.ts'
 import { addDistance } from './distance.ts'
 import { millraceFile, type Entrant } from './entrants.ts'
 import type { Base, Lab } from './lab.ts'
+import { startPooler } from './pooler.ts'
 import { startProgram, type Program } from './program.ts'
 import { writeProgram } from './project.ts'
 
@@ -92,10 +93,7 @@ async function migrate(entrant: Entrant, file: string, url: string): Promise<voi
 }
 
 async function routeThroughPooler(url: string): Promise<{ env: NodeJS.ProcessEnv; close(): Promise<void> }> {
-  // only now, because it warns if PgBouncer is missing
-  const { hasPgBouncer, startPgBouncer } = await import('../../test/support/pgbouncer.ts')
-  if (!hasPgBouncer) throw new Error('The cases that end in -far need PgBouncer: apt-get install pgbouncer')
-  const pooler = await startPgBouncer(url, 20)
+  const pooler = await startPooler(url)
   const urls = [new URL(pooler.through(url)), new URL(url)]
   const distances = await Promise.all(urls.map(({ port }) => addDistance(Number(port), 20)))
   urls.forEach((address, n) => (address.port = String(distances[n]!.port)))

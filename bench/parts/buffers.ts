@@ -15,6 +15,7 @@ import { openMeter, printCostliest, totalOf, type Meter, type Statement } from '
 import type { Case, Part, Sample } from '../harness/case.ts'
 import { customer } from '../harness/deliveries.ts'
 import type { ForwarderProcess } from '../harness/forwarder-process.ts'
+import { callApi } from '../harness/installation.ts'
 import { payload } from '../harness/load.ts'
 import {
   activeOf,
@@ -24,7 +25,7 @@ import {
   webhookOf,
   type Population,
 } from '../harness/seed-customers.ts'
-import { callApi, holdsWithin, openService, prepareCheckouts, type Service } from '../harness/service.ts'
+import { holdsWithin, openService, prepareCheckouts, type Service } from '../harness/service.ts'
 
 type Site = Service & Meter
 /** A forwarder in one of its modes, or the API. */

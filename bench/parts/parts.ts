@@ -5,6 +5,7 @@ import { bursts } from './bursts.ts'
 import { consumersPart } from './consumers.ts'
 import { costs } from './costs.ts'
 import { customers } from './customers.ts'
+import { delays } from './delays.ts'
 import { delivery } from './delivery.ts'
 import { drainInstructions } from './drain-instructions.ts'
 import { fanOutPart } from './fan-out.ts'
@@ -43,6 +44,7 @@ export const parts: readonly Part[] = [
   customers,
   buffers,
   badDay,
+  delays,
   queues,
   bursts,
   workerProcesses,

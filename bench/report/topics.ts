@@ -37,6 +37,7 @@ export const topics: Record<string, string[]> = {
   internet: ['internet', 'formats'],
   webhooks: ['delivery', 'latency', 'fan-out', 'customers', 'memory'],
   customers: ['buffers', 'bad-day'],
+  delays: ['delays'],
   queues: ['queues', 'bursts'],
   jobs: ['worker-processes', 'steps', 'far-steps', 'installed-weight'],
   serverless: ['serverless', 'drain-instructions'],
@@ -53,6 +54,8 @@ export const furtherRows: readonly Row[] = [
     row('as above', `bad-day-${mode}`, 'p99'),
     row('as above', `bad-day-${mode}`, 'early'),
   ]),
+  row("down for 10 s, with no later event: a key's newest event", 'delays-no-later-event', 'newest'),
+  row("as above, with `ordering: 'none'`", 'delays-no-later-event', 'unordered'),
 ]
 
 /** The parts whose file has another name. */
