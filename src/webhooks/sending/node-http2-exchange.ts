@@ -77,7 +77,13 @@ async function visit(
     if (connection.users() > connection.limit() && connections.hasRoom(url)) return 'elsewhere'
     heardBytes = connection.heardBytes()
     const path = url.pathname + url.search
-    const stream = session.request({ ...prepareHeaders(request.headers), ':method': 'POST', ':path': path })
+    const stream = session.request({
+      ...prepareHeaders(request.headers),
+      // HTTP/2 doesn't need it, but a gateway may refuse the request without it, or pass on no body
+      'content-length': Buffer.byteLength(request.body),
+      ':method': 'POST',
+      ':path': path,
+    })
     progress.mayHaveArrived = true
     return await answerOn(stream, connection, request, { deadline, race })
   } finally {

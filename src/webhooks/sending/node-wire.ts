@@ -26,6 +26,7 @@ export class Wire {
 
   #attach(socket: Socket): void {
     this.#head = null
+    readBeforeWriteErrors(socket)
     const push = socket.push.bind(socket)
     const write = socket.write.bind(socket) as (...given: unknown[]) => boolean
     socket.push = (chunk: Buffer | null) => {
@@ -67,6 +68,17 @@ function plainHead(head: ResponseHead, { body, isReusable }: Framing): string {
   if (!isReusable) return `${text}connection: close\r\n\r\n`
   const keepAlive = head.first('keep-alive')
   return keepAlive ? `${text}keep-alive: ${keepAlive}\r\n\r\n` : `${text}\r\n`
+}
+
+/**
+ * A server may answer and close without reading a large request. Our write then fails, and Node would destroy the socket
+ * with the response unread. So the error waits until the event loop has read once more.
+ */
+function readBeforeWriteErrors(socket: Socket): void {
+  const writev = socket._writev?.bind(socket)
+  if (writev === undefined) return
+  socket._writev = (chunks, done) =>
+    writev(chunks, (error) => (error ? setImmediate(() => setImmediate(done, error)) : done()))
 }
 
 /** undici writes these two in lower case, unlike curl and Workers. Small servers compare them letter by letter. */

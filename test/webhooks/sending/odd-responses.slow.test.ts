@@ -5,6 +5,7 @@ import { createNodeSender } from '../../../src/webhooks/sending/node-sender.ts'
 import type { Sender, SendRequest } from '../../../src/webhooks/sending/sender.ts'
 import { createAuthority, hasOpenssl, type Certificate } from '../support/certificates.ts'
 import { hasCurl, statusByCurl, statusOf } from '../support/curl.ts'
+import { startHttp2Receiver } from '../support/http2-receiver.ts'
 import { oddHttp2Responses } from '../support/odd-http2-responses.ts'
 import { hiddenByWorkerd, oddResponses } from '../support/odd-responses.ts'
 import { startRawHttp2 } from '../support/raw-http2.ts'
@@ -127,6 +128,20 @@ describe.runIf(hasCurl && hasOpenssl)('over HTTP/2', () => {
     const [ofCurl, result] = await Promise.all([statusByCurl(request, '--http2'), sender.send(request)])
     expect([response.status, null]).toContain(ofCurl)
     expect(statusOf(result)).toBe(response.status)
+  })
+
+  it('sends the headers that curl sends', async ({ onTestFinished }) => {
+    const server = await startHttp2Receiver(certificate, (stream) => stream.respond({}, { endStream: true }))
+    onTestFinished(() => server.close())
+    const request = {
+      ...requestTo(server.url),
+      headers: { 'content-type': 'a/b', 'user-agent': 'Shop' },
+      body: 'ä',
+    }
+    expect(await statusByCurl(request, '--http2')).toBe(200)
+    await sender.send(request)
+    const [ofCurl, ours] = server.headers
+    expect(ours).toMatchObject(ofCurl!)
   })
 
   it.for(oddHttp2Responses.filter(([, { isFlawed }]) => isFlawed))(

@@ -8,6 +8,8 @@ export interface Http2Receiver {
   url: string
   /** Paths of the requests that are read to their end, in order. */
   paths: string[]
+  /** The headers of each request. */
+  headers: object[]
   /** What ALPN chose, for each connection. */
   protocols: (string | false | null)[]
   /** Connections that are open. */
@@ -28,6 +30,7 @@ export async function startHttp2Receiver(
 ): Promise<Http2Receiver> {
   const sockets = new Set<Socket>()
   const paths: string[] = []
+  const seenHeaders: object[] = []
   const protocols: Http2Receiver['protocols'] = []
   const server = createSecureServer({ allowHTTP1: false, ...options })
   server.on('session', (session) => session.on('error', () => {}))
@@ -41,6 +44,7 @@ export async function startHttp2Receiver(
   })
   server.on('stream', (stream, headers) => {
     const path = headers[':path'] ?? ''
+    seenHeaders.push(Object.fromEntries(Object.entries(headers)))
     stream.on('error', () => {})
     stream.resume()
     stream.on('end', () => {
@@ -54,6 +58,7 @@ export async function startHttp2Receiver(
     port,
     url: `https://127.0.0.1:${port}/`,
     paths,
+    headers: seenHeaders,
     protocols,
     open: () => sockets.size,
     async close() {
