@@ -36,9 +36,15 @@ const secondsBetween = (from: number, to: number): number => (to - from) / 1000
 
 async function downUntilNextEvent(scene: Scene, minutes: number): Promise<Sample> {
   let isDown = true
-  await scene.addCustomer('down', () => (isDown ? 503 : 200))
+  let requests = 0
+  await scene.addCustomer('down', () => {
+    requests++
+    return isDown ? 503 : 200
+  })
   const heads = await scene.publish('down', keys)
   await Promise.all([delay(2_000).then(() => scene.publish('down', keys)), delay(10_000)])
+  // a busy machine may delay the second attempts, which would then end the wait
+  await holdsWithin(30_000, () => requests >= 2 * keys.length)
   await passMinutes(scene.pool, 'down', minutes)
   isDown = false
   await delay(2_000)
