@@ -28,11 +28,12 @@ export class ResponseHead {
 
   /** Takes a piece of the response, and returns how many of its bytes belong to the head. */
   read(chunk: Buffer): number {
+    const piece = chunk.toString('latin1')
     let at = 0
     while (this.state === 'reading' && at < chunk.length) {
-      const lineEnd = chunk.indexOf(0x0a, at)
+      const lineEnd = piece.indexOf('\n', at)
       const end = lineEnd === -1 ? chunk.length : lineEnd + 1
-      const text = this.#pending + chunk.toString('latin1', at, end)
+      const text = this.#pending + piece.slice(at, end)
       this.#bytes += end - at
       this.#pending = lineEnd === -1 ? text : ''
       at = end
