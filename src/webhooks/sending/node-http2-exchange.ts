@@ -56,6 +56,8 @@ export async function exchange(
       connections.answered(connection, outcome.status)
       return outcome
     }
+    // the peer has said that it didn't look at this one
+    progress.mayHaveArrived = losses > 0
     if (++refusals > maxRefusals) throw connectionReset('the receiver refused the request')
   }
 }

@@ -1,4 +1,4 @@
-// Holds every sender against curl. We may find a status where curl gives up, but never another one, and never none.
+// Holds every sender to the tables of odd responses. curl-oracle.release.test.ts holds those tables against curl.
 import { afterAll, beforeAll, describe, expect, it, vi, type TestContext } from 'vitest'
 import { createHttp2Sender } from '../../../src/webhooks/sending/node-http2.ts'
 import { createNodeSender } from '../../../src/webhooks/sending/node-sender.ts'
@@ -38,13 +38,8 @@ describe.runIf(hasCurl)('over HTTP/1.1', () => {
 
   it.for(oddResponses)('W1: the status decides for %s', async ([name, response], context) => {
     const request = requestTo((await receiver(context, () => response)).url, response)
-    const [ofCurl, ofNode, ofWorker] = await Promise.all([
-      statusByCurl(request),
-      sender.send(request),
-      worker.send(request),
-    ])
+    const [ofNode, ofWorker] = await Promise.all([sender.send(request), worker.send(request)])
     const { status, body = 'ok' } = response
-    expect([status, null]).toContain(ofCurl)
     expect(ofNode).toMatchObject(status === null ? { kind: 'error' } : { status, body })
     expect(statusOf(ofWorker)).toBe(hiddenByWorkerd.has(name) ? null : status)
     // the request has arrived, so no reason may say that it hasn't
@@ -124,10 +119,7 @@ describe.runIf(hasCurl && hasOpenssl)('over HTTP/2', () => {
   it.for(oddHttp2Responses)('W1: the status decides for %s', async ([, response], { onTestFinished }) => {
     const server = await startRawHttp2(certificate, response.respond)
     onTestFinished(() => server.close())
-    const request = requestTo(server.url, response)
-    const [ofCurl, result] = await Promise.all([statusByCurl(request, '--http2'), sender.send(request)])
-    expect([response.status, null]).toContain(ofCurl)
-    expect(statusOf(result)).toBe(response.status)
+    expect(statusOf(await sender.send(requestTo(server.url, response)))).toBe(response.status)
   })
 
   it('sends the headers that curl sends', async ({ onTestFinished }) => {

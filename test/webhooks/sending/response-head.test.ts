@@ -41,6 +41,6 @@ it.each([
   ['interim responses', 'HTTP/1.1 102 Processing\r\n\r\n'.repeat(10_000), 'foreign'],
   ['a first line', 'a'.repeat(200_000), 'foreign'],
   ['a header', `HTTP/1.1 200 OK\r\nX-A: ${'a'.repeat(200_000)}`, 'cut'],
-])('it stops reading %s without an end', (_what, text, state) => {
+])('stops reading %s without an end', (_what, text, state) => {
   expect(readInPieces(text, 1_000)).toMatchObject({ state })
 })
