@@ -56,7 +56,7 @@ async function send(request: SendRequest, options: FetchSenderOptions, closing: 
     return { kind: 'answer', ...answer, durationMs: nowMs() - startMs }
   } catch (error) {
     // workerd's errors have no codes, and don't say how far the request got
-    const mayHaveArrived = isRepeat || knownReasonOf(error) === undefined
+    const mayHaveArrived = isRepeat || deadline.ended() !== null || knownReasonOf(error) === undefined
     return toSendFailure(error, deadline.ended(), request.timeoutMs, nowMs() - startMs, mayHaveArrived)
   } finally {
     deadline.clear()
@@ -93,7 +93,7 @@ async function readAnswer(
     body?.cancel().catch(() => {})
     throw notHttp()
   }
-  const text = body === null ? '' : await readAnswerText(chunksOf(body, deadline))
+  const text = body === null ? '' : await readAnswerText(chunksOf(body, deadline, request.needsEnd === true))
   return {
     status,
     retryAfter: headers.get('retry-after'),
@@ -115,19 +115,24 @@ function statusOf(response: Response): number {
   return response.type === 'opaqueredirect' ? 302 : response.status
 }
 
-/** Ends early if the body breaks off or outlasts the deadline: the status stands either way. */
-async function* chunksOf(stream: ReadableStream<Uint8Array>, deadline: Deadline): AsyncGenerator<Uint8Array> {
+/** If the body breaks off or outlasts the deadline, it ends early, so that the status stands. With `needsEnd`, it throws. */
+async function* chunksOf(
+  stream: ReadableStream<Uint8Array>,
+  deadline: Deadline,
+  needsEnd: boolean,
+): AsyncGenerator<Uint8Array> {
   const reader = stream.getReader()
   // not awaited: a receiver that never stops sending may never confirm
   const stop = (): void => void reader.cancel().catch(() => {})
   const read = (): Promise<Uint8Array | undefined> =>
     reader.read().then(
       ({ value }) => value,
-      () => undefined,
+      (error: unknown) => (needsEnd ? Promise.reject(error) : undefined),
     )
   deadline.signal.addEventListener('abort', stop)
   try {
     for (let chunk = await read(); chunk !== undefined; chunk = await read()) yield chunk
+    if (needsEnd) deadline.signal.throwIfAborted()
   } finally {
     stop()
   }

@@ -6,7 +6,7 @@ import type { Link, LinkedList } from './linked-list.ts'
 import type { Connection, Connections } from './node-connections.ts'
 import type { Deadlines, RunningDeadline } from './node-deadlines.ts'
 import type { ResponseHead } from './response-head.ts'
-import { toSendFailure, type AttemptEnd } from './send-error.ts'
+import { notHttp, reasonOf, toSendFailure, type AttemptEnd } from './send-error.ts'
 import { spelledHeaders } from './send-request.ts'
 import type { SendAnswer, SendRequest, SendResult } from './sender.ts'
 
@@ -97,7 +97,7 @@ export class Exchange implements Dispatcher.DispatchHandler {
     if (connection.wire.isReusable && !isWornOut(ageMs, this.#head!.status)) connections.giveBack(connection)
     else connections.discard(connection)
     this.#connection = null
-    this.#conclude(null, null)
+    this.#conclude(connection.wire.isGuess ? notHttp() : null, null)
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {
@@ -106,9 +106,11 @@ export class Exchange implements Dispatcher.DispatchHandler {
     const { connections } = this.#shared
     connections.discard(connection)
     this.#connection = null
-    const isUnanswered = this.#settle !== null && !this.#head?.status
+    const isUnanswered = this.#settle !== null && !this.#head?.status && this.#head?.hasInterim !== true
+    // other bytes may be the rest of the last response, but a queue's target must not run twice because of a guess
+    const mayRepeat = this.#request.needsEnd !== true || reasonOf(error) === 'reset'
     // the receiver may have closed it as idle while the request was on its way, and its other idle ones too
-    if (isUnanswered && connection.keptAlive) this.#sendOn(connections.open(connection.origin))
+    if (isUnanswered && mayRepeat && connection.keptAlive) this.#sendOn(connections.open(connection.origin))
     else this.#conclude(error, null)
   }
 
@@ -127,14 +129,16 @@ export class Exchange implements Dispatcher.DispatchHandler {
     this.#controller?.abort(new Error('the attempt is over'))
   }
 
-  /** Once a status has come, it is the result, however the rest of the response ends. */
+  /** Once a status has come, it is the result, however the rest of the response ends, unless the request `needsEnd`. */
   #conclude(error: Error | null, how: AttemptEnd | null): void {
     if (this.#settle === null) return
     const head = this.#head
     const durationMs = this.#shared.nowMs() - this.#startMs
-    const result = head?.status
-      ? this.#answerOf(head, durationMs)
-      : toSendFailure(error, how, this.#request.timeoutMs, durationMs, head !== null)
+    const lacksEnd = this.#request.needsEnd === true && (error ?? how) !== null
+    const result =
+      head?.status && !lacksEnd
+        ? this.#answerOf(head, durationMs)
+        : toSendFailure(error, how, this.#request.timeoutMs, durationMs, head !== null)
     const settle = this.#settle
     this.#settle = null
     this.#shared.deadlines.clear(this.#deadline)

@@ -98,19 +98,19 @@ async function visit(
 async function answerOn(
   stream: ClientHttp2Stream,
   connection: Http2Connection,
-  { body, keepsHeaders = false }: SendRequest,
+  request: SendRequest,
   { deadline, race }: Limits,
 ): Promise<Answer | 'refused' | 'lost'> {
   const mayBeStale = connection.keptAlive
   stream.once('response', () => void (connection.keptAlive = true))
-  const { ended, answer } = readAnswer(stream, keepsHeaders)
+  const { ended, answer } = readAnswer(stream, request)
   try {
-    stream.end(body)
+    stream.end(request.body)
     return await race(ended)
   } catch (error) {
     // the status stands, even if the body breaks off or never ends
     const partial = answer()
-    if (partial !== null) return partial
+    if (partial !== null) return request.needsEnd === true ? Promise.reject(error) : partial
     const isRefused = connection.refused(stream)
     if (deadline.ended() !== null || !(isRefused || (mayBeStale && connection.lost()))) throw error
     connection.retire()
@@ -125,9 +125,10 @@ async function answerOn(
 /** `ended` resolves with the end of the body, or once we have enough of it. `answer` is what has come so far. */
 function readAnswer(
   stream: ClientHttp2Stream,
-  keepsHeaders: boolean,
+  { keepsHeaders = false, needsEnd = false }: SendRequest,
 ): { ended: Promise<Answer>; answer(): Answer | null } {
   const collected = collectAnswer()
+  let bytes = 0
   let headers: (IncomingHttpHeaders & { ':status'?: number }) | null = null
   const answer = (): Answer | null =>
     headers && {
@@ -145,12 +146,24 @@ function readAnswer(
     }
     stream.on('response', (came) => void (headers = came))
     stream.on('data', (chunk: Uint8Array) => {
+      bytes += chunk.length
       if (!collected.add(chunk)) end()
     })
-    stream.on('end', end)
+    stream.on('end', () => {
+      if (!needsEnd || isWhole(stream, headers?.['content-length'], bytes)) end()
+    })
     // the promise has reported it; later errors concern nobody
     stream.on('error', reject)
-    stream.on('close', () => reject(connectionReset('the connection closed before the answer')))
+    stream.on('close', () => reject(connectionReset('the connection closed before the end of the answer')))
   })
   return { ended, answer }
+}
+
+/**
+ * Node ends the body of a broken stream like that of a complete one. A complete body ends while the stream is open, or
+ * has the announced length, or at least ends without an error.
+ */
+function isWhole(stream: ClientHttp2Stream, announced: string | undefined, bytes: number): boolean {
+  if (!stream.closed || stream.endAfterHeaders) return true
+  return announced === undefined ? stream.rstCode === constants.NGHTTP2_NO_ERROR : bytes === Number(announced)
 }

@@ -48,7 +48,7 @@ function maxIdle({ waitingHosts }: NodeSenderOptions): number {
  * - once, on a new connection, if a reused one fails before a status has come;
  * - up to twice, if an HTTP/2 endpoint says that it hasn't processed the request (`GOAWAY`, `REFUSED_STREAM`).
  *
- * If a new connection breaks before the status, the attempt fails. Once a status has come, it is the result.
+ * If a new connection breaks before the status, the attempt fails. Once a status has come, it is the result, unless the request `needsEnd`.
  */
 export function createNodeSender(options: NodeSenderOptions): Sender {
   const nowMs = options.monotonicMs ?? (() => performance.now())

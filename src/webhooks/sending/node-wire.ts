@@ -12,6 +12,9 @@ import { notHttp } from './send-error.ts'
 export class Wire {
   /** Whether the last response allows another request on this socket. */
   isReusable = false
+  /** Whether the end of its body was a guess. */
+  isGuess = false
+  /** Null: no head is awaited. */
   #head: ResponseHead | null = null
   #isRequestNext = false
 
@@ -56,6 +59,9 @@ export class Wire {
     if (head.state === 'foreign' || head.state === 'reading') return null
     const framing = framingOf(head, rest.length)
     this.isReusable = framing.isReusable
+    this.isGuess = framing.isGuess
+    // an idle connection must not keep a large one
+    this.#head = null
     const plain = Buffer.from(plainHead(head, framing), 'latin1')
     return rest.length === 0 ? plain : Buffer.concat([plain, rest])
   }

@@ -22,7 +22,7 @@ export async function requestToken(
   limits: Pick<SendRequest, 'timeoutMs' | 'cancel'>,
 ): Promise<IssuedToken | SendFailure> {
   const request = requestOf(client)
-  const result = await sender.send({ ...request, ...limits })
+  const result = await sender.send({ ...request, ...limits, needsEnd: true })
   if (result.kind === 'error') return tokenFailure(result.reason, result.message)
   const { access_token: token, token_type: type, expires_in: seconds, ...rest } = answerFields(result.body)
   const isOk = result.status < 300

@@ -4,6 +4,8 @@ import type { ResponseHead } from './response-head.ts'
 export interface Framing {
   /** A number is its length in bytes. */
   body: number | 'chunked' | 'until-close'
+  /** The head doesn't say where the body ends, so it is cut short. */
+  isGuess: boolean
   isReusable: boolean
 }
 
@@ -14,24 +16,28 @@ export interface Framing {
  * @param bodyBytes how many bytes have come after the head so far
  */
 export function framingOf(head: ResponseHead, bodyBytes: number): Framing {
-  if (head.state === 'cut') return { body: 0, isReusable: false }
+  if (head.state === 'cut') return { body: 0, isGuess: true, isReusable: false }
   const { body, isSound } = bodyOf(head)
   const fits = body === 'chunked' || (body !== 'until-close' && bodyBytes <= body)
-  return { body, isReusable: isSound && fits && !head.isFlawed && staysOpen(head) }
+  const isGuess = !isSound && typeof body === 'number' && !hasNoBody(head)
+  return { body, isGuess, isReusable: isSound && fits && !head.isFlawed && staysOpen(head) }
 }
 
 /** Source: RFC 9112, section 6.3. */
 function bodyOf(head: ResponseHead): { body: Framing['body']; isSound: boolean } {
   const coding = head.all('transfer-encoding')?.toLowerCase()
   const length = head.all('content-length')
-  if (head.status === 204 || head.status === 304)
-    return { body: 0, isSound: coding === undefined && (length ?? '0') === '0' }
+  if (hasNoBody(head)) return { body: 0, isSound: coding === undefined && (length ?? '0') === '0' }
   if (coding?.includes('chunked'))
     return { body: 'chunked', isSound: coding === 'chunked' && length === undefined }
   if (length === undefined) return { body: 'until-close', isSound: true }
   // without a length that makes sense, waiting for the body could take until the timeout
   const [digits = '0'] = /^\d{1,15}(?!\d)/.exec(length) ?? []
   return { body: Number(digits), isSound: digits === length && coding === undefined }
+}
+
+function hasNoBody({ status }: ResponseHead): boolean {
+  return status === 204 || status === 304
 }
 
 function staysOpen(head: ResponseHead): boolean {

@@ -21,6 +21,8 @@ export class ResponseHead {
   /** Names are in lower case. */
   readonly headers: [name: string, value: string][] = []
   isFlawed = false
+  /** An interim response has come, so the server has got the request. */
+  hasInterim = false
   #isInterim = false
   /** The start of a line whose end hasn't come yet. */
   #pending = ''
@@ -39,6 +41,7 @@ export class ResponseHead {
       at = end
       if (this.#bytes > maxHeadBytes) this.state = this.status === 0 ? 'foreign' : 'cut'
       else if (lineEnd !== -1) this.#readLine(text)
+      else if (this.status === 0 && !this.#isInterim && !mayBeStatusLine(text)) this.state = 'foreign'
     }
     return at
   }
@@ -59,7 +62,7 @@ export class ResponseHead {
   #readLine(text: string): void {
     const given = text.slice(0, text.endsWith('\r\n') ? -2 : -1)
     const line = given.replace(controlCharacters, ' ')
-    if (line !== given || given.length === text.length - 1) this.isFlawed = true
+    if (line !== given || !text.endsWith('\r\n')) this.isFlawed = true
     if (this.#isInterim) this.#isInterim = line !== ''
     else if (this.status === 0) this.#readStatus(line)
     else if (line === '') this.state = 'whole'
@@ -71,7 +74,7 @@ export class ResponseHead {
     const [, version = '', code] = statusLine.exec(line) ?? []
     // after a 101, the connection speaks another protocol
     if (code === undefined || code === '101') return void (this.state = 'foreign')
-    if (code.startsWith('1')) return void (this.#isInterim = true)
+    if (code.startsWith('1')) return void (this.#isInterim = this.hasInterim = true)
     this.status = Number(code)
     this.version = version
   }
@@ -79,11 +82,29 @@ export class ResponseHead {
   #readHeader(line: string): void {
     const colon = line.indexOf(':')
     const name = line.slice(0, Math.max(colon, 0)).toLowerCase()
-    if (token.test(name)) return void this.headers.push([name, line.slice(colon + 1).trim()])
+    if (token.test(name)) return void this.headers.push([name, trimmed(line.slice(colon + 1))])
     this.isFlawed = true
     const last = this.headers.at(-1)
     // a line that begins with a space continues the one before it
-    if (last !== undefined && /^[ \t]/.test(line)) last[1] = `${last[1]} ${line.trim()}`.trim()
-    else if (token.test(name.trim())) this.headers.push([name.trim(), line.slice(colon + 1).trim()])
+    if (last !== undefined && /^[ \t]/.test(line)) last[1] = continued(last[1], trimmed(line))
+    else if (token.test(name.trim())) this.headers.push([name.trim(), trimmed(line.slice(colon + 1))])
   }
+}
+
+/** Other protocols may never send a line break. */
+function mayBeStatusLine(start: string): boolean {
+  return start === '\r' || 'HTTP/'.startsWith(start.slice(0, 5).toUpperCase())
+}
+
+/** Not `trim`, which also removes the byte 0xA0, a part of many characters in UTF-8. */
+function trimmed(value: string): string {
+  let [start, end] = [0, value.length]
+  while (value[start] === ' ' || value[start] === '\t') start++
+  while (end > start && (value[end - 1] === ' ' || value[end - 1] === '\t')) end--
+  return value.slice(start, end)
+}
+
+/** It doesn't read the value so far, which would take quadratic time for thousands of lines. */
+function continued(value: string, more: string): string {
+  return value === '' || more === '' ? value + more : `${value} ${more}`
 }

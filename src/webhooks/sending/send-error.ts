@@ -15,6 +15,8 @@ const reasonsByCode: Readonly<Record<string, SendErrorReason>> = {
   EPIPE: 'reset',
   UND_ERR_SOCKET: 'reset',
   ECONNREFUSED: 'connect',
+  // of Bun's fetch
+  ConnectionRefused: 'connect',
   EHOSTUNREACH: 'connect',
   ENETUNREACH: 'connect',
   EADDRNOTAVAIL: 'connect',
@@ -58,22 +60,29 @@ export function notHttp(): Error {
 /**
  * Why an attempt failed. If we ended it, that counts, and not the error that this caused.
  *
- * @param mayHaveArrived the request may have been written to a connection
+ * @param mayHaveArrived the request may have been written to a connection. Default: the error has to tell.
  */
 export function toSendFailure(
   error: unknown,
   ended: AttemptEnd | null,
   timeoutMs: number,
   durationMs: number,
-  mayHaveArrived = false,
+  mayHaveArrived?: boolean,
 ): SendFailure {
   if (ended === 'timeout') {
-    return { kind: 'error', reason: 'timeout', message: `no complete answer in ${timeoutMs} ms`, durationMs }
+    const message = `no complete answer in ${timeoutMs} ms`
+    return {
+      kind: 'error',
+      reason: 'timeout',
+      message,
+      durationMs,
+      ...(mayHaveArrived === false && { isUnsent: true }),
+    }
   }
   if (ended === 'aborted') {
     return { kind: 'error', reason: 'aborted', message: 'the attempt was aborted', durationMs }
   }
-  const reason = mayHaveArrived ? reasonAfterSending(error) : reasonOf(error)
+  const reason = mayHaveArrived === true ? reasonAfterSending(error) : reasonOf(error)
   const text = cleanLine(describe(error)) || 'no answer'
   // "connect ECONNREFUSED": the reason is already shown before the message
   const message = text.startsWith(`${reason} `) ? text.slice(reason.length + 1) : text

@@ -11,6 +11,8 @@ export interface SendRequest {
   spellings?: ReadonlyMap<string, string> | undefined
   /** @internal The answer needs its `headers`. */
   keepsHeaders?: boolean | undefined
+  /** @internal An answer whose body breaks off or outlasts the timeout is a failure, whatever its status. */
+  needsEnd?: boolean | undefined
   body: string | Uint8Array
   /** For name lookup, connecting, and the whole answer together. */
   timeoutMs: number
@@ -18,7 +20,7 @@ export interface SendRequest {
   cancel?: Cancel
 }
 
-/** Why no status came. After `connect`, `dns` and `tls`, the receiver can't have seen the request. */
+/** Why there is no answer. After `connect`, `dns` and `tls`, the receiver can't have seen the request. */
 export type SendErrorReason =
   | 'timeout'
   | 'connect'
@@ -35,7 +37,7 @@ export type SendErrorReason =
   | 'aborted'
   | 'protocol'
 
-/** A response with a status. Whatever goes wrong after the status only shortens the body. */
+/** A response with a status. Without `needsEnd`, whatever goes wrong after the status only shortens the body. */
 export interface SendAnswer {
   kind: 'answer'
   /** May be a 3xx: redirects are never followed. */
@@ -61,6 +63,8 @@ export interface SendFailure {
   /** For the attempt log; one line of at most 300 characters. */
   message: string
   durationMs: number
+  /** @internal It has timed out before there was a connection. */
+  isUnsent?: true
   /** @internal The request, for the log of a webhook with a format in code. */
   sent?: SentRequest
 }

@@ -217,6 +217,10 @@ describe.runIf(hasOpenssl)('sending over HTTP/2', () => {
       // Node 24.16 doesn't report an answer that is shorter than announced, so only the time-out ends it
       expect(await sender()(server.url, { timeoutMs: 5_000 })).toMatchObject(delivered)
       expect(server.paths).toEqual(['/'])
+      // but not for a queue's target
+      expect(await sender()(server.url, { timeoutMs: 5_000, needsEnd: true })).toMatchObject({
+        kind: 'error',
+      })
     })
 
     it.each<[string, HandleStream]>([

@@ -7,7 +7,7 @@ function readInPieces(text: string, size: number) {
   const [head, bytes] = [new ResponseHead(), Buffer.from(text, 'latin1')]
   let taken = 0
   for (let at = 0; at < bytes.length; at += size) taken += head.read(bytes.subarray(at, at + size))
-  return { ...head, taken: head.state === 'cut' ? null : taken }
+  return { ...head, taken: head.state === 'whole' ? taken : null }
 }
 
 it('a head is the same, however the network cuts it', () => {
@@ -40,7 +40,16 @@ it('W1: no bytes after the status line change the status, or bring a line break 
 it.each([
   ['interim responses', 'HTTP/1.1 102 Processing\r\n\r\n'.repeat(10_000), 'foreign'],
   ['a first line', 'a'.repeat(200_000), 'foreign'],
+  ['another protocol', '{"ok":true}', 'foreign'],
   ['a header', `HTTP/1.1 200 OK\r\nX-A: ${'a'.repeat(200_000)}`, 'cut'],
 ])('stops reading %s without an end', (_what, text, state) => {
   expect(readInPieces(text, 1_000)).toMatchObject({ state })
+})
+
+it('keeps the bytes of a value, and joins its continued lines', () => {
+  const { headers } = readInPieces('HTTP/1.1 200 OK\r\nA: /voil\xc3\xa0 \r\nB:\r\n x\r\n \r\n\ty\r\n\r\n', 9)
+  expect(headers).toEqual([
+    ['a', '/voil\xc3\xa0'],
+    ['b', 'x y'],
+  ])
 })

@@ -113,7 +113,8 @@ export async function runTarget(
     const request = await requestOf(queue, message, signer, clock.date())
     // a function can be frozen while it signs, until the lease is over
     if (isTooLate(message, clock) || clock.now() >= lateAt) return { outcome: 'return' }
-    const result = await send({ ...request, cancel })
+    // a target may send its status first, and then do the work
+    const result = await send({ ...request, cancel, needsEnd: true })
     activeAt = clock.now()
     // only a stop aborts requests, and that is no failure of the target (Q9)
     if (result.kind === 'error' && result.reason === 'aborted') {
