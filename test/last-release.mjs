@@ -22,7 +22,34 @@ export const modes = ['slow']
  *
  * @type {Explanation[]}
  */
-const correctedResults = []
+const correctedResults = [
+  [
+    'These expect a failure although a status has arrived. The status now decides.',
+    'webhooks/sending/http2.slow.test.ts > sending over HTTP/2 > a request on a kept-alive connection > is not sent again if its answer has begun',
+    'webhooks/sending/http2.slow.test.ts > sending over HTTP/2 > an answer that is cut > before its end was due is no answer',
+    'webhooks/sending/http2.slow.test.ts > sending over HTTP/2 > an answer that is cut > by a reset with code 0 is no answer',
+    'webhooks/sending/http2.slow.test.ts > sending over HTTP/2 > an answer that is cut > by a reset with code 2 is no answer',
+    'webhooks/sending/http2.slow.test.ts > sending over HTTP/2 > an answer that is cut > by a reset with code 8 is no answer',
+    'webhooks/sending/http2.slow.test.ts > sending over HTTP/2 > an answer that is cut > by an error is no answer',
+    'webhooks/sending/http2.slow.test.ts > sending over HTTP/2 > an answer that is cut > by the bare end of its connection is no answer',
+    'webhooks/sending/http2.slow.test.ts > sending over HTTP/2 > an answer that is cut > with its connection is no answer',
+    'webhooks/sending/http2.slow.test.ts > sending over HTTP/2 > an answer that is cut > with its connection, of unknown length is no answer',
+    'webhooks/sending/kept-alive.test.ts > the Node sender, when a connection is closed > fails if the answer has begun',
+    'webhooks/sending/kept-alive.test.ts > the Node sender, when a connection is reset > fails if the answer has begun',
+    'webhooks/sending/kept-alive.test.ts > the fetch sender, when a connection is closed > fails if the answer has begun',
+    'webhooks/sending/senders.test.ts > the Node sender > calls a broken connection a reset, before and inside the body',
+    'webhooks/sending/senders.test.ts > the Node sender > calls oversized headers a failure of the protocol',
+    'webhooks/sending/senders.test.ts > the Node sender > gives up at the deadline when the body does not come, and frees the connection',
+    'webhooks/sending/senders.test.ts > the Node sender > gives up at the deadline when the endless slow body does not come, and frees the connection',
+    'webhooks/sending/senders.test.ts > the fetch sender > calls a broken connection a reset, before and inside the body',
+    'webhooks/sending/senders.test.ts > the fetch sender > gives up at the deadline when the body does not come, and frees the connection',
+    'webhooks/sending/senders.test.ts > the fetch sender > gives up at the deadline when the endless slow body does not come, and frees the connection',
+  ],
+  [
+    'This expects a request without `accept`, which some firewalls refuse.',
+    'webhooks/own-formats/requests.slow.test.ts > sends a form, with the content type and the user agent of the format',
+  ],
+]
 
 /**
  * These tests reach into internals, or hold fixed what docs/operate/upgrade.md lets change.

@@ -310,8 +310,8 @@ async function attempts(call: Call<AttemptFlags>, id: string): Promise<void> {
     items: (page) => page.attempts,
     limit,
     head: ['at', 'offset', 'attempt', 'outcome', 'status', 'ms', 'worker', 'error or response'],
-    row: ({ at, offset, attempt, outcome, status, durationMs, error, answer, worker }) => [
-      ...[at, offset, attempt].map(cell),
+    row: ({ at, offset, attempt, outcome, status, durationMs, error, answer, worker, early }) => [
+      ...[at, offset, early === true ? 'early' : attempt].map(cell),
       paint[outcome](outcome),
       ...[status, durationMs, worker, error ?? shortError(answer || null)].map(cell),
     ],

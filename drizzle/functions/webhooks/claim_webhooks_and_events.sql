@@ -283,7 +283,7 @@ BEGIN
   FOR v_webhook IN
     SELECT w.ctid AS row, w.id, w.stream_id, w.tenant, w.format, w."offset", w.lease_token, w.lease_until > now() AS busy,
         w.id = ANY (v_waited) AS has_waited, array_position(v_streams, w.stream_id) AS place,
-        w.due_at <= now() AS due, w.saturated AND w.due_at IS NOT NULL AS is_full,
+        w.due_at <= now() AS due, w.saturated AND w.due_at IS NOT NULL AS is_full, w.due_at, w.seen_through,
         -- the first new events of its tenant, which are usually all
         ARRAY(SELECT e."offset" FROM "millrace"."events" e
           WHERE e.stream_id = w.stream_id AND e.tenant = ANY (ARRAY[w.tenant]) AND e."offset" > w."offset"
@@ -325,7 +325,9 @@ BEGIN
         v_elsewhere := v_elsewhere || v_webhook.id;
       END IF;
       v_start := (p_positions ->> v_webhook.id)::bigint;
-    ELSIF v_webhook.due IS NOT TRUE AND (v_webhook.is_full OR v_head IS NULL) THEN
+    -- a new event of a full webhook is work too, if its try would be sooner than the next one: see lend_from_stream
+    ELSIF v_webhook.due IS NOT TRUE AND (v_head IS NULL
+        OR (v_webhook.is_full AND (v_head > v_webhook.seen_through AND v_webhook.due_at > now() + interval '1 second') IS NOT TRUE)) THEN
       CONTINUE;
     ELSIF v_webhook.readable IS NOT TRUE THEN
       v_unreadable := v_unreadable || v_webhook.id;

@@ -13,8 +13,11 @@ DECLARE
   v_idle text[] := '{}';
 BEGIN
   FOR v_webhook IN
-    SELECT c.id, c.due_at AS since, w.stream_id, w.tenant, w."offset", w.lease_until, w.due_at <= v_now AS due,
-        w.state = 'active' AND NOT w.suspended AND (w.due_at <= v_now OR NOT w.saturated OR w.due_at IS NULL) AS takes_work
+    SELECT c.id, c.due_at AS since, w.stream_id, w.tenant, w.lease_until, w.due_at <= v_now AS due,
+        greatest(w."offset", CASE WHEN w.saturated THEN w.seen_through END) AS "offset",
+        w.state = 'active' AND NOT w.suspended AND (w.due_at <= v_now OR NOT w.saturated OR w.due_at IS NULL
+          -- see lend_from_stream
+          OR (w.seen_through IS NOT NULL AND w.due_at > v_now + interval '1 second')) AS takes_work
       FROM (
         (SELECT b.webhook_id AS id, b.due_at FROM "millrace"."backlog" b
           WHERE b.format = p_format AND b.due_at <= v_now ORDER BY b.due_at DESC)

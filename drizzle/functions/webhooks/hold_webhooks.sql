@@ -22,7 +22,7 @@ BEGIN
     INTO o_ids, o_not_healthy, o_states, o_failing_since, o_disable_after
     FROM (
       SELECT w.id, w.state, w.failing_since, w.disable_after,
-          w.state <> 'active' OR w.failing_since IS NOT NULL OR w.disable_after IS NOT NULL AS not_healthy
+          w.state <> 'active' OR w.failing_since IS NOT NULL OR w.disable_after IS NOT NULL OR w.saturated AS not_healthy
         FROM "millrace"."webhooks" w
         JOIN unnest(p_ids, p_tokens) AS l (id, token) ON l.id = w.id AND l.token = w.lease_token
         WHERE w.id = ANY (p_ids)

@@ -2,6 +2,9 @@
 -- oldest first. With p_units, they are the deliveries of each of these units of one webhook, in order. Each webhook or unit
 -- gets p_each at most, and none with an offset in p_skip. o_type is null if the event was trimmed.
 --
+-- o_due_in_ms is 0 for a delivery that is due. For an early try (W18), it is minus the time until the planned attempt. Earlier
+-- releases read that as due, and a further column would break them.
+--
 -- It stops after the row that reaches p_rows (null: no limit) or p_bytes, and marks that row with o_cut.
 CREATE OR REPLACE FUNCTION "millrace"."load_deliveries"(
   p_ids text[],
@@ -24,18 +27,19 @@ DECLARE
 BEGIN
   FOR o_webhook_id, o_offset, o_unit, o_attempts, o_due_in_ms, o_type, o_key, o_tenant, v_data, o_headers, o_published IN
     SELECT w.id, d."offset", d.unit, d.attempts,
-        CASE WHEN d.due_at > v_now THEN (extract(epoch FROM d.due_at - v_now) * 1000)::bigint ELSE 0 END,
+        CASE WHEN d.due_at > v_now THEN (extract(epoch FROM d.due_at - v_now) * 1000)::bigint
+          WHEN d.planned_at > v_now THEN (extract(epoch FROM v_now - d.planned_at) * 1000)::bigint ELSE 0 END,
         e.type, e.key, e.tenant, e.data, e.headers::text, encode(timestamptz_send(e.published_at), 'hex')
       FROM unnest(p_ids) AS i (id)
       CROSS JOIN LATERAL (SELECT w.id, w.stream_id FROM "millrace"."webhooks" w WHERE w.id = i.id OFFSET 0) w
       CROSS JOIN LATERAL (
-        (SELECT d."offset", d.unit, d.attempts, d.due_at FROM "millrace"."deliveries" d
+        (SELECT d."offset", d.unit, d.attempts, d.due_at, d.planned_at FROM "millrace"."deliveries" d
           WHERE p_units IS NULL AND d.webhook_id = w.id AND d.state = 'retrying' AND d.due_at <= v_now
             AND d."offset" NOT IN (SELECT unnest(p_skip))
           ORDER BY d.due_at LIMIT p_each)
         UNION ALL
         SELECT d.* FROM unnest(p_units) AS u (unit) CROSS JOIN LATERAL (
-          SELECT d."offset", d.unit, d.attempts, d.due_at FROM "millrace"."deliveries" d
+          SELECT d."offset", d.unit, d.attempts, d.due_at, d.planned_at FROM "millrace"."deliveries" d
             WHERE d.webhook_id = w.id AND d.unit BETWEEN u.unit AND u.unit AND d.state <> 'dead'
               AND d."offset" NOT IN (SELECT unnest(p_skip))
             ORDER BY d.unit, d."offset" LIMIT p_each) d

@@ -108,7 +108,7 @@ BEGIN
     SELECT w.ctid AS row, w.stream_id, w.tenant, w.timeout_ms, w.lease_until > v_now AS busy, w.expires_at <= v_now AS expired,
         -- a row under another format is moved to the right one
         w.state = 'active' AND NOT w.suspended AND "millrace"."format_key"(w.stream_id, w.format) = v_format AS active,
-        (w.due_at <= v_now) IS TRUE AS due, w.saturated AND w.due_at IS NOT NULL AS is_full,
+        (w.due_at <= v_now) IS TRUE AS due, w.saturated AND w.due_at IS NOT NULL AS is_full, w.due_at, w.seen_through,
         -- earlier releases don't list 'credentials', and would send requests without them
         (w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY['credentials',
           substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL))
@@ -118,6 +118,11 @@ BEGIN
       INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = v_id;
     -- an expired subscription keeps its row until it is deleted
     CONTINUE WHEN v_webhook.expired;
+    -- a new event of a full webhook is work too, if its try would be sooner than the next one: see lend_from_stream
+    IF v_webhook.seen_through IS NOT NULL AND v_webhook.due_at > v_now + interval '1 second' THEN
+      v_webhook.is_full := v_webhook.is_full
+        AND NOT EXISTS (SELECT FROM "millrace"."first_event"(v_webhook.stream_id, v_webhook.tenant, v_webhook.seen_through));
+    END IF;
     IF v_webhook.busy THEN
       o_busy := o_busy || v_id;
       CONTINUE;

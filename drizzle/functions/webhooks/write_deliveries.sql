@@ -11,6 +11,10 @@
 --
 -- A row with `formatError` waits at least as long as its format has failed already, up to 15 minutes, so the delay doubles
 -- whichever process tries next.
+--
+-- An early try that has failed leaves the attempts and the planned time as they were (W18). A row says so with `isEarly`. Those of
+-- earlier releases, and those without a request, don't say, and are early if the planned time hasn't come. `earlyInMs` is the
+-- time until the next try may be early, and `isUnreached` says that the request can't have reached the customer's code.
 CREATE OR REPLACE FUNCTION "millrace"."write_deliveries"(
   p_ids text[],
   p_rows json,
@@ -30,24 +34,33 @@ DECLARE
   v_shared_tenants text[];
 BEGIN
   WITH logged AS (
-    INSERT INTO "millrace"."attempts" (webhook_id, "offset", attempt, at, duration_ms, outcome, status, error, answer, worker)
-      SELECT a.id, a."offset", a.attempt, clock_timestamp(), a."durationMs", a.outcome, a.status, a.error, a.answer,
+    INSERT INTO "millrace"."attempts" (webhook_id, "offset", attempt, at, duration_ms, outcome, status, error, answer, early, worker)
+      SELECT a.id, a."offset", a.attempt, clock_timestamp(), a."durationMs", a.outcome, a.status, a.error, a.answer, a.early,
           nullif(current_setting('millrace.worker', true), '')
         FROM json_to_recordset(coalesce(p_log, '[]')) AS a (
           id text, "offset" bigint, attempt integer, "durationMs" integer, outcome text,
-          status integer, error text, answer text)
+          status integer, error text, answer text, early boolean)
         JOIN unnest(p_ids) AS h (id) ON h.id = a.id
       RETURNING id, webhook_id, "offset", answer
   ), answered AS MATERIALIZED (
     SELECT DISTINCT ON (l.webhook_id, l."offset") l.* FROM logged l WHERE l.answer <> ''
       ORDER BY l.webhook_id, l."offset", l.id DESC
   ), held AS MATERIALIZED (
-    SELECT w.id, w.stream_id, w.tenant FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
+    SELECT w.id, w.stream_id, w.tenant, w.max_attempts, w.schedule_ms IS NULL AS has_default_schedule
+      FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
   ), changed AS MATERIALIZED (
-    SELECT r.* FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
-      id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
-      status integer, error text, answer text, refers boolean, "formatError" text, tenant text)
+    SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
+        was.attempts IS NOT NULL AND coalesce(r."isEarly", was.planned_at > now(), false) AS is_early,
+        CASE WHEN h.has_default_schedule AND r.attempts + 1 < h.max_attempts
+          THEN clock_timestamp() + r."earlyInMs" * interval '1 millisecond' END AS early_from
+      FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
+        id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
+        status integer, error text, answer text, refers boolean, "formatError" text, tenant text,
+        "isEarly" boolean, "earlyInMs" integer, "isUnreached" boolean)
       JOIN held h ON h.id = r.id
+      LEFT JOIN LATERAL (
+        SELECT * FROM "millrace"."deliveries" d WHERE r.state = 'retrying' AND d.webhook_id = r.id AND d."offset" = r."offset" OFFSET 0
+      ) was ON true
   ), spared AS (
     -- an endpoint that was failing before gets its whole time again, because it had no chance meanwhile
     UPDATE "millrace"."webhooks" w SET disable_after = NULL
@@ -55,11 +68,17 @@ BEGIN
   ), written AS (
     INSERT INTO "millrace"."deliveries" AS d (
         webhook_id, "offset", unit, state, attempts, due_at, last_status, last_error, last_answer, answer_attempt_id,
-        format_error, format_failing_since)
-      SELECT r.id, r."offset", r.unit, r.state, r.attempts,
-          CASE WHEN r.state = 'retrying' THEN clock_timestamp() + r.delay * interval '1 millisecond' END,
+        format_error, format_failing_since, updated_at, early_from, lent_through, is_brought_forward)
+      SELECT r.id, r."offset", r.unit, r.state, CASE WHEN r.is_early THEN r.was_attempts ELSE r.attempts END,
+          -- without planned_at, somebody has asked for a retry meanwhile
+          CASE WHEN r.is_early THEN greatest(coalesce(r.planned_at, r.was_due_at), r.early_from)
+            WHEN r.state = 'retrying' THEN clock_timestamp() + r.delay * interval '1 millisecond' END,
           r.status, r.error, CASE WHEN a.id IS NULL THEN r.answer END, a.id,
-          r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END
+          r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
+          CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
+          -- The request began after it was due, so an event that has come since then still has its first try to lend.
+          CASE WHEN r."isUnreached" AND r.early_from IS NOT NULL THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
+          CASE WHEN r.is_early THEN r.is_brought_forward END
         FROM changed r
         -- a full join is never a nested loop, which would take quadratic time here
         FULL JOIN answered a ON a.webhook_id = r.id AND a."offset" = r."offset" AND r.refers AND a.answer = r.answer
@@ -74,7 +93,8 @@ BEGIN
           THEN coalesce(d.format_failing_since, excluded.format_failing_since) END,
         last_status = excluded.last_status, last_error = excluded.last_error,
         last_answer = excluded.last_answer, answer_attempt_id = excluded.answer_attempt_id,
-        updated_at = clock_timestamp()
+        updated_at = excluded.updated_at, planned_at = NULL, early_from = excluded.early_from,
+        lent_through = excluded.lent_through, is_brought_forward = excluded.is_brought_forward
         WHERE d.state <> 'dead' AND d.unit IS NOT DISTINCT FROM excluded.unit
   ), shared AS (
     SELECT array_agg(h.stream_id) AS streams, array_agg(r."offset") AS offsets, array_agg(r.tenant) AS tenants

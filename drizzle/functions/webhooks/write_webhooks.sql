@@ -3,8 +3,12 @@
 --
 -- p_flags is a sum: 1 releases the lease, 2 renews it, 4: as many deliveries are in trouble as allowed, 8: an
 -- attempt has succeeded, 16: the last attempt failed, 32: deliveries in trouble were written, 64: the caller knows that
--- the webhook was changed, 128: an event has failed its last attempt. p_disable has the reasons for webhooks to disable, by
--- id, and p_settled what is done beyond the offset.
+-- the webhook was changed, 128: an event has failed its last attempt, 256: an outage has ended (see plan_tries), 512: the
+-- last failure was part of an outage. p_disable has the reasons for webhooks to disable, by id, and p_settled what is done beyond
+-- the offset.
+--
+-- While its endpoint has asked for a pause, a webhook counts as saturated, and is due when the pause ends. So the claims of every
+-- release leave it alone until then (W19).
 --
 -- A webhook is also disabled when an event fails its last attempt, and all attempts have failed for disable_after_ms.
 --
@@ -42,6 +46,7 @@ DECLARE
   v_default_limit CONSTANT interval := interval '120 hours';
   v_lease CONSTANT interval := p_lease_ms * interval '1 millisecond';
   v_released text[];
+  v_now timestamptz;
 BEGIN
   -- Usually all went well, and the webhooks are given back. Setting up the statement below would cost more than that work.
   IF p_flags <@ '{1,9}' AND p_not_healthy IS NULL AND p_disable IS NULL AND p_settled IS NULL THEN
@@ -50,7 +55,7 @@ BEGIN
         SET "offset" = greatest(w."offset", l."offset"), saturated = false, lease_token = NULL, lease_until = NULL
         FROM unnest(p_ids, p_offsets, p_versions) AS l (id, "offset", version)
         WHERE w.id = ANY (p_held_ids) AND w.id = l.id AND w.lease_version = l.version
-          AND NOT w.suspended AND w.due_at IS NULL AND w.settled IS NULL
+          AND NOT w.suspended AND w.due_at IS NULL AND w.settled IS NULL AND (w.slowed_until > now()) IS NOT TRUE
         RETURNING w.id
     )
     SELECT ARRAY(SELECT r.id FROM released r) INTO v_released;
@@ -60,10 +65,11 @@ BEGIN
     END IF;
     p_held_ids := ARRAY(SELECT unnest(p_held_ids) EXCEPT SELECT unnest(v_released));
   END IF;
+  v_now := clock_timestamp();
   WITH lane AS MATERIALIZED (
     SELECT l.id, l."offset", l.version, l.flags & 1 <> 0 AS release, l.flags & 2 <> 0 AS renew,
         l.flags & 4 <> 0 AS saturated, l.flags & 8 <> 0 AS succeeded, l.flags & 16 <> 0 AS failed,
-        l.flags & 32 <> 0 AS troubled, l.flags & 64 <> 0 AS changed,
+        l.flags & 32 <> 0 AS troubled, l.flags & 64 <> 0 AS changed, l.flags & 512 <> 0 AS is_in_outage,
         p_disable ->> l.id AS disable, coalesce(h.state, 'active') AS was, h.failing_since AS failed_since,
         p_disable ->> l.id IS NOT NULL OR (l.flags & 136 = 128 AND h.disable_after - v_default_limit + (
           SELECT w.disable_after_ms * interval '1 millisecond' FROM "millrace"."webhooks" w WHERE w.id = l.id
@@ -75,7 +81,9 @@ BEGIN
     UPDATE "millrace"."webhooks" w SET
         "offset" = CASE WHEN w.lease_version = l.version THEN greatest(w."offset", l."offset") ELSE w."offset" END,
         -- the change may have made room
-        saturated = l.saturated AND w.lease_version = l.version,
+        saturated = (l.saturated AND w.lease_version = l.version) OR (w.slowed_until > v_now) IS TRUE,
+        seen_through = CASE WHEN l.saturated AND (w.slowed_until > v_now) IS NOT TRUE THEN w.seen_through END,
+        is_in_outage = CASE WHEN l.failed THEN l.is_in_outage ELSE w.is_in_outage END,
         settled = CASE
           WHEN w.lease_version <> l.version AND NOT l.changed THEN w.settled
           WHEN w.lease_version <> l.version OR greatest((coalesce(p_settled -> l.id, w.settled) ->> 'to')::bigint,
@@ -89,7 +97,7 @@ BEGIN
           WHEN l.renew OR w.lease_until < clock_timestamp() + v_lease / 2 THEN clock_timestamp() + v_lease
           ELSE w.lease_until END,
         -- a webhook without a retry only gets one when rows are written
-        due_at = CASE WHEN w.due_at IS NOT NULL OR l.troubled THEN (
+        due_at = CASE WHEN w.slowed_until > v_now THEN w.slowed_until WHEN w.due_at IS NOT NULL OR l.troubled THEN (
           SELECT d.due_at FROM "millrace"."deliveries" d
             WHERE d.webhook_id = w.id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1) END,
         failing_since = CASE

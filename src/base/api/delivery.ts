@@ -1,4 +1,5 @@
 import {
+  boolean,
   deprecated,
   integer,
   object,
@@ -106,6 +107,8 @@ export interface WebhookAttempt {
    * `logAnswers` count towards the 3 MB and 4 MiB of {@link SentRequest}.
    */
   answer: string | null
+  /** An early try that failed. It used up no attempt, and has the number of the attempt that is planned. */
+  early?: boolean
   /** Who made it, as in `GET /v1/workers`. Null for customers, and if an earlier release made it. */
   worker: string | null
   /** What was sent. Only kept if the webhook has a format in code. */
@@ -223,10 +226,14 @@ export const webhookAttempt = {
   status: orNull(integer),
   error: orNull(text),
   answer: orNull(text),
+  'early?': boolean,
   'request?': object({
     headers: textMap,
     body: text,
     cutAtBytes: orNull(integer),
   } satisfies Fields<SentRequest>),
   worker: orNull(text),
-} satisfies Fields<Omit<WebhookAttempt, 'request'>> & { 'request?': Schema<SentRequest> }
+} satisfies Fields<Omit<WebhookAttempt, 'request' | 'early'>> & {
+  'request?': Schema<SentRequest>
+  'early?': Schema<boolean>
+}

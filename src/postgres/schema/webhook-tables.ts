@@ -1,5 +1,16 @@
 import { sql, type SQL } from 'drizzle-orm'
-import { bigint, boolean, check, index, integer, json, primaryKey, text, uuid } from 'drizzle-orm/pg-core'
+import {
+  bigint,
+  boolean,
+  check,
+  index,
+  integer,
+  json,
+  primaryKey,
+  real,
+  text,
+  uuid,
+} from 'drizzle-orm/pg-core'
 import type { AnyPgColumn, PgSchema } from 'drizzle-orm/pg-core'
 import { timestamptz, verbatimJson } from './column-types.ts'
 
@@ -73,6 +84,16 @@ export function webhookTables(schema: PgSchema) {
       failingSince: timestamptz('failing_since'),
       /** Five days after the failure from which `disable_after_ms` counts; null: the next failure sets it. */
       disableAfter: timestamptz('disable_after'),
+      /** While it is failing: two attempts in a row have failed, or the endpoint has answered 429. */
+      isInOutage: boolean('is_in_outage'),
+      /** The end of the last pause that the endpoint has asked for; null: it never has. */
+      slowedUntil: timestamptz('slowed_until'),
+      /** The requests per second that it goes on with then; null: no limit. */
+      slowedRate: real('slowed_rate'),
+      /** While it is saturated: events up to here have lent their first try to a retry; null: no retry takes such tries. */
+      seenThrough: bigint('seen_through', { mode: 'number' }),
+      /** When the newest of those events that it selects was published. */
+      newestSeenAt: timestamptz('newest_seen_at'),
       /**
        * The API key or the user of the operator's identity provider that subscribed over MCP; null: an ordinary
        * webhook.
@@ -192,7 +213,7 @@ export function webhookTables(schema: PgSchema) {
       unit: text('unit'),
       state: text('state', { enum: ['retrying', 'blocked', 'dead'] }).notNull(),
       attempts: integer('attempts').notNull().default(0),
-      /** When a delivery is due to be retried. */
+      /** When a delivery is due to be tried again, by its schedule or early. */
       dueAt: timestamptz('due_at'),
       lastStatus: integer('last_status'),
       lastError: text('last_error'),
@@ -210,6 +231,14 @@ export function webhookTables(schema: PgSchema) {
       formatError: text('format_error'),
       /** Since when the format has failed at every try. */
       formatFailingSince: timestamptz('format_failing_since'),
+      /** If `due_at` is an early try: when the next attempt is due by the schedule. */
+      plannedAt: timestamptz('planned_at'),
+      /** No early try comes before this; null: none comes at all. */
+      earlyFrom: timestamptz('early_from'),
+      /** The tries that waiting events lend up to this time are used; null: its last request may have reached the customer's code. */
+      lentThrough: timestamptz('lent_through'),
+      /** A recovery has brought its next attempt forward already; null: none has. */
+      isBroughtForward: boolean('is_brought_forward'),
     },
     (t) => [
       primaryKey({ columns: [t.webhookId, t.offset] }),
@@ -245,6 +274,8 @@ export function webhookTables(schema: PgSchema) {
       status: integer('status'),
       error: text('error'),
       answer: text('answer'),
+      /** It was an early try that failed, and so no attempt; null: it wasn't. */
+      early: boolean('early'),
       /** Who made it; null: an earlier release. */
       worker: text('worker'),
     },

@@ -146,7 +146,14 @@ class Drain {
     this.#targets = new TargetWork({ ...options, capacity, jobs: this.#jobs, onEnd, onClaim: waker.wake })
     this.#routing = new JobRouting({ ...options, capacity, onEnd })
     const takenPlaces = (): number => this.#targets.places + this.#parallel.taken
-    this.#webhooks = new WebhookWork({ ...options, capacity, takenPlaces, onEnd, onRoom: waker.wake })
+    this.#webhooks = new WebhookWork({
+      ...options,
+      capacity,
+      hasQueue: relief === 'queue',
+      takenPlaces,
+      onEnd,
+      onRoom: waker.wake,
+    })
     this.#polls = new PollPace({
       scalesAtOnce: options.scalesAtOnce ?? false,
       ...{ clock: ports.clock, capacity, holdsBackWakes, webhooks: this.#webhooks },

@@ -11,6 +11,8 @@ export interface WebhookWorkOptions extends Pick<EngineOptions, 'db' | 'ports' |
   capacity: Capacity
   /** It never waits for a rate limit. Default: false. */
   isTimeStopped?: boolean
+  /** The platform can start a drain at a later time. */
+  hasQueue: boolean
   /** How many places the queues of the drain use. */
   takenPlaces: () => number
   /** There may be room for another webhook. */
@@ -49,6 +51,7 @@ export class WebhookWork {
       delivery: (installationId) => this.#within(time, options.delivery(installationId)),
       drain: {
         fits: (timeoutMs) => time.fits(timeoutMs),
+        outwaits: (pauseMs) => !options.hasQueue && pauseMs < time.forAttemptsMs,
         untilSavingMs: () => time.untilSavingMs,
         concurrency: (hasAnswered) => (isScarce ? this.#shareOfPlaces(hasAnswered) : Infinity),
         attemptsLeft: () => (isScarce ? Math.floor(allowance.spare / this.#laneCount) : Infinity),

@@ -38,7 +38,7 @@ function sequel(attempt: number, outcome: AttemptReport['outcome']): string {
     case 'delivered':
       return attempt > 1 ? ` (attempt ${attempt})` : ''
     case 'retry':
-      return `; attempt ${attempt + 1} in ${shortDuration(outcome.delayMs)}`
+      return `; attempt ${outcome.isFree === true ? attempt : attempt + 1} in ${shortDuration(outcome.delayMs)}`
     case 'dead':
       return `; failed after ${attempt} attempts, now a dead letter`
     case 'disable':

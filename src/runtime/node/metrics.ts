@@ -3,6 +3,7 @@ import { createHistogram, createValues, type Labels } from '../../admin/health/m
 import type { Clock } from '../../base/ports/ports.ts'
 import type { WakeMode } from '../../base/ports/waker.ts'
 import type { AttemptReport } from '../../webhooks/engine/attempt/attempt.ts'
+import { failedEarly } from '../../webhooks/engine/attempt/early-tries.ts'
 import { createDatabaseMetrics, gauge, textOf } from '../host/database-metrics.ts'
 
 /** The metrics of a process that delivers. */
@@ -55,7 +56,7 @@ export function createMetrics({ databases, clock, sending }: MetricsOptions): Me
 
   return {
     onAttempt({ event, attempt, result, outcome }) {
-      outcomes[outcome.kind]++
+      if (!failedEarly(outcome)) outcomes[outcome.kind]++
       durations.count(result.durationMs / 1000)
       if (outcome.kind !== 'delivered' || attempt > 1) return
       latencies.count(Math.max(0, clock.date().getTime() - event.publishedAt.getTime()) / 1000)

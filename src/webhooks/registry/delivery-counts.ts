@@ -25,8 +25,8 @@ export async function countDeliveries(
       from (
         select n.minute as at, n.delivered, 0 as failed, 0 as logged from ${deliveryCounts} n where n.minute >= ${from}
         union all
-        (select a.at, (a.outcome = 'delivered')::integer, (a.outcome <> 'delivered')::integer, 1 from ${attempts} a
-          where a.at >= ${from} order by a.at desc limit (select ${maxLogged}::integer))
+        (select a.at, (a.outcome = 'delivered')::integer, (a.outcome <> 'delivered' and a.early is null)::integer, 1
+          from ${attempts} a where a.at >= ${from} order by a.at desc limit (select ${maxLogged}::integer))
       ) c group by 1`,
   )
   const none = (): number[] => Array.from({ length: steps }, () => 0)

@@ -19,7 +19,7 @@ export function latestFailure({ tables: { attempts, deliveries } }: Db): SQL {
       select * from ${attempts} a where a.webhook_id between w.id and w.id
       order by a.webhook_id desc, a.id desc limit ${maxAttempts}::integer) a
     where a.outcome <> 'delivered' and (w.failing_since is not null or
-      (select d.state = 'retrying' and d.due_at > now() from ${deliveries} d
+      (select d.state = 'retrying' and coalesce(d.planned_at, d.due_at) > now() from ${deliveries} d
         where d.webhook_id = w.id and d."offset" = a."offset"))
     order by a.webhook_id desc, a.id desc limit 1`
 }

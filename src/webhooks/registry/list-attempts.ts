@@ -63,7 +63,7 @@ export async function listAttempts(
             'id', a.id, 'offset', a."offset", 'attempt', a.attempt, 'at', ${isoText(sql`a.at`)},
             'durationMs', a.duration_ms, 'outcome', a.outcome, 'status', a.status, 'error', a.error,
             'answer', case when a.is_answer_apart then ${kept(db, sql`r.answer`)}::json else to_json(a.answer) end,
-            'worker', a.worker, 'request', ${kept(db, sql`r.request`)},
+            'early', a.early, 'worker', a.worker, 'request', ${kept(db, sql`r.request`)},
             'atUs', (extract(epoch from a.at) * 1000000::numeric)::bigint) order by ${newestFirst}), '[]')
           from (
             select * from (${logged(db)} union all ${successes(db)}) a
@@ -75,13 +75,21 @@ export async function listAttempts(
   const lines = JSON.parse(row.lines) as Line[]
   const { page, next } = pageOf(lines, limit, ({ atUs, offset, attempt }) => `${atUs}.${offset}.${attempt}`)
   const attempts = page.map((line) => {
-    const { atUs: _, request, ...attempt } = line
-    return request === null ? attempt : { ...attempt, request: JSON.parse(request) as SentRequest }
+    const { atUs: _, request, early, ...attempt } = line
+    return {
+      ...attempt,
+      ...(early && { early }),
+      ...(request !== null && { request: JSON.parse(request) as SentRequest }),
+    }
   })
   return { attempts, next }
 }
 
-type Line = Omit<WebhookAttempt, 'request'> & { atUs: number; request: string | null }
+type Line = Omit<WebhookAttempt, 'request' | 'early'> & {
+  atUs: number
+  request: string | null
+  early: boolean | null
+}
 
 /** A column of the row `r` in `sent_requests` that the flush of attempt `a` has written. */
 function kept(db: Db, column: SQL): SQL {
@@ -124,14 +132,14 @@ function isBeforeId(db: Db, id: number): SQL {
 /** Failed attempts and retries of webhook `w`. Their ids leave gaps for those of successes. */
 function logged(db: Db): SQL {
   return sql`select a.id * ${perRow}::integer as id, a."offset", a.attempt, a.at, a.duration_ms, a.outcome, a.status,
-      a.error, a.answer, a.worker, false as at_once, a.at as logged_at, false as is_answer_apart
+      a.error, a.answer, a.worker, false as at_once, a.at as logged_at, false as is_answer_apart, a.early
     from ${db.tables.attempts} a where a.webhook_id = w.id`
 }
 
 function successes(db: Db): SQL {
   return sql`select s.id * ${perRow}::integer + n.position - 1, (n.entry ->> 0)::bigint, 1,
       s.at - (n.entry ->> 3)::double precision * interval '1 millisecond', (n.entry ->> 2)::integer, 'delivered',
-      (n.entry ->> 1)::integer, null, null, s.worker, true, s.at, n.entry ->> 4 is not null
+      (n.entry ->> 1)::integer, null, null, s.worker, true, s.at, n.entry ->> 4 is not null, null
     from (
       select s.id, s.at, s.entries, s.worker, sum(s.count) over (order by s.id desc) - s.count as newer
       from ${db.tables.successes} s where s.webhook_id = w.id order by s.id desc limit ${keptSuccesses}::integer) s

@@ -90,7 +90,9 @@ async function findDead(
 export async function retryWebhook(db: Db, id: string, options: TxOption = {}): Promise<number> {
   const on = executorFor(db, options)
   assertNoBatch(on, 'a retry')
-  return (await revive(on, id, sql`d.state = 'retrying' and d.due_at > now()`, maxRetried)).moved
+  return (
+    await revive(on, id, sql`d.state = 'retrying' and coalesce(d.planned_at, d.due_at) > now()`, maxRetried)
+  ).moved
 }
 
 /**
@@ -181,7 +183,7 @@ async function revive(
         update ${deliveries} d set
           unit = case when d.state = 'dead' then null else d.unit end,
           attempts = case when d.state = 'dead' then 0 else d.attempts end,
-          state = 'retrying', due_at = clock_timestamp(), updated_at = clock_timestamp()
+          state = 'retrying', due_at = clock_timestamp(), planned_at = null, updated_at = clock_timestamp()
         where ${wanted} and d."offset" between (select c.first from chosen c) and (select c.last from chosen c)
           and ${isThere} returning 1
       ), due as (

@@ -44,8 +44,13 @@ export async function updateWebhook(
   if (metadata !== undefined) assignments.push(sql`metadata = ${withImportedFrom(on, metadata ?? {})}`)
   assignments.push(...(await credentialAssignments(on, rules.sealer ?? null, id, checked)))
   const reschedules = checked.scheduleMs !== undefined
+  // the endpoint that has asked us to slow down may be another one now
+  if (checked.url !== undefined) assignments.push(sql`slowed_until = null`)
   // a worker then finds out when the next retry is
-  if (reschedules) assignments.push(sql`due_at = case when due_at > now() then now() else due_at end`)
+  if (reschedules || checked.url !== undefined)
+    assignments.push(
+      sql`due_at = case when due_at > now() and (${reschedules}::boolean or slowed_until > now()) then now() else due_at end`,
+    )
   const { webhooks, webhookSpans, streams } = on.tables
   const [row] = await runQuery<{ view: string }>(
     on,
@@ -87,18 +92,19 @@ async function whyUnchanged(on: Executor, id: string, change: WithSecretUrl<Webh
   return new MillraceError('INVALID_INPUT', message, { details: { field, reason: 'origin' } })
 }
 
-/** A part of the statement above, which still sees the webhook as it was. */
+/** A part of the statement above, which still sees the webhook as it was. Early tries end with the default schedule. */
 function bringRetriesForward({ tables: { webhooks, deliveries } }: Executor): SQL {
   const dueAt = sql`d.updated_at
     + u.delays[least(d.attempts + 1, cardinality(u.delays))]::double precision * interval '1 ms'`
   return sql`sooner as (
-    update ${deliveries} d set due_at = ${dueAt}
+    update ${deliveries} d set due_at = least(coalesce(d.planned_at, d.due_at), ${dueAt}),
+      planned_at = null, early_from = null, lent_through = null
     from (
       select u.id, coalesce(u.schedule_ms, ${bigintArray(defaultScheduleMs)}) as delays
       from updated u join ${webhooks} was on was.id = u.id
       where was.schedule_ms::text is distinct from u.schedule_ms::text
     ) u
-    where d.webhook_id = u.id and d.state = 'retrying' and d.due_at > ${dueAt})`
+    where d.webhook_id = u.id and d.state = 'retrying' and (d.due_at > ${dueAt} or d.early_from is not null))`
 }
 
 /** Fields that no delivery in a built-in format depends on. */

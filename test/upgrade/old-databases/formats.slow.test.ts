@@ -192,6 +192,8 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
     }
     const functions = [
       'webhooks_of_tenants',
+      ...(had('review_leases') ? ['grant_grace'] : []),
+      ...(had('write_deliveries') ? ['plan_tries', 'lend_try', 'lend_to_next', 'lend_from_stream'] : []),
       ...(had('keep_requests') ? ['keep_requests_2'] : []),
       ...(had('stalled_webhooks')
         ? ['overdue_webhooks', 'stalled_among', 'unrouted_events', 'webhooks_behind', 'first_event']

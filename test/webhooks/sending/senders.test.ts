@@ -2,6 +2,7 @@ import { createServer, type AddressInfo, type Socket } from 'node:net'
 import { gzipSync } from 'node:zlib'
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { createCancel } from '../../../src/webhooks/sending/cancel.ts'
+import { earlyFactsOf } from '../../../src/webhooks/engine/attempt/early-tries.ts'
 import { createFetchSender } from '../../../src/webhooks/sending/fetch-sender.ts'
 import { createNodeSender } from '../../../src/webhooks/sending/node-sender.ts'
 import type { ResolvedAddress } from '../../../src/webhooks/sending/node-resolve.ts'
@@ -215,6 +216,18 @@ describe.each(senders)('the %s sender', (_name, create) => {
     expect(await post(late.origin)).toMatchObject({ kind: 'answer', status: 200 })
   })
 
+  it.each<[string, Handle]>([
+    [
+      'reset',
+      (request, response) => void response.writeHead(200).write('start', () => request.socket.destroy()),
+    ],
+    ['timeout', (_request, response) => void response.writeHead(200).write('start')],
+  ])("fails with a %s inside the body, for a queue's target (Q2)", async (reason, handle) => {
+    const { origin } = await receiver(handle)
+    const result = await post(origin, { needsEnd: true, timeoutMs: reason === 'timeout' ? 150 : 30_000 })
+    expect(result).toMatchObject({ kind: 'error', reason })
+  })
+
   it('calls a closed port a failed connect', async () => {
     const server = await receiver((_request, response) => response.end())
     await server.close()
@@ -382,6 +395,32 @@ describe('the Node sender while a connection does not come about', () => {
     expect(await send(50)).toMatchObject({ kind: 'error', reason: 'timeout' })
     expect(await send(5000)).toMatchObject({ kind: 'answer', status: 200 })
   })
+})
+
+it.each(['Content-Length: -1', 'Content-Length: 0\r\nContent-Length: 90'])(
+  "accepts a response with `%s` from an endpoint, but not from a queue's target",
+  async (header) => {
+    const url = await rawServer((socket) => socket.end(`HTTP/1.1 200 OK\r\n${header}\r\n\r\nstart`))
+    const sender = createNodeSender({ policy: { allowInsecure: true } })
+    open.push(() => sender.close())
+    const request = { url, headers: {}, body: '', timeoutMs: 30_000 }
+    expect(await sender.send(request)).toMatchObject({ status: 200 })
+    expect(await sender.send({ ...request, needsEnd: true })).toMatchObject({ reason: 'protocol' })
+  },
+)
+
+it('tells a time-out before the connection from one after it, because only the first allows early tries (W18)', async () => {
+  const url = await rawServer(() => {})
+  const sender = createNodeSender({ policy: { allowInsecure: true } })
+  const isUnreached = async (url: string, timeoutMs: number) => {
+    const result = await sender.send({ url, headers: {}, body: '', timeoutMs })
+    expect(result).toMatchObject({ reason: 'timeout' })
+    return earlyFactsOf({ kind: 'retry', delayMs: 0, why: '' }, result, () => new Date()).isUnreached
+  }
+  // the handshake never ends
+  expect(await isUnreached(url.replace('http:', 'https:'), 100)).toBe(true)
+  expect(await isUnreached(url, 1_000)).toBe(false)
+  await sender.close()
 })
 
 describe('the fetch sender alone', () => {

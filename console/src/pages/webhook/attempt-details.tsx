@@ -24,7 +24,8 @@ export function AttemptDetails({ attempt, isOpen = true }: { attempt: Attempt; i
           {status === null ? 'No response' : `Response ${status}`} after {span(durationMs)}
         </Status>{' '}
         <span className={table.quiet}>
-          Attempt {number}, {fullTime(new Date(at))}
+          {attempt.early ? `Early try before attempt ${number}` : `Attempt ${number}`},{' '}
+          {fullTime(new Date(at))}
           {worker && `, by ${worker}`}
         </span>
       </p>

@@ -104,7 +104,7 @@ function List({ id, attempts }: { id: string; attempts: Attempt[] }) {
                 </td>
                 <td className={`${table.number} ${table.wide}`}>{span(durationMs)}</td>
                 <td className={`${table.number} ${table.wide}`}>{offset}</td>
-                <td className={`${table.number} ${table.wide}`}>{number}</td>
+                <td className={`${table.number} ${table.wide}`}>{attempt.early ? 'early' : number}</td>
               </tr>
             )
           })}

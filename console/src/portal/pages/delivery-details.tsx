@@ -150,7 +150,7 @@ function AttemptLine({ attempt }: { attempt: Attempt }) {
         {t.after(seconds.format(durationMs < 1000 ? durationMs : durationMs / 1000))}
       </Status>
       <span>
-        {t.attempt(number)}, <Ago at={at} />
+        {attempt.early ? t.earlyTry(number) : t.attempt(number)}, <Ago at={at} />
       </span>
     </div>
   )

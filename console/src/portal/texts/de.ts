@@ -279,6 +279,7 @@ export const texts: Texts = {
   data: 'Daten des Ereignisses',
   attempts: 'Versuche',
   attempt: (number) => `Versuch ${number}`,
+  earlyTry: (number) => `Zusätzlicher Versuch vor Versuch ${number}`,
   nextAttempt: 'Nächster Versuch',
   noAttempts: 'Zu diesem Ereignis ist kein Versuch gespeichert.',
   logAnswers: 'Erfolgreiche Antworten protokollieren',

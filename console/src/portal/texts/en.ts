@@ -186,6 +186,7 @@ export const en = {
   data: 'Event data',
   attempts: 'Attempts',
   attempt: (number: number) => `Attempt ${number}`,
+  earlyTry: (number: number) => `Early try before attempt ${number}`,
   nextAttempt: 'Next attempt',
   noAttempts: 'The log has no attempts for this event.',
   logAnswers: 'Log successful responses',

@@ -274,6 +274,7 @@ export const texts: Texts = {
   data: 'Datos del evento',
   attempts: 'Intentos',
   attempt: (number) => `Intento ${number}`,
+  earlyTry: (number) => `Envío anticipado antes del intento ${number}`,
   nextAttempt: 'Próximo intento',
   noAttempts: 'No hay intentos registrados de este evento.',
   logAnswers: 'Registrar las respuestas correctas',

@@ -274,6 +274,7 @@ export const texts: Texts = {
   data: 'Données de l’événement',
   attempts: 'Tentatives',
   attempt: (number) => `Tentative ${number}`,
+  earlyTry: (number) => `Essai anticipé avant la tentative ${number}`,
   nextAttempt: 'Prochaine tentative',
   noAttempts: 'Aucune tentative n’est enregistrée pour cet événement.',
   logAnswers: 'Conserver les réponses en cas de succès',

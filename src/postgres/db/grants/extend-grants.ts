@@ -103,7 +103,7 @@ export function extendGrants(
     ...(routines.includes('keep_requests_2') ? grantsFor(needsOfAnswers, grants, schema) : []),
     ...(routines.includes('unrouted_streams') ? grantsFor(needsOfClaims, grants, schema) : []),
     ...(routines.includes('webhooks_behind') ? grantsFor(needsOfMonitoring, grants, schema) : []),
-    ...(routines.includes('grant_grace') ? grantsFor(needsOfGrace, grants, schema) : []),
+    ...(routines.includes('plan_tries') ? grantsFor(needsOfRecovery, grants, schema) : []),
   ].map(ifItExists)
 }
 
@@ -213,8 +213,11 @@ const needsOfMonitoring: Needs = {
   ),
 }
 
-/** Claims now call a new function, which runs with the caller's privileges. */
-const needsOfGrace: Needs = { 'EXECUTE review_leases': toExecute('grant_grace') }
+/** Claims and flushes now call new functions, which run with the caller's privileges. */
+const needsOfRecovery: Needs = {
+  'EXECUTE review_leases': toExecute('grant_grace'),
+  'EXECUTE write_deliveries': toExecute('plan_tries', 'lend_try', 'lend_to_next', 'lend_from_stream'),
+}
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {
   return grants.flatMap((grant) =>

@@ -45,13 +45,15 @@ export interface Delivery {
   /** Sends an agent a message that isn't an event, with the same headers and signature. */
   tell(agent: Addressee, message: AgentMessage, cancel: Cancel, at?: Date): Promise<SendResult>
   /** @param attempt the number of the attempt, from 1 */
-  judge(webhook: ClaimedWebhook, event: StoredEvent, attempt: number, result: SendResult): Outcome
+  judge(webhook: ClaimedWebhook, event: OutgoingEvent, attempt: number, result: SendResult): Outcome
 }
 
 /** An event to send. */
 export interface OutgoingEvent extends StoredEvent {
   /** @internal For a format of the app: what it has made of the event. That is signed for its own time. */
   request?: OwnRequest
+  /** @internal Above 0 after an early try: the time until its attempt is planned. */
+  plannedInMs?: number
 }
 
 /** The recipient of a request. */
@@ -203,6 +205,7 @@ export function createDelivery(options: DeliveryOptions): (installationId: strin
           result,
           chat: chatOf(options.formats, webhook),
           attempt,
+          plannedInMs: event.plannedInMs,
           maxAttempts: webhook.maxAttempts,
           scheduleMs: webhook.scheduleMs ?? undefined,
           jitterPercent: webhook.jitterPercent,

@@ -7,7 +7,14 @@ import type { SendResult } from '../../sending/sender.ts'
 export type Outcome =
   | { kind: 'delivered' }
   /** With `isFree`, the attempt doesn't count towards the maximum. */
-  | { kind: 'retry'; delayMs: number; why: string; isFree?: true }
+  | {
+      kind: 'retry'
+      delayMs: number
+      why: string
+      isFree?: true
+      /** @internal It was an early try, which is free too. */
+      isEarly?: true
+    }
   /** The last attempt failed, or another one would be of no use. */
   | { kind: 'dead'; why: string }
   /** The receiver is gone for good (410): the whole webhook is disabled. */
@@ -21,6 +28,8 @@ export interface AttemptFacts {
   result: SendResult
   /** The number of this attempt, from 1. */
   attempt: number
+  /** Above 0, this is an early try, and the attempt is planned in so many milliseconds. Default: 0. */
+  plannedInMs?: number | undefined
   /** The maximum number of attempts, at least 1. */
   maxAttempts: number
   /**
@@ -67,12 +76,25 @@ export const defaultJitterPercent = 20
  * Decides what follows from an attempt. Only 2xx is a success, and 410 disables the webhook if it may. Everything else,
  * including redirects, other 4xx answers and forbidden targets, is retried by the schedule until `maxAttempts` is
  * reached, and never earlier than `Retry-After` allows. If an agent answers 410 or 413, only that event is given
- * up, as it is after a status in `giveUpOn`.
+ * up, as it is after a status in `giveUpOn`. An early try that fails changes nothing, whatever its status (W18).
  *
  * Sources: Standard Webhooks 1.0.0, "Deliverability and reliability"; MCP Events (SEP-3415), "Webhook event
  * delivery".
  */
 export function decideOutcome(facts: AttemptFacts): Outcome {
+  const { result, plannedInMs = 0, now } = facts
+  const outcome = outcomeOfAttempt(facts)
+  if (plannedInMs <= 0 || !('why' in outcome)) return outcome
+  const delayMs = Math.max(Math.round(plannedInMs), retryAfterMs(result, now))
+  return { kind: 'retry', delayMs, why: outcome.why, isFree: true, isEarly: true }
+}
+
+/** The delay that the answer asks for; 0: none. */
+export function retryAfterMs(result: SendResult, now: () => Date): number {
+  return result.kind === 'answer' ? (parseRetryAfter(result.retryAfter, now()) ?? 0) * 1000 : 0
+}
+
+function outcomeOfAttempt(facts: AttemptFacts): Outcome {
   const { result, mayDisable = true } = facts
   if (result.kind === 'error') {
     if (result.reason === 'aborted' || result.reason === 'local') return { kind: 'abandoned' }
@@ -87,7 +109,7 @@ export function decideOutcome(facts: AttemptFacts): Outcome {
   if (facts.giveUpOn?.some((listed) => covers(listed, result.status)))
     return { kind: 'dead', why: describeAnswer(result) }
   if (result.status === 410 && mayDisable) return { kind: 'disable', why: 'answered 410 Gone' }
-  return failed(facts, describeAnswer(result), (parseRetryAfter(result.retryAfter, facts.now()) ?? 0) * 1000)
+  return failed(facts, describeAnswer(result), retryAfterMs(result, facts.now))
 }
 
 /** 408 and 429 ask for another attempt, and 410 is about the whole endpoint. */

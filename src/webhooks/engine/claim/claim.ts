@@ -11,6 +11,7 @@ import type { CredentialKind } from '../../sealing/stored-credentials.ts'
 import type { Hide } from '../../sending/sent-request.ts'
 import type { SignatureVersion } from '../../signing/secrets.ts'
 import type { Signer } from '../../signing/sign.ts'
+import type { Slowed } from '../limits/slowdown.ts'
 import { keyIdsOf, type WorkerKeys } from './key-ids.ts'
 import type { Settled } from '../read/progress.ts'
 import { toTenantPages, type PagesById } from './tenant-pages.ts'
@@ -137,6 +138,10 @@ export interface ClaimedWebhook {
   units: string[]
   /** The number of retrying deliveries without a unit, counted up to 1000. */
   unorderedRetries: number
+  /** @internal How many attempts in a row have failed, counted up to 2. Default: 0. */
+  failures?: number | undefined
+  /** @internal Undefined: its endpoint hasn't asked us to slow down in the last minute. */
+  slowed?: Slowed | undefined
   /** Events up to this offset were published in format 1, and keep the ids they had. Default: 0. */
   format1Through?: number
 }
@@ -286,12 +291,20 @@ interface DescribedWebhook extends Omit<
   | 'recorded'
   | 'units'
   | 'unorderedRetries'
+  | 'failures'
+  | 'slowed'
   | 'format1Through'
 > {
   headers: Record<string, string> | null
   expiresInMs: number | null
-  /** Null: it has no delivery in trouble. */
-  trouble: { recorded: number[] | null; units: string[] | null; unorderedRetries: number } | null
+  /** Null: it has no delivery in trouble, and isn't slowed down. */
+  trouble: {
+    recorded: number[] | null
+    units: string[] | null
+    unorderedRetries: number
+    failures: number
+    slowed: Slowed | null
+  } | null
 }
 
 /** What `describe_few_webhooks` returns for each. It has null for undefined. */
@@ -312,6 +325,8 @@ function readRow({ expiresInMs, secrets, ...row }: DescribedRow): ClaimedWebhook
     recorded: [],
     units: [],
     unorderedRetries: 0,
+    failures: undefined,
+    slowed: undefined,
     // with the spread first, Node 20 would give each object a shape of its own, which slows down every read of a field
     ...row,
     filterStamp: row.filterStamp ?? undefined,
@@ -370,6 +385,8 @@ export function readWebhooks(json: string): ClaimedWebhook[] {
       recorded: trouble?.recorded ?? [],
       units: trouble?.units ?? [],
       unorderedRetries: trouble?.unorderedRetries ?? 0,
+      failures: trouble?.failures,
+      slowed: trouble?.slowed ?? undefined,
       format1Through: lists.format1Through,
     }
   })

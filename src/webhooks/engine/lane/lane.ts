@@ -5,6 +5,7 @@ import { AnswerCalls } from './answer-calls.ts'
 import type { ClaimedWebhook } from '../claim/claim.ts'
 import type { Writer } from '../save/flush.ts'
 import { leftToNewer, type FormatFailure, type FormatPart } from '../attempt/format-failure.ts'
+import { failedEarly } from '../attempt/early-tries.ts'
 import { Intake, type IntakeServices } from './intake.ts'
 import { Lease } from './lease.ts'
 import { slowMs } from '../limits/limits.ts'
@@ -39,6 +40,8 @@ export interface LaneServices extends IntakeServices, RequestsServices, RetriesS
 const localPatienceMs = 10_000
 /** What `onAnswer` gets of the time that is left after requests were cut off. Saving needs the rest. */
 const afterCutOffMs = 500
+/** A lane waits for a pause of up to this length. For a longer one, it releases its webhook, so that a drain can end. */
+const awaitedPauseMs = 2_000
 
 /**
  * Works on one leased webhook: reads events from the stream, sends them in order, and collects what the next flush
@@ -117,7 +120,7 @@ export class Lane implements Writer {
       },
       onResult: (item, result, request) => {
         const outcome = this.#judge(item, result)
-        if (request?.onAnswer !== undefined)
+        if (request?.onAnswer !== undefined && !failedEarly(outcome))
           (this.#calls ??= this.#createCalls()).start(request, result, outcome?.kind === 'dead')
         if (this.#phase === 'ended') this.#calls?.close()
         this.#sentTo(item, result, outcome)
@@ -131,6 +134,7 @@ export class Lane implements Writer {
   /** @param dueNow its due retries, if they are loaded already */
   start(dueNow: readonly LoadedDelivery[]): void {
     if (dueNow.length > 0) this.#retries.begin(dueNow)
+    else this.#lendTries(0)
     this.#work()
   }
 
@@ -152,6 +156,7 @@ export class Lane implements Writer {
   wake(): number | null {
     const waits = this.intake.atEnd
     this.intake.wake()
+    this.#lendTries(this.#services.settings.flushMs)
     this.#idleSince = null
     if (waits && this.#wantsMore() && this.intake.hasRoom) return this.#progress.scanned
     this.look()
@@ -170,9 +175,17 @@ export class Lane implements Writer {
       return false
     }
     this.intake.wake(head)
+    this.#lendTries(this.#services.settings.flushMs)
     this.#idleSince = null
     this.look()
     return true
+  }
+
+  /** A saturated lane reads no new events. Its next flush finds them, and lends their tries to a retry (W18). */
+  #lendTries(withinMs: number): void {
+    if (!this.#isSaturated || this.webhook.scheduleMs !== null) return
+    this.lease.ask()
+    this.#services.requestFlush(withinMs)
   }
 
   /**
@@ -361,7 +374,8 @@ export class Lane implements Writer {
   /** How much longer an idle lane keeps its lease. */
   #keepsLeaseMs(idleMs: number): number {
     const { restMs } = this.#requests
-    if (this.#phase === 'working') return Math.max(this.#services.lingerMs(this.webhook) - idleMs, restMs)
+    if (this.#phase === 'working')
+      return Math.max(this.#services.lingerMs(this.webhook) - idleMs, restMs, this.#outwaitedMs)
     if (this.#hadTurn && !this.#stopped) return restMs
     // a forwarder rarely stops, but drains hand a webhook on every few seconds
     return this.#services.drain?.fits(restMs) === true ? restMs : 0
@@ -387,6 +401,7 @@ export class Lane implements Writer {
     this.#calls?.review()
     this.#heedChange()
     this.#heedDeadline()
+    this.#heedPause()
     if (this.#phase === 'working') this.#retries.load()
     const mayRead = this.#wantsMore() && this.#fill()
     this.#spillSlow()
@@ -425,6 +440,21 @@ export class Lane implements Writer {
     if (this.#services.drain?.fits(this.webhook.timeoutMs) !== false) return
     this.#phase = 'stopping'
     this.#finishBelow = 0
+  }
+
+  /** The database knows the pause, and hands the webhook out again at its end (W19). */
+  #heedPause(): void {
+    if (this.#requests.pauseMs <= awaitedPauseMs || this.#requests.underway > 0 || this.#outwaitedMs > 0)
+      return
+    this.#phase = 'stopping'
+    this.#finishBelow = 0
+  }
+
+  /** Without a queue, nothing would start a drain at the end of the pause. So this one waits for it, if it has the time. */
+  get #outwaitedMs(): number {
+    const { drain } = this.#services
+    const { pauseMs } = this.#requests
+    return pauseMs > 0 && drain?.outwaits(pauseMs) === true ? pauseMs : 0
   }
 
   /**
@@ -494,7 +524,10 @@ export class Lane implements Writer {
   /** Null: the request doesn't count, so its event is sent again. */
   #judge(item: Item, result: SendResult): Outcome | null {
     if (this.#phase === 'ended' || failedLocally(result)) return null
-    return this.#services.delivery.judge(this.webhook, item.event, item.attempts + 1, result)
+    const { delivery, clock } = this.#services
+    const { event, plannedAt } = item
+    const judged = plannedAt === undefined ? event : { ...event, plannedInMs: plannedAt - clock.now() }
+    return delivery.judge(this.webhook, judged, item.attempts + 1, result)
   }
 
   /** Continues right here: going through `look` for every delivery costs measurable time. */
@@ -544,9 +577,8 @@ export class Lane implements Writer {
   #settle(item: Item, result: SendResult, outcome: Outcome): void {
     const attempt = item.attempts + 1
     if (outcome.kind === 'abandoned') return this.#unspill(item)
-    const timedOut = result.kind === 'error' && result.reason === 'timeout'
-    this.#requests.judged(outcome.kind === 'delivered', timedOut)
-    this.#outbox.attempted(item, attempt, outcome, result)
+    const slowed = this.#requests.judged(outcome, result)
+    this.#outbox.attempted(item, attempt, outcome, result, slowed)
     if (outcome.kind === 'delivered' || outcome.kind === 'dead') this.#pass(item)
     else this.#hold(item)
     if (item.entry !== null) this.#progress.settle(item.entry)

@@ -14,6 +14,8 @@ export interface Item {
   entry: Entry | null
   /** It has a row in `deliveries`. */
   hasRow: boolean
+  /** For an early try: the local time at which its attempt is planned. */
+  plannedAt?: number
   /** What a format of the app has made for its next attempt, and when by the local clock. */
   prepared?: { request: OwnRequest; at: number } | undefined
 }

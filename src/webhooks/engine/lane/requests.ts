@@ -7,12 +7,15 @@ import { brokenAttempt } from '../../sending/send-error.ts'
 import type { SendResult } from '../../sending/sender.ts'
 import type { AnswerLimit } from '../limits/answer-limit.ts'
 import type { Delivery } from '../attempt/attempt.ts'
+import { failedEarly } from '../attempt/early-tries.ts'
+import type { Outcome } from '../attempt/retry-policy.ts'
 import type { DrainTerms } from '../limits/drain-terms.ts'
 import { FormatRunner, type FormatRunnerOptions } from './format-runner.ts'
 import { Pace, slowMs, type Host, type Place, type Places } from '../limits/limits.ts'
 import type { Item } from './order.ts'
 import type { OwnRequest } from '../attempt/run-format.ts'
 import type { EngineSettings } from '../limits/settings.ts'
+import { Slowdown, type Slowed } from '../limits/slowdown.ts'
 
 /** What {@link Requests} need from the engine. */
 export interface RequestsServices {
@@ -52,6 +55,8 @@ export class Requests {
   /** Requests per second; null: no limit. */
   readonly #rateLimit: number | null
   readonly #pace: Pace
+  /** Undefined: time is stopped, so a pause would never end. */
+  readonly #slowdown: Slowdown | undefined
   readonly #host: Host
   /** Undefined: the webhook has a built-in format. */
   readonly #formats: FormatRunner | undefined
@@ -67,8 +72,9 @@ export class Requests {
     const { webhook, services } = options
     this.#options = options
     this.#rateLimit = chatOf(services.delivery.formatsOf, webhook)?.rateLimit ?? webhook.rateLimit
-    const paced = services.drain?.isTimeStopped === true ? null : this.#rateLimit
-    this.#pace = new Pace(services.clock, paced, services.settings.maxConcurrency)
+    const isPaced = services.drain?.isTimeStopped !== true
+    this.#pace = new Pace(services.clock, isPaced ? this.#rateLimit : null)
+    if (isPaced) this.#slowdown = new Slowdown(services.clock, webhook.slowed)
     this.#host = services.places.hold(new URL(webhook.url).host)
     if (isOwnFormat(webhook.format)) this.#formats = new FormatRunner(options)
   }
@@ -95,13 +101,18 @@ export class Requests {
 
   /** The endpoint hangs or has reached its rate limit, or a request waits for a place at a host that hangs. */
   get isHeldUp(): boolean {
-    if (this.#hangs || this.#pace.waitMs() > 0) return true
+    if (this.#hangs || this.#waitMs > 0) return true
     return this.#awaitsPlace && this.#options.services.places.hangs(this.#host)
   }
 
   /** Until then, the next worker could exceed the rate limit, because it knows nothing of these requests. */
   get restMs(): number {
     return this.#pace.restMs()
+  }
+
+  /** The time until the pause ends that the endpoint has asked for; 0 or less: there is none. */
+  get pauseMs(): number {
+    return this.#slowdown?.pauseMs ?? 0
   }
 
   /** Sends what can be sent now. */
@@ -115,10 +126,13 @@ export class Requests {
     }
   }
 
-  /** Says how the endpoint reacted, which decides how fast it gets more. */
-  judged(delivered: boolean, timedOut: boolean): void {
+  /** Says how the endpoint reacted, which decides how fast it gets more. Returns undefined unless it has asked us to slow down. */
+  judged(outcome: Outcome, result: SendResult): Slowed | undefined {
+    const delivered = outcome.kind === 'delivered'
+    const timedOut = result.kind === 'error' && result.reason === 'timeout'
     if (!timedOut) this.#answers++
     this.#pace.outcome(delivered, timedOut)
+    return delivered ? undefined : this.#slowdown?.heard(result, failedEarly(outcome))
   }
 
   /** Sends nothing for a while. */
@@ -155,13 +169,33 @@ export class Requests {
     this.#options.services.places.release(this.#host)
   }
 
-  #maySend(evenIfItHangs = false): boolean {
-    if (!this.#options.hasNext() || this.#underway.size >= this.#pace.concurrency) return false
-    if (!evenIfItHangs && this.#hangs) return false
-    const { services } = this.#options
-    const most = Math.min(this.#pace.concurrency, services.drain?.concurrency(this.#answers > 0) ?? Infinity)
+  get #waitMs(): number {
+    return this.#pace.waitMs(this.#slowdown?.nextAt)
+  }
+
+  /** How many requests may run at once. One that is slow may only be its key's fault, so there is always a second (W4). */
+  #concurrency(): number {
+    const { services, alarm } = this.#options
+    const { maxConcurrency } = services.settings
+    if (this.#hangs) return Math.min(2, maxConcurrency)
+    if (!this.#pace.isProbing) return maxConcurrency
+    const oldest = this.#underway.first?.value
+    if (oldest === undefined) return 1
+    const slowInMs = oldest.since + slowMs - services.clock.now()
+    if (slowInMs > 0) alarm.ring(slowInMs)
+    return Math.min(slowInMs > 0 ? 1 : 2, maxConcurrency)
+  }
+
+  #maySend(): boolean {
+    if (!this.#options.hasNext()) return false
+    const concurrency = this.#concurrency()
+    if (this.#underway.size >= concurrency) return false
+    const most = Math.min(
+      concurrency,
+      this.#options.services.drain?.concurrency(this.#answers > 0) ?? Infinity,
+    )
     if (this.#underway.size >= most) return false
-    const waitMs = this.#pace.waitMs()
+    const waitMs = this.#waitMs
     if (waitMs > 0) this.#options.alarm.ring(waitMs)
     if (waitMs > 0 || this.#formats === undefined) return waitMs <= 0
     const room = Math.min(most - this.#underway.size, this.#rateLimit ?? Infinity)
@@ -185,10 +219,7 @@ export class Requests {
     return false
   }
 
-  /**
-   * The endpoint hasn't answered for a long time: it makes way for others, and gets nothing more until it answers
-   * (W4).
-   */
+  /** The endpoint hasn't answered for a long time, so it makes way for others (W4). */
   get #hangs(): boolean {
     const oldest = this.#underway.first?.value
     if (oldest === undefined || oldest.answers !== this.#answers) return false
@@ -204,8 +235,7 @@ export class Requests {
   #usePlace(place: Place): boolean {
     this.#awaitsPlace = false
     this.#options.onPlace()
-    // if places were too scarce for a second request, it may be just one key that hangs (W4)
-    const uses = this.#maySend(this.#underway.size === 1)
+    const uses = this.#maySend()
     if (uses) this.#sendNext(place)
     return uses
   }
@@ -219,6 +249,7 @@ export class Requests {
   #send(item: Item, place: Place): void {
     const { webhook, services } = this.#options
     this.#pace.sent()
+    this.#slowdown?.sent(place.since)
     this.#turn = 'none'
     this.any = true
     const flight = this.#underway.add({ item, since: place.since, answers: this.#answers })

@@ -247,9 +247,10 @@ export class Retries {
    * The item is in memory from now on. Returns null if its event was trimmed: the delivery becomes a dead letter
    * that says so (W1).
    */
-  #toItem({ event, offset, unit, attempts }: LoadedDelivery): Item | null {
+  #toItem({ event, offset, unit, attempts, plannedInMs }: LoadedDelivery): Item | null {
     if (event !== null) {
       const item: Item = { event, unit, attempts, entry: null, hasRow: true }
+      if (plannedInMs > 0) item.plannedAt = this.#options.services.clock.now() + plannedInMs
       this.#window.add(item)
       this.#options.onHeld(item)
       return item

@@ -2,6 +2,8 @@
 export interface DrainTerms {
   /** Whether an attempt with this timeout may start now. If not, its webhook is released. */
   fits(timeoutMs: number): boolean
+  /** Whether to wait for a pause of this length, because it ends in time, and no other drain can be started for its end. */
+  outwaits(pauseMs: number): boolean
   /** How much longer an outcome may wait for `onAnswer`, so that it can still be saved. */
   untilSavingMs(): number
   /** How many requests to one webhook may be under way, depending on whether its endpoint has answered yet. */

@@ -309,26 +309,28 @@ const probeAfterFailures = 10
 export class Pace {
   readonly #clock: Clock
   readonly #gapMs: number
-  readonly #maxConcurrency: number
   #nextAt = 0
   #pausedUntil = 0
   #failures = 0
 
   /** @param rateLimit requests per second; null: no limit */
-  constructor(clock: Clock, rateLimit: number | null, maxConcurrency: number) {
+  constructor(clock: Clock, rateLimit: number | null) {
     this.#clock = clock
     this.#gapMs = rateLimit === null ? 0 : 1000 / rateLimit
-    this.#maxConcurrency = maxConcurrency
   }
 
-  /** How many requests may run at once right now. */
-  get concurrency(): number {
-    return this.#failures >= probeAfterFailures ? 1 : this.#maxConcurrency
+  /** It only gets one request at a time, because it seems to be down. */
+  get isProbing(): boolean {
+    return this.#failures >= probeAfterFailures
   }
 
-  /** Milliseconds until the rate limit or a pause allows the next request; 0: now. */
-  waitMs(): number {
-    const at = Math.max(this.#nextAt, this.#pausedUntil)
+  /**
+   * Milliseconds until the rate limit or a pause allows the next request; 0: now.
+   *
+   * @param notBefore a further local time to wait for
+   */
+  waitMs(notBefore = 0): number {
+    const at = Math.max(this.#nextAt, this.#pausedUntil, notBefore)
     return at === 0 ? 0 : Math.max(0, Math.ceil(at - this.#clock.now()))
   }
 

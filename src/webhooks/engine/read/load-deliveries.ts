@@ -14,6 +14,8 @@ export interface LoadedDelivery {
   attempts: number
   /** Milliseconds until it is due; 0: now. */
   dueInMs: number
+  /** For an early try: milliseconds until its attempt is planned; otherwise 0. */
+  plannedInMs: number
   /** Null if the event was trimmed from the stream. */
   event: StoredEvent | null
   /** The load reached its limit with this one, and didn't look any further. */
@@ -91,6 +93,7 @@ interface LoadedRow {
 
 function toDelivery(row: LoadedRow): LoadedDelivery {
   const offset = toNumber(row.offset)
+  const inMs = toNumber(row.due_in_ms)
   const event =
     row.type === null
       ? null
@@ -108,7 +111,8 @@ function toDelivery(row: LoadedRow): LoadedDelivery {
     offset,
     unit: row.unit,
     attempts: row.attempts,
-    dueInMs: toNumber(row.due_in_ms),
+    dueInMs: Math.max(inMs, 0),
+    plannedInMs: Math.max(-inMs, 0),
     event,
     cut: row.cut,
   }

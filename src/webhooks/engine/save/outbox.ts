@@ -3,10 +3,13 @@ import type { Clock } from '../../../base/ports/ports.ts'
 import type { SendResult } from '../../sending/sender.ts'
 import type { ClaimedWebhook } from '../claim/claim.ts'
 import { notPrepared, type FormatFailure } from '../attempt/format-failure.ts'
+import { earlyFactsOf } from '../attempt/early-tries.ts'
+import { isRefusal, type Slowed } from '../limits/slowdown.ts'
 import { FormatLog } from './format-log.ts'
 import type { Item } from '../lane/order.ts'
 import type { Progress, Settled } from '../read/progress.ts'
 import type { Outcome } from '../attempt/retry-policy.ts'
+import { Outages } from './outages.ts'
 import { Successes } from './successes.ts'
 import type { AttemptRow, DeliveryRow, WebhookOutcomes } from './write-outcomes.ts'
 
@@ -18,6 +21,7 @@ interface Changes {
   promote: Set<string>
   log: AttemptRow[]
   disable: string | null
+  recovered: boolean
 }
 
 /** What the attempts since the last flush say about the endpoint. */
@@ -29,7 +33,7 @@ interface Health {
 }
 
 /** Never modified. */
-const nothing: Changes = { rows: new Map(), promote: new Set(), log: [], disable: null }
+const nothing = noChanges()
 const unknown: Health = { succeeded: false, failed: false }
 const works: Health = { succeeded: true, failed: false }
 const none: never[] = []
@@ -43,11 +47,12 @@ export class Outbox {
   #pending: Changes | null = null
   #health = unknown
   readonly #successes = new Successes()
+  readonly #outages: Outages
   /** Null: the webhook has a built-in format, and logs no answers. */
   readonly #formatLog: FormatLog | null
   readonly #logsRequests: boolean
   readonly #logsAnswers: boolean
-  readonly #clock: Pick<Clock, 'now'>
+  readonly #clock: Pick<Clock, 'now' | 'date'>
   #flying: { changes: Changes | null; health: Health } | null = null
   /** The offset in the database; -1: unknown. */
   #offset: number
@@ -70,10 +75,12 @@ export class Outbox {
       format,
       tenant,
       logAnswers = false,
+      failures = 0,
     }: ClaimedWebhook,
     token: string,
-    clock: Pick<Clock, 'now'>,
+    clock: Pick<Clock, 'now' | 'date'>,
   ) {
+    this.#outages = new Outages(failures)
     this.#clock = clock
     this.#logsRequests = isOwnFormat(format)
     this.#logsAnswers = logAnswers
@@ -103,10 +110,13 @@ export class Outbox {
   /**
    * Records the outcome of an attempt. Events that succeed right away are logged together and get no row in
    * `deliveries`.
+   *
+   * @param slowed the endpoint has asked us to slow down
    */
-  attempted(item: Item, attempt: number, outcome: Judgement, result: SendResult): void {
+  attempted(item: Item, attempt: number, outcome: Judgement, result: SendResult, slowed?: Slowed): void {
     const delivered = outcome.kind === 'delivered'
-    this.#health = delivered ? works : { succeeded: this.#health.succeeded, failed: true }
+    const facts = delivered ? undefined : earlyFactsOf(outcome, result, this.#clock.date)
+    if (this.#noteHealth(delivered, facts?.isEarly === true, result)) this.#edit().recovered = true
     const atOnce = delivered && attempt === 1 && result.kind === 'answer'
     if (atOnce) this.#successes.add(item.event.offset, result, this.#clock.now())
     if (atOnce && this.#logsAnswers)
@@ -118,7 +128,17 @@ export class Outbox {
     const { offset, tenant } = item.event
     const attempts = outcome.kind === 'retry' && outcome.isFree === true ? attempt - 1 : attempt
     if (!delivered || item.hasRow)
-      this.put({ offset, tenant, unit: item.unit, ...stateAfter(outcome), attempts, status, error, answer })
+      this.put({
+        offset,
+        tenant,
+        unit: item.unit,
+        ...stateAfter(outcome),
+        attempts,
+        status,
+        error,
+        answer,
+        ...facts,
+      })
     if (outcome.kind === 'disable') this.#edit().disable ??= outcome.why
     if (atOnce) return
     this.#edit().log.push({
@@ -129,7 +149,21 @@ export class Outbox {
       status,
       error,
       answer,
+      early: facts?.isEarly === true || undefined,
+      ...slowed,
     })
+  }
+
+  /** Returns whether an outage has ended. An early try that fails is no attempt, so it makes no webhook count as failing. */
+  #noteHealth(delivered: boolean, isEarly: boolean, result: SendResult): boolean {
+    const now = this.#clock.now()
+    if (delivered) {
+      this.#health = works
+      return this.#outages.succeeded(now)
+    }
+    if (!isEarly) this.#health = { succeeded: this.#health.succeeded, failed: true }
+    if (isRefusal(result)) return this.#outages.refused()
+    return !isEarly && this.#outages.failed(now - result.durationMs)
   }
 
   /** The format has skipped the event. */
@@ -196,7 +230,7 @@ export class Outbox {
     const { saturated, renew, release } = flags
     const offset = progress.lowWater()
     const settled = this.#settledOf(progress, offset, release, savesAll)
-    const { rows, promote, log, disable } = this.#pending ?? nothing
+    const { rows, promote, log, disable, recovered } = this.#pending ?? nothing
     const dirty = rows.size > 0 || promote.size > 0 || log.length > 0 || disable !== null
     const moved = offset !== this.#offset || saturated !== this.#saturated
     const isLogged = this.#successes.isEmpty && this.#formatLog?.isEmpty !== false
@@ -220,6 +254,8 @@ export class Outbox {
       release,
       succeeded,
       failed,
+      recovered,
+      isInOutage: this.#outages.isOngoing,
       changed: this.#changed,
       offset,
       settled,
@@ -237,6 +273,8 @@ export class Outbox {
     return {
       ...{ ...this.#of, ...unknown, renew: true, release: false, saturated: false, changed: false },
       ...{ offset: 0, settled: null, disable: null, rows: none, promote: none, log: none, successes: null },
+      recovered: false,
+      isInOutage: false,
     }
   }
 
@@ -278,6 +316,7 @@ export class Outbox {
       promote: new Set([...taken.promote, ...pending.promote]),
       log: [...taken.log, ...pending.log],
       disable: taken.disable ?? pending.disable,
+      recovered: taken.recovered || pending.recovered,
     }
     this.#health = {
       succeeded: before.succeeded || since.succeeded,
@@ -286,13 +325,17 @@ export class Outbox {
   }
 
   #edit(): Changes {
-    return (this.#pending ??= { rows: new Map(), promote: new Set(), log: [], disable: null })
+    return (this.#pending ??= noChanges())
   }
 
   /** The rows that may not be in the database yet. */
   #rowsOf(): Map<number, DeliveryRow>[] {
     return [this.#pending, this.#flying?.changes].flatMap((changes) => (changes ? [changes.rows] : []))
   }
+}
+
+function noChanges(): Changes {
+  return { rows: new Map(), promote: new Set(), log: [], disable: null, recovered: false }
 }
 
 /**

@@ -5,6 +5,8 @@ import { jsonList, splitJsonList } from '../../../postgres/db/json-list.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import { runQuery } from '../../../postgres/db/run.ts'
 import { keepRequestsCall, keepRequestsValues, type FormatRows } from './format-log.ts'
+import type { EarlyFacts } from '../attempt/early-tries.ts'
+import type { Slowed } from '../limits/slowdown.ts'
 import type { Settled } from '../read/progress.ts'
 
 /** The outcomes to write for one leased webhook. */
@@ -24,6 +26,10 @@ export interface WebhookOutcomes {
   succeeded: boolean
   /** The last attempt failed, and none has succeeded since. */
   failed: boolean
+  /** An outage has ended: bring the waiting retries forward. */
+  recovered: boolean
+  /** The last failure was part of an outage. */
+  isInOutage: boolean
   /** Disable the webhook for this reason. */
   disable: string | null
   /** The version from the claim. */
@@ -51,7 +57,7 @@ export interface SuccessRow {
 }
 
 /** The new state of a row in `deliveries`. */
-export interface DeliveryRow {
+export interface DeliveryRow extends Partial<EarlyFacts> {
   /** The event's, in case it is deleted before this is written. Default: it is looked up. */
   tenant?: string | null
   offset: number
@@ -66,8 +72,8 @@ export interface DeliveryRow {
   formatError?: string
 }
 
-/** An entry in the attempt log. */
-export interface AttemptRow {
+/** An entry in the attempt log, and whether the endpoint has asked us to slow down. */
+export interface AttemptRow extends Partial<Slowed> {
   offset: number
   attempt: number
   outcome: 'delivered' | 'retry' | 'dead' | 'disabled'
@@ -75,6 +81,8 @@ export interface AttemptRow {
   status: number | null
   error: string | null
   answer: string | null
+  /** It was an early try that failed. */
+  early?: true | undefined
 }
 
 /** The state of a webhook whose lease was still valid. */
@@ -172,7 +180,7 @@ function columnsOf(all: readonly WebhookOutcomes[]): string[] {
 
 /** The flags as write_webhooks reads them. */
 function flagsOf(one: WebhookOutcomes): number {
-  const { release, renew, saturated, succeeded, failed, rows, promote, changed } = one
+  const { release, renew, saturated, succeeded, failed, rows, promote, changed, recovered, isInOutage } = one
   const troubled = rows.length + promote.length > 0
   return (
     (release ? 1 : 0) |
@@ -181,7 +189,9 @@ function flagsOf(one: WebhookOutcomes): number {
     (succeeded ? 8 : 0) |
     (failed ? 16 : 0) |
     (troubled ? 32 : 0) |
-    (changed ? 64 : 0)
+    (changed ? 64 : 0) |
+    (recovered ? 256 : 0) |
+    (isInOutage ? 512 : 0)
   )
 }
 

@@ -211,9 +211,9 @@ export class DrivenPlatform implements Surroundings {
   }
 
   /** Starts a long-lived process that delivers, and runs the jobs of some code. */
-  serve(code?: Code): DrivenProcess {
+  serve(code?: Code, delivery?: DeliveryCode): DrivenProcess {
     const { process, env } = this.#start('server')
-    forwardIn(process, this.#databases[0]!, this.time, env, code && this.#load(code, process, env))
+    forwardIn(process, this.#databases[0]!, this.time, env, code && this.#load(code, process, env), delivery)
     return process
   }
 

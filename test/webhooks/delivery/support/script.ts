@@ -81,10 +81,11 @@ export function createScriptedEndpoint(
     deliveryFor: (engine) => () => ({
       attempt: (webhook, event, cancel) => attempt(engine, webhook.id, event, cancel),
       tell: () => Promise.reject(new Error('no agent is told anything here')),
-      judge: (webhook, _event, attempt, result) =>
+      judge: (webhook, { plannedInMs }, attempt, result) =>
         decideOutcome({
           result,
           attempt,
+          plannedInMs,
           maxAttempts: webhook.maxAttempts,
           scheduleMs: webhook.scheduleMs ?? undefined,
           jitterPercent: 0,

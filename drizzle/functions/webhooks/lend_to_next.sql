@@ -1,0 +1,20 @@
+-- Like lend_try, for the one retry of a webhook that is due next and takes such tries. It leaves out those that are due after
+-- p_before. Returns whether there is one.
+--
+-- It relies on its callers' planner settings.
+CREATE OR REPLACE FUNCTION "millrace"."lend_to_next"(p_id text, p_since timestamptz, p_before timestamptz) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_head record;
+BEGIN
+  -- a try of any of them counts, or one event would lend its try to each
+  SELECT (array_agg(d."offset"))[1] AS "offset", max(d.lent_through) AS lent_through INTO v_head FROM (
+      SELECT d."offset", d.lent_through FROM "millrace"."deliveries" d
+        WHERE d.webhook_id = p_id AND d.state = 'retrying' AND d.due_at < p_before ORDER BY d.due_at LIMIT 100) d
+    WHERE d.lent_through IS NOT NULL;
+  IF v_head."offset" IS NOT NULL AND p_since IS NOT NULL THEN
+    PERFORM "millrace"."lend_try"(p_id, v_head."offset", p_since, v_head.lent_through);
+  END IF;
+  RETURN v_head."offset" IS NOT NULL;
+END
+$$;

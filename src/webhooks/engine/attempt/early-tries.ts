@@ -1,0 +1,40 @@
+import type { SendErrorReason, SendResult } from '../../sending/sender.ts'
+import { retryAfterMs, type Outcome } from './retry-policy.ts'
+
+/** What the database needs to know of a failed request to plan early tries (W18): see write_deliveries.sql. */
+export interface EarlyFacts {
+  /** This request was an early try, and so no attempt. */
+  isEarly: boolean
+  /** The time until the next try may be early; null: it may not. */
+  earlyInMs: number | null
+  /** The request can't have reached the customer's code. */
+  isUnreached: boolean
+}
+
+/** The least time from one request for an event to an early try. */
+const gapMs = 1_000
+
+const unconnected = new Set<SendErrorReason>(['connect', 'dns', 'tls', 'alpn', 'forbidden', 'proxy'])
+/** A proxy has found no server. Those from 521 on are Cloudflare's, whose 520 and 524 come after the server has got the request. */
+const ofProxies = new Set([502, 503, 521, 522, 523, 525, 526, 530])
+
+/** Whether the request was an early try that has failed. */
+export function failedEarly(outcome: Outcome | null): boolean {
+  return outcome?.kind === 'retry' && outcome.isEarly === true
+}
+
+export function earlyFactsOf(outcome: Outcome, result: SendResult, now: () => Date): EarlyFacts {
+  const isEarly = failedEarly(outcome)
+  // a chat service has said exactly when to come back
+  const followsSchedule = isEarly || (outcome.kind === 'retry' && outcome.isFree !== true)
+  return {
+    isEarly,
+    earlyInMs: followsSchedule
+      ? Math.max(Math.ceil(gapMs - result.durationMs), retryAfterMs(result, now))
+      : null,
+    isUnreached:
+      result.kind === 'answer'
+        ? ofProxies.has(result.status)
+        : result.isUnsent === true || unconnected.has(result.reason),
+  }
+}
