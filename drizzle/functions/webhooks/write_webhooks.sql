@@ -94,7 +94,9 @@ BEGIN
         -- Keeping the old end saves index updates. An end that is near is always replaced: a claim that saw it pass
         -- has older data than what is written here, and must find the row changed.
         lease_until = CASE WHEN l.release AND (l.changed OR w.lease_version = l.version) THEN NULL
-          WHEN l.renew OR w.lease_until < clock_timestamp() + v_lease / 2 THEN clock_timestamp() + v_lease
+          WHEN l.renew OR w.lease_until < clock_timestamp() + v_lease / 2
+          -- a flush that arrives late must not shorten a lease that has grown since
+          THEN greatest(clock_timestamp() + v_lease, w.lease_until + interval '1 microsecond')
           ELSE w.lease_until END,
         -- a webhook without a retry only gets one when rows are written
         due_at = CASE WHEN w.slowed_until > v_now THEN w.slowed_until WHEN w.due_at IS NOT NULL OR l.troubled THEN (

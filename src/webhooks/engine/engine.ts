@@ -4,6 +4,7 @@ import { Alarm } from '../../base/ports/alarm.ts'
 import { createPatience, type Patience } from '../../base/ports/deadline.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
+import { warnOfRetry } from '../../base/ports/warn-of-retry.ts'
 import { warnOfLocalFailure } from '../sending/local-failure.ts'
 import { spendOn, unlimited, type Allowance } from './limits/allowance.ts'
 import { createAnswerLimits } from './limits/answer-limit.ts'
@@ -128,7 +129,8 @@ export class Engine {
       writers: () => (this.#savesTogether ? [] : this.#lanes.values()),
       write: (outcomes, leaseMs) => this.#askAgain(() => writeOutcomes(db, outcomes, leaseMs)),
       writeBeside: (outcomes, leaseMs) => this.#ask(() => writeOutcomes(db, outcomes, leaseMs)),
-      onError: (error) => log.warn({ err: error }, 'Could not write delivery outcomes; retrying'),
+      onError: (error) => warnOfRetry(ports, { err: error }, 'Could not write delivery outcomes; retrying'),
+      outwaitsOutages: () => options.drain === undefined && !this.#stopping,
       onCaughtUp: () => this.#laneEnded({ at: 'nothing', retryAt: Infinity }, true),
       settings,
     })
@@ -262,7 +264,6 @@ export class Engine {
       formatKeys,
     }
     const [claim] = await Promise.all([this.#ask(() => claimWebhooks(db, request)), this.#readAhead(scope)])
-    this.#flusher.took(ports.clock.now() - leasedAt)
     this.#options.onTime?.(claim.databaseMs, leasedAt)
     for (const [id, head] of claim.busy) {
       if (!this.wakeTo(id, head)) claim.elsewhere.push(id)
@@ -274,6 +275,8 @@ export class Engine {
     if (tookAll) this.#places.expectMore()
     this.#routed.claimed(claim.routed)
     await this.start(claim, token, leasedAt, leaseMs)
+    // nobody renews the leases while due retries are loaded
+    this.#flusher.took(ports.clock.now() - leasedAt)
     this.#passHeldUp()
     if (tookAll) this.#turns.ring(slowMs)
     for (const [streamId, active] of claim.activeOf)

@@ -1,8 +1,11 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { sleep } from '../../../src/base/ports/sleep.ts'
+import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { shortLease } from '../../../src/webhooks/engine/limits/settings.ts'
 import { kindOf } from './support/counting-db.ts'
+import { drain } from './support/drain.ts'
 import { createOutageScene, type OutageScene } from './support/outage-scene.ts'
+import { createScriptedEndpoint } from './support/script.ts'
 import { ageLeases, createWorld, type World } from './support/world.ts'
 
 let world: World
@@ -29,6 +32,18 @@ describe('a worker whose lease is overdue', () => {
     wake('all')
     expect(await sendersIn(1_000)).toEqual(['holder'])
     expect(scene.repeats()).toEqual([])
+  })
+
+  it('gives up its outcomes after ten minutes, when an erasure may be over (O3)', async () => {
+    const { network } = await scene.start('holder', shortLease)
+    network.refuse()
+    await scene.pass(1_000)
+    await scene.clock.advance(600_000)
+    await scene.pass(1_000)
+    await ageLeases(world, 600_000)
+    network.heal()
+    await scene.pass(5_000)
+    expect(scene.repeats()).not.toEqual([])
   })
 
   it('gives up outcomes that the database refuses, so that they block no later ones', async () => {
@@ -119,6 +134,40 @@ describe('a short lease', () => {
     expect(await sendersIn(1_000)).toEqual(['holder'])
     expect(await sendersIn(3_000)).toEqual(['holder'])
     expect(scene.repeats()).toEqual([])
+  })
+
+  it('learns of a pause from a renewal beside a flush that gets no answer', async () => {
+    const { counting } = await scene.start('holder', shortLease)
+    let flushes = 0
+    counting.before((text) =>
+      kindOf(text) === 'flush' && flushes++ === 0 ? new Promise(() => {}) : undefined,
+    )
+    await scene.pass(500)
+    await world.sql(`update millrace.webhooks set state = 'paused'`)
+    await scene.pass(1_750)
+    expect(await sendersIn(500)).toEqual([])
+  })
+
+  it('is never shortened by a flush that arrives late (W5)', async () => {
+    await scene.start('holder', shortLease)
+    await world.sql(`update millrace.webhooks set lease_until = now() + interval '1 hour'`)
+    await scene.pass(2_000)
+    expect(
+      await world.sql(`select from millrace.webhooks where lease_until > now() + interval '30 minutes'`),
+    ).toHaveLength(1)
+  })
+
+  it('plans no drain for each of its renewals, and the first drain after its end delivers (N6)', async () => {
+    const { network } = await scene.start('holder', shortLease)
+    const ports = createSystemPorts()
+    const delivery = createScriptedEndpoint(ports.clock, () => []).deliveryFor('drain')
+    const run = () =>
+      drain({ db: world.db, ports, environment: null, budgetMs: 50_000, cause: 'write', delivery })
+    await ageLeases(world, -10_000)
+    expect((await run()).nextDueInMs).toBeGreaterThan(25_000)
+    network.refuse()
+    await ageLeases(world, 60_000)
+    expect((await run()).webhooks).toBeGreaterThan(0)
   })
 
   it('grows while every answer of the database takes longer than it lasts (W1)', async () => {

@@ -7,7 +7,9 @@ function readInPieces(text: string, size: number) {
   const [head, bytes] = [new ResponseHead(), Buffer.from(text, 'latin1')]
   let taken = 0
   for (let at = 0; at < bytes.length; at += size) taken += head.read(bytes.subarray(at, at + size))
-  return { ...head, taken: head.state === 'whole' ? taken : null }
+  return head.state === 'foreign'
+    ? { state: head.state }
+    : { ...head, taken: head.state === 'cut' ? null : taken }
 }
 
 it('a head is the same, however the network cuts it', () => {

@@ -328,6 +328,14 @@ export class Lane implements Writer {
     return this.#outbox.renewal()
   }
 
+  /** A pause or a change takes effect here too, because `awaitQuiet` takes every renewal as proof of that. */
+  renewed({ state, version }: FlushedWebhook, sentAt: number): void {
+    this.lease.renewedAt(sentAt)
+    this.lease.lastVersion(version)
+    if (state !== 'active' && this.#phase === 'working') this.#phase = 'stopping'
+    this.look()
+  }
+
   notWritten(): void {
     if (this.#held === null) this.#outbox.giveBack()
   }

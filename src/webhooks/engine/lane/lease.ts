@@ -12,7 +12,7 @@ const ageingShare = 1 / 3
  * more luck.
  */
 const patientShare = 1 / 10
-/** The same for a short lease, as a share of its longest length. It ends soon after, and a slow read has to fit. */
+/** The same for a short lease, as a share of its longest length. It is larger, because that lease ends within seconds once renewals stop. */
 const shortPatientShare = 2 / 3
 
 /**
@@ -68,9 +68,14 @@ export class Lease {
     return this.#waiting === null || now - this.#waiting.since <= this.#patientMs
   }
 
+  /** The time since the claim or the last renewal. */
+  get ageMs(): number {
+    return this.#clock.now() - this.#since
+  }
+
   /** The lease may have expired. Only the next flush can tell whether another worker has taken the webhook. */
   get isOverdue(): boolean {
-    return this.#clock.now() - this.#since > this.lengthMs * trustedShare
+    return this.ageMs > this.lengthMs * trustedShare
   }
 
   /**

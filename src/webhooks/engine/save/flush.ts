@@ -13,8 +13,8 @@ export interface Writer {
   takeOutcomes(): WebhookOutcomes | null
   /** Returns outcomes that only renew the lease. */
   renewal(): WebhookOutcomes
-  /** Call this when the lease can be trusted again. */
-  look(): void
+  /** Such a renewal was written beside a flush. */
+  renewed(answer: FlushedWebhook, sentAt: number): void
   /** The outcomes were written, by a statement that was sent at the local time `sentAt`. */
   written(outcomes: WebhookOutcomes, answer: FlushedWebhook, sentAt: number): void
   /** The outcomes were not written: the next flush takes them again. */
@@ -32,6 +32,8 @@ export interface FlusherOptions {
   /** The same beside a flush that is under way. It is never repeated. */
   writeBeside: FlusherOptions['write']
   onError(error: unknown): void
+  /** Whether overdue writers wait for a database that is away. A drain, or an engine that stops, has no time for that. */
+  outwaitsOutages(): boolean
   /** The database has answered a flush after `holdsClaims` had returned true. */
   onCaughtUp(): void
   settings: EngineSettings
@@ -39,6 +41,8 @@ export interface FlusherOptions {
 
 /** The pause after a failed flush. */
 const retryMs = 500
+/** Older outcomes are dropped. Written after the last pass of sweep_erased.sql, they would bring back records of an erased event (O3). */
+const oldestMs = 600_000
 /** A statement is full at this many characters of answers and messages: Neon's HTTP endpoint accepts 10 MB. */
 const fullFlush = 2_000_000
 
@@ -117,6 +121,7 @@ export class Flusher {
     const { flying, open, full } = this.#take()
     // a webhook with nothing to write still needs its lease renewed in time
     let next = full ? 0 : open === 0 ? null : settings.leaseMs / 4
+    if (open === 0) this.#short?.answered()
     if (flying.size === 0) return next
     const sentAt = clock.now()
     const { leaseMs } = this
@@ -145,7 +150,7 @@ export class Flusher {
       return busy.length > 0 ? Math.min(retryMs, next ?? retryMs) : next
     } catch (error) {
       onError(error)
-      for (const { writer } of flying.values()) takeBack(writer, error)
+      for (const { writer } of flying.values()) this.#takeBack(writer, error)
       return retryMs
     } finally {
       this.took(clock.now() - sentAt)
@@ -167,6 +172,7 @@ export class Flusher {
     let size = 0
     for (const writer of this.#options.writers()) {
       open++
+      if (writer.lease.ageMs > oldestMs) writer.lose()
       if (size >= fullFlush) continue
       const outcomes = writer.takeOutcomes()
       // it has nothing to save, and has waited too long for a read to renew its lease
@@ -177,14 +183,19 @@ export class Flusher {
     }
     return { flying, open, full: size >= fullFlush }
   }
-}
 
-/** An overdue writer outwaits an outage. But outcomes that the database refuses would fail every later flush too. */
-function takeBack(writer: Writer, error: unknown): void {
-  writer.notWritten()
-  if (!writer.lease.isOverdue) return
-  if (isMillraceError(error) && error.retryable) writer.lease.ask()
-  else writer.lose()
+  /**
+   * An overdue writer outwaits an outage. But outcomes that the database refuses would fail every later flush too, so they only get as
+   * long as the longest lease.
+   */
+  #takeBack(writer: Writer, error: unknown): void {
+    const { settings, outwaitsOutages } = this.#options
+    writer.notWritten()
+    if (!writer.lease.isOverdue) return
+    const outwaits = isMillraceError(error) && error.retryable && outwaitsOutages()
+    if (outwaits || writer.lease.ageMs < (settings.longestLeaseMs ?? 0)) writer.lease.ask()
+    else writer.lose()
+  }
 }
 
 function sizeOf({ rows, log, formatRows }: WebhookOutcomes): number {

@@ -35,7 +35,7 @@ export class ShortLeases {
     this.#alarm.ring(this.#options.settings.leaseMs / 4)
   }
 
-  /** The flush was answered. */
+  /** The flush was answered, or no lease is left. */
   answered(): void {
     this.#unansweredSince = null
   }
@@ -68,19 +68,15 @@ export class ShortLeases {
     const due = [...writers()].filter(({ lease }) => lease.isToRenew)
     if (due.length === 0) return
     const renewals = due.map((writer) => writer.renewal())
-    const places = new Map(renewals.map(({ webhookId }, n) => [webhookId, n]))
+    const byId = new Map(renewals.map(({ webhookId }, n) => [webhookId, due[n]!]))
     const { lengthMs } = this
     const sentAt = clock.now()
     const { held } = await writeBeside(renewals, lengthMs)
     this.took(clock.now() - sentAt)
-    for (const { webhookId, state, version } of held) {
-      const n = places.get(webhookId)!
-      // only a flush can tell the lane of a pause or a change
-      if (state !== 'active' || version !== renewals[n]!.version) continue
-      const writer = due[n]!
+    for (const answer of held) {
+      const writer = byId.get(answer.webhookId)!
       writer.lease.lengthMs = lengthMs
-      writer.lease.renewedAt(sentAt)
-      writer.look()
+      writer.renewed(answer, sentAt)
     }
   }
 }
