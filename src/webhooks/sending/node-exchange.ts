@@ -82,6 +82,18 @@ export class Exchange implements Dispatcher.DispatchHandler {
     this.#head = connection.wire.expectResponse()
   }
 
+  /** The wire has read the real head already, unless something has replaced undici's `dispatch`, as mocks do. */
+  onResponseStart(
+    _controller: Dispatcher.DispatchController,
+    status: number,
+    headers: Record<string, string | string[] | undefined>,
+  ): void {
+    const head = this.#head
+    if (head?.status !== 0) return
+    head.status = status
+    for (const [name, value] of Object.entries(headers)) head.headers.push([name, String(value)])
+  }
+
   onResponseData(controller: Dispatcher.DispatchController, chunk: Uint8Array): void {
     this.#answer ??= collectAnswer()
     if (this.#answer.add(chunk)) return
