@@ -1,0 +1,187 @@
+// Generated wrappers, crossed with correct and careless handlers. The oracle is the same wrapper and handler, with the library
+// alone and without their mistakes.
+import { expect, it } from 'vitest'
+import { endsWithin, within } from '../../../src/base/ports/deadline.ts'
+import { systemClock } from '../../../src/base/ports/system-ports.ts'
+import { uniqueName, useShop } from '../../work/steps/support/app-hosts.ts'
+import { extent } from '../../support/extent.ts'
+import { createRandom, testSeed } from '../../support/random.ts'
+import { kinds } from './support/borrowers.ts'
+import { ownTransaction } from './support/correct-programs.ts'
+import { useLines } from './support/invariants.ts'
+import { linesIn } from './support/lines.ts'
+import { orms, type Orm } from './support/orms.ts'
+import { hasPackage, withVersion } from './support/other-packages.ts'
+import { handlers } from './support/wrapped-handlers.ts'
+import {
+  createMoment,
+  createWrapper,
+  frames,
+  habits,
+  loans,
+  shapes,
+  type Scene,
+  type Wrapper,
+} from './support/wrappers.ts'
+
+const shop = useShop()
+const { openTransactions, takeStrays } = useLines(shop)
+
+interface Cell extends Wrapper {
+  handler: string
+  kind: string
+}
+
+const ignore = () => {}
+
+/** Whether the parts fit together, and the manual allows them. */
+function isPossible(client: string, { loan, habit, handler }: Cell): boolean {
+  const { hasDeadline, outlastsHandler } = habits[habit]!
+  const { isStuck, needsSavepoints } = handlers[handler]!
+  if (isStuck && !hasDeadline) return false
+  if (needsSavepoints && loan.includes('`query`')) return false
+  // a savepoint in SQL has no function that anybody could wait for
+  if (handler.startsWith('begins a savepoint') && /^(pg|Kysely|Prisma 6)/.test(client)) return false
+  return !(outlastsHandler && /^(Kysely|Knex|MikroORM)/.test(client))
+}
+
+/** Each loan with each habit and handler. The other parts are drawn. */
+function cellsOf(client: string): Cell[] {
+  const random = createRandom(`${testSeed()} ${client}`)
+  const draw = (parts: object): string => random.pick(Object.keys(parts))
+  const cells = Object.keys(loans).flatMap((loan) =>
+    Object.keys(habits).flatMap((habit) =>
+      Object.keys(handlers).map((handler) => ({
+        shape: draw(shapes),
+        frame: draw(frames),
+        loan,
+        habit,
+        handler,
+        kind: draw(kinds),
+      })),
+    ),
+  )
+  return cells.filter((cell) => isPossible(withVersion(client), cell))
+}
+
+/** The cells in which a release has gone wrong. */
+const known: Pick<Cell, 'habit' | 'handler'>[] = [
+  { habit: 'has a deadline', handler: 'is stuck in a savepoint' },
+  { habit: 'has a deadline', handler: 'is stuck, and goes on writing' },
+  { habit: 'calls a hook after the end, which uses `tx`', handler: 'writes' },
+  { habit: 'calls a hook after the end, which uses `tx`', handler: 'fails' },
+  { habit: 'calls a hook before the commit', handler: 'writes' },
+  { habit: 'calls a bound hook before the commit', handler: 'writes' },
+  { habit: 'awaits what the handler has started', handler: 'writes' },
+]
+
+/** The known cells, the deadline in each shape, and a sample of the others. */
+function fewCellsOf(client: string): Cell[] {
+  const random = createRandom(`${testSeed()} few of ${client}`)
+  const cells = cellsOf(client)
+  const isKnown = ({ loan, habit, handler }: Cell): boolean =>
+    (loan === 'its transaction' || (loan === 'only `query`' && client === 'pg')) &&
+    known.some((one) => one.habit === habit && one.handler === handler)
+  const stuck = cells.find(({ handler }) => handler === 'is stuck')!
+  return [
+    ...cells.filter((cell) => isKnown(cell) || random.chance(0.015)),
+    ...(/Drizzle on pg|TypeORM/.test(client) ? Object.keys(shapes).map((shape) => ({ ...stuck, shape })) : []),
+  ]
+}
+
+/** Prepares one run of a cell. */
+function prepare(orm: Orm, cell: Cell, isLent: boolean) {
+  const name = uniqueName()
+  const scene: Scene = {
+    source: orm.source,
+    linesOf: (tx) => linesIn(orm, name, tx),
+    isLent,
+    hooks: [],
+    unrefused: [],
+    stuck: createMoment(),
+    returned: createMoment(),
+    ended: createMoment(),
+  }
+  const handler = handlers[cell.handler]!
+  const careless = isLent ? handler.careless : undefined
+  const branches: Promise<unknown>[] = []
+  return {
+    name,
+    db: createWrapper(cell, scene, careless !== undefined),
+    async handle(tx) {
+      const lines = linesIn(cell.loan.includes('`query`') ? { savepoint: orm.savepoint } : orm, name, tx)
+      await lines.write(1)
+      habits[cell.habit]!.prepare?.(lines, scene)
+      if (careless) branches.push(careless(lines, scene).catch(ignore))
+      await handler.handle(lines, scene)
+    },
+    /** The app's next transaction gets the same connection. */
+    async outcome() {
+      await endsWithin(systemClock, 1_000, Promise.all(branches))
+      const next = ownTransaction(orm.source, (tx) => linesIn(orm, `${name} next`, tx).write(1))
+      const nextError = await within(systemClock, { ms: 30_000, what: 'the next' }, next).then(ignore, String)
+      const found = await shop.query('select n from public.lines where cell = $1 order by n', [name])
+      const strays = [...(await takeStrays(name)), ...(await takeStrays(`${name} next`))]
+      return { rows: found.map(({ n }) => n), strays, nextError, unrefused: scene.unrefused }
+    },
+  }
+}
+
+async function runAlone(orm: Orm, cell: Cell) {
+  // TypeORM alone takes the wrapper's rollback for that of the open savepoint
+  const handler = cell.handler.replace('is stuck in a savepoint', 'is stuck')
+  const { db, handle, outcome } = prepare(orm, { ...cell, handler }, false)
+  const error = await ownTransaction(db, handle).then(
+    () => null,
+    ({ message }) => expect.stringContaining(message),
+  )
+  return { error, ...(await outcome()) }
+}
+
+async function runLent(opened: Orm[], cells: Cell[]) {
+  const app = shop.create()
+  const runs = cells.map((cell, at) => prepare(opened[at]!, cell, true))
+  const options = { maxAttempts: 1, backoff: { baseMs: 3_600_000 }, timeoutMs: 40_000 }
+  const plays = runs.map(({ name, db, handle }, at) =>
+    kinds[cells[at]!.kind](app, name, { source: db }, options, handle),
+  )
+  await app.start()
+  const errors = await Promise.all(plays.map((play) => play().catch(String)))
+  // it waits for the hooks after a commit
+  await app.close()
+  expect.soft(await openTransactions()).toEqual([])
+  return Promise.all(runs.map(async ({ outcome }, at) => ({ error: errors[at], ...(await outcome()) })))
+}
+
+async function check(client: string, cells: Cell[]): Promise<void> {
+  const opened = cells.map(() => orms[client]!(shop.url()))
+  await Promise.all(opened.map((orm) => orm.transaction(async () => {})))
+  const alone = await Promise.all(cells.map((cell, at) => runAlone(opened[at]!, cell)))
+  for (const [at, outcome] of (await runLent(opened, cells)).entries()) {
+    const [cell, right] = [cells[at]!, alone[at]!]
+    const isSpoilt = handlers[cell.handler]!.maySpoil && outcome.error !== null
+    const extra = outcome.error === null && outcome.rows.includes(90) ? [90, 91] : []
+    expect.soft(outcome, JSON.stringify(cell)).toEqual({
+      ...(isSpoilt
+        ? { error: expect.any(String), rows: [] }
+        : { error: right.error, rows: [...right.rows, ...extra] }),
+      strays: [],
+      unrefused: [],
+    })
+  }
+  await Promise.all(opened.map((orm) => endsWithin(systemClock, 5_000, orm.close())))
+}
+
+const atOnce = 40
+const all = Object.keys(orms)
+/** A project with other versions runs all. */
+const clients = hasPackage('drizzle-orm') ? all : extent(['pg', 'postgres.js', 'Drizzle on pg', 'Knex'], all)
+
+it.each(clients)(
+  'C1 R2: a wrapper of %s gives the same rows and errors, whatever its handler does',
+  { timeout: 900_000 },
+  async (client) => {
+    const cells = extent(fewCellsOf, cellsOf)(client)
+    for (let at = 0; at < cells.length; at += atOnce) await check(client, cells.slice(at, at + atOnce))
+  },
+)
