@@ -24,9 +24,10 @@ export async function callLent(
   const { log } = code.ports
   const scope = scopeOf(tx)!
   const { loan } = scope
+  loan.mark = attempt.mark
   // in Millrace's own transaction, such a call is refused
   loan.onMissingTx = () => {
-    if (loan.isClosed) return
+    if (loan.isClosed || loan.outcome !== undefined) return
     const advice =
       'That commits on its own, and again whenever the transaction is repeated. Unless you mean that, pass `{ tx }`'
     warnOnce(

@@ -27,14 +27,17 @@ export function watchTransaction(
   work: Work,
 ): Promise<unknown> {
   const waiting = new AbortController()
-  const over = new AbortController()
+  let over = new AbortController()
   return new Promise((resolve, reject) => {
     function start(): void {
       let isChosen = false
       const choose: Work = async (tx) => {
-        if (waiting.signal.aborted) throw transactionEnded()
+        if (waiting.signal.aborted && !isChosen) throw transactionEnded()
         waiting.abort()
         isChosen = true
+        // a wrapper may try again, in a younger transaction
+        over.abort()
+        over = new AbortController()
         void isLost(db, over.signal).then((lost) => lost && cutOff())
         return work(tx)
       }

@@ -3,7 +3,7 @@ import { setTimeout as pause } from 'node:timers/promises'
 import { neon } from '@neondatabase/serverless'
 import { drizzle } from 'drizzle-orm/node-postgres'
 import pg from 'pg'
-import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { silentLog } from '../../../src/base/ports/system-ports.ts'
 import type { Transaction } from '../../../src/millrace.ts'
 import { inTransactionOf } from '../../../src/postgres/db/adapters/in-transaction-of.ts'
@@ -13,12 +13,13 @@ import { poolFor, send } from '../../work/steps/support/clients.ts'
 import { extent } from '../../support/extent.ts'
 import { all, kinds } from './support/borrowers.ts'
 import { kyselyWithCursors, meet, ownTransaction } from './support/correct-programs.ts'
-import { createLines, linesIn, type Lines } from './support/lines.ts'
+import { useLines } from './support/invariants.ts'
+import { linesIn, type Lines } from './support/lines.ts'
 import { orms, type Orm } from './support/orms.ts'
 import { hasPackage, load, withVersion } from './support/other-packages.ts'
 
 const shop = useShop()
-beforeAll(() => shop.query(createLines))
+const { openTransactions, takeStrays } = useLines(shop)
 
 const boom = new Error('boom')
 const never = new Promise(() => {})
@@ -274,9 +275,6 @@ function createHandler(client: Client, cell: string, first: (call: Call) => unkn
 
 const rowsOf = async (cell: string) =>
   (await shop.query('select n from public.lines where cell = $1 order by n', [cell])).map(({ n }) => n)
-const openTransactions = () =>
-  shop.query(`select query from pg_stat_activity
-    where datname = current_database() and application_name ~ '^run ' or datname = current_database() and state like 'idle in%'`)
 const patience = { timeout: 60_000 }
 
 const tables = Object.keys(clients).flatMap((client, row) =>
@@ -314,7 +312,6 @@ it.each(tables)('C1 R2: a %s with %s, in %s', { timeout: 120_000 }, async (kind,
       ...(error ? { error: expect.stringMatching(error), rows: [] } : { error: null, rows: all }),
     })
   }
-  await expect.poll(openTransactions, patience).toEqual([])
 })
 
 describe.each(Object.keys(kinds))('a %s', (kind) => {
@@ -455,6 +452,7 @@ it.runIf(hasPackage('typeorm'))(
     await stream.publish({ type: 'n', data: 1 })
     await expect.poll(() => rowsOf(cell), patience).toContain(21)
     expect([await rowsOf(cell), ...users]).toEqual([[1, 10, 11, 12, 20, 21], 'ada'])
+    expect(await takeStrays(cell)).toEqual([21])
   },
 )
 

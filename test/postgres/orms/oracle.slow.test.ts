@@ -8,16 +8,18 @@ import { extent } from '../../support/extent.ts'
 import { testSeed } from '../../support/random.ts'
 import { kinds } from './support/borrowers.ts'
 import { ownTransaction, programsOf, type Program } from './support/correct-programs.ts'
-import { createLines, linesIn } from './support/lines.ts'
+import { useLines } from './support/invariants.ts'
+import { linesIn } from './support/lines.ts'
 import { orms } from './support/orms.ts'
 import { hasPackage, withVersion } from './support/other-packages.ts'
 import { randomProgram } from './support/random-programs.ts'
 
 const shop = useShop()
+const { openTransactions, takeStrays } = useLines(shop)
 // each cell has a sequence, so `place` shows the order of all its writes, also of those that were rolled back
 beforeAll(() =>
   shop.query(`alter database ${new URL(shop.url()).pathname.slice(1)} set search_path = public;
-    ${createLines}; alter table public.lines add place integer;
+    alter table public.lines add place integer;
     create function public.place() returns trigger language plpgsql
       as 'begin new.place := nextval(''public.'' || new.cell); return new; end';
     create trigger place before insert on public.lines for each row execute function public.place()`),
@@ -47,6 +49,7 @@ async function prepare(client: string, program: Program, isLent: boolean) {
       const rows = await shop.query('select n, place from public.lines where cell = $1 order by 1, 2', [cell])
       return {
         heard: run.heard,
+        strays: await takeStrays(cell),
         ...(program.isUnordered ? { rows: rows.map(({ n }) => n) } : { rows, results }),
       }
     },
@@ -81,6 +84,7 @@ async function runLent(client: string, kind: string, programs: Program[]) {
   const errors = await Promise.all(plays.map((play) => play().catch(String)))
   // it waits for the hooks after a commit
   await app.close()
+  await expect.poll(openTransactions).toEqual([])
   await Promise.all(runs.map(({ close }) => close()))
   return Promise.all(runs.map(async ({ outcome }, at) => ({ error: errors[at], ...(await outcome()) })))
 }

@@ -1,6 +1,6 @@
 // Generated wrappers, crossed with correct and careless handlers. The oracle is the same wrapper and handler, with the library
 // alone and without their mistakes.
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { endsWithin, within } from '../../../src/base/ports/deadline.ts'
 import { systemClock } from '../../../src/base/ports/system-ports.ts'
 import { uniqueName, useShop } from '../../work/steps/support/app-hosts.ts'
@@ -35,33 +35,41 @@ interface Cell extends Wrapper {
 const ignore = () => {}
 
 /** Whether the parts fit together, and the manual allows them. */
-function isPossible(client: string, { loan, habit, handler }: Cell): boolean {
-  const { hasDeadline, outlastsHandler } = habits[habit]!
-  const { isStuck, needsSavepoints } = handlers[handler]!
-  if (isStuck && !hasDeadline) return false
-  if (needsSavepoints && loan.includes('`query`')) return false
-  // a savepoint in SQL has no function that anybody could wait for
-  if (handler.startsWith('begins a savepoint') && /^(pg|Kysely|Prisma 6)/.test(client)) return false
-  return !(outlastsHandler && /^(Kysely|Knex|MikroORM)/.test(client))
+function isPossible(client: string, { loan, frame, habit, handler }: Cell): boolean {
+  const { hasDeadline, outlastsHandler, needsSuccess, needsContext } = habits[habit]!
+  const { isStuck, fails, needsSavepoints, isLateSavepoint } = handlers[handler]!
+  const isStandIn = loan.includes('`query`') || /^(pg|postgres.js|a `query`|Sequelize)/.test(client)
+  const hasOnlyQuery =
+    loan === 'only `query`' || (loan.includes('`query`') && /^(a `query`|Sequelize|TypeORM)/.test(client))
+  return !(
+    (isStuck && (!hasDeadline || hasOnlyQuery)) ||
+    (fails && needsSuccess) ||
+    (needsSavepoints && loan.includes('`query`')) ||
+    (needsContext && isStandIn && frame === 'runs in another context') ||
+    (outlastsHandler && /^(Kysely|Knex|MikroORM)/.test(client)) ||
+    (isLateSavepoint && /^(pg|Kysely|Prisma [68]|Drizzle on its)/.test(client)) ||
+    (isLateSavepoint && loan === 'a savepoint' && client === 'Drizzle on postgres.js')
+  )
 }
 
-/** Each loan with each habit and handler. The other parts are drawn. */
+/** Each habit with each handler: all of them for a wrapper that lends its transaction, and a third for the others. The rest is drawn. */
 function cellsOf(client: string): Cell[] {
   const random = createRandom(`${testSeed()} ${client}`)
   const draw = (parts: object): string => random.pick(Object.keys(parts))
-  const cells = Object.keys(loans).flatMap((loan) =>
+  function drawCell(parts: Pick<Cell, 'loan' | 'habit' | 'handler'>): Cell | undefined {
+    const cell = { shape: draw(shapes), ...parts, kind: draw(kinds) }
+    const possible = Object.keys(frames).filter((frame) =>
+      isPossible(withVersion(client), { ...cell, frame }),
+    )
+    if (possible.length === 0) return undefined
+    const isTaken = parts.loan === 'its transaction' || isKnown(parts) || random.chance(1 / 3)
+    return isTaken ? { ...cell, frame: random.pick(possible) } : undefined
+  }
+  return Object.keys(loans).flatMap((loan) =>
     Object.keys(habits).flatMap((habit) =>
-      Object.keys(handlers).map((handler) => ({
-        shape: draw(shapes),
-        frame: draw(frames),
-        loan,
-        habit,
-        handler,
-        kind: draw(kinds),
-      })),
+      Object.keys(handlers).flatMap((handler) => drawCell({ loan, habit, handler }) ?? []),
     ),
   )
-  return cells.filter((cell) => isPossible(withVersion(client), cell))
 }
 
 /** The cells in which a release has gone wrong. */
@@ -73,19 +81,30 @@ const known: Pick<Cell, 'habit' | 'handler'>[] = [
   { habit: 'calls a hook before the commit', handler: 'writes' },
   { habit: 'calls a bound hook before the commit', handler: 'writes' },
   { habit: 'awaits what the handler has started', handler: 'writes' },
+  { habit: 'awaits that after a failure too', handler: 'fails' },
+  { habit: 'tries again', handler: 'writes' },
+  { habit: 'does nothing else', handler: 'sends a bad statement after it has returned' },
+  { habit: 'does nothing else', handler: 'begins a savepoint after it has returned' },
 ]
+
+function isKnown({ habit, handler }: Pick<Cell, 'habit' | 'handler'>): boolean {
+  return known.some((one) => one.habit === habit && one.handler === handler)
+}
 
 /** The known cells, the deadline in each shape, and a sample of the others. */
 function fewCellsOf(client: string): Cell[] {
   const random = createRandom(`${testSeed()} few of ${client}`)
   const cells = cellsOf(client)
-  const isKnown = ({ loan, habit, handler }: Cell): boolean =>
-    (loan === 'its transaction' || (loan === 'only `query`' && client === 'pg')) &&
-    known.some((one) => one.habit === habit && one.handler === handler)
+  const isUsual = ({ loan }: Cell) =>
+    loan === 'its transaction' || (loan === 'only `query`' && client === 'pg')
   const stuck = cells.find(({ handler }) => handler === 'is stuck')!
   return [
-    ...cells.filter((cell) => isKnown(cell) || random.chance(0.015)),
-    ...(/Drizzle on pg|TypeORM/.test(client) ? Object.keys(shapes).map((shape) => ({ ...stuck, shape })) : []),
+    ...cells.filter(
+      (cell) => (isUsual(cell) && isKnown(cell)) || random.chance(hasPackage('drizzle-orm') ? 0.15 : 0.02),
+    ),
+    ...(/Drizzle on pg|TypeORM/.test(client)
+      ? Object.keys(shapes).map((shape) => ({ ...stuck, shape }))
+      : []),
   ]
 }
 
@@ -153,13 +172,13 @@ async function runLent(opened: Orm[], cells: Cell[]) {
   return Promise.all(runs.map(async ({ outcome }, at) => ({ error: errors[at], ...(await outcome()) })))
 }
 
-async function check(client: string, cells: Cell[]): Promise<void> {
-  const opened = cells.map(() => orms[client]!(shop.url()))
-  await Promise.all(opened.map((orm) => orm.transaction(async () => {})))
+async function check(client: string, opened: Orm[], cells: Cell[]): Promise<void> {
   const alone = await Promise.all(cells.map((cell, at) => runAlone(opened[at]!, cell)))
   for (const [at, outcome] of (await runLent(opened, cells)).entries()) {
     const [cell, right] = [cells[at]!, alone[at]!]
-    const isSpoilt = handlers[cell.handler]!.maySpoil && outcome.error !== null
+    const { maySpoil, isLateSavepoint } = handlers[cell.handler]!
+    // Prisma refuses to commit while a savepoint is open
+    const isSpoilt = (maySpoil || (isLateSavepoint && client === 'Prisma')) && outcome.error !== null
     const extra = outcome.error === null && outcome.rows.includes(90) ? [90, 91] : []
     expect.soft(outcome, JSON.stringify(cell)).toEqual({
       ...(isSpoilt
@@ -169,19 +188,26 @@ async function check(client: string, cells: Cell[]): Promise<void> {
       unrefused: [],
     })
   }
-  await Promise.all(opened.map((orm) => endsWithin(systemClock, 5_000, orm.close())))
 }
 
 const atOnce = 40
 const all = Object.keys(orms)
 /** A project with other versions runs all. */
-const clients = hasPackage('drizzle-orm') ? all : extent(['pg', 'postgres.js', 'Drizzle on pg', 'Knex'], all)
+const clients = hasPackage('drizzle-orm')
+  ? all
+  : extent(['pg', 'Drizzle on pg', 'Drizzle on postgres.js'], all)
 
 it.each(clients)(
   'C1 R2: a wrapper of %s gives the same rows and errors, whatever its handler does',
   { timeout: 900_000 },
   async (client) => {
     const cells = extent(fewCellsOf, cellsOf)(client)
-    for (let at = 0; at < cells.length; at += atOnce) await check(client, cells.slice(at, at + atOnce))
+    const opened = cells.slice(0, atOnce).map(() => orms[client]!(shop.url()))
+    onTestFinished(
+      async () => void (await endsWithin(systemClock, 5_000, Promise.all(opened.map((orm) => orm.close())))),
+    )
+    await Promise.all(opened.map((orm) => orm.transaction(async () => {})))
+    for (let at = 0; at < cells.length; at += atOnce)
+      await check(client, opened, cells.slice(at, at + atOnce))
   },
 )

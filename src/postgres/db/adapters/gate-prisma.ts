@@ -6,23 +6,45 @@ import type { Scope } from './scope.ts'
 
 /** By `tx`, and by the object that stands for it in requests. */
 const scopes = new WeakMap<object, Scope>()
-const gatedHandlers = new WeakSet<object>()
+/** By the id of their transaction. */
+const roots = new Map<unknown, Scope>()
+const gatedParts = new WeakSet<object>()
 
 /** Prisma 6 and 7. What is set on a `tx` lands on its client, so these methods have to serve all transactions. */
 export function ofPrisma(tx: Foreign, scope: Scope): object {
   if (!hasMethod(tx._requestHandler, 'request') || !hasMethod(tx, '_createPrismaPromise')) return tx
   // a wrapper that passes the client itself is refused later
   if (!isSingleUse(tx as never)) return tx
-  tx._createPrismaPromise(async (own?: object) => own && scopes.set(own, scope)).then()
+  tx._createPrismaPromise(async (own?: Foreign) => own && noteTransaction(own, scope)).then()
   scopes.set(tx, scope)
   gateRequests(tx._requestHandler)
+  gateEnds(tx._engine)
   if (hasMethod(tx, '$transaction')) tx._transactionWithCallback = nest
   return tx
 }
 
+function noteTransaction(own: Foreign, scope: Scope): void {
+  scopes.set(own, scope)
+  if (roots.has(own.id) || scope.loan.isClosed) return
+  roots.set(own.id, scope)
+  scope.loan.onClose.add(() => roots.delete(own.id))
+}
+
+/** The borrower's savepoints end here too. */
+function gateEnds(engine: Foreign): void {
+  if (!hasMethod(engine, 'transaction') || gatedParts.has(engine)) return
+  gatedParts.add(engine)
+  const { transaction } = engine
+  engine.transaction = (action: string, headers: unknown, own?: Foreign) => {
+    const send = (): unknown => transaction.call(engine, action, headers, own)
+    const scope = roots.get(own?.id)
+    return scope?.loan.isOwnersEnd(action) ? scope.end(action, send) : send()
+  }
+}
+
 function gateRequests(handler: Foreign): void {
-  if (gatedHandlers.has(handler)) return
-  gatedHandlers.add(handler)
+  if (gatedParts.has(handler)) return
+  gatedParts.add(handler)
   const send: Method = handler.request.bind(handler)
   handler.request = (request: Foreign) => {
     const scope = scopes.get(request.transaction)

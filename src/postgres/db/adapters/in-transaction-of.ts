@@ -1,8 +1,8 @@
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { dropIfLeftOpen } from '../client-internals.ts'
 import { whileWatched } from '../pool-watch.ts'
-import { hasMethod, isTransaction, unsupportedClient, type QueryClient } from './clients.ts'
-import { lend } from './lend.ts'
+import { hasMethod, unsupportedClient, type QueryClient } from './clients.ts'
+import { asOwner, lend } from './lend.ts'
 import { outliveKysely } from './outlive-kysely.ts'
 import { outlivePostgresJs } from './outlive-postgres-js.ts'
 import { driverPoolOf } from './pool-of.ts'
@@ -66,7 +66,9 @@ export async function inTransactionOf<Source extends TransactionSource, T>(
   type Begins = Record<string, (given?: typeof work, ...options: object[]) => Promise<T> & Begins>
   const own = source as unknown as Begins
   if (hasMethod(source, 'withoutPlugins'))
-    return own.transaction!().execute!((tx) => outliveKysely(tx).then(() => lend(tx, work)))
+    return asOwner((owner) =>
+      own.transaction!().execute!((tx) => outliveKysely(tx).then(() => lend(tx, work, owner))),
+    )
   const begin = beginners.find((name) => hasMethod(source, name))
   const pool = driverPoolOf(source)
   return whileWatched(pool, () =>
@@ -83,7 +85,6 @@ export async function inTransactionOf<Source extends TransactionSource, T>(
               ...options,
             ),
           work,
-          !isTransaction(source),
         ),
   )
 }

@@ -1,5 +1,5 @@
 import { sqlStateOf } from '../sql-state.ts'
-import { translateError } from '../translate-error.ts'
+import { causes, translateError } from '../translate-error.ts'
 import { senderOf, type Transaction } from './clients.ts'
 import { aborted, Loan, runAs, swallowedError, type Owner } from './loan.ts'
 import { Scope } from './scope.ts'
@@ -21,12 +21,22 @@ function keyOf(tx: unknown): object {
   return Object(tx)._?.session ?? Object(tx)
 }
 
-/** Runs a whole transaction of somebody else's code, which may still use it after {@link lend}. */
-export async function asOwner<T>(isWrapper: boolean, transact: (owner: Owner) => Promise<T>): Promise<T> {
-  const owner: Owner = { isWrapper, hasEnded: false, onEnd: [] }
+/**
+ * Runs a whole transaction of somebody else's code, which may still use it after {@link lend}.
+ *
+ * @throws CONFLICT if a statement after `lend` has aborted it, because its COMMIT then rolls back without an error
+ */
+export async function asOwner<T>(transact: (owner: Owner) => Promise<T>): Promise<T> {
+  const owner: Owner = { hasEnded: false, onEnd: [] }
   return runAs(owner, async () => {
     try {
-      return await transact(owner)
+      const result = await transact(owner)
+      const { lastLoan: loan } = owner
+      if (loan?.outcome === 'resolved' && loan.mayBeAborted && sqlStateOf(loan.failure) !== undefined)
+        throw swallowedError(loan.failure)
+      return result
+    } catch (error) {
+      throw unmasked(error, owner.lastLoan?.rejection)
     } finally {
       owner.hasEnded = true
       for (const listener of owner.onEnd.splice(0).toReversed()) listener()
@@ -34,9 +44,16 @@ export async function asOwner<T>(isWrapper: boolean, transact: (owner: Owner) =>
   })
 }
 
+/** A wrapper may await what a failed borrower has started. Our refusal of that would hide the borrower's error. */
+function unmasked(error: unknown, rejection: Loan['rejection']): unknown {
+  // TypeORM has its own name for the cause
+  const all = [...causes(error), Object(error).driverError]
+  return all.some((one) => rejection?.refusals.has(one)) ? rejection!.error : error
+}
+
 /**
- * Hands an open transaction to users' code. When this settles, no statement is under way, and the borrower's later ones are refused. If it
- * resolves, the transaction can commit.
+ * Hands an open transaction to users' code. When this settles, no statement is under way. If it resolves, the transaction can commit.
+ * The borrower's later statements are refused, unless it has succeeded with the owner's very object: the owner may await them.
  *
  * @throws CONFLICT if `work` has tried to end the transaction, has ignored an error that aborted it, or has undone another branch's writes
  */
@@ -50,7 +67,8 @@ export async function lend<Tx, T>(tx: Tx, work: (tx: Tx) => Promise<T>, owner?: 
   loan.isShared ||= lent === tx
   // the connection may be lost
   owner?.onEnd.push(() => loan.close())
-  let outcome: Loan['outcome'] = 'rejected'
+  if (owner !== undefined) owner.lastLoan = loan
+  let outcome: NonNullable<Loan['outcome']> = 'rejected'
   return runAs(scope, async () => {
     try {
       const result = await work(lent)
@@ -61,12 +79,14 @@ export async function lend<Tx, T>(tx: Tx, work: (tx: Tx) => Promise<T>, owner?: 
       } while (scope.isBusy)
       outcome = 'resolved'
       return result
+    } catch (error) {
+      loan.rejection = { error, refusals: new WeakSet() }
+      throw error
     } finally {
-      loan.close()
+      if (outcome === 'rejected' || owner === undefined || !loan.isShared) loan.close()
       // a statement that waits in its library could pass the ROLLBACK
       if (loan.isBusy) await loan.idle()
-      loan.outcome = outcome
-      loan.onReturn?.()
+      loan.giveBack(outcome)
     }
   })
 }

@@ -16,6 +16,12 @@ export const aborted = '25P02'
 const endsTransaction =
   /^(?:\s|--[^\n]*\n|\/\*(?:[^*]|\*(?!\/))*\*\/)*(commit|end|abort|rollback(?!\s+((work|transaction)\s+)?to\b)|prepare\s+transaction)\b/i
 
+const plainRollback = /^\s*rollback\s*;?\s*$/i
+
+function isEnd(text: unknown): boolean {
+  return typeof text === 'string' && endsTransaction.test(text)
+}
+
 /** For code that has committed or rolled back a transaction that isn't its own, or has tried to. */
 export function ownTransactionControl(): MillraceError {
   return new MillraceError(
@@ -46,7 +52,8 @@ export function undoneNeighbour(): MillraceError {
 
 /** The code that has begun a transaction, and will end it: a library with its hooks, or an app's wrapper. */
 export interface Owner {
-  isWrapper: boolean
+  /** A wrapper may try several times. */
+  lastLoan?: Loan
   hasEnded: boolean
   onEnd: (() => void)[]
 }
@@ -65,11 +72,18 @@ export function callerScopes(): Scope[] {
   return callers.get()?.filter((one) => 'loan' in one) ?? []
 }
 
-/** The gate for all statements of a transaction that users' code has borrowed. Once it is closed, only the owner's pass. */
+/**
+ * The gate for all statements of a transaction that users' code has borrowed. Once it is closed, only the owner's pass. Once the
+ * transaction is over, only the owner's ROLLBACK or COMMIT does.
+ */
 export class Loan {
   /** Undefined: it sends nothing through the gate. */
   readonly owner: Owner | undefined
   isClosed = false
+  /** The owner's COMMIT or ROLLBACK is on its way. */
+  isOver = false
+  /** The `application_name` of the transaction, if it has one of its own. */
+  mark: string | undefined
   /** How the borrower has given it back. */
   outcome: 'resolved' | 'rejected' | undefined
   /** The borrower has the owner's very object. */
@@ -80,12 +94,16 @@ export class Loan {
   mayBeAborted = false
   /** Why the transaction must not commit. */
   misuse: MillraceError | undefined
+  /** What the borrower has thrown, and the refusals since. */
+  rejection: { error: unknown; refusals: WeakSet<object> } | undefined
+  /** After this statement, the owner goes on with a `tx` that passes no gate. */
+  lastStatement: string | undefined
   /** Called for each statement that comes too late. */
   onLate: (() => void) | undefined
   /** Called when the borrower sends or publishes without `{ tx }`. */
   onMissingTx: (() => void) | undefined
   readonly onClose = new Set<() => void>()
-  /** Called when the owner takes over. No statement is under way then. */
+  /** Called when the owner takes over. */
   onReturn: (() => void) | undefined
   /** The objects whose statements pass it. A wrapper may show one again. */
   readonly gated = new WeakSet<object>()
@@ -93,7 +111,6 @@ export class Loan {
   sent = 0
   readonly #pending = new Set<Promise<void>>()
   readonly #savepoints = new SqlSavepoints()
-  #isEnding = false
 
   constructor(owner: Owner | undefined) {
     this.owner = owner
@@ -120,33 +137,52 @@ export class Loan {
     this.onClose.clear()
   }
 
-  /** Why a statement must not be sent. Undefined: it may. */
-  refusal(text: unknown): MillraceError | undefined {
-    const isEnd = typeof text === 'string' && endsTransaction.test(text)
-    if (isEnd && this.outcome === undefined && /^rollback$/i.test(text)) this.#yieldToWrapper()
-    if (!this.isClosed) return isEnd ? (this.misuse ??= ownTransactionControl()) : this.misuse
-    if (this.#isFromOwner(isEnd)) return void (this.#isEnding ||= isEnd)
-    this.onLate?.()
-    return transactionEnded()
-  }
-
-  /** A wrapper with a deadline rolls back while the borrower still works. A refusal would leave the transaction open in its pool. */
-  #yieldToWrapper(): void {
-    if (!this.isShared || this.owner?.isWrapper !== true) return
-    if (this.callerScope !== undefined || callers.get()?.includes(this.owner) === false) return
-    this.misuse ??= ownTransactionControl()
-    this.close()
-    this.outcome = 'rejected'
+  /** Hands the transaction back to its owner. */
+  giveBack(outcome: NonNullable<Loan['outcome']>): void {
+    if (this.outcome !== undefined) return
+    this.outcome = outcome
+    this.#savepoints.seal()
     this.onReturn?.()
   }
 
-  #isFromOwner(isEnd: boolean): boolean {
-    if (this.hasEnded || this.outcome === undefined || this.callerScope !== undefined) return false
-    const isKnown = callers.get()?.includes(this.owner!) === true
+  /** Notes that the owner ends the transaction. A wrapper with a deadline does so while the borrower still works. */
+  end(): void {
+    if (this.outcome === undefined) this.misuse ??= ownTransactionControl()
+    this.isOver = true
+    this.close()
+    this.giveBack('rejected')
+  }
+
+  /** Whether a statement ends the transaction, and doesn't come from the borrower. */
+  isOwnersEnd(text: unknown): boolean {
+    return isEnd(text) && this.#mayBeOwner()
+  }
+
+  /** Whether that end may pass the gate. A refused ROLLBACK would leave the transaction open in its pool. */
+  admitsEnd(text: unknown): boolean {
+    if (!this.isShared || !this.isOwnersEnd(text)) return false
+    return this.outcome !== undefined || plainRollback.test(text as string)
+  }
+
+  /** Why a statement must not be sent. Undefined: it may. */
+  refusal(text: unknown): MillraceError | undefined {
+    if (!this.isClosed) return isEnd(text) ? (this.misuse ??= ownTransactionControl()) : this.misuse
+    if (this.isOver ? this.admitsEnd(text) : this.#isOwnersTurn()) return undefined
+    this.onLate?.()
+    const refusal = transactionEnded()
+    this.rejection?.refusals.add(refusal)
+    return refusal
+  }
+
+  /** The owner's context can be lost, as behind a queue. But the borrower's begins with its function. */
+  #mayBeOwner(): boolean {
+    return this.owner?.hasEnded === false && this.callerScope === undefined
+  }
+
+  #isOwnersTurn(): boolean {
+    if (this.outcome === undefined || !this.#mayBeOwner()) return false
     // the owner only uses a stand-in through the borrower's hooks
-    if (!this.isShared) return isKnown && this.outcome === 'resolved'
-    // some runtimes have no contexts
-    return isKnown || isEnd || (this.owner!.isWrapper && !this.#isEnding)
+    return this.isShared || (this.outcome === 'resolved' && callers.get()?.includes(this.owner!) === true)
   }
 
   /** Throws the refusal, if there is one. */
@@ -163,6 +199,7 @@ export class Loan {
   send(text: unknown, send: () => unknown, isOperation = false): unknown {
     const refusal = this.refusal(text)
     if (refusal !== undefined) return Promise.reject(refusal)
+    if (this.outcome !== undefined && text !== undefined && text === this.lastStatement) this.close()
     if (this.isClosed) return send()
     if (this.#savepoints.undoesNeighbour(text)) return Promise.reject((this.misuse = undoneNeighbour()))
     const answer = send()

@@ -7,17 +7,12 @@ import { asOwner, lend } from './lend.ts'
 
 type Work<Tx, T> = (tx: Tx) => Promise<T>
 
-/**
- * Lends the transaction of `begin` to `work`. If it is one of postgres.js, also under Drizzle, nothing is sent after its end.
- *
- * @param isWrapper `begin` is an app's own code
- */
+/** Lends the transaction of `begin` to `work`. If it is one of postgres.js, also under Drizzle, nothing is sent after its end. */
 export function outlivePostgresJs<Tx, T>(
   begin: (work: Work<Tx, T>) => Promise<T>,
   work: Work<Tx, T>,
-  isWrapper = false,
 ): Promise<T> {
-  return asOwner(isWrapper, (owner) =>
+  return asOwner((owner) =>
     begin(async (tx) => {
       const scope: unknown = Object(tx).session?.client ?? tx
       if (!hasMethod(scope, 'savepoint') || !hasMethod(scope, 'unsafe')) return lend(tx, work, owner)

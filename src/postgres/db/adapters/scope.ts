@@ -4,7 +4,8 @@ import { endsWithin } from '../../../base/ports/deadline.ts'
 import { systemClock } from '../../../base/ports/system-ports.ts'
 import { transactionEnded } from '../transaction-ended.ts'
 import { runAs, undoneNeighbour, type Loan } from './loan.ts'
-import { isSavepointCommand, mayWrite } from './sql-savepoints.ts'
+import { mayWrite } from './may-write.ts'
+import { isSavepointCommand } from './sql-savepoints.ts'
 
 /** A savepoint that sends nothing for this long may be waiting for a branch that waits for it. */
 const stallMs = 1_000
@@ -54,9 +55,11 @@ export class Scope {
   /** {@link Loan.send}, once no savepoint of another branch is open. */
   send(text: unknown, send: () => unknown, isOperation?: boolean): unknown {
     const { loan } = this
+    if (loan.admitsEnd(text)) return this.end(text as string, send)
     if (this.#isUndone() && !isSavepointCommand(text)) return Promise.reject(transactionEnded())
-    // without a context, it may well come from inside the savepoint
-    if (this.#root.#child === undefined || loan.isClosed || loan.callerScope === undefined)
+    // Without a context, it may well come from inside the savepoint. But once the borrower has returned, it is the owner's.
+    const isUnknown = (): boolean => loan.outcome === undefined && loan.callerScope === undefined
+    if (this.#root.#child === undefined || loan.isClosed || isUnknown())
       return loan.send(text, send, isOperation)
     const home = this.#home()
     const open = home.#inner().filter((one) => one.#phase !== 'waiting')
@@ -66,6 +69,16 @@ export class Scope {
       )
     for (const one of open) one.#hasNeighbours ||= mayWrite(text)
     return loan.send(text, send, isOperation)
+  }
+
+  /** Sends the owner's COMMIT or ROLLBACK, so that nothing can come after it. A COMMIT also lets open savepoints finish. */
+  async end(text: string, send: () => unknown): Promise<unknown> {
+    const { loan } = this
+    if (loan.outcome === 'resolved' && /commit/i.test(text))
+      while (this.#root.isBusy && !loan.isClosed) await this.#root.idle()
+    loan.end()
+    if (loan.isBusy) await loan.idle()
+    return send()
   }
 
   /**
@@ -89,6 +102,7 @@ export class Scope {
 
   async #run(run: (enter: Enter) => unknown): Promise<unknown> {
     const { loan } = this
+    const { mayBeAborted } = loan
     let onEnded!: () => void
     let onClose!: () => void
     this.#ended = new Promise((resolve) => (onEnded = resolve))
@@ -108,6 +122,8 @@ export class Scope {
       return await runAs(this, runUntilClosed)
     } catch (error) {
       if (this.#hasNeighbours) loan.misuse ??= undoneNeighbour()
+      // its rollback may pass no gate, and no later statement may come to show that the failure is undone
+      if (loan.outcome === 'resolved') loan.mayBeAborted = mayBeAborted
       throw error
     } finally {
       loan.onClose.delete(onClose)

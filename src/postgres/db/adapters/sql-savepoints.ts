@@ -1,14 +1,11 @@
+import { mayWrite } from './may-write.ts'
+
 const command =
   /^\s*(?:(savepoint)|(?:(release)|rollback\s+(?:(?:work|transaction)\s+)?to)(?:\s+savepoint)?)\s+"?([^\s";]+)/i
 
 /** Whether a statement begins, releases or rolls back a savepoint. */
 export function isSavepointCommand(text: unknown): boolean {
   return typeof text === 'string' && command.test(text)
-}
-
-/** Whether a rollback may undo something of a statement. Any function may write. */
-export function mayWrite(text: unknown): boolean {
-  return typeof text !== 'string' || !/^\s*select\b/i.test(text) || /[\w"]\(/.test(text)
 }
 
 interface Savepoint {
@@ -32,6 +29,11 @@ export class SqlSavepoints {
     const target = this.#open.findLast((one) => one.name === name)
     // if even the rollback doesn't wait for the answer, it is all one pipeline
     return target !== undefined && target.isAnswered && target.neighbours > 0
+  }
+
+  /** Millrace has saved its own work inside those that are still open, so nobody may roll back to them. */
+  seal(): void {
+    for (const one of this.#open) one.neighbours++
   }
 
   /** Notes a statement that has been sent. */

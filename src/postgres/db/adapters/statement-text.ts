@@ -5,7 +5,7 @@ export interface Statement {
 }
 
 /** Quoted texts, quoted names and comments, whose content means nothing here; then words and punctuation. */
-const tokens =
+export const tokens =
   /e'(?:[^'\\]|\\.|'')*'|'[^']*'|"[^"]*"|(\$(?:[a-z_]\w*)?\$).*?\1|--[^\n]*|\/\*.*?\*\/|[\w$]+|[(),]/gis
 
 /**

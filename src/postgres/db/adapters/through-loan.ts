@@ -7,6 +7,7 @@ import { inTurn, type Foreign, type Gate, type Method } from './foreign.ts'
 import { ofPrisma, ofPrisma8 } from './gate-prisma.ts'
 import { callerScopes, type Loan } from './loan.ts'
 import type { Enter, Scope } from './scope.ts'
+import { unlessEnded, watchKysely, watchLease, watchPg, watchPostgresJs } from './watch-end.ts'
 
 /** The first match counts. */
 const libraries: [matches: (tx: Foreign) => boolean, Gate][] = [
@@ -35,6 +36,10 @@ function copyOf(original: object, changes: object): Foreign {
 
 function ignore(): void {}
 
+function callNow(call: () => unknown): unknown {
+  return call()
+}
+
 /** The clients behind the stand-ins of {@link ofQueryClient}. */
 const originals = new WeakMap<object, Foreign>()
 
@@ -42,6 +47,8 @@ function ofDrizzle(given: Foreign, scope: Scope): object {
   // a wrapper may pass a whole database, and Millrace's own COMMIT passes no gate
   const tx = scope.loan.owner !== undefined && isSingleUse(given as never) ? given : copyOf(given, {})
   gateSession(tx, scope)
+  // a wrapper may lend a savepoint
+  if (tx.nestedIndex > 0) scope.loan.lastStatement ??= `release savepoint sp${tx.nestedIndex}`
   tx._ = { ...tx._, session: tx.session }
   return tx
 }
@@ -80,10 +87,15 @@ const savepointMethods = ['savepoint', 'transaction']
 /** A client of `pg`, which serves one transaction after the other, or anything else with `query`. */
 function ofQueryClient(client: Foreign, scope: Scope): object {
   const isPg = hasMethod(client, 'escapeLiteral')
+  if (isPg) watchPg(client, scope.loan)
+  const inner = isPg ? {} : gatedMembers(client, scope)
+  const whileOpen = isPg || Object.keys(inner).length > 0 ? callNow : unlessEnded(client, scope.loan)
+  const query = (...given: Foreign[]): unknown =>
+    scope.send(given[0]?.text ?? given[0], () => whileOpen(() => client.query(...given)))
   // only the owner gives the connection back
   const replaced: Foreign = isPg
     ? { query: queryOfPg(client, () => scope), release: ignore }
-    : gatedMembers(client, scope)
+    : { query, ...inner }
   const standIn = new Proxy(Object.isFrozen(client) ? copyOf(client, {}) : client, {
     get(_, name) {
       if (Object.hasOwn(replaced, name)) return replaced[name]
@@ -93,11 +105,13 @@ function ofQueryClient(client: Foreign, scope: Scope): object {
         apply(method, _self, given) {
           if (savepointMethods.includes(name as string) && given.some((one) => typeof one === 'function'))
             // it may queue its savepoints itself, as Drizzle's own driver does
-            return inTurn(method, scope, throughLoan, false).apply(client, given)
+            return whileOpen(() => inTurn(method, scope, throughLoan, false).apply(client, given))
           // any method of a wrapper may send statements, or be its `commit`
           if (!isPg) scope.loan.admit(name === 'commit' || name === 'rollback' ? name : undefined)
           // on the client itself, for private fields
-          return Reflect.apply(method, client, given)
+          const call = (): unknown => Reflect.apply(method, client, given)
+          // any other method has to return at once
+          return method[Symbol.toStringTag] === 'AsyncFunction' ? whileOpen(call) : call()
         },
       })
     },
@@ -108,9 +122,7 @@ function ofQueryClient(client: Foreign, scope: Scope): object {
 
 /** An app's own wrapper may show the transaction that it wraps. */
 function gatedMembers(wrapper: Foreign, scope: Scope): Foreign {
-  const members: Foreign = {
-    query: (...given: Foreign[]) => scope.send(given[0]?.text ?? given[0], () => wrapper.query(...given)),
-  }
+  const members: Foreign = {}
   for (const [name, inner] of Object.entries(wrapper)) {
     if (!hasMethod(inner, 'escapeLiteral') && !(isTransaction(inner) && isSingleUse(inner))) continue
     members[name] = throughLoan(inner, scope)
@@ -171,6 +183,9 @@ function ofKysely(tx: Foreign, scope: Scope): object {
     return executor
   }
   gate(tx.getExecutor())
+  watchKysely(tx, loan)
+  // its COMMIT can't wait for the borrower
+  loan.onReturn = () => loan.close()
   return tx
 }
 
@@ -185,20 +200,31 @@ function ofTypeOrm(tx: Foreign, scope: Scope): object {
   const { transaction } = manager
   const scopeNow = (): Scope => (typeOrmScope.get()?.loan === loan ? typeOrmScope.get()! : scope)
   const query = queryOfPg(databaseConnection, scopeNow)
+  // subscribers of the end may use the runner, which keeps its connection until it is released
+  const isFree = (): boolean => loan.isOver && loan.callerScope === undefined
   runner.databaseConnection = new Proxy(databaseConnection, {
-    get: (own, name) => (name === 'query' ? query : own[name]),
+    get: (own, name) => (name !== 'query' ? own[name] : isFree() ? own.query.bind(own) : query),
   })
   lentRunners.add(runner)
   runner.release = async (): Promise<void> => {}
-  manager.transaction = (...given: Method[]) =>
-    scopeNow().savepoint((enter) => {
+  manager.transaction = (...given: Method[]) => {
+    if (isFree()) return transaction.apply(manager, given)
+    return scopeNow().savepoint((enter) => {
       const work = (own: unknown): unknown =>
         enter((inner) => typeOrmScope.run(inner, async () => given.at(-1)!(own)))
       return transaction.apply(manager, given.with(given.length - 1, work))
     }, true)
-  // with a savepoint that is left open, TypeORM would only end that
-  loan.onReturn = () => Object.assign(runner, { release, transactionDepth })
+  }
+  // with the borrower's depth, the owner would only end a savepoint that is still open
+  const depths = { owner: transactionDepth, borrower: transactionDepth }
+  const caller = (): keyof typeof depths => (loan.callerScope === undefined ? 'owner' : 'borrower')
+  Object.defineProperty(runner, 'transactionDepth', {
+    get: () => depths[caller()],
+    set: (depth) => (depths[caller()] = depth),
+  })
+  loan.onReturn = () => ((runner.release = release), (depths.owner = transactionDepth))
   const restore = (): void => {
+    Object.defineProperty(runner, 'transactionDepth', { value: runner.transactionDepth, writable: true })
     lentRunners.delete(runner)
     runner.databaseConnection = databaseConnection
     manager.transaction = transaction
@@ -221,6 +247,8 @@ function ofKnex(tx: Foreign, scope: Scope): object {
     return typeof statement === 'string' ? send() : scope.send(statement.sql, send)
   }
   client.transaction = (...given: unknown[]) => gateKnexSavepoint(transaction.apply(client, given), scope)
+  // its COMMIT can't wait for the borrower
+  scope.loan.onReturn = () => scope.loan.close()
   return tx
 }
 
@@ -246,6 +274,7 @@ function gateKnexSavepoint(savepoint: Foreign, scope: Scope): object {
 
 /** A query is only sent when it is awaited, and then calls its `handler`. */
 function ofPostgresJs(sql: Foreign, scope: Scope): object {
+  watchPostgresJs(sql, scope)
   function gate(query: Foreign): unknown {
     if (!(query instanceof Promise) || !hasMethod(query, 'handler')) return query
     const lazy: Foreign = query
@@ -255,6 +284,7 @@ function ofPostgresJs(sql: Foreign, scope: Scope): object {
       // the promise of a cursor never settles
       const send = (): unknown => ((isSent = true), handler(query), lazy.cursorFn ? undefined : query)
       const sending = scope.send(lazy.strings.join('?'), send) as Promise<unknown>
+      watchLease(lazy, scope)
       if (lazy.streaming)
         lazy.then(
           (stream: Foreign) =>

@@ -144,6 +144,17 @@ const forAll: Record<string, Program> = {
     clients: withUsableOuter,
     handle: ({ savepoint, write, read }) => write(1).then(() => meet(savepoint, read, fail).catch(isBoom)),
   },
+  'a read with built-in functions beside a slow savepoint that fails': {
+    clients: withUsableOuter,
+    handle: ({ savepoint, write, run }) =>
+      write(1).then(() =>
+        meet(
+          savepoint,
+          () => run('select coalesce(json_agg(n), null)::text, count(*)::text from public.lines'),
+          fail,
+        ).catch(isBoom),
+      ),
+  },
   'a loop that reads until a savepoint has ended': {
     clients: /^(Drizzle on pg|Knex|TypeORM)/,
     async handle({ savepoint, run }) {
@@ -309,6 +320,11 @@ const ofBuilders: Record<string, Program> = {
         .catch(String)
       return [undone, await lazy]
     },
+  },
+  '`$count` beside a slow savepoint that fails': {
+    clients: /^(Drizzle|Millrace)/,
+    handle: ({ tx, cell, savepoint, write }) =>
+      write(1).then(() => meet(savepoint, () => tx.$count(table, eq(table.cell, cell)), fail).catch(isBoom)),
   },
   'a schema and a plugin': {
     clients: /^Kysely/,

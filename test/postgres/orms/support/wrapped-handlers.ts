@@ -11,7 +11,9 @@ export interface Handler {
   maySpoil?: boolean
   /** It only ends by the wrapper's deadline. */
   isStuck?: boolean
+  fails?: boolean
   needsSavepoints?: boolean
+  isLateSavepoint?: boolean
 }
 
 const fail = () => Promise.reject(new Error('the handler fails'))
@@ -32,13 +34,14 @@ export const handlers: Record<string, Handler> = {
       savepoint(({ write }) => write(2).then(fail)).catch(() => savepoint(({ write }) => write(3))),
     needsSavepoints: true,
   },
-  fails: { handle: fail },
+  fails: { handle: fail, fails: true },
   'writes after it has returned': {
     handle: ignore,
     careless: (lines, { returned }) => returned.reached.then(() => writeBoth(lines)),
   },
   'writes after it has failed': {
     handle: fail,
+    fails: true,
     careless: (lines, { returned }) => returned.reached.then(() => writeBoth(lines)),
   },
   'writes after the end': { handle: ignore, careless: writeAfterEnd },
@@ -58,6 +61,7 @@ export const handlers: Record<string, Handler> = {
         }),
       ),
     needsSavepoints: true,
+    isLateSavepoint: true,
   },
   'rolls back to its savepoint after it has returned': {
     handle: ({ run, write }) => run('savepoint early').then(() => write(2)),

@@ -39,7 +39,7 @@ export interface Scene {
   ended: Moment
 }
 
-export const late = new Error('the deadline has passed')
+const late = new Error('the deadline has passed')
 const veto = new Error('the wrapper objects')
 const ignore = () => {}
 
@@ -140,6 +140,10 @@ export interface Habit {
   hasDeadline?: boolean
   /** The handler's code uses the wrapper's transaction after the handler has returned. */
   outlastsHandler?: boolean
+  /** After a failure, it would leave that behind. */
+  needsSuccess?: boolean
+  /** It calls a hook that uses the handler's `tx`. */
+  needsContext?: boolean
 }
 
 const runHooks = ({ hooks }: Scene) => Promise.all(hooks.splice(0).map((hook) => hook()))
@@ -174,6 +178,7 @@ export const habits: Record<string, Habit> = {
           .then(() => write(21)),
       ),
     inside: hooksBeforeCommit,
+    needsContext: true,
   },
   'calls a bound hook before the commit': {
     prepare: (_, { hooks }) => void hooks.push(AsyncLocalStorage.bind(audit)),
@@ -195,6 +200,7 @@ export const habits: Record<string, Habit> = {
   'awaits what the handler has started': {
     prepare: startAudit,
     inside: hooksBeforeCommit,
+    needsSuccess: true,
     outlastsHandler: true,
   },
   'awaits that after a failure too': {
@@ -228,7 +234,11 @@ export interface Wrapper {
 }
 
 /** Builds what the app passes as `db`. @param lingers it leaves time for the handler's late branches */
-export function createWrapper({ shape, loan, frame, habit }: Wrapper, scene: Scene, lingers: boolean): object {
+export function createWrapper(
+  { shape, loan, frame, habit }: Wrapper,
+  scene: Scene,
+  lingers: boolean,
+): object {
   const { inside = (_, work) => work(), outside = (transact) => transact() }: Habit = habits[habit]!
   const reach = (moment: Moment) => () => (moment.reach(), lingers ? pause(20) : undefined)
   function lend(work: Work, tx: unknown): Promise<unknown> {

@@ -1,0 +1,109 @@
+// An owner's COMMIT or ROLLBACK may pass no gate. The loan has to learn of it all the same. Otherwise, a hook that uses `tx` after the
+// end would write outside of the transaction, or in that of the connection's next user.
+import { transactionEnded } from '../transaction-ended.ts'
+import { hasMethod } from './clients.ts'
+import type { Foreign, Method } from './foreign.ts'
+import type { Loan } from './loan.ts'
+import type { Scope } from './scope.ts'
+
+/** Watches a method that sends statements, until the transaction is over. The target then serves others again. */
+function watchMethod(target: Foreign, name: string, loan: Loan): void {
+  const own = Object.getOwnPropertyDescriptor(target, name)
+  // not `target[name]`, which an app's proxy may answer with a function that looks it up again
+  const original: Method = own?.value ?? Object.getPrototypeOf(target)[name]
+  function watching(this: unknown, ...given: Foreign[]): unknown {
+    if (loan.isOwnersEnd(given[0]?.text ?? given[0]?.sql ?? given[0])) (loan.end(), restore())
+    return original.apply(this, given)
+  }
+  function restore(): void {
+    if (Object.getOwnPropertyDescriptor(target, name)?.value !== watching) return
+    if (own === undefined) Reflect.deleteProperty(target, name)
+    else Reflect.defineProperty(target, name, own)
+  }
+  Reflect.defineProperty(target, name, { value: watching, writable: true, configurable: true })
+  loan.owner!.onEnd.push(restore)
+}
+
+/** The loans whose client of `pg` is watched. Each savepoint shows it again. */
+const watched = new WeakSet<object>()
+
+/** A client of `pg`. */
+export function watchPg(client: Foreign, loan: Loan): void {
+  if (loan.owner?.hasEnded !== false || watched.has(loan)) return
+  watched.add(loan)
+  watchMethod(client, 'query', loan)
+  // the owner may have bound `query` before
+  const onReady = ({ status }: Foreign): unknown => status === 'I' && loan.outcome !== undefined && loan.end()
+  client.connection?.on('readyForQuery', onReady)
+  loan.owner.onEnd.push(() => client.connection?.removeListener('readyForQuery', onReady))
+}
+
+/** Only the later versions of Kysely 0.28 refuse statements after the end. */
+export function watchKysely(tx: Foreign, loan: Loan): void {
+  if (loan.owner === undefined) return
+  const watch = async (connection: Foreign): Promise<void> => watchMethod(connection, 'executeQuery', loan)
+  // if the transaction has ended, its first statement says so
+  tx.getExecutor()
+    .provideConnection(watch)
+    .catch(() => {})
+}
+
+/** By the `handler` that a transaction of postgres.js gives to its queries. */
+const scopes = new WeakMap<object, Scope>()
+
+/** Version 3 ends a transaction with a query like any other, and shows it to nobody. So this wraps a method of all queries, once. */
+export function watchPostgresJs(sql: Foreign, scope: Scope): void {
+  if (scope.loan.owner === undefined || watched.has(scope.loan)) return
+  watched.add(scope.loan)
+  // it is never awaited, so it isn't sent
+  const query: Foreign = sql.unsafe('')
+  if (!hasMethod(query, 'handler')) return
+  scopes.set(query.handler, scope)
+  const shared: Foreign = Object.getPrototypeOf(query)
+  if (watched.has(shared)) return
+  watched.add(shared)
+  const { handle } = shared
+  shared.handle = function (this: Foreign): unknown {
+    return sendOrEnd(scopes.get(this.handler), this, () => handle.call(this))
+  }
+}
+
+/** Version 4 has a lease for each transaction, which its queries show once they are sent. */
+export function watchLease(query: Foreign, scope: Scope): void {
+  if (scope.loan.owner === undefined || scope.loan.isClosed) return
+  function watch(): void {
+    const lease: Foreign | undefined = query.connection?.lease
+    if (!lease || watched.has(lease) || scope.loan.isClosed) return
+    watched.add(lease)
+    const { send } = lease
+    lease.send = (one: Foreign) => sendOrEnd(scope, one, () => send.call(lease, one))
+  }
+  query.watch?.(watch, watch)
+}
+
+function sendOrEnd(scope: Scope | undefined, query: Foreign, send: () => unknown): unknown {
+  return scope?.loan.isOwnersEnd(query.strings[0]) ? scope.end(query.strings[0], send) : send()
+}
+
+/**
+ * For an app's own object, whose end nobody can watch. Returns a function that makes a call of a hook, if Postgres confirms that the
+ * transaction is still open. That takes a statement, unless the call follows at once when the borrower has returned.
+ */
+export function unlessEnded(client: Foreign, loan: Loan): (call: () => unknown) => unknown {
+  let mayHaveEnded = false
+  loan.onClose.add(() => void loan.idle().then(() => (mayHaveEnded = true)))
+  async function confirm(): Promise<void> {
+    // if nobody awaits the hook, the end has to get ahead of the question
+    await loan.idle()
+    const answer: unknown = await client.query('show application_name', [])
+    if (JSON.stringify(Object(answer).rows ?? answer).includes(`"${loan.mark}"`)) return
+    loan.end()
+  }
+  return (call) => {
+    if (!mayHaveEnded || loan.isShared || loan.mark === undefined) return call()
+    // in an aborted transaction, only the question fails, and a rollback to a savepoint doesn't
+    return confirm()
+      .catch(() => {})
+      .then(() => (loan.isOver ? Promise.reject(transactionEnded()) : call()))
+  }
+}
