@@ -60,6 +60,11 @@ describe.each(extent(slowVersions.slice(-1), slowVersions))('%j', { timeout }, (
     )
   })
 
+  it("C1 R2: work in an app's own wrapper", async () => {
+    const selection = ['test/postgres/orms/wrappers.slow.test.ts', '-t', 'Prisma|TypeORM|Drizzle|postgres.js']
+    expect(await project.runTests(selection)).toMatch(/✓.*a wrapper of Prisma/)
+  })
+
   it('R28: survive a freeze inside a transaction step', async () => {
     const selection = ['test/work/steps/frozen-workers.slow.test.ts', '-t', 'in a started app']
     expect(await project.runTests(selection)).toMatch(/✓.*R28/)

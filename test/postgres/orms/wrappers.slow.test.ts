@@ -172,7 +172,7 @@ async function runLent(opened: Orm[], cells: Cell[]) {
   return Promise.all(runs.map(async ({ outcome }, at) => ({ error: errors[at], ...(await outcome()) })))
 }
 
-async function check(client: string, opened: Orm[], cells: Cell[]): Promise<void> {
+async function expectRight(client: string, opened: Orm[], cells: Cell[]): Promise<void> {
   const alone = await Promise.all(cells.map((cell, at) => runAlone(opened[at]!, cell)))
   for (const [at, outcome] of (await runLent(opened, cells)).entries()) {
     const [cell, right] = [cells[at]!, alone[at]!]
@@ -208,6 +208,6 @@ it.each(clients)(
     )
     await Promise.all(opened.map((orm) => orm.transaction(async () => {})))
     for (let at = 0; at < cells.length; at += atOnce)
-      await check(client, opened, cells.slice(at, at + atOnce))
+      await expectRight(client, opened, cells.slice(at, at + atOnce))
   },
 )

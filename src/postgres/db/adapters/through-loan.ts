@@ -7,7 +7,7 @@ import { inTurn, type Foreign, type Gate, type Method } from './foreign.ts'
 import { ofPrisma, ofPrisma8 } from './gate-prisma.ts'
 import { callerScopes, type Loan } from './loan.ts'
 import type { Enter, Scope } from './scope.ts'
-import { unlessEnded, watchKysely, watchLease, watchPg, watchPostgresJs } from './watch-end.ts'
+import { unlessEnded, watchConnection, watchKysely, watchPg, watchPostgresJs } from './watch-end.ts'
 
 /** The first match counts. */
 const libraries: [matches: (tx: Foreign) => boolean, Gate][] = [
@@ -180,9 +180,19 @@ function ofKysely(tx: Foreign, scope: Scope): object {
       const derive: Method = executor[name]
       executor[name] = (...given: unknown[]) => gate(derive.apply(executor, given) as Foreign)
     }
+    loan.gated.add(executor)
     return executor
   }
-  gate(tx.getExecutor())
+  // a copy of a transaction that the owner ends by hand replaces the executor
+  function gateCopies(one: Foreign): object {
+    if (!loan.gated.has(one.getExecutor())) gate(one.getExecutor())
+    for (const name of ['withPlugin', 'withoutPlugins', 'withSchema', 'withTables']) {
+      const copy: Method | undefined = one[name]
+      if (copy) one[name] = (...given: unknown[]) => gateCopies(copy.apply(one, given) as Foreign)
+    }
+    return one
+  }
+  gateCopies(tx)
   watchKysely(tx, loan)
   // its COMMIT can't wait for the borrower
   loan.onReturn = () => loan.close()
@@ -206,7 +216,13 @@ function ofTypeOrm(tx: Foreign, scope: Scope): object {
     get: (own, name) => (name !== 'query' ? own[name] : isFree() ? own.query.bind(own) : query),
   })
   lentRunners.add(runner)
-  runner.release = async (): Promise<void> => {}
+  runner.release = async (): Promise<unknown> => {
+    if (loan.callerScope !== undefined) return undefined
+    // at a deadline, TypeORM may only have rolled back the wrapper's own savepoint
+    if (!loan.isOver && !runner.isReleased)
+      await (query('rollback' as never) as Promise<unknown>).catch(ignore)
+    return release.call(runner)
+  }
   manager.transaction = (...given: Method[]) => {
     if (isFree()) return transaction.apply(manager, given)
     return scopeNow().savepoint((enter) => {
@@ -220,13 +236,16 @@ function ofTypeOrm(tx: Foreign, scope: Scope): object {
   const caller = (): keyof typeof depths => (loan.callerScope === undefined ? 'owner' : 'borrower')
   Object.defineProperty(runner, 'transactionDepth', {
     get: () => depths[caller()],
-    set: (depth) => (depths[caller()] = depth),
+    set(depth: number) {
+      depths[caller()] = depth
+    },
   })
-  loan.onReturn = () => ((runner.release = release), (depths.owner = transactionDepth))
+  // a borrower without its context counts as the owner
+  loan.onReturn = () => (depths.owner = transactionDepth)
   const restore = (): void => {
     Object.defineProperty(runner, 'transactionDepth', { value: runner.transactionDepth, writable: true })
     lentRunners.delete(runner)
-    runner.databaseConnection = databaseConnection
+    Object.assign(runner, { databaseConnection, release })
     manager.transaction = transaction
   }
   // the context stays on for branches that outlive their savepoint
@@ -284,7 +303,7 @@ function ofPostgresJs(sql: Foreign, scope: Scope): object {
       // the promise of a cursor never settles
       const send = (): unknown => ((isSent = true), handler(query), lazy.cursorFn ? undefined : query)
       const sending = scope.send(lazy.strings.join('?'), send) as Promise<unknown>
-      watchLease(lazy, scope)
+      watchConnection(lazy, scope)
       if (lazy.streaming)
         lazy.then(
           (stream: Foreign) =>

@@ -12,7 +12,10 @@ function watchMethod(target: Foreign, name: string, loan: Loan): void {
   // not `target[name]`, which an app's proxy may answer with a function that looks it up again
   const original: Method = own?.value ?? Object.getPrototypeOf(target)[name]
   function watching(this: unknown, ...given: Foreign[]): unknown {
-    if (loan.isOwnersEnd(given[0]?.text ?? given[0]?.sql ?? given[0])) (loan.end(), restore())
+    if (loan.isOwnersEnd(given[0]?.text ?? given[0]?.sql ?? given[0])) {
+      loan.end()
+      restore()
+    }
     return original.apply(this, given)
   }
   function restore(): void {
@@ -24,7 +27,7 @@ function watchMethod(target: Foreign, name: string, loan: Loan): void {
   loan.owner!.onEnd.push(restore)
 }
 
-/** The loans whose client of `pg` is watched. Each savepoint shows it again. */
+/** What is watched already. Each savepoint of a loan shows its client again. */
 const watched = new WeakSet<object>()
 
 /** A client of `pg`. */
@@ -48,7 +51,7 @@ export function watchKysely(tx: Foreign, loan: Loan): void {
     .catch(() => {})
 }
 
-/** By the `handler` that a transaction of postgres.js gives to its queries. */
+/** By the `handler` that a transaction of postgres.js gives to its queries, and by the `state` that its connection does. */
 const scopes = new WeakMap<object, Scope>()
 
 /** Version 3 ends a transaction with a query like any other, and shows it to nobody. So this wraps a method of all queries, once. */
@@ -64,21 +67,31 @@ export function watchPostgresJs(sql: Foreign, scope: Scope): void {
   watched.add(shared)
   const { handle } = shared
   shared.handle = function (this: Foreign): unknown {
-    return sendOrEnd(scopes.get(this.handler), this, () => handle.call(this))
+    const scope = scopes.get(this.handler)
+    // if a savepoint was lent, the end has another handler
+    if (scope === undefined && /^(commit|rollback)$/.test(this.strings[0]))
+      onAnswer(this, () => sendOrEnd(scopes.get(this.state), this, () => {}))
+    return sendOrEnd(scope, this, () => handle.call(this))
   }
 }
 
-/** Version 4 has a lease for each transaction, which its queries show once they are sent. */
-export function watchLease(query: Foreign, scope: Scope): void {
-  if (scope.loan.owner === undefined || scope.loan.isClosed) return
-  function watch(): void {
+/** A query shows its connection once it is sent. In version 4, that has a lease for each transaction. */
+export function watchConnection(query: Foreign, scope: Scope): void {
+  if (scope.loan.owner === undefined) return
+  onAnswer(query, () => {
+    if (scope.loan.isClosed) return
+    if (query.state) scopes.set(query.state, scope)
     const lease: Foreign | undefined = query.connection?.lease
-    if (!lease || watched.has(lease) || scope.loan.isClosed) return
+    if (!lease || watched.has(lease)) return
     watched.add(lease)
     const { send } = lease
     lease.send = (one: Foreign) => sendOrEnd(scope, one, () => send.call(lease, one))
-  }
-  query.watch?.(watch, watch)
+  })
+}
+
+/** The query's own `then` would send it. */
+function onAnswer(query: Foreign, listener: () => unknown): void {
+  void Promise.prototype.then.call(query, listener, listener)
 }
 
 function sendOrEnd(scope: Scope | undefined, query: Foreign, send: () => unknown): unknown {
