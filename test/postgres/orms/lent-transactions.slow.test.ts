@@ -417,6 +417,8 @@ describe.each(Object.keys(kinds))('a %s', (kind) => {
       await tx.query('insert into public.lines values ($1, 1)', [cell])
     }
     expect([await play(poolFor(shop.url(), 1), handler), await rowsOf(cell)]).toEqual([null, [1]])
+    // `set constraints` makes the check for strays run before the commit
+    expect(await takeStrays(cell)).toEqual([1])
   })
 })
 

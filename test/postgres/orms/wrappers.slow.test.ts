@@ -190,7 +190,6 @@ async function expectRight(client: string, opened: Orm[], cells: Cell[]): Promis
   }
 }
 
-const atOnce = 40
 const all = Object.keys(orms)
 /** A project with other versions runs all. */
 const clients = hasPackage('drizzle-orm')
@@ -202,6 +201,8 @@ it.each(clients)(
   { timeout: 900_000 },
   async (client) => {
     const cells = extent(fewCellsOf, cellsOf)(client)
+    // each client of Prisma compiles its own engine
+    const atOnce = client === 'Prisma' ? 8 : 40
     const opened = cells.slice(0, atOnce).map(() => orms[client]!(shop.url()))
     onTestFinished(
       async () => void (await endsWithin(systemClock, 5_000, Promise.all(opened.map((orm) => orm.close())))),

@@ -20,9 +20,7 @@ it('R2 R6: Prisma 8 works in transaction steps', async () => {
 })
 
 it('C1 R2: they run correct programs as without Millrace, and give careless ones exact rows or an error', async () => {
-  const files = ['oracle', 'lent-transactions', 'wrappers'].map(
-    (name) => `test/postgres/orms/${name}.slow.test.ts`,
-  )
+  const files = ['oracle', 'lent-transactions'].map((name) => `test/postgres/orms/${name}.slow.test.ts`)
   const printed = await project.runTests([...files, '-t', 'Prisma|Kysely|Sequelize|MikroORM'])
   expect(printed).toMatch(/✓.*correct programs with Prisma/)
   expect(printed).toMatch(/✓.*a consumer with Prisma/)

@@ -38,7 +38,9 @@ function gateEnds(engine: Foreign): void {
   engine.transaction = (action: string, headers: unknown, own?: Foreign) => {
     const send = (): unknown => transaction.call(engine, action, headers, own)
     const scope = roots.get(own?.id)
-    return scope?.loan.isOwnersEnd(action) ? scope.end(action, send) : send()
+    if (!scope?.loan.isOwnersEnd(action)) return send()
+    // It may only end a savepoint that a wrapper has lent. After the transaction, Prisma refuses operations itself.
+    return scope.end(action, () => ((scope.loan.isOver = false), send()))
   }
 }
 

@@ -7,7 +7,7 @@ import { inTurn, type Foreign, type Gate, type Method } from './foreign.ts'
 import { ofPrisma, ofPrisma8 } from './gate-prisma.ts'
 import { callerScopes, type Loan } from './loan.ts'
 import type { Enter, Scope } from './scope.ts'
-import { unlessEnded, watchConnection, watchKysely, watchPg, watchPostgresJs } from './watch-end.ts'
+import { unlessEnded, watchClient, watchConnection, watchKysely, watchPostgresJs } from './watch-end.ts'
 
 /** The first match counts. */
 const libraries: [matches: (tx: Foreign) => boolean, Gate][] = [
@@ -87,7 +87,7 @@ const savepointMethods = ['savepoint', 'transaction']
 /** A client of `pg`, which serves one transaction after the other, or anything else with `query`. */
 function ofQueryClient(client: Foreign, scope: Scope): object {
   const isPg = hasMethod(client, 'escapeLiteral')
-  if (isPg) watchPg(client, scope.loan)
+  if (isPg || hasMethod(client, 'runOuterTx')) watchClient(client, scope.loan)
   const inner = isPg ? {} : gatedMembers(client, scope)
   const whileOpen = isPg || Object.keys(inner).length > 0 ? callNow : unlessEnded(client, scope.loan)
   const query = (...given: Foreign[]): unknown =>

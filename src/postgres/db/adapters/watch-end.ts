@@ -30,15 +30,16 @@ function watchMethod(target: Foreign, name: string, loan: Loan): void {
 /** What is watched already. Each savepoint of a loan shows its client again. */
 const watched = new WeakSet<object>()
 
-/** A client of `pg`. */
-export function watchPg(client: Foreign, loan: Loan): void {
+/** A client of `pg`, or a connection of Drizzle's own driver. */
+export function watchClient(client: Foreign, loan: Loan): void {
   if (loan.owner?.hasEnded !== false || watched.has(loan)) return
   watched.add(loan)
   watchMethod(client, 'query', loan)
-  // the owner may have bound `query` before
+  if (!hasMethod(client.connection, 'removeListener')) return
+  // the owner may have bound `query` of `pg` before
   const onReady = ({ status }: Foreign): unknown => status === 'I' && loan.outcome !== undefined && loan.end()
-  client.connection?.on('readyForQuery', onReady)
-  loan.owner.onEnd.push(() => client.connection?.removeListener('readyForQuery', onReady))
+  client.connection.on('readyForQuery', onReady)
+  loan.owner.onEnd.push(() => client.connection.removeListener('readyForQuery', onReady))
 }
 
 /** Only the later versions of Kysely 0.28 refuse statements after the end. */
