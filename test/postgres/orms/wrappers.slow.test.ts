@@ -192,9 +192,7 @@ async function expectRight(client: string, opened: Orm[], cells: Cell[]): Promis
 
 const all = Object.keys(orms)
 /** A project with other versions runs all. */
-const clients = hasPackage('drizzle-orm')
-  ? all
-  : extent(['pg', 'Drizzle on pg', 'Drizzle on postgres.js'], all)
+const clients = hasPackage('drizzle-orm') ? all : extent(['pg', 'Drizzle on pg'], all)
 
 it.each(clients)(
   'C1 R2: a wrapper of %s gives the same rows and errors, whatever its handler does',
