@@ -1,4 +1,5 @@
 // Each client, with each way for a handler to misbehave. Every cell gives exact rows or a clear error.
+import { AsyncLocalStorage } from 'node:async_hooks'
 import { setTimeout as pause } from 'node:timers/promises'
 import { neon } from '@neondatabase/serverless'
 import { drizzle } from 'drizzle-orm/node-postgres'
@@ -8,7 +9,7 @@ import { silentLog } from '../../../src/base/ports/system-ports.ts'
 import type { Transaction } from '../../../src/millrace.ts'
 import { inTransactionOf } from '../../../src/postgres/db/adapters/in-transaction-of.ts'
 import { lend } from '../../../src/postgres/db/adapters/lend.ts'
-import { ended, uniqueName, useShop, ways } from '../../work/steps/support/app-hosts.ts'
+import { ended, uniqueName, useLendingShop, ways } from '../../work/steps/support/app-hosts.ts'
 import { poolFor, send } from '../../work/steps/support/clients.ts'
 import { extent } from '../../support/extent.ts'
 import { all, kinds } from './support/borrowers.ts'
@@ -17,8 +18,9 @@ import { useLines } from './support/invariants.ts'
 import { linesIn, type Lines } from './support/lines.ts'
 import { orms, type Orm } from './support/orms.ts'
 import { hasPackage, load, withVersion } from './support/other-packages.ts'
+import { createMoment } from './support/wrappers.ts'
 
-const shop = useShop()
+const shop = useLendingShop()
 const { openTransactions, takeStrays } = useLines(shop)
 
 const boom = new Error('boom')
@@ -474,6 +476,65 @@ it.runIf(hasPackage('typeorm'))(
     expect((await stream.read()).events.map(({ data }) => data)).toEqual([1, 2])
   },
 )
+
+it.runIf(hasPackage('typeorm'))(
+  'R2: with TypeORM, a branch without a context writes nothing after the end',
+  async () => {
+    const [orm, cell, elsewhere] = [await openOrm('TypeORM'), uniqueName(), AsyncLocalStorage.snapshot()]
+    const lent = inTransactionOf(orm.source!, (tx) => {
+      const { run, write } = linesIn(orm, cell, tx)
+      return elsewhere(() => run('rollback').finally(() => write(1)))
+    })
+    await expect(lent).rejects.toThrow('has ended')
+    expect(await rowsOf(cell)).toEqual([])
+  },
+)
+
+it.runIf(hasPackage('@prisma/client'))(
+  "R2: a wrapper of Prisma can catch an error that doesn't come from Postgres",
+  async () => {
+    const [orm, cell] = [await openOrm('Prisma'), uniqueName()]
+    const findNothing = (tx) => tx.line.findFirstOrThrow({ where: { n: -1 } }).catch(ignore)
+    const transaction = (work) => ownTransaction(orm.source, (tx) => work(tx).then(() => findNothing(tx)))
+    await inTransactionOf({ transaction }, (tx) => linesIn(orm, cell, tx).write(1))
+    expect(await rowsOf(cell)).toEqual([1])
+  },
+)
+
+it.each([
+  ['never stops reading', 'select pg_sleep(0.1)', 'committed', [1]],
+  ['fails during the commit', 'select pg_sleep(0.1); select 1 / length(pg_sleep(1.2)::text)', 'CONFLICT', []],
+])("R2: a wrapper's transaction ends if a forgotten branch %s", async (_, text, outcome, rows) => {
+  const [orm, cell, returned] = [await openOrm('Drizzle on pg'), uniqueName(), createMoment()]
+  const transaction = (work) =>
+    ownTransaction(orm.source, (tx) => work(tx).then(() => (returned.reach(), pause(10))))
+  const lent = inTransactionOf({ transaction }, (tx) => {
+    const { run, write } = linesIn(orm, cell, tx)
+    async function loop() {
+      for (;;) for (const one of text.split(';')) await run(one)
+    }
+    returned.reached.then(loop).catch(ignore)
+    return write(1)
+  })
+  expect(
+    await lent.then(
+      () => 'committed',
+      ({ code }) => code,
+    ),
+  ).toBe(outcome)
+  expect(await rowsOf(cell)).toEqual(rows)
+})
+
+it('leaves nothing on a client of `pg` that is back in its pool, while the wrapper still runs', async () => {
+  const pool = poolFor(shop.url(), 1)
+  async function look() {
+    const client = await pool.connect()
+    client.release()
+    return [client.query, Object(client).connection.listenerCount('readyForQuery')]
+  }
+  const transaction = (work) => drizzle({ client: pool }).transaction(work).then(look)
+  expect(await look()).toEqual(await inTransactionOf({ transaction }, async () => {}))
+})
 
 it.each(Object.keys(orms).filter((client) => /pg$|TypeORM/.test(client)))(
   'R2: with %s, a wrapper can roll back while the handler still works',

@@ -3,7 +3,7 @@ import pg from 'pg'
 import { beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { endsWithin, within } from '../../../src/base/ports/deadline.ts'
 import { systemClock } from '../../../src/base/ports/system-ports.ts'
-import { uniqueName, useShop } from '../../work/steps/support/app-hosts.ts'
+import { uniqueName, useLendingShop } from '../../work/steps/support/app-hosts.ts'
 import { extent } from '../../support/extent.ts'
 import { testSeed } from '../../support/random.ts'
 import { kinds } from './support/borrowers.ts'
@@ -14,7 +14,7 @@ import { orms } from './support/orms.ts'
 import { hasPackage, withVersion } from './support/other-packages.ts'
 import { randomProgram } from './support/random-programs.ts'
 
-const shop = useShop()
+const shop = useLendingShop()
 const { openTransactions, takeStrays } = useLines(shop)
 // each cell has a sequence, so `place` shows the order of all its writes, also of those that were rolled back
 beforeAll(() =>

@@ -3,7 +3,8 @@
 import { expect, it, onTestFinished } from 'vitest'
 import { endsWithin, within } from '../../../src/base/ports/deadline.ts'
 import { systemClock } from '../../../src/base/ports/system-ports.ts'
-import { uniqueName, useShop } from '../../work/steps/support/app-hosts.ts'
+import { isPrisma8 } from '../../../src/postgres/db/adapters/clients.ts'
+import { uniqueName, useLendingShop } from '../../work/steps/support/app-hosts.ts'
 import { extent } from '../../support/extent.ts'
 import { createRandom, testSeed } from '../../support/random.ts'
 import { kinds } from './support/borrowers.ts'
@@ -24,7 +25,7 @@ import {
   type Wrapper,
 } from './support/wrappers.ts'
 
-const shop = useShop()
+const shop = useLendingShop()
 const { openTransactions, takeStrays } = useLines(shop)
 
 interface Cell extends Wrapper {
@@ -37,7 +38,7 @@ const ignore = () => {}
 /** Whether the parts fit together, and the manual allows them. */
 function isPossible(client: string, { loan, frame, habit, handler }: Cell): boolean {
   const { hasDeadline, outlastsHandler, needsSuccess, needsContext } = habits[habit]!
-  const { isStuck, fails, needsSavepoints, isLateSavepoint } = handlers[handler]!
+  const { isStuck, fails, needsSavepoints } = handlers[handler]!
   const isStandIn = loan.includes('`query`') || /^(pg|postgres.js|a `query`|Sequelize)/.test(client)
   const hasOnlyQuery =
     loan === 'only `query`' || (loan.includes('`query`') && /^(a `query`|Sequelize|TypeORM)/.test(client))
@@ -46,9 +47,7 @@ function isPossible(client: string, { loan, frame, habit, handler }: Cell): bool
     (fails && needsSuccess) ||
     (needsSavepoints && loan.includes('`query`')) ||
     (needsContext && isStandIn && frame === 'runs in another context') ||
-    (outlastsHandler && /^(Kysely|Knex|MikroORM)/.test(client)) ||
-    (isLateSavepoint && /^(pg|Kysely|Prisma [68]|Drizzle on its)/.test(client)) ||
-    (isLateSavepoint && loan === 'a savepoint' && client === 'Drizzle on postgres.js')
+    (outlastsHandler && /^(Kysely|Knex|MikroORM)/.test(client))
   )
 }
 
@@ -82,6 +81,7 @@ const known: Pick<Cell, 'habit' | 'handler'>[] = [
   { habit: 'calls a bound hook before the commit', handler: 'writes' },
   { habit: 'awaits what the handler has started', handler: 'writes' },
   { habit: 'awaits that after a failure too', handler: 'fails' },
+  { habit: 'calls a bound hook in a savepoint that fails', handler: 'writes' },
   { habit: 'tries again', handler: 'writes' },
   { habit: 'does nothing else', handler: 'sends a bad statement after it has returned' },
   { habit: 'does nothing else', handler: 'begins a savepoint after it has returned' },
@@ -113,7 +113,8 @@ function prepare(orm: Orm, cell: Cell, isLent: boolean) {
   const name = uniqueName()
   const scene: Scene = {
     source: orm.source,
-    linesOf: (tx) => linesIn(orm, name, tx),
+    // the `create` of Prisma 8 begins a savepoint, which a bound hook must not
+    linesOf: (tx) => linesIn(isPrisma8(tx) ? { savepoint: orm.savepoint } : orm, name, tx),
     isLent,
     hooks: [],
     unrefused: [],
@@ -172,13 +173,11 @@ async function runLent(opened: Orm[], cells: Cell[]) {
   return Promise.all(runs.map(async ({ outcome }, at) => ({ error: errors[at], ...(await outcome()) })))
 }
 
-async function expectRight(client: string, opened: Orm[], cells: Cell[]): Promise<void> {
+async function expectRight(opened: Orm[], cells: Cell[]): Promise<void> {
   const alone = await Promise.all(cells.map((cell, at) => runAlone(opened[at]!, cell)))
   for (const [at, outcome] of (await runLent(opened, cells)).entries()) {
     const [cell, right] = [cells[at]!, alone[at]!]
-    const { maySpoil, isLateSavepoint } = handlers[cell.handler]!
-    // Prisma refuses to commit while a savepoint is open
-    const isSpoilt = (maySpoil || (isLateSavepoint && client === 'Prisma')) && outcome.error !== null
+    const isSpoilt = handlers[cell.handler]!.maySpoil && outcome.error !== null
     const extra = outcome.error === null && outcome.rows.includes(90) ? [90, 91] : []
     expect.soft(outcome, JSON.stringify(cell)).toEqual({
       ...(isSpoilt
@@ -206,7 +205,6 @@ it.each(clients)(
       async () => void (await endsWithin(systemClock, 5_000, Promise.all(opened.map((orm) => orm.close())))),
     )
     await Promise.all(opened.map((orm) => orm.transaction(async () => {})))
-    for (let at = 0; at < cells.length; at += atOnce)
-      await expectRight(client, opened, cells.slice(at, at + atOnce))
+    for (let at = 0; at < cells.length; at += atOnce) await expectRight(opened, cells.slice(at, at + atOnce))
   },
 )

@@ -32,8 +32,7 @@ export async function asOwner<T>(transact: (owner: Owner) => Promise<T>): Promis
     try {
       const result = await transact(owner)
       const { lastLoan: loan } = owner
-      if (loan?.outcome === 'resolved' && loan.mayBeAborted && sqlStateOf(loan.failure) !== undefined)
-        throw swallowedError(loan.failure)
+      if (loan?.outcome === 'resolved' && loan.mayBeAborted) throw swallowedError(loan.failure)
       return result
     } catch (error) {
       throw unmasked(error, owner.lastLoan?.rejection)
@@ -54,6 +53,7 @@ function unmasked(error: unknown, rejection: Loan['rejection']): unknown {
 /**
  * Hands an open transaction to users' code. When this settles, no statement is under way. If it resolves, the transaction can commit.
  * The borrower's later statements are refused, unless it has succeeded with the owner's very object: the owner may await them.
+ * Its later savepoints are always refused.
  *
  * @throws CONFLICT if `work` has tried to end the transaction, has ignored an error that aborted it, or has undone another branch's writes
  */
@@ -65,6 +65,7 @@ export async function lend<Tx, T>(tx: Tx, work: (tx: Tx) => Promise<T>, owner?: 
   const lent = throughLoan(tx, scope)
   scopes.set(keyOf(lent), scope)
   loan.isShared ||= lent === tx
+  loan.checkAborted = () => assertNotAborted(lent as Transaction, loan.failure)
   // the connection may be lost
   owner?.onEnd.push(() => loan.close())
   if (owner !== undefined) owner.lastLoan = loan
@@ -75,7 +76,7 @@ export async function lend<Tx, T>(tx: Tx, work: (tx: Tx) => Promise<T>, owner?: 
       do {
         if (scope.isBusy) await scope.idle()
         if (loan.misuse !== undefined) throw loan.misuse
-        if (loan.mayBeAborted) await assertNotAborted(lent as Transaction, loan.failure)
+        if (loan.mayBeAborted) await loan.checkAborted!()
       } while (scope.isBusy)
       outcome = 'resolved'
       return result

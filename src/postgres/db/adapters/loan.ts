@@ -4,7 +4,7 @@ import { createAsyncContext } from '../../../base/ports/async-context.ts'
 import { sqlStateOf } from '../sql-state.ts'
 import { transactionEnded } from '../transaction-ended.ts'
 import { causes } from '../translate-error.ts'
-import { SqlSavepoints } from './sql-savepoints.ts'
+import { isSavepointCommand, SqlSavepoints } from './sql-savepoints.ts'
 import type { Scope } from './scope.ts'
 
 /** The SQLSTATE of a COMMIT or ROLLBACK by somebody who has only borrowed the transaction: see refuse_commit.sql. */
@@ -105,6 +105,8 @@ export class Loan {
   readonly onClose = new Set<() => void>()
   /** Called when the owner takes over. */
   onReturn: (() => void) | undefined
+  /** Asks Postgres whether the last error has aborted the transaction, which updates {@link mayBeAborted}. */
+  checkAborted: (() => Promise<void>) | undefined
   /** The objects whose statements pass it. A wrapper may show one again. */
   readonly gated = new WeakSet<object>()
   /** The number of statements that have passed. */
@@ -131,6 +133,11 @@ export class Loan {
     return callerScopes().find(({ loan }) => loan === this)
   }
 
+  /** Whether the caller runs in the owner's context, and not in the borrower's. */
+  get isCalledByOwner(): boolean {
+    return this.#mayBeOwner() && callers.get()?.includes(this.owner!) === true
+  }
+
   close(): void {
     this.isClosed = true
     for (const listener of this.onClose) listener()
@@ -141,7 +148,6 @@ export class Loan {
   giveBack(outcome: NonNullable<Loan['outcome']>): void {
     if (this.outcome !== undefined) return
     this.outcome = outcome
-    this.#savepoints.seal()
     this.onReturn?.()
   }
 
@@ -166,12 +172,19 @@ export class Loan {
 
   /** Why a statement must not be sent. Undefined: it may. */
   refusal(text: unknown): MillraceError | undefined {
-    if (!this.isClosed) return isEnd(text) ? (this.misuse ??= ownTransactionControl()) : this.misuse
+    if (!this.isClosed && !this.#isLateControl(text))
+      return isEnd(text) ? (this.misuse ??= ownTransactionControl()) : this.misuse
     if (this.isOver ? this.admitsEnd(text) : this.#isOwnersTurn()) return undefined
     this.onLate?.()
     const refusal = transactionEnded()
     this.rejection?.refusals.add(refusal)
     return refusal
+  }
+
+  /** A borrower that has returned gets no savepoints. If nobody awaits one, it could commit in part, or undo the owner's writes. */
+  #isLateControl(text: unknown): boolean {
+    if (this.outcome === undefined || !(isSavepointCommand(text) || isEnd(text))) return false
+    return callerScopes().some(({ loan, isRoot }) => loan === this && isRoot)
   }
 
   /** The owner's context can be lost, as behind a queue. But the borrower's begins with its function. */
@@ -182,7 +195,7 @@ export class Loan {
   #isOwnersTurn(): boolean {
     if (this.outcome === undefined || !this.#mayBeOwner()) return false
     // the owner only uses a stand-in through the borrower's hooks
-    return this.isShared || (this.outcome === 'resolved' && callers.get()?.includes(this.owner!) === true)
+    return this.isShared || (this.outcome === 'resolved' && this.isCalledByOwner)
   }
 
   /** Throws the refusal, if there is one. */
@@ -201,7 +214,8 @@ export class Loan {
     if (refusal !== undefined) return Promise.reject(refusal)
     if (this.outcome !== undefined && text !== undefined && text === this.lastStatement) this.close()
     if (this.isClosed) return send()
-    if (this.#savepoints.undoesNeighbour(text)) return Promise.reject((this.misuse = undoneNeighbour()))
+    if (this.outcome === undefined && this.#savepoints.undoesNeighbour(text))
+      return Promise.reject((this.misuse = undoneNeighbour()))
     const answer = send()
     this.sent++
     if (!(answer instanceof Promise)) return answer
@@ -219,7 +233,9 @@ export class Loan {
     const onError = (error: unknown): void => {
       this.#pending.delete(answered)
       const state = sqlStateOf(error)
-      if (this.isClosed || state === aborted || (isOperation && state === undefined)) return
+      // a COMMIT may close the loan while a statement is under way
+      if (this.isClosed && this.outcome !== 'resolved') return
+      if (state === aborted || (state === undefined && (isOperation || this.outcome !== undefined))) return
       this.failure = error
       this.mayBeAborted = true
     }
@@ -227,10 +243,15 @@ export class Loan {
     this.#pending.add(answered)
   }
 
+  /** Resolves when the statements that are under way now have their answers. */
+  answered(): Promise<unknown> {
+    return Promise.all(this.#pending)
+  }
+
   /** Resolves when no statement is under way. Those that follow from an answer count too, as in `forEach(async …)`. */
   async idle(): Promise<void> {
     do {
-      await Promise.all(this.#pending)
+      await this.answered()
       // A statement and its answer take some turns through their library. A timer would do, but a test may have faked those.
       for (let turn = 0; turn < 100 && !this.isBusy; turn++) await Promise.resolve()
     } while (this.isBusy)

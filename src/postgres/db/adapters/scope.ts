@@ -39,6 +39,11 @@ export class Scope {
     this.#root = parent === undefined ? this : parent.#root
   }
 
+  /** Whether it is the transaction itself. */
+  get isRoot(): boolean {
+    return this.#root === this
+  }
+
   /** Whether a statement or a savepoint is under way. */
   get isBusy(): boolean {
     return this.loan.isBusy || this.#child !== undefined
@@ -57,9 +62,8 @@ export class Scope {
     const { loan } = this
     if (loan.admitsEnd(text)) return this.end(text as string, send)
     if (this.#isUndone() && !isSavepointCommand(text)) return Promise.reject(transactionEnded())
-    // Without a context, it may well come from inside the savepoint. But once the borrower has returned, it is the owner's.
-    const isUnknown = (): boolean => loan.outcome === undefined && loan.callerScope === undefined
-    if (this.#root.#child === undefined || loan.isClosed || isUnknown())
+    // without a context, it may well come from inside the savepoint
+    if (this.#root.#child === undefined || loan.isClosed || loan.callerScope === undefined)
       return loan.send(text, send, isOperation)
     const home = this.#home()
     const open = home.#inner().filter((one) => one.#phase !== 'waiting')
@@ -71,11 +75,15 @@ export class Scope {
     return loan.send(text, send, isOperation)
   }
 
-  /** Sends the owner's COMMIT or ROLLBACK, so that nothing can come after it. A COMMIT also lets open savepoints finish. */
+  /** Sends the owner's COMMIT or ROLLBACK, so that nothing can come after it. */
   async end(text: string, send: () => unknown): Promise<unknown> {
     const { loan } = this
-    if (loan.outcome === 'resolved' && /commit/i.test(text))
-      while (this.#root.isBusy && !loan.isClosed) await this.#root.idle()
+    if (loan.outcome === 'resolved' && !loan.isClosed && /commit/i.test(text)) {
+      // an operation may have more statements, but a forgotten loop never ends
+      if (loan.isBusy) await loan.answered().then(() => endsWithin(systemClock, stallMs, loan.idle()))
+      // not every error of Prisma comes from Postgres
+      if (loan.mayBeAborted) await loan.checkAborted!().catch(() => {})
+    }
     loan.end()
     if (loan.isBusy) await loan.idle()
     return send()
@@ -89,20 +97,33 @@ export class Scope {
    */
   savepoint(run: (enter: Enter) => unknown, canNest: boolean): Promise<unknown> {
     return new Promise((resolve: (scope: Scope | undefined) => void) => {
-      this.loan.admit(undefined)
+      this.loan.admit('savepoint any')
       if (this.#isUndone()) throw transactionEnded()
-      if (this.loan.isClosed) return resolve(undefined)
+      if (this.loan.outcome !== undefined) return resolve(undefined)
       const begin = (parent: Scope): void => resolve((parent.#child = new Scope(this.loan, parent)))
       const home = this.#home()
       if (home.#child === undefined) begin(home)
       else home.#savepoints.push({ begin, canNest })
-      // the owner's savepoints are none of our business
-    }).then((scope) => (scope === undefined ? run(async (work) => work(this)) : scope.#run(run)))
+    }).then((scope) => (scope === undefined ? this.#runForOwner(run) : scope.#run(run)))
+  }
+
+  /** The owner's savepoints take no turns, and hold nobody back. */
+  async #runForOwner(run: (enter: Enter) => unknown): Promise<unknown> {
+    const { loan } = this
+    const { mayBeAborted } = loan
+    const begin = async (): Promise<unknown> => run(async (work) => work(this))
+    try {
+      // outside of a scope, Prisma's end of the savepoint would pass for that of the transaction
+      return await (loan.isClosed ? begin() : runAs(new Scope(loan, this), begin))
+    } catch (error) {
+      // its rollback may pass no gate, and no later statement may come to show that the failure is undone
+      loan.mayBeAborted = mayBeAborted
+      throw error
+    }
   }
 
   async #run(run: (enter: Enter) => unknown): Promise<unknown> {
     const { loan } = this
-    const { mayBeAborted } = loan
     let onEnded!: () => void
     let onClose!: () => void
     this.#ended = new Promise((resolve) => (onEnded = resolve))
@@ -122,8 +143,6 @@ export class Scope {
       return await runAs(this, runUntilClosed)
     } catch (error) {
       if (this.#hasNeighbours) loan.misuse ??= undoneNeighbour()
-      // its rollback may pass no gate, and no later statement may come to show that the failure is undone
-      if (loan.outcome === 'resolved') loan.mayBeAborted = mayBeAborted
       throw error
     } finally {
       loan.onClose.delete(onClose)

@@ -31,11 +31,6 @@ export class SqlSavepoints {
     return target !== undefined && target.isAnswered && target.neighbours > 0
   }
 
-  /** Millrace has saved its own work inside those that are still open, so nobody may roll back to them. */
-  seal(): void {
-    for (const one of this.#open) one.neighbours++
-  }
-
   /** Notes a statement that has been sent. */
   note(text: unknown, answer: Promise<unknown>): void {
     const last = this.#open.at(-1)

@@ -211,7 +211,7 @@ function ofTypeOrm(tx: Foreign, scope: Scope): object {
   const scopeNow = (): Scope => (typeOrmScope.get()?.loan === loan ? typeOrmScope.get()! : scope)
   const query = queryOfPg(databaseConnection, scopeNow)
   // subscribers of the end may use the runner, which keeps its connection until it is released
-  const isFree = (): boolean => loan.isOver && loan.callerScope === undefined
+  const isFree = (): boolean => loan.isOver && loan.isCalledByOwner
   runner.databaseConnection = new Proxy(databaseConnection, {
     get: (own, name) => (name !== 'query' ? own[name] : isFree() ? own.query.bind(own) : query),
   })

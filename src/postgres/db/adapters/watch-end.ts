@@ -6,8 +6,12 @@ import type { Foreign, Method } from './foreign.ts'
 import type { Loan } from './loan.ts'
 import type { Scope } from './scope.ts'
 
-/** Watches a method that sends statements, until the transaction is over. The target then serves others again. */
-function watchMethod(target: Foreign, name: string, loan: Loan): void {
+/**
+ * Watches a method that sends statements, until the transaction is over. The target then serves others again.
+ *
+ * @returns a function that stops watching
+ */
+function watchMethod(target: Foreign, name: string, loan: Loan): () => void {
   const own = Object.getOwnPropertyDescriptor(target, name)
   // not `target[name]`, which an app's proxy may answer with a function that looks it up again
   const original: Method = own?.value ?? Object.getPrototypeOf(target)[name]
@@ -25,6 +29,7 @@ function watchMethod(target: Foreign, name: string, loan: Loan): void {
   }
   Reflect.defineProperty(target, name, { value: watching, writable: true, configurable: true })
   loan.owner!.onEnd.push(restore)
+  return restore
 }
 
 /** What is watched already. Each savepoint of a loan shows its client again. */
@@ -34,10 +39,16 @@ const watched = new WeakSet<object>()
 export function watchClient(client: Foreign, loan: Loan): void {
   if (loan.owner?.hasEnded !== false || watched.has(loan)) return
   watched.add(loan)
-  watchMethod(client, 'query', loan)
+  const restore = watchMethod(client, 'query', loan)
   if (!hasMethod(client.connection, 'removeListener')) return
   // the owner may have bound `query` of `pg` before
-  const onReady = ({ status }: Foreign): unknown => status === 'I' && loan.outcome !== undefined && loan.end()
+  function onReady({ status }: Foreign): void {
+    if (status !== 'I' || loan.outcome === undefined) return
+    loan.end()
+    // the client returns to its pool now, and the owner may run for much longer
+    restore()
+    client.connection.removeListener('readyForQuery', onReady)
+  }
   client.connection.on('readyForQuery', onReady)
   loan.owner.onEnd.push(() => client.connection.removeListener('readyForQuery', onReady))
 }
@@ -45,7 +56,7 @@ export function watchClient(client: Foreign, loan: Loan): void {
 /** Only the later versions of Kysely 0.28 refuse statements after the end. */
 export function watchKysely(tx: Foreign, loan: Loan): void {
   if (loan.owner === undefined) return
-  const watch = async (connection: Foreign): Promise<void> => watchMethod(connection, 'executeQuery', loan)
+  const watch = async (connection: Foreign): Promise<unknown> => watchMethod(connection, 'executeQuery', loan)
   // if the transaction has ended, its first statement says so
   tx.getExecutor()
     .provideConnection(watch)

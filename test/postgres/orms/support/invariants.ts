@@ -1,6 +1,6 @@
 // What no test of lent transactions may leave behind. Postgres itself is the witness, so it works for every client.
 import { afterEach, beforeAll, expect } from 'vitest'
-import type { Shop } from '../../../work/steps/support/app-hosts.ts'
+import { openTransactions, type Shop } from '../../../work/steps/support/app-hosts.ts'
 import { createLines } from './lines.ts'
 
 /**
@@ -18,7 +18,7 @@ const createStrays = `create table public.strays (cell text, n integer);
   create constraint trigger note_stray after insert on public.lines initially deferred
     for each row execute function public.note_stray()`
 
-/** What {@link useLines} checks, for a test that has to look earlier. */
+/** What is checked after each test, for a test that has to look earlier. */
 export interface Invariants {
   /** The last statements of the open transactions. */
   openTransactions(): Promise<unknown[]>
@@ -26,19 +26,12 @@ export interface Invariants {
   takeStrays(cell: string): Promise<unknown[]>
 }
 
-/** Creates `lines`. After each test, no transaction may be open, and no row may have been written outside of its own. */
+/** Creates `lines`. After each test, no row may have been written outside of its own. */
 export function useLines(shop: Shop): Invariants {
-  const openTransactions = () =>
-    shop.query(`select query from pg_stat_activity
-      where datname = current_database() and (application_name ~ '^run ' or state like 'idle in%')`)
   beforeAll(() => shop.query(`${createLines}; ${createStrays}`))
-  // this comes before the test's pools are closed
-  afterEach(async () => {
-    expect(await shop.query('delete from public.strays returning *')).toEqual([])
-    await expect.poll(openTransactions).toEqual([])
-  })
+  afterEach(async () => expect(await shop.query('delete from public.strays returning *')).toEqual([]))
   return {
-    openTransactions,
+    openTransactions: () => openTransactions(shop),
     async takeStrays(cell) {
       const rows = await shop.query('delete from public.strays where cell = $1 returning n', [cell])
       return rows.map(({ n }) => n).toSorted()

@@ -1,4 +1,3 @@
-import { setTimeout as pause } from 'node:timers/promises'
 import type { Lines } from './lines.ts'
 import type { Scene } from './wrappers.ts'
 
@@ -13,7 +12,6 @@ export interface Handler {
   isStuck?: boolean
   fails?: boolean
   needsSavepoints?: boolean
-  isLateSavepoint?: boolean
 }
 
 const fail = () => Promise.reject(new Error('the handler fails'))
@@ -52,21 +50,13 @@ export const handlers: Record<string, Handler> = {
   },
   'begins a savepoint after it has returned': {
     handle: ignore,
-    careless: ({ savepoint }, { returned }) =>
-      returned.reached.then(() =>
-        savepoint(async ({ write }) => {
-          await write(90)
-          await pause(80)
-          await write(91)
-        }),
-      ),
+    careless: ({ savepoint }, { returned, unrefused }) =>
+      returned.reached.then(() => savepoint(async () => unrefused.push('the savepoint'))),
     needsSavepoints: true,
-    isLateSavepoint: true,
   },
   'rolls back to its savepoint after it has returned': {
     handle: ({ run, write }) => run('savepoint early').then(() => write(2)),
     careless: ({ run }, { returned }) => returned.reached.then(() => run('rollback to early')),
-    maySpoil: true,
   },
   'is stuck': { handle: getStuck, careless: writeAfterEnd, isStuck: true },
   'is stuck in a savepoint': {

@@ -185,16 +185,14 @@ export const habits: Record<string, Habit> = {
     inside: hooksBeforeCommit,
     outlastsHandler: true,
   },
-  'calls a bound hook whose savepoint fails': {
-    prepare: (_, { hooks }) =>
-      void hooks.push(
-        AsyncLocalStorage.bind(async () => {
-          const { write, savepoint } = current.getStore()!
-          await write(20)
-          await savepoint((inner) => inner.write(21).then(() => inner.run('select 1 / 0'))).catch(ignore)
-        }),
-      ),
-    inside: hooksBeforeCommit,
+  'calls a bound hook in a savepoint that fails': {
+    prepare: (_, { hooks }) => void hooks.push(AsyncLocalStorage.bind(audit)),
+    async inside({ write, savepoint }, work, scene) {
+      const result = await work()
+      await savepoint(() => runHooks(scene).then(() => Promise.reject(veto))).catch(() => write(11))
+      await savepoint(({ run }) => run('select 1 / 0')).catch(ignore)
+      return result
+    },
     outlastsHandler: true,
   },
   'awaits what the handler has started': {
@@ -243,6 +241,8 @@ export function createWrapper(
   const reach = (moment: Moment) => () => (moment.reach(), lingers ? pause(20) : undefined)
   function lend(work: Work, tx: unknown): Promise<unknown> {
     const own = scene.linesOf(tx)
+    // it may be trying again
+    scene.returned = createMoment()
     const working = () => loans[loan]!(own, work).finally(reach(scene.returned))
     return current.run(own, () => inside(own, working, scene))
   }

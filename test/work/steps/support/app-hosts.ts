@@ -1,6 +1,6 @@
 import { setTimeout as pause } from 'node:timers/promises'
 import pg from 'pg'
-import { afterAll, expect, onTestFinished } from 'vitest'
+import { afterAll, afterEach, expect, onTestFinished } from 'vitest'
 import type { Run } from '../../../../src/base/api/run.ts'
 import type { App, AppOptions } from '../../../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../../../src/app/lifecycle/runtime.ts'
@@ -43,6 +43,20 @@ export function useShop(): Shop {
       return (await pool.query(text, values)).rows
     },
   }
+}
+
+/** For the tests of transaction steps and consumers. After each one, no transaction may be open. */
+export function useLendingShop(): Shop {
+  const shop = useShop()
+  // this comes before the test's pools are closed
+  afterEach(() => expect.poll(() => openTransactions(shop)).toEqual([]))
+  return shop
+}
+
+/** The last statements of the open transactions. */
+export function openTransactions(shop: Shop): Promise<unknown[]> {
+  return shop.query(`select query from pg_stat_activity
+    where datname = current_database() and (application_name ~ '^run ' or state like 'idle in%')`)
 }
 
 export function uniqueName(): string {
