@@ -208,3 +208,35 @@ it.each(clients)(
     for (let at = 0; at < cells.length; at += atOnce) await expectRight(opened, cells.slice(at, at + atOnce))
   },
 )
+
+/** postgres.js is left out: its transaction waits for Postgres to end the session, as after a lost connection. */
+it.each(clients.filter((client) => !client.includes('postgres.js')))(
+  'C1 R2: a wrapper of %s that gives up without ending its transaction leaves none open',
+  async (client) => {
+    const orm = orms[client]!(shop.url())
+    onTestFinished(async () => void (await endsWithin(systemClock, 5_000, orm.close())))
+    for (const kind of Object.values(kinds)) {
+      const [app, name, stuck] = [shop.create(), uniqueName(), createMoment()]
+      let transacting: Promise<unknown>
+      const deadline = () => stuck.reached.then(() => Promise.reject(new Error('the deadline has passed')))
+      const db = {
+        transaction: (work) => Promise.race([(transacting = ownTransaction(orm.source, work)), deadline()]),
+      }
+      const options = { maxAttempts: 1, backoff: { baseMs: 3_600_000 }, timeoutMs: 40_000 }
+      const play = kind(app, name, { source: db }, options, async (tx) => {
+        await linesIn(orm, name, tx).write(1)
+        stuck.reach()
+        await new Promise(ignore)
+      })
+      await app.start()
+      expect(await play()).toContain('the deadline has passed')
+      await expect(within(systemClock, { ms: 30_000, what: 'its end' }, transacting)).rejects.toThrow(
+        'has ended',
+      )
+      await app.close()
+      expect(await openTransactions()).toEqual([])
+      await ownTransaction(orm.source, (tx) => linesIn(orm, `${name} next`, tx).write(1))
+      expect(await shop.query('select from public.lines where cell = $1', [name])).toEqual([])
+    }
+  },
+)

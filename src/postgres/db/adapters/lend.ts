@@ -1,4 +1,5 @@
 import { sqlStateOf } from '../sql-state.ts'
+import { transactionEnded } from '../transaction-ended.ts'
 import { causes, translateError } from '../translate-error.ts'
 import { senderOf, type Transaction } from './clients.ts'
 import { aborted, Loan, runAs, swallowedError, type Owner } from './loan.ts'
@@ -60,19 +61,27 @@ function unmasked(error: unknown, rejection: Loan['rejection']): unknown {
 export async function lend<Tx, T>(tx: Tx, work: (tx: Tx) => Promise<T>, owner?: Owner): Promise<T> {
   // a step without `db` gets a transaction of the store, which is lent already
   if (loanOf(tx)?.isClosed === false) return work(tx)
+  if (owner?.hasEnded === true) throw transactionEnded()
   const loan = new Loan(owner)
   const scope = new Scope(loan)
   const lent = throughLoan(tx, scope)
   scopes.set(keyOf(lent), scope)
   loan.isShared ||= lent === tx
   loan.checkAborted = () => assertNotAborted(lent as Transaction, loan.failure)
-  // the connection may be lost
-  owner?.onEnd.push(() => loan.close())
+  // The connection may be lost, or a wrapper may give up without ending its transaction. Its library has to roll back then.
+  let abandon: ((error: Error) => void) | undefined
+  owner?.onEnd.push(() => {
+    loan.close()
+    abandon?.(transactionEnded())
+  })
   if (owner !== undefined) owner.lastLoan = loan
   let outcome: NonNullable<Loan['outcome']> = 'rejected'
   return runAs(scope, async () => {
     try {
-      const result = await work(lent)
+      const result = await new Promise<T>((resolve, reject) => {
+        abandon = reject
+        Promise.resolve(work(lent)).then(resolve, reject)
+      }).finally(() => (abandon = undefined))
       do {
         if (scope.isBusy) await scope.idle()
         if (loan.misuse !== undefined) throw loan.misuse

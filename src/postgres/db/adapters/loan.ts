@@ -111,6 +111,8 @@ export class Loan {
   readonly gated = new WeakSet<object>()
   /** The number of statements that have passed. */
   sent = 0
+  /** The transaction has ended before its owner did. */
+  #isOverInTime = false
   readonly #pending = new Set<Promise<void>>()
   readonly #savepoints = new SqlSavepoints()
 
@@ -155,6 +157,7 @@ export class Loan {
   end(): void {
     if (this.outcome === undefined) this.misuse ??= ownTransactionControl()
     this.isOver = true
+    this.#isOverInTime ||= !this.hasEnded
     this.close()
     this.giveBack('rejected')
   }
@@ -166,7 +169,9 @@ export class Loan {
 
   /** Whether that end may pass the gate. A refused ROLLBACK would leave the transaction open in its pool. */
   admitsEnd(text: unknown): boolean {
-    if (!this.isShared || !this.isOwnersEnd(text)) return false
+    if (!this.isShared || !isEnd(text) || this.callerScope !== undefined) return false
+    // a wrapper with a deadline may have given up before its library ends the transaction
+    if (this.hasEnded) return !this.#isOverInTime && plainRollback.test(text as string)
     return this.outcome !== undefined || plainRollback.test(text as string)
   }
 
