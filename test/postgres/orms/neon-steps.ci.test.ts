@@ -11,10 +11,10 @@ import { createNeonHttpDb } from '../../../src/postgres/db/drivers/neon-http.ts'
 import { createNeonWsDb } from '../../../src/postgres/db/drivers/neon-ws.ts'
 import type { CloseWithin, DrizzlePg } from '../../../src/postgres/db/port.ts'
 import type { NeonGateway } from '../../../src/postgres/gateway/neon-gateway.ts'
-import { ended, uniqueName, useShop } from '../../work/steps/support/app-hosts.ts'
+import { ended, uniqueName, useLendingShop } from '../../work/steps/support/app-hosts.ts'
 import { startGateway, useGateway } from '../../support/gateway.ts'
 
-const shop = useShop()
+const shop = useLendingShop()
 const ledger = pgSchema('shop').table('ledger', { line: text('line').primaryKey() })
 const open = (url = shop.url(), config = {}) => drizzle({ client: neon(url), ...config })
 const quickly = { backoff: { baseMs: 5, maxMs: 5 } }

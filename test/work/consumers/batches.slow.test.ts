@@ -4,12 +4,12 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { runChecks, tableChecks } from '../../../src/admin/findings/checks.ts'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { silentLog, systemClock } from '../../../src/base/ports/system-ports.ts'
-import { uniqueName, useShop, ways } from '../steps/support/app-hosts.ts'
+import { uniqueName, useLendingShop, ways } from '../steps/support/app-hosts.ts'
 import { poolFor } from '../steps/support/clients.ts'
 import { openLedger, upTo } from './support/ledger.ts'
 import { useSkippedTime } from './support/skip-time.ts'
 
-const shop = useShop()
+const shop = useLendingShop()
 const patiently = { maxAttempts: 1, backoff: { baseMs: 3_600_000 } }
 const never = new Promise(() => {})
 

@@ -1,10 +1,10 @@
 // The shortcuts of a consumer that has much to do.
 import { expect, it, onTestFinished, vi } from 'vitest'
 import { silentLog, systemClock } from '../../../src/base/ports/system-ports.ts'
-import { useShop } from '../steps/support/app-hosts.ts'
+import { useLendingShop } from '../steps/support/app-hosts.ts'
 import { openLedger, upTo } from './support/ledger.ts'
 
-const shop = useShop()
+const shop = useLendingShop()
 
 it('routes no events to a busy consumer, and needs no timer to begin again when it is done', async () => {
   const { setTimeout } = systemClock

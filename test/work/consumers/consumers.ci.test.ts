@@ -3,10 +3,10 @@ import { sql } from 'drizzle-orm'
 import { describe, expect, it } from 'vitest'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { openTransaction } from '../jobs/support/open-transaction.ts'
-import { useShop, ways } from '../steps/support/app-hosts.ts'
+import { useLendingShop, ways } from '../steps/support/app-hosts.ts'
 import { openLedger, upTo } from './support/ledger.ts'
 
-const shop = useShop()
+const shop = useLendingShop()
 const log = { debug() {}, info() {}, warn() {}, error() {} }
 const open = (options = {}) => openLedger(shop, { app: { log }, ...options })
 const quickly = { maxAttempts: 3, backoff: { baseMs: 1, maxMs: 20 } }

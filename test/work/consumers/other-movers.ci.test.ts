@@ -3,10 +3,10 @@ import { expect, it } from 'vitest'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { call } from '../../app/support/apps.ts'
 import { openTransaction } from '../jobs/support/open-transaction.ts'
-import { useShop } from '../steps/support/app-hosts.ts'
+import { useLendingShop } from '../steps/support/app-hosts.ts'
 import { openLedger } from './support/ledger.ts'
 
-const shop = useShop()
+const shop = useLendingShop()
 
 /** A consumer that has applied its first event. */
 async function open(options = {}) {

@@ -1,8 +1,8 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { useShop, ways } from '../steps/support/app-hosts.ts'
+import { useLendingShop, ways } from '../steps/support/app-hosts.ts'
 import { openLedger } from './support/ledger.ts'
 
-const shop = useShop()
+const shop = useLendingShop()
 const patiently = { maxAttempts: 1, backoff: { baseMs: 3_600_000 } }
 
 describe.each(Object.entries(ways))('in %s', (_, work) => {

@@ -11,12 +11,12 @@ import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-post
 import { createPostgresJsDb } from '../../../src/postgres/db/drivers/postgres-js.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { hasPackage } from '../../postgres/orms/support/other-packages.ts'
-import { ended, uniqueName, useShop, ways } from './support/app-hosts.ts'
+import { ended, uniqueName, useLendingShop, ways } from './support/app-hosts.ts'
 import { clients, poolFor, send, transact } from './support/clients.ts'
 import { createDrivenClock } from '../../support/clock.ts'
 import { createStop, day, useJobs } from './support/manual-job.ts'
 
-const shop = useShop()
+const shop = useLendingShop()
 const once = { maxAttempts: 1 }
 const names = (count: number): string[] => Array.from({ length: count }, (_, n) => `s${n}`)
 

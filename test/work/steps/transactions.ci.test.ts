@@ -6,11 +6,11 @@ import { inTransactionOf } from '../../../src/postgres/db/adapters/in-transactio
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import type { Step } from '../../../src/work/steps/step.ts'
 import { createDrivenClock } from '../../support/clock.ts'
-import { ended, uniqueName, useShop, ways } from './support/app-hosts.ts'
+import { ended, uniqueName, useLendingShop, ways } from './support/app-hosts.ts'
 import { clients, poolFor, send, transact } from './support/clients.ts'
 import { broken, createStop, day, useJobs } from './support/manual-job.ts'
 
-const shop = useShop()
+const shop = useLendingShop()
 const role = uniqueName()
 const once = { maxAttempts: 1 }
 const levels = ['serializable', 'repeatable read']
