@@ -209,7 +209,7 @@ it.each(clients)(
   },
 )
 
-/** postgres.js is left out: its transaction waits for Postgres to end the session, as after a lost connection. */
+/** postgres.js is left out, as steps.md says: we can't tell this from a lost connection, after which a ROLLBACK would end the process. */
 it.each(clients.filter((client) => !client.includes('postgres.js')))(
   'C1 R2: a wrapper of %s that gives up without ending its transaction leaves none open',
   async (client) => {
