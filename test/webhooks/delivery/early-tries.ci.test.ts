@@ -183,3 +183,30 @@ describe.for(drivenWays)('early tries with %s', ([, way, tenant]) => {
     expect(endpoints.arrivals.filter(({ data }) => data === 1)).toHaveLength(2)
   })
 })
+
+it('W18: `onAnswer` gets an early try only if it succeeds', async () => {
+  const told = []
+  const own = ({ event: { data } }) => ({
+    body: JSON.stringify({ data }),
+    onAnswer: ({ status }) => void told.push([data, status]),
+  })
+  const platform = await startPlatform({
+    forwarders: 1,
+    app: (app) => void app.stream('orders', { formats: { own } }),
+  })
+  await platform.advance(second)
+  await platform.webhook('shop', { format: 'own' })
+  for (const [data, status] of [503, 503, 200].entries()) {
+    platform.endpoints.answer = () => ({ status })
+    await platform.publish([{ data, key: 'a' }])
+    await platform.advance(10 * second)
+  }
+  expect(platform.endpoints.arrivals).toHaveLength(7)
+  expect(told).toEqual([
+    [0, 503],
+    [0, 503],
+    [0, 200],
+    [1, 200],
+    [2, 200],
+  ])
+})
