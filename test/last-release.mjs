@@ -56,6 +56,12 @@ const correctedResults = [
  *
  * @type {Explanation[]}
  */
-const internals = []
+const internals = [
+  [
+    'It asks for a case of each SQL function, or lists the grants on them, and there are new ones.',
+    'postgres/db/functions.ci.test.ts > a role whose search path begins with a schema of somebody else > runs into none of them, whichever function or procedure it calls',
+    'upgrade/old-databases/formats.slow.test.ts > a database that was filled in format 8 > extends the grants of the roles that run or publish, and gives others only what their work now needs',
+  ],
+]
 
 export const explanations = [...correctedResults, ...internals]
