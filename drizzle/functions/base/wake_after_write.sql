@@ -1,9 +1,10 @@
 -- Sees to it that workers are woken when the caller's transaction commits. p_waker says who does that:
 --
 -- - null: this transaction.
+-- - 'relay': the same, and the result is `crowded` if the caller should start the relay: see leave_wake.
 -- - '': the process that has begun it. The wake is only announced, in case that process ends first.
--- - a server_run: the session of a burst, if it is on this server (src/postgres/db/burst-wakes.ts). Only then does this return
---   the transaction's id, which that session needs. Otherwise, the result is empty.
+-- - a server_run: a session of a process up to 0.6.0, if it is on this server. Then the result is the transaction's id, which
+--   that session needs. In all other cases, the result is empty.
 --
 -- It is one expression, which Postgres puts in place of the call.
 --
@@ -15,5 +16,6 @@ LANGUAGE sql VOLATILE AS $$
     WHEN p_waker OPERATOR(pg_catalog.=) '' THEN CASE WHEN "millrace"."announce_wake"(p_kind, p_name) IS NOT NULL THEN '' END
     WHEN p_kind OPERATOR(pg_catalog.=) 'queue' THEN "millrace"."wake_queue"(p_id)::pg_catalog.text
     ELSE "millrace"."wake_stream"(p_id)::pg_catalog.text
-  END
+  END OPERATOR(pg_catalog.||) CASE WHEN p_waker OPERATOR(pg_catalog.=) 'relay'
+    THEN coalesce(pg_catalog.current_setting(pg_catalog.btrim('"millrace"', '"') OPERATOR(pg_catalog.||) '.crowded', true), '') ELSE '' END
 $$;

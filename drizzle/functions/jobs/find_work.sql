@@ -33,6 +33,7 @@ DECLARE
   v_formats text[];
   v_app_urls text[];
   v_apps_at timestamptz;
+  v_relay text;
 BEGIN
   SELECT * INTO v_ask FROM json_to_record(p_request) AS r (
     environment text, "keyIds" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
@@ -45,6 +46,10 @@ BEGIN
   IF v_owner.ours IS NOT TRUE THEN
     o_facts := CASE WHEN FOUND THEN to_json(v_owner) END;
     RETURN;
+  END IF;
+  -- before this transaction wakes anybody itself
+  IF has_function_privilege('"millrace"."relay_state"'::regproc::oid, 'EXECUTE') THEN
+    v_relay := "millrace"."relay_state"();
   END IF;
   IF v_ask.deployment IS NOT NULL THEN
     v_state := "millrace"."note_deployment"(v_ask.deployment ->> 'hash');
@@ -138,7 +143,7 @@ BEGIN
     'waiting', v_claim.o_waiting, 'unreadable', v_claim.o_unreadable, 'appUrls', v_app_urls,
     'more', v_filled.o_more OR v_claim.o_more OR v_routed.o_more OR v_state IS NOT DISTINCT FROM 'displaced',
     'held', v_filled.o_held OR v_claim.o_held OR v_routed.o_held,
-    'maxDrains', v_most, 'backendId', pg_backend_pid(),
+    'maxDrains', v_most, 'backendId', pg_backend_pid(), 'relay', v_relay,
     'drains', (SELECT count(*) FROM "millrace"."drain_slots" d WHERE d.slot > 0 AND d.until > now()),
     'cronTimeoutMs', (SELECT d.timeout_ms FROM "millrace"."drain_slots" d WHERE d.slot = 0 AND d.until > now()),
     'heads', (

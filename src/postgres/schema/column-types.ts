@@ -17,3 +17,6 @@ export const timestamptz = customType<{ data: Date; driverData: string }>({
   fromDriver: (value) => new Date(value),
   toDriver: (value) => sql`${value.toISOString()}::text::timestamptz`,
 })
+
+/** The id of a transaction. */
+export const xid8 = customType<{ data: string }>({ dataType: () => 'xid8' })

@@ -81,4 +81,6 @@ export const {
   routedStreams,
   drainSlots,
   workers,
+  leftWakes,
+  relayUntil,
 } = defineTables()

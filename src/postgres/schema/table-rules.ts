@@ -59,6 +59,7 @@ export const tableRules: Record<TableKey, TableRule> = {
   routedStreams: { adopt: 'clear', erase: 'none', move: 'stay' },
   drainSlots: { adopt: 'clear', erase: 'none', move: 'stay' },
   workers: { adopt: 'change', erase: 'none', move: 'stay' },
+  leftWakes: { adopt: 'keep', erase: 'none', move: 'stay' },
   backfills: { adopt: 'keep', erase: 'none', move: 'stay' },
   truncations: { adopt: 'keep', erase: 'none', move: 'stay' },
   queuedChanges: { adopt: 'keep', erase: 'none', move: 'stay' },

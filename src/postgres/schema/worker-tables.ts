@@ -1,8 +1,8 @@
-import { text } from 'drizzle-orm/pg-core'
+import { index, text } from 'drizzle-orm/pg-core'
 import type { PgSchema } from 'drizzle-orm/pg-core'
-import { timestamptz } from './column-types.ts'
+import { timestamptz, xid8 } from './column-types.ts'
 
-/** Who does the work (O1). */
+/** Who does the work (O1), and the wakes that are on their way to them. */
 export function workerTables(schema: PgSchema) {
   /** A row for each process, and one for all drains of a set of declarations. `present_workers.sql` says which count. */
   const workers = schema.table('workers', {
@@ -22,5 +22,20 @@ export function workerTables(schema: PgSchema) {
     sleepsUntil: timestamptz('sleeps_until'),
   })
 
-  return { workers }
+  /** Wakes that commits have left to the relay: see `leave_wake.sql`. `confirm_wake.sql` makes the table unlogged. */
+  const leftWakes = schema.table(
+    'left_wakes',
+    {
+      transactionId: xid8('transaction_id').notNull(),
+      subject: text('subject').notNull(),
+      /** Only in the relay's own row: see `send_left_wakes.sql`. */
+      seen: text('seen'),
+    },
+    (t) => [index('left_wakes_transaction').on(t.transactionId)],
+  )
+
+  /** Holds a time, and gives out no numbers: see `relay_offer_ms.sql`. */
+  const relayUntil = schema.sequence('relay_until', { startWith: 0, minValue: -1, cache: 1 })
+
+  return { workers, leftWakes, relayUntil }
 }

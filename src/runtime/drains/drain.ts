@@ -18,6 +18,7 @@ import { JobRouting } from './job-routing.ts'
 import { JobRunner } from './job-runner.ts'
 import { ParallelPlaces } from './parallel-places.ts'
 import { PollPace } from './poll-pace.ts'
+import { RelayWork } from './relay-work.ts'
 import { nothingDone, type Drained } from './report.ts'
 import { readyCount, TargetWork } from './target-work.ts'
 import { wholeRunOf } from './time-budget.ts'
@@ -49,6 +50,8 @@ export interface DrainOptions
   stopping?: AbortSignal | undefined
   /** Whose jobs it runs. Default: none. */
   deployment?: Deployment | undefined
+  /** The database for the relay, whose long calls must not take turns with other statements. Default: it runs no relay. */
+  relayDb?: EngineOptions['db']
   /** It never waits for work that is due soon. Default: false. */
   isTimeStopped?: boolean
   settings?: Partial<EngineSettings>
@@ -93,6 +96,7 @@ class Drain {
   readonly #parallel: ParallelPlaces
   readonly #routing: JobRouting
   readonly #chores: Chores
+  readonly #relay: RelayWork
   readonly #polls: PollPace
   readonly #help: Help
   readonly #patience: Patience
@@ -163,6 +167,15 @@ class Drain {
       this.#looksAtAllStreams = true
       onEnd()
     })
+    this.#relay = new RelayWork({
+      db: options.relayDb,
+      log: ports.log,
+      capacity,
+      places: this.#parallel,
+      takesWork: () => this.#takesWork,
+      // the wakes of those writers may wait for this drain to end
+      onCall: () => onWork(false),
+    })
     capacity.allowance.onLow(() => {
       this.#polls.afterLastRequest()
       waker.wake()
@@ -195,7 +208,13 @@ class Drain {
   }
 
   get #isBusy(): boolean {
-    return this.#webhooks.isBusy || this.#targets.isBusy || this.#chores.isBusy || this.#routing.isBusy
+    return (
+      this.#webhooks.isBusy ||
+      this.#targets.isBusy ||
+      this.#chores.isBusy ||
+      this.#routing.isBusy ||
+      this.#relay.isBusy
+    )
   }
 
   /** It has the time and the requests to start something. */
@@ -336,6 +355,7 @@ class Drain {
     this.#lacksRoom = work.admitted && work.waiting > 0 && webhooks.length >= request.limit
     this.#help.saw(work, work.waiting > 0 || work.targets.some(({ dueInMs }) => dueInMs <= 0))
     this.#wakeApps(work)
+    if (kind !== 'last' && work.admitted && work.relay === 'needed') this.#relay.start()
     if (kind !== 'last') this.#startChores(work, isFirst || kind === 'poll')
     await within(
       ports.clock,

@@ -107,6 +107,8 @@ interface Facts {
   /** How many may. It is fewer than were asked for if Postgres is short of connections. */
   maxDrains: number
   backendId: number
+  /** See `relay_state.sql`. Null: this role may not ask. */
+  relay: string | null
   /** The queue that has waited longest comes first. */
   targets: WaitingQueue[]
   jobs: JobFacts | null

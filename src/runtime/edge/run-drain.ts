@@ -70,6 +70,7 @@ export async function runDrain(setup: DrainSetup, run: Run): Promise<CronReport>
       ...{ ...run, ...sending, db, environment: settings.environment, onTime: databaseClock.learn },
       ...(deployment && { deployment, budgetMs: Math.max(0, endAt - clock.now()) }),
       delivery: createDelivery({ ...sending, tokens, formats: setup.formats }),
+      relayDb: setup.db,
       maxRequests: limits.requests - usedRequests,
       maxConnections: limits.connections,
       invocation: currentScope()?.invocation,

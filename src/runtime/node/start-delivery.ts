@@ -29,6 +29,7 @@ import { memoryBytes } from './memory-bytes.ts'
 import { createMetrics, type MeasuredDatabase, type Metrics } from './metrics.ts'
 import { openNotifier } from './open-notifier.ts'
 import { Presence } from './presence.ts'
+import { relayWhilePolling } from './relay-while-polling.ts'
 import { serveApps } from './serve-apps.ts'
 import { startPush, type PushSetup } from './start-push.ts'
 import { workerName } from './worker-name.ts'
@@ -159,6 +160,7 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
     onFormats: apps.startFormats,
   })
   presence.follow(notifier)
+  relayWhilePolling(db, notifier, ports)
   notifier.start()
   return {
     notifier,

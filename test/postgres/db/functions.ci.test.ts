@@ -79,6 +79,7 @@ const withoutSearchPath: Record<string, string> = {
   publish_each: 'commits',
   publish_to_topic: 'commits',
   receive: 'commits',
+  relay_wakes: 'commits, and sets the search path in each transaction',
   send: 'commits',
   key_lock: 'is inlined into queries that call it for each row',
   run_headers: 'is inlined',
@@ -602,7 +603,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('assert_unmanaged', 1, 'c')
     for (const name of ['declare', 'route_to', 'wake', 'watch', 'managed']) called.add(`${name}_consumer`)
     const [{ server_run: server }] = await call('server_run')
-    for (const waker of [null, '', server]) {
+    for (const waker of [null, '', 'relay', server]) {
       const options = [
         null,
         'k',
@@ -624,6 +625,11 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       await call('wake_after_write', 'queue', 'sql', 1, waker)
     }
     await call('wake_committed', JSON.stringify([{ server, id: '1', subject: 'q1' }]), '["soon q1"]')
+    for (const offerMs of [null, 4_000]) await call('relay_tick', offerMs)
+    await client.query(`select pg_catalog.pg_current_xact_id(), millrace.leave_wake('s1')`)
+    for (const name of ['relay_state', 'check_relay']) await call(name)
+    await run('call', 'relay_wakes', [])
+    for (const inner of ['leave_wake', 'confirm_wake', 'relay_offer_ms', 'send_left_wakes']) called.add(inner)
     await call('assert_origin', 'sql', null, ['{"source":"a"}'])
     await call('is_from', '[{"origin":"source:a"}]', 'unknown', 'a', '{"source":"b","source-id":"1"}')
     await call('is_from_now', '[{}]', 0, 0)

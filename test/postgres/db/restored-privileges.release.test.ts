@@ -19,16 +19,20 @@ import { serverMajor } from '../../support/server-major.ts'
 const harmless: Record<string, string> = {
   announce_wake_now: 'notifies, which every role can',
   append_change: 'does nothing while it is open to PUBLIC',
+  check_relay: 'writes through relay_tick',
+  confirm_wake: 'notifies, which every role can',
   continue_offsets:
     'only does what the next publish or `migrate` would, and changes offsets through raise_offsets',
   continue_sequences: 'only does what the next send or `migrate` would',
   database_identity: 'reads what pg_control_system shows',
   guard_sequences: 'only calls continue_sequences or mark_sequences',
   is_undecided: 'reads what pg_locks shows',
+  leave_wake: 'only causes a notification',
   mark_sequences: 'only stores what the sequences show',
   publish_event: 'writes through append',
   publish_queued: "only acts as the trigger of Millrace's own table",
   publish_truncation: "only acts as the trigger of Millrace's own table",
+  relay_state: 'only reads whether the relay runs',
   sequence_states: 'only reads how far the sequences have come',
 }
 
@@ -73,7 +77,7 @@ const grants = [
 ]
 const publish = `select millrace.publish_event('orders', 'placed', '1')`
 const trim = `select millrace.trim_events('orders', 9000000000, 1, null)`
-const ofPublisher = ['announce_wake_now', 'append', 'publish_event']
+const ofPublisher = ['announce_wake_now', 'append', 'leave_wake', 'publish_event', 'relay_tick']
 const asOwner = `from pg_proc p where p.pronamespace = 'millrace'::regnamespace and p.prosecdef`
 
 async function callableBy(role: string, url: string): Promise<string[]> {

@@ -37,7 +37,7 @@ it('D1: every sequence jumps, and every table that takes numbers by itself check
     `select c.relname::text from pg_class c where c.relnamespace = 'millrace'::regnamespace and c.relkind = 'S'
       except select o_name from millrace.sequence_states(false) order by 1`,
   )
-  expect(unprotected).toEqual(['continued_history', 'event_offset', 'queued_changes_id_seq'])
+  expect(unprotected).toEqual(['continued_history', 'event_offset', 'queued_changes_id_seq', 'relay_until'])
   const unguarded = await asOwner(
     `select c.relname::text from pg_class c join pg_attribute a on a.attrelid = c.oid and a.attidentity <> ''
       where c.relnamespace = 'millrace'::regnamespace

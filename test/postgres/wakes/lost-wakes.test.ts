@@ -47,7 +47,7 @@ async function endBeforeWaking(call: () => Promise<unknown>): Promise<void> {
       where pronamespace = 'millrace'::regnamespace and proname in ('wake_stream', 'wake_queue')`,
   )
   for (const { source } of rows)
-    await admin.query(source.replace(/PERFORM [^;]+;/, 'PERFORM pg_terminate_backend(pg_backend_pid());'))
+    await admin.query(source.replace(/^BEGIN$/m, 'BEGIN PERFORM pg_terminate_backend(pg_backend_pid());'))
   await expect(call()).rejects.toMatchObject({ code: 'DATABASE_UNAVAILABLE' })
   for (const { source } of rows) await admin.query(source)
 }

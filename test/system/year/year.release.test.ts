@@ -14,6 +14,7 @@ const neverFilled: Record<string, string> = {
   backfills: 'a row for each backfill that was interrupted',
   deployment_timers: "only with a platform's queue; a row goes when its time has passed",
   timers: 'likewise',
+  left_wakes: 'needs commits that queue; each tick of the relay deletes all rows but its own',
   missed_releases: 'needs two sessions; the next claim takes the row',
   stopping_runs: 'needs a cancellation while code runs; the sweep deletes the row after its lease',
   queue_fronts: "needs another session's old snapshot; the sweep deletes the row after it",

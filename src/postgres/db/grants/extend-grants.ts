@@ -104,6 +104,7 @@ export function extendGrants(
     ...(routines.includes('unrouted_streams') ? grantsFor(needsOfClaims, grants, schema) : []),
     ...(routines.includes('webhooks_behind') ? grantsFor(needsOfMonitoring, grants, schema) : []),
     ...(routines.includes('plan_tries') ? grantsFor(needsOfRecovery, grants, schema) : []),
+    ...(routines.includes('relay_wakes') ? grantsFor(needsOfRelay, grants, schema) : []),
   ].map(ifItExists)
 }
 
@@ -217,6 +218,13 @@ const needsOfMonitoring: Needs = {
 const needsOfRecovery: Needs = {
   'EXECUTE review_leases': toExecute('grant_grace'),
   'EXECUTE write_deliveries': toExecute('plan_tries', 'lend_try', 'lend_to_next', 'lend_from_stream'),
+}
+
+/** Whoever sends or works takes part in the relay. Publishers get their part from `publishGrantStatements`. */
+const needsOfRelay: Needs = {
+  'EXECUTE wake_stream': toExecute('relay_wakes'),
+  'INSERT messages': toExecute('leave_wake', 'relay_tick'),
+  'INSERT workers': toExecute('leave_wake', 'relay_tick', 'relay_state', 'check_relay'),
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {

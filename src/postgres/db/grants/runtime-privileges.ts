@@ -89,6 +89,8 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   routedStreams: ['SELECT', 'INSERT', 'UPDATE'],
   drainSlots: ['SELECT', 'INSERT', 'UPDATE'],
   workers: all,
+  // written by leave_wake and relay_tick, which run with their owner's privileges
+  leftWakes: ['SELECT'],
 }
 
 /** Sequences by name. Those of identity columns don't need a grant. */

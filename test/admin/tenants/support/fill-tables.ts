@@ -45,6 +45,7 @@ export async function fillShared(store: Millrace): Promise<void> {
     sql`${db.tables.drainSlots} (slot) values (1)`,
     sql`${db.tables.workers} (name, kind, version, jobs, database_identity, seen_at)
       values ('drain', 'drain', '', '{}', '', now()), ('app:host:0', 'app', '', '{}', '', now())`,
+    sql`${db.tables.leftWakes} (transaction_id, subject, seen) values ('1', 'elsewhere', '1:1:')`,
     sql`${db.tables.backfills} (trigger_id, name) values (1, 'orders')`,
     sql`${db.tables.truncations} (id, stream, name) values (gen_random_uuid(), 'orders', 'orders')`,
     sql`${db.tables.queuedChanges} (previous, stream, name) values ('(0,1)', 'orders', 'orders')`,
