@@ -5,6 +5,7 @@ import type { Clock } from '../../base/ports/ports.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Sealer } from '../../webhooks/sealing/seal.ts'
 import { missingCleanUp } from './clean-up-findings.ts'
+import { queuedCommits } from './commit-findings.ts'
 import { lostData, namedElsewhere } from './installation-findings.ts'
 import { keyHolders } from './key-findings.ts'
 import { clockSkew, horizonHolders, offsets, sequences } from './order-findings.ts'
@@ -53,6 +54,7 @@ export const tableChecks: readonly Check[] = [
   ['horizon', ({ db, isDeployed }) => horizonHolders(db, !isDeployed)],
   ['transactions', ({ db, isDeployed }) => keyHolders(db, !isDeployed)],
   ['transactions', ({ db }) => rightsOverTransactions(db)],
+  ['transactions', ({ db }) => queuedCommits(db)],
   ['tables', ({ db }) => watchedTables(db)],
   ['encryption', async ({ db, sealer }) => (sealer === undefined ? [] : encryption(db, await sealer()))],
   ['jobs', ({ db }) => declaredJobs(db)],
