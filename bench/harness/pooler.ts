@@ -1,10 +1,10 @@
 import type { PgBouncer } from '../../test/support/pgbouncer.ts'
 
-/** Starts PgBouncer in transaction mode, with 20 sessions. */
-export async function startPooler(url: string): Promise<PgBouncer> {
+/** Starts PgBouncer in transaction mode. */
+export async function startPooler(url: string, sessions: number = 20): Promise<PgBouncer> {
   // only now, because it warns if PgBouncer is missing
   const { hasPgBouncer, startPgBouncer } = await import('../../test/support/pgbouncer.ts')
   if (!hasPgBouncer)
     throw new Error('The cases that end in -far or -pooler need PgBouncer: apt-get install pgbouncer')
-  return startPgBouncer(url, 20)
+  return startPgBouncer(url, sessions)
 }

@@ -2,6 +2,7 @@ import type { Part } from '../harness/case.ts'
 import { badDay } from './bad-day.ts'
 import { buffers } from './buffers.ts'
 import { bursts } from './bursts.ts'
+import { commits } from './commits.ts'
 import { consumersPart } from './consumers.ts'
 import { costs } from './costs.ts'
 import { customers } from './customers.ts'
@@ -30,6 +31,7 @@ import { tables } from './tables.ts'
 export const parts: readonly Part[] = [
   installedJobs,
   installedTransactions,
+  commits,
   installedWebhooks,
   loneEvent,
   installedWeight,

@@ -30,7 +30,7 @@ export const comparisons: Record<string, Row[]> = {
 
 /** The other tables, each with its parts. They have a row for each figure with a goal. */
 export const topics: Record<string, string[]> = {
-  transactions: ['installed-transactions'],
+  transactions: ['installed-transactions', 'commits'],
   requests: ['installed-webhooks', 'lone-event'],
   events: ['publish', 'tables'],
   consumers: ['consumers'],
