@@ -80,7 +80,8 @@ async function publishAt(url: string, load: Load, checkout: string, site: Instal
   const { defineApp }: typeof apps = await import(`${checkout}/src/app/entries/node-app.ts`)
   const { runtimeOf }: typeof runtimes = await import(`${checkout}/src/app/lifecycle/runtime.ts`)
   const app = defineApp({ log: silentLog })
-  runtimeOf(app).setHost(() => ({ env: { ...env, DATABASE_URL: url } }))
+  const host = { env: { ...env, DATABASE_URL: url } }
+  runtimeOf(app).setHost(() => host)
   const orders = app.stream<{ placed: object }>('orders')
   const receiver = await startReceiver()
   const { id } = await app.store.webhooks.create({ stream: 'orders', url: receiver.url, tenant: 'c0' })
