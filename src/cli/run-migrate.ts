@@ -1,6 +1,7 @@
 import { joinDatabases } from '../server/databases/join-databases.ts'
 import { isTakenByPreview, readOwner } from '../postgres/db/environment.ts'
 import type { GrantedRole } from '../postgres/db/grants/extend-grants.ts'
+import { findCitusProblem } from '../postgres/db/migrate/citus-state.ts'
 import { connectedProcesses } from '../postgres/db/migrate/format-1/sessions.ts'
 import { findLostData, findLostSchema } from '../postgres/db/migrate/lost-data.ts'
 import { migrate, type Migrated } from '../postgres/db/migrate/migrate.ts'
@@ -74,6 +75,7 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
     if (grants !== undefined && !dryRun) io.stdout.write(`${ok}${role} has all grants that Millrace needs\n`)
     if (done.fromFormat === 1) conversionWarnings(await connectedProcesses(db)).forEach(warn)
     warn(await lossOf(db, done, dryRun))
+    warn(await findCitusProblem(db))
     if (deploy && !dryRun) await checkOwner(io, db)
   })
   if (!dryRun && settingsIn(io).databases.length > 1) await join(io)

@@ -4,6 +4,7 @@ import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Sealer } from '../../webhooks/sealing/seal.ts'
+import { citusCommits } from './citus-findings.ts'
 import { missingCleanUp } from './clean-up-findings.ts'
 import { queuedCommits } from './commit-findings.ts'
 import { lostData, namedElsewhere } from './installation-findings.ts'
@@ -55,6 +56,7 @@ export const tableChecks: readonly Check[] = [
   ['transactions', ({ db, isDeployed }) => keyHolders(db, !isDeployed)],
   ['transactions', ({ db }) => rightsOverTransactions(db)],
   ['transactions', ({ db }) => queuedCommits(db)],
+  ['citus', ({ db }) => citusCommits(db)],
   ['tables', ({ db }) => watchedTables(db)],
   ['encryption', async ({ db, sealer }) => (sealer === undefined ? [] : encryption(db, await sealer()))],
   ['jobs', ({ db }) => declaredJobs(db)],

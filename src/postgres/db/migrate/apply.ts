@@ -26,7 +26,7 @@ export interface Step {
 /**
  * Begins a script, and only lasts as long. A migration can take a while, has to see the rows that were committed while it
  * waited for a table, and catches errors. Postgres has transaction_timeout since version 17. Names without a schema
- * mean Postgres's own objects, whatever else the database contains.
+ * mean Postgres's own objects, whatever else the database contains. Citus has to leave our objects on its coordinator.
  */
 const migrationSettings = `set transaction isolation level read committed;
   set local search_path = pg_catalog, pg_temp;
@@ -36,7 +36,10 @@ const migrationSettings = `set transaction isolation level read committed;
   set local client_min_messages = warning;
   set local plpgsql.extra_errors = 'none';
   select pg_catalog.set_config('transaction_timeout', '0', true)
-    where pg_catalog.current_setting('transaction_timeout', true) is not null`
+    where pg_catalog.current_setting('transaction_timeout', true) is not null;
+  select pg_catalog.set_config('citus.enable_ddl_propagation', 'off', true),
+      pg_catalog.set_config('citus.use_citus_managed_tables', 'off', true)
+    where pg_catalog.current_setting('citus.version', true) is not null`
 
 /** A lock timeout and a deadlock. */
 const lockStates = new Set<unknown>(['55P03', '40P01'])

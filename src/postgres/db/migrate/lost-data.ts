@@ -4,6 +4,7 @@ import type { Executor } from '../port.ts'
 import { loadCommands, reloadAdvice } from '../reload-advice.ts'
 import { runQuery } from '../run.ts'
 import { quotedName } from '../sql-text.ts'
+import { misplacement, readCitus } from './citus-state.ts'
 
 /**
  * Whether a watched table has rows. Its trigger is outside of Millrace's schema, and comes along without it. Empty ones are
@@ -29,9 +30,11 @@ async function hasWatchedRows(on: Executor): Promise<boolean> {
 const missingText = (schema: string): string =>
   `Millrace's data is missing: a table is watched, but schema "${schema}" did not come with it, as after \`pg_dump --schema=public\`. Earlier webhooks, events and runs are not here`
 
-/** For a schema without any migration: why it isn't a new one, and the way out. Null: nothing says so. One statement. */
+/** For a schema without any migration: why it isn't a new one, and the way out. Null: nothing says so. */
 export async function findLostSchema(on: Executor): Promise<string | null> {
   const { schema } = on
+  const misplaced = misplacement(await readCitus(on))
+  if (misplaced !== null) return misplaced
   if (!(await hasWatchedRows(on))) return null
   const [row] = await runQuery<{ hasTables: boolean }>(
     on,

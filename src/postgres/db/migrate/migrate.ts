@@ -7,6 +7,7 @@ import { grantStatements } from '../grants/grant-statements.ts'
 import { heldGrants, type HeldGrant } from '../grants/held-grants.ts'
 import { appliedByDrizzle, viewStatement } from './after-drizzle-kit.ts'
 import { apply, runLocked, type Migrator, type Step } from './apply.ts'
+import { assertCitusPlacement, guardCitusCommits } from './citus-commits.ts'
 import { isSchemaProvided, withoutCreateSchema } from './create-schema.ts'
 import { bridgeFromFormat1 } from './format-1/bridge.ts'
 import { followsLoss } from './lost-data.ts'
@@ -143,6 +144,7 @@ async function run(
   const { files, grants } = options
   const found = await inspect(db, migrator, files)
   const { missing, already, format, schemaOnly } = found
+  if (missing.length > 0) await assertCitusPlacement(db)
   const repairs = repairsOf(found)
   const upgrades = format === 1 || schemaOnly || (missing.length > 0 && already.length > 0)
   const held = upgrades || repairs.length > 0 ? await heldGrants(db) : []
@@ -174,6 +176,7 @@ async function run(
   else
     for (const file of files.filter(({ name }) => missing.includes(name)))
       await applyStep(await fileStep(file, migrator, held), [file.name], migrator.recorded + 1)
+  await guardCitusCommits(db, migrator)
   const closing = revokesOf(await openFunctions(db, files))
   const statements = [
     ...(closing.revokes ?? []),
