@@ -214,6 +214,7 @@ export const sidebar: Section[] = [
       page('/advanced/queues', 'Queues and workers', 'messages without `defineApp`'),
       page('/advanced/serverless', 'Serverless building blocks', '`createEdge`, and how invocations work'),
       page('/advanced/several-databases', 'Several databases', 'spread tenants over databases'),
+      page('/advanced/citus', 'Citus', 'Millrace beside your distributed tables'),
       page('/advanced/node-ts-bus', '@node-ts/bus', 'Millrace as its transport'),
     ],
   },
