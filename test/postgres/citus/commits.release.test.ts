@@ -15,7 +15,8 @@ describe.runIf(hasCitus())("when a Citus worker's response to a commit is lost",
     cluster = await createCluster()
     await cluster.addWorkers()
     await cluster.addCoordinator()
-    expect(await cluster.command(['migrate', '--role', cluster.roleOf('runtime')])).toMatchObject({ code: 0 })
+    const { code, err } = await cluster.command(['migrate', '--role', cluster.roleOf('runtime')])
+    if (code !== 0) throw new Error(err)
     await ask(
       cluster.url('owner'),
       ...publishGrantStatements(cluster.roleOf('publisher')),
@@ -127,6 +128,30 @@ describe.runIf(hasCitus())("when a Citus worker's response to a commit is lost",
     await expect.poll(async () => (await stream.info())?.consumers).toMatchObject([{ offset }])
     expect(cluster.losses.left).toBe(0)
     expect(await countRows('consumer')).toBe(1)
+  })
+
+  test('without the second phase, rows appear late, and upserts and locking reads wait for them', async () => {
+    const url = cluster.url('owner')
+    const upsert = (id: number): string =>
+      `insert into totals values (${id}, 1) on conflict (id) do update set n = totals.n + 1`
+    await ask(
+      url,
+      'create table totals (id integer primary key, n integer)',
+      `select create_distributed_table('totals', 'id', shard_count => 1)`,
+      upsert(1),
+    )
+    cluster.losses.secondPhases = true
+    await ask(url, 'begin', upsert(1), upsert(2), publish, 'commit')
+    expect(await ask(url, 'select n from totals')).toEqual([1])
+    const waiting = [
+      ask(url, 'select n from totals where id = 1 for update'),
+      ask(url, `${upsert(2)} returning n`),
+    ]
+    const waits = `select 1 from citus_stat_activity where datname = current_database() and wait_event = 'transactionid'`
+    await expect.poll(() => ask(cluster.url(), waits)).toHaveLength(2)
+    cluster.losses.secondPhases = false
+    await cluster.recover()
+    expect(await Promise.all(waiting)).toEqual([[2], [2]])
   })
 
   test('a publish commits while another one is open', async () => {

@@ -1,9 +1,11 @@
 import { once } from 'node:events'
 import { connect, createServer, type AddressInfo } from 'node:net'
 
-/** How many of the workers' next responses to a commit, or to its first phase, get lost. */
 export interface Losses {
+  /** How many of the workers' next responses to a commit, or to its first phase, get lost. */
   left: number
+  /** While it is set, no worker gets the second phase. */
+  secondPhases?: boolean
 }
 
 /** A proxy on loopback, between the coordinator and a worker. The worker does what it is asked, even if its response is lost. */
@@ -14,6 +16,7 @@ export async function openLossyLink(worker: URL, losses: Losses): Promise<{ port
     let isLost = false
     for (const socket of [near, far]) socket.on('error', cut).on('close', cut)
     near.on('data', (bytes) => {
+      if (losses.secondPhases && bytes.includes('COMMIT PREPARED')) return cut()
       isLost = losses.left > 0 && (bytes.includes('COMMIT\0') || bytes.includes('PREPARE TRANSACTION'))
       if (isLost) losses.left--
       far.write(bytes)
