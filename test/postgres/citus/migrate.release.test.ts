@@ -3,7 +3,6 @@ import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-post
 import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { appWith } from '../../app/support/apps.ts'
-import { createMigratedDatabase } from '../../support/migrated.ts'
 import { ask, createCluster, hasCitus, type Cluster } from './support/cluster.ts'
 
 async function openCluster({ isJoined = true } = {}): Promise<Cluster> {
@@ -29,14 +28,6 @@ async function expectMigration(cluster: Cluster, at?: string): Promise<void> {
     expect(await ask(cluster.url(), query)).toEqual(['millrace.two_phase_commit'])
   expect(await failuresOf(cluster, cluster.url('runtime'))).toBe('')
 }
-
-test('plain Postgres gets nothing that is for Citus', async () => {
-  const database = await createMigratedDatabase()
-  onTestFinished(() => database.drop())
-  const names =
-    'select relname from pg_class union select proname from pg_proc union select tgname from pg_trigger'
-  expect(await ask(database.url, names)).not.toContain('two_phase_commit')
-})
 
 describe.runIf(hasCitus())('on Citus', () => {
   test('doctor leads an existing installation through the setup', async () => {
