@@ -31,9 +31,9 @@ export const goals: readonly Goal[] = [
     pooler: 'with drains behind PgBouncer',
     app: 'in an app that only publishes',
   }).flatMap(([way, what]) => [
-    one('P130', `10 writers and commits of 5 ms, ${what}`, `commits-${way}-10-5ms`, ['bare'], 0.75, 'shared'),
-    one('P130', 'the same, with 20 ms', `commits-${way}-10-20ms`, ['bare'], 0.75, 'shared'),
-    one('P130', 'the same, with 64 writers', `commits-${way}-64-20ms`, ['bare'], 0.6, 'shared'),
+    one('P129', `10 writers and commits of 5 ms, ${what}`, `commits-${way}-10-5ms`, ['bare'], 0.75, 'shared'),
+    one('P129', 'the same, with 20 ms', `commits-${way}-10-20ms`, ['bare'], 0.75, 'shared'),
+    one('P129', 'the same, with 64 writers', `commits-${way}-64-20ms`, ['bare'], 0.6, 'shared'),
   ]),
   ...[
     figure('P104', 'from a request to its webhook: 16 busy publishers', 'webhooks-busy', 'cpu', 0.5),

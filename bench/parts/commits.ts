@@ -1,4 +1,4 @@
-// P130: how many commits share a flush of the WAL when the disk is slow, beside a plain insert and the checkout of `--before`.
+// P129: how many commits share a flush of the WAL when the disk is slow, beside a plain insert and the checkout of `--before`.
 //
 // `commit_delay` makes each flush take 5 or 20 ms, as a remote WAL does. Each writer has a connection, and commits one event of 300 bytes after
 // the other, with `publish_event`. One event in 50 has a webhook, because two cores couldn't deliver all of them, and it has to arrive.
