@@ -39,6 +39,7 @@ export async function cleanUp(
     try {
       const { removed, swept = 0, nextDueInMs = null } = await task.run({ db: shared, clock, mayGoOn })
       report.active ||= removed + swept > 0
+      if (removed > 0 && !mayGoOn()) report.isBehind = true
       report.nextDueInMs = earlier(report.nextDueInMs, mayGoOn() ? nextDueInMs : 0)
     } catch (error) {
       if (!signal.aborted) log.warn({ task: name, err: error }, 'A recurring task failed; retrying later')

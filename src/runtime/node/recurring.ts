@@ -11,6 +11,8 @@ export interface TaskReport {
   nextDueInMs: number | null
   /** There was something to do. */
   active: boolean
+  /** Its time ran out while it made progress, so the next run follows without `restMs`. */
+  isBehind?: boolean
 }
 
 /** A task that runs again and again. */
@@ -67,7 +69,7 @@ export async function recur(task: RecurringTask): Promise<void> {
     const report = await run()
     if (report !== null) backoff.reset()
     const inMs = report === null ? backoff.next() : report.nextDueInMs
-    notBefore = ports.clock.now() + restMs
+    notBefore = ports.clock.now() + (report?.isBehind === true ? 0 : restMs)
     dueAt = inMs === null ? undefined : ports.clock.now() + inMs
     if (report?.active === true) waker.active()
   }

@@ -107,6 +107,21 @@ describe('housekeeping', () => {
     expect(clock.pending()).toBe(0)
   })
 
+  it('goes on without a rest if its time runs out while it deletes', async () => {
+    start()
+    await publishEvents(db, stream, Array(1000).fill({ type: 't', dataText: '1' }))
+    const offsets = await publish({ count: 1 })
+    const { now } = clock
+    // the first step takes a minute
+    clock.now = () => now() + (spy.statements.some((text) => text.includes('expire_events')) ? minuteMs : 0)
+    await clock.advance(minuteMs)
+    await eventually(async () => {
+      await clock.advance(1)
+      expect(await left()).toEqual(offsets.slice(2))
+    })
+    expect(looks()).toBe(2)
+  })
+
   it('is not called by what is none of a stream’s', async () => {
     start()
     await clock.advance(minuteMs)
