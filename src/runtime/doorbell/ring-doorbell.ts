@@ -27,6 +27,9 @@ export interface RingAnswer {
   deployment?: string
 }
 
+/** @internal How long a forwarder may take to answer, by default. */
+export const ringMs = 3_000
+
 /** More than any doorbell answers. */
 const mostAnswerChars = 1024
 
@@ -39,7 +42,7 @@ const mostAnswerChars = 1024
 export async function ringDoorbell(options: RingOptions): Promise<RingAnswer> {
   const { clock } = options.ports
   const timestamp = Math.floor(clock.date().getTime() / 1000)
-  const deadline = startDeadline(clock, options.timeoutMs ?? 3_000, options.signal)
+  const deadline = startDeadline(clock, options.timeoutMs ?? ringMs, options.signal)
   try {
     let response = await sendRing(options, timestamp, deadline.signal)
     const theirs = Number(response.headers.get(ringHeaders.timestamp) ?? timestamp)

@@ -8,9 +8,9 @@ export const queueMs = 3_000
 
 /** The pause after a wake grows with the writes that have shared it, so that sparse writes hardly wait. */
 const pausePerWriteMs = 50
-const longestPauseMs = 250
+export const longestPauseMs = 250
 /** So many writes of a refused wake start drains of their own, for all of them. Hundreds would only wait for connections. */
-const mostFallbacks = 4
+const fewFallbacks = 4
 
 /** Wakes a drain for some streams, and returns within `queueMs` whether the queue has accepted that. It never rejects. */
 export type SendWake = (streamIds: Ring['streamIds']) => Promise<boolean>
@@ -35,9 +35,15 @@ interface SharedWake {
  * timers of its own, whichever comes first sends the wake, and the others take over if that one never reports back.
  *
  * @param timeLeftMs of the caller's invocation
+ * @param mostFallbacks how many writes of a refused wake are told so
  * @returns a function whose caller has to deliver, for all streams, if it returns false
  */
-export function mergeWakes(clock: Clock, timeLeftMs: () => number, send: SendWake): SendWake {
+export function mergeWakes(
+  clock: Clock,
+  timeLeftMs: () => number,
+  send: SendWake,
+  mostFallbacks: number = fewFallbacks,
+): SendWake {
   let next: SharedWake | undefined
   let nextAt = -Infinity
 

@@ -23,9 +23,9 @@ export function createRemote({
   let retry: TimerHandle | undefined
 
   function send(ring: Ring): void {
-    const ringing = tryRing(doorbell, ports, ring).then((isHeard) => {
+    const ringing = tryRing(doorbell, ports, ring).then((answer) => {
       underWay.delete(ringing)
-      if (!isHeard) retryLater()
+      if (answer === null) retryLater()
     })
     underWay.add(ringing)
   }

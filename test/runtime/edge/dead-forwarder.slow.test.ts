@@ -48,6 +48,18 @@ describe.each<[string, PlatformOptions]>([
     expect([0, 1].map((index) => platform.senderOf(index) === forwarder)).toEqual([true, false])
     await expectRest(platform)
   })
+
+  it('W1: if it dies within a burst that shares rings, a drain delivers the rest within a second', async () => {
+    const platform = await start({ ...options, env: doorbell })
+    platform.fetch = async () => Response.json({ mode: 'listening' }, { status: 202 })
+    await platform.cron()
+    await platform.webhook('customer')
+    for (let data = 0; data < 3; data++) await platform.publish([{ data }])
+    platform.fetch = async () => new Response(null, { status: 502 })
+    await platform.publish([{ data: 3 }])
+    await platform.untilArrived(4, 1_000)
+    await expectRest(platform)
+  })
 })
 
 it('a forwarder that lives delivers everything, and the writes of half a minute share one drain', async () => {
