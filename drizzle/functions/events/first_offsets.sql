@@ -6,7 +6,7 @@ PLANNER (no_jit) AS $$
 BEGIN
   RETURN (
     SELECT coalesce(jsonb_object_agg(s.name, f."offset"), '{}') FROM "millrace"."streams" s CROSS JOIN LATERAL (
-      SELECT e."offset" FROM "millrace"."events" e WHERE e.tenant = p_tenant AND e.stream_id = s.id
+      SELECT e."offset" FROM "millrace"."events" e WHERE e.tenant = p_tenant AND e.stream_id = s.id AND e."offset" > s.starts_after
         ORDER BY e."offset" LIMIT 1) f);
 END
 $$;

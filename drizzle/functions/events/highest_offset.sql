@@ -5,7 +5,7 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (no_jit, index_order) SET enable_incremental_sort = off AS $$
 BEGIN
   RETURN (SELECT coalesce(max(a."offset"), 0) FROM (
-    SELECT (SELECT max(e."offset") FROM "millrace"."events" e WHERE e.stream_id = s.id) AS "offset"
+    SELECT greatest(s.starts_after, (SELECT max(e."offset") FROM "millrace"."events" e WHERE e.stream_id = s.id)) AS "offset"
       FROM "millrace"."streams" s
     UNION ALL SELECT max(o."offset") FROM "millrace"."offsets" o
     UNION ALL SELECT max(t."offset") FROM "millrace"."job_triggers" t

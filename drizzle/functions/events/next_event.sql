@@ -3,6 +3,9 @@ CREATE OR REPLACE FUNCTION "millrace"."next_event"(p_stream_id integer, p_after 
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order) AS $$
 BEGIN
-  RETURN (SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = p_stream_id AND e."offset" > p_after ORDER BY e."offset" LIMIT 1);
+  RETURN (
+    SELECT e."offset" FROM "millrace"."events" e
+      WHERE e.stream_id = p_stream_id AND e."offset" > greatest(p_after, (SELECT s.starts_after FROM "millrace"."streams" s WHERE s.id = p_stream_id))
+      ORDER BY e."offset" LIMIT 1);
 END
 $$;

@@ -50,7 +50,7 @@ BEGIN
   IF current_setting('transaction_isolation') NOT IN ('read committed', 'read uncommitted') THEN
     RAISE EXCEPTION 'streams are read at READ COMMITTED only' USING ERRCODE = 'MR001';
   END IF;
-  SELECT s.id INTO v_stream_id FROM "millrace"."streams" s WHERE s.name = p_stream;
+  SELECT s.id, greatest(p_after, s.starts_after) INTO v_stream_id, p_after FROM "millrace"."streams" s WHERE s.name = p_stream;
   IF v_stream_id IS NULL THEN
     -- Not a horizon from last_offset(), because the stream may just be committing its first events.
     v_last := "millrace"."last_offset"();

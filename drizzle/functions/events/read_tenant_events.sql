@@ -27,6 +27,7 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order) AS $$
 DECLARE
   v_stream_id integer;
+  v_start bigint;
   v_last bigint;
   v_horizon bigint := 0;
   v_held boolean := false;
@@ -41,7 +42,8 @@ BEGIN
   IF current_setting('transaction_isolation') NOT IN ('read committed', 'read uncommitted') THEN
     RAISE EXCEPTION 'streams are read at READ COMMITTED only' USING ERRCODE = 'MR001';
   END IF;
-  SELECT s.id INTO v_stream_id FROM "millrace"."streams" s WHERE s.name = p_stream;
+  SELECT s.id, s.starts_after, greatest(p_after, s.starts_after) INTO v_stream_id, v_start, p_after
+    FROM "millrace"."streams" s WHERE s.name = p_stream;
   IF v_stream_id IS NULL THEN
     v_last := "millrace"."last_offset"();
   ELSE
@@ -83,7 +85,7 @@ BEGIN
       v_through := v_scanned;
     ELSE
       v_through := coalesce((SELECT e."offset" FROM "millrace"."events" e
-        WHERE e.stream_id = v_stream_id AND e."offset" <= v_horizon ORDER BY e."offset" DESC LIMIT 1), 0);
+        WHERE e.stream_id = v_stream_id AND e."offset" > v_start AND e."offset" <= v_horizon ORDER BY e."offset" DESC LIMIT 1), 0);
     END IF;
   END IF;
 
@@ -96,7 +98,7 @@ BEGIN
   o_key := NULL;
   o_data := json_build_object('horizon', v_horizon, 'through', v_through, 'more', v_more, 'held', v_held,
     'last', coalesce((SELECT e."offset" FROM "millrace"."events" e
-      WHERE e.stream_id = v_stream_id AND e.tenant = ANY (ARRAY[p_tenant]) AND e."offset" <= v_horizon
+      WHERE e.stream_id = v_stream_id AND e.tenant = ANY (ARRAY[p_tenant]) AND e."offset" > v_start AND e."offset" <= v_horizon
       ORDER BY e.tenant DESC, e."offset" DESC LIMIT 1), 0));
   o_headers := NULL;
   o_published := NULL;

@@ -29,7 +29,7 @@ DECLARE
 BEGIN
   o_offsets := '{}';
   FOR v_reader IN SELECT * FROM "millrace"."find_reader"(p_stream_id, p_kind, p_tenant, p_name) LOOP
-    v_after := greatest(p_after, v_reader.o_offset);
+    v_after := greatest(p_after, v_reader.o_offset, (SELECT s.starts_after FROM "millrace"."streams" s WHERE s.id = p_stream_id));
     v_failed := ARRAY(
       SELECT d."offset" FROM "millrace"."deliveries" d
         WHERE p_kind = 'webhook' AND d.webhook_id = p_name AND d."offset" > v_after AND d."offset" <= p_through

@@ -21,8 +21,8 @@ BEGIN
   FOR v_trigger IN
     SELECT t.stream_id, t.queue_id, t.routing, t.consumer, t AS whole, h.head FROM "millrace"."job_triggers" t
       CROSS JOIN LATERAL (
-        SELECT e."offset" AS head FROM "millrace"."events" e WHERE e.stream_id = t.stream_id ORDER BY e."offset" DESC LIMIT 1) h
-      WHERE t.retired_at IS NULL AND h.head > t."offset"
+        SELECT e."offset" AS head FROM "millrace"."events" e WHERE e.stream_id = t.stream_id AND e."offset" > t."offset" ORDER BY e."offset" DESC LIMIT 1) h
+      WHERE t.retired_at IS NULL
       ORDER BY t.stream_id, t.queue_id
   LOOP
     -- First the horizon, then newer snapshots for the events: so none up to the horizon is missed.

@@ -63,6 +63,7 @@ BEGIN
   END IF;
   DELETE FROM "millrace"."events" e WHERE e.stream_id = p_stream_id AND e."offset" = ANY (p_offsets);
   PERFORM "millrace"."append_alerts"(array_fill('reader.behind'::text, ARRAY[cardinality(v_alerts)]), v_alerts);
+  PERFORM "millrace"."advance_start"(p_stream_id);
   RETURN cardinality(p_offsets);
 END
 $$;

@@ -26,7 +26,7 @@ DECLARE
 BEGIN
   PERFORM "millrace"."assert_caller"('"millrace"."expire_events"');
   o_deleted := 0;
-  SELECT s.id, i.database_name IS NOT NULL AS has_moves, i.home, CASE WHEN s.retain_count IS NULL
+  SELECT s.id, s.starts_after, i.database_name IS NOT NULL AS has_moves, i.home, CASE WHEN s.retain_count IS NULL
       THEN clock_timestamp() - s.retain_age_ms::double precision * interval '1 millisecond' ELSE 'infinity' END AS before
     INTO v_stream FROM "millrace"."streams" s CROSS JOIN "millrace"."installation" i WHERE s.name = p_stream;
   IF NOT FOUND OR NOT pg_try_advisory_xact_lock("millrace"."key_lock"(0, E'\nretention ' || p_stream)) THEN
@@ -49,7 +49,7 @@ BEGIN
             NOT v_stream.has_moves OR e.published_at < v_stream.before AND (e.tenant IS NULL OR NOT coalesce(
               (SELECT p.away FROM "millrace"."placements" p WHERE p.tenant = e.tenant), NOT v_stream.home)) AS is_due
           FROM "millrace"."events" e
-          WHERE e.stream_id = v_stream.id AND e."offset" >= lower(v_range) AND e."offset" < upper(v_range)
+          WHERE e.stream_id = v_stream.id AND e."offset" >= greatest(lower(v_range), v_stream.starts_after + 1) AND e."offset" < upper(v_range)
           ORDER BY e."offset" LIMIT p_limit) e;
     IF v_page.count = p_limit THEN
       v_range := int8range(lower(v_range), v_page.last + 1);

@@ -6,8 +6,9 @@ PLANNER (index_walk) AS $$
 DECLARE
   -- a row stands for what is written in the day after it, too
   v_before CONSTANT timestamptz := least(now() - interval '720 hours', (SELECT min(a.at) FROM "millrace"."attempts" a), (
-    SELECT e.published_at FROM "millrace"."events" e
-      WHERE e.stream_id = (SELECT s.id FROM "millrace"."streams" s WHERE s.name = 'millrace.webhooks') ORDER BY e."offset" LIMIT 1
+    SELECT e.published_at FROM "millrace"."streams" s CROSS JOIN LATERAL (
+        SELECT e.published_at FROM "millrace"."events" e WHERE e.stream_id = s.id AND e."offset" > s.starts_after ORDER BY e."offset" LIMIT 1) e
+      WHERE s.name = 'millrace.webhooks'
   )) - interval '25 hours';
   v_kept record;
 BEGIN

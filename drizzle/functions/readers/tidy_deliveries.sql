@@ -26,7 +26,9 @@ BEGIN
       END IF;
     END IF;
     SELECT w.stream_id, greatest((SELECT upper(h.offsets) FROM "millrace"."held_ranges" h WHERE h.stream_id = w.stream_id), coalesce((
-        SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = w.stream_id ORDER BY e."offset" LIMIT 1), 9223372036854775807)) AS below
+        SELECT e."offset" FROM "millrace"."events" e
+          WHERE e.stream_id = w.stream_id AND e."offset" > (SELECT s.starts_after FROM "millrace"."streams" s WHERE s.id = w.stream_id)
+          ORDER BY e."offset" LIMIT 1), 9223372036854775807)) AS below
       INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = v_id;
     SELECT count(*), max(d."offset") AS last,
         array_agg(d."offset") FILTER (WHERE d.is_gone AND d.state = 'dead') AS dead,

@@ -13,15 +13,16 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order) AS $$
 DECLARE
   v_stream_id integer;
+  v_start bigint;
   v_page record;
 BEGIN
   PERFORM "millrace"."assert_caller"('"millrace"."trim_events"');
   -- a rebuild comes before this transaction or after it (C4)
   PERFORM pg_advisory_xact_lock_shared("millrace"."key_lock"(0, E'\ntrim ' || p_stream));
-  SELECT s.id INTO v_stream_id FROM "millrace"."streams" s WHERE s.name = p_stream;
+  SELECT s.id, s.starts_after INTO v_stream_id, v_start FROM "millrace"."streams" s WHERE s.name = p_stream;
   SELECT array_agg(e."offset") AS offsets, array_agg(e.tenant) AS tenants INTO v_page FROM (
     SELECT e."offset", e.tenant FROM "millrace"."events" e
-      WHERE e.stream_id = v_stream_id AND e."offset" <= p_through
+      WHERE e.stream_id = v_stream_id AND e."offset" > v_start AND e."offset" <= p_through
         AND (p_before IS NULL OR e.published_at < p_before)
       ORDER BY e."offset" LIMIT p_limit
       FOR UPDATE SKIP LOCKED) e;

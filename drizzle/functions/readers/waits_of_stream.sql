@@ -28,7 +28,9 @@ BEGIN
   RETURN QUERY
     WITH latest AS MATERIALIZED (
       SELECT e.type, max(e.published_at) - interval '24 hours' AS at FROM (
-        SELECT e.type, e.published_at FROM "millrace"."events" e WHERE e.stream_id = p_stream_id ORDER BY e."offset" DESC LIMIT 1000) e
+        SELECT e.type, e.published_at FROM "millrace"."events" e
+          WHERE e.stream_id = p_stream_id AND e."offset" > (SELECT s.starts_after FROM "millrace"."streams" s WHERE s.id = p_stream_id)
+          ORDER BY e."offset" DESC LIMIT 1000) e
         GROUP BY e.type
     ), types AS MATERIALIZED (
       SELECT t.type, t.retired_at FROM "millrace"."event_types" t WHERE t.stream_id = p_stream_id

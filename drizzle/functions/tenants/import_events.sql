@@ -11,6 +11,8 @@ BEGIN
   PERFORM "millrace"."assert_caller"('"millrace"."import_events"');
   -- the tenant doesn't belong to this database yet: see refuse_elsewhere
   PERFORM set_config('millrace.arriving', p_tenant, true);
+  -- These events may be older than the stream's start. The row stays locked, so advance_start can't pass them before they are visible.
+  UPDATE "millrace"."streams" s SET starts_after = 0 WHERE s.id = v_stream_id;
   INSERT INTO "millrace"."events" (stream_id, "offset", type, key, data, headers, published_at, tenant, origin)
     SELECT v_stream_id, e."offset", e.type, e.key, e.data::json, e.headers::json, e.published_at,
         p_tenant, nullif(coalesce(e.origin, 'unknown'), '')

@@ -5,6 +5,7 @@ import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { assertTenant } from '../../base/names/labels.ts'
 import { assertReadableName } from '../../base/names/names.ts'
+import { storedEvents } from './stored-events.ts'
 
 /**
  * Checks that the start is valid, and that there is only one.
@@ -28,14 +29,13 @@ export function assertStart({ after, from }: { after?: unknown; from?: unknown }
 export async function newestOffset(db: Db, stream: string, tenant?: string): Promise<number> {
   assertReadableName('stream', stream)
   if (tenant !== undefined) assertTenant(tenant)
-  const { streams, events } = db.tables
+  const { streams } = db.tables
   const [row] = await runQuery<{ offset: unknown }>(
     db,
     sql`select e."offset" from ${streams} s
       cross join lateral ${qualified(db, 'horizon')}(s.id) h
       cross join lateral (
-        select e."offset" from ${events} e
-          where e.stream_id = s.id and e."offset" <= h.o_horizon
+        select e."offset" from ${storedEvents(db)} and e."offset" <= h.o_horizon
             ${tenant === undefined ? sql`` : sql`and e.tenant = ${tenant}::text`}
           order by e."offset" desc limit 1) e
       where s.name = ${stream}::text`,

@@ -2,6 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { countsOf, stepOf, type Steps } from '../../postgres/db/time-steps.ts'
+import { storedEvents } from './stored-events.ts'
 
 /** Up to this many events are counted one by one. */
 const exactly = 10_000
@@ -40,10 +41,10 @@ export async function countPublishes(db: Db, steps: Steps): Promise<number[]> {
 function activeStreams(db: Db, { fromMs }: Steps): SQL {
   const from = sql`${new Date(fromMs).toISOString()}::timestamptz`
   return sql`active as materialized (
-    select s.id, l."offset" as last, ${qualified(db, 'offset_at')}(s.id, ${from}) as after
-    from (select id from ${db.tables.streams} where not starts_with(name, 'millrace.') limit ${maxStreams}::integer) s
+    select s.id, l."offset" as last, greatest(s.starts_after, ${qualified(db, 'offset_at')}(s.id, ${from})) as after
+    from (select id, starts_after from ${db.tables.streams} where not starts_with(name, 'millrace.') limit ${maxStreams}::integer) s
     cross join lateral (
-      select e."offset", e.published_at from ${db.tables.events} e where e.stream_id = s.id order by e."offset" desc limit 1) l
+      select e."offset", e.published_at from ${storedEvents(db)} order by e."offset" desc limit 1) l
     where l.published_at >= ${from})`
 }
 

@@ -7,6 +7,7 @@ import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { earlier } from '../../base/ports/earlier.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import { takeTurns } from '../../base/ports/take-turns.ts'
+import { storedEvents } from './stored-events.ts'
 
 /** The options of {@link runRetention}. */
 export interface RetentionOptions {
@@ -85,15 +86,15 @@ async function expireStep(
  * Events that are kept because somebody hasn't read them yet count, too.
  */
 export function retentionIsDue(db: Db): SQL<boolean> {
-  const { streams, events, publishKeys, receipts } = db.tables
-  const head = sql`(select max(e."offset") from ${events} e where e.stream_id = s.id)`
+  const { streams, publishKeys, receipts } = db.tables
+  const head = sql`(select max(e."offset") from ${storedEvents(db)})`
   return sql`(coalesce(least((select min(k.expires_at) from ${publishKeys} k), (select min(r.expires_at) from ${receipts} r)) < now(), false)
     or exists (
     select 1 from ${streams} s
     where ${hasHolds(db)} or (s.retain_age_ms is not null and (${head} > ${markedHorizon(db)}
-        or (select m.horizon from ${matureMark(db)} m) >= (select min(e."offset") from ${events} e where e.stream_id = s.id)))
+        or (select m.horizon from ${matureMark(db)} m) >= (select min(e."offset") from ${storedEvents(db)})))
       or (s.retain_count is not null and exists (
-        select 1 from ${events} e where e.stream_id = s.id order by e."offset" desc offset s.retain_count limit 1))))`
+        select 1 from ${storedEvents(db)} order by e."offset" desc offset s.retain_count limit 1))))`
 }
 
 /** An SQL condition: whether holds are noted for the stream `s`. They outlast a trim, an erasure and the end of its retention. */
@@ -153,7 +154,7 @@ async function retentionBounds(db: Db): Promise<Bound[]> {
 }
 
 function boundsStatement(db: Db): SQL {
-  const { streams, events, horizonMarks } = db.tables
+  const { streams, horizonMarks } = db.tables
   return sql`
     with kept as materialized (
       select s.*, h.o_horizon as horizon from ${streams} s
@@ -171,20 +172,20 @@ function boundsStatement(db: Db): SQL {
       insert into ${horizonMarks} (stream_id, at, horizon)
       select s.id, clock_timestamp(), s.horizon from kept s
       where s.retain_age_ms is not null
-        and (select max(e."offset") from ${events} e where e.stream_id = s.id and e."offset" <= s.horizon) > ${markedHorizon(db)}
+        and (select max(e."offset") from ${storedEvents(db)} and e."offset" <= s.horizon) > ${markedHorizon(db)}
       on conflict do nothing
       returning stream_id
     )
     select s.name, ${hasHolds(db)} as has_holds,
-      (select min(e."offset") from ${events} e where e.stream_id = s.id)::text as first,
+      (select min(e."offset") from ${storedEvents(db)})::text as first,
       coalesce(greatest(s.mature_horizon, (
-        select e."offset" from ${events} e
-        where s.retain_count is not null and e.stream_id = s.id and e."offset" <= s.horizon
+        select e."offset" from ${storedEvents(db)}
+          and s.retain_count is not null and e."offset" <= s.horizon
         order by e."offset" desc offset s.retain_count limit 1)), 0)::text as bound,
       least((select ceil(extract(epoch from min(t.at) + ${age} - clock_timestamp()) * 1000.0)::bigint from (
         (select m.at from ${horizonMarks} m where m.stream_id = s.id and m.at > ${matureAt} order by m.at limit 1)
         union all select clock_timestamp() where s.id in (table marked)) t),
-        (select ${heldBackMs}::bigint from ${events} e where e.stream_id = s.id and e."offset" > s.horizon
+        (select ${heldBackMs}::bigint from ${db.tables.events} e where e.stream_id = s.id and e."offset" > s.horizon
           order by e."offset" limit 1))::text as due_in_ms
     from mature s
     order by s.id`

@@ -58,11 +58,11 @@ export async function searchEvents(db: Db, stream: string, search: EventSearch =
   const rows = await runQuery<SearchRow>(
     db,
     sql`with place as materialized (
-        select s.id, least(h.o_horizon, ${before}::bigint - 1) as top
+        select s.id, s.starts_after, least(h.o_horizon, ${before}::bigint - 1) as top
         from ${streams} s cross join lateral ${qualified(db, 'horizon')}(s.id) h where s.name = ${stream}::text
       ), looked as materialized (
         select e."offset", e.type, e.key from place p cross join lateral (
-          select l."offset", l.type, l.key from ${events} l where l.stream_id = p.id and l."offset" <= p.top
+          select l."offset", l.type, l.key from ${events} l where l.stream_id = p.id and l."offset" > p.starts_after and l."offset" <= p.top
             ${tenant === undefined ? sql`` : sql`and l.tenant = ${tenant}::text`}
           order by l."offset" desc limit ${scanned}::integer) e
       ), found as materialized (

@@ -21,6 +21,7 @@ export interface StreamInfo extends StreamSummary, StreamReaders {
 
 export type { ConsumerInfo } from '../../base/api/reader.ts'
 export type { Retention } from '../../base/api/stream.ts'
+import { storedEvents } from './stored-events.ts'
 
 /** How many readers of each kind are listed. */
 const maxReaders = 100
@@ -90,9 +91,8 @@ function infoJson(on: Executor): SQL {
 }
 
 function summaryPairs(on: Executor): SQL {
-  const { events } = on.tables
   const edge = (which: SQL): SQL =>
-    sql`(select ${which}(e."offset") from ${events} e where e.stream_id = s.id and e."offset" <= h.o_horizon)`
+    sql`(select ${which}(e."offset") from ${storedEvents(on)} and e."offset" <= h.o_horizon)`
   return sql`
     'name', s.name,
     'createdAt', ${isoText(sql`s.created_at`)},
@@ -106,9 +106,9 @@ function summaryPairs(on: Executor): SQL {
 
 /** The consumers and webhooks of a stream, by name. */
 function consumersJson(on: Executor): SQL {
-  const { offsets, webhooks, events } = on.tables
+  const { offsets, webhooks } = on.tables
   // a reader of all events that is before this one is at the limit, so those that are far behind aren't counted one by one
-  const farBehind = sql`(select e."offset" from ${events} e where e.stream_id = s.id
+  const farBehind = sql`(select e."offset" from ${storedEvents(on)}
     order by e."offset" desc offset ${maxLag - 1}::integer limit 1)`
   return sql`(
     select coalesce(json_agg(json_build_object(
@@ -134,7 +134,7 @@ function consumersJson(on: Executor): SQL {
 
 /** A `ManagedConsumer` for the row `m` of managed_consumer. @param farBehind null unless the stream has too many events to count */
 function managedJson(on: Executor, farBehind: SQL): SQL {
-  const { events, readerStates } = on.tables
+  const { readerStates } = on.tables
   const start = sql`${qualified(on, 'next_event')}(s.id, 0::bigint)`
   const hasReset = sql`r.name = any (${qualified(on, 'rebuildable_consumers')}(s.id))`
   // only a running app clears a failure, and until then nobody should be asked to skip its event again
@@ -147,7 +147,7 @@ function managedJson(on: Executor, farBehind: SQL): SQL {
       where (n.stream_id, n.kind, n.tenant, n.name) = (${readerOfRow})), false),
     'hasReset', ${hasReset},
     'rebuildEvents', case when ${hasReset} and ${farBehind} is null then (
-      select count(*) from (select e.type from ${events} e where e.stream_id = s.id order by e."offset" limit ${maxLag}::integer) e
+      select count(*) from (select e.type from ${storedEvents(on)} order by e."offset" limit ${maxLag}::integer) e
       where m.o_types is null or e.type = any (m.o_types) or e.type like any (m.o_patterns)) end) end`
 }
 

@@ -1,14 +1,15 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { Db, Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
+import { storedEvents } from './stored-events.ts'
 
 /**
  * An SQL condition: whether a tenant has events, webhooks or consumers on the stream `s`. Otherwise, the stream doesn't
  * exist for the tenant's keys, because its name may tell something about others.
  */
 export function isUsedBy(on: Executor, tenant: string): SQL<boolean> {
-  const { events, offsets, webhooks } = on.tables
-  return sql`(exists (select from ${events} e where e.tenant = ${tenant}::text and e.stream_id = s.id)
+  const { offsets, webhooks } = on.tables
+  return sql`(exists (select from ${storedEvents(on)} and e.tenant = ${tenant}::text)
     or exists (select from ${webhooks} w where w.tenant = ${tenant}::text and w.stream_id = s.id)
     or exists (select from ${offsets} o where o.tenant = ${tenant}::text and o.stream_id = s.id))`
 }

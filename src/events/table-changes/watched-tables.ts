@@ -76,6 +76,7 @@ export async function listWatchedTables(on: Executor): Promise<WatchedTable[]> {
           select distinct json_array_elements_text(substring(e.data::text, ${missingPattern}::text)::json) from (
             select e.type, e.data from ${events} e
               where e.stream_id = (select s.id from ${streams} s where s.name = w.o_stream)
+                and e."offset" > (select s.starts_after from ${streams} s where s.name = w.o_stream)
               order by e."offset" desc limit 1000) e
             where starts_with(e.type, concat(w.o_name, '.')) and starts_with(e.data::text, '{"missing":[')))::text as watched
       from ${qualified(on, 'watched_tables')}() w join pg_catalog.pg_class c on c.oid = w.o_table::oid

@@ -31,6 +31,8 @@ export function streamTables(schema: PgSchema) {
       isTrimmed: boolean('is_trimmed').notNull().default(false),
       /** The highest offset among those events; null: none, or it wasn't recorded. */
       deletedThrough: bigint('deleted_through', { mode: 'number' }),
+      /** No event is at or below this offset, so searches begin here: see advance_start.sql. */
+      startsAfter: bigint('starts_after', { mode: 'number' }).notNull().default(0),
       /** AI agents may subscribe to the stream. */
       agents: boolean('agents').notNull().default(false),
       /** Changes with every change of the stream's event types; null: it never had any. */

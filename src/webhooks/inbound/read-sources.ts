@@ -98,6 +98,7 @@ function activity({ tables: { events, streams, sourceRejections } }: Db): SQL {
       select e.* from (
         select e."offset", e.type, e.published_at, e.headers, e.origin from ${events} e
         where e.stream_id = (select t.id from ${streams} t where t.name = s.stream) and ${condition}
+          and e."offset" > (select t.starts_after from ${streams} t where t.name = s.stream)
         order by e."offset" desc limit 1000) e
       where e.origin = concat('source:', s.name)
         or e.origin = 'unknown' and starts_with(e.headers::text, concat('{"source":"', s.name, '",'))

@@ -125,8 +125,9 @@ function requestsAreOld(db: Db, atOnce: boolean): SQL {
 }
 
 /** For each stream `s` with formats in code, the offset below which its events were trimmed. */
-function firstOffsets({ tables: { webhookFormats, events } }: Db): SQL {
-  return sql`(select f.stream_id, coalesce((select min(e."offset") from ${events} e where e.stream_id = f.stream_id),
+function firstOffsets({ tables: { webhookFormats, events, streams } }: Db): SQL {
+  return sql`(select f.stream_id, coalesce((select min(e."offset") from ${events} e where e.stream_id = f.stream_id
+        and e."offset" > (select t.starts_after from ${streams} t where t.id = f.stream_id)),
       ${Number.MAX_SAFE_INTEGER}::bigint) as first
     from ${webhookFormats} f group by f.stream_id) s`
 }

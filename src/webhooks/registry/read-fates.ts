@@ -137,9 +137,11 @@ function seenOffsets(db: Executor, state: string | undefined, count: number): SQ
     return sql`select d."offset" from webhook w cross join lateral ${rows(sql`and o.state = 'dead'`)} d`
   if (state === 'retrying')
     return sql`select d."offset" from webhook w cross join lateral ${rows(sql`and o.state = 'retrying'`)} d`
+  const isStored = sql`o.stream_id = w.stream_id
+    and o."offset" > (select t.starts_after from ${db.tables.streams} t where t.id = w.stream_id)`
   return sql`select s."offset" from webhook w cross join lateral (
-      ${newest(sql`${events} o where w.tenant is null and o.stream_id = w.stream_id`)}
-      union ${newest(sql`${events} o where o.tenant = w.tenant and o.stream_id = w.stream_id`)}
+      ${newest(sql`${events} o where w.tenant is null and ${isStored}`)}
+      union ${newest(sql`${events} o where o.tenant = w.tenant and ${isStored}`)}
       union ${rows(sql``)}
     ) s order by s."offset" desc limit ${count}::integer`
 }

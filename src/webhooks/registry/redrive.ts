@@ -11,6 +11,7 @@ import { noWebhook } from './get-webhook.ts'
 import { getFate } from './list-deliveries.ts'
 import type { DeliveryReader } from './read-content.ts'
 import { isWebhookId } from './webhook-id.ts'
+import { storedEvents } from '../../events/streams/stored-events.ts'
 
 const maxRetried = 5_000
 /** Limits the time that a step spends on counting. */
@@ -59,13 +60,14 @@ async function findDead(
   { since, until }: RedriveRange,
   most: number,
 ): Promise<{ which: SQL; count: number; until: string }> {
-  const { webhooks, deliveries, events } = on.tables
+  const { webhooks, deliveries, streams } = on.tables
   const from = since === undefined ? '-infinity' : dateText(since, 'since')
   const to = until === undefined ? 'infinity' : dateText(until, 'until')
   if (!isWebhookId(id)) throw noWebhook()
   const diedBefore = (time: SQL): SQL => sql`d.state = 'dead' and d.updated_at >= ${from}::timestamptz
     and d.updated_at < ${time} and d."offset" >= (
-      select e."offset" from ${events} e where e.stream_id = (select t.stream_id from t) order by e."offset" limit 1)`
+      select (select e."offset" from ${storedEvents(on)} order by e."offset" limit 1)
+      from ${streams} s where s.id = (select t.stream_id from t))`
   const [row] = await runQuery<{ count: number; until: string }>(
     on,
     // rounded up, because callers only keep milliseconds

@@ -167,6 +167,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('expire_events', 's', 0, 1, 10)
     await call('note_holds', 1, [1], ['x'], 1)
     await call('delete_events', 1, [], [])
+    await call('advance_start', 1)
     await call('owed_events', 1, [1], ['x'])
     await call('owed_events_2', 1, [1], ['x'], false)
     await call('release_holds', 1)

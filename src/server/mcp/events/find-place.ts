@@ -3,6 +3,7 @@ import type { Db } from '../../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../../postgres/db/run.ts'
 import type { View } from '../../http/tenant-view.ts'
 import { RpcError } from '../rpc-error.ts'
+import { storedEvents } from '../../../events/streams/stored-events.ts'
 
 /** The position to start from in a stream. */
 export interface Place {
@@ -72,9 +73,9 @@ async function readFacts(
   { stream, maxAgeMs, view: { tenant } }: PlaceRequest,
   cursor: number,
 ): Promise<Facts> {
-  const { streams, events, installation } = db.tables
+  const { streams, installation } = db.tables
   // for a tenant, only its own events: it must not learn about those of others
-  const own = sql`${events} e where e.stream_id = s.id ${tenant === null ? sql`` : sql`and e.tenant = ${tenant}::text`}`
+  const own = sql`${storedEvents(db)} ${tenant === null ? sql`` : sql`and e.tenant = ${tenant}::text`}`
   const ageMs = ageOf(maxAgeMs)
   const floor =
     ageMs === null
