@@ -3,8 +3,8 @@ import { ringMs } from '../doorbell/ring-doorbell.ts'
 import { tryRing, type DoorbellTarget, type RingPorts } from '../doorbell/try-ring.ts'
 import { longestPauseMs, mergeWakes } from './merge-wakes.ts'
 
-/** For this long after a forwarder has said that it listens, publishes share rings. */
-const trustMs = 1_000
+/** For this long after a forwarder has said that it listens, publishes share rings. The first after a pause never waits. */
+const trustMs = 10_000
 /** A publish may wait a pause for its ring, and another to learn the outcome. With both, it gives up no later than with a ring of its own. */
 const sharedRingMs = ringMs - 2 * longestPauseMs
 

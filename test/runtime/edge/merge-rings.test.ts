@@ -55,9 +55,9 @@ it.each(['sleeping', 'polling', 'degraded', 'refusing'])(
   },
 )
 
-it('N6: after a quiet second, in which it may have gone to sleep, each publish rings at once', async () => {
+it('N6: after ten quiet seconds, in which it may have gone to sleep, each publish rings at once', async () => {
   const { clock, forwarder, burst } = await besideForwarder()
-  await clock.advance(1_000)
+  await clock.advance(10_000)
   await Promise.all(burst())
   expect(forwarder.bodies).toHaveLength(6)
 })
