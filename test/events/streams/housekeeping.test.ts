@@ -109,7 +109,11 @@ describe('housekeeping', () => {
 
   it('goes on without a rest if its time runs out while it deletes', async () => {
     start()
-    await publishEvents(db, stream, Array(1000).fill({ type: 't', dataText: '1' }))
+    await publishEvents(
+      db,
+      stream,
+      Array.from({ length: 1000 }, () => ({ type: 't', dataText: '1' })),
+    )
     const offsets = await publish({ count: 1 })
     const { now } = clock
     // the first step takes a minute
