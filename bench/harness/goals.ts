@@ -177,6 +177,15 @@ export const goals: readonly Goal[] = [
     figure('P115', 'as above, needless requests', `bad-day-${id}`, 'unexplained', 0),
   ]),
   figure('P116', 'as above, its memory', 'bad-day-catch-up', 'rss', 256),
+  figure(
+    'P130',
+    "finding a stream's start, with the oldest fifth of a million deleted",
+    'retention-start',
+    'start',
+    20,
+  ),
+  figure('P131', 'rings of a Worker, at 30 events a second', 'worker-rings', 'rings', 0.3),
+  { ...figure('P132', "an isolate's first publish", 'worker-first', 'cpu', 2), against: ['bare'] },
   ...Object.entries({ '10s': '10 s', '20min': '20 minutes' }).flatMap(([id, time]) => [
     figure('P117', `down for ${time}: the next event of a waiting key`, `delays-down-${id}`, 'next', 2),
     figure('P117', "as above, the backlog's start", `delays-down-${id}`, 'backlog', 2),

@@ -22,8 +22,10 @@ import { loneEvent } from './lone-event.ts'
 import { memory } from './memory.ts'
 import { publish } from './publish.ts'
 import { queues } from './queues.ts'
+import { retention } from './retention.ts'
 import { serverless } from './serverless.ts'
 import { farSteps, steps } from './steps.ts'
+import { workerCosts } from './worker-costs.ts'
 import { workerProcesses } from './worker-processes.ts'
 import { tables } from './tables.ts'
 
@@ -37,6 +39,7 @@ export const parts: readonly Part[] = [
   installedWeight,
   publish,
   tables,
+  retention,
   consumersPart,
   internetPart,
   formatsPart,
@@ -52,6 +55,7 @@ export const parts: readonly Part[] = [
   workerProcesses,
   serverless,
   drainInstructions,
+  workerCosts,
   steps,
   farSteps,
   costs,

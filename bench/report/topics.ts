@@ -32,7 +32,7 @@ export const comparisons: Record<string, Row[]> = {
 export const topics: Record<string, string[]> = {
   transactions: ['installed-transactions', 'commits'],
   requests: ['installed-webhooks', 'lone-event'],
-  events: ['publish', 'tables'],
+  events: ['publish', 'tables', 'retention'],
   consumers: ['consumers'],
   internet: ['internet', 'formats'],
   webhooks: ['delivery', 'latency', 'fan-out', 'customers', 'memory'],
@@ -40,7 +40,7 @@ export const topics: Record<string, string[]> = {
   delays: ['delays'],
   queues: ['queues', 'bursts'],
   jobs: ['worker-processes', 'steps', 'far-steps', 'installed-weight'],
-  serverless: ['serverless', 'drain-instructions'],
+  serverless: ['serverless', 'drain-instructions', 'worker-costs'],
 }
 
 /** Rows of those tables that have no goal. */
@@ -48,6 +48,9 @@ export const furtherRows: readonly Row[] = [
   row('a business transaction of pg with `send`, 20 ms away behind a pooler', 'tx-send-far'),
   row('as above, with `publish`', 'tx-publish-far'),
   row('a lone event, from publish to receipt', 'webhooks-lone', 'p50'),
+  row('as above, its first 100 events', 'retention-start', 'page'),
+  row('retention deletes events of 2 KB, of 1,000 customers', 'retention-rate', 'cpu'),
+  row('as above, with the start of workerd and of the isolate', 'worker-first', 'all'),
   row('the very first start, at 50,000 customers', 'first-start-50000', 'buffers'),
   ...['listening', 'polling'].flatMap((mode) => [
     row(`${mode}: the delay of healthy customers`, `bad-day-${mode}`, 'p50'),
