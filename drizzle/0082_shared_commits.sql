@@ -7,6 +7,8 @@ CREATE TABLE "millrace"."left_wakes" (
 	"seen" text
 );
 --> statement-breakpoint
+ALTER TABLE "millrace"."streams" ADD COLUMN "starts_after" bigint DEFAULT 0 NOT NULL;
+--> statement-breakpoint
 CREATE INDEX "left_wakes_transaction" ON "millrace"."left_wakes" USING btree ("transaction_id");
 --> statement-breakpoint
 -- From drizzle/functions/base/relay_offer_ms.sql
@@ -119,6 +121,142 @@ BEGIN
 END
 $$;
 --> statement-breakpoint
+-- From drizzle/functions/events/next_event.sql
+-- The offset of a stream's first event after p_after; null: it has none.
+CREATE OR REPLACE FUNCTION "millrace"."next_event"(p_stream_id integer, p_after bigint) RETURNS bigint
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off AS $$
+BEGIN
+  RETURN (
+    SELECT e."offset" FROM "millrace"."events" e
+      WHERE e.stream_id = p_stream_id AND e."offset" > greatest(p_after, (SELECT s.starts_after FROM "millrace"."streams" s WHERE s.id = p_stream_id))
+      ORDER BY e."offset" LIMIT 1);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/readers/advance_start.sql
+-- Moves a stream's `starts_after` past the events that were deleted at its start. Their index entries stay until a vacuum, and every
+-- search from offset 0 would read them.
+--
+-- No event may appear at or below that offset later. So the order matters: the row's lock keeps import_events out, the horizon stays
+-- below open publishes, and only then does a new snapshot look for the first event. If that isn't possible, the next deletion catches up.
+CREATE OR REPLACE FUNCTION "millrace"."advance_start"(p_stream_id integer) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_start bigint;
+BEGIN
+  SELECT s.deleted_through INTO v_start FROM "millrace"."streams" s
+    WHERE s.id = p_stream_id AND current_setting('transaction_isolation') IN ('read committed', 'read uncommitted')
+    FOR NO KEY UPDATE SKIP LOCKED;
+  IF FOUND THEN
+    v_start := least(v_start, ("millrace"."horizon"(p_stream_id)).o_horizon);
+    v_start := least(v_start, "millrace"."next_event"(p_stream_id, 0) - 1);
+    UPDATE "millrace"."streams" s SET starts_after = v_start WHERE s.id = p_stream_id AND s.starts_after < v_start;
+  END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/events/highest_offset.sql
+-- The highest offset in this database, in events and in saved positions of readers and webhooks. It is never higher
+-- than the last one taken from the sequence, unless the sequence was left behind.
+CREATE OR REPLACE FUNCTION "millrace"."highest_offset"() RETURNS bigint
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off
+SET enable_sort = off SET enable_incremental_sort = off AS $$
+BEGIN
+  RETURN (SELECT coalesce(max(a."offset"), 0) FROM (
+    SELECT greatest(s.starts_after, (SELECT max(e."offset") FROM "millrace"."events" e WHERE e.stream_id = s.id)) AS "offset"
+      FROM "millrace"."streams" s
+    UNION ALL SELECT max(o."offset") FROM "millrace"."offsets" o
+    UNION ALL SELECT max(t."offset") FROM "millrace"."job_triggers" t
+    UNION ALL SELECT max(h.horizon) FROM "millrace"."horizon_marks" h
+    UNION ALL SELECT max(r.through) FROM "millrace"."routed_streams" r
+    UNION ALL
+    SELECT max(greatest(w."offset", (w.settled ->> 'to')::bigint, (w.settled -> 'done' ->> -1)::bigint)) FROM "millrace"."webhooks" w
+    UNION ALL (
+      -- Most webhooks have no failed delivery, and a few have very many. So this reads the index backwards, a few rows at a
+      -- time, and skips the rest of the last webhook's.
+      WITH RECURSIVE page (webhook_id, "offset") AS (
+        (SELECT d.webhook_id, d."offset" FROM "millrace"."deliveries" d ORDER BY d.webhook_id DESC, d."offset" DESC LIMIT 1)
+        UNION ALL
+        SELECT n.* FROM page p CROSS JOIN LATERAL (
+          SELECT min(d.webhook_id), max(d."offset") FROM (
+            SELECT d.webhook_id, d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id < p.webhook_id
+              ORDER BY d.webhook_id DESC, d."offset" DESC LIMIT 16) d) n
+          WHERE p.webhook_id IS NOT NULL)
+      SELECT max(p."offset") FROM page p)
+  ) a);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/events/continue_offsets.sql
+-- Makes sure that no offset is used twice, and that new offsets are higher than any that a reader has passed. After
+-- a failover that lost the last commits, in a restored copy, or after a logical migration, the sequence can be too
+-- low. So every session calls this before its first publish: if the server has a history that the installation
+-- doesn't know yet, new offsets start a million above the highest one that is saved anywhere. The row's lock makes
+-- other sessions wait, so nobody takes offsets in the meantime. continue_sequences does the same for all other numbers.
+--
+-- With p_repair, it also checks if the history is the same, in case the sequence or tables were restored by hand.
+-- Then others may be publishing, and raise_offsets waits for them. Returns the last offset before the gap that it
+-- created, and the last one in it; null if there was no need for one.
+CREATE OR REPLACE FUNCTION "millrace"."continue_offsets"(
+  p_repair boolean,
+  OUT o_after bigint,
+  OUT o_through bigint
+)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_history text := "millrace"."server_history"();
+  v_known text;
+  v_last bigint;
+  v_gap bigint;
+BEGIN
+  SELECT i.server_history INTO v_known FROM "millrace"."installation" i;
+  -- before the history is stored, because that tells other sessions that all sequences have jumped
+  PERFORM "millrace"."continue_sequences"(p_repair OR v_known <> v_history);
+  IF v_known <> v_history OR (p_repair AND "millrace"."highest_offset"() > "millrace"."last_offset"()) THEN
+    SELECT i.server_history INTO v_known FROM "millrace"."installation" i FOR UPDATE;
+    v_last := "millrace"."last_offset"();
+    v_gap := greatest("millrace"."highest_offset"() - v_last, 0);
+    IF v_known <> v_history THEN
+      o_through := v_last + v_gap + 1000000;
+      PERFORM setval('"millrace"."event_offset"', o_through);
+    ELSIF v_gap > 0 THEN
+      SELECT r.o_through INTO o_through FROM "millrace"."raise_offsets"(v_last + v_gap) r;
+    END IF;
+    IF o_through IS NOT NULL THEN
+      o_after := v_last;
+      -- a move leaves the sequence behind, but loses none of the events that readers have passed
+      UPDATE "millrace"."installation" SET gap_through = o_through, gap_at = clock_timestamp(),
+        gap_after = greatest(o_after, (SELECT max(h.horizon) FROM "millrace"."horizon_marks" h),
+          (SELECT max((SELECT max(e."offset") FROM "millrace"."events" e WHERE e.stream_id = s.id)) FROM "millrace"."streams" s)),
+        server_history = CASE WHEN server_history IS NOT NULL THEN v_history END,
+        -- a standby's sequence is a little ahead, which assert_resident would take for a move
+        placement_change = coalesce(pg_sequence_last_value('"millrace"."placement_change"'), 0)
+        WHERE singleton = 1;
+    END IF;
+  END IF;
+  IF p_repair THEN
+    PERFORM "millrace"."mark_sequences"();
+    -- events that were put back by hand
+    UPDATE "millrace"."streams" t SET starts_after = 0 WHERE t.id = ANY (ARRAY(
+      SELECT s.id FROM "millrace"."streams" s WHERE s.starts_after > 0 AND s.starts_after >= (
+          SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = s.id ORDER BY e."offset" LIMIT 1)
+        FOR NO KEY UPDATE SKIP LOCKED));
+  END IF;
+  PERFORM set_config(btrim('"millrace"', '"') || '.offsets', 'continued', false);
+END
+$$;
+
+REVOKE ALL ON FUNCTION "millrace"."continue_offsets"(boolean) FROM PUBLIC;
+--> statement-breakpoint
 -- From drizzle/functions/base/wake_stream.sql
 -- Notifies readers that a stream may have new events. Sent when the transaction commits.
 --
@@ -212,6 +350,60 @@ LANGUAGE sql VOLATILE AS $$
     ELSE "millrace"."wake_stream"(p_id)::pg_catalog.text
   END OPERATOR(pg_catalog.||) CASE WHEN p_waker OPERATOR(pg_catalog.=) 'relay'
     THEN coalesce(pg_catalog.current_setting(pg_catalog.btrim('"millrace"', '"') OPERATOR(pg_catalog.||) '.crowded', true), '') ELSE '' END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/jobs/route_to_jobs_2.sql
+-- Creates the messages for new events, one page for each trigger. Calls don't wait for each other. It leaves the events
+-- of a trigger with a `routing` to the app: see offer_events.
+--
+-- o_more: call again. o_held: an open transaction or another call holds back some events, and may wake nobody. o_horizons: see fill_backlog_2.
+CREATE OR REPLACE FUNCTION "millrace"."route_to_jobs_2"(OUT o_routed integer, OUT o_more boolean, OUT o_held boolean, OUT o_horizons jsonb)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off AS $$
+DECLARE
+  v_trigger record;
+  v_page record;
+  v_stream_id integer;
+  v_horizon bigint;
+BEGIN
+  IF current_setting('transaction_isolation') NOT IN ('read committed', 'read uncommitted') THEN
+    RAISE EXCEPTION 'events are routed at READ COMMITTED only' USING ERRCODE = 'MR001';
+  END IF;
+  o_routed := 0;
+  o_more := false;
+  o_held := false;
+  o_horizons := '{}';
+  FOR v_trigger IN
+    SELECT t.stream_id, t.queue_id, t.routing, t.consumer, t AS whole, h.head FROM "millrace"."job_triggers" t
+      CROSS JOIN LATERAL (
+        SELECT e."offset" AS head FROM "millrace"."events" e WHERE e.stream_id = t.stream_id AND e."offset" > t."offset" ORDER BY e."offset" DESC LIMIT 1) h
+      WHERE t.retired_at IS NULL
+      ORDER BY t.stream_id, t.queue_id
+  LOOP
+    -- First the horizon, then newer snapshots for the events: so none up to the horizon is missed.
+    IF v_stream_id IS DISTINCT FROM v_trigger.stream_id THEN
+      v_stream_id := v_trigger.stream_id;
+      v_horizon := ("millrace"."horizon"(v_stream_id)).o_horizon;
+      o_horizons := o_horizons || jsonb_build_object(v_stream_id, v_horizon);
+    END IF;
+    IF v_trigger.consumer IS NOT NULL THEN
+      SELECT * INTO v_page FROM "millrace"."route_to_consumer"(v_stream_id, v_trigger.queue_id, v_horizon);
+    ELSIF v_trigger.routing IS NULL THEN
+      SELECT * INTO v_page FROM "millrace"."route_to_job"(v_stream_id, v_trigger.queue_id, v_horizon);
+    ELSE
+      SELECT 0 AS o_routed, "millrace"."skip_unwanted"(v_trigger.whole, v_horizon) AS o_more INTO v_page;
+      -- for a forwarder, which wakes the app
+      PERFORM "millrace"."wake_queue"(j.queue_id) FROM "millrace"."jobs" j
+        WHERE j.queue_id = v_trigger.queue_id AND (SELECT d.url FROM "millrace"."deployments" d WHERE d.id = j.deployment_id) IS NOT NULL;
+    END IF;
+    o_routed := o_routed + v_page.o_routed;
+    o_more := o_more OR coalesce(v_page.o_more, false);
+    o_held := o_held OR v_page.o_more IS NULL OR v_trigger.head > v_horizon;
+  END LOOP;
+END
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/base/send_left_wakes.sql
@@ -336,6 +528,543 @@ END $do$;
 
 -- A crash loses these rows, as it loses notifications. Vacuum doesn't shorten the file, because writers would wait for that.
 ALTER TABLE "millrace"."left_wakes" SET UNLOGGED, SET (vacuum_truncate = off), ENABLE ALWAYS TRIGGER "confirm_wake";
+--> statement-breakpoint
+-- From drizzle/functions/events/read_events.sql
+-- Reads a stream after an offset, up to the horizon. It returns the events in order. The last row has no type, and
+-- contains facts about the page: o_offset is the last offset taken in this database, and o_data is JSON:
+-- - `horizon`
+-- - `more`: whether the page ended before the stream did
+-- - `through`: how far a filtered read has checked, if the page contains everything that it found, otherwise 0
+-- - `held`: whether there are committed events above the horizon, held back by an open transaction. If that one
+--   rolls back, nobody is woken, so readers have to look again.
+--
+-- The page ends with the event at which the size of data and headers reaches p_max_bytes. Times are microseconds
+-- since 2000 in hex, as they are stored, because that is the fastest format to write and read.
+--
+-- It is VOLATILE, so each statement inside uses a new snapshot, and the SELECT sees every commit up to the horizon.
+-- At REPEATABLE READ and above, that isn't the case, so it raises an error.
+CREATE OR REPLACE FUNCTION "millrace"."read_events"(
+  p_stream text,
+  p_after bigint,
+  p_limit integer,
+  p_types text[],
+  p_type_patterns text[],
+  p_max_bytes bigint,
+  p_scan_limit integer
+)
+RETURNS TABLE (
+  o_offset bigint,
+  o_type text,
+  o_key text,
+  o_data text,
+  o_headers text,
+  o_published text,
+  o_tenant text
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off AS $$
+DECLARE
+  v_stream_id integer;
+  v_last bigint;
+  v_horizon bigint := 0;
+  v_held boolean := false;
+  v_filtered boolean := p_types IS NOT NULL OR p_type_patterns IS NOT NULL;
+  v_through bigint;
+  v_scanned bigint := 0;
+  v_more boolean := false;
+  v_rows integer := 0;
+  v_bytes bigint := 0;
+  v_loop boolean;
+  v_share bigint;
+  v_data json;
+  v_headers json;
+BEGIN
+  IF current_setting('transaction_isolation') NOT IN ('read committed', 'read uncommitted') THEN
+    RAISE EXCEPTION 'streams are read at READ COMMITTED only' USING ERRCODE = 'MR001';
+  END IF;
+  SELECT s.id, greatest(p_after, s.starts_after) INTO v_stream_id, p_after FROM "millrace"."streams" s WHERE s.name = p_stream;
+  IF v_stream_id IS NULL THEN
+    -- Not a horizon from last_offset(), because the stream may just be committing its first events.
+    v_last := "millrace"."last_offset"();
+  ELSE
+    -- steps 1 and 2
+    SELECT h.o_last, h.o_horizon INTO v_last, v_horizon FROM "millrace"."horizon"(v_stream_id) h;
+    -- step 3
+    v_through := v_horizon;
+    IF v_horizon < v_last THEN
+      v_held := EXISTS (
+        SELECT 1 FROM "millrace"."events" e
+          WHERE e.stream_id = v_stream_id AND e."offset" > greatest(v_horizon, p_after));
+    END IF;
+    -- A filter that matches few events must not scan millions of them in one call.
+    IF v_filtered THEN
+      SELECT coalesce(max(s."offset"), 0), count(*) >= p_scan_limit INTO v_scanned, v_more
+        FROM (
+          SELECT e."offset" FROM "millrace"."events" e
+            WHERE e.stream_id = v_stream_id AND e."offset" > p_after AND e."offset" <= v_horizon
+            ORDER BY e."offset"
+            LIMIT p_scan_limit
+        ) s;
+      v_through := v_scanned;
+    END IF;
+
+    -- step 4. Most pages are far too small to reach the limit, because no event has more than its share of
+    -- p_max_bytes. The size of an event is only known without reading it if it isn't compressed, because a few
+    -- bytes can become a hundred times as many. For a few events, the check isn't worth it.
+    v_loop := v_through - p_after <= 100;
+    IF NOT v_loop THEN
+      v_share := p_max_bytes / greatest(p_limit, 1);
+      v_loop := EXISTS (
+        SELECT 1
+          FROM (
+            SELECT e.data, e.headers FROM "millrace"."events" e
+              WHERE e.stream_id = v_stream_id AND e."offset" > p_after AND e."offset" <= v_through
+                AND (NOT v_filtered OR e.type = ANY (p_types) OR e.type LIKE ANY (p_type_patterns))
+              ORDER BY e."offset"
+              LIMIT p_limit
+          ) s
+          WHERE pg_column_size(s.data) >= v_share OR pg_column_compression(s.data) IS NOT NULL
+            OR s.headers IS NOT NULL AND (
+              pg_column_size(s.data) + pg_column_size(s.headers) >= v_share
+              OR pg_column_compression(s.headers) IS NOT NULL));
+    END IF;
+    IF NOT v_loop THEN
+      RETURN QUERY
+        SELECT e."offset", e.type, e.key, e.data::text, e.headers::text, encode(timestamptz_send(e.published_at), 'hex'),
+            e.tenant
+          FROM "millrace"."events" e
+          WHERE e.stream_id = v_stream_id AND e."offset" > p_after AND e."offset" <= v_through
+            AND (NOT v_filtered OR e.type = ANY (p_types) OR e.type LIKE ANY (p_type_patterns))
+          ORDER BY e."offset"
+          LIMIT p_limit;
+      GET DIAGNOSTICS v_rows = ROW_COUNT;
+    ELSE
+      -- A loop, so that it only decompresses as many events as the page can hold.
+      FOR o_offset, o_type, o_key, v_data, v_headers, o_published, o_tenant IN
+        SELECT e."offset", e.type, e.key, e.data, e.headers, encode(timestamptz_send(e.published_at), 'hex'), e.tenant
+          FROM "millrace"."events" e
+          WHERE e.stream_id = v_stream_id AND e."offset" > p_after AND e."offset" <= v_through
+            AND (NOT v_filtered OR e.type = ANY (p_types) OR e.type LIKE ANY (p_type_patterns))
+          ORDER BY e."offset"
+          LIMIT p_limit
+      LOOP
+        o_data := v_data;
+        o_headers := v_headers;
+        RETURN NEXT;
+        v_rows := v_rows + 1;
+        v_bytes := v_bytes + octet_length(o_data) + coalesce(octet_length(o_headers), 0);
+        EXIT WHEN v_bytes >= p_max_bytes;
+      END LOOP;
+    END IF;
+    IF v_rows >= p_limit OR v_bytes >= p_max_bytes THEN
+      v_more := true;
+      v_scanned := 0;
+    END IF;
+  END IF;
+
+  o_offset := v_last;
+  o_type := NULL;
+  o_key := NULL;
+  o_data := json_build_object('horizon', v_horizon, 'through', v_scanned, 'more', v_more, 'held', v_held);
+  o_headers := NULL;
+  o_published := NULL;
+  o_tenant := NULL;
+  RETURN NEXT;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/readers/tidy_deliveries.sql
+-- Checks about p_limit deliveries after p_position for events that are gone. It deletes their dead letters after 30 days. Their retries
+-- become dead letters if the webhook is stopped, because then no worker does that. Like a seek, this publishes no `webhook.exhausted`.
+-- o_position is null at the end of the table.
+--
+-- It only reads deliveries below a stream's first event, or among the events that retention has left for a reader.
+CREATE OR REPLACE FUNCTION "millrace"."tidy_deliveries"(p_position text[], p_limit integer, OUT o_position text[], OUT o_removed integer)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_id text := coalesce(p_position[1], '');
+  v_after bigint := p_position[2];
+  v_left integer := p_limit;
+  v_webhook record;
+  v_page record;
+  v_count integer;
+  -- each takes several statements, with its webhook locked
+  v_may_give_up integer := p_limit / 10;
+  v_row record;
+BEGIN
+  o_removed := 0;
+  WHILE v_left > 0 LOOP
+    IF v_after IS NULL THEN
+      v_id := (SELECT d.webhook_id FROM "millrace"."deliveries" d WHERE d.webhook_id > v_id ORDER BY d.webhook_id, d."offset" LIMIT 1);
+      IF v_id IS NULL THEN
+        RETURN;
+      END IF;
+    END IF;
+    SELECT w.stream_id, greatest((SELECT upper(h.offsets) FROM "millrace"."held_ranges" h WHERE h.stream_id = w.stream_id), coalesce((
+        SELECT e."offset" FROM "millrace"."events" e
+          WHERE e.stream_id = w.stream_id AND e."offset" > (SELECT s.starts_after FROM "millrace"."streams" s WHERE s.id = w.stream_id)
+          ORDER BY e."offset" LIMIT 1), 9223372036854775807)) AS below
+      INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = v_id;
+    SELECT count(*), max(d."offset") AS last,
+        array_agg(d."offset") FILTER (WHERE d.is_gone AND d.state = 'dead') AS dead,
+        array_agg(d."offset") FILTER (WHERE d.is_gone AND d.state <> 'dead') AS waiting INTO v_page
+      FROM (
+        SELECT d."offset", d.state, (SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = v_webhook.stream_id AND e."offset" = d."offset") IS NULL AS is_gone
+          FROM "millrace"."deliveries" d
+          WHERE d.webhook_id = v_id AND d."offset" > coalesce(v_after, -9223372036854775807) AND d."offset" < v_webhook.below
+          ORDER BY d."offset" LIMIT v_left) d;
+    IF v_page.dead IS NOT NULL THEN
+      DELETE FROM "millrace"."deliveries" d WHERE d.ctid = ANY (ARRAY(
+        SELECT o.ctid FROM "millrace"."deliveries" o
+          WHERE o.webhook_id = v_id AND o."offset" = ANY (v_page.dead) AND o.state = 'dead' AND o.updated_at < now() - interval '720 hours'
+          ORDER BY o."offset" FOR UPDATE SKIP LOCKED));
+      GET DIAGNOSTICS v_count = ROW_COUNT;
+      o_removed := o_removed + v_count;
+    END IF;
+    -- an erasure locks deliveries before their webhook, so it could deadlock with this
+    PERFORM FROM "millrace"."webhooks" w
+      WHERE v_page.waiting IS NOT NULL AND w.id = v_id AND (w.state <> 'active' OR w.suspended) AND (w.lease_until > now()) IS NOT TRUE
+        AND (SELECT t.erasing_since FROM "millrace"."tenants" t WHERE t.name = w.tenant) IS NULL
+      FOR UPDATE SKIP LOCKED;
+    IF FOUND THEN
+      FOR v_row IN
+        SELECT d."offset" FROM "millrace"."deliveries" d
+          WHERE d.webhook_id = v_id AND d."offset" = ANY (v_page.waiting) AND d.state || '' <> 'dead' ORDER BY d."offset" FOR UPDATE SKIP LOCKED
+      LOOP
+        PERFORM "millrace"."give_up_delivery"(v_id, v_row."offset", false, 1);
+        UPDATE "millrace"."deliveries" d SET last_error = 'the event was trimmed from the stream before it could be delivered',
+            last_status = NULL, last_answer = NULL, answer_attempt_id = NULL
+          WHERE d.webhook_id = v_id AND d."offset" = v_row."offset";
+        v_may_give_up := v_may_give_up - 1;
+        IF v_may_give_up <= 0 THEN
+          o_position := ARRAY[v_id, v_row."offset"::text];
+          RETURN;
+        END IF;
+      END LOOP;
+    END IF;
+    v_after := CASE WHEN v_page.count = v_left THEN v_page.last END;
+    v_left := v_left - greatest(v_page.count, 5);
+  END LOOP;
+  o_position := ARRAY[v_id, v_after::text];
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/readers/forget_failed_events.sql
+-- Deletes up to p_limit rows of `failed_events` whose events no delivery, attempt or notice can quote any more. Returns whether
+-- there may be more. A row whose event still has a delivery is checked again after another 31 days.
+CREATE OR REPLACE FUNCTION "millrace"."forget_failed_events"(p_limit integer) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  -- a row stands for what is written in the day after it, too
+  v_before CONSTANT timestamptz := least(now() - interval '720 hours', (SELECT min(a.at) FROM "millrace"."attempts" a), (
+    SELECT e.published_at FROM "millrace"."streams" s CROSS JOIN LATERAL (
+        SELECT e.published_at FROM "millrace"."events" e WHERE e.stream_id = s.id AND e."offset" > s.starts_after ORDER BY e."offset" LIMIT 1) e
+      WHERE s.name = 'millrace.webhooks'
+  )) - interval '25 hours';
+  v_kept record;
+BEGIN
+  WITH gone AS (
+    DELETE FROM "millrace"."failed_events" f WHERE f.ctid = ANY (ARRAY(
+      SELECT o.ctid FROM "millrace"."failed_events" o WHERE o.at < v_before ORDER BY o.at LIMIT p_limit FOR UPDATE SKIP LOCKED))
+      RETURNING f.*
+  )
+  SELECT (SELECT count(*) FROM gone) AS count, array_agg(g.stream_id) AS stream_ids, array_agg(g."offset") AS offsets,
+      array_agg(g.tenant) AS tenants INTO v_kept
+    FROM gone g WHERE (
+      SELECT true FROM "millrace"."webhooks" w
+        WHERE w.stream_id = g.stream_id AND w.tenant IS NULL
+          AND (SELECT true FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" = g."offset")
+        ORDER BY "millrace"."format_key"(w.stream_id, w.format), w.tenant LIMIT 1);
+  PERFORM "millrace"."note_failed_events"(v_kept.stream_ids, v_kept.offsets, v_kept.tenants);
+  RETURN v_kept.count >= p_limit;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/events/unread_events.sql
+-- The one definition of unread (U1): an event is unread by a reader if it is stored, matches the reader's tenant and types, and the
+-- reader isn't done with it. A webhook is done with a dead letter, but not with a delivery that waits for a retry.
+--
+-- o_offsets has the first p_limit unread events in order, and o_since says when the first was published. o_untried and
+-- o_untried_since are about the first one whose delivery hasn't failed or been blocked.
+--
+-- With a limit, the search is limited too, and what it doesn't reach counts as unread. Without one, pass a short range.
+CREATE OR REPLACE FUNCTION "millrace"."unread_events"(
+  p_stream_id integer,
+  p_kind text,
+  p_tenant text,
+  p_name text,
+  p_limit bigint,
+  p_after bigint DEFAULT 0,
+  p_through bigint DEFAULT 9223372036854775807,
+  OUT o_offsets bigint[],
+  OUT o_since timestamptz,
+  OUT o_untried bigint,
+  OUT o_untried_since timestamptz
+)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_searched CONSTANT bigint := CASE WHEN p_limit IS NOT NULL THEN greatest(p_limit, 10000) END;
+  v_reader record;
+  v_after bigint;
+  v_failed bigint[];
+  v_more bigint[];
+BEGIN
+  o_offsets := '{}';
+  FOR v_reader IN SELECT * FROM "millrace"."find_reader"(p_stream_id, p_kind, p_tenant, p_name) LOOP
+    v_after := greatest(p_after, v_reader.o_offset, (SELECT s.starts_after FROM "millrace"."streams" s WHERE s.id = p_stream_id));
+    v_failed := ARRAY(
+      SELECT d."offset" FROM "millrace"."deliveries" d
+        WHERE p_kind = 'webhook' AND d.webhook_id = p_name AND d."offset" > v_after AND d."offset" <= p_through
+        ORDER BY d."offset" LIMIT CASE WHEN p_limit IS NOT NULL THEN 500 END);
+    -- Up to here, the indexes are enough. Only a reader with types needs the rows.
+    v_more := ARRAY(
+      SELECT e."offset" FROM (
+        SELECT e."offset", row_number() OVER (ROWS UNBOUNDED PRECEDING) AS place FROM (
+          (SELECT e."offset" FROM "millrace"."events" e
+            WHERE p_tenant = '' AND e.stream_id = p_stream_id AND e."offset" > v_after AND e."offset" <= p_through
+            ORDER BY e."offset")
+          UNION ALL
+          -- ANY and ORDER BY choose the index of tenants
+          (SELECT e."offset" FROM "millrace"."events" e
+            WHERE p_tenant <> '' AND e.tenant = ANY (ARRAY[p_tenant]) AND e.stream_id = p_stream_id
+              AND e."offset" > v_after AND e."offset" <= p_through
+            ORDER BY e.tenant, e."offset")) e) e
+        WHERE (e."offset" <= v_reader.o_to AND e."offset" <> ALL (v_reader.o_open)) IS NOT TRUE
+          AND (e."offset" IN (SELECT unnest(v_reader.o_done || v_failed))) IS NOT TRUE
+          AND CASE WHEN v_reader.o_types IS NULL OR e.place > v_searched THEN true ELSE (
+            SELECT t.type = ANY (v_reader.o_types) OR t.type LIKE ANY (v_reader.o_patterns) FROM "millrace"."events" t
+              WHERE t.stream_id = p_stream_id AND t."offset" = e."offset") END
+        LIMIT p_limit);
+    o_untried := least(o_untried, v_more[1]);
+    IF o_offsets = '{}' THEN
+      o_offsets := v_more;
+    ELSE
+      o_offsets := ARRAY(SELECT DISTINCT o FROM unnest(o_offsets || v_more) AS o ORDER BY o LIMIT p_limit);
+    END IF;
+  END LOOP;
+  IF p_kind = 'webhook' THEN
+    v_more := ARRAY(
+      SELECT d."offset" FROM (
+        SELECT d."offset" FROM (
+          (SELECT d."offset" FROM "millrace"."deliveries" d
+            WHERE p_limit IS NULL AND d.webhook_id = p_name AND d."offset" > p_after AND d."offset" <= p_through AND d.state || '' <> 'dead'
+            ORDER BY d."offset")
+          UNION ALL
+          -- this index has no dead letters to pass
+          (SELECT d."offset" FROM "millrace"."deliveries" d
+            WHERE p_limit IS NOT NULL AND d.webhook_id = p_name AND d.state <> 'dead'
+            ORDER BY d.unit, d."offset" LIMIT greatest(p_limit, 1000))) d
+          WHERE d."offset" > p_after AND d."offset" <= p_through ORDER BY d."offset" OFFSET 0) d
+        WHERE (SELECT true FROM "millrace"."events" e WHERE e.stream_id = p_stream_id AND e."offset" = d."offset")
+        LIMIT p_limit);
+    IF v_more <> '{}' THEN
+      o_offsets := ARRAY(SELECT DISTINCT o FROM unnest(o_offsets || v_more) AS o ORDER BY o LIMIT p_limit);
+    END IF;
+  END IF;
+  IF o_offsets <> '{}' THEN
+    o_since := (SELECT e.published_at FROM "millrace"."events" e WHERE e.stream_id = p_stream_id AND e."offset" = o_offsets[1]);
+    o_untried_since := CASE WHEN o_untried = o_offsets[1] THEN o_since ELSE (
+      SELECT e.published_at FROM "millrace"."events" e WHERE e.stream_id = p_stream_id AND e."offset" = o_untried) END;
+  END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/readers/delete_events.sql
+-- Deletes events that the caller has locked, and returns how many. Each reader that hasn't read some gets them as `missed` (U3), and
+-- the operator gets an alert: once until the reader moves, and at most once an hour. p_offsets is in order, and p_tenants has their
+-- tenants.
+--
+-- Agents are told, too. If an agent's oldest event is being retried, the agent has already passed it, and is told before its next event.
+CREATE OR REPLACE FUNCTION "millrace"."delete_events"(p_stream_id integer, p_offsets bigint[], p_tenants text[]) RETURNS integer
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_last CONSTANT bigint := p_offsets[cardinality(p_offsets)];
+  v_now CONSTANT timestamptz := clock_timestamp();
+  -- append lets only such roles publish alerts, and a role may have been granted no more than trims
+  v_may_alert CONSTANT boolean := has_table_privilege(
+    coalesce(nullif(current_setting('role'), 'none'), session_user), '"millrace"."webhooks"', 'UPDATE');
+  v_agents CONSTANT boolean := (SELECT s.agents FROM "millrace"."streams" s WHERE s.id = p_stream_id);
+  -- Retention locks rows of `reader_states` in no one order. So a trim keeps it out before it locks a row that both may need.
+  v_retention CONSTANT bigint := (SELECT "millrace"."key_lock"(0, E'\nretention ' || s.name) FROM "millrace"."streams" s WHERE s.id = p_stream_id);
+  v_losses record;
+  v_alerts json[] := '{}';
+BEGIN
+  IF v_last IS NULL THEN
+    RETURN 0;
+  END IF;
+  PERFORM pg_advisory_xact_lock_shared(v_retention) WHERE v_agents;
+  -- A rebuild has to know of every deletion (C4). So a trim waits for the row, and retention has locked it already.
+  UPDATE "millrace"."streams" s SET is_trimmed = true, deleted_through = v_last
+    WHERE s.id = p_stream_id AND coalesce(s.deleted_through, 0) < v_last;
+  -- locks the stream before its webhooks, in the same order as closing it to agents
+  UPDATE "millrace"."streams" s SET trimmed_through = v_last WHERE s.id = p_stream_id AND s.agents AND s.trimmed_through < v_last;
+  SELECT array_agg(o.o_kind) AS kinds, array_agg(o.o_tenant) AS tenants, array_agg(o.o_name) AS names, array_agg(o.o_offset) AS places,
+      array_agg(cardinality(o.o_offsets)) AS counts, array_agg(o.o_offsets[cardinality(o.o_offsets)]) AS lasts
+    INTO v_losses FROM "millrace"."owed_events_2"(p_stream_id, p_offsets, p_tenants, false) o;
+  IF v_losses.names IS NOT NULL THEN
+    PERFORM pg_advisory_xact_lock_shared(v_retention);
+    WITH noted AS (
+      INSERT INTO "millrace"."reader_states" AS r (
+          stream_id, kind, tenant, name, missed, missed_lately, missed_through, missed_at, loss_reported_offset, loss_reported_at)
+        SELECT p_stream_id, l.kind, l.tenant, l.name, l.count, l.count, l.last, v_now, l.place,
+            -- the consumers of tenants aren't the operator's concern
+            CASE WHEN v_may_alert AND (l.kind <> 'consumer' OR l.tenant = '') THEN v_now END
+          FROM unnest(v_losses.kinds, v_losses.tenants, v_losses.names, v_losses.places, v_losses.counts, v_losses.lasts)
+            AS l (kind, tenant, name, place, count, last)
+          ORDER BY l.kind, l.tenant, l.name
+        ON CONFLICT (stream_id, kind, tenant, name) DO UPDATE
+          SET missed = r.missed + excluded.missed, missed_at = v_now, missed_through = greatest(r.missed_through, excluded.missed_through),
+            missed_lately = excluded.missed + CASE WHEN excluded.loss_reported_offset < r.missed_through THEN r.missed_lately ELSE 0 END,
+            (loss_reported_offset, loss_reported_at) = (
+              SELECT CASE WHEN a.is_due THEN excluded.loss_reported_offset ELSE r.loss_reported_offset END,
+                  CASE WHEN a.is_due THEN v_now ELSE r.loss_reported_at END
+                FROM (SELECT excluded.loss_reported_at IS NOT NULL AND (r.loss_reported_at IS NULL
+                  OR r.loss_reported_offset <> excluded.loss_reported_offset AND r.loss_reported_at <= v_now - interval '1 hour') AS is_due) a)
+        RETURNING r.kind, r.tenant, r.name, r.missed, r.loss_reported_at
+    )
+    SELECT coalesce(array_agg("millrace"."reader_alert"(p_stream_id, n.kind, n.name, 'missed', v_now, n.missed)), '{}')
+      INTO v_alerts FROM noted n
+      -- the subquery sees the row as it was
+      WHERE CASE WHEN n.loss_reported_at = v_now THEN v_now IS DISTINCT FROM (
+        SELECT r.loss_reported_at FROM "millrace"."reader_states" r
+          WHERE (r.stream_id, r.kind, r.tenant, r.name) = (p_stream_id, n.kind, n.tenant, n.name)) END;
+    UPDATE "millrace"."webhooks" w SET lost_through = greatest(w.lost_through, v_last, w."offset" + 1)
+      WHERE v_agents AND w.owner IS NOT NULL
+        AND w.id = ANY (ARRAY(SELECT l.name FROM unnest(v_losses.kinds, v_losses.names) AS l (kind, name) WHERE l.kind = 'webhook'));
+  END IF;
+  DELETE FROM "millrace"."events" e WHERE e.stream_id = p_stream_id AND e."offset" = ANY (p_offsets);
+  PERFORM "millrace"."append_alerts"(array_fill('reader.behind'::text, ARRAY[cardinality(v_alerts)]), v_alerts);
+  PERFORM "millrace"."advance_start"(p_stream_id);
+  RETURN cardinality(p_offsets);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/events/first_offsets.sql
+-- The offset of a tenant's oldest event in each stream that has any, by the stream's name. Trims and erasures delete the
+-- oldest events first, so this shows how far they have come.
+CREATE OR REPLACE FUNCTION "millrace"."first_offsets"(p_tenant text) RETURNS jsonb
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET jit = off AS $$
+BEGIN
+  RETURN (
+    SELECT coalesce(jsonb_object_agg(s.name, f."offset"), '{}') FROM "millrace"."streams" s CROSS JOIN LATERAL (
+      SELECT e."offset" FROM "millrace"."events" e WHERE e.tenant = p_tenant AND e.stream_id = s.id AND e."offset" > s.starts_after
+        ORDER BY e."offset" LIMIT 1) f);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/readers/expire_events.sql
+-- One step of a stream's retention: of the next p_limit events after p_after and up to p_through, it deletes those that nobody
+-- holds (U2). Pass 0 as p_after first, and then o_next until that is null. If another call is at the stream, this one does nothing.
+-- If a transaction has locked the stream's row, both results are null.
+--
+-- `held_ranges` says where all events that are left are held. They aren't read again until one of their holders changes, so a round
+-- doesn't cost more with their number (D4).
+CREATE OR REPLACE FUNCTION "millrace"."expire_events"(
+  p_stream text,
+  p_after bigint,
+  p_through bigint,
+  p_limit integer,
+  OUT o_deleted integer,
+  OUT o_next bigint
+)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_stream record;
+  v_known int8multirange;
+  v_checked int8multirange;
+  v_due int8multirange;
+  v_range int8range;
+  v_page record;
+  v_held bigint[] := '{}';
+  v_free record;
+BEGIN
+  PERFORM "millrace"."assert_caller"('"millrace"."expire_events"');
+  o_deleted := 0;
+  SELECT s.id, s.starts_after, i.database_name IS NOT NULL AS has_moves, i.home, CASE WHEN s.retain_count IS NULL
+      THEN clock_timestamp() - s.retain_age_ms::double precision * interval '1 millisecond' ELSE 'infinity' END AS before
+    INTO v_stream FROM "millrace"."streams" s CROSS JOIN "millrace"."installation" i WHERE s.name = p_stream;
+  IF NOT FOUND OR NOT pg_try_advisory_xact_lock("millrace"."key_lock"(0, E'\nretention ' || p_stream)) THEN
+    RETURN;
+  END IF;
+  v_known := coalesce((SELECT h.offsets FROM "millrace"."held_ranges" h WHERE h.stream_id = v_stream.id FOR UPDATE), '{}');
+  v_checked := v_known;
+  IF p_after = 0 THEN
+    v_checked := v_checked - "millrace"."release_holds"(v_stream.id);
+  END IF;
+  v_due := int8multirange(int8range(p_after + 1, p_through + 1)) - v_checked;
+  IF NOT isempty(v_due) THEN
+    v_range := (SELECT r FROM unnest(v_due) AS r LIMIT 1);
+    -- Events of a tenant that has moved here have low offsets, however new they are. During its move, its readers are elsewhere.
+    SELECT count(*), max(e."offset") AS last, avg(e.bytes)::bigint AS bytes,
+        array_agg(e."offset") FILTER (WHERE e.is_due) AS offsets, array_agg(e.tenant) FILTER (WHERE e.is_due) AS tenants
+      INTO v_page
+      FROM (
+        SELECT e."offset", e.tenant, 100 + pg_column_size(e.data) + coalesce(pg_column_size(e.headers), 0) AS bytes,
+            NOT v_stream.has_moves OR e.published_at < v_stream.before AND (e.tenant IS NULL OR NOT coalesce(
+              (SELECT p.away FROM "millrace"."placements" p WHERE p.tenant = e.tenant), NOT v_stream.home)) AS is_due
+          FROM "millrace"."events" e
+          WHERE e.stream_id = v_stream.id AND e."offset" >= greatest(lower(v_range), v_stream.starts_after + 1) AND e."offset" < upper(v_range)
+          ORDER BY e."offset" LIMIT p_limit) e;
+    IF v_page.count = p_limit THEN
+      v_range := int8range(lower(v_range), v_page.last + 1);
+    END IF;
+    IF v_page.offsets IS NOT NULL THEN
+      v_held := "millrace"."note_holds"(v_stream.id, v_page.offsets, v_page.tenants, v_page.bytes);
+      SELECT array_agg(e."offset") AS offsets, array_agg(e.tenant) AS tenants INTO v_free FROM (
+        SELECT e."offset", e.tenant FROM "millrace"."events" e
+          WHERE e.stream_id = v_stream.id AND e."offset" = ANY (ARRAY(SELECT unnest(v_page.offsets) EXCEPT SELECT unnest(v_held)))
+          ORDER BY e."offset" FOR UPDATE SKIP LOCKED) e;
+      -- delete_events would wait for the stream's row. A later round deletes them instead
+      PERFORM FROM "millrace"."streams" s WHERE s.id = v_stream.id AND v_free.offsets IS NOT NULL FOR NO KEY UPDATE SKIP LOCKED;
+      IF FOUND THEN
+        o_deleted := "millrace"."delete_events"(v_stream.id, v_free.offsets, v_free.tenants);
+      ELSIF v_free.offsets IS NOT NULL THEN
+        o_deleted := NULL;
+      END IF;
+    END IF;
+    IF o_deleted + cardinality(v_held) = v_page.count THEN
+      v_checked := v_checked + int8multirange(v_range);
+    END IF;
+    o_next := CASE WHEN o_deleted IS NOT NULL AND upper(v_range) < upper(v_due) THEN upper(v_range) - 1 END;
+  END IF;
+  IF NOT EXISTS (SELECT FROM "millrace"."reader_states" r WHERE r.stream_id = v_stream.id AND r.holds_from IS NOT NULL) THEN
+    DELETE FROM "millrace"."held_ranges" h WHERE h.stream_id = v_stream.id;
+  ELSIF v_checked <> v_known THEN
+    INSERT INTO "millrace"."held_ranges" (stream_id, offsets) VALUES (v_stream.id, v_checked)
+      ON CONFLICT (stream_id) DO UPDATE SET offsets = excluded.offsets;
+  END IF;
+END
+$$;
+
+REVOKE ALL ON FUNCTION "millrace"."expire_events"(text, bigint, bigint, integer) FROM PUBLIC;
 --> statement-breakpoint
 -- From drizzle/functions/jobs/note_worker.sql
 -- Writes the row of a process or of an app's drains (O1). src/admin/health/workers.ts describes p_worker. Returns false, and
@@ -585,6 +1314,182 @@ BEGIN
 END
 $$;
 --> statement-breakpoint
+-- From drizzle/functions/tenants/import_events.sql
+-- Inserts events of a tenant that is moving to this database, with their original offsets, times and texts. They
+-- come from the other database as JSON. Their data is a string, because nested JSON doesn't always stay byte for
+-- byte the same. Their idempotency keys are copied, too, so that a repeated publish still stores nothing. An empty
+-- origin means none; an earlier release sends no such field.
+CREATE OR REPLACE FUNCTION "millrace"."import_events"(p_tenant text, p_stream text, p_events text, p_keys text) RETURNS void
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET jit = off AS $$
+DECLARE
+  v_stream_id CONSTANT integer := "millrace"."ensure_stream"(p_stream);
+BEGIN
+  PERFORM "millrace"."assert_caller"('"millrace"."import_events"');
+  -- the tenant doesn't belong to this database yet: see refuse_elsewhere
+  PERFORM set_config('millrace.arriving', p_tenant, true);
+  -- These events may be older than the stream's start. The row stays locked, so advance_start can't pass them before they are visible.
+  UPDATE "millrace"."streams" s SET starts_after = 0 WHERE s.id = v_stream_id;
+  INSERT INTO "millrace"."events" (stream_id, "offset", type, key, data, headers, published_at, tenant, origin)
+    SELECT v_stream_id, e."offset", e.type, e.key, e.data::json, e.headers::json, e.published_at,
+        p_tenant, nullif(coalesce(e.origin, 'unknown'), '')
+      FROM json_to_recordset(p_events::json) AS e (
+        "offset" bigint, type text, key text, data text, headers text, published_at timestamptz, origin text);
+  INSERT INTO "millrace"."publish_keys" (stream_id, key, content_hash, tenant, offsets, expires_at)
+    SELECT v_stream_id, k.key, k.content_hash, k.tenant, k.offsets, k.expires_at
+      FROM json_populate_recordset(NULL::"millrace"."publish_keys", p_keys::json) k
+    ON CONFLICT DO NOTHING;
+END
+$$;
+
+REVOKE ALL ON FUNCTION "millrace"."import_events"(text, text, text, text) FROM PUBLIC;
+--> statement-breakpoint
+-- From drizzle/functions/events/offset_at.sql
+-- The offset after which the events of a stream begin that were published at or after a time. It uses a binary
+-- search, because times increase with offsets, except for events of long transactions.
+CREATE OR REPLACE FUNCTION "millrace"."offset_at"(p_stream_id integer, p_time timestamptz) RETURNS bigint
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off AS $$
+DECLARE
+  v_start CONSTANT bigint := (SELECT s.starts_after FROM "millrace"."streams" s WHERE s.id = p_stream_id);
+  v_low bigint := 0;
+  v_high bigint;
+  v_middle bigint;
+  v_found bigint;
+  v_time timestamptz;
+BEGIN
+  v_high := coalesce((
+    SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = p_stream_id AND e."offset" > v_start ORDER BY e."offset" DESC LIMIT 1), 0);
+  -- invariant: events up to v_low are older, and those after v_high aren't
+  WHILE v_low < v_high LOOP
+    v_middle := (v_low + v_high) / 2;
+    SELECT e."offset", e.published_at INTO v_found, v_time FROM "millrace"."events" e
+      WHERE e.stream_id = p_stream_id AND e."offset" > greatest(v_middle, v_start)
+      ORDER BY e."offset" LIMIT 1;
+    IF v_found IS NULL OR v_time >= p_time THEN
+      v_high := v_middle;
+    ELSE
+      v_low := v_found;
+    END IF;
+  END LOOP;
+  RETURN v_low;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/events/read_tenant_events.sql
+-- Like read_events, but for the events of one tenant. It finds them with an index, so events of other tenants cost
+-- nothing. It checks sizes while it reads, because a customer usually has few events at a time. If there are no
+-- more events of the tenant, `through` is the last offset of the whole stream. `last` is the offset of the tenant's
+-- last event.
+--
+-- `= ANY` and the order by tenant select that index. With `=`, Postgres may walk through the events of all tenants.
+CREATE OR REPLACE FUNCTION "millrace"."read_tenant_events"(
+  p_stream text,
+  p_after bigint,
+  p_limit integer,
+  p_types text[],
+  p_type_patterns text[],
+  p_max_bytes bigint,
+  p_scan_limit integer,
+  p_tenant text
+)
+RETURNS TABLE (
+  o_offset bigint,
+  o_type text,
+  o_key text,
+  o_data text,
+  o_headers text,
+  o_published text,
+  o_tenant text
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off AS $$
+DECLARE
+  v_stream_id integer;
+  v_start bigint;
+  v_last bigint;
+  v_horizon bigint := 0;
+  v_held boolean := false;
+  v_scanned bigint;
+  v_through bigint := 0;
+  v_more boolean := false;
+  v_rows integer := 0;
+  v_bytes bigint := 0;
+  v_data json;
+  v_headers json;
+BEGIN
+  IF current_setting('transaction_isolation') NOT IN ('read committed', 'read uncommitted') THEN
+    RAISE EXCEPTION 'streams are read at READ COMMITTED only' USING ERRCODE = 'MR001';
+  END IF;
+  SELECT s.id, s.starts_after, greatest(p_after, s.starts_after) INTO v_stream_id, v_start, p_after
+    FROM "millrace"."streams" s WHERE s.name = p_stream;
+  IF v_stream_id IS NULL THEN
+    v_last := "millrace"."last_offset"();
+  ELSE
+    -- The same order as in read_events, on which its correctness depends: first the horizon, then a newer snapshot
+    -- for the events.
+    SELECT h.o_last, h.o_horizon INTO v_last, v_horizon FROM "millrace"."horizon"(v_stream_id) h;
+    v_held := v_horizon < v_last AND (
+      SELECT 1 FROM "millrace"."events" e
+        WHERE e.stream_id = v_stream_id AND e.tenant = ANY (ARRAY[p_tenant]) AND e."offset" > greatest(v_horizon, p_after)
+        ORDER BY e.tenant, e."offset" LIMIT 1) IS NOT NULL;
+    SELECT max(s."offset"), count(*) >= p_scan_limit INTO v_scanned, v_more
+      FROM (
+        SELECT e."offset" FROM "millrace"."events" e
+          WHERE e.stream_id = v_stream_id AND e.tenant = ANY (ARRAY[p_tenant])
+            AND e."offset" > p_after AND e."offset" <= v_horizon
+          ORDER BY e.tenant, e."offset"
+          LIMIT p_scan_limit
+      ) s;
+    FOR o_offset, o_type, o_key, v_data, v_headers, o_published, o_tenant IN
+      SELECT e."offset", e.type, e.key, e.data, e.headers, encode(timestamptz_send(e.published_at), 'hex'), e.tenant
+        FROM "millrace"."events" e
+        WHERE e.stream_id = v_stream_id AND e.tenant = ANY (ARRAY[p_tenant])
+          AND e."offset" > p_after AND e."offset" <= v_scanned
+          AND (p_types IS NULL AND p_type_patterns IS NULL
+            OR e.type = ANY (p_types) OR e.type LIKE ANY (p_type_patterns))
+        ORDER BY e.tenant, e."offset"
+        LIMIT p_limit
+    LOOP
+      o_data := v_data;
+      o_headers := v_headers;
+      RETURN NEXT;
+      v_rows := v_rows + 1;
+      v_bytes := v_bytes + octet_length(o_data) + coalesce(octet_length(o_headers), 0);
+      EXIT WHEN v_bytes >= p_max_bytes;
+    END LOOP;
+    IF v_rows >= p_limit OR v_bytes >= p_max_bytes THEN
+      v_more := true;
+    ELSIF v_more THEN
+      v_through := v_scanned;
+    ELSE
+      v_through := coalesce((SELECT e."offset" FROM "millrace"."events" e
+        WHERE e.stream_id = v_stream_id AND e."offset" > v_start AND e."offset" <= v_horizon ORDER BY e."offset" DESC LIMIT 1), 0);
+    END IF;
+  END IF;
+
+  -- checked after reading, because if the events are missing since the tenant has moved, that is visible by now
+  IF EXISTS (SELECT FROM "millrace"."placements" p WHERE p.tenant = p_tenant AND p.away) THEN
+    PERFORM "millrace"."assert_resident"(ARRAY[p_tenant]);
+  END IF;
+  o_offset := v_last;
+  o_type := NULL;
+  o_key := NULL;
+  o_data := json_build_object('horizon', v_horizon, 'through', v_through, 'more', v_more, 'held', v_held,
+    'last', coalesce((SELECT e."offset" FROM "millrace"."events" e
+      WHERE e.stream_id = v_stream_id AND e.tenant = ANY (ARRAY[p_tenant]) AND e."offset" > v_start AND e."offset" <= v_horizon
+      ORDER BY e.tenant DESC, e."offset" DESC LIMIT 1), 0));
+  o_headers := NULL;
+  o_published := NULL;
+  o_tenant := NULL;
+  RETURN NEXT;
+END
+$$;
+--> statement-breakpoint
 -- From drizzle/functions/base/relay_wakes.sql
 -- The relay: notifies every 10 ms for writers whose commits would queue (see leave_wake). It returns at once if another session
 -- does that. It needs no state of its session, so it works through a pooler and over HTTP.
@@ -624,5 +1529,149 @@ BEGIN
     -- a relay that is no longer needed gets more time, to close
     EXIT WHEN v_is_needed IS NULL OR abs(v_ticked - v_began) >= v_term_ms * (CASE WHEN o_continues THEN 1 ELSE 1.5 END);
   END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/readers/waits_of_stream.sql
+-- Lists the active webhooks of a stream that only select what apps no longer declare: see stuck_work. It reads up to p_scan
+-- webhooks. An event that came more than a day after the removal shows that somebody else publishes them.
+CREATE OR REPLACE FUNCTION "millrace"."waits_of_stream"(p_stream_id integer, p_scan integer)
+RETURNS TABLE (o_what text, o_needs text, o_since timestamptz, o_example text)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_retired_at CONSTANT timestamptz := (SELECT s.retired_at FROM "millrace"."streams" s WHERE s.id = p_stream_id);
+BEGIN
+  IF v_retired_at IS NULL THEN
+    PERFORM FROM "millrace"."event_types" t WHERE t.stream_id = p_stream_id AND t.retired_at IS NOT NULL LIMIT 1;
+    IF NOT FOUND THEN
+      RETURN;
+    END IF;
+  ELSIF EXISTS (
+    -- these publish without the app, however rarely
+    SELECT FROM "millrace"."streams" s WHERE s.id = p_stream_id AND s.name IN (
+      SELECT o.stream FROM "millrace"."sources" o
+      UNION ALL
+      SELECT w.o_stream FROM "millrace"."watched_tables"() w
+      UNION ALL
+      SELECT d.target FROM (
+        SELECT * FROM "millrace"."schedules" d WHERE NOT d.paused AND d.next_at IS NOT NULL ORDER BY greatest(d.next_at, d.retry_at) LIMIT p_scan) d
+        WHERE d.target_kind = 'stream')
+  ) THEN
+    RETURN;
+  END IF;
+  RETURN QUERY
+    WITH latest AS MATERIALIZED (
+      SELECT e.type, max(e.published_at) - interval '24 hours' AS at FROM (
+        SELECT e.type, e.published_at FROM "millrace"."events" e
+          WHERE e.stream_id = p_stream_id AND e."offset" > (SELECT s.starts_after FROM "millrace"."streams" s WHERE s.id = p_stream_id)
+          ORDER BY e."offset" DESC LIMIT 1000) e
+        GROUP BY e.type
+    ), types AS MATERIALIZED (
+      SELECT t.type, t.retired_at FROM "millrace"."event_types" t WHERE t.stream_id = p_stream_id
+    ), webhooks AS MATERIALIZED (
+      SELECT w.id, w.types FROM (
+        SELECT * FROM "millrace"."webhooks" w WHERE w.stream_id = p_stream_id ORDER BY w.stream_id, w.id LIMIT p_scan) w
+        WHERE w.state = 'active' AND NOT w.suspended AND w.expires_at IS NULL
+    ), selections AS MATERIALIZED (
+      SELECT s.types, r.since FROM (SELECT DISTINCT w.types FROM webhooks w) s
+        CROSS JOIN LATERAL (
+          SELECT ARRAY(SELECT replace(replace(u, '_', E'\\_'), '*', '%') FROM unnest(coalesce(s.types, '{*}')) u) AS patterns OFFSET 0) p
+        CROSS JOIN LATERAL (
+          SELECT coalesce(v_retired_at, (
+            SELECT max(t.retired_at) FROM types t WHERE t.type LIKE ANY (p.patterns) HAVING count(*) = count(t.retired_at))) AS since OFFSET 0) r
+        WHERE r.since IS NOT NULL AND NOT EXISTS (SELECT FROM latest l WHERE l.at > r.since AND l.type LIKE ANY (p.patterns))
+    )
+    SELECT 'webhooks', CASE WHEN v_retired_at IS NULL THEN 'types' ELSE 'stream' END, s.since, w.id
+      FROM selections s JOIN webhooks w ON w.types IS NOT DISTINCT FROM s.types;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/readers/trim_events.sql
+-- Deletes a stream's events up to an offset, the lowest first and at most p_limit, whether they were read or not. Rows that another
+-- call is deleting are skipped. It runs with its owner's privileges, like append, because events can only be deleted by such
+-- functions.
+--
+-- Earlier releases also call it for retention. With p_before, it only deletes events that were published before that time.
+CREATE OR REPLACE FUNCTION "millrace"."trim_events"(
+  p_stream text,
+  p_through bigint,
+  p_limit integer,
+  p_before timestamptz
+) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off AS $$
+DECLARE
+  v_stream_id integer;
+  v_start bigint;
+  v_page record;
+BEGIN
+  PERFORM "millrace"."assert_caller"('"millrace"."trim_events"');
+  -- a rebuild comes before this transaction or after it (C4)
+  PERFORM pg_advisory_xact_lock_shared("millrace"."key_lock"(0, E'\ntrim ' || p_stream));
+  SELECT s.id, s.starts_after INTO v_stream_id, v_start FROM "millrace"."streams" s WHERE s.name = p_stream;
+  SELECT array_agg(e."offset") AS offsets, array_agg(e.tenant) AS tenants INTO v_page FROM (
+    SELECT e."offset", e.tenant FROM "millrace"."events" e
+      WHERE e.stream_id = v_stream_id AND e."offset" > v_start AND e."offset" <= p_through
+        AND (p_before IS NULL OR e.published_at < p_before)
+      ORDER BY e."offset" LIMIT p_limit
+      FOR UPDATE SKIP LOCKED) e;
+  RETURN "millrace"."delete_events"(v_stream_id, v_page.offsets, v_page.tenants);
+END
+$$;
+
+REVOKE ALL ON FUNCTION "millrace"."trim_events"(text, bigint, integer, timestamptz) FROM PUBLIC;
+--> statement-breakpoint
+-- From drizzle/functions/jobs/unrouted_through.sql
+-- Whether events that wait for a job's `runOptions` may give a dedupe key to a new run (R26). Returns the offset up to which
+-- they have to be routed first; null: find_run has the answer. Both use the snapshot of the caller's statement. The
+-- events of the caller's own transaction don't count.
+--
+-- @param p_through an earlier result, so that later events don't count; null: all count
+CREATE OR REPLACE FUNCTION "millrace"."unrouted_through"(p_queue text, p_dedupe_key text, p_through bigint) RETURNS bigint
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_trigger record;
+  v_queue_id integer;
+  v_through bigint;
+  v_starts boolean := false;
+  v_cancels boolean := false;
+BEGIN
+  FOR v_trigger IN
+    SELECT t.queue_id, t.cancels, t."offset", t AS whole, least(h.head, p_through) AS through FROM "millrace"."job_triggers" t
+      CROSS JOIN LATERAL (
+        SELECT e."offset" AS head FROM "millrace"."events" e WHERE e.stream_id = t.stream_id AND e."offset" > t."offset" ORDER BY e."offset" DESC LIMIT 1) h
+      WHERE t.queue_id = (SELECT q.id FROM "millrace"."queues" q WHERE q.name = p_queue)
+        AND t.routing IS NOT NULL AND t.retired_at IS NULL AND least(h.head, p_through) > t."offset"
+  LOOP
+    CONTINUE WHEN "millrace"."waiting_events"(v_trigger.whole, v_trigger."offset", v_trigger.through, 1, false) = '{}';
+    v_queue_id := v_trigger.queue_id;
+    v_through := greatest(v_through, v_trigger.through);
+    v_starts := v_starts OR NOT v_trigger.cancels;
+    v_cancels := v_cancels OR v_trigger.cancels;
+  END LOOP;
+  IF NOT v_starts OR NOT (SELECT j.declaration ? 'hasRunOptions' FROM "millrace"."jobs" j WHERE j.queue_id = v_queue_id) THEN
+    RETURN NULL;
+  END IF;
+  -- While the key is taken, its events are duplicates, unless they replace the run or a cancellation frees it.
+  IF NOT v_cancels AND EXISTS (
+    SELECT FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_queue_id AND k.key = p_dedupe_key AND k.first_sent_at IS NULL
+      AND (NOT k.until_done AND NOT k.unless_failed AND k.expires_at > clock_timestamp()
+        OR (SELECT m.state FROM "millrace"."messages" m WHERE m.id = k.message_id) <> 'done')
+  ) THEN
+    RETURN NULL;
+  END IF;
+  RETURN v_through;
 END
 $$;
