@@ -1,6 +1,7 @@
 import { Miniflare } from 'miniflare'
 import { expect, it, onTestFinished } from 'vitest'
 import { bundleEdge } from '../../../scripts/bundle-edge.mjs'
+import { startSite } from './support/site.ts'
 
 const { code } = await bundleEdge('workers/edge.ts')
 
@@ -39,4 +40,16 @@ it('the Worker serves with what it has prepared at its start, and warns of a set
 
 it('with a wrong setting, the Worker starts, and its requests fail', async () => {
   expect(await (await start({ MILLRACE_ROOT_KEY: '' })).status()).toBe(500)
+})
+
+it('an isolate that outlives a change of the root key only accepts the new one', async () => {
+  const site = await startSite({ entry: 'test/runtime/workerd/support/rebound-edge.ts' })
+  onTestFinished(site.close)
+  const newKey = crypto.randomUUID()
+  async function statusWith(key: string): Promise<number> {
+    const headers = { authorization: `Bearer ${key}`, 'new-root-key': newKey }
+    return (await site.workerd.fetch(new Request('http://edge/v1/streams', { headers }))).status
+  }
+  await site.call('GET', '/v1/streams')
+  expect([await statusWith(site.rootKey), await statusWith(newKey)]).toEqual([401, 200])
 })
