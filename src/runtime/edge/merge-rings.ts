@@ -5,8 +5,10 @@ import { longestPauseMs, mergeWakes } from './merge-wakes.ts'
 
 /** For this long after a forwarder has said that it listens, publishes share rings. The first after a pause never waits. */
 const trustMs = 10_000
+/** Between shared rings. If the forwarder has just died, an event waits up to this much longer for its drain. */
+const pauseMs = 125
 /** A publish may wait a pause for its ring, and another to learn the outcome. With both, it gives up no later than with a ring of its own. */
-const sharedRingMs = ringMs - 2 * longestPauseMs
+const sharedRingMs = ringMs - pauseMs - longestPauseMs
 
 /** Returns whether the forwarder has answered a ring that was sent after this call. It never rejects. */
 export type RingForwarder = (ring: Ring) => Promise<boolean>
@@ -30,7 +32,10 @@ export function mergeRings(
     trustedUntil = answer?.mode === 'listening' ? clock.now() + trustMs : -Infinity
     return answer !== null
   }
-  const share = mergeWakes(clock, timeLeftMs, (streamIds) => send({ streamIds }, sharedRingMs), Infinity)
+  const share = mergeWakes(clock, timeLeftMs, (streamIds) => send({ streamIds }, sharedRingMs), {
+    pauseMs: () => pauseMs,
+    mostFallbacks: Infinity,
+  })
   // Postgres doesn't notify of every other write, such as one that makes room in a queue with a target
   return (ring) =>
     ring.streamIds !== 'all' && clock.now() < trustedUntil ? share(ring.streamIds) : send(ring)

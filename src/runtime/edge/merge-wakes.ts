@@ -9,8 +9,20 @@ export const queueMs = 3_000
 /** The pause after a wake grows with the writes that have shared it, so that sparse writes hardly wait. */
 const pausePerWriteMs = 50
 export const longestPauseMs = 250
-/** So many writes of a refused wake start drains of their own, for all of them. Hundreds would only wait for connections. */
-const fewFallbacks = 4
+
+/** How writes share their wakes. */
+interface Sharing {
+  /** The pause after a wake that so many writes have shared. At most `longestPauseMs`. */
+  pauseMs: (writes: number) => number
+  /** How many writes of a refused wake are told so. */
+  mostFallbacks: number
+}
+
+const forQueue: Sharing = {
+  pauseMs: (writes) => Math.min(longestPauseMs, writes * pausePerWriteMs),
+  // each starts a drain for all of them, and hundreds would only wait for connections
+  mostFallbacks: 4,
+}
 
 /** Wakes a drain for some streams, and returns within `queueMs` whether the queue has accepted that. It never rejects. */
 export type SendWake = (streamIds: Ring['streamIds']) => Promise<boolean>
@@ -35,14 +47,13 @@ interface SharedWake {
  * timers of its own, whichever comes first sends the wake, and the others take over if that one never reports back.
  *
  * @param timeLeftMs of the caller's invocation
- * @param mostFallbacks how many writes of a refused wake are told so
  * @returns a function whose caller has to deliver, for all streams, if it returns false
  */
 export function mergeWakes(
   clock: Clock,
   timeLeftMs: () => number,
   send: SendWake,
-  mostFallbacks: number = fewFallbacks,
+  { pauseMs, mostFallbacks }: Sharing = forQueue,
 ): SendWake {
   let next: SharedWake | undefined
   let nextAt = -Infinity
@@ -50,7 +61,7 @@ export function mergeWakes(
   async function sendNow(wake: SharedWake): Promise<boolean> {
     next = undefined
     wake.sentAt = clock.now()
-    nextAt = wake.sentAt + Math.min(longestPauseMs, wake.writes * pausePerWriteMs)
+    nextAt = wake.sentAt + pauseMs(wake.writes)
     return (wake.isAccepted = await send(wake.streamIds === 'all' ? 'all' : [...wake.streamIds]))
   }
 

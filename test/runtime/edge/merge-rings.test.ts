@@ -26,8 +26,8 @@ async function besideForwarder() {
 }
 
 it.each([
-  ['listening', true, 250],
-  ['refusing', false, 250],
+  ['listening', true, 150],
+  ['refusing', false, 150],
   ['silent', false, 3_000],
 ])(
   'W1: a burst shares one last ring, and each publish learns that the forwarder is %s',
@@ -36,13 +36,22 @@ it.each([
     forwarder.mode = mode
     const answers: boolean[] = []
     for (const answer of burst()) void answer.then((one) => answers.push(one))
-    await clock.advance(50)
+    await clock.advance(125)
     await expect.poll(() => forwarder.bodies).toEqual(['{"streamIds":[1,2,3,4,5,6]}'])
-    await clock.advance(ms - 50)
+    await clock.advance(ms - 125)
     expect(answers).toEqual(Array(6).fill(isAlive))
     expect(clock.pending()).toBe(0)
   },
 )
+
+it('under steady load, a ring follows every 125 ms', async () => {
+  const { clock, forwarder, burst } = await besideForwarder()
+  for (let rings = 1; rings <= 3; rings++) {
+    void burst()
+    await clock.advance(125)
+    await expect.poll(() => forwarder.bodies).toHaveLength(rings)
+  }
+})
 
 it.each(['sleeping', 'polling', 'degraded', 'refusing'])(
   'N6: once a forwarder is %s, each publish rings at once',
