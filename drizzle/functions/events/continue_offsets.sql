@@ -47,10 +47,8 @@ BEGIN
   IF p_repair THEN
     PERFORM "millrace"."mark_sequences"();
     -- events that were put back by hand
-    UPDATE "millrace"."streams" t SET starts_after = 0 WHERE t.id = ANY (ARRAY(
-      SELECT s.id FROM "millrace"."streams" s WHERE s.starts_after > 0 AND s.starts_after >= (
-          SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = s.id ORDER BY e."offset" LIMIT 1)
-        FOR NO KEY UPDATE SKIP LOCKED));
+    UPDATE "millrace"."streams" s SET starts_after = 0 WHERE s.starts_after > 0 AND s.starts_after >= (
+      SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = s.id ORDER BY e."offset" LIMIT 1);
   END IF;
   PERFORM set_config(btrim('"millrace"', '"') || '.offsets', 'continued', false);
 END

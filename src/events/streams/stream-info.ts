@@ -12,6 +12,7 @@ import { isAhead } from './continue-offsets.ts'
 import { listHorizonHolders, type HorizonHolder } from './horizon-holders.ts'
 import { explainProblem, problemsJson, type FoundProblem } from './reader-problems.ts'
 import { jobReaders, lagMs, missedBy, readerOfRow, unreadEvents } from './unread.ts'
+import { storedEvents } from './stored-events.ts'
 
 /** The state of a stream. */
 export interface StreamInfo extends StreamSummary, StreamReaders {
@@ -21,7 +22,6 @@ export interface StreamInfo extends StreamSummary, StreamReaders {
 
 export type { ConsumerInfo } from '../../base/api/reader.ts'
 export type { Retention } from '../../base/api/stream.ts'
-import { storedEvents } from './stored-events.ts'
 
 /** How many readers of each kind are listed. */
 const maxReaders = 100

@@ -1,5 +1,5 @@
 import { sql } from 'drizzle-orm'
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import { systemClock } from '../../../src/base/ports/system-ports.ts'
 import { configureStream } from '../../../src/events/streams/configure-stream.ts'
 import { saveOffset } from '../../../src/events/streams/consumer-offsets.ts'
@@ -11,12 +11,14 @@ import { searchEvents } from '../../../src/events/streams/search-events.ts'
 import { streamInfo } from '../../../src/events/streams/stream-info.ts'
 import { trimStream } from '../../../src/events/streams/trim-stream.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
+import { extendGrants } from '../../../src/postgres/db/grants/extend-grants.ts'
 import type { Db, Executor } from '../../../src/postgres/db/port.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { holdTransaction, type Held } from '../../postgres/contract/support/held.ts'
 import type { TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { readsOf } from '../../support/reads-of.ts'
+import { createRuntimeRole } from '../../support/runtime-role.ts'
 
 let database: TestDatabase
 let db: Db
@@ -124,12 +126,21 @@ describe('S1: an event below deleted ones is read', () => {
     expect(await left('moved')).toEqual([low])
   })
 
-  it('if it was restored by hand, after the repair that `migrate` runs', async () => {
+  it('if it was restored by hand, after the repair that `migrate` runs, even if the stream is locked just then', async () => {
     const offset = await publish('restored')
     await db.drizzle.execute(sql`create table public.saved as table millrace.events`)
     await trimStream(db, 'restored', offset)
     await db.drizzle.execute(sql`insert into millrace.events table public.saved on conflict do nothing`)
-    await continueOffsets(db)
+    const retention = await holdTransaction(db)
+    await retention.tx.drizzle.execute(sql`select from millrace.streams for no key update`)
+    const repair = continueOffsets(db)
+    const waiting = sql`select 1 from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
+    try {
+      await expect.poll(() => runQuery(db, waiting)).toHaveLength(1)
+    } finally {
+      await retention.commit()
+    }
+    await repair
     expect(await left('restored')).toEqual([offset])
   })
 })
@@ -140,4 +151,16 @@ it('S1: a sequence that was left behind continues above the start of an emptied 
   await continueOffsets(db)
   const offset = await publish('emptied')
   expect(await left('emptied')).toEqual([offset])
+})
+
+it('a role with only some columns of streams still reads after the upgrade', async () => {
+  const { url, drop } = await createRuntimeRole((role) => [
+    `grant usage on schema millrace to ${role}`,
+    `grant select on millrace.events, millrace.event_offset, millrace.installation to ${role}`,
+    `grant select (id, name) on millrace.streams to ${role}`,
+    ...extendGrants([], 'millrace', ['advance_start']),
+  ])
+  const reader = createNodePostgresDb({ url })
+  onTestFinished(() => reader.close().then(drop))
+  expect((await readEvents(reader, 'millrace.webhooks')).events).toEqual([])
 })
