@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { z } from 'zod'
 import { publishGrantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
 import { appWith } from '../../app/support/apps.ts'
+import { connect } from '../wakes/support/relay.ts'
 import { ask, createCluster, hasCitus, type Cluster } from './support/cluster.ts'
 
 describe.runIf(hasCitus())("when a Citus worker's response to a commit is lost", () => {
@@ -66,6 +67,18 @@ describe.runIf(hasCitus())("when a Citus worker's response to a commit is lost",
 
   test('Q3: the row rolls back with a publish in the same statement', () =>
     expectAtomic('with', () => ask(cluster.url('publisher'), `with added as (${insert('with')}) ${publish}`)))
+
+  test('Q3 N7: the row rolls back with a publish that leaves its wake to the relay', async () => {
+    const first = await connect(cluster.url('publisher'))
+    await first.query(`begin; ${publish}`)
+    const offer = Array<string>(2).fill('select millrace.relay_tick(4900)')
+    await expectAtomic('left', () =>
+      ask(cluster.url('publisher'), ...offer, 'begin', insert('left'), publish, 'commit'),
+    )
+    const left = 'select subject from millrace.left_wakes where seen is null'
+    expect(await ask(cluster.url('runtime'), left)).toHaveLength(1)
+    expect(await ask(cluster.url('runtime'), 'call millrace.relay_wakes()', left)).toEqual([])
+  })
 
   test('Q3: the row rolls back with a batch', async () => {
     const { store } = openApp()
