@@ -73,6 +73,11 @@ function growth(of: Medians): Quote[] {
       'Postgres spends # ms of CPU time on an event at 300 events a second, and # ms',
       ...inMs([...of('webhooks-300', 'postgres'), ...of('webhooks-busy', 'postgres')]),
     ],
+    ['needs # µs of CPU time for each', ...of('retention-rate', 'cpu')],
+    [
+      'make # commits a second, against # with',
+      ...of('commits-forwarder-64-20ms', 'rate', 'Millrace', 'bare'),
+    ],
     ['carried # events a second', ...of('event', 'rate')],
     [
       'finished # jobs a second, and four finished #',
