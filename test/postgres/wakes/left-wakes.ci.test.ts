@@ -5,7 +5,7 @@ import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-post
 import { publishGrantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
 import { createNotifier } from '../../../src/postgres/wakes/notifier.ts'
 import { createRuntimeRole } from '../../support/runtime-role.ts'
-import { connect, publish, valueOf } from './support/relay.ts'
+import { connect, publish, valueOf } from './support/sql-sessions.ts'
 
 const patience = { timeout: 20_000 }
 

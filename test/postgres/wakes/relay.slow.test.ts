@@ -7,7 +7,7 @@ import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-post
 import { appWith } from '../../app/support/apps.ts'
 import { migrateDatabase } from '../../support/migrated.ts'
 import { startThrowawayPostgres, type ThrowawayPostgres } from '../../support/throwaway-postgres.ts'
-import { connect, publish, valueOf } from './support/relay.ts'
+import { connect, publish, valueOf } from './support/sql-sessions.ts'
 
 const patience = { timeout: 25_000 }
 let server: ThrowawayPostgres

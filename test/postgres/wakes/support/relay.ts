@@ -1,16 +1,21 @@
-import pg from 'pg'
-import { onTestFinished } from 'vitest'
+import { connect, createServer, type Socket } from 'node:net'
 
-export const publish = (stream: string) => `select millrace.publish_event('${stream}', 'made', '1')`
+/* Passes connections to an address on to a socket that is a file; a message asks for their remote ports. */
+const [host = '', port = '', path = ''] = process.argv.slice(2)
+const callers = new Set<Socket>()
 
-/** A session that ends with the test. */
-export async function connect(url: string) {
-  const client = new pg.Client(url).on('error', () => {})
-  await client.connect()
-  onTestFinished(() => client.end())
-  return client
-}
-
-export async function valueOf(client: pg.Client, expression: string) {
-  return (await client.query(`select (${expression}) as value`)).rows[0].value
-}
+const server = createServer((near) => {
+  const far = connect(path)
+  callers.add(near)
+  near
+    .on('error', () => far.destroy())
+    .on('close', () => {
+      callers.delete(near)
+      far.destroy()
+    })
+  far.on('error', () => near.destroy()).on('close', () => near.destroy())
+  near.pipe(far).pipe(near)
+})
+server.listen(Number(port), host, () => process.stdout.write('ready\n'))
+process.on('message', () => process.send?.([...callers].map(({ remotePort }) => String(remotePort))))
+process.on('disconnect', () => process.exit())
