@@ -63,6 +63,7 @@ const onPostgres14 = new Set([
   'test/postgres/db/plans.slow.test.ts',
   'test/postgres/db/settings/settings.ci.test.ts',
   'test/postgres/db/transactions.ci.test.ts',
+  'test/postgres/wakes/left-wakes.ci.test.ts',
   'test/webhooks/delivery/retries.ci.test.ts',
   'test/webhooks/delivery/routing.slow.test.ts',
   'test/events/event-types/catalogue.ci.test.ts',

@@ -2,12 +2,15 @@ import type { Ports, TimerHandle } from '../../base/ports/ports.ts'
 import type { DirectConnection } from '../db/port.ts'
 import { runRelayOn } from '../db/run-relay.ts'
 import { quotedName } from '../db/sql-text.ts'
+import { translateError } from '../db/translate-error.ts'
 import { openConnection, type Connect } from './open-connection.ts'
 
 /** Shorter than the relay's offer, so that a listener can take over before writers notify again. */
 const silenceMs = 200
 /** The pause after a relay has failed, for example for lack of a connection. */
 const retryMs = 1_000
+/** The database has no relay, or the next session checks again. */
+const harmlessCodes = new Set(['NOT_MIGRATED', 'DATABASE_UNAVAILABLE', 'ABORTED'])
 
 /** The options of {@link watchRelay}. */
 export interface RelayWatchOptions {
@@ -25,7 +28,7 @@ export interface RelayWatch {
   /** The relay has ticked. */
   heard(): void
   /** Call it at the start, and when a writer says that commits queue. Never rejects. */
-  check(): Promise<void>
+  check(onFailure?: () => void): Promise<void>
   close(): void
 }
 
@@ -40,19 +43,21 @@ export function watchRelay({ schema, connect, ports, query, onDoubt }: RelayWatc
 
   function checkAfterSilence(): void {
     if (timer !== undefined) clock.clearTimeout(timer)
-    timer = signal.aborted
-      ? undefined
-      : clock.setTimeout(() => void check().catch(() => signal.aborted || onDoubt()), silenceMs)
+    timer = signal.aborted ? undefined : clock.setTimeout(() => void check(onDoubt), silenceMs)
   }
 
-  async function check(): Promise<void> {
+  async function check(onFailure?: () => void): Promise<void> {
     isChecking = true
-    const [row] = await query(`select ${quotedName(schema)}."check_relay"() as state`).finally(
-      () => (isChecking = false),
-    )
-    if (row === undefined || row.state === 'off') return
-    checkAfterSilence()
-    if (row.state !== 'running' && clock.now() >= mayRelayAt) void relay()
+    try {
+      const [row] = await query(`select ${quotedName(schema)}."check_relay"() as state`)
+      if (row === undefined || row.state === 'off') return
+      checkAfterSilence()
+      if (row.state !== 'running' && clock.now() >= mayRelayAt) void relay()
+    } catch (error) {
+      if (!signal.aborted && !harmlessCodes.has(translateError(error).code)) onFailure?.()
+    } finally {
+      isChecking = false
+    }
   }
 
   async function relay(): Promise<void> {
@@ -69,8 +74,8 @@ export function watchRelay({ schema, connect, ports, query, onDoubt }: RelayWatc
 
   return {
     heard: checkAfterSilence,
-    async check() {
-      if (!isChecking) await check().catch(() => {})
+    async check(onFailure) {
+      if (!isChecking) await check(onFailure)
     },
     close() {
       closing.abort()

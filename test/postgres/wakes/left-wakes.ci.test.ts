@@ -147,9 +147,12 @@ describe('after the relay is lost', () => {
     await expect.poll(state, patience).toBe('off')
   })
 
-  it('N7: a listener without the grants polls', async () => {
+  it('N7: a listener without the grants polls, also if it connects later', async () => {
     const { role, offer } = await open()
+    await offer()
     const woken = await listen(role.url)
+    await expect.poll(() => woken, patience).toEqual(['all'])
+    woken.length = 0
     await offer()
     await expect.poll(() => woken, patience).toEqual(['all'])
   })
@@ -159,5 +162,7 @@ describe('after the relay is lost', () => {
     await offer().then(() => heard())
     await owner.query(`select millrace.note_worker('{"name":"forwarder:a","version":"","jobs":[]}', null)`)
     expect(await heard(/ all /)).toEqual(['again all relay', 'soon all relay'])
+    await owner.query('begin isolation level serializable; select millrace.check_relay(); commit')
+    expect(await heard(/ all/), 'its session cannot tick').toEqual(['again all', 'soon all'])
   })
 })
