@@ -5,7 +5,8 @@ import { queuedCommits } from '../../../src/admin/findings/commit-findings.ts'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { appWith } from '../../app/support/apps.ts'
-import { migrateDatabase } from '../../support/migrated.ts'
+import { replaceClock } from '../../runtime/edge/support/driven-database.ts'
+import { migrateDatabase, openMigratedSession } from '../../support/migrated.ts'
 import { startThrowawayPostgres, type ThrowawayPostgres } from '../../support/throwaway-postgres.ts'
 import { connect, publish, valueOf } from './support/sql-sessions.ts'
 
@@ -63,6 +64,30 @@ it.each(['listener', 'poller', 'drain', 'writer'])(
     await expect.poll(() => runs, patience).toBe(counts.commits)
   },
 )
+
+it('N7: writers in lockstep start the relay, and their open transactions do not keep it', async () => {
+  const stream = appWith({ DATABASE_URL: server.url }).stream<{ made: number }>('waves')
+  await stream.publish({ type: 'made', data: 1 })
+  const owner = await connect(server.url)
+  const writers = await Promise.all(Array.from({ length: 16 }, () => connect(server.url)))
+  async function wave() {
+    await Promise.all(writers.map((tx) => tx.query('commit; begin')))
+    await Promise.all(writers.map((tx) => stream.publish({ type: 'made', data: 1 }, { tx })))
+    return valueOf(owner, 'millrace.relay_offer_ms()')
+  }
+  await expect.poll(wave, patience).toBeGreaterThan(0)
+  await expect.poll(() => valueOf(owner, 'millrace.relay_state()'), patience).toBe('off')
+})
+
+it('N7: the relay ends while the clock stands still', async () => {
+  const { client, close } = await openMigratedSession()
+  onTestFinished(close)
+  await client.query(
+    `${replaceClock}; select setval('public.driven_time', 1e15::bigint); set statement_timeout = '20s'`,
+  )
+  await client.query('call millrace.relay_wakes()')
+  expect(await valueOf(client, 'millrace.relay_state()')).toBe('off')
+})
 
 it('doctor warns while commits queue, and only then', async () => {
   const db = createNodePostgresDb({ url: server.url })
