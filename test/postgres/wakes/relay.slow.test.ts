@@ -1,6 +1,6 @@
 // On a server of its own, because commits that queue hold up those of every database.
 import type pg from 'pg'
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished, vi } from 'vitest'
 import { queuedCommits } from '../../../src/admin/findings/commit-findings.ts'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
@@ -52,10 +52,7 @@ it.each(['listener', 'poller', 'drain', 'writer'])(
     const { counts, stop } = await startWriters((tx) =>
       way === 'writer' ? stream.publish({ type: 'made', data: 1 }, { tx }) : tx.query(publish(way)),
     )
-    const stopped = expect
-      .poll(() => counts.left, patience)
-      .toBeGreaterThan(20)
-      .finally(stop)
+    const stopped = vi.waitUntil(() => counts.left > 20, patience).finally(stop)
     if (way === 'drain') while ((await Promise.race([stopped, 'writing'])) === 'writing') await drain()
     await stopped
     const owner = await connect(server.url)

@@ -107,7 +107,7 @@ async function withDatabase<T>(run: (url: string) => Promise<T>): Promise<T> {
   }
 }
 
-function victimOf(postgres: ThrowawayPostgres, failures: Failure[]): Victim {
+export function victimOf(postgres: ThrowawayPostgres, failures: Failure[]): Victim {
   return {
     name: 'postgres',
     async kill() {

@@ -16,6 +16,7 @@ export async function roundsWithProcesses(
   { databaseUrl: url, forwarders }: Services,
   seed: string,
   rounds: number,
+  changes: Partial<SilentInstallation> = {},
 ): Promise<Silence[]> {
   await turnOffAnnouncements(url)
   // they would still act on what was announced before
@@ -42,6 +43,7 @@ export async function roundsWithProcesses(
         date: () => new Date(),
         finish: (work) => work,
         rest: async () => {},
+        ...changes,
       },
       createRandom(seed),
       rounds,
