@@ -30,7 +30,8 @@ $$;
 -- Says how the relay is:
 --
 -- - running: another session is in relay_wakes.
--- - needed: commits of our writers queue, or a relay has left without withdrawing its offer.
+-- - needed: commits of our writers queue, or a relay has left without withdrawing its offer. A writer also gets this if many
+--   others overlap with it, because those of one Promise.all have all written before the first commits.
 -- - closing: the offer was withdrawn, but some wakes may not have been sent yet.
 -- - off: none of these.
 CREATE OR REPLACE FUNCTION "millrace"."relay_state"() RETURNS text
@@ -47,6 +48,7 @@ BEGIN
   -- Our writers and our relay have read the sequence, and so have a lock on it.
   RETURN (
     SELECT CASE WHEN bool_or(s.relays) THEN 'running' WHEN v_until > 0 OR count(*) FILTER (WHERE s.queues) >= 2 THEN 'needed'
+        WHEN count(*) >= 8 AND current_setting(btrim('"millrace"', '"') || '.woken', true) <> '' THEN 'needed'
         WHEN v_until < 0 THEN 'closing' ELSE 'off' END
       FROM (
         SELECT bool_or(l.locktype = 'advisory' AND (l.classid::bigint << 32 | l.objid::bigint) = hashtextextended('"millrace".relay', 0)) AS relays,
@@ -246,10 +248,8 @@ BEGIN
   IF p_repair THEN
     PERFORM "millrace"."mark_sequences"();
     -- events that were put back by hand
-    UPDATE "millrace"."streams" t SET starts_after = 0 WHERE t.id = ANY (ARRAY(
-      SELECT s.id FROM "millrace"."streams" s WHERE s.starts_after > 0 AND s.starts_after >= (
-          SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = s.id ORDER BY e."offset" LIMIT 1)
-        FOR NO KEY UPDATE SKIP LOCKED));
+    UPDATE "millrace"."streams" s SET starts_after = 0 WHERE s.starts_after > 0 AND s.starts_after >= (
+      SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = s.id ORDER BY e."offset" LIMIT 1);
   END IF;
   PERFORM set_config(btrim('"millrace"', '"') || '.offsets', 'continued', false);
 END
@@ -494,7 +494,12 @@ BEGIN
   IF v_state = 'running' OR coalesce(pg_sequence_last_value('"millrace"."relay_until"'), 0) = 0 THEN
     RETURN v_state;
   END IF;
-  PERFORM "millrace"."relay_tick"(NULL);
+  IF current_setting('transaction_isolation') = 'read committed' THEN
+    PERFORM "millrace"."relay_tick"(NULL);
+  ELSE
+    -- this snapshot may miss rows, so listeners have to poll
+    PERFORM pg_notify(btrim('"millrace"', '"') || '.wake', p) FROM unnest(ARRAY['again all', 'soon all']) AS p;
+  END IF;
   RETURN "millrace"."relay_state"();
 END
 $$;
@@ -1502,7 +1507,7 @@ DECLARE
   v_term_ms double precision;
   v_offer_ms double precision;
   v_is_needed boolean;
-  -- times in milliseconds
+  -- Times in milliseconds. They go on with each tick, even if the clock steps back or stands still.
   v_now double precision;
   v_began double precision;
   v_ticked double precision;
@@ -1513,7 +1518,7 @@ BEGIN
     COMMIT;
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
     SET LOCAL search_path = pg_catalog, pg_temp;
-    v_now := date_part('epoch', clock_timestamp()) * 1000;
+    v_now := greatest(date_part('epoch', clock_timestamp()) * 1000, v_ticked);
     IF v_ticked IS NULL THEN
       v_term_ms := least(1000, nullif(date_part('epoch', current_setting('statement_timeout')::interval), 0) * 500);
     ELSE
@@ -1521,13 +1526,13 @@ BEGIN
       v_began := coalesce(v_began, v_now);
       v_needed := CASE WHEN v_is_needed THEN v_now ELSE v_needed END;
       -- The next commit may queue for as long as the last one did, and the offer has to outlast that.
-      v_offer_ms := CASE WHEN o_continues THEN 400 + 2 * abs(v_now - v_ticked) ELSE 0 END;
+      v_offer_ms := CASE WHEN o_continues THEN 400 + 2 * (v_now - v_ticked) ELSE 0 END;
     END IF;
     v_is_needed := "millrace"."relay_tick"(v_offer_ms);
-    v_ticked := date_part('epoch', clock_timestamp()) * 1000;
-    o_continues := v_is_needed IS NOT NULL AND (v_is_needed OR abs(v_ticked - v_needed) < v_term_ms * 0.4);
+    v_ticked := greatest(date_part('epoch', clock_timestamp()) * 1000, v_ticked + 10);
+    o_continues := v_is_needed IS NOT NULL AND (v_is_needed OR v_ticked - v_needed < v_term_ms * 0.4);
     -- a relay that is no longer needed gets more time, to close
-    EXIT WHEN v_is_needed IS NULL OR abs(v_ticked - v_began) >= v_term_ms * (CASE WHEN o_continues THEN 1 ELSE 1.5 END);
+    EXIT WHEN v_is_needed IS NULL OR v_ticked - v_began >= v_term_ms * (CASE WHEN o_continues THEN 1 ELSE 1.5 END);
   END LOOP;
 END
 $$;

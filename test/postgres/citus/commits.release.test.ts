@@ -3,7 +3,7 @@ import { afterAll, beforeAll, describe, expect, test } from 'vitest'
 import { z } from 'zod'
 import { publishGrantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
 import { appWith } from '../../app/support/apps.ts'
-import { connect } from '../wakes/support/relay.ts'
+import { connect } from '../wakes/support/sql-sessions.ts'
 import { ask, createCluster, hasCitus, type Cluster } from './support/cluster.ts'
 
 describe.runIf(hasCitus())("when a Citus worker's response to a commit is lost", () => {
