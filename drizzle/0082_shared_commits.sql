@@ -16,15 +16,11 @@ CREATE INDEX "left_wakes_transaction" ON "millrace"."left_wakes" USING btree ("t
 --
 -- The sequence relay_until has the end of that offer, in milliseconds since 1970. -1: there is no offer, but commits that
 -- took the last one may be under way. 0: all of their wakes have been sent.
+-- No offer has 5 seconds left, unless the clock has stepped back.
 CREATE OR REPLACE FUNCTION "millrace"."relay_offer_ms"() RETURNS double precision
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  v_ms CONSTANT double precision := pg_sequence_last_value('"millrace"."relay_until"') - date_part('epoch', clock_timestamp()) * 1000;
-BEGIN
-  -- no offer is longer, unless the clock has stepped back
-  RETURN CASE WHEN v_ms BETWEEN 0 AND 5000 THEN v_ms ELSE 0 END;
-END
-$$;
+LANGUAGE sql VOLATILE
+RETURN coalesce(nullif(least(5000, greatest(0,
+  pg_sequence_last_value('"millrace"."relay_until"') - date_part('epoch', clock_timestamp()) * 1000)), 5000), 0);
 --> statement-breakpoint
 -- From drizzle/functions/base/relay_state.sql
 -- Says how the relay is:
@@ -77,18 +73,17 @@ BEGIN
   IF strpos(v_woken, concat(' ', p_subject, ' ')) > 0 THEN
     RETURN;
   END IF;
-  v_ignored := set_config(btrim('"millrace"', '"') || '.woken', concat(right(v_woken, 1000), ' ', p_subject, ' '), true);
   -- Null if the transaction has written nothing: its commit doesn't wait for the disk.
   v_offer_ms := CASE WHEN pg_current_xact_id_if_assigned() IS NOT NULL AND current_setting('transaction_read_only') = 'off'
     THEN "millrace"."relay_offer_ms"() END;
   -- a subject that is too long for a notification would stop the relay
   IF v_offer_ms > 0 AND octet_length(p_subject) < 16 THEN
-    -- also after SET CONSTRAINTS ALL IMMEDIATE
-    SET CONSTRAINTS "millrace"."confirm_wake" DEFERRED;
     INSERT INTO "millrace"."left_wakes" (transaction_id, subject) VALUES (pg_current_xact_id(), p_subject);
   ELSE
     v_ignored := pg_notify(btrim('"millrace"', '"') || '.wake', p_subject);
   END IF;
+  -- after the insert, so that confirm_wake notices if it runs at once
+  v_ignored := set_config(btrim('"millrace"', '"') || '.woken', concat(right(v_woken, 1000), ' ', p_subject, ' '), true);
   -- A relay that runs renews its offer earlier. Only one transaction in eight asks, because that reads pg_locks.
   IF v_offer_ms < 200 THEN
     IF v_woken = '' AND hashtext(pg_current_xact_id()::text) & 7 = 0 AND "millrace"."relay_state"() = 'needed' THEN
@@ -406,6 +401,39 @@ BEGIN
 END
 $$;
 --> statement-breakpoint
+-- From drizzle/functions/base/assert_labels.sql
+-- Checks the labels that events and messages have in common. Each may be null.
+CREATE OR REPLACE FUNCTION "millrace"."assert_labels"(p_type text, p_key text, p_tenant text) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_problem CONSTANT text := CASE
+    WHEN NOT "millrace"."is_label"(p_type, 256) THEN 'type must be 1 to 256 characters, without control characters'
+    WHEN NOT "millrace"."is_label"(p_key, 512) THEN 'key must be 1 to 512 characters, without control characters'
+    WHEN NOT "millrace"."is_label"(p_tenant, 128) OR p_tenant IN ('.', '..')
+    THEN 'tenant must be 1 to 128 characters, without control characters, and not "." or ".."' END;
+BEGIN
+  IF v_problem IS NOT NULL THEN
+    PERFORM "millrace"."assert_argument"(false, v_problem);
+  END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/base/assert_name.sql
+-- The rule of `assertSharedName` in src/schema/names.ts.
+CREATE OR REPLACE FUNCTION "millrace"."assert_name"(p_kind text, p_name text) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_problem CONSTANT text := CASE
+    WHEN p_name IS NULL OR length(p_name) > 128 OR p_name COLLATE "C" !~ '^[A-Za-z0-9][A-Za-z0-9._:-]*$'
+    THEN ' must be 1 to 128 letters, digits, ".", "_", ":" and "-", and begin with a letter or digit'
+    WHEN starts_with(p_name COLLATE "C", 'millrace.') THEN ' must not begin with "millrace.", which is reserved' END;
+BEGIN
+  IF v_problem IS NOT NULL THEN
+    PERFORM "millrace"."assert_argument"(false, p_kind || v_problem);
+  END IF;
+END
+$$;
+--> statement-breakpoint
 -- From drizzle/functions/base/send_left_wakes.sql
 -- Notifies for the rows of left_wakes, and deletes them. Returns how many transactions had left them. The caller has the relay's lock.
 --
@@ -513,8 +541,10 @@ CREATE OR REPLACE FUNCTION "millrace"."confirm_wake"() RETURNS trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   -- The order matters: the lock, and then the offer. relay_tick withdraws the offer, and then tries the lock.
-  -- SET CONSTRAINTS runs this trigger before the commit. The lock would cover that too, but keep the relay from ending.
-  IF (CASE WHEN current_query() COLLATE "C" ~* '^\s*set\s+constraints' THEN false
+  -- SET CONSTRAINTS runs this trigger early, before or after leave_wake ends. The lock would cover that too, but keep the relay from ending.
+  IF (CASE WHEN NEW.seen IS NOT NULL THEN true
+      WHEN current_query() COLLATE "C" ~* '^[[:space:]]*set[[:space:]]+constraints +all'
+        OR strpos(coalesce(current_setting(btrim('"millrace"', '"') || '.woken', true), ''), ' ' || NEW.subject || ' ') = 0 THEN false
       WHEN pg_try_advisory_xact_lock_shared(hashtextextended('"millrace".left_wakes', 0)) THEN "millrace"."relay_offer_ms"() > 0 END) THEN
     RETURN NULL;
   END IF;
@@ -527,7 +557,7 @@ REVOKE ALL ON FUNCTION "millrace"."confirm_wake"() FROM PUBLIC;
 
 DO $do$ BEGIN
   CREATE CONSTRAINT TRIGGER "confirm_wake" AFTER INSERT ON "millrace"."left_wakes"
-    DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.seen IS NULL) EXECUTE FUNCTION "millrace"."confirm_wake"();
+    DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION "millrace"."confirm_wake"();
 EXCEPTION WHEN duplicate_object THEN NULL;
 END $do$;
 
@@ -1382,6 +1412,80 @@ BEGIN
   RETURN v_low;
 END
 $$;
+--> statement-breakpoint
+-- From drizzle/functions/base/storable_json.sql
+-- Checks data as src/json/storable-json.ts does, and returns the text to store. The insert checks its syntax.
+CREATE OR REPLACE FUNCTION "millrace"."storable_json"(p_data anycompatible) RETURNS text
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_text text COLLATE "C";
+  v_brackets text COLLATE "C";
+BEGIN
+  -- A cast from any other type could be the caller's own code, and would run with the owner's privileges.
+  IF pg_typeof(p_data) <> ALL ('{text,varchar,json,jsonb}'::regtype[]) THEN
+    RAISE EXCEPTION 'data must be text, json or jsonb: convert other values with to_jsonb()' USING ERRCODE = '22023';
+  ELSIF p_data IS NULL THEN
+    RAISE EXCEPTION 'data must not be NULL: for no data, pass ''null'' or ''{}''' USING ERRCODE = '22023';
+  END IF;
+  v_text := btrim(p_data::text, E' \t\r\n');
+  IF octet_length(v_text) > 4194304 THEN
+    RAISE EXCEPTION 'data is larger than 4 MiB' USING ERRCODE = '22023';
+  END IF;
+  IF octet_length(v_text) - octet_length(replace(replace(v_text, '[', ''), '{', '')) > 512 THEN
+    SELECT translate(regexp_replace(string_agg(p.part, '' ORDER BY p.place), '[^][{}]+', '', 'g'), '{}', '[]')
+      INTO v_brackets
+      FROM string_to_table(replace(replace(v_text::json::text, E'\\\\', ''), E'\\"', ''), '"')
+        WITH ORDINALITY AS p (part, place)
+      WHERE p.place % 2 = 1;
+    -- each round removes the innermost level
+    FOR v_level IN 1..512 LOOP
+      v_brackets := replace(v_brackets, '[]', '');
+      EXIT WHEN v_brackets = '';
+    END LOOP;
+    PERFORM "millrace"."assert_argument"(v_brackets = '', 'data is nested deeper than 512 levels');
+  END IF;
+  RETURN v_text;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/events/publish_event.sql
+-- Public: see docs/reference/sql.md. Publishes an event in the caller's transaction, and returns its offset.
+--
+-- `anycompatible` takes text, json and jsonb without overloads, and reads a literal or an untyped parameter as text.
+CREATE OR REPLACE FUNCTION "millrace"."publish_event"(
+  stream text,
+  type text,
+  data anycompatible,
+  key text DEFAULT NULL,
+  tenant text DEFAULT NULL,
+  headers jsonb DEFAULT NULL,
+  idempotency_key text DEFAULT NULL
+) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_data text := "millrace"."storable_json"(data);
+  v_headers text := "millrace"."storable_headers"(headers);
+  v_hash text;
+  v_appended record;
+  v_ignored boolean;
+BEGIN
+  -- assignments, because PERFORM would start the executor
+  v_ignored := "millrace"."assert_name"('stream', stream) IS NULL;
+  v_ignored := "millrace"."assert_labels"(coalesce(type, ''), key, tenant) IS NULL;
+  IF idempotency_key IS NOT NULL THEN
+    PERFORM "millrace"."assert_argument"(length(idempotency_key) BETWEEN 1 AND 256, 'idempotency_key must be 1 to 256 characters');
+    -- the same as `contentHash` in src/streams/append-events.ts, so that a repeat can come from the library or over HTTP
+    v_hash := encode(sha256(convert_to(to_json(ARRAY[[to_json(type), to_json(key), to_json(v_data),
+      "millrace"."storable_headers"(headers - 'traceparent')::json, to_json(tenant)]])::text, 'UTF8')), 'hex');
+  END IF;
+  v_appended := "millrace"."append"(stream COLLATE "default", ARRAY[type], ARRAY[key], ARRAY[v_data], ARRAY[v_headers],
+    idempotency_key, v_hash, ARRAY[tenant]);
+  v_ignored := "millrace"."wake_stream"(v_appended.o_stream_id) IS NULL;
+  RETURN v_appended.o_offsets[1];
+END
+$$;
+
+REVOKE ALL ON FUNCTION "millrace"."publish_event" FROM PUBLIC;
 --> statement-breakpoint
 -- From drizzle/functions/events/read_tenant_events.sql
 -- Like read_events, but for the events of one tenant. It finds them with an index, so events of other tenants cost

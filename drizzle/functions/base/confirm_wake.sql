@@ -4,8 +4,10 @@ CREATE OR REPLACE FUNCTION "millrace"."confirm_wake"() RETURNS trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   -- The order matters: the lock, and then the offer. relay_tick withdraws the offer, and then tries the lock.
-  -- SET CONSTRAINTS runs this trigger before the commit. The lock would cover that too, but keep the relay from ending.
-  IF (CASE WHEN current_query() COLLATE "C" ~* '^\s*set\s+constraints' THEN false
+  -- SET CONSTRAINTS runs this trigger early, before or after leave_wake ends. The lock would cover that too, but keep the relay from ending.
+  IF (CASE WHEN NEW.seen IS NOT NULL THEN true
+      WHEN current_query() COLLATE "C" ~* '^[[:space:]]*set[[:space:]]+constraints +all'
+        OR strpos(coalesce(current_setting(btrim('"millrace"', '"') || '.woken', true), ''), ' ' || NEW.subject || ' ') = 0 THEN false
       WHEN pg_try_advisory_xact_lock_shared(hashtextextended('"millrace".left_wakes', 0)) THEN "millrace"."relay_offer_ms"() > 0 END) THEN
     RETURN NULL;
   END IF;
@@ -18,7 +20,7 @@ REVOKE ALL ON FUNCTION "millrace"."confirm_wake"() FROM PUBLIC;
 
 DO $do$ BEGIN
   CREATE CONSTRAINT TRIGGER "confirm_wake" AFTER INSERT ON "millrace"."left_wakes"
-    DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.seen IS NULL) EXECUTE FUNCTION "millrace"."confirm_wake"();
+    DEFERRABLE INITIALLY DEFERRED FOR EACH ROW EXECUTE FUNCTION "millrace"."confirm_wake"();
 EXCEPTION WHEN duplicate_object THEN NULL;
 END $do$;
 

@@ -13,18 +13,17 @@ BEGIN
   IF strpos(v_woken, concat(' ', p_subject, ' ')) > 0 THEN
     RETURN;
   END IF;
-  v_ignored := set_config(btrim('"millrace"', '"') || '.woken', concat(right(v_woken, 1000), ' ', p_subject, ' '), true);
   -- Null if the transaction has written nothing: its commit doesn't wait for the disk.
   v_offer_ms := CASE WHEN pg_current_xact_id_if_assigned() IS NOT NULL AND current_setting('transaction_read_only') = 'off'
     THEN "millrace"."relay_offer_ms"() END;
   -- a subject that is too long for a notification would stop the relay
   IF v_offer_ms > 0 AND octet_length(p_subject) < 16 THEN
-    -- also after SET CONSTRAINTS ALL IMMEDIATE
-    SET CONSTRAINTS "millrace"."confirm_wake" DEFERRED;
     INSERT INTO "millrace"."left_wakes" (transaction_id, subject) VALUES (pg_current_xact_id(), p_subject);
   ELSE
     v_ignored := pg_notify(btrim('"millrace"', '"') || '.wake', p_subject);
   END IF;
+  -- after the insert, so that confirm_wake notices if it runs at once
+  v_ignored := set_config(btrim('"millrace"', '"') || '.woken', concat(right(v_woken, 1000), ' ', p_subject, ' '), true);
   -- A relay that runs renews its offer earlier. Only one transaction in eight asks, because that reads pg_locks.
   IF v_offer_ms < 200 THEN
     IF v_woken = '' AND hashtext(pg_current_xact_id()::text) & 7 = 0 AND "millrace"."relay_state"() = 'needed' THEN

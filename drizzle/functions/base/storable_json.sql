@@ -6,10 +6,11 @@ DECLARE
   v_brackets text COLLATE "C";
 BEGIN
   -- A cast from any other type could be the caller's own code, and would run with the owner's privileges.
-  PERFORM
-    "millrace"."assert_argument"(pg_typeof(p_data) = ANY ('{text,varchar,json,jsonb}'::regtype[]),
-      'data must be text, json or jsonb: convert other values with to_jsonb()'),
-    "millrace"."assert_argument"(p_data IS NOT NULL, 'data must not be NULL: for no data, pass ''null'' or ''{}''');
+  IF pg_typeof(p_data) <> ALL ('{text,varchar,json,jsonb}'::regtype[]) THEN
+    RAISE EXCEPTION 'data must be text, json or jsonb: convert other values with to_jsonb()' USING ERRCODE = '22023';
+  ELSIF p_data IS NULL THEN
+    RAISE EXCEPTION 'data must not be NULL: for no data, pass ''null'' or ''{}''' USING ERRCODE = '22023';
+  END IF;
   v_text := btrim(p_data::text, E' \t\r\n');
   IF octet_length(v_text) > 4194304 THEN
     RAISE EXCEPTION 'data is larger than 4 MiB' USING ERRCODE = '22023';

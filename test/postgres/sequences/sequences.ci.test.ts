@@ -48,7 +48,7 @@ it('D1: every sequence jumps, and every table that takes numbers by itself check
 
 it('D1: every table has a primary key, without which logical replication refuses changes', async () => {
   const without = `select c.relname::text from pg_class c where c.relnamespace = 'millrace'::regnamespace and c.relkind = 'r'
-    and not exists (select from pg_index i where i.indrelid = c.oid and i.indisprimary)`
+    and pg_relation_is_publishable(c.oid) and not exists (select from pg_index i where i.indrelid = c.oid and i.indisprimary)`
   expect(await asOwner(without)).toEqual([])
 })
 

@@ -64,10 +64,7 @@ it('N7: each kind of writer leaves its wake, and the next tick sends it once', a
   for (const [client, write] of [
     [writer, publish('orders')],
     [writer, `select millrace.append_one('orders', 'a', null, '1', null, null, null, null, null, 'relay')`],
-    [
-      writer,
-      `begin isolation level serializable; set constraints all immediate; ${publish('orders')}; commit`,
-    ],
+    [writer, `begin isolation level serializable; ${publish('orders')}; commit`],
     [writer, `begin; savepoint a; ${publish('orders')}; rollback to a; ${publish('orders')}; commit`],
     [owner, `select millrace.send_message('mail', '1')`],
     [owner, 'insert into public.t default values'],
@@ -104,6 +101,8 @@ it('N7: a transaction notifies by itself if it cannot rely on the relay at its c
   await writer.query(publish('orders'))
   expect(await heard(), 'the clock has stepped back').toEqual([subject])
   await offer().then(() => heard())
+  await writer.query(`begin; set constraints all immediate; ${publish('orders')}; commit`)
+  expect(await heard(), 'no trigger waits for the commit').toEqual([subject])
   await owner.query(`revoke all on function millrace.leave_wake from ${role.role}`)
   await writer.query(`select pg_current_xact_id(), millrace.wake_stream(7)`)
   expect(await heard(), 'the role lacks the grant').toEqual(['s7'])
