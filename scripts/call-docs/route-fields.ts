@@ -355,6 +355,6 @@ export const routeFields: Partial<Record<RouteName, Helps>> = {
   'POST /v1/session': { key: 'an API key. Pass either `key` or `code`', code: 'the code of a login link' },
   'DELETE /v1/streams/:stream/agents': confirmAll,
   'GET /v1/activity': span,
-  'GET /v1/search': { '?q': 'the name or id to find' },
+  'GET /v1/search': { '?q': 'the name, id or ordering key to find' },
   'GET /v1/receiver': { '?after': 'the `last` of the previous response (default: 0)', ...wait },
 }

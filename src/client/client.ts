@@ -98,7 +98,7 @@ export interface Client {
   createPortalLink(input: NewPortalLink, options?: CreateOptions): Promise<PortalLink>
   /** What needs attention. Takes the same time, no matter how much data there is. */
   overview(options?: CallOptions): Promise<Overview>
-  /** Finds tenants by a part of their name or description, an event by its `webhook-id`, or a webhook or run by its id. */
+  /** Finds tenants by a part of their name or description, an event by its ordering key or `webhook-id`, or a webhook or run by its id. */
   search(text: string, options?: CallOptions): Promise<Matches>
   /** The activity in each minute of the last hour, or each half hour of the last day. */
   activity(span: ActivitySpan, options?: CallOptions): Promise<Activity>

@@ -1,5 +1,5 @@
 import { runReference, type RunReference } from './job.ts'
-import { integer, list, object, oneOf, orNull, text, type Schema } from './json-schema.ts'
+import { integer, list, object, oneOf, orNull, text, time, type Schema } from './json-schema.ts'
 
 const messageStates = ['ready', 'delayed', 'leased', 'blocked', 'done', 'dead'] as const
 
@@ -15,6 +15,23 @@ export interface Matches {
   webhooks: { id: string; url: string; tenant: string | null }[]
   /** The run with this id, and the latest one of each job with this dedupe key. */
   runs: RunReference[]
+  /** The search by ordering key. It checks the latest 20,000 events: of one tenant if the text is like `acme 1042`. */
+  byKey: {
+    /** What the text was read as. */
+    key: string
+    tenant: string | null
+    /** Up to 20 with this key, newest first. Those whose key ends with it after a separator follow, such as `order_1042`. */
+    events: {
+      stream: string
+      offset: number
+      type: string
+      key: string
+      tenant: string | null
+      publishedAt: string
+    }[]
+    /** Up to 10 streams that may have more. A stream's own search pages through all of its events. */
+    cappedStreams: string[]
+  }
 }
 
 export const matches: Schema<Matches> = object({
@@ -22,5 +39,20 @@ export const matches: Schema<Matches> = object({
   events: list(object({ stream: text, offset: integer, type: text, tenant: orNull(text) })),
   messages: list(object({ queue: text, id: integer, state: oneOf(...messageStates) })),
   runs: list(runReference),
+  byKey: object({
+    key: text,
+    tenant: orNull(text),
+    events: list(
+      object({
+        stream: text,
+        offset: integer,
+        type: text,
+        key: text,
+        tenant: orNull(text),
+        publishedAt: time,
+      }),
+    ),
+    cappedStreams: list(text),
+  }),
   webhooks: list(object({ id: text, url: text, tenant: orNull(text) })),
 })

@@ -15,7 +15,7 @@ export const overviewRoutes = {
   },
   'GET /v1/search': {
     summary:
-      'Find a tenant by its name, an event or a message by its webhook-id, or a webhook or run by its id',
+      'Find a tenant by its name, an event by its key or webhook-id, a message by its webhook-id, or a webhook or run by its id',
     scopes: ['manage', 'read'],
     callers: ['keys'],
     database: 'home',

@@ -4,6 +4,7 @@ import { bigintArray } from '../../../postgres/db/array-literal.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import { runQuery } from '../../../postgres/db/run.ts'
 import { assertLabel } from '../../../base/names/labels.ts'
+import { findByKey } from '../../../events/streams/find-by-key.ts'
 import { messageIds, offsetsIn } from '../../../webhooks/signing/message-id.ts'
 import { reference } from '../job-lists/run-details.ts'
 
@@ -12,16 +13,18 @@ const maxRows = 100_000
 const maxTenants = 20
 
 /**
- * Finds what a question to support starts from. One statement, and a second one for a `webhook-id`.
+ * Finds what a question to support starts from. At most three statements.
  *
  * @throws INVALID_INPUT
  */
 export async function findMatches(db: Db, text: string): Promise<Matches> {
-  if (text === '') return { tenants: [], events: [], messages: [], webhooks: [], runs: [] }
+  const byKey = { key: text, tenant: null, events: [], cappedStreams: [] }
+  if (text === '') return { tenants: [], events: [], messages: [], webhooks: [], runs: [], byKey }
   assertLabel(text, 'q', 256)
-  const [row] = await runQuery<{ installation: string; found: string }>(
+  const [, firstWords = '', lastWord = ''] = /^(.*\S) +(\S+)$/.exec(text) ?? []
+  const [row] = await runQuery<{ installation: string; tenant: string | null; found: string }>(
     db,
-    sql`select i.id::text as installation, json_build_object(
+    sql`select i.id::text as installation, (${tenantOfEvents(db, firstWords)}) as tenant, json_build_object(
         'tenants', (select coalesce(json_agg(t), '[]') from (${tenantsLike(db, text)}) t),
         'messages', (${messagesWithId(db, text)}),
         'runs', (${runsWith(db, text)}),
@@ -29,17 +32,26 @@ export async function findMatches(db: Db, text: string): Promise<Matches> {
           select w.id, w.url, w.tenant from ${db.tables.webhooks} w where w.id = ${text}::text) w))::text as found
       from ${db.tables.installation} i`,
   )
-  const found = JSON.parse(row!.found) as Omit<Matches, 'events'>
-  return { ...found, events: await eventsWithId(db, text, row!.installation) }
+  const found = JSON.parse(row!.found) as Omit<Matches, 'events' | 'byKey'>
+  const { installation, tenant } = row!
+  const events = await eventsWithId(db, text, installation)
+  // nobody means a key by one of Millrace's own ids
+  if (events.length + found.messages.length + found.webhooks.length > 0) return { ...found, events, byKey }
+  return { ...found, events, byKey: await findByKey(db, tenant === null ? text : lastWord, tenant) }
+}
+
+/** Selects the name if an event has this tenant. */
+function tenantOfEvents(db: Db, name: string): SQL {
+  return sql`select e.tenant from ${db.tables.events} e where e.tenant between ${name}::text and ${name}::text order by e.tenant limit 1`
 }
 
 /** A tenant that only has events, or lives in another database, may have no row here. */
-function tenantsLike({ tables: { tenants, events, placements } }: Db, text: string): SQL {
+function tenantsLike(db: Db, text: string): SQL {
+  const { tenants, placements } = db.tables
   return sql`select t.name, max(t.description) as description from (
       select t.name, t.description from ${tenants} t where t.name = ${text}::text
       union all select p.tenant, null from ${placements} p where p.tenant = ${text}::text
-      union all (select e.tenant, null from ${events} e where e.tenant between ${text}::text and ${text}::text
-        order by e.tenant limit 1)
+      union all select e.tenant, null from (${tenantOfEvents(db, text)}) e
       union all (select t.name, t.description from (select * from ${tenants} limit ${maxRows}::integer) t
         where strpos(lower(concat(t.name, chr(10), t.description)), lower(${text}::text)) > 0 limit ${maxTenants}::integer)
     ) t group by t.name order by t.name <> ${text}::text, t.name limit ${maxTenants}::integer`

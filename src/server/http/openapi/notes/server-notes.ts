@@ -30,6 +30,7 @@ export const serverNotes = {
   'GET /v1/search': [
     'Finds up to 20 tenants by a part of their name or description, and also a run by its dedupe key. ' +
       'It searches one database. Beyond 100,000 tenants, use the exact name.',
+    '`byKey` has the events with this ordering key, among the latest 20,000. `acme 1042` only checks those of the tenant `acme`.',
   ],
   'GET /v1/workers': [
     'A `name` is `forwarder:HOST:ID`, `app:HOST:ID` or `drain:ID`. A process gets a new id at each ' +
