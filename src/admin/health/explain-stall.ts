@@ -1,5 +1,6 @@
 import type { FormatProblem } from '../../base/api/format-problem.ts'
 import type { Stall } from '../../base/api/overview.ts'
+import type { ListedWorker } from '../../base/api/worker.ts'
 
 /** A stall, with what its own rows say about the cause. */
 export interface FoundStall extends Pick<Stall, 'kind' | 'name' | 'since'> {
@@ -21,7 +22,9 @@ export interface FoundStall extends Pick<Stall, 'kind' | 'name' | 'since'> {
 export interface Deliverers {
   /** The database belongs to this environment (W7). */
   ours: boolean
-  /** The names of Millrace's commands that are connected. */
+  /** Those that `millrace workers` lists. */
+  workers: Pick<ListedWorker, 'kind' | 'state'>[]
+  /** The names of Millrace's commands that are connected, also of those that aren't listed. */
   processes: string[]
   /** The highest MILLRACE_MAX_DRAINS so far; 0: no drain has ever run. */
   slots: number
@@ -77,13 +80,38 @@ export function explainStall(stall: FoundStall, deliverers: Deliverers): Explana
   if (cause !== null) return { cause, advice: ownAdvice[cause] }
   if (stall.error !== null)
     return { cause: 'error', advice: `Firing fails until you fix this: ${stall.error}` }
-  if (deliverers.processes.some((name) => name === 'millrace forwarder' || name === 'millrace dev'))
-    return { cause: 'unknown', advice: `A forwarder is connected, but doesn't do this work: ${readLog}.` }
-  if (deliverers.slots > 0) return explainDrains(stall, deliverers)
-  return {
-    cause: 'no-forwarder',
-    advice: `No forwarder was found, and no drain has ever run. Start \`millrace forward\`, or set up your serverless app's cron. If a forwarder is asleep, run \`millrace ring\`. If another process should deliver, ${readLog}.`,
+  return explainDeliverers(stall, deliverers)
+}
+
+function explainDeliverers(stall: FoundStall, deliverers: Deliverers): Explanation {
+  const { workers, processes, slots } = deliverers
+  const awake = workers.find(({ state }) => state === 'listening' || state === 'polling')
+  if (awake !== undefined)
+    return { cause: 'unknown', advice: `${describeWorker(awake)}, but doesn't do this work: ${readLog}.` }
+  const ofDrains = slots > 0 ? explainDrains(stall, deliverers) : undefined
+  const asleep = workers.find(({ state }) => state === 'sleeping')
+  if (asleep !== undefined) {
+    if (ofDrains !== undefined && ofDrains.cause !== 'no-drain') return ofDrains
+    return {
+      cause: ofDrains?.cause ?? 'no-forwarder',
+      advice: `${describeWorker(asleep)}. Run \`millrace ring\`, and check that writers ring its doorbell. If that doesn't help, ${readLog}.`,
+    }
   }
+  if (processes.some((name) => name === 'millrace forwarder' || name === 'millrace dev'))
+    return {
+      cause: 'unknown',
+      advice: `No forwarder has registered for this work, though a process has connected under that name: ${readLog}.`,
+    }
+  return (
+    ofDrains ?? {
+      cause: 'no-forwarder',
+      advice: `No forwarder was found, and no drain has ever run. Start \`millrace forward\`, or set up your serverless app's cron. If a forwarder is asleep, run \`millrace ring\`. If another process should deliver, ${readLog}.`,
+    }
+  )
+}
+
+function describeWorker({ kind, state }: Deliverers['workers'][number]): string {
+  return `A ${kind === 'app' ? 'started app' : 'forwarder'} is ${state}`
 }
 
 function explainDrains({ kind }: FoundStall, { slots, drains, cronIsRecent }: Deliverers): Explanation {

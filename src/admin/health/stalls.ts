@@ -5,6 +5,7 @@ import { isoText } from '../../postgres/db/sql-text.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { explainStall, isOfJob, type Deliverers, type FoundStall } from './explain-stall.ts'
+import { listWorkers } from './workers.ts'
 
 /** Longer than a crashed worker's lease and the wait for a cron that runs every minute, together. */
 export const stalledBefore = sql`(now() - interval '2 minutes')`
@@ -13,14 +14,16 @@ export const usualScan = 1_000
 /** How many of each kind are named. */
 const maxNamed = 3
 
-interface Found extends Deliverers {
+interface Found extends Omit<Deliverers, 'workers'> {
+  /** A role that was only set up for metrics may not. */
+  maySeeWorkers: boolean
   counts: Omit<Stalls, 'oldest'>
   oldest: (FoundStall & { tenant: string | null })[]
 }
 
 /**
  * Finds work that has been due for two minutes and doesn't move. It goes by results, so it needs no list of what can go
- * wrong; only the explanation does. One statement, which writes nothing.
+ * wrong; only the explanation does. One statement, and a second one to explain a stall. They write nothing.
  *
  * @param scan how many of each kind to check: see drizzle/functions/webhooks/overdue_webhooks.sql
  */
@@ -61,12 +64,16 @@ export async function readStalls(db: Db, scan: number = usualScan): Promise<Stal
         'ours', ${belongsToEnvironment(db)},
         'processes', array(select distinct a.application_name from pg_catalog.pg_stat_activity a
           where a.datname = current_database() and a.application_name like 'millrace %'),
+        'maySeeWorkers', has_table_privilege(format('%I.workers', ${db.schema}::text), 'select'::text)
+          and has_function_privilege(format('%I.present_workers()', ${db.schema}::text), 'execute'::text),
         'slots', count(*) filter (where d.slot > 0),
         'drains', count(*) filter (where d.slot > 0 and d.until > now()),
         'cronIsRecent', bool_or(d.until > now()) filter (where d.slot = 0))::text as found
       from ${drainSlots} d`,
   )
-  const { counts, oldest, ...deliverers } = JSON.parse(row!.found) as Found
+  const { counts, oldest, maySeeWorkers, ...known } = JSON.parse(row!.found) as Found
+  const workers = maySeeWorkers && oldest.some(({ cause }) => cause === null) ? await listWorkers(db) : []
+  const deliverers = { ...known, workers }
   return {
     ...counts,
     oldest: oldest.map((stall) => {

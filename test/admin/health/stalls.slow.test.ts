@@ -279,6 +279,20 @@ describe('the cause', () => {
     expect(await stalled(fresh)).toEqual(['webhook: no-forwarder'])
   })
 
+  it.for([
+    ['forwarder', 'polls_until', 'A forwarder is polling, but'],
+    ['app', 'polls_until', 'A started app is polling, but'],
+    ['forwarder', 'sleeps_until', 'A forwarder is sleeping. Run `millrace ring`'],
+  ] as const)(
+    'agrees with the list of workers, whatever a connection is called: %s, %s',
+    async ([kind, until, advice]) => {
+      await leaveEvent()
+      await world.sql(`insert into millrace.workers (name, kind, version, jobs, seen_at, database_identity, ${until})
+      values ('one', '${kind}', '1', '{}', now(), millrace.database_identity(), now() + interval '1 hour')`)
+      expect(await stalls(world.db)).toMatchObject([{ text: expect.stringContaining(advice) }])
+    },
+  )
+
   it('is another environment, or unknown while a forwarder is connected', async () => {
     await leaveEvent()
     const other = createNodePostgresDb({
