@@ -39,7 +39,7 @@ export interface WebhookDelivery {
   trouble: DeliveryTrouble | null
   /** @deprecated Use `key`. */
   unit: string | null
-  /** @deprecated Use `trouble.attempts`. */
+  /** How many attempts it has had, if one has failed; otherwise 0. After its success, it's 0 again once the webhook has logged 1,000 more failures and retries. */
   attempts: number
   /** @deprecated Use `trouble.dueAt`. */
   dueAt: string | null
@@ -191,7 +191,7 @@ export const webhookDelivery = {
     }),
   ),
   unit: deprecated(orNull(text)),
-  attempts: deprecated(integer),
+  attempts: integer,
   dueAt: deprecated(orNull(time)),
   lastStatus: deprecated(orNull(integer)),
   lastError: deprecated(orNull(text)),

@@ -22,19 +22,29 @@ export function deliveryRow(db: Db): SQL {
     'updatedAt', ${isoText(sql`d.updated_at`)}) end`
 }
 
+/** A success deletes the row, so only the log knows how many attempts it took. Selects `offset` and `attempt`, newest first. */
+export function successfulRetries(db: Db, webhookId: SQL, offsets: SQL): SQL {
+  return sql`select a."offset", a.attempt from (
+      select a.id, a."offset", a.attempt, a.outcome from ${db.tables.attempts} a where a.webhook_id between ${webhookId} and ${webhookId}
+      order by a.webhook_id desc, a.id desc limit (select 1000)) a
+    where a.outcome = 'delivered' and a.attempt > 1 and a."offset" = any (${offsets}) order by a.id desc`
+}
+
 /**
  * The fields of a delivery that come from its row.
  *
  * @param publishedAt when a delivery without a row last changed, as far as is known
+ * @param loggedAttempts from {@link successfulRetries}
  */
 export function fieldsOfRow(
   row: DeliveryRow | null,
   publishedAt: string | null,
+  loggedAttempts?: number | null,
 ): Omit<WebhookDelivery, keyof Fate> {
   return {
     trouble: row && troubleOf(row),
     unit: row?.unit ?? null,
-    attempts: row?.attempts ?? 0,
+    attempts: row?.attempts ?? loggedAttempts ?? 0,
     dueAt: row?.dueAt ?? null,
     lastStatus: row?.status ?? null,
     lastError: row?.error ?? null,

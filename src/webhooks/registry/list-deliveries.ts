@@ -7,7 +7,7 @@ import { assertInteger } from '../../base/errors/assert.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertTypes, typeMatcher } from '../../events/streams/type-filter.ts'
 import { offsetsIn } from '../signing/message-id.ts'
-import { deliveryRow, fieldsOfRow, type DeliveryRow } from './delivery-row.ts'
+import { deliveryRow, fieldsOfRow, successfulRetries, type DeliveryRow } from './delivery-row.ts'
 import { readContent, type DeliveryReader } from './read-content.ts'
 import { readFates, type FateRange, type SeenFate } from './read-fates.ts'
 
@@ -120,16 +120,23 @@ async function findFate(
 
 async function withTrouble(db: Db, id: string, chosen: readonly SeenFate[]): Promise<WebhookDelivery[]> {
   if (chosen.length === 0) return []
+  const offsets = bigintArray(chosen.map(({ offset }) => offset))
   const rows = await runQuery<{ line: string }>(
     db,
     sql`select json_build_object('offset', d."offset", 'row', ${deliveryRow(db)})::text as line
-      from ${db.tables.deliveries} d
-      where d.webhook_id = ${id}::text and d."offset" = any (${bigintArray(chosen.map(({ offset }) => offset))})`,
+      from ${db.tables.deliveries} d where d.webhook_id = ${id}::text and d."offset" = any (${offsets})
+      union all select to_json(r)::text from (${successfulRetries(db, sql`${id}::text`, offsets)}) r`,
   )
-  const lines = rows.map(({ line }) => JSON.parse(line) as { offset: number; row: DeliveryRow })
-  const stored = new Map(lines.map(({ offset, row }) => [offset, row]))
+  const lines = rows.map(
+    ({ line }) => JSON.parse(line) as { offset: number; row?: DeliveryRow; attempt?: number },
+  )
+  const stored = new Map(lines.filter(({ row }) => row).map(({ offset, row }) => [offset, row]))
   return chosen.map(({ offset, state, messageId, type, key, publishedAt }) => ({
     ...{ offset, state, messageId, type, key, publishedAt },
-    ...fieldsOfRow(stored.get(offset) ?? null, publishedAt),
+    ...fieldsOfRow(
+      stored.get(offset) ?? null,
+      publishedAt,
+      lines.find((line) => line.offset === offset)?.attempt,
+    ),
   }))
 }

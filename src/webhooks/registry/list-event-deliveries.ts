@@ -9,7 +9,7 @@ import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { IdentifiedEvent } from '../signing/message-id.ts'
 import { createFates, isSkipped, spanJson, type Standing } from './delivery-fate.ts'
 import { deliveryIds, eventIdentity, idScheme, type IdScheme } from './delivery-id.ts'
-import { deliveryRow, fieldsOfRow, type DeliveryRow } from './delivery-row.ts'
+import { deliveryRow, fieldsOfRow, successfulRetries, type DeliveryRow } from './delivery-row.ts'
 import { noEvent } from './list-deliveries.ts'
 import type { Fate } from './read-fates.ts'
 import { isWebhookId } from './webhook-id.ts'
@@ -61,6 +61,7 @@ export async function listEventDeliveries(
           select json_build_object(
               'found', f.found, 'webhookId', w.id, 'url', w.url, 'offset', e."offset", 'type', e.type, 'key', e.key,
               'publishedAt', ${isoText(sql`e.published_at`)}, 'row', ${deliveryRow(db)},
+              'attempt', (select r.attempt from (${successfulRetries(db, sql`w.id`, sql`array[e."offset"]`)}) r where d.state is null limit 1),
               'identity', ${eventIdentity()}, 'scheme', ${idScheme(db)}, 'isSkipped', ${isSkipped(db, sql`e."offset"`)},
               'standing', json_build_object('offset', w."offset", 'settled', w.settled, 'spans', (
                 select coalesce(json_agg(s.span), '[]') from (
@@ -86,11 +87,17 @@ interface Line extends Omit<Fate, 'state' | 'messageId'>, Pick<EventDelivery, 'w
   scheme: IdScheme
   standing: Standing
   row: DeliveryRow | null
+  attempt: number | null
   isSkipped: boolean
 }
 
 function toDelivery(read: Line, dataText: string): EventDelivery {
-  const { found: _, identity, scheme, standing, row, isSkipped, ...line } = read
+  const { found: _, identity, scheme, standing, row, attempt, isSkipped, ...line } = read
   const state = createFates(standing).of({ ...line, isSkipped, row: row?.state ?? null }, dataText)
-  return { ...line, state, messageId: deliveryIds(scheme)(identity), ...fieldsOfRow(row, line.publishedAt) }
+  return {
+    ...line,
+    state,
+    messageId: deliveryIds(scheme)(identity),
+    ...fieldsOfRow(row, line.publishedAt, attempt),
+  }
 }
