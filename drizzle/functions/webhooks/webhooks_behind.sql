@@ -69,10 +69,10 @@ BEGIN
     SELECT w.*, f.o_first FROM likely w CROSS JOIN LATERAL "millrace"."first_event"(w.stream_id, w.tenant, w."offset") f
       ORDER BY f.o_first LIMIT v_asked
   )
-  SELECT coalesce(array_agg(b.id), '{}'), min(b.since),
+  SELECT coalesce(array_agg(b.id ORDER BY b.since, b.o_first), '{}'), min(b.since),
       o_capped OR count(*) = v_listed OR (SELECT count(*) FROM likely) = 2 * v_most OR (SELECT count(*) FROM behind) = v_asked
     INTO o_ids, o_since, o_capped FROM (
-      SELECT b.id, u.o_untried_since AS since
+      SELECT b.id, b.o_first, u.o_untried_since AS since
         FROM behind b CROSS JOIN LATERAL "millrace"."unread_events"(b.stream_id, 'webhook', coalesce(b.tenant, ''), b.id, 1) u
         WHERE u.o_untried_since < coalesce(p_before, 'infinity') AND (p_before IS NULL
           OR (SELECT e.published_at FROM "millrace"."events" e WHERE e.stream_id = b.stream_id AND e."offset" = b.o_first) < p_before)

@@ -17,6 +17,8 @@ export interface Overview {
     tenant: string | null
     cause: FailureCause
   }[]
+  /** Whose the lag, the retries and the dead letters are: at most 5 webhooks for each problem. One with several comes once for each. */
+  troubled: TroubledWebhook[]
   /** Queues with a message that waits for a retry, or with a dead letter of the last day: at most 10. One with both comes twice. */
   failingQueues: FailingQueue[]
   /** Deliveries that failed, and those that wait for them. */
@@ -46,6 +48,24 @@ export interface Overview {
   /** Readers that hold a stream past its retention, have missed events, or will. */
   readerProblems: ReaderProblem[]
   disk: DiskUse
+}
+
+const webhookProblems = ['late', 'paused', 'flaky', 'retrying', 'dead'] as const
+
+/** A webhook with a problem. */
+export interface TroubledWebhook {
+  id: string
+  url: string
+  tenant: string | null
+  /**
+   * - `late`: it has an event that it hasn't tried. The first one has the overview's `oldestWaitingAt`.
+   * - `paused`: it is paused, and events wait.
+   * - `flaky`: at least three attempts have failed in the last hour, but not all.
+   * - `retrying`, `dead`: it has such deliveries.
+   */
+  problem: (typeof webhookProblems)[number]
+  /** The time of the oldest of those events or failures. For `dead`, that of the latest. */
+  since: string
 }
 
 /**
@@ -135,6 +155,9 @@ export const overviewFields = {
       tenant: orNull(text),
       cause: failureFields.cause,
     }),
+  ),
+  troubled: list(
+    object({ id: text, url: text, tenant: orNull(text), problem: oneOf(...webhookProblems), since: time }),
   ),
   failingQueues: list(object({ name: text, isJob: boolean, failure: object(failureFields) })),
   deliveries: object({ retrying: integer, blocked: integer, dead: integer }),

@@ -9,6 +9,10 @@ export interface DeliveryBacklog {
   webhooks: { active: number; paused: number; disabled: number }
   /** Up to 10 webhooks that fail, those that have done so longest first. */
   failingIds: string[]
+  /** Up to 10 of those that are `behind`, the furthest first. */
+  lateIds: string[]
+  /** Up to 100 that are paused, those that were changed last first. */
+  pausedIds: string[]
   deliveries: { retrying: number; blocked: number; dead: number }
   /** Active webhooks with events that they haven't tried. Retries don't count, or one endpoint that is down would hide the rest. */
   behind: number
@@ -37,6 +41,7 @@ export function backlogJson(db: Db, maxDeliveries: number = maxCounted): SQL {
   return sql`(select json_build_object(
       'webhooks', json_build_object('active', w.active, 'paused', w.paused, 'disabled', w.disabled),
       'failingIds', coalesce(w.failing[1:10], '{}'::text[]),
+      'lateIds', b.o_ids[1:10], 'pausedIds', coalesce(w.paused_ids[1:100], '{}'::text[]),
       'deliveries', json_build_object('retrying', least(d.retrying, ${most}), 'blocked', least(d.blocked, ${most}), 'dead', d.dead),
       'behind', cardinality(b.o_ids), 'oldestWaitingAt', ${isoText(sql`b.o_since`)},
       'lagSeconds', round(greatest(extract(epoch from clock_timestamp() - b.o_since), 0.0), 3),
@@ -50,7 +55,8 @@ export function backlogJson(db: Db, maxDeliveries: number = maxCounted): SQL {
 function webhookCounts(db: Db): SQL {
   return sql`select count(*) filter (where w.state = 'active') as active, count(*) filter (where w.state = 'paused') as paused,
       count(*) filter (where w.state = 'disabled') as disabled, count(*) = ${maxCounted}::integer as capped,
-      array_agg(w.id order by w.failing_since nulls last, w.id) filter (where ${isFailing}) as failing
+      array_agg(w.id order by w.failing_since nulls last, w.id) filter (where ${isFailing}) as failing,
+      array_agg(w.id order by w.updated_at desc) filter (where w.state = 'paused' and not w.suspended) as paused_ids
     from (select * from ${db.tables.webhooks} limit ${maxCounted}::integer) w`
 }
 

@@ -12,6 +12,7 @@ import { listFailingQueues } from '../../../work/queues/failing-queues.ts'
 import { backlogJson, type DeliveryBacklog } from '../../../webhooks/registry/delivery-backlog.ts'
 import { latestFailure } from '../../../webhooks/registry/get-failure.ts'
 import { failingSince } from '../../../webhooks/registry/is-failing.ts'
+import { troubledJson } from '../../../webhooks/registry/troubled-webhooks.ts'
 import { causeOf } from '../../../webhooks/sending/failure-text.ts'
 
 /** How many rows of each kind are counted, so that an overview always takes about the same time. */
@@ -28,6 +29,7 @@ interface MessageCounts extends Record<keyof Overview['messages'] | 'dead', numb
 interface Counts extends Pick<Overview, 'schedules'> {
   backlog: DeliveryBacklog
   failing: (Omit<Overview['failing'][number], 'cause'> & { error: string | null })[]
+  troubled: Overview['troubled'][]
   runs: MessageCounts
   plain: MessageCounts
 }
@@ -60,6 +62,7 @@ export async function readOverview(db: Db): Promise<Overview> {
     capped: cappedFields(counts),
     schedules,
     failing: counts.failing.map(({ error, ...webhook }) => ({ ...webhook, cause: causeOf(error ?? '') })),
+    troubled: counts.troubled.flat(),
     failingQueues,
     stalled,
     stuck,
@@ -94,6 +97,7 @@ async function readCounts(db: Db): Promise<Counts> {
   const [row] = await runQuery<{ counts: string }>(
     db,
     sql`select json_build_object('backlog', b.backlog, 'failing', ${failing(db, sql`b.backlog -> 'failingIds'::text`)},
+        'troubled', ${troubledJson(db, sql`b.backlog`)},
         'runs', ${messageCounts(db, true)}, 'plain', ${messageCounts(db, false)}, 'schedules', ${nextSchedules(db)})::text as counts
       from (select ${backlogJson(db, maxRows)} as backlog offset 0) b`,
   )
