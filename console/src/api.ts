@@ -79,8 +79,10 @@ export const queries = new QueryClient({
     },
   }),
   mutationCache: new MutationCache({
-    onError: (error, _variables, _result, mutation) => {
-      if (mutation.meta?.ownErrors !== true) onError(error)
+    onError: (error, _variables, _result, mutation): void => {
+      // the app's own login may refuse only changes. If it has ended, the next read notices
+      const isAppLogin = queries.getQueryData<Grant>(['session'])?.appLogin
+      if (mutation.meta?.ownErrors !== true && !isAppLogin) onError(error)
     },
     onSuccess: (): void => refreshQueries(queries),
   }),

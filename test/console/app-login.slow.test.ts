@@ -3,7 +3,7 @@ import { createServer, type Server } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { getRequestListener } from '@hono/node-server'
 import type { Browser, Page } from 'playwright-core'
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest'
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { readPageFiles } from '../../scripts/page-files.mjs'
 import type { App } from '../../src/app/entries/node-app.ts'
 import { consoleFiles } from '../../src/runtime/edge/console-files.ts'
@@ -11,6 +11,7 @@ import { portalFiles } from '../../src/runtime/edge/portal-files.ts'
 import { builtConsole } from '../../src/runtime/node/console/built-console.ts'
 import { rootKey, useApps } from '../app/support/apps.ts'
 import { appOfLoginRecipe, fromGitHub } from '../app/support/login.ts'
+import { startReceiver } from '../support/receiver.ts'
 import {
   button,
   closePages,
@@ -92,11 +93,35 @@ describe.runIf(hasBrowser)('the recipe "Use your own login"', { timeout }, () =>
     expectClean(page)
   })
 
-  it('support staff see events, and are told that their login lacks the rest', async () => {
+  it('support staff get from the key of an order to its attempts, and can change nothing', async () => {
+    const receiver = await startReceiver()
+    onTestFinished(() => receiver.close())
+    receiver.answerNext({ status: 504 })
+    const { webhooks } = app.store
+    const { id } = await webhooks.create({ stream: 'sales', url: `${receiver.url}/erp`, scheduleMs: [0, 1] })
+    const { offset } = await app.store.stream('sales').publish({ type: 'sold', key: 'order_1042', data: 1 })
+    await app.start()
+    await expect.poll(() => webhooks.delivery(id, offset)).toMatchObject({ state: 'delivered', attempts: 2 })
+    const page = await openAs('support')
+    await page.goto(at('app', '/millrace/search?q=1042'))
+    await page.getByText('Took 2 attempts').waitFor()
+    await page.getByRole('link', { name: /erp/ }).click()
+    await page.getByText('It was sent more than once.').waitFor()
+    await page.getByText('Response 504').waitFor()
+    await button(page, 'Send again').click()
+    await page.getByText('Nothing was changed: your login may not do this').waitFor()
+    expect(writes).toEqual([{ cookie: 'role=support', status: 401 }])
+    expectClean(page)
+  })
+
+  it('a login with only `read` sees events, and is told that it lacks the rest', async () => {
+    app = apps.create({ authorize: () => ({ scopes: ['read'] }) })
     await app.store.stream('orders').publish({ type: 'order.placed', data: 1 })
     const page = await openAs('support')
     await page.goto(at('app', '/millrace/streams/orders'))
-    await page.getByText('order.placed').first().waitFor()
+    await page.getByText('order.placed').first().click()
+    await page.getByText('Deliveries are hidden, because your login lacks the scope “manage”.').waitFor()
+    await page.getByText('The search and some pages are hidden').waitFor()
     await page.goto(at('app', '/millrace/sources'))
     await page.getByText('Your login does not have access to this').waitFor()
     expect(writes).toEqual([])

@@ -87,7 +87,14 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     )
     await page.getByText('Failing').waitFor()
     await page.getByRole('link', { name: /\/down/ }).click()
-    await page.getByText('Every attempt has failed for over an hour.').waitFor()
+    const since = Date.parse((await site.client.webhooks.get(id)).failingSince!)
+    const [from, deadline] = await page.evaluate(
+      (times) =>
+        times.map((ms) => new Date(ms).toLocaleString('en', { dateStyle: 'medium', timeStyle: 'short' })),
+      [since, since + 5 * 86_400_000],
+    )
+    await page.getByText(`Every attempt has failed since ${from}.`).waitFor()
+    await page.getByText(`can be turned off from ${deadline}.`).waitFor()
     await sql(`update millrace.deliveries set due_at = now() - interval '1 minute' where webhook_id = $1`, [
       id,
     ])

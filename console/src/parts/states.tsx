@@ -84,6 +84,13 @@ export function sentence(text: string): string {
   return `${text.charAt(0).toUpperCase()}${text.slice(1)}${/[.!?]$/.test(text) ? '' : '.'}`
 }
 
+/** Why a change has failed. If the app's own login refuses it, the server asks for an API key, which would mislead. */
+export function problemText(error: unknown): string {
+  return isMillraceError(error) && error.code === 'UNAUTHORIZED' && error.details.appLogin === true
+    ? 'Nothing was changed: your login may not do this, or it has ended.'
+    : sentence(error instanceof Error ? error.message : String(error))
+}
+
 /** Shows the answer of a query, or how it stands with it. */
 export function Answer<Data>(props: {
   query: UseQueryResult<Data>

@@ -1,5 +1,4 @@
-import { isMillraceError } from 'millrace/errors'
-import { sentence } from './states.tsx'
+import { problemText } from './states.tsx'
 
 /** Says that something was done. */
 export function say(message: string): void {
@@ -8,8 +7,7 @@ export function say(message: string): void {
 
 /** Says what went wrong, in the server's words. */
 export function sayProblem(error: unknown): void {
-  const message = sentence(isMillraceError(error) ? error.message : String(error))
-  void show({ message, color: 'red', autoClose: 8_000 })
+  void show({ message: problemText(error), color: 'red', autoClose: 8_000 })
 }
 
 /** Most visits need none, so it is not loaded before the first. {@link Toasts} shows it. */

@@ -1,6 +1,6 @@
 import { isMillraceError } from 'millrace/errors'
 import { useEffect } from 'react'
-import { sentence } from './states.tsx'
+import { problemText, sentence } from './states.tsx'
 
 /**
  * Returns a form's error by the field that it names, and moves the focus there. `rest` is an error that belongs to none
@@ -23,6 +23,6 @@ export function useProblems(error: unknown, fields: readonly string[]) {
       // beside the field, its own name says nothing
       return sentence(message.startsWith(`${name} `) ? message.slice(name.length + 1) : message)
     },
-    rest: field === undefined && message !== '' ? sentence(message) : null,
+    rest: field === undefined && message !== '' ? problemText(error) : null,
   }
 }

@@ -1,11 +1,12 @@
 import type { Webhook } from '../api.ts'
-import { atLeast } from './format.ts'
+import { atLeast, span } from './format.ts'
+import { isLate } from './is-late.ts'
 import { Status } from './status.tsx'
 import { Since } from './when.tsx'
 
 /** How a webhook does, in a few words. */
 export function WebhookState({ webhook }: { webhook: Webhook }) {
-  const { state, suspended, failingSince, retrying, dead, lag } = webhook
+  const { state, suspended, failingSince, retrying, dead, lag, lagMs } = webhook
   if (state === 'disabled') return <Status tone="bad">Disabled</Status>
   if (state === 'paused') return <Status tone="off">Paused</Status>
   if (suspended) return <Status tone="off">Tenant suspended</Status>
@@ -16,6 +17,7 @@ export function WebhookState({ webhook }: { webhook: Webhook }) {
       </Status>
     )
   if (retrying > 0) return <Status tone="warn">Retrying {deliveryCount(webhook, 'retrying')}</Status>
+  if (isLate(lagMs)) return <Status tone="warn">{span(lagMs)} behind</Status>
   if (dead > 0) return <Status tone="warn">Delivering, {deliveryCount(webhook, 'dead')} dead</Status>
   return <Status tone="good">{lag > 100 ? 'Catching up' : 'Delivering'}</Status>
 }

@@ -17,7 +17,7 @@ export function SearchBox({ onSearch }: { onSearch: () => void }): ReactNode {
         type="search"
         name="q"
         aria-label="Search"
-        placeholder="Any id, tenant or input"
+        placeholder="Key, id, tenant, input"
         maxLength={256}
         autoComplete="off"
         required

@@ -21,6 +21,7 @@ import { client, queries, type Scope } from '../api.ts'
 import { logoUrl } from '../base.ts'
 import { fromServer } from '../parts/from-server.ts'
 import { usePauseWhenIdle } from '../parts/pause-when-idle.ts'
+import { Hidden } from '../parts/hidden.tsx'
 import { Status, type Tone } from '../parts/status.tsx'
 import { GrantContext, useMay, useOwnTenant } from './grant.ts'
 import { SearchBox } from './search-box.tsx'
@@ -80,6 +81,9 @@ export function Shell() {
               {label}
             </Link>
           ))}
+          {!isBound && (
+            <Hidden what="The search and some pages" needs={['manage', 'read']} className={css.hidden} />
+          )}
         </div>
         <DatabaseChoice />
         <div className={css.foot}>

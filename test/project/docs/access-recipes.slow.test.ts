@@ -53,13 +53,15 @@ it.each<[string, (app: App) => Fetch]>([
   expect(await tryLogins(mount(app), 'https://app.example.com')).toEqual(expected)
 })
 
-it('support staff of "Use your own login" can neither take messages nor move consumers', async () => {
+it('support staff of "Use your own login" can change nothing', async () => {
   const app = await appOfLoginRecipe(apps.create)
   const origin = 'https://app.example.com'
   const headers = { cookie: 'role=support', origin, 'content-type': 'application/json' }
   for (const [method, path, body] of [
     ['POST', 'queues/mail/claim', '{}'],
     ['PUT', 'streams/events/consumers/billing', '{"offset":0}'],
+    ['POST', 'webhooks', JSON.stringify(webhook)],
+    ['POST', 'keys', '{"name":"mine","scopes":["manage"]}'],
   ] as const) {
     const answer = await app.fetch(new Request(`${origin}/millrace/v1/${path}`, { method, headers, body }))
     expect(answer.status).toBe(401)

@@ -3,8 +3,9 @@ import { Link, Navigate } from '@tanstack/react-router'
 import { lazy, Suspense } from 'react'
 import { client, type Overview } from '../../api.ts'
 import { Figure, Figures } from '../../parts/figures.tsx'
-import { atLeast, capped, span } from '../../parts/format.ts'
+import { atLeast, capped, span, splitUrl } from '../../parts/format.ts'
 import { fromServer } from '../../parts/from-server.ts'
+import { isLate } from '../../parts/is-late.ts'
 import { Page, Panel } from '../../parts/page.tsx'
 import { Answer, Loading } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
@@ -52,7 +53,7 @@ function WholeOverview() {
       <Answer query={overview}>
         {(data) => (
           <Suspense fallback={<Loading />}>
-            <Numbers overview={data} />
+            <Numbers overview={data} readAt={overview.dataUpdatedAt} />
           </Suspense>
         )}
       </Answer>
@@ -86,14 +87,17 @@ function useIsFresh(overview: Overview | undefined): boolean {
   return idle && hasNoJobs && streams.data?.streams.every(({ name }) => name.startsWith('millrace.')) === true
 }
 
-function Numbers({ overview }: { overview: Overview }) {
-  const { webhooks, failing, deliveries, messages, runs, stuck } = overview
+function Numbers({ overview, readAt }: { overview: Overview; readAt: number }) {
+  const { webhooks, failing, failingQueues, deliveries, messages, runs, stuck } = overview
   const deadLetters = overview.deadLetters - runs.dead
   const inProgress = messages.leased - runs.leased
   const dead = deliveries.dead + deadLetters
   const shown = (value: number, field: string): string => atLeast(value, overview.capped.includes(field))
   // a webhook that was just paused needs no attention yet
   const readers = overview.readerProblems.filter(({ problem }) => problem !== 'waits')
+  const troubled = overview.troubled.filter(
+    ({ problem, since }) => problem !== 'late' || isLate(readAt - Date.parse(since)),
+  )
   const all = webhooks.active + webhooks.paused + webhooks.disabled
   return (
     <>
@@ -113,7 +117,7 @@ function Numbers({ overview }: { overview: Overview }) {
         >
           {capped(failing.length, mostNamed)}
         </Figure>
-        <Waiting since={overview.oldestWaitingAt} isCapped={overview.capped.includes('oldestWaitingAt')} />
+        <Waiting overview={overview} />
         <Figure
           label="Deliveries retrying"
           hint={
@@ -154,7 +158,9 @@ function Numbers({ overview }: { overview: Overview }) {
           {capped(runs.dead)}
         </Figure>
       </Figures>
-      {failing.length + overview.failingQueues.length > 0 && <Attention overview={overview} />}
+      {failing.length + troubled.length + failingQueues.length > 0 && (
+        <Attention failing={failing} troubled={troubled} failingQueues={failingQueues} />
+      )}
       {stuck.length > 0 && <Stuck stuck={stuck} level="note" />}
       <ActivityPanel />
       <div className={css.columns}>
@@ -170,14 +176,29 @@ function Numbers({ overview }: { overview: Overview }) {
   )
 }
 
-function Waiting({ since, isCapped }: { since: string | null; isCapped: boolean }) {
+/** The longest wait, and whose it is. */
+function Waiting({ overview }: { overview: Overview }) {
+  const since = overview.oldestWaitingAt
   const now = useNow()
   const ms = since === null ? 0 : Math.max(0, now - Date.parse(since))
+  const owner = ms < 1_000 ? undefined : overview.troubled.find(({ problem }) => problem === 'late')
+  const hints = [
+    owner && `for ${owner.tenant ?? splitUrl(owner.url).host}`,
+    overview.capped.includes('oldestWaitingAt') && 'among those checked',
+  ]
   return (
     <Figure
-      label="Delivery lag"
-      hint={isCapped ? 'among those checked' : undefined}
-      tone={ms > 60_000 ? 'warn' : undefined}
+      label={
+        owner ? (
+          <Link to="/webhooks/$id" params={{ id: owner.id }}>
+            Delivery lag
+          </Link>
+        ) : (
+          'Delivery lag'
+        )
+      }
+      hint={hints.filter(Boolean).join(', ') || undefined}
+      tone={isLate(ms) ? 'warn' : undefined}
     >
       {ms < 1_000 ? 'None' : span(ms)}
     </Figure>

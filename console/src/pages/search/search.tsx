@@ -2,18 +2,21 @@ import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link, Navigate, type LinkProps } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import { client, type ListedRun, type Matches } from '../../api.ts'
+import { shortTime } from '../../parts/format.ts'
 import { Page, Panel } from '../../parts/page.tsx'
 import { linkToRun } from '../../parts/link-to-run.ts'
 import { pastedId } from '../../parts/pasted-id.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
+import { TenantName } from '../../parts/tenant-link.tsx'
 import { RunList } from '../jobs/run-list.tsx'
 import css from '../overview/overview.module.css'
+import { OlderEvents } from './older-events.tsx'
 
 const route = getRouteApi('/search')
 
 interface Result {
   name: string
-  about: string
+  about: ReactNode
   link: Pick<LinkProps, 'to' | 'params' | 'search'>
   /** The result has to be read first: its link leads to a list, or there may be more. */
   mustBeRead?: boolean
@@ -46,7 +49,7 @@ export function SearchPage(): ReactNode {
   )
 }
 
-interface Findings {
+interface Findings extends Pick<Matches, 'byKey'> {
   results: Result[]
   /** The only match. */
   only: Result['link'] | undefined
@@ -76,19 +79,28 @@ async function search(q: string, signal: AbortSignal): Promise<Findings> {
     })),
   ]
   const all = [...results, ...latest.map(resultOfRun)]
-  const isOnly = all.length === 1 && !all[0]!.mustBeRead && (results.length === 1 || next === null)
-  return { results, only: isOnly ? all[0]!.link : undefined, listsRuns: latest.length > 0 || next !== null }
+  // the number of a run can also be that of an older order
+  const mayBeOlderKey = matches.byKey.cappedStreams.length > 0 && /^\d+$/.test(q)
+  const isOnly =
+    !mayBeOlderKey && all.length === 1 && !all[0]!.mustBeRead && (results.length === 1 || next === null)
+  return {
+    results,
+    byKey: matches.byKey,
+    only: isOnly ? all[0]!.link : undefined,
+    listsRuns: latest.length > 0 || next !== null,
+  }
 }
 
-function Found({ q, results, only, listsRuns }: Findings & { q: string }): ReactNode {
+function Found({ q, results, byKey, only, listsRuns }: Findings & { q: string }): ReactNode {
   if (only !== undefined) return <Navigate {...only} replace />
   return (
     <>
       {(results.length > 0 || !listsRuns) && (
         <Panel>
-          <Results q={q} results={results} />
+          <Results q={q} results={results} isCapped={byKey.cappedStreams.length > 0} />
         </Panel>
       )}
+      <OlderEvents byKey={byKey} />
       {listsRuns && (
         <Panel title="Runs with this text in their input">
           <RunList filter={{ contains: q }} />
@@ -98,7 +110,7 @@ function Found({ q, results, only, listsRuns }: Findings & { q: string }): React
   )
 }
 
-function Results({ q, results }: { q: string; results: Result[] }): ReactNode {
+function Results({ q, results, isCapped }: { q: string; results: Result[]; isCapped: boolean }): ReactNode {
   const [first] = results
   const message = /^msg_\d+_(\d+)$/.exec(q)?.[1]
   if (first === undefined && message !== undefined)
@@ -110,16 +122,16 @@ function Results({ q, results }: { q: string; results: Result[] }): ReactNode {
     )
   if (first === undefined)
     return (
-      <Empty title="Nothing found in this database">
-        Search for a tenant’s name or description, the id of a webhook or a run, a dedupe key, a text in a
-        run’s input, or the whole <code>webhook-id</code> header of a delivery. Test events and deleted events
-        can’t be found.
+      <Empty title={isCapped ? 'Nothing found so far' : 'Nothing found in this database'}>
+        Search for an event’s key, such as <code>1042</code>, a tenant’s name or description, the id of a
+        webhook or a run, a dedupe key, a text in a run’s input, or the whole <code>webhook-id</code> header
+        of a delivery. Test events and deleted events can’t be found.
       </Empty>
     )
   return (
     <ul className={css.rows}>
       {results.map(({ name, about, link }) => (
-        <li key={`${link.to} ${name}`}>
+        <li key={`${name} ${JSON.stringify(link)}`}>
           <div>
             <Link {...link}>{name}</Link>
             <small>{about}</small>
@@ -135,16 +147,39 @@ function resultOfRun({ job, id }: Matches['runs'][number]): Result {
   return { name: `Run ${id}`, about: job, link: linkToRun({ job, id }) }
 }
 
-function resultsOf({ tenants, events, messages, webhooks, runs }: Matches): Result[] {
+function linkToEvent({ stream, offset, tenant }: Matches['events'][number], key?: string): Result['link'] {
+  return {
+    to: '/streams/$stream',
+    params: { stream },
+    search: { key, tenant: tenant ?? undefined, event: String(offset) },
+  }
+}
+
+function resultsOfKey({ events, cappedStreams }: Matches['byKey']): Result[] {
+  return events.map((event) => ({
+    name: `${event.type} with the key ${event.key}`,
+    about: (
+      <>
+        {event.tenant !== null && (
+          <>
+            <TenantName tenant={event.tenant} /> ·{' '}
+          </>
+        )}
+        Event in {event.stream} · {shortTime(new Date(event.publishedAt))}
+      </>
+    ),
+    link: linkToEvent(event, event.key),
+    // an older event of another customer may be the one that is meant
+    mustBeRead: cappedStreams.length > 0,
+  }))
+}
+
+function resultsOf({ byKey, tenants, events, messages, webhooks, runs }: Matches): Result[] {
   return [
-    ...events.map(({ stream, offset, type, tenant }): Result => ({
-      name: type,
-      about: `Event in ${stream}`,
-      link: {
-        to: '/streams/$stream',
-        params: { stream },
-        search: { tenant: tenant ?? undefined, event: String(offset) },
-      },
+    ...events.map((event) => ({
+      name: event.type,
+      about: `Event in ${event.stream}`,
+      link: linkToEvent(event),
     })),
     ...messages.map(({ queue, id, state }): Result => ({
       name: `Message ${id}`,
@@ -165,6 +200,7 @@ function resultsOf({ tenants, events, messages, webhooks, runs }: Matches): Resu
       link: { to: '/webhooks/$id', params: { id } },
     })),
     ...runs.map(resultOfRun),
+    ...resultsOfKey(byKey),
     ...tenants.map(({ name, description }): Result => ({
       name,
       about: description ?? 'Tenant',

@@ -70,7 +70,7 @@ const events = app.stream('orders')
 await db.transaction(async (tx) => {
   await tx.insert(orders).values(order)
   await events.publish(
-    { type: 'order.created', data: order },
+    { type: 'order.created', key: order.id, data: order },
     { tx },
   )
 })`

@@ -25,13 +25,14 @@ export function EventDeliveries({ stream, offset }: { stream: string; offset: nu
           if (found.length === 0) return <p className={css.none}>No webhook asks for this event.</p>
           return (
             <ul className={css.list}>
-              {found.map(({ webhookId, url, state, trouble }) => (
+              {found.map(({ webhookId, url, state, trouble, attempts }) => (
                 <li key={webhookId}>
                   <Link to="/webhooks/$id" params={{ id: webhookId }} search={{ event: String(offset) }}>
                     {splitUrl(url).host}
                     <span>{splitUrl(url).path}</span>
                   </Link>
                   <DeliveryState state={state} />
+                  {state === 'delivered' && attempts > 1 && <small>Took {attempts} attempts</small>}
                   {trouble !== null && (
                     <small>{trouble.status === null ? trouble.error : `Response ${trouble.status}`}</small>
                   )}

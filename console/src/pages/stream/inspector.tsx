@@ -7,6 +7,7 @@ import { client, shownDatabase, type StoredEvent } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { Copy } from '../../parts/copy.tsx'
 import { count, fullTime } from '../../parts/format.ts'
+import { Hidden } from '../../parts/hidden.tsx'
 import { Json } from '../../parts/json.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
 import { say } from '../../parts/toast.ts'
@@ -142,6 +143,7 @@ function Facts({ stream, event }: { stream: string; event: StoredEvent }) {
       </section>
       {shownDatabase === undefined && <EventRuns stream={stream} offset={offset} />}
       {may('manage') && <EventDeliveries stream={stream} offset={offset} />}
+      <Hidden what="Deliveries" needs={['manage']} />
     </>
   )
 }

@@ -5,6 +5,7 @@ import { client, hasCode, type Tenant, type Webhook } from '../../api.ts'
 import { causes } from '../../parts/causes.ts'
 import { Figure, Figures } from '../../parts/figures.tsx'
 import { capped } from '../../parts/format.ts'
+import { Hidden } from '../../parts/hidden.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
 import { useFailure } from '../../parts/recovery.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
@@ -71,6 +72,7 @@ export function TenantPage(): ReactNode {
           }
         </Answer>
       </Panel>
+      <Hidden what="Events and runs" needs={['read']} />
       {mayRead && webhooks.isSuccess && <TenantEvents tenant={tenant} usual={stream} />}
       {mayRead && (
         <Panel title="Runs">

@@ -9,7 +9,7 @@ import { Action } from '../../parts/action.tsx'
 import form from '../../parts/form.module.css'
 import { count, fullTime } from '../../parts/format.ts'
 import { NewSecret } from '../../parts/new-secret.tsx'
-import { sentence } from '../../parts/states.tsx'
+import { problemText } from '../../parts/states.tsx'
 import { say } from '../../parts/toast.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
 import { hasOwnFormat, isChat } from '../../parts/webhook-formats.ts'
@@ -128,7 +128,7 @@ function Replay({ webhook, close }: { webhook: Webhook; close: () => void }) {
         />
         {error !== null && (
           <p className={form.problem} role="alert">
-            {sentence(error.message)}
+            {problemText(error)}
           </p>
         )}
         <Group justify="flex-end" gap="xs">
@@ -191,7 +191,7 @@ function Rotation({ id, isOwn }: { id: string; isOwn: boolean }) {
         disabled={isPending}
         onChange={(event) => setEndsOld(event.currentTarget.checked)}
       />
-      {error !== null && <p role="alert">{sentence(error.message)}</p>}
+      {error !== null && <p role="alert">{problemText(error)}</p>}
       <Group justify="flex-end">
         <Button loading={isPending} onClick={() => mutate()}>
           Create new secret
@@ -213,7 +213,7 @@ function Remove({ id, close }: { id: string; close: () => void }) {
   return (
     <Stack gap="md">
       <p>This also deletes its dead letters and its log. The events stay in the stream.</p>
-      {error !== null && <p role="alert">{sentence(error.message)}</p>}
+      {error !== null && <p role="alert">{problemText(error)}</p>}
       <Group justify="flex-end" gap="xs">
         <Button variant="default" onClick={close}>
           Cancel

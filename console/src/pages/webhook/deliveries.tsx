@@ -183,7 +183,7 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
           </tr>
         </thead>
         <tbody>
-          {deliveries.map(({ offset, type, key, publishedAt, state, trouble }) => (
+          {deliveries.map(({ offset, type, key, publishedAt, state, trouble, attempts }) => (
             <tr key={offset}>
               {canSelect && (
                 <td className={table.above}>
@@ -227,7 +227,7 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
                   {locationIn(trouble?.error) ?? firstLine(trouble?.formatError ?? trouble?.answer)}
                 </span>
               </td>
-              <td className={`${table.number} ${table.wide}`}>{trouble?.attempts}</td>
+              <td className={`${table.number} ${table.wide}`}>{attempts > 0 && attempts}</td>
               <td className={table.narrow}>
                 {isSending && trouble?.dueAt && <When at={trouble.dueAt} expected />}
               </td>

@@ -2,7 +2,7 @@ import { Modal } from '@mantine/core'
 import { useQuery } from '@tanstack/react-query'
 import { Link, useSearch } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
-import { client, type Delivery, type Webhook } from '../../api.ts'
+import { client, type Attempt, type Delivery, type Webhook } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { Snippet } from '../../parts/copy.tsx'
 import { DeliveryState } from '../../parts/delivery-state.tsx'
@@ -83,6 +83,7 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
             {publishedAt !== null && <span>{fullTime(new Date(publishedAt))}</span>}
           </p>
           {state === 'waiting' && <WaitsFor webhook={webhook} delivery={{ offset, key }} />}
+          {state === 'delivered' && <Repeats attempts={attempts.data?.attempts ?? []} />}
           {trouble?.formatError !== undefined && (
             <section className={css.answer}>
               <h3>The format has failed</h3>
@@ -154,6 +155,21 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
         </div>
       )}
     </Answer>
+  )
+}
+
+/** The answer to "you sent it twice". */
+function Repeats({ attempts }: { attempts: Attempt[] }): ReactNode {
+  if (attempts.length < 2) return null
+  const accepted = attempts.filter(({ outcome }) => outcome === 'delivered').length
+  return (
+    <p>
+      <b>It was sent more than once.</b>{' '}
+      {accepted > 1
+        ? `The endpoint accepted it ${accepted} times, as happens after “Send again” or a replay.`
+        : 'An earlier request failed. If it reached the endpoint, it may still have been processed.'}{' '}
+      Receivers can recognize a repeat by its id.
+    </p>
   )
 }
 

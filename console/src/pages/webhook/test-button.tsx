@@ -4,7 +4,7 @@ import { useState, type ReactNode } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { span } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
-import { sentence } from '../../parts/states.tsx'
+import { problemText, sentence } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
 import { typesOf } from '../../parts/types-of.ts'
 import { useMay } from '../../shell/grant.ts'
@@ -66,7 +66,7 @@ export function TestButton({ webhook }: { webhook: Webhook }): ReactNode {
             </Group>
           )}
           {chosen !== undefined && <Json text={JSON.stringify(chosen.example)} />}
-          {error !== null && <p role="alert">{sentence(error.message)}</p>}
+          {error !== null && <p role="alert">{problemText(error)}</p>}
           {data !== undefined && <Outcome {...data} />}
         </Stack>
       </Modal>

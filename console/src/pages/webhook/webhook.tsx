@@ -3,6 +3,7 @@ import { getRouteApi, Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { DeliveryProgress } from '../../parts/delivery-progress.tsx'
+import { EndpointHealth } from '../../parts/endpoint-health.tsx'
 import { Figure, Figures } from '../../parts/figures.tsx'
 import { capped, count, fullTime, span, splitUrl } from '../../parts/format.ts'
 import { Notice } from '../../parts/notice.tsx'
@@ -64,6 +65,7 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
               {data.description !== null && <span className={css.about}>{data.description}</span>}
               {data.agent !== null && <AgentLine agent={data.agent} />}
             </p>
+            <EndpointHealth client={client} webhook={data} />
             <FormatTrouble webhook={data} />
             <WebhookFailure webhook={data} />
             <Standstill webhook={data} />

@@ -5,7 +5,7 @@ import { useState } from 'react'
 import { client } from '../../api.ts'
 import { Snippet } from '../../parts/copy.tsx'
 import form from '../../parts/form.module.css'
-import { sentence } from '../../parts/states.tsx'
+import { problemText } from '../../parts/states.tsx'
 import { useStreamNames } from '../../parts/use-stream-names.ts'
 
 /** Makes a link to what a customer sees of its webhooks, to open or to send. */
@@ -45,7 +45,7 @@ function Link({ tenant, stream: given }: { tenant: string; stream: string | unde
       />
       {error !== null && (
         <p className={form.problem} role="alert">
-          {sentence(error.message)}
+          {problemText(error)}
         </p>
       )}
       {data === undefined ? (

@@ -6,6 +6,7 @@ import IconCircleCheck from '@tabler/icons-react/icons/IconCircleCheck'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { client, type Webhook } from '../../api.ts'
 import { atLeast, splitUrl } from '../../parts/format.ts'
+import { isLate } from '../../parts/is-late.ts'
 import { More } from '../../parts/more.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
@@ -141,9 +142,9 @@ function Filter() {
 
 /** Those that somebody has to look after come first. */
 function List({ webhooks }: { webhooks: Webhook[] }) {
-  const trouble = ({ state, suspended, failingSince, retrying, dead }: Webhook): number => {
+  const trouble = ({ state, suspended, failingSince, retrying, dead, lagMs }: Webhook): number => {
     if (suspended || state === 'paused') return 0
-    return state === 'disabled' || failingSince !== null ? 2 : Math.sign(retrying + dead)
+    return state === 'disabled' || failingSince !== null ? 2 : Number(retrying + dead > 0 || isLate(lagMs))
   }
   return (
     <table className={table.table}>

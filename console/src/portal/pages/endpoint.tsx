@@ -1,11 +1,12 @@
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { DeliveryProgress } from '../../parts/delivery-progress.tsx'
+import { EndpointHealth } from '../../parts/endpoint-health.tsx'
 import { shownUrl } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
 import { Button, ButtonLink } from '../parts/button.tsx'
 import { EndpointFilter } from '../parts/endpoint-filter.tsx'
-import { EndpointState, useIsFailing } from '../parts/endpoint-state.tsx'
+import { EndpointState } from '../parts/endpoint-state.tsx'
 import { EndpointTypes } from '../parts/endpoint-types.tsx'
 import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
@@ -69,6 +70,7 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
       }
       actions={actions}
     >
+      <EndpointHealth client={client} webhook={endpoint} words={t} />
       <EndpointFailure endpoint={endpoint} tell={tell} />
       <Trouble endpoint={endpoint} tell={tell} />
       <Losses endpoint={endpoint} />
@@ -95,12 +97,11 @@ function Losses({ endpoint: { missed, missesAt, filter } }: { endpoint: Endpoint
   )
 }
 
-/** Why nothing is sent, or soon won't be. */
+/** Why nothing is sent. */
 function Trouble({ endpoint, tell }: { endpoint: Endpoint; tell: (notice: NoticeProps) => void }) {
   const t = useTexts()
   const { readOnly } = useAccess()
   const { state, suspended } = endpoint
-  const isFailing = useIsFailing(endpoint)
   if (suspended) return <Notice tone="warn" title={t.suspendedHelp} />
   if (state === 'paused') {
     return (
@@ -120,10 +121,5 @@ function Trouble({ endpoint, tell }: { endpoint: Endpoint; tell: (notice: Notice
       </Notice>
     )
   }
-  if (state !== 'active' || !isFailing) return null
-  return (
-    <Notice tone="warn" title={t.failingNow}>
-      {endpoint.disableAfterMs !== null && <p>{t.failingHelp}</p>}
-    </Notice>
-  )
+  return null
 }

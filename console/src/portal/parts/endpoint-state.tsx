@@ -1,13 +1,15 @@
+import { isLate } from '../../parts/is-late.ts'
+import { localSpan } from '../../parts/local-span.ts'
 import { Status } from '../../parts/status.tsx'
 import { useNow } from '../../parts/when.tsx'
 import type { Endpoint } from '../api.ts'
 import { useTexts } from '../texts/texts.ts'
 
-/** A single failure is no news: the next attempt may succeed. */
-const patienceMs = 3_600_000
+/** A single failure is no news: the next attempt may succeed. `webhook.failing` waits as long. */
+const patienceMs = 1_800_000
 
 /** Whether nothing has arrived for long, although events are being sent. */
-export function useIsFailing({ failingSince, retrying }: Endpoint): boolean {
+function useIsFailing({ failingSince, retrying }: Endpoint): boolean {
   const now = useNow()
   return failingSince !== null && retrying > 0 && now - Date.parse(failingSince) > patienceMs
 }
@@ -16,13 +18,14 @@ export function useIsFailing({ failingSince, retrying }: Endpoint): boolean {
 export function EndpointState({ endpoint }: { endpoint: Endpoint }) {
   const t = useTexts()
   const isFailing = useIsFailing(endpoint)
-  const { state, suspended, failingSince, retrying, dead, lag } = endpoint
+  const { state, suspended, failingSince, retrying, dead, lag, lagMs } = endpoint
   if (suspended) return <Status tone="off">{t.suspended}</Status>
   if (state === 'disabled') return <Status tone="bad">{t.disabled}</Status>
   if (state === 'paused') return <Status tone="off">{t.paused}</Status>
   if (isFailing) return <Status tone="bad">{t.failing}</Status>
   if (failingSince !== null && retrying + dead > 0) return <Status tone="warn">{t.lastFailed}</Status>
   if (retrying > 0) return <Status tone="warn">{t.retrying}</Status>
+  if (isLate(lagMs)) return <Status tone="warn">{t.health.behind(localSpan(lagMs, t.language))}</Status>
   if (dead > 0) return <Status tone="warn">{t.hasFailed}</Status>
   return <Status tone="good">{lag > 100 ? t.catchingUp : t.active}</Status>
 }

@@ -150,8 +150,20 @@ export const texts: Texts = {
   disabledRefused: (answer) => `Der Dienst hat diese URL abgelehnt, mit der Antwort ${answer}`,
   disabledHelp:
     'Ereignisse warten hier, solange wir sie speichern. Prüfen Sie Ihren Server und schalten Sie den Endpunkt wieder ein.',
-  failingNow: 'Seit über einer Stunde schlägt jeder Versuch fehl.',
-  failingHelp: 'Hält das an, kann der Endpunkt abgeschaltet werden.',
+  health: {
+    title: 'Zustand',
+    behind: (time) => `${time} im Rückstand`,
+    oldestWaiting: (time) => `Das älteste wartende Ereignis ist ${time} alt.`,
+    failingSince: (date) => `Seit dem ${date} ist jeder Versuch fehlgeschlagen.`,
+    turnedOffFrom: (date) => `Hält das an, kann der Endpunkt ab dem ${date} abgeschaltet werden.`,
+    summary: (failed, all, time) =>
+      all === 1
+        ? `Der letzte Versuch ${failed === 0 ? 'war erfolgreich' : 'ist fehlgeschlagen'}; er dauerte ${time}.`
+        : `${failed === 0 ? 'Keiner' : failed} der letzten ${all} Versuche ${failed > 1 ? 'sind' : 'ist'} fehlgeschlagen; sie dauern typischerweise ${time}.`,
+    legend: (longest) => `Erfolge zeigen nach oben, Fehler nach unten. Längster Balken: ${longest}.`,
+    chart: (streak, hasFailed) =>
+      `Diagramm der letzten Versuche und ihrer Dauer. ${hasFailed ? 'Fehler' : 'Erfolge'} in Folge am Ende: ${streak}.`,
+  },
   causes: {
     dns: {
       title: 'Der Hostname wurde nicht gefunden',

@@ -1,5 +1,6 @@
 import { causes } from '../../parts/causes.ts'
 import { credentialWords } from '../../parts/credential-words.ts'
+import { healthWords } from '../../parts/health-words.ts'
 import { changedHint } from '../../parts/recovery.ts'
 import { english } from '../../parts/redrive.tsx'
 import { requestWords } from '../../parts/request-words.ts'
@@ -123,8 +124,7 @@ export const en = {
   disabledRefused: (answer: string) => `The service refused this URL, with the response ${answer}`,
   disabledHelp:
     'Events wait here for as long as we store them. Check your server, then turn the endpoint on again.',
-  failingNow: 'Every attempt has failed for over an hour.',
-  failingHelp: 'If this goes on, the endpoint may be turned off.',
+  health: healthWords,
   causes,
   changedHint,
   retryAll: 'Retry failed events now',

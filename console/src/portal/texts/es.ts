@@ -148,8 +148,20 @@ export const texts: Texts = {
   disabledRefused: (answer) => `El servicio rechazó esta URL con la respuesta ${answer}`,
   disabledHelp:
     'Los eventos esperan aquí mientras los conservemos. Revisa tu servidor y vuelve a activar el endpoint.',
-  failingNow: 'Todos los intentos fallan desde hace más de una hora.',
-  failingHelp: 'Si sigue así, el endpoint podría desactivarse.',
+  health: {
+    title: 'Estado',
+    behind: (time) => `${time} de retraso`,
+    oldestWaiting: (time) => `El evento en espera más antiguo se publicó hace ${time}.`,
+    failingSince: (date) => `Todos los intentos han fallado desde el ${date}.`,
+    turnedOffFrom: (date) => `Si sigue así, el endpoint podrá desactivarse a partir del ${date}.`,
+    summary: (failed, all, time) =>
+      all === 1
+        ? `El último intento ${failed === 0 ? 'tuvo éxito' : 'falló'}; tardó ${time}.`
+        : `${failed === 0 ? 'Ninguno' : failed} de los últimos ${all} intentos ${failed > 1 ? 'fallaron' : 'falló'}; suelen tardar ${time}.`,
+    legend: (longest) => `Éxitos hacia arriba, fallos hacia abajo. Barra más larga: ${longest}.`,
+    chart: (streak, hasFailed) =>
+      `Gráfico de los últimos intentos y su duración. ${hasFailed ? 'Fallos' : 'Éxitos'} seguidos al final: ${streak}.`,
+  },
   causes: {
     dns: {
       title: 'No se encuentra el nombre del host',

@@ -148,8 +148,21 @@ export const texts: Texts = {
   disabledRefused: (answer) => `Le service a refusé cette URL, avec la réponse ${answer}`,
   disabledHelp:
     'Les événements attendent ici tant que nous les conservons. Vérifiez votre serveur, puis réactivez le point de terminaison.',
-  failingNow: 'Toutes les tentatives échouent depuis plus d’une heure.',
-  failingHelp: 'Si cela continue, le point de terminaison pourra être désactivé.',
+  health: {
+    title: 'État',
+    behind: (time) => `${time} de retard`,
+    oldestWaiting: (time) => `Le plus ancien événement en attente a été publié il y a ${time}.`,
+    failingSince: (date) => `Toutes les tentatives échouent depuis le ${date}.`,
+    turnedOffFrom: (date) =>
+      `Si cela continue, le point de terminaison pourra être désactivé à partir du ${date}.`,
+    summary: (failed, all, time) =>
+      all === 1
+        ? `La dernière tentative a ${failed === 0 ? 'réussi' : 'échoué'} en ${time}.`
+        : `${failed === 0 ? 'Aucun' : failed} ${failed > 1 ? 'échecs' : 'échec'} sur les ${all} dernières tentatives, qui durent en général ${time}.`,
+    legend: (longest) => `Succès vers le haut, échecs vers le bas. Barre la plus longue : ${longest}.`,
+    chart: (streak, hasFailed) =>
+      `Graphique des dernières tentatives et de leur durée. ${hasFailed ? 'Échecs' : 'Succès'} consécutifs à la fin : ${streak}.`,
+  },
   causes: {
     dns: {
       title: 'Le nom d’hôte est introuvable',

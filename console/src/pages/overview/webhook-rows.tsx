@@ -1,0 +1,96 @@
+import { Link } from '@tanstack/react-router'
+import { Fragment, type ReactNode } from 'react'
+import type { Overview } from '../../api.ts'
+import { causes, chatCause } from '../../parts/causes.ts'
+import { splitUrl } from '../../parts/format.ts'
+import { Status } from '../../parts/status.tsx'
+import { TenantName } from '../../parts/tenant-link.tsx'
+import { isChat } from '../../parts/webhook-formats.ts'
+import { Since, When } from '../../parts/when.tsx'
+
+type Troubled = Overview['troubled'][number]
+
+const problems: Record<Troubled['problem'], (since: string) => { state: ReactNode; detail: ReactNode }> = {
+  late: (since) => ({
+    state: (
+      <>
+        <Since at={since} /> behind
+      </>
+    ),
+    detail: (
+      <>
+        An event has waited <Since at={since} /> for its first attempt
+      </>
+    ),
+  }),
+  flaky: () => ({ state: 'Fails on and off', detail: 'Both failures and successes in the last hour' }),
+  retrying: (since) => ({
+    state: 'Retrying',
+    detail: (
+      <>
+        Retries for <Since at={since} />
+      </>
+    ),
+  }),
+  paused: (since) => ({
+    state: 'Paused',
+    detail: (
+      <>
+        Events have waited for <Since at={since} />
+      </>
+    ),
+  }),
+  dead: (since) => ({
+    state: 'Has dead letters',
+    detail: (
+      <>
+        Last dead letter <When at={since} />
+      </>
+    ),
+  }),
+}
+
+/** One row for each webhook, with all of its problems. */
+export function WebhookRows({ failing, troubled }: Pick<Overview, 'failing' | 'troubled'>): ReactNode {
+  const webhooks = new Map([...failing, ...troubled].map((webhook) => [webhook.id, webhook]))
+  return Array.from(webhooks.values(), ({ id, url, tenant }) => {
+    const failure = failing.find((one) => one.id === id)
+    const own = troubled
+      .filter((one) => one.id === id)
+      .map(({ problem, since }) => ({ problem, ...problems[problem](since) }))
+    return (
+      <li key={id}>
+        <div>
+          <Link to="/webhooks/$id" params={{ id }}>
+            {splitUrl(url).host}
+            {splitUrl(url).path}
+          </Link>
+          <small>
+            {tenant !== null && (
+              <>
+                <TenantName tenant={tenant} /> ·{' '}
+              </>
+            )}
+            {failure && (isChat({ url }) ? chatCause : causes[failure.cause]).title}
+            {own.map(({ problem, detail }, place) => (
+              <Fragment key={problem}>
+                {(failure || place > 0) && ' · '}
+                {detail}
+              </Fragment>
+            ))}
+          </small>
+        </div>
+        {failure ? <Failing {...failure} /> : <Status tone="warn">{own[0]!.state}</Status>}
+      </li>
+    )
+  })
+}
+
+function Failing({ state, failingSince }: Overview['failing'][number]): ReactNode {
+  if (state === 'disabled' || failingSince === null) return <Status tone="bad">Disabled</Status>
+  return (
+    <Status tone="bad">
+      Failing for <Since at={failingSince} />
+    </Status>
+  )
+}

@@ -1,0 +1,45 @@
+import { describe, expect, it } from 'vitest'
+import { createGate } from '../support/receiver.ts'
+import { expectClean, expectReadable, hasBrowser, timeout } from './support/browser.ts'
+import { useConsole, type TestConsole } from './support/console.ts'
+
+describe.skipIf(!hasBrowser)('how an endpoint is doing', { timeout }, () => {
+  let site: TestConsole
+  useConsole((started) => (site = started))
+
+  it("the overview's lag leads to a page with the lag and the last attempts, and the portal says the same", async ({
+    onTestFinished,
+  }) => {
+    const { client, world } = site
+    const gate = createGate()
+    onTestFinished(() => gate.open())
+    world.receiver.answer({ until: gate.opened })
+    const { id } = await world.webhook({ tenant: 'acme' })
+    // the last two don't count: an early try, and a failure that is older than any success that is kept
+    await world.sql(`insert into millrace.attempts (webhook_id, "offset", attempt, at, duration_ms, outcome, early)
+      select '${id}', 0, 2, now() - ago::interval, ms, outcome, early from (values
+        ('1 hour', 11000, 'delivered', false), ('2 hours', 10, 'delivered', false), ('3 hours', 30000, 'retry', false),
+        ('4 hours', 1, 'retry', true), ('8 days', 1, 'retry', false)) a (ago, ms, outcome, early)`)
+    await client.webhooks.update(id, { timeoutMs: 60_000 })
+    await world.publishFor(['acme'])
+    await world.sql(`update millrace.events set published_at = now() - interval '3 hours'`)
+
+    const page = await site.open()
+    async function expectHealth(): Promise<void> {
+      await page.getByText('The oldest waiting event was published 3 hours ago.').waitFor()
+      await page.getByText('1 of the last 3 attempts failed; they typically take 11 seconds.').waitFor()
+      await page.getByText(/^3\sh(ours)? behind/).waitFor()
+      expect(
+        await page.getByRole('img', { name: 'Successes in a row at its end: 2.' }).locator('rect').count(),
+      ).toBe(3)
+      await expectReadable(page)
+    }
+    await page.getByRole('region', { name: 'Needs attention' }).getByText('3 h behind').waitFor()
+    await page.getByRole('link', { name: 'Delivery lag' }).click()
+    await expectHealth()
+    await page.goto((await client.createPortalLink({ tenant: 'acme', stream: 'orders', language: 'en' })).url)
+    await page.getByRole('link', { name: /127\.0\.0\.1/ }).click()
+    await expectHealth()
+    expectClean(page)
+  })
+})
