@@ -130,7 +130,7 @@ export interface Millrace {
    * @example
    * await app.store.transaction(async (tx) => {
    *   await tx.insert(sales).values(order)
-   *   await orders.publish({ type: 'order.placed', data: order }, { tx })
+   *   await orders.publish({ type: 'order.placed', key: order.id, data: order }, { tx })
    * })
    * @throws TRANSACTION_UNSUPPORTED with neon-http, except in `app.store`; INVALID_INPUT for a call without `{ tx }`, which would
    *   commit on its own (runtimes without `AsyncLocalStorage` can't detect that)
@@ -148,7 +148,7 @@ export interface Millrace {
    * @example
    * await app.store.batch((tx) => [
    *   tx.insert(sales).values(order),
-   *   orders.publish({ type: 'order.placed', data: order }, { tx }),
+   *   orders.publish({ type: 'order.placed', key: order.id, data: order }, { tx }),
    * ])
    * @throws TRANSACTION_UNSUPPORTED for a write with several statements, such as `trim`, which needs `transaction`;
    *   INVALID_INPUT for a call without `{ tx }`, which would commit on its own

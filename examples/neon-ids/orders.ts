@@ -19,7 +19,10 @@ export async function placeOrder(orgId: string): Promise<number> {
   const order = { id: Number(rows[0]!.id), orgId }
   await db.batch([
     db.insert(ordersTable).values(order),
-    orders.publish({ type: 'order.placed', data: order }, { tx: db }),
+    orders.publish(
+      { type: 'order.placed', key: String(order.id), data: order },
+      { tx: db },
+    ),
   ])
   return order.id
 }

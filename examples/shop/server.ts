@@ -40,7 +40,10 @@ app.post('/orders', async (c) => {
   const tenant = order.customer
   await store.transaction(async (tx) => {
     await tx.insert(orders).values(order)
-    await events.publish({ type: 'order.placed', tenant, data: order }, { tx })
+    await events.publish(
+      { type: 'order.placed', tenant, key: order.id, data: order },
+      { tx },
+    )
     await emails.send({ data: order }, { tx })
   })
   return c.json(order, 201)

@@ -50,7 +50,7 @@ export async function placeOrder({
       await tx.insert(orders).values(order)
       // on commit, this goes to Acme's webhooks and starts the job
       await events.publish(
-        { type: 'order.placed', tenant: 'acme', data: order },
+        { type: 'order.placed', tenant: 'acme', key: order.id, data: order },
         { tx },
       )
       say(`${order.id}: placed, in one transaction with its event`)

@@ -52,7 +52,7 @@ export interface Client {
    *
    * @example
    * type OrderEvents = { 'order.created': { id: string } }
-   * await client.stream<OrderEvents>('orders').publish({ type: 'order.created', data: { id: 'o_1' } })
+   * await client.stream<OrderEvents>('orders').publish({ type: 'order.created', key: 'o_1', data: { id: 'o_1' } })
    * @throws INVALID_NAME
    */
   stream<Events extends object = AnyEvents>(name: string): StreamClient<Events>

@@ -18,7 +18,7 @@ shop.post('/orders', async (c) => {
   try {
     await db.batch([
       db.insert(orders).values(data),
-      events.publish({ type: 'order.placed', tenant, data }, { tx: db }),
+      events.publish({ type: 'order.placed', tenant, key: id, data }, { tx: db }),
     ])
   } catch (error) {
     // If the order exists, this request is a retry.

@@ -84,7 +84,7 @@ export interface Consumer {
    *
    * @param options.signal Ends the wait.
    * @example
-   * const { offset } = await orders.publish({ type: 'order.placed', data: order })
+   * const { offset } = await orders.publish({ type: 'order.placed', key: order.id, data: order })
    * await report.reached(offset, { signal: AbortSignal.timeout(5_000) })
    * @throws ABORTED; CONFLICT once an event has failed `maxAttempts` times, or at its first failure under `testApp`;
    *   OFFSET_AHEAD; INVALID_INPUT inside a transaction

@@ -10,7 +10,8 @@ export interface Client {
 }
 
 /** Without its options and its closing bracket. */
-export const publishCall: string = "events.publish({ type: 'order.placed', tenant: 'acme', data: { id: 1 } }"
+export const publishCall: string =
+  "events.publish({ type: 'order.placed', tenant: 'acme', key: '1', data: { id: 1 } }"
 
 const neon = '@neondatabase/serverless'
 const inBatch = [

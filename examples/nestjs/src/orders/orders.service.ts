@@ -29,7 +29,10 @@ export class OrdersService {
     await this.mail.send(email, `Thank you for order ${id}`)
     await this.prisma.db.transaction(async (tx) => {
       await tx.orm.public.Order.where({ id }).updateFirst({ confirmed: true })
-      await events.publish({ type: 'order.confirmed', data: { id, email } }, { tx })
+      await events.publish(
+        { type: 'order.confirmed', key: id, data: { id, email } },
+        { tx },
+      )
     })
   }
 }
