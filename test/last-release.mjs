@@ -46,6 +46,10 @@ const correctedResults = [
     'webhooks/sending/senders.test.ts > the fetch sender > gives up at the deadline when the endless slow body does not come, and frees the connection',
   ],
   [
+    'This expects "over an hour", however long an endpoint has failed. The portal now gives the date.',
+    "console/portal.slow.test.ts > a customer's portal, in a browser > warns when nothing has arrived for long, before the endpoint is disabled",
+  ],
+  [
     'This expects a request without `accept`, which some firewalls refuse.',
     'webhooks/own-formats/requests.slow.test.ts > sends a form, with the content type and the user agent of the format',
   ],

@@ -1,5 +1,4 @@
 import { describe, expect, it } from 'vitest'
-import { createGate } from '../support/receiver.ts'
 import { expectClean, expectReadable, hasBrowser, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 
@@ -7,20 +6,18 @@ describe.skipIf(!hasBrowser)('how an endpoint is doing', { timeout }, () => {
   let site: TestConsole
   useConsole((started) => (site = started))
 
-  it("the overview's lag leads to a page with the lag and the last attempts, and the portal says the same", async ({
-    onTestFinished,
-  }) => {
+  it("the overview's lag leads to a page with the lag and the last attempts, and the portal says the same", async () => {
     const { client, world } = site
-    const gate = createGate()
-    onTestFinished(() => gate.open())
-    world.receiver.answer({ until: gate.opened })
     const { id } = await world.webhook({ tenant: 'acme' })
     // the last two don't count: an early try, and a failure that is older than any success that is kept
     await world.sql(`insert into millrace.attempts (webhook_id, "offset", attempt, at, duration_ms, outcome, early)
       select '${id}', 0, 2, now() - ago::interval, ms, outcome, early from (values
         ('1 hour', 11000, 'delivered', false), ('2 hours', 10, 'delivered', false), ('3 hours', 30000, 'retry', false),
         ('4 hours', 1, 'retry', true), ('8 days', 1, 'retry', false)) a (ago, ms, outcome, early)`)
-    await client.webhooks.update(id, { timeoutMs: 60_000 })
+    // another forwarder has the webhook, so the event keeps waiting
+    await world.sql(
+      `update millrace.webhooks set lease_token = gen_random_uuid(), lease_until = now() + interval '1 hour'`,
+    )
     await world.publishFor(['acme'])
     await world.sql(`update millrace.events set published_at = now() - interval '3 hours'`)
 
