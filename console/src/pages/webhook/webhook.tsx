@@ -65,10 +65,10 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
               {data.description !== null && <span className={css.about}>{data.description}</span>}
               {data.agent !== null && <AgentLine agent={data.agent} />}
             </p>
-            <EndpointHealth client={client} webhook={data} />
             <FormatTrouble webhook={data} />
             <WebhookFailure webhook={data} />
             <Standstill webhook={data} />
+            <EndpointHealth client={client} webhook={data} />
             <DeliveryProgress client={client} webhook={data} />
             <Numbers webhook={data} />
             <Views label="Views of the webhook">

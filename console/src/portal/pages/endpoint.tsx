@@ -70,11 +70,11 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
       }
       actions={actions}
     >
-      <EndpointHealth client={client} webhook={endpoint} words={t} />
       <EndpointFailure endpoint={endpoint} tell={tell} />
       <Trouble endpoint={endpoint} tell={tell} />
       <Losses endpoint={endpoint} />
       <Outcome notice={notice} />
+      <EndpointHealth client={client} webhook={endpoint} words={t} />
       <DeliveryProgress client={client} webhook={endpoint} words={t} />
       <EndpointFilter endpoint={endpoint} />
       <Deliveries endpoint={endpoint} isSending={isSending} />
