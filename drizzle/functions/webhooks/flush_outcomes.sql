@@ -30,6 +30,7 @@ DECLARE
   v_held record;
   v_dead record;
   v_now record;
+  v_failing record;
   v_types text[];
   v_told integer;
   -- the failing webhooks of which an event has had its last attempt
@@ -75,6 +76,14 @@ BEGIN
   v_now := "millrace"."write_webhooks"(
     v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,
     p_ids, p_offsets, p_flags, p_versions, p_disable, p_settled, p_lease_ms);
+  IF v_held.o_not_healthy IS NOT NULL THEN
+    v_failing := "millrace"."report_failing"(v_held.o_not_healthy, p_log);
+    IF v_failing.o_keys IS NOT NULL THEN
+      v_now.o_types := v_now.o_types || array_fill('webhook.failing'::text, ARRAY[cardinality(v_failing.o_keys)]);
+      v_now.o_keys := v_now.o_keys || v_failing.o_keys;
+      v_now.o_data := v_now.o_data || v_failing.o_data;
+    END IF;
+  END IF;
   SELECT array_agg(c.token), array_agg(c.count) INTO v_claims, v_counts
     FROM (
       SELECT l.token, count(*) FROM unnest(p_ids, p_tokens, p_flags) AS l (id, token, flags)

@@ -124,7 +124,7 @@ BEGIN
       FROM lane l
       WHERE w.id = ANY (p_held_ids) AND w.id = l.id
       RETURNING w.id, w.stream_id, w.state, w.suspended, w.state_reason, w.due_at, w.lease_version, l.version,
-        l.release AND w.lease_token IS NOT NULL AS kept, l.failed_since,
+        l.release AND w.lease_token IS NOT NULL AS kept, l.failed_since, w.is_reported,
         CASE WHEN l.was = 'active' AND w.state = 'disabled' THEN 'webhook.disabled'
           WHEN l.failed_since IS NOT NULL AND l.succeeded AND NOT l.failed AND NOT l.over
           THEN 'webhook.recovered' END AS news
@@ -133,7 +133,7 @@ BEGIN
     SELECT f.id, f.news, CASE f.news
         WHEN 'webhook.disabled' THEN json_build_object('webhookId', f.id, 'stream', s.name, 'reason', f.state_reason)
         ELSE json_build_object('webhookId', f.id, 'stream', s.name, 'failingSince',
-          to_char(f.failed_since AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"')) END AS data
+          to_char(f.failed_since AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'), 'wasReported', f.is_reported IS TRUE) END AS data
       FROM flushed f JOIN "millrace"."streams" s ON s.id = f.stream_id
       WHERE f.news = 'webhook.disabled' OR (f.news IS NOT NULL AND s.name <> 'millrace.webhooks')
   )

@@ -36,7 +36,13 @@ const ofJobs: DeclaredStream = {
 
 const ofWebhooks: DeclaredStream = {
   name: operationalStream,
-  types: ['webhook.disabled', 'webhook.exhausted', 'webhook.recovered', 'webhook.secret_rotated'],
+  types: [
+    'webhook.disabled',
+    'webhook.exhausted',
+    'webhook.failing',
+    'webhook.recovered',
+    'webhook.secret_rotated',
+  ],
   retention: undefined,
   events: undefined,
 }

@@ -86,6 +86,10 @@ export function webhookTables(schema: PgSchema) {
       disableAfter: timestamptz('disable_after'),
       /** While it is failing: two attempts in a row have failed, or the endpoint has answered 429. */
       isInOutage: boolean('is_in_outage'),
+      /** A `webhook.failing` was published, and it hasn't recovered since; otherwise null. */
+      isReported: boolean('is_reported'),
+      /** Without a tenant: its latest events on `millrace.audit`, newest first. The index of tenants finds those of other webhooks. */
+      auditOffsets: bigint('audit_offsets', { mode: 'number' }).array(),
       /** The end of the last pause that the endpoint has asked for; null: it never has. */
       slowedUntil: timestamptz('slowed_until'),
       /** The requests per second that it goes on with then; null: no limit. */

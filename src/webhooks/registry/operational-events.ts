@@ -28,13 +28,27 @@ export type WebhookAlerts = {
     status: number | null
     error: string | null
   }
-  'webhook.recovered': About & { failingSince: string }
+  /** Every attempt has failed for 30 minutes. It is published once, until the webhook has recovered. */
+  'webhook.failing': About & {
+    failingSince: string
+    /** From then on, an event that fails its last attempt disables the webhook; null: never. */
+    disableAt: string | null
+    /** Of the last answer; null: there was none. */
+    status: number | null
+    error: string | null
+  }
+  /** An attempt has succeeded after a failure, even a single one. */
+  'webhook.recovered': About & {
+    failingSince: string
+    /** A `webhook.failing` came before. Events of earlier versions lack it. */
+    wasReported?: boolean
+  }
   'webhook.secret_rotated': About & { overlapUntil: string }
 }
 
 /**
  * `{webhookId, stream, overlapUntil}`: the old secret also signs until then. The key of all events on this stream
- * is the webhook's id. The other types (disabled, exhausted, recovered) are published by functions in
+ * is the webhook's id. The other types (disabled, exhausted, failing, recovered) are published by functions in
  * drizzle/functions.
  */
 export const secretRotated = 'webhook.secret_rotated'

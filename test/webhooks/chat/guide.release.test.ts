@@ -84,6 +84,32 @@ it('W12: failed jobs and disabled webhooks are alerts, and an alert that fails s
   await expect(app.portalLink('acme')).resolves.toBeDefined()
 })
 
+it.for(['slack', 'discord'] as const)(
+  'W20: %s hears of an outage and its end, but not of a single failure',
+  async (format) => {
+    const app = await runRecipe<App>(
+      recipeOf(page, 'alertFormats: {').replaceAll('slack', format),
+      imports,
+      'shop',
+    )
+    const channel = format === 'slack' ? imitateSlack() : imitateDiscord()
+    const respond = respondAs([channel])
+    const url = 'https://flaky.test/'
+    // by the default schedule, the fourth attempt comes after 35 minutes
+    const statuses = [500, 200, 500, 500, 500, 501, 500, 200]
+    const test = await openTestApp(app, {
+      respond: (request) => (request.url === url ? statuses.shift()! : respond(request)),
+    })
+    await app.store.webhooks.create({ stream: 'millrace.webhooks', format, url: channel.url })
+    const { id } = await app.store.webhooks.create({ stream: 'orders', url })
+    for (const data of [1, 2]) {
+      await app.store.stream('orders').publish({ type: 'made', data })
+      await test.advance(43_200_000)
+    }
+    expect(channel.shown.map(textOf)).toEqual([`${id} is failing: answered 501`, `${id} works again`])
+  },
+)
+
 it("takes the texts' types from the stream", () => {
   const app = defineApp<{ SHOP: string }>()
   const events = { paid: z.object({ at: z.date() }) }

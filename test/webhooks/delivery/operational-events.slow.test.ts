@@ -112,7 +112,7 @@ describe('operational events', () => {
     expect(await told()).toEqual([])
     for (let times = 0; times < 2; times++) await flush(flushPart(id, token, { succeeded: true }))
     const failingSince = expect.stringMatching(/^\d{4}-\d\d-\d\dT.*Z$/)
-    const data = { webhookId: id, stream: 'orders', failingSince }
+    const data = { webhookId: id, stream: 'orders', failingSince, wasReported: false }
     expect(await told()).toEqual([{ type: 'webhook.recovered', key: id, data }])
   })
 
