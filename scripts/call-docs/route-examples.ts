@@ -94,6 +94,7 @@ export const sections: Section[] = [
       'POST /v1/webhooks/:id/deliveries/:offset/give-up': {},
       'GET /v1/webhooks/:id/attempts': { query: 'offset=42' },
       'GET /v1/webhooks/:id/failure': {},
+      'GET /v1/webhooks/:id/history': {},
       'GET /v1/streams/:stream/events/:offset/deliveries': {},
     },
   },

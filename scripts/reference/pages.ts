@@ -119,7 +119,7 @@ const webhooks: Page = {
     },
     {
       title: 'The delivery log',
-      entries: of('webhooks', 'failure deliveries delivery eventDeliveries attempts'),
+      entries: of('webhooks', 'failure deliveries delivery eventDeliveries attempts history'),
     },
     {
       title: 'Customers',

@@ -9,6 +9,7 @@ import type {
   WebhookDelivery,
 } from '../base/api/delivery.ts'
 import type { CurrentFailure } from '../base/api/failure.ts'
+import type { HistoryEntry } from '../base/api/history.ts'
 import type { ResumeOption, SeekTarget } from '../base/api/webhook.ts'
 import { bodyOf, withDataText } from './data.ts'
 import { typeList } from './events.ts'
@@ -104,6 +105,8 @@ export interface WebhookActions {
   retryAll(id: string, options?: CallOptions): Promise<number>
   /** Why the webhook is failing; null: it isn't, or the log no longer says why. */
   failure(id: string, options?: CallOptions): Promise<CurrentFailure | null>
+  /** The webhook's last 50 changes, newest first, and who made them. */
+  history(id: string, options?: CallOptions): Promise<HistoryEntry[]>
   /** @deprecated Use `state: 'waiting'`. This lists only those that wait for an earlier event, oldest first. */
   deliveries(
     id: string,
@@ -189,6 +192,9 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
     giveUp: onDelivery('give-up'),
     retryAll: async (id, options) => jsonOf<{ retried: number }>(await post(id, 'retry', options)).retried,
     failure: async (id, options) => getFailure(send, item(id), options),
+    async history(id, { signal } = {}) {
+      return jsonOf<{ history: HistoryEntry[] }>(await send({ path: `${item(id)}/history`, signal })).history
+    },
     async deliveries<Page>(
       id: string,
       { signal, types, since, until, ...query }: DeliveryListOptions = {},

@@ -4,17 +4,17 @@ CREATE OR REPLACE FUNCTION "millrace"."last_event_at"(p_tenant text) RETURNS tim
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order) AS $$
 DECLARE
-  v_own integer;
+  v_own integer[];
   v_stream_id integer := 0;
   v_at timestamptz;
   v_last timestamptz;
 BEGIN
-  SELECT s.id INTO v_own FROM "millrace"."streams" s WHERE s.name = 'millrace.webhooks';
+  v_own := ARRAY(SELECT s.id FROM "millrace"."streams" s WHERE s.name IN ('millrace.webhooks', 'millrace.audit'));
   FOR v_streams IN 1..100 LOOP
     SELECT e.stream_id INTO v_stream_id FROM "millrace"."events" e
       WHERE e.tenant = p_tenant AND e.stream_id > v_stream_id ORDER BY e.stream_id LIMIT 1;
     EXIT WHEN NOT FOUND;
-    CONTINUE WHEN v_stream_id = v_own;
+    CONTINUE WHEN v_stream_id = ANY (v_own);
     SELECT e.published_at INTO v_at FROM "millrace"."events" e
       WHERE e.tenant = p_tenant AND e.stream_id = v_stream_id ORDER BY e."offset" DESC LIMIT 1;
     v_last := greatest(v_last, v_at);

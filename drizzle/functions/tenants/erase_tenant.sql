@@ -18,6 +18,7 @@ DECLARE
   v_through bigint;
   v_notices bigint;
   v_own integer;
+  v_audit integer;
   v_horizon bigint;
   v_undecided boolean;
   v_rows bigint;
@@ -133,12 +134,16 @@ BEGIN
     RETURN;
   END IF;
 
+  -- Its webhooks could be changed until they were deleted, so their history goes on after v_through. It isn't counted.
+  SELECT s.id INTO v_audit FROM "millrace"."streams" s WHERE s.name = 'millrace.audit';
   v_failed := ARRAY(
     SELECT f.ctid FROM "millrace"."failed_events" f WHERE f.tenant = p_tenant AND f."offset" <= v_through LIMIT p_rows FOR UPDATE);
   FOR v_page IN
     SELECT p.stream_id, array_agg(p."offset") AS offsets FROM (
       (SELECT e.stream_id, e."offset" FROM "millrace"."events" e
         WHERE e.tenant = p_tenant AND e."offset" <= v_through ORDER BY e.stream_id, e."offset" LIMIT p_rows)
+      UNION (SELECT e.stream_id, e."offset" FROM "millrace"."events" e
+        WHERE e.tenant = ANY (ARRAY[p_tenant]) AND e.stream_id = v_audit ORDER BY e.tenant, e."offset" LIMIT p_rows)
       UNION SELECT f.stream_id, f."offset" FROM "millrace"."failed_events" f WHERE f.ctid = ANY (v_failed)) p
       GROUP BY p.stream_id
   LOOP
@@ -150,7 +155,11 @@ BEGIN
     DELETE FROM "millrace"."events" e
       WHERE e.stream_id = v_page.stream_id AND e."offset" = ANY (v_page.offsets);
     GET DIAGNOSTICS v_rows = ROW_COUNT;
-    o_events := o_events + v_rows;
+    IF v_page.stream_id = v_audit THEN
+      v_more := v_more OR v_rows >= p_rows;
+    ELSE
+      o_events := o_events + v_rows;
+    END IF;
   END LOOP;
   DELETE FROM "millrace"."failed_events" f WHERE f.ctid = ANY (v_failed);
   v_more := v_more OR EXISTS (SELECT FROM "millrace"."failed_events" f WHERE f.tenant = p_tenant AND f."offset" <= v_through)

@@ -6,6 +6,8 @@ import type { GrantedPortal } from '../../base/api/token.ts'
 export interface Grant {
   /** The id of the API key; null: the access doesn't come from an API key. */
   keyId: string | null
+  /** @internal For `millrace.audit`. Absent: the access doesn't come from a key. */
+  keyName?: string
   scopes: readonly Scope[]
   /** Only streams whose names begin with this, and nothing else; null: everything. */
   streamPrefix: string | null

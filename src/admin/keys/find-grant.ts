@@ -9,7 +9,7 @@ import type { BoundTenant, Grant } from './api-key.ts'
 export async function findGrant(db: Executor, hash: string): Promise<Grant | null> {
   const [row] = await runQuery<{ found: string }>(
     db,
-    sql`select json_build_object('keyId', k.id, 'scopes', to_json(k.scopes), 'streamPrefix', k.stream_prefix,
+    sql`select json_build_object('keyId', k.id, 'keyName', k.name, 'scopes', to_json(k.scopes), 'streamPrefix', k.stream_prefix,
         'tenant', case when k.tenant is not null then ${boundTenant(db, sql`k.tenant`)} end)::text as found
       from ${db.tables.apiKeys} k cross join ${db.tables.installation} i where k.hash = ${hash}::text`,
   )

@@ -11,6 +11,7 @@ import { createKey } from './create-key.ts'
 import { listKeys, type KeyPage, type KeyRange } from './list-keys.ts'
 import { revokeKey } from './revoke-key.ts'
 import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
+import { byLibrary } from '../../events/streams/audit.ts'
 
 /** The API keys of a database, for its HTTP API. */
 export interface Keys {
@@ -24,7 +25,7 @@ export interface Keys {
 
 export const keyCalls: Calls<Keys> = {
   create: { options: 1, wakes: 'nobody', skipsDeclarations: true },
-  revoke: { options: 1, wakes: 'nobody', skipsDeclarations: true },
+  revoke: { options: 1, wakes: 'all', skipsDeclarations: true },
   list: { paged: [0, 'after'], skipsDeclarations: true },
 }
 
@@ -44,6 +45,6 @@ export function createKeys(db: Db, log: Warner): Keys {
       warnOfUndefinedTenant(log, 'keys.list', range)
       return listKeys(db, { ...range, limit })
     },
-    revoke: (id, options) => revokeKey(db, id, options),
+    revoke: (id, options) => revokeKey(db, id, byLibrary(options)),
   }
 }

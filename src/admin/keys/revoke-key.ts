@@ -1,6 +1,7 @@
 import { sql } from 'drizzle-orm'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
+import { audited, type ByOption } from '../../events/streams/audit.ts'
 
 /**
  * Deletes an API key. This also ends requests that are waiting with it, in every process, and the subscriptions of
@@ -11,7 +12,7 @@ import { runQuery } from '../../postgres/db/run.ts'
 export async function revokeKey(
   db: Db,
   id: string,
-  { tenant = null, ...options }: TxOption & { tenant?: string | null } = {},
+  { tenant = null, ...options }: TxOption & ByOption & { tenant?: string | null } = {},
 ): Promise<boolean> {
   const on = executorFor(db, options)
   const rows = await runQuery(
@@ -19,8 +20,10 @@ export async function revokeKey(
     sql`with gone as (
         delete from ${on.tables.apiKeys} k
         where k.id = ${id}::text and (${tenant}::text is null or k.tenant = ${tenant}::text) returning k.id
-      ), ended as (delete from ${on.tables.webhooks} w using gone g where w.owner = g.id)
-      select pg_notify(${`${on.schema}.wake`}::text, 'k')::text as woken from gone`,
+      ), ended as (delete from ${on.tables.webhooks} w using gone g where w.owner = g.id returning w.id, w.stream_id, w.tenant)
+      select pg_notify(${`${on.schema}.wake`}::text, 'k')::text as woken,
+        ${audited(on, 'webhook.deleted', 'ended', options.by)} as audited
+      from gone`,
   )
   return rows.length > 0
 }

@@ -10,6 +10,7 @@ import { assertTenant } from '../../base/names/labels.ts'
 import { awaitQuiet } from '../../webhooks/registry/await-quiet.ts'
 import { getTenant } from './read-tenants.ts'
 import { noTenant, toTenant, viewSelect } from './tenant-view.ts'
+import type { ByOption } from '../../events/streams/audit.ts'
 
 /**
  * Creates a tenant, or changes its description. You don't have to do this: webhooks, keys and events only need the
@@ -52,7 +53,7 @@ export async function putTenant(
 export async function suspendTenant(
   db: Db,
   tenant: string,
-  options: TxOption & { clock?: Clock } = {},
+  options: TxOption & ByOption & { clock?: Clock } = {},
 ): Promise<Tenant> {
   const delivering = await setSuspended(db, tenant, true, options)
   const { clock } = options
@@ -66,7 +67,11 @@ export async function suspendTenant(
  *
  * @throws INVALID_INPUT, NOT_FOUND; CONFLICT while it is being erased
  */
-export async function resumeTenant(db: Db, tenant: string, options: TxOption = {}): Promise<Tenant> {
+export async function resumeTenant(
+  db: Db,
+  tenant: string,
+  options: TxOption & ByOption = {},
+): Promise<Tenant> {
   await setSuspended(db, tenant, false, options)
   return getTenant(db, tenant, options)
 }
@@ -75,15 +80,15 @@ async function setSuspended(
   db: Db,
   tenant: string,
   suspended: boolean,
-  options: TxOption,
+  options: TxOption & ByOption,
 ): Promise<string[]> {
   assertTenant(tenant)
   const on = executorFor(db, options)
   assertNoBatch(on, 'suspending or resuming a tenant')
   const [row] = await runQuery<{ delivering: string | null }>(
     on,
-    sql`select array_to_json(${qualified(on, 'suspend_tenant')}(${tenant}::text, ${suspended}::boolean))::text
-      as delivering`,
+    sql`select array_to_json(${qualified(on, 'suspend_tenant_2')}(${tenant}::text, ${suspended}::boolean,
+      ${options.by ? JSON.stringify(options.by) : null}::text::json))::text as delivering`,
   )
   if (row === undefined || row.delivering === null) throw noTenant()
   return JSON.parse(row.delivering) as string[]

@@ -5,6 +5,7 @@ import type { Clock } from '../../base/ports/ports.ts'
 import { putTenant, resumeTenant, suspendTenant } from './change-tenant.ts'
 import { eraseTenant, type EraseOptions } from './erase-tenant.ts'
 import { getTenant, listTenants, type TenantListRange } from './read-tenants.ts'
+import { byLibrary } from '../../events/streams/audit.ts'
 
 /**
  * The tenants of a database: your customers, by your own ids. You don't have to create them first.
@@ -74,7 +75,7 @@ export const tenantCalls: Calls<Tenants> = {
   // leaves the rest to others if it runs out of time, and frees events that waited for the tenant's
   erase: { wakes: 'all' },
   put: { options: 2, wakes: 'nobody' },
-  suspend: { options: 1, wakes: 'nobody' },
+  suspend: { options: 1, wakes: 'all' },
   get: { options: 1 },
   list: { paged: [0, 'cursor'] },
 }
@@ -86,8 +87,8 @@ export function createTenants(db: Db, clock: Clock): Tenants {
     get: (tenant, options) => getTenant(db, tenant, options),
     put: (tenant, input, options) => putTenant(db, tenant, input, options),
     suspend: (tenant, options = {}) =>
-      suspendTenant(db, tenant, options.tx === undefined ? { clock } : options),
-    resume: (tenant, options) => resumeTenant(db, tenant, options),
+      suspendTenant(db, tenant, byLibrary(options.tx === undefined ? { clock } : options)),
+    resume: (tenant, options) => resumeTenant(db, tenant, byLibrary(options)),
     erase: (tenant, options) => eraseTenant(db, tenant, { ...options, clock }),
   }
 }

@@ -37,6 +37,7 @@ import type { OwnSaves } from './track-offset.ts'
 import { trimStream } from './trim-stream.ts'
 import { assertEvent } from './validate-event.ts'
 import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
+import { byLibrary } from './audit.ts'
 
 /** Event types of a stream and the data of each: `{ 'order.created': { total: number } }`. */
 export type EventMap = Record<string, unknown>
@@ -240,7 +241,7 @@ export const streamCalls: Calls<StreamHandle<EventMap>> = {
   trim: { options: 1, wakes: 'nobody' },
   // frees what waited for these events
   erase: { wakes: 'all' },
-  openToAgents: { options: 1, wakes: 'nobody' },
+  openToAgents: { options: 1, wakes: 'all' },
   read: { options: 1, paged: [0, 'after'] },
   search: { paged: [0, 'before'] },
   info: { options: 0 },
@@ -295,7 +296,7 @@ export function createStreamHandle<Events extends EventMap>(
     erase: parts.erase,
     info: (options) => streamInfo(db, name, options),
     configure: async (change, options) => (await configureStream(db, name, change, options, log)).retention,
-    openToAgents: (open, options) => openToAgents(db, name, open, options),
+    openToAgents: (open, options) => openToAgents(db, name, open, byLibrary(options)),
   }
 }
 

@@ -30,6 +30,7 @@ import {
 import { callTool } from './tools/call-tool.ts'
 import { listTools } from './tools/list-tools.ts'
 import type { OpenContext } from '../http/route-context.ts'
+import { actorOf } from '../http/actor.ts'
 
 /** Registers routes in an app, through its option `mcpRoutes`. */
 export type McpRoutes = NonNullable<AppOptions['mcpRoutes']>
@@ -66,7 +67,7 @@ const metadataPath = '/.well-known/oauth-protected-resource'
 function setOpen({ db }: AppOptions, open: boolean): Handler<'PUT /v1/streams/:stream/agents'> {
   return async (c, query) => {
     if (!open) assertMeantForAll(c, query)
-    await openToAgents(db, c.req.param('stream'), open)
+    await openToAgents(db, c.req.param('stream'), open, { by: actorOf(c) })
     return c.body(null, 204)
   }
 }

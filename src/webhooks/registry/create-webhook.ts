@@ -8,6 +8,7 @@ import { insertionOf, offsetAhead, tooManyWebhooks } from './insert-webhooks.ts'
 import { formatFinder } from './known-format.ts'
 import { newWebhook, type NewWebhook, type WebhookRules } from './new-webhook.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
+import { audited, type ByOption } from '../../events/streams/audit.ts'
 
 /**
  * If another request creates the same stream at the same time, one retry is enough, because then the stream exists.
@@ -27,14 +28,19 @@ export async function createWebhook(
   db: Db,
   input: WebhookInput,
   rules: WebhookRules,
-  { agent, most, ...options }: TxOption & { agent?: NewSubscription; most?: number | undefined } = {},
+  {
+    agent,
+    most,
+    by,
+    ...options
+  }: TxOption & ByOption & { agent?: NewSubscription; most?: number | undefined } = {},
 ): Promise<CreatedWebhook> {
   const on = executorFor(db, options)
   const webhook = await newWebhook(input, rules, formatFinder(on, rules.formats), agent?.webhookId)
   for (let attempt = 1; attempt <= maxTries; attempt++) {
     const { row, made: shown } = await runOnce<CreateRow, { secret: string }>(
       on,
-      createStatement(on, webhook, { agent, most }),
+      createStatement(on, webhook, { agent, most, by }),
       { made: webhook.shown, when: sql`r.view is not null`, tenant: webhook.input.tenant },
     )
     if (row === undefined) throw new Error('the creation returned no row')
@@ -47,7 +53,7 @@ export async function createWebhook(
   throw new MillraceError('DATABASE_BUSY', 'the stream is being created by another request')
 }
 
-interface Terms {
+interface Terms extends ByOption {
   agent: NewSubscription | undefined
   most: number | undefined
 }
@@ -99,7 +105,8 @@ function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
     ${headsCte(on)}
     select b.last::text, b.legal, (${viewSelect(on)}) as view,
       exists (select from origin o where o.is_full) as "isFull",
-      (select ${qualified(on, 'wake_webhook')}(i.id) from inserted i)
+      (select ${qualified(on, 'wake_webhook')}(i.id) from inserted i),
+      ${audited(on, 'webhook.created', 'inserted', terms.by)} as audited
     from bounds b`
 }
 

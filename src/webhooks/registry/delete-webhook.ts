@@ -1,10 +1,11 @@
-import { eq } from 'drizzle-orm'
+import { sql } from 'drizzle-orm'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
-import { translated } from '../../postgres/db/run.ts'
+import { runQuery } from '../../postgres/db/run.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import { noWebhook } from './get-webhook.ts'
 import { pauseWebhook } from './set-state.ts'
 import { isWebhookId } from './webhook-id.ts'
+import { audited, type ByOption } from '../../events/streams/audit.ts'
 
 /**
  * Deletes a webhook with its secrets, its failed deliveries and its attempts. With a clock, it first pauses the
@@ -16,14 +17,15 @@ import { isWebhookId } from './webhook-id.ts'
 export async function deleteWebhook(
   db: Db,
   id: string,
-  options: TxOption & { clock?: Clock } = {},
+  options: TxOption & ByOption & { clock?: Clock } = {},
 ): Promise<void> {
   if (!isWebhookId(id)) throw noWebhook()
   if (options.clock !== undefined) await pauseWebhook(db, id, { clock: options.clock })
-  const { drizzle, tables } = executorFor(db, options)
-  const { webhooks } = tables
-  const [row] = await translated(
-    drizzle.delete(webhooks).where(eq(webhooks.id, id)).returning({ id: webhooks.id }),
+  const on = executorFor(db, options)
+  const [row] = await runQuery(
+    on,
+    sql`with gone as (delete from ${on.tables.webhooks} w where w.id = ${id}::text returning w.id, w.stream_id, w.tenant)
+      select ${audited(on, 'webhook.deleted', 'gone', options.by)} as audited from gone`,
   )
   if (row === undefined) throw noWebhook()
 }

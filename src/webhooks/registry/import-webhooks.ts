@@ -20,9 +20,10 @@ import { offsetAhead, tooManyWebhooks } from './insert-webhooks.ts'
 import { formatFinder } from './known-format.ts'
 import { newWebhook, type NewWebhook, type WebhookRules } from './new-webhook.ts'
 import { storeImports, type Verdict } from './store-imports.ts'
+import type { ByOption } from '../../events/streams/audit.ts'
 
 /** The rules of the caller. */
-export interface ImportTerms {
+export interface ImportTerms extends ByOption {
   /** For a key that is bound to a tenant: how many webhooks it may have on the stream. Default: no limit. */
   most?: number | undefined
   /** Checks an endpoint's fields against the key, and fills in its tenant. */
@@ -50,7 +51,7 @@ export async function importWebhooks(
   const prepare = (input: WebhookInput): Promise<NewWebhook> => newWebhook(input, rules, findFormat)
   const candidates = await candidatesOf(endpoints, { stream, own, prepare })
   const isReal = dryRun !== true
-  const verdicts = await storeImports(on, candidates, { stream, most, isReal })
+  const verdicts = await storeImports(on, candidates, { stream, most, isReal, by: options.by })
   return Promise.all(
     candidates.map(async (candidate): Promise<ImportResult> => {
       const verdict = verdicts.get(candidate) ?? { is: 'invalid' }

@@ -17,6 +17,7 @@ import { signingSecret } from './signing-secret.ts'
 import { sealSecret } from '../sealing/stored-secret.ts'
 import { isWebhookId } from './webhook-id.ts'
 import { awaitQuiet } from './await-quiet.ts'
+import { audited, type ByOption } from '../../events/streams/audit.ts'
 
 /** The options of {@link rotateSecret}. */
 export interface Rotation {
@@ -56,7 +57,12 @@ export async function rotateSecret(
   db: Db,
   id: string,
   rotation: Rotation,
-  { sealer, clock, log, ...options }: TxOption & { sealer: Sealer | null; clock?: Clock; log?: Log },
+  {
+    sealer,
+    clock,
+    log,
+    ...options
+  }: TxOption & ByOption & { sealer: Sealer | null; clock?: Clock; log?: Log },
 ): Promise<RotatedSecret> {
   const { overlapMs = dayMs } = rotation
   assertInteger(overlapMs, 'overlapMs', 0, maxOverlapMs)
@@ -65,7 +71,7 @@ export async function rotateSecret(
   const { signature, format, ...unreadable } = await signingOf(on, id, sealer?.keyIds)
   const { secret, stored, publicKey } = await signingSecret({ signature, format, secret: rotation.secret })
   const warning = warningOf(unreadable, overlapMs)
-  const statement = replaceStatement(on, id, await sealSecret(sealer, stored, id), overlapMs)
+  const statement = replaceStatement(on, id, await sealSecret(sealer, stored, id), overlapMs, options)
   const rotated = await replaceSecret(on, id, statement, {
     secret,
     ...(publicKey === null ? {} : { publicKey }),
@@ -130,7 +136,13 @@ async function replaceSecret(
  * the snapshot and the lock, it does nothing. Otherwise, two concurrent rotations would leave two new secrets. It
  * checks this by the version, and increases it, so that the worker knows that its claim is outdated.
  */
-function replaceStatement(on: Executor, id: string, sealed: string, overlapMs: number): SQL {
+function replaceStatement(
+  on: Executor,
+  id: string,
+  sealed: string,
+  overlapMs: number,
+  { by }: ByOption,
+): SQL {
   const { webhooks, webhookSecrets } = on.tables
   return sql`with seen as materialized (
         select w.id, w.lease_version from ${webhooks} w where w.id = ${id}::text
@@ -139,6 +151,7 @@ function replaceStatement(on: Executor, id: string, sealed: string, overlapMs: n
         from ${webhooks} w join seen s on s.id = w.id and s.lease_version = w.lease_version for update of w
       ), changed as (
         update ${webhooks} w set lease_version = w.lease_version + 1 from target t where w.id = t.id
+        returning w.id, w.stream_id, w.tenant
       ), surplus as materialized (
         select o.id from ${webhookSecrets} o
         where o.webhook_id = ${id}::text and o.expires_at > clock_timestamp()
@@ -157,7 +170,8 @@ function replaceStatement(on: Executor, id: string, sealed: string, overlapMs: n
         select ${crypto.randomUUID()}::text, t.id, ${sealed}::text from target t
       ), ${announced(on, rotationNotice(on))}
       select ${isoText(sql`t.until`)} as until,
-        ${qualified(on, 'wake_webhook')}(t.id), ${wakeOfAnnounced(on)}
+        ${qualified(on, 'wake_webhook')}(t.id), ${wakeOfAnnounced(on)},
+        ${audited(on, 'webhook.updated', 'changed', by, { secret: sql`true` })} as audited
       from target t`
 }
 

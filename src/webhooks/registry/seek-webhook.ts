@@ -9,6 +9,7 @@ import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts
 import { forgetSpans } from './forget-spans.ts'
 import { noWebhook } from './get-webhook.ts'
 import { isWebhookId } from './webhook-id.ts'
+import { audited, type ByOption } from '../../events/streams/audit.ts'
 
 /**
  * Moves a webhook in its stream, back or forward. Events after that place are delivered, even if they were before.
@@ -22,14 +23,14 @@ export async function seekWebhook(
   db: Db,
   id: string,
   target: SeekTarget,
-  options: TxOption = {},
+  options: TxOption & ByOption = {},
 ): Promise<{ offset: number; waiting: number; isBack: boolean }> {
   if (!isWebhookId(id)) throw noWebhook()
   if ('offset' in target) assertInteger(target.offset, 'offset', 0)
   const { skipRetries = false } = target
   if (typeof skipRetries !== 'boolean') throw invalidInput('skipRetries', 'must be true or false')
   const on = executorFor(db, options)
-  const row = await move(on, id, placeOf(on, target), skipRetries)
+  const row = await move(on, id, placeOf(on, target), { skipRetries, by: options.by })
   if (row === undefined) throw noWebhook()
   if (row.waiting !== null)
     return { offset: toNumber(row.to), waiting: toNumber(row.waiting), isBack: row.is_back }
@@ -48,10 +49,15 @@ export async function seekWebhook(
  *
  * @param resuming the assignments that resume it
  */
-export async function skipAndResume(on: Executor, id: string, resuming: SQL): Promise<boolean> {
+export async function skipAndResume(
+  on: Executor,
+  id: string,
+  resuming: SQL,
+  { by }: ByOption,
+): Promise<boolean> {
   // if retention has emptied the stream, its end is 0, and a seek back would delete the dead letters
   const end = sql`greatest(least(f."from", f.last), ${qualified(on, 'offset_at')}(f.stream_id, 'infinity'::timestamptz))`
-  return (await move(on, id, end, true, resuming)) !== undefined
+  return (await move(on, id, end, { skipRetries: true, resuming, by })) !== undefined
 }
 
 type Moved = { to: string; last: string; is_back: boolean; waiting: string | null }
@@ -60,10 +66,11 @@ async function move(
   on: Executor,
   id: string,
   to: SQL,
-  skipRetries: boolean,
-  resuming?: SQL,
+  { skipRetries, resuming, by }: ByOption & { skipRetries: boolean; resuming?: SQL },
 ): Promise<Moved | undefined> {
   const { webhooks, webhookSpans, deliveries } = on.tables
+  // even a seek to the same place can skip retries, or repeat events
+  const fields = { offset: sql`true`, ...(resuming && { state: sql`true` }) }
   const [row] = await runQuery<Moved>(
     on,
     sql`with found as (
@@ -75,7 +82,7 @@ async function move(
         update ${webhooks} w set "offset" = p."to", lease_token = null, lease_until = null,
           lease_version = w.lease_version + 1, saturated = false, settled = null,
           updated_at = clock_timestamp() ${resuming && sql`, ${resuming}`}
-        from place p where w.id = p.id and p."to" <= p.last returning w.id
+        from place p where w.id = p.id and p."to" <= p.last returning w.id, w.stream_id, w.tenant
       ), outdated as (
         delete from ${webhookSpans} s using place p, moved m
         where s.webhook_id = p.id and m.id = p.id and s.after > p."to"
@@ -93,7 +100,8 @@ async function move(
       ), ${forgetSpans(on, sql`select t.webhook_id as id, min(t.after) as place from taking t group by t.webhook_id`)}
       select p."to"::text, p.last::text, p."to" < p."from" as is_back,
         (select ${qualified(on, 'seek_deliveries')}(m.id, p."to", ${skipRetries}::boolean) from moved m)::text as waiting,
-        ${qualified(on, 'wake_webhook')}(p.id), ${qualified(on, 'wake_stream')}(p.stream_id)
+        ${qualified(on, 'wake_webhook')}(p.id), ${qualified(on, 'wake_stream')}(p.stream_id),
+        ${audited(on, 'webhook.updated', 'moved', by, fields)} as audited
       from place p`,
   )
   return row

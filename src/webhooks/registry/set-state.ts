@@ -9,6 +9,7 @@ import { getWebhook, noWebhook } from './get-webhook.ts'
 import { skipAndResume } from './seek-webhook.ts'
 import { isWebhookId } from './webhook-id.ts'
 import { awaitQuiet } from './await-quiet.ts'
+import { audited, type ByOption } from '../../events/streams/audit.ts'
 
 /**
  * Pauses a webhook: nothing more is sent, and its events wait. With a clock, it returns when the worker that was
@@ -20,7 +21,7 @@ import { awaitQuiet } from './await-quiet.ts'
 export async function pauseWebhook(
   db: Db,
   id: string,
-  options: TxOption & { clock?: Clock } = {},
+  options: TxOption & ByOption & { clock?: Clock } = {},
 ): Promise<Webhook> {
   await changeState(db, id, sql`state = case when w.state = 'active' then 'paused' else w.state end`, options)
   if (options.clock !== undefined) await awaitQuiet(db, id, options.clock)
@@ -36,7 +37,7 @@ export async function pauseWebhook(
 export async function resumeWebhook(
   db: Db,
   id: string,
-  options: TxOption & ResumeOption = {},
+  options: TxOption & ByOption & ResumeOption = {},
   log?: Log,
 ): Promise<Webhook> {
   const { skipWaiting = false } = options
@@ -45,7 +46,7 @@ export async function resumeWebhook(
   if (skipWaiting) {
     const on = executorFor(db, options)
     await assertCanSkip(on, id)
-    if (!(await skipAndResume(on, id, resuming)))
+    if (!(await skipAndResume(on, id, resuming, options)))
       log?.warn(
         { webhookId: id },
         'Nothing was skipped, because the webhook was active. To skip its events, use seek',
@@ -71,18 +72,21 @@ async function assertCanSkip(on: Executor, id: string): Promise<void> {
     )
 }
 
-async function changeState(db: Db, id: string, assignment: SQL, options: TxOption): Promise<void> {
+async function changeState(db: Db, id: string, assignment: SQL, options: TxOption & ByOption): Promise<void> {
   if (!isWebhookId(id)) throw noWebhook()
   const on = executorFor(db, options)
   assertNoBatch(on, 'a change of state')
   const [row] = await runQuery<{ id: string }>(
     on,
-    sql`with changed as (
+    sql`with locked as materialized (
+        select w.id, w.state from ${on.tables.webhooks} w where w.id = ${id}::text for no key update
+      ), changed as (
         update ${on.tables.webhooks} w set ${assignment}, updated_at = clock_timestamp()
-        where w.id = ${id}::text returning w.id, w.stream_id
+        where w.id = (select l.id from locked l) returning w.id, w.stream_id, w.tenant, w.state
       )
-      select c.id, ${qualified(on, 'wake_webhook')}(c.id), ${qualified(on, 'wake_stream')}(c.stream_id)
-      from changed c`,
+      select c.id, ${qualified(on, 'wake_webhook')}(c.id), ${qualified(on, 'wake_stream')}(c.stream_id),
+        ${audited(on, 'webhook.updated', 'changed', options.by, { state: sql`c.state <> l.state` })} as audited
+      from changed c cross join locked l`,
   )
   if (row === undefined) throw noWebhook()
 }

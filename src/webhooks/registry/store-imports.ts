@@ -7,8 +7,9 @@ import type { Candidate } from './import-candidates.ts'
 import { insertionOf, startOf } from './insert-webhooks.ts'
 import type { NewWebhook } from './new-webhook.ts'
 import { storedValue } from './stored-fields.ts'
+import { audited, type ByOption } from '../../events/streams/audit.ts'
 
-export interface Terms {
+export interface Terms extends ByOption {
   stream: string
   most: number | undefined
   isReal: boolean
@@ -44,7 +45,7 @@ export async function storeImports(
   return new Map(rows.map((row, at) => [asked[at]!, JSON.parse(row.verdict) as Verdict]))
 }
 
-function statementOf(on: Executor, asked: readonly Candidate[], { stream, most, isReal }: Terms): SQL {
+function statementOf(on: Executor, asked: readonly Candidate[], { stream, most, isReal, by }: Terms): SQL {
   const { streams, webhooks, webhookSecrets } = on.tables
   const valid = asked.flatMap(({ webhook }) => webhook ?? [])
   const { given, inserted } = insertionOf(on, valid)
@@ -59,7 +60,8 @@ function statementOf(on: Executor, asked: readonly Candidate[], { stream, most, 
       where c.o_verdict = 'new'),
     ${inserted},
     woken as materialized (
-      select ${qualified(on, 'wake_webhooks')}(min(i.stream_id), array_agg(i.id), array_agg(i.format))
+      select ${qualified(on, 'wake_webhooks')}(min(i.stream_id), array_agg(i.id), array_agg(i.format)),
+        ${audited(on, 'webhook.created', 'inserted', by)} as audited
       -- those without a tenant are copied to other databases, also if they are paused
       from inserted i where i.state = 'active' or i.tenant is null)`
   return sql`

@@ -9,6 +9,7 @@ import { canonicalJson } from '../../base/json/canonical-json.ts'
 import { timeIn } from './create-webhook.ts'
 import { failingSince } from './is-failing.ts'
 import { webhookIdOf } from './webhook-id.ts'
+import { audited, type ByOption } from '../../events/streams/audit.ts'
 
 /** Identifies a subscription: subscribing again with the same values renews it. */
 export interface SubscriptionKey extends Pick<AgentSubscription, 'owner' | 'event' | 'arguments'> {
@@ -107,6 +108,7 @@ export async function renewSubscription(
   db: Db,
   webhookId: string,
   ttlMs: number | null,
+  { by }: ByOption = {},
 ): Promise<{ expiresAt: string | null } | undefined> {
   const { webhooks } = db.tables
   const ifDisabled = (then: SQL, otherwise: SQL): SQL =>
@@ -120,11 +122,12 @@ export async function renewSubscription(
         update ${webhooks} w set expires_at = ${timeIn(ttlMs)}, updated_at = clock_timestamp(),
           state = ${ifDisabled(sql`'active'`, sql`w.state`)}, state_reason = ${ifDisabled(sql`null`, sql`w.state_reason`)},
           disable_after = ${ifDisabled(sql`null`, sql`w.disable_after`)}
-        from found f where w.id = f.id returning w.id, w.stream_id, w.expires_at, f.state = 'disabled' as resumed
+        from found f where w.id = f.id returning w.id, w.stream_id, w.tenant, w.expires_at, f.state = 'disabled' as resumed
       )
       select ${isoText(sql`r.expires_at`)} as until,
         case when r.resumed then ${qualified(db, 'wake_webhook')}(r.id)::text end,
-        case when r.resumed then ${qualified(db, 'wake_stream')}(r.stream_id)::text end
+        case when r.resumed then ${qualified(db, 'wake_stream')}(r.stream_id)::text end,
+        ${audited(db, 'webhook.updated', 'renewed', by, { state: sql`r.resumed` })} as audited
       from renewed r`,
   )
   return row && { expiresAt: row.until }
@@ -133,16 +136,23 @@ export async function renewSubscription(
 /**
  * Ends a subscription. It is kept for a day, as if it had expired. Returns whether it exists. One statement.
  */
-export async function endSubscription(db: Db, webhookId: string, owner: string): Promise<boolean> {
+export async function endSubscription(
+  db: Db,
+  webhookId: string,
+  owner: string,
+  { by }: ByOption = {},
+): Promise<boolean> {
   const { webhooks } = db.tables
   const rows = await runQuery(
     db,
     sql`with ended as (
         update ${webhooks} w set expires_at = least(w.expires_at, clock_timestamp()), updated_at = clock_timestamp(),
           lease_token = null, lease_until = null
-        where w.id = ${webhookId}::text and w.owner = ${owner}::text returning w.id
+        where w.id = ${webhookId}::text and w.owner = ${owner}::text returning w.id, w.stream_id, w.tenant
       )
-      select ${qualified(db, 'wake_webhook')}(e.id)::text from ended e`,
+      select ${qualified(db, 'wake_webhook')}(e.id)::text,
+        ${audited(db, 'webhook.updated', 'ended', by, { expiresAt: sql`true` })} as audited
+      from ended e`,
   )
   return rows.length > 0
 }

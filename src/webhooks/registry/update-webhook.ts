@@ -13,9 +13,10 @@ import { forgetSpans } from './forget-spans.ts'
 import { noWebhook } from './get-webhook.ts'
 import type { TargetPolicy } from '../sending/target-url.ts'
 import { isWebhookId } from './webhook-id.ts'
-import { columnOf, storedValue, type StoredField } from './stored-fields.ts'
+import { columnOf, storedValue, type Column, type StoredField } from './stored-fields.ts'
 import { checkedChange, type WithSecretUrl } from './secret-url.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
+import { audited, type ByOption } from '../../events/streams/audit.ts'
 
 /**
  * Changes some settings and leaves the others as they are. A worker that is currently delivering finishes its
@@ -31,7 +32,7 @@ export async function updateWebhook(
   id: string,
   change: WebhookChange,
   rules: { policy: TargetPolicy; sealer?: Sealer | null },
-  options: TxOption = {},
+  options: TxOption & ByOption = {},
 ): Promise<Webhook> {
   if (!isWebhookId(id)) throw noWebhook()
   const on = executorFor(db, options)
@@ -54,9 +55,11 @@ export async function updateWebhook(
   const { webhooks, webhookSpans, streams } = on.tables
   const [row] = await runQuery<{ view: string }>(
     on,
-    sql`with updated as (
+    sql`with locked as materialized (
+        select * from ${webhooks} where id = ${id}::text for no key update
+      ), updated as (
         update ${webhooks} set ${sql.join([...assignments, outdating(on, checked), sql`updated_at = clock_timestamp()`], sql`, `)}
-        where id = ${id}::text and ${exposedField(checked)} is null returning *
+        where id = (select l.id from locked l) and ${exposedField(checked)} is null returning *
       ), taking as (
         insert into ${webhookSpans} (webhook_id, after, types, filter)
         select u.id, u."offset", u.types, u.filter from updated u where ${checked.types !== undefined || checked.filter !== undefined}::boolean
@@ -65,11 +68,28 @@ export async function updateWebhook(
       ), ${forgetSpans(on, sql`select * from taking`)}, page as (
         select u.*, s.name as stream_name from updated u join ${streams} s on s.id = u.stream_id
       ), ${headsCte(on)}${reschedules ? sql`, ${bringRetriesForward(on)}` : sql``}
-      select v.view, ${qualified(on, 'wake_webhook')}(u.id), ${qualified(on, 'wake_stream')}(u.stream_id)
-      from (${viewSelect(on)}) v cross join updated u`,
+      select v.view, ${qualified(on, 'wake_webhook')}(u.id), ${qualified(on, 'wake_stream')}(u.stream_id),
+        ${audited(on, 'webhook.updated', 'updated', options.by, changedFields(on, checked))} as audited
+      from (${viewSelect(on)}) v cross join updated u cross join locked l`,
   )
   if (row === undefined) throw await whyUnchanged(on, id, checked)
   return toWebhook(row)
+}
+
+/** Compares the webhook before (`l`) and after (`u`), because a form sends all its fields. Encrypted values always differ. */
+function changedFields(on: Executor, change: WithSecretUrl<WebhookChange>): Record<string, SQL> {
+  const isSecretUrl = change.auth?.type === 'url'
+  const sealed: Record<string, Column> = {
+    [isSecretUrl ? 'url' : 'auth']: 'sealedAuth',
+    secretHeaders: 'sealedHeaders',
+  }
+  const fields: Record<string, SQL> = {}
+  for (const [name, value] of Object.entries(change)) {
+    if (value === undefined || (isSecretUrl && name === 'auth')) continue
+    const column = columnOf(on, sealed[name] ?? (name as StoredField))
+    fields[name] = sql`l.${column}::text is distinct from u.${column}::text`
+  }
+  return fields
 }
 
 /** Without `importedFrom`, the next import would create the webhook again. Joined as text, because jsonb reorders keys. */

@@ -48,6 +48,9 @@ import { pauseWebhook, resumeWebhook } from './set-state.ts'
 import { testWebhook, type ProbeParts } from './test-webhook.ts'
 import { updateWebhook } from './update-webhook.ts'
 import { warnOfUndefinedTenant, warnOfUnknown } from '../../base/errors/unknown-options.ts'
+import { byLibrary } from '../../events/streams/audit.ts'
+import type { HistoryEntry } from '../../base/api/history.ts'
+import { getWebhookHistory } from './get-history.ts'
 
 /** How to create webhooks. Use the same settings as the processes that deliver. */
 export interface WebhookOptions {
@@ -267,6 +270,16 @@ export interface Webhooks {
    */
   failure(id: string): Promise<CurrentFailure | null>
   /**
+   * Returns the webhook's last 50 changes, newest first, each as `{ type, fields, by, state, at }`. They come from the stream
+   * `millrace.audit`, which keeps all changes for 30 days, also those of deleted webhooks.
+   *
+   * For a webhook with a tenant, it looks at that tenant's last 10,000 changes.
+   *
+   * @example
+   * const changes = await webhooks.history(id)
+   */
+  history(id: string): Promise<HistoryEntry[]>
+  /**
    * Returns a page of the webhook's deliveries, newest first, as `{ deliveries, next }`. Each has its event's `offset`,
    * `type` and `key`, its `messageId` and its `state`. After a failure, `trouble` has the details. Go on until `next`
    * is null, because a filtered page can be short or empty.
@@ -319,10 +332,10 @@ export const webhookCalls: Calls<Webhooks> = {
   retry: { options: 2, wakes: 'all' },
   giveUp: { options: 2, wakes: 'all' },
   retryAll: { options: 1, wakes: 'all' },
-  // publishes an operational event
+  // these publish events on Millrace's own streams
   rotateSecret: { options: 1, wakes: 'all' },
-  delete: { options: 1, wakes: 'nobody' },
-  pause: { options: 1, wakes: 'nobody' },
+  delete: { options: 1, wakes: 'all' },
+  pause: { options: 1, wakes: 'all' },
   get: { options: 1 },
   list: { paged: [0, 'cursor'] },
   test: {},
@@ -332,6 +345,7 @@ export const webhookCalls: Calls<Webhooks> = {
   eventDeliveries: { paged: [2, 'cursor'] },
   attempts: { paged: [1, 'cursor'] },
   failure: {},
+  history: {},
 }
 
 /** Sends no statement. */
@@ -359,7 +373,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
       assertTenantSpelling(input, given)
       assertNoIdempotencyKey(given)
       const rules = { sealer: await sealerOf(), policy, formats }
-      const created = await createWebhook(db, input, rules, given).catch(explainTarget)
+      const created = await createWebhook(db, input, rules, byLibrary(given)).catch(explainTarget)
       warnOfTenant(input, created.id)
       return created
     },
@@ -370,7 +384,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
         db,
         request,
         { sealer: await sealerOf(), policy, formats },
-        { tx: given.tx, shown: withHint },
+        byLibrary({ tx: given.tx, shown: withHint }),
       )
     },
     async list(range) {
@@ -380,25 +394,31 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     },
     get: async (id, given) => withPublicKey(db, await getWebhook(db, id, given), sealerOf, given),
     async update(id, change, given) {
-      return updateWebhook(db, id, change, { sealer: await sealerOf(), policy }, given).catch(explainTarget)
+      return updateWebhook(db, id, change, { sealer: await sealerOf(), policy }, byLibrary(given)).catch(
+        explainTarget,
+      )
     },
-    delete: (id, given) => deleteWebhook(db, id, waiting(given)),
-    pause: (id, given) => pauseWebhook(db, id, waiting(given)),
+    delete: (id, given) => deleteWebhook(db, id, byLibrary(waiting(given))),
+    pause: (id, given) => pauseWebhook(db, id, byLibrary(waiting(given))),
     resume(id, given) {
       warnOfUnknown(ports.log, 'webhooks.resume', given, { tx: true, skipWaiting: true })
-      return resumeWebhook(db, id, given, ports.log)
+      return resumeWebhook(db, id, byLibrary(given), ports.log)
     },
     test: async (id, given) => testWebhook(db, id, await probeParts(given), given?.type),
     challenge: async (id, given) => challengeWebhook(db, id, await probeParts(given)),
     async rotateSecret(id, { tx, ...rotation } = {}) {
       assertNoIdempotencyKey(rotation)
       warnOfUnknown(ports.log, 'webhooks.rotateSecret', rotation, { secret: true, overlapMs: true })
-      return rotateSecret(db, id, rotation, { sealer: await sealerOf(), log: ports.log, ...waiting({ tx }) })
+      return rotateSecret(db, id, rotation, {
+        sealer: await sealerOf(),
+        log: ports.log,
+        ...byLibrary(waiting({ tx })),
+      })
     },
     async seek(id, target, given) {
       const place = 'offset' in target ? 'offset' : 'time'
       warnOfUnknown(ports.log, `webhooks.seek by ${place}`, target, { [place]: true, skipRetries: true })
-      const { offset, waiting: left, isBack } = await seekWebhook(db, id, target, given)
+      const { offset, waiting: left, isBack } = await seekWebhook(db, id, target, byLibrary(given))
       if (left > 0 && !isBack && target.skipRetries === undefined)
         ports.log.warn(
           { webhookId: id, waiting: left },
@@ -414,6 +434,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     giveUp: (id, offset, given) => giveUpDelivery(db, id, offset, waiting(given)),
     retryAll: (id, given) => retryWebhook(db, id, given),
     failure: (id) => getWebhookFailure(db, id),
+    history: (id) => getWebhookHistory(db, id),
     deliveries: (id, range) => listDeliveries(db, id, range),
     delivery: (id, offset) => getDelivery(db, id, offset),
     async eventDeliveries(stream, offset, range) {

@@ -109,6 +109,21 @@ function onWebhook(
   }
 }
 
+/** For the calls whose only work is their event on `millrace.audit`. The webhook is active, and belongs to an agent's key. */
+function onAudited(
+  call: (given: { id: string; name: string; keyId: string }, options?: TxOption) => Promise<unknown>,
+): Case {
+  return async (name) => {
+    const { id } = await world.webhook({ stream: name, tenant: name })
+    const { id: keyId } = await store.keys.create({ name, scopes: ['read'] })
+    await world.sql(`update millrace.webhooks set owner = $2, subscription = '{}' where id = $1`, [id, keyId])
+    return {
+      call: (options) => call({ id, name, keyId }, options),
+      subject: () => subjectOf('streams', 'millrace.audit'),
+    }
+  }
+}
+
 const operational = (): Promise<string> => subjectOf('streams', 'millrace.webhooks')
 const hourly = (name: string) => ({ target: { kind: 'queue', name }, cron: '@hourly', data: 1 }) as const
 
@@ -159,6 +174,11 @@ const cases: Record<string, Case> = {
   },
   'webhooks.retryAll': onWebhook(({ id }, tx) => store.webhooks.retryAll(id, tx)),
   'webhooks.rotateSecret': onWebhook(({ id }, tx) => store.webhooks.rotateSecret(id, tx), operational),
+  'webhooks.pause': onAudited(({ id }, tx) => store.webhooks.pause(id, tx)),
+  'webhooks.delete': onAudited(({ id }, tx) => store.webhooks.delete(id, tx)),
+  'keys.revoke': onAudited(({ keyId }, tx) => store.keys.revoke(keyId, tx)),
+  'stream.openToAgents': onAudited(({ name }, tx) => store.stream(name).openToAgents(false, tx)),
+  'tenants.suspend': onAudited(({ name }, tx) => store.tenants.suspend(name, tx)),
   'tenants.resume': onWebhook(({ tenant }, tx) => store.tenants.resume(tenant, tx)),
   'schedules.put': async (name) => ({
     call: (tx) => store.schedules.put(name, hourly(name), tx),

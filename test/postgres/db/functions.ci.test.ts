@@ -197,7 +197,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('wake_forwarders')
     await call('hold_tenant', 'x')
     await call('suspend_tenant', 'x', true)
-    await call('suspend_tenant', 'x', false)
+    await call('suspend_tenant_2', 'x', false, '{}')
+    await call('audit_webhooks', 'webhook.updated', '{}', ['url'], ['w'], [1], [null])
     await call('last_event_at', 'x')
     await call('tenant_secret', '00000000-0000-4000-8000-000000000000', 'x')
 
@@ -514,6 +515,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const units of [null, ['k']]) await call('load_deliveries', ['w'], units, [0], 10, 10, 1000)
     for (const skips of [false, true]) await call('seek_deliveries', 'none', 0, skips)
     await call('units_to_promote', ['w'], [32], [-1], rows, promote)
+    await call('report_failing', ['w'], '[]')
     await call('plan_tries', ['w'], ['w'], [260], rows, '[{"id":"w","pauseMs":0,"rate":1}]')
     await call('lend_try', 'w', 0, '2000-01-01', '2001-01-01')
     await call('lend_to_next', 'w', '2000-01-01', 'infinity')

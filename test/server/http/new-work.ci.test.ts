@@ -228,13 +228,11 @@ it('every route that changes something wakes, unless it cannot make a delivery d
   )
   expect(quiet.map(([name]) => name).toSorted()).toMatchInlineSnapshot(`
     [
-      "DELETE /v1/keys/:id",
       "DELETE /v1/locks/:name",
       "DELETE /v1/queues/:queue/dead",
       "DELETE /v1/schedules/:name",
       "DELETE /v1/session",
       "DELETE /v1/sources/:name",
-      "DELETE /v1/streams/:stream/agents",
       "DELETE /v1/streams/:stream/events",
       "DELETE /v1/topics/:topic/queues/:queue",
       "POST /mcp",
@@ -249,7 +247,6 @@ it('every route that changes something wakes, unless it cannot make a delivery d
       "POST /v1/queues/:queue/extend",
       "POST /v1/schedules/:name/pause",
       "POST /v1/session",
-      "POST /v1/tenants/:tenant/suspend",
       "POST /v1/tokens",
       "POST /v1/webhooks/:id/challenge",
       "POST /v1/webhooks/:id/test",

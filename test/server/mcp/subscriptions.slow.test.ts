@@ -356,3 +356,26 @@ it('sends the credentials of a URL, and takes new ones with a renewal', async ()
     'agent:new',
   ])
 })
+
+it.for(['key', 'stream'])("W21: records an agent's changes, and who has closed its %s", async (closed) => {
+  const stream = `audited-${closed}`
+  const made = await host.call('POST', '/v1/keys', { name: 'assistant', scopes: ['read'] })
+  const key = made.key as string
+  const { url, subscribe, webhook } = await openStream(stream, key)
+  for (const signed of [secret, secret, `whsec_${btoa('n'.repeat(32))}`]) await subscribe({}, signed)
+  const { id } = (await webhook())!
+  await rpc(
+    host.url,
+    'events/unsubscribe',
+    { name, arguments: { stream }, delivery: { mode: 'webhook', url } },
+    { key },
+  )
+  await host.call('DELETE', closed === 'key' ? `/v1/keys/${made.id}` : `/v1/streams/${stream}/agents`)
+  const by = { kind: 'key', name: 'assistant' }
+  expect((await host.call('GET', `/v1/streams/millrace.audit/search?key=${id}`)).events).toMatchObject([
+    { type: 'webhook.deleted', data: { by: { name: 'root' } } },
+    { data: { fields: ['expiresAt'], by } },
+    { data: { fields: ['secret'], by } },
+    { type: 'webhook.created', data: { by } },
+  ])
+})

@@ -46,6 +46,18 @@ const erasures: { tenant: string; before: string[]; after: string[] }[] = []
 const leaks: (Leak & { before?: string[]; after?: string[]; events?: number })[] = []
 /** For each erasure, how many logged answers to successes quoted its data. */
 const answers: { of: string; before: number; after: number }[] = []
+/** Every event that `millrace.audit` has had at the end of a week, by its offset. */
+const audit = new Map<string, AuditRow>()
+/** For each erased customer, how many changes of its webhooks were stored just before, and after. */
+const changes: { before: number; after: number }[] = []
+
+type AuditRow = { offset: string; key: string; tenant: string | null; data: object; headers: object | null }
+
+function readAudit(): Promise<AuditRow[]> {
+  return installation.query<AuditRow>(
+    `select e.* from millrace.events e join millrace.streams s on s.id = e.stream_id where s.name = 'millrace.audit'`,
+  )
+}
 
 async function countingAnswers<Result>(of: string, erase: () => Promise<Result>): Promise<Result> {
   const count = async () =>
@@ -74,9 +86,15 @@ beforeAll(async () => {
     }
     for (const tenant of erasuresOf(week).filter(() => week < weeks)) {
       const before = await tablesWith(installation, tenant)
+      const ids = (await readAudit()).filter((event) => event.tenant === tenant).map(({ key }) => key)
       await countingAnswers(tenant, () => installation.shop().app.store.tenants.erase(tenant))
+      changes.push({
+        before: ids.length,
+        after: (await readAudit()).filter(({ key }) => ids.includes(key)).length,
+      })
       erasures.push({ tenant, before, after: await tablesWith(installation, tenant) })
     }
+    for (const event of await readAudit()) audit.set(event.offset, event)
     history.push(await takeCensus(installation))
     if (week < weeks + quietWeeks) installation.pass(days(7))
   }
@@ -98,6 +116,17 @@ it('O3: leaves nothing of a customer that is erased, at any age', () => {
   expect(
     erasures.filter(({ after }) => after.length > 0).map(({ tenant, after }) => [tenant, after]),
   ).toEqual([])
+})
+
+it("W21: the history has nothing of an erased customer, no setting's value, and ends", async () => {
+  expect(changes.some(({ before }) => before > 0)).toBe(true)
+  expect(changes.filter(({ after }) => after > 0)).toEqual([])
+  expect(audit.size).toBeGreaterThan(20)
+  for (const { data, headers } of audit.values()) {
+    expect(Object.keys({ ...data, ...headers })).toEqual(['webhookId', 'stream', 'fields', 'by', 'state'])
+    expect(JSON.stringify(data)).not.toMatch(/\/|whsec|customer-/)
+  }
+  expect(await readAudit()).toEqual([])
 })
 
 it('O3: leaves nothing of a single event that is erased, at any age', () => {

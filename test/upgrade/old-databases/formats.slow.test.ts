@@ -192,6 +192,9 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
     }
     const functions = [
       'webhooks_of_tenants',
+      'audit_webhooks',
+      ...(had('suspend_tenant') ? ['suspend_tenant_2'] : []),
+      ...(had('write_webhooks') ? ['report_failing'] : []),
       ...(had('review_leases') ? ['grant_grace'] : []),
       ...(had('write_deliveries') ? ['plan_tries', 'lend_try', 'lend_to_next', 'lend_from_stream'] : []),
       ...(had('keep_requests') ? ['keep_requests_2'] : []),

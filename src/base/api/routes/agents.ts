@@ -54,7 +54,7 @@ export const agentRoutes = {
     scopes: ['manage'],
     callers: ['keys'],
     database: 'tenant',
-    wakes: 'nothing',
+    wakes: 'all work',
     repeat: 'no effect',
     query: { all: boolean },
     answers: none,

@@ -29,7 +29,7 @@ export const keyRoutes = {
     callers: ['keys', 'tenant keys'],
     shows: 'own data',
     database: 'home only',
-    wakes: 'nothing',
+    wakes: 'all work',
     repeat: 'no effect',
     answers: none,
   },

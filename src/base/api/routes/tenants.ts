@@ -46,7 +46,7 @@ export const tenantRoutes = {
     scopes: ['manage'],
     callers: ['keys'],
     database: 'tenant',
-    wakes: 'nothing',
+    wakes: 'all work',
     repeat: 'no effect',
     body: nothing,
     optional: true,

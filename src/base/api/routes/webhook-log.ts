@@ -1,4 +1,5 @@
 import { failureAnswer } from '../failure.ts'
+import { historyAnswer } from '../history.ts'
 import { integer, named, text, time } from '../json-schema.ts'
 import { ok, page, pageOf, type Routes } from './route.ts'
 
@@ -50,5 +51,14 @@ export const webhookLogRoutes = {
     database: 'tenant',
     wakes: 'nothing',
     answers: ok(failureAnswer),
+  },
+  'GET /v1/webhooks/:id/history': {
+    summary: 'List the last 50 changes of a webhook, newest first',
+    scopes: ['manage', 'read'],
+    callers: ['keys', 'tenant keys', 'portal tokens'],
+    shows: 'own webhook',
+    database: 'tenant',
+    wakes: 'nothing',
+    answers: ok(historyAnswer),
   },
 } satisfies Routes

@@ -106,6 +106,7 @@ export function extendGrants(
     ...(routines.includes('advance_start') ? [grantOfStart(schema)] : []),
     ...(routines.includes('plan_tries') ? grantsFor(needsOfRecovery, grants, schema) : []),
     ...(routines.includes('relay_wakes') ? grantsFor(needsOfRelay, grants, schema) : []),
+    ...(routines.includes('audit_webhooks') ? grantsFor(needsOfAudit, grants, schema) : []),
   ].map(ifItExists)
 }
 
@@ -236,6 +237,15 @@ const needsOfRelay: Needs = {
   'EXECUTE wake_stream': toExecute('relay_wakes'),
   'INSERT messages': toExecute('leave_wake', 'relay_tick'),
   'INSERT workers': toExecute('leave_wake', 'relay_tick', 'relay_state', 'check_relay'),
+}
+
+/** So do changes of webhooks, and the flushes of failing ones. */
+const needsOfAudit: Needs = {
+  'EXECUTE wake_webhook': toExecute('audit_webhooks'),
+  'EXECUTE wake_webhooks': toExecute('audit_webhooks'),
+  'DELETE webhooks': toExecute('audit_webhooks'),
+  'EXECUTE suspend_tenant': toExecute('suspend_tenant_2', 'audit_webhooks'),
+  'EXECUTE write_webhooks': toExecute('report_failing'),
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {

@@ -12,6 +12,7 @@ import { pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { ownTenant, viewOf } from '../tenant-view.ts'
+import { actorOf } from '../actor.ts'
 
 export function keyHandlers(options: AppOptions, gate: Gate): Handlers<typeof keyRoutes> {
   return {
@@ -53,7 +54,7 @@ function list({ db }: AppOptions): Handler<'GET /v1/keys'> {
 
 function revoke({ db }: AppOptions, gate: Gate): Handler<'DELETE /v1/keys/:id'> {
   return async (c) => {
-    if (!(await revokeKey(db, c.req.param('id'), { tenant: viewOf(c).tenant })))
+    if (!(await revokeKey(db, c.req.param('id'), { tenant: viewOf(c).tenant, by: actorOf(c) })))
       throw new MillraceError('NOT_FOUND', 'there is no API key with this id')
     gate.forget()
     return c.body(null, 204)

@@ -10,6 +10,8 @@ import type { Gate } from '../auth.ts'
 import type { AppOptions } from '../context.ts'
 import { integer, single } from '../query.ts'
 import type { Handler, Handlers } from '../resource.ts'
+import { actorOf } from '../actor.ts'
+import type { Actor } from '../../../base/api/history.ts'
 
 export function tenantHandlers(options: AppOptions, gate: Gate): Handlers<typeof tenantRoutes> {
   const { db, ports } = options
@@ -18,8 +20,10 @@ export function tenantHandlers(options: AppOptions, gate: Gate): Handlers<typeof
     'GET /v1/tenants/:tenant': show(options),
     'PUT /v1/tenants/:tenant': put(options),
     'DELETE /v1/tenants/:tenant': erase(options, gate),
-    'POST /v1/tenants/:tenant/suspend': act((tenant) => suspendTenant(db, tenant, { clock: ports.clock })),
-    'POST /v1/tenants/:tenant/resume': act((tenant) => resumeTenant(db, tenant)),
+    'POST /v1/tenants/:tenant/suspend': act((tenant, by) =>
+      suspendTenant(db, tenant, { clock: ports.clock, by }),
+    ),
+    'POST /v1/tenants/:tenant/resume': act((tenant, by) => resumeTenant(db, tenant, { by })),
   }
 }
 
@@ -53,9 +57,9 @@ function erase({ db, ports, shutdown }: AppOptions, gate: Gate): Handler<'DELETE
   }
 }
 
-function act(run: (tenant: string) => Promise<Tenant>): Handler<string> {
+function act(run: (tenant: string, by: Actor) => Promise<Tenant>): Handler<string> {
   return async (c) => {
     parseBody(nothing, await readOptionalObject(c.req.raw))
-    return c.json(await run(c.req.param('tenant') ?? ''))
+    return c.json(await run(c.req.param('tenant') ?? '', actorOf(c)))
   }
 }

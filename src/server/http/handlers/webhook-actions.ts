@@ -32,16 +32,18 @@ import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { shownFormatError, shownWebhook, viewOf, type View } from '../tenant-view.ts'
 import { timeOf } from '../time-of.ts'
+import { actorOf } from '../actor.ts'
+import type { Actor } from '../../../base/api/history.ts'
 
 export function webhookActionHandlers(options: AppOptions): Handlers<typeof webhookActionRoutes> {
   const { db, ports, sealer } = options
   const { clock } = ports
   return {
-    'POST /v1/webhooks/:id/pause': act(options, nothing, async (id, _, { view }) =>
-      shownWebhook(view, await pauseWebhook(db, id, { clock })),
+    'POST /v1/webhooks/:id/pause': act(options, nothing, async (id, _, { view, by }) =>
+      shownWebhook(view, await pauseWebhook(db, id, { clock, by })),
     ),
-    'POST /v1/webhooks/:id/resume': act(options, resumeBody, async (id, body, { view }) =>
-      shownWebhook(view, await resumeWebhook(db, id, body, ports.log)),
+    'POST /v1/webhooks/:id/resume': act(options, resumeBody, async (id, body, { view, by }) =>
+      shownWebhook(view, await resumeWebhook(db, id, { ...body, by }, ports.log)),
     ),
     'POST /v1/webhooks/:id/test': act(options, testBody, async (id, { type }, { signal, view }) =>
       shownFormatError(view, await testWebhook(db, id, probeParts(options, signal), type)),
@@ -50,13 +52,18 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
       challengeWebhook(db, id, { ...probeParts(options, signal), sealer }),
     ),
     'POST /v1/webhooks/:id/rotate-secret': act(options, rotationBody, async (id, rotation, request) => {
-      const rotated = await rotateSecret(request.db, id, rotation, { sealer, clock, log: ports.log })
+      const rotated = await rotateSecret(request.db, id, rotation, {
+        sealer,
+        clock,
+        log: ports.log,
+        by: request.by,
+      })
       if (request.view.tenant !== null) delete rotated.warning
       // a customer only verifies, so a private key stays out of its browser
       return request.view.isPortal ? { ...rotated, secret: rotated.publicKey ?? rotated.secret } : rotated
     }),
-    'POST /v1/webhooks/:id/seek': act(options, seekBody, async (id, body, { view }) => {
-      const { offset, waiting } = await seekWebhook(db, id, targetOf(body, view))
+    'POST /v1/webhooks/:id/seek': act(options, seekBody, async (id, body, { view, by }) => {
+      const { offset, waiting } = await seekWebhook(db, id, targetOf(body, view), { by })
       if (view.tenant === null) return { offset, waiting }
       // a customer must not see the offsets of others, so return the last of its own before that place
       return { offset: shownWebhook(view, await getWebhook(db, id)).offset, waiting }
@@ -84,7 +91,7 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
 type Action<Body> = (
   id: string,
   body: Body,
-  request: { signal: AbortSignal; view: View; db: Db },
+  request: { signal: AbortSignal; view: View; db: Db; by: Actor },
 ) => Promise<object>
 
 /** A request without a body counts as `{}`. */
@@ -92,7 +99,12 @@ function act<Body>(options: AppOptions, schema: Schema<Body>, run: Action<Body>)
   return async (c) => {
     const id = c.req.param('id') ?? ''
     const body = parseBody(schema, await readOptionalObject(c.req.raw))
-    const answer = await run(id, body, { signal: c.req.raw.signal, view: viewOf(c), db: dbOf(c, options.db) })
+    const answer = await run(id, body, {
+      signal: c.req.raw.signal,
+      view: viewOf(c),
+      db: dbOf(c, options.db),
+      by: actorOf(c),
+    })
     notifyHost(options.ports, options.onWebhookChange, { id, change: 'revived' })
     return c.json(answer)
   }

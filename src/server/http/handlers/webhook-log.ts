@@ -11,6 +11,7 @@ import type { Handler, Handlers } from '../resource.ts'
 import { shownFormatError, viewOf, type View } from '../tenant-view.ts'
 import { timeOf } from '../time-of.ts'
 import { jsonText, withData } from '../verbatim.ts'
+import { getWebhookHistory } from '../../../webhooks/registry/get-history.ts'
 
 export function webhookLogHandlers(options: AppOptions): Handlers<typeof webhookLogRoutes> {
   return {
@@ -18,6 +19,7 @@ export function webhookLogHandlers(options: AppOptions): Handlers<typeof webhook
     'GET /v1/webhooks/:id/deliveries': deliveries(options),
     'GET /v1/webhooks/:id/deliveries/:offset': delivery(options),
     'GET /v1/webhooks/:id/attempts': attempts(options),
+    'GET /v1/webhooks/:id/history': history(options),
     'GET /v1/webhooks/:id/failure': async (c) =>
       c.json({ failure: await getWebhookFailure(options.db, c.req.param('id')) }),
   }
@@ -93,6 +95,15 @@ function attempts({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/attempts'> 
       worker: tenant === null ? attempt.worker : null,
     }))
     return c.json({ attempts: lines, next: page.next && convertCursor(page.next, offsets.show) })
+  }
+}
+
+function history({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/history'> {
+  return async (c) => {
+    const entries = await getWebhookHistory(db, c.req.param('id'))
+    // a customer never learns the names of operators or their keys
+    if (c.caller.grant.tenant) for (const { by } of entries) if (!by.isCustomer) by.name = null
+    return c.json({ history: entries })
   }
 }
 

@@ -16,6 +16,7 @@ import { boolean, single, integer } from '../query.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { assertOwnFields, ownStream, ownWebhook, shownError, shownWebhook, viewOf } from '../tenant-view.ts'
+import { actorOf } from '../actor.ts'
 
 /** On one stream. Each webhook costs a request for every event, and the customer chooses the URL. */
 const maxOfCustomer = 500
@@ -41,7 +42,7 @@ function create(options: AppOptions): Handler<'POST /v1/webhooks'> {
     if (view.tenant !== null && view.isPortal && !requestOf(db)?.first)
       input.headerPrefix = await usualHeaderPrefix(options.db, input.stream, view.tenant)
     const most = view.tenant === null ? undefined : maxOfCustomer
-    const created = await createWebhook(db, input, rules, { most })
+    const created = await createWebhook(db, input, rules, { most, by: actorOf(c) })
     changed(options, { id: created.id, change: 'created' })
     return c.json(shownWebhook(view, created), 201)
   }
@@ -54,6 +55,7 @@ function importMany(options: AppOptions): Handler<'POST /v1/webhooks/import'> {
     const body = toObject((await readBody(c.req.raw, dataLimits({}))).text)
     const results = await importWebhooks(options.db, body as never, rules, {
       most: view.tenant === null ? undefined : maxOfCustomer,
+      by: actorOf(c),
       own: (input) => ownWebhook(view, input),
       shown: (error) => shownError(c.caller.grant, error),
     })
@@ -98,7 +100,7 @@ function update(options: AppOptions): Handler<'PATCH /v1/webhooks/:id'> {
   return async (c) => {
     const change = (await readJsonObject(c.req.raw, maxBodyBytes)) as WebhookChange
     assertOwnFields(viewOf(c), change)
-    const updated = await updateWebhook(options.db, c.req.param('id'), change, rules)
+    const updated = await updateWebhook(options.db, c.req.param('id'), change, rules, { by: actorOf(c) })
     changed(options, { id: updated.id, change: 'updated' })
     return c.json(shownWebhook(viewOf(c), updated))
   }
@@ -107,7 +109,7 @@ function update(options: AppOptions): Handler<'PATCH /v1/webhooks/:id'> {
 function remove(options: AppOptions): Handler<'DELETE /v1/webhooks/:id'> {
   return async (c) => {
     const id = c.req.param('id')
-    await deleteWebhook(options.db, id, { clock: options.ports.clock })
+    await deleteWebhook(options.db, id, { clock: options.ports.clock, by: actorOf(c) })
     changed(options, { id, change: 'deleted' })
     return c.body(null, 204)
   }

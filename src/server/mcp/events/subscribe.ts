@@ -30,6 +30,7 @@ import { mayHaveCommitted } from '../../../postgres/db/may-have-committed.ts'
 import { wantedEvents, type WantedEvents } from './event-types.ts'
 import { findPlace } from './find-place.ts'
 import { reasonOf, type Verifier } from './verify-callback.ts'
+import { actorOf } from '../../http/actor.ts'
 
 const dayMs = 86_400_000
 /** Long, because some clients never renew, and would get nothing after it. */
@@ -53,10 +54,14 @@ interface Wanted extends WantedEvents, Target {
 
 /** `events/subscribe`: creates a subscription, or renews it. */
 export async function subscribe(call: Call, verifier: Verifier): Promise<string> {
-  const { options, context } = call
+  return waking(call, createOrRenew(call, verifier))
+}
+
+/** Tells the host of a write that has, or may have, committed. */
+async function waking<Result>({ options, context }: Call, write: Promise<Result>): Promise<Result> {
   const wake = (): void =>
     notifyHost(options.ports, options.onNewWork, { wakes: 'all work', streamIds: 'all', context })
-  const result = await createOrRenew(call, verifier).catch((error: unknown) => {
+  const result = await write.catch((error: unknown) => {
     if (mayHaveCommitted(error)) wake()
     throw error
   })
@@ -137,15 +142,16 @@ function ttlOf(given: unknown): number | null {
 async function renew(call: Call, wanted: Wanted, was: KnownSubscription): Promise<string | null> {
   const { db, sealer, targetPolicy: policy } = call.options
   const { id, webhookId, secret, auth, ttlMs } = wanted
-  const renewed = await renewSubscription(db, webhookId, ttlMs)
+  const by = actorOf(call)
+  const renewed = await renewSubscription(db, webhookId, ttlMs, { by })
   if (renewed === undefined) return null
   const current = await openSecret(sealer, was.secrets[0] ?? '', webhookId)
-  if (current !== secret) await rotateSecret(db, webhookId, { secret }, { sealer })
+  if (current !== secret) await rotateSecret(db, webhookId, { secret }, { sealer, by })
   if (
     auth &&
     canonicalJson(auth) !== canonicalJson(await openCredentials(sealer, was.auth, webhookId, 'auth'))
   )
-    await updateWebhook(db, webhookId, { auth }, { sealer, policy })
+    await updateWebhook(db, webhookId, { auth }, { sealer, policy }, { by })
   return resultText({
     id,
     refreshBefore: renewed.expiresAt,
@@ -217,7 +223,12 @@ async function begin(call: Call, wanted: Wanted): Promise<string> {
     headers: headersOf(id),
   }
   const agent = { id, webhookId, owner, event, arguments: given, ttlMs: wanted.ttlMs }
-  const created = await createWebhook(db, input, { policy, sealer }, { agent, most: maxSubscriptions })
+  const created = await createWebhook(
+    db,
+    input,
+    { policy, sealer },
+    { agent, most: maxSubscriptions, by: actorOf(call) },
+  )
   await assertStanding(call)
   notifyHost(options.ports, options.onWebhookChange, { id: webhookId, change: 'created' })
   return resultText({
@@ -247,7 +258,7 @@ export async function unsubscribe(call: Call): Promise<string> {
   const { owner } = call.caller
   const key = { owner, tenant: call.view.tenant, url: deliveryOf(call).url, event: name, arguments: given }
   const { webhookId } = await subscriptionIds(key)
-  if (!(await endSubscription(call.options.db, webhookId, owner)))
+  if (!(await waking(call, endSubscription(call.options.db, webhookId, owner, { by: actorOf(call) }))))
     throw new RpcError('NotFound', { kind: 'subscription' })
   return resultText()
 }

@@ -54,7 +54,7 @@ const deleteAll = `
       where schemaname = 'millrace' and tablename !~ '^(installation|streams)$|migrations' loop
       execute format('delete from millrace.%I', t);
     end loop;
-    delete from millrace.streams where name <> 'millrace.webhooks';
+    delete from millrace.streams where name not in ('millrace.webhooks', 'millrace.audit');
     update millrace.installation set environment = null, database_identity = null, shared_stamp = null;
   end $$`
 

@@ -41,7 +41,7 @@ const ofWebhooks = operationsOf<Hook>('webhooks', storeCalls.webhooks.calls, {
   retryAll: ({ id }, { tx }, { store }) => store.webhooks.retryAll(id, { tx }),
   rotateSecret: ({ id }, { tx }, { store }) => store.webhooks.rotateSecret(id, { tx }),
   delete: ({ id }, { tx }, { store }) => store.webhooks.delete(id, { tx }),
-  ...leftAlone('list', 'get', 'test', 'challenge', 'failure'),
+  ...leftAlone('list', 'get', 'test', 'challenge', 'failure', 'history'),
   ...leftAlone('deliveries', 'delivery', 'eventDeliveries', 'attempts'),
 })
 

@@ -1,0 +1,46 @@
+-- Publishes the same change of some webhooks on millrace.audit, after the caller has written their rows. The last three arrays are
+-- parallel. They are passed in, because a deleted webhook has no row. An update without fields has changed nothing.
+CREATE OR REPLACE FUNCTION "millrace"."audit_webhooks"(
+  p_type text,
+  p_by json,
+  p_fields text[],
+  p_ids text[],
+  p_stream_ids integer[],
+  p_tenants text[]
+) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+PLANNER (index_walk) AS $$
+DECLARE
+  -- as many as a history shows: see get-history.ts
+  v_kept CONSTANT integer := 50;
+  v_count CONSTANT integer := coalesce(cardinality(p_ids), 0);
+  v_added record;
+BEGIN
+  IF v_count = 0 OR p_by IS NULL OR (p_type = 'webhook.updated' AND p_fields = '{}') THEN
+    RETURN;
+  END IF;
+  -- A role with grants of its own could always change webhooks without publishing, and has to keep working.
+  IF NOT (has_function_privilege('"millrace"."append"'::regproc::oid, 'EXECUTE')
+      AND has_function_privilege('"millrace"."wake_stream"(integer)', 'EXECUTE')
+      AND has_table_privilege('"millrace"."streams"', 'SELECT')
+      AND has_table_privilege('"millrace"."webhooks"', 'SELECT') AND has_table_privilege('"millrace"."webhooks"', 'UPDATE')) THEN
+    RAISE WARNING 'the role % may not publish on millrace.audit, so this change of a webhook is not recorded', current_user
+      USING HINT = 'Run `millrace grants --check`.';
+    RETURN;
+  END IF;
+  v_added := "millrace"."append"('millrace.audit', array_fill(p_type, ARRAY[v_count]), p_ids,
+    ARRAY(
+      SELECT row_to_json(d)::text FROM (
+        SELECT c.id AS "webhookId", (SELECT s.name FROM "millrace"."streams" s WHERE s.id = c.stream_id) AS stream,
+            p_fields AS fields, p_by AS "by", CASE WHEN p_fields && '{state,suspended}' THEN (
+              SELECT CASE WHEN w.suspended AND p_fields = '{suspended}' THEN 'suspended' ELSE w.state END
+                FROM "millrace"."webhooks" w WHERE w.id = c.id) END AS state
+          FROM unnest(p_ids, p_stream_ids) AS c (id, stream_id)) d),
+    array_fill(NULL::text, ARRAY[v_count]), NULL, NULL, p_tenants);
+  FOR n IN 1 .. v_count LOOP
+    CONTINUE WHEN p_tenants[n] IS NOT NULL;
+    UPDATE "millrace"."webhooks" w SET audit_offsets = (v_added.o_offsets[n] || w.audit_offsets)[:v_kept] WHERE w.id = p_ids[n];
+  END LOOP;
+  PERFORM "millrace"."wake_stream"(v_added.o_stream_id);
+END
+$$;

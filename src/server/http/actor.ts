@@ -1,0 +1,8 @@
+import type { Grant } from '../../admin/keys/api-key.ts'
+import type { Actor } from '../../base/api/history.ts'
+
+/** Who makes a request, for `millrace.audit`. Only an agent has an `owner`. A gate of the host's own counts as a login. */
+export function actorOf({ caller: { grant, owner } }: { caller: { grant: Grant; owner?: string } }): Actor {
+  const kind = grant.token?.portal ? 'portal' : grant.keyName === undefined ? 'login' : 'key'
+  return { kind, name: grant.keyName ?? owner ?? null, isCustomer: Boolean(grant.tenant) }
+}

@@ -1,0 +1,85 @@
+import { transformSync } from 'esbuild'
+import { describe, expect, it } from 'vitest'
+import { days, minutes, type App } from '../../../src/app/entries/node-app.ts'
+import type { WebhookAlerts } from '../../../src/webhooks/registry/operational-events.ts'
+import { recipeOf } from '../../project/docs/support/run-recipe.ts'
+import type { DrivenPlatform } from '../../runtime/edge/support/driven-platform.ts'
+import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { startedApps, withObjects } from '../../runtime/edge/support/ways.ts'
+
+const start = usePlatform()
+const sample = transformSync(recipeOf('webhooks/retries.md', 'mailCustomer'), { loader: 'ts' }).code
+
+/** Moves the beginning of all failures back, and lets the next event get this answer. */
+async function answerAfter(platform: DrivenPlatform, ms: number, status: number): Promise<void> {
+  const back = `interval '${ms} milliseconds'`
+  await platform.sql(
+    `update millrace.webhooks set failing_since = failing_since - ${back}, disable_after = disable_after - ${back}`,
+  )
+  platform.endpoints.answer = () => ({ status })
+  await platform.publish([{ data: 0, tenant: 'acme' }])
+  await platform.advance(4_000)
+}
+
+describe.for([
+  ['started apps', startedApps],
+  ['drains', withObjects],
+] as const)('in %s', ([, way]) => {
+  it("W20: the guide's job tells a customer once of each outage, its deadline and its end", async () => {
+    const mails: string[] = []
+    const mail = (tenant: string, text: string): void => void mails.push(`${tenant}: ${text}`)
+    const platform = await start({
+      ...way,
+      app: (app: App) => new Function('app', 'mailCustomer', sample)(app, mail),
+    })
+    await platform.advance(1_000)
+    await platform.call('GET', '/v1/webhooks')
+    const { webhooks } = platform.store
+    const { id } = await platform.webhook('acme', { tenant: 'acme', maxAttempts: 1, disableAfterMs: days(2) })
+    // a lone failure, however long ago, and then 29 minutes of them
+    await answerAfter(platform, 0, 500)
+    await answerAfter(platform, minutes(60), 200)
+    await answerAfter(platform, 0, 500)
+    await answerAfter(platform, minutes(29), 500)
+    expect(mails).toEqual([])
+
+    await answerAfter(platform, minutes(1), 502)
+    const { failingSince } = await webhooks.get(id)
+    const disableAt = new Date(Date.parse(failingSince!) + days(2)).toISOString()
+    await answerAfter(platform, minutes(60), 500)
+    await answerAfter(platform, 0, 200)
+    await webhooks.update(id, { disableAfterMs: null })
+    for (const status of [500, 200, 500, 500]) await answerAfter(platform, minutes(31), status)
+    expect(mails).toEqual([
+      `acme: ${id} is failing: answered 502. We may turn it off from ${disableAt}.`,
+      `acme: ${id} works again.`,
+      `acme: ${id} is failing: answered 500.`,
+    ])
+    const alerts = platform.store.stream<WebhookAlerts>('millrace.webhooks')
+    expect(
+      (await alerts.read({ types: ['webhook.failing', 'webhook.recovered'] })).events.map(({ data }) => data),
+    ).toMatchObject([
+      { wasReported: false },
+      { webhookId: id, stream: 'orders', failingSince, disableAt, status: 502, error: 'answered 502' },
+      { wasReported: true },
+      { wasReported: false },
+      { disableAt: null },
+    ])
+    // deliveries change nothing
+    expect(await webhooks.history(id)).toHaveLength(2)
+  })
+
+  it('W21: a change reaches a webhook on millrace.audit, though nothing else happens', async () => {
+    const platform = await start({ ...way, app() {} })
+    const { webhooks, tenants } = platform.store
+    const { id } = await platform.webhook('acme', { tenant: 'acme' })
+    await platform.webhook('log', { stream: 'millrace.audit', types: ['webhook.updated', 'webhook.deleted'] })
+    await platform.advance(10_000)
+    const changes = [() => webhooks.pause(id), () => tenants.suspend('acme'), () => webhooks.delete(id)]
+    for (const [n, change] of changes.entries()) {
+      await platform.time.finish<unknown>(change())
+      await platform.advance(5_000)
+      expect(platform.endpoints.at('log')).toHaveLength(n + 1)
+    }
+  })
+})
