@@ -61,6 +61,9 @@ export const withoutScene: Record<string, Sample[]> = {
   'each of its calls can be repeated, and test/webhooks/import runs it twice': [
     ['choosing/migrate-svix.md', 'function switchOver('],
   ],
+  'each of its calls can be repeated, and `customer-recipes.ci.test.ts` runs it twice': [
+    ['events/schemas.md', 'const today'],
+  ],
   'the loop only reads and prints': [
     ['jobs/progress.md', 'answer.output('],
     ['reference/jobs.md', 'summary.output('],

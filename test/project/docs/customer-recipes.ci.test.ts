@@ -1,0 +1,49 @@
+import { expect, it } from 'vitest'
+import { call, useApps } from '../../app/support/apps.ts'
+import { recipeOf, runRecipe } from './support/run-recipe.ts'
+
+const apps = useApps()
+
+it("pinned endpoints don't get an event's second shape, on any page of the list", async () => {
+  const app = apps.create()
+  const { webhooks } = app.store
+  const choices = [null, ['invoice.*'], ['invoice.paid'], ['refund.*']]
+  const tenant = 'pinned'
+  const endpoints = Array.from({ length: 24 }, (_, n) => ({
+    id: `${n}`,
+    tenant,
+    url: `https://customer.test/${n}`,
+    types: choices[n % 4]!,
+    paused: true,
+  }))
+  const created = await webhooks.import('events', endpoints)
+  for (const _ of ['once', 'again'])
+    await runRecipe(recipeOf('events/schemas.md', 'const today'), { app }, 'cursor')
+  await app.store
+    .stream('events')
+    .publishMany(['invoice.paid', 'invoice.paid.v2'].map((type) => ({ type, tenant, data: 1 })))
+  for (const [n, { id }] of created.entries()) {
+    const { deliveries } = await webhooks.deliveries(id!, { state: 'waiting' })
+    expect(deliveries.map(({ type }) => type)).toEqual(n % 4 === 3 ? [] : ['invoice.paid'])
+  }
+})
+
+it('a customer pulls its own events with their headers, and nothing else', async () => {
+  const app = apps.create()
+  const key = await runRecipe<string>(recipeOf('webhooks/portal.md', 'streamPrefix'), { app }, 'reader.key')
+  const path = recipeOf('webhooks/portal.md', '?after=').split(/\s/)[1]!
+  const publish = (stream: string, tenant: string, data: number): Promise<unknown> =>
+    app.store.stream(stream).publish({ type: 'a', tenant, data, headers: { region: 'eu' } })
+  const get = (from: string): Promise<Response> => call(app, from, undefined, key)
+  await publish('events', 'org_123', 1)
+  await publish('events', 'other', 2)
+  await publish('internal', 'org_123', 3)
+  const first = (await (await get(path)).json()) as { next: number }
+  expect(first).toMatchObject({ events: [{ data: 1, headers: { region: 'eu' } }] })
+  await publish('events', 'org_123', 4)
+  expect(await (await get(path.replace(/0$/, `${first.next}`))).json()).toMatchObject({
+    events: [{ data: 4 }],
+  })
+  for (const other of ['/v1/streams/internal/events', '/v1/webhooks'])
+    expect((await get(other)).status).toBe(403)
+})
