@@ -95,6 +95,10 @@ const routeTree = root.addChildren([
     component: lazyPage(webhookPage, 'AttemptsView'),
   }),
   createRoute({
+    ...under('/webhooks/$id/history'),
+    component: lazyPage(webhookPage, 'HistoryView'),
+  }),
+  createRoute({
     ...under('/webhooks/$id/settings'),
     component: lazyPage(webhookPage, 'SettingsView'),
   }),

@@ -18,6 +18,7 @@ import { WebhookActions } from './actions.tsx'
 import { Attempts } from './attempts.tsx'
 import { Deliveries } from './deliveries.tsx'
 import { FormatTrouble } from './format-trouble.tsx'
+import { History } from './history.tsx'
 import { Settings } from './settings.tsx'
 import { WaitingEvents } from './waiting-events.tsx'
 import { WebhookFailure } from './webhook-failure.tsx'
@@ -77,6 +78,9 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
               </Link>
               <Link to="/webhooks/$id/attempts" params={params} activeOptions={{ includeSearch: false }}>
                 Attempts
+              </Link>
+              <Link to="/webhooks/$id/history" params={params}>
+                History
               </Link>
               <Link to="/webhooks/$id/settings" params={params}>
                 Settings
@@ -180,6 +184,7 @@ function Numbers({ webhook }: { webhook: Webhook }) {
 
 const deliveriesRoute = getRouteApi('/webhooks/$id')
 const attemptsRoute = getRouteApi('/webhooks/$id/attempts')
+const historyRoute = getRouteApi('/webhooks/$id/history')
 const settingsRoute = getRouteApi('/webhooks/$id/settings')
 
 export function DeliveriesView() {
@@ -190,6 +195,11 @@ export function DeliveriesView() {
 export function AttemptsView() {
   const { id } = attemptsRoute.useParams()
   return <WebhookPage id={id}>{() => <Attempts id={id} />}</WebhookPage>
+}
+
+export function HistoryView(): ReactNode {
+  const { id } = historyRoute.useParams()
+  return <WebhookPage id={id}>{() => <History id={id} />}</WebhookPage>
 }
 
 export function SettingsView() {

@@ -16,6 +16,7 @@ import { Deliveries } from './deliveries.tsx'
 import { EndpointFailure } from './endpoint-failure.tsx'
 import css from './endpoint.module.css'
 import { EndpointFormat } from './format-field.tsx'
+import { History } from './history.tsx'
 import { ResendDialog } from './resend-dialog.tsx'
 import { ResumeButtons, WaitingEvents } from './resume.tsx'
 import { TestButton } from './test-button.tsx'
@@ -78,6 +79,7 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
       <DeliveryProgress client={client} webhook={endpoint} words={t} />
       <EndpointFilter endpoint={endpoint} />
       <Deliveries endpoint={endpoint} isSending={isSending} />
+      <History id={id} />
       {isResending && <ResendDialog id={id} tell={tell} onClose={() => setResending(false)} />}
     </Page>
   )

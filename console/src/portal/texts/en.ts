@@ -5,6 +5,7 @@ import { changedHint } from '../../parts/recovery.ts'
 import { english } from '../../parts/redrive.tsx'
 import { requestWords } from '../../parts/request-words.ts'
 import { formatWords } from '../../parts/webhook-formats.ts'
+import { historyWords } from '../../parts/history-words.ts'
 
 /** What the portal says, in English. The other languages have the same members. */
 export const en = {
@@ -210,6 +211,7 @@ export const en = {
   unsent: english.unsent,
   resent: 'The events were queued for sending.',
 
+  history: historyWords,
   settings: 'Settings',
   newSecret: 'New secret',
   newSecretHelp:

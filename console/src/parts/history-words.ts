@@ -1,0 +1,44 @@
+import type { Client } from 'millrace/client'
+
+export type HistoryEntry = Awaited<ReturnType<Client['webhooks']['history']>>[number]
+
+/** What the console and the portal call an endpoint's changes, in English. */
+export const historyWords = {
+  title: 'History',
+  help: 'The last 50 changes, from the past 30 days.',
+  none: 'No recent changes',
+  created: 'Created',
+  deleted: 'Deleted',
+  changed: (names: string): string => `Changed: ${names}`,
+  paused: 'Paused',
+  resumed: 'Resumed',
+  suspended: 'Suspended',
+  unsuspended: 'Suspension ended',
+  secret: 'Signing secret replaced',
+  offset: 'Events resent or skipped',
+  otherSettings: 'Other settings',
+  byPortal: 'In this portal',
+  byCustomer: 'Through the API',
+  byOperator: 'By us',
+}
+
+export type HistoryWords = typeof historyWords
+
+/** Says what has happened. @param nameOf what the page calls a setting */
+export function describeChange(
+  { type, fields, state }: HistoryEntry,
+  words: HistoryWords,
+  nameOf: (field: string) => string,
+): string {
+  if (type !== 'webhook.updated') return type === 'webhook.created' ? words.created : words.deleted
+  const actions: Record<string, string> = {
+    state: state === 'active' ? words.resumed : words.paused,
+    suspended: state === 'suspended' ? words.suspended : words.unsuspended,
+    secret: words.secret,
+    offset: words.offset,
+  }
+  const settings = [...new Set(fields.filter((field) => !(field in actions)).map(nameOf))]
+  const parts = fields.flatMap((field) => actions[field] ?? [])
+  if (settings.length > 0) parts.push(words.changed(settings.join(', ')))
+  return parts.join(' · ')
+}
