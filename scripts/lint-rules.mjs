@@ -60,7 +60,7 @@ const mayImport = {
   // a queue can have a target, which receives its messages like a webhook
   queues: [...ground, 'streams', ...webhooks],
   locks: ['errors', 'names', 'schema', 'db', 'ports'],
-  keys: ['errors', 'names', 'schema', 'db', 'api'],
+  keys: ['errors', 'names', 'schema', 'db', 'api', 'streams'],
   schedules: [...ground, 'streams', 'queues'],
   // receivers use it, also in browsers
   signing: ['errors'],
@@ -76,7 +76,7 @@ const mayImport = {
   consumers: [...ground, 'streams', 'queues', 'steps', 'jobs'],
   inbound: [...ground, 'streams', ...webhooks],
   'table-changes': [...ground, 'streams'],
-  tenants: [...ground, ...webhooks],
+  tenants: [...ground, ...webhooks, 'streams'],
   // what doctor, the metrics and the console report about a whole database
   health: [...ground, 'streams'],
   wakes: ['errors', 'db', 'ports'],

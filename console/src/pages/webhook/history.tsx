@@ -48,8 +48,8 @@ function List({ entries }: { entries: HistoryEntry[] }): ReactNode {
         </tr>
       </thead>
       <tbody>
-        {entries.map((entry, place) => (
-          <tr key={place}>
+        {entries.map((entry) => (
+          <tr key={JSON.stringify(entry)}>
             <td className={table.narrow} title={fullTime(new Date(entry.at))}>
               {shortTime(new Date(entry.at))}
             </td>

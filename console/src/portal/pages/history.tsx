@@ -46,8 +46,8 @@ function Changes({ id }: { id: string }): ReactNode {
         <>
           <p className={list.quiet}>{entries.length > 0 ? t.history.help : t.history.none}</p>
           <ul className={list.list} hidden={entries.length === 0}>
-            {entries.map((entry, place) => (
-              <li key={place} className={list.row}>
+            {entries.map((entry) => (
+              <li key={JSON.stringify(entry)} className={list.row}>
                 <span>
                   {describeChange(entry, t.history, (field) => names[field] ?? t.history.otherSettings)}
                 </span>
