@@ -66,6 +66,25 @@ const internals = [
     'postgres/db/functions.ci.test.ts > a role whose search path begins with a schema of somebody else > runs into none of them, whichever function or procedure it calls',
     'upgrade/old-databases/formats.slow.test.ts > a database that was filled in format 8 > extends the grants of the roles that run or publish, and gives others only what their work now needs',
   ],
+  [
+    "These hold fixed that a webhook's change publishes nothing: they count drains, list who wakes, read the table of events, or expect the offset 1.",
+    'runtime/edge/library.ci.test.ts > a library with `deliver`, where no process runs > delivers what waited for a webhook that it resumes',
+    'server/http/new-work.ci.test.ts > every route that changes something wakes, unless it cannot make a delivery due',
+    'app/library/wakes.ci.test.ts > N5: a call that makes work due notifies, and calls `deliver` > has a case here',
+    'server/scopes/owners.slow.test.ts > in a started app > gives one event to the endpoints of a user, a team and an organisation, and to a job, once each',
+    'server/scopes/owners.slow.test.ts > in drains > gives one event to the endpoints of a user, a team and an organisation, and to a job, once each',
+    'project/docs/service.slow.test.ts > the page on the service > W1: leads to verified webhooks through the Worker and a forwarder that is killed, and to a named production',
+  ],
+  [
+    "These list all routes, and a webhook's history is new.",
+    'server/http/access-matrix.ci.test.ts > each operation at `/` admits the callers that access-matrix.txt lists, and refuses the others',
+    'server/http/access-matrix.ci.test.ts > each operation at `/mounted/` admits the callers that access-matrix.txt lists, and refuses the others',
+    'app/library/http-parity.test.ts > everything that the HTTP API does can be done in your own process',
+  ],
+  [
+    'It lists all fields of `webhook.recovered`, which has gained `wasReported`.',
+    'webhooks/delivery/operational-events.slow.test.ts > operational events > tell of the first success after failures, and not of the second',
+  ],
 ]
 
 export const explanations = [...correctedResults, ...internals]

@@ -70,7 +70,7 @@ async function effects(): Promise<unknown> {
 /** Without ids, offsets, times and secrets, which differ each time. */
 function comparable(result: unknown): string | undefined {
   const varies =
-    /^(id|ids|run|token|secret|next|head|horizon|through|since|until|now|cursor|lease|number|durationMs|spanMs)$|Id$|offset|At$|[a-z]AgeMs$|^oldest|Bytes$/i
+    /^(id|ids|run|token|secret|next|first|last|head|horizon|through|since|until|now|cursor|lease|number|durationMs|spanMs)$|Id$|offset|At$|[a-z]AgeMs$|^oldest|Bytes$/i
   const text = JSON.stringify(result, (key, value: unknown) => (varies.test(key) ? undefined : value))
   return text
     ?.replace(/wh_\w+|token=[^"]+|\d{4}-[\d\-T:.]+Z/g, '…')

@@ -60,7 +60,7 @@ export async function fillBusyHour(site: TestConsole): Promise<number> {
   await world.sql(
     `insert into millrace.delivery_counts (minute, session, delivered)
       select date_trunc('minute', e.published_at), 0, count(*) + 2 * count(*) filter (where e.type like 'order.%')
-      from millrace.events e group by 1`,
+      from millrace.events e where e.type not like 'webhook.%' group by 1`,
   )
   for (const [n, { id }] of failing.entries()) await fail(site, id, troubled[n]!)
   await fillQueues(site)

@@ -69,6 +69,8 @@ describe('a library with `deliver`, where no process runs', () => {
   it('delivers what waited for a webhook that it resumes', async () => {
     const { webhooks } = await store.webhooks.list()
     await store.webhooks.pause(webhooks[0]!.id)
+    // for the pause's event on millrace.audit
+    expect(await delivered()).toEqual({ drains: 1, arrived: 0 })
     await orders().publish(event)
     expect(await delivered()).toEqual({ drains: 1, arrived: 0 })
     await store.webhooks.resume(webhooks[0]!.id)

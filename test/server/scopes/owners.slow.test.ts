@@ -74,10 +74,9 @@ describe.each(ways)('in %s', (_name, way) => {
       data: booking,
     }))
     await platform.store.stream('events').publishMany(copies, { idempotencyKey: 'a:1' })
-    expect(await platform.sql('select tenant from millrace.events order by 1')).toEqual([
-      { tenant: 'org_1' },
-      { tenant: 'team_1' },
-    ])
+    expect(
+      await platform.sql(`select tenant from millrace.events where type <> 'webhook.created' order by 1`),
+    ).toEqual([{ tenant: 'org_1' }, { tenant: 'team_1' }])
     expect(await runs('meeting-start')).toEqual([])
   })
 
