@@ -70,6 +70,7 @@ const internals = [
     "These hold fixed that a webhook's change publishes nothing: they count drains, list who wakes, read the table of events, or expect the offset 1.",
     'runtime/edge/library.ci.test.ts > a library with `deliver`, where no process runs > delivers what waited for a webhook that it resumes',
     'server/http/new-work.ci.test.ts > every route that changes something wakes, unless it cannot make a delivery due',
+    'runtime/drains/redrive.slow.test.ts > W3: blocked keys stay in order from one drain to the next',
     'app/library/wakes.ci.test.ts > N5: a call that makes work due notifies, and calls `deliver` > has a case here',
     'server/scopes/owners.slow.test.ts > in a started app > gives one event to the endpoints of a user, a team and an organisation, and to a job, once each',
     'server/scopes/owners.slow.test.ts > in drains > gives one event to the endpoints of a user, a team and an organisation, and to a job, once each',

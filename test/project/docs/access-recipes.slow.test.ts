@@ -133,7 +133,7 @@ it("a customer's portal link and key show only that customer", async () => {
     ),
   ]
   for (const link of links) await expectOnlyOwn(app, link.split('#token=')[1]!)
-  await expectOnlyOwn(app, await runRecipe(recipeOf(page, 'keys.create('), { app }, 'key'))
+  await expectOnlyOwn(app, await runRecipe(recipeOf(page, 'webhooks API'), { app }, 'key'))
   await expect(app.portalLink(undefined as never, { stream: 'events' })).rejects.toThrow('tenant')
 })
 

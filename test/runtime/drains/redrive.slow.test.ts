@@ -11,7 +11,7 @@ const store = (state: string): string => `
   with w as (update millrace.webhooks set "offset" = millrace.last_offset() returning id)
   insert into millrace.deliveries (webhook_id, "offset", unit, state, due_at, updated_at)
     select w.id, e."offset", e.key, ${state}, case when ${state} = 'retrying' then '2999-01-01'::timestamptz end, '2020-01-01'
-    from w, millrace.events e`
+    from w, millrace.events e where e.type = 'made'`
 const events = numbered(count, (n) => ({ type: 'made', key: `k${n % 4}` }))
 
 it.for([...serverlessWays, ...swappedWays])(
