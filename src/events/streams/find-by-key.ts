@@ -3,6 +3,7 @@ import type { Matches } from '../../base/api/matches.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
+import { storedEvents } from './stored-events.ts'
 
 /** How many events a search checks. Keys have no index, because every publish would pay for it. */
 const maxChecked = 20_000
@@ -19,7 +20,7 @@ export async function findByKey(db: Db, key: string, tenant: string | null): Pro
   const [row] = await runQuery<{ found: string }>(
     db,
     sql`with filled as materialized (
-        select s.id, s.name, e."offset" as first from ${db.tables.streams} s
+        select s.id, s.name, s.starts_after, e."offset" as first from ${db.tables.streams} s
         cross join lateral (${eventsOfStream(db, tenant, sql`asc`)} limit 1) e where not starts_with(s.name, 'millrace.'::text)
       ), checked as materialized (
         select s.name as stream, s.first, e.* from filled s cross join lateral (${eventsOfStream(db, tenant, sql`desc`)}
@@ -41,7 +42,7 @@ export async function findByKey(db: Db, key: string, tenant: string | null): Pro
 
 /** The events of the stream `s`. `any` and the order choose the index of tenants. */
 function eventsOfStream(db: Db, tenant: string | null, direction: SQL): SQL {
-  const all = sql`select e."offset", e.type, e.key, e.tenant, e.published_at from ${db.tables.events} e where e.stream_id = s.id`
+  const all = sql`select e."offset", e.type, e.key, e.tenant, e.published_at from ${storedEvents(db)}`
   return tenant === null
     ? sql`${all} order by e."offset" ${direction}`
     : sql`${all} and e.tenant = any (array[${tenant}::text]) order by e.tenant ${direction}, e."offset" ${direction}`

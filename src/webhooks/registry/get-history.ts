@@ -1,6 +1,7 @@
 import { sql } from 'drizzle-orm'
 import type { HistoryEntry } from '../../base/api/history.ts'
 import { auditStream } from '../../events/streams/audit.ts'
+import { storedEvents } from '../../events/streams/stored-events.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
@@ -20,8 +21,8 @@ const maxChecked = 10_000
  */
 export async function getWebhookHistory(db: Executor, id: string): Promise<HistoryEntry[]> {
   if (!isWebhookId(id)) throw noWebhook()
-  const { events, streams, webhooks } = db.tables
-  const changes = sql`select e."offset", e.key, e.type, e.data, e.published_at from ${events} e where e.stream_id = s.id`
+  const { streams, webhooks } = db.tables
+  const changes = sql`select e."offset", e.key, e.type, e.data, e.published_at from ${storedEvents(db)}`
   const [row] = await runQuery<{ history: string }>(
     db,
     sql`select array_to_json(array(
