@@ -2,6 +2,7 @@ import { sql } from 'drizzle-orm'
 import { toNumber } from '../../postgres/db/decode.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { auditStream } from '../../events/streams/audit.ts'
 
 const pageRows = 1_000
 /** A page ends with the event that reaches this total size. */
@@ -12,7 +13,7 @@ export interface EventCopy {
   tenant: string
   from: Db
   to: Db
-  /** Called after each page, with its number of events. */
+  /** Called after each page, with its number of events. The history of webhooks doesn't count, as in an erasure. */
   onPage: (events: number) => void
   signal?: AbortSignal | undefined
 }
@@ -34,7 +35,7 @@ export async function copyEvents(copy: EventCopy): Promise<void> {
           ${page.keys}::text)::text`,
       )
       after = page.last
-      copy.onPage(page.count)
+      if (name !== auditStream) copy.onPage(page.count)
     }
   }
 }

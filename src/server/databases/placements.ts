@@ -2,6 +2,7 @@ import { sql } from 'drizzle-orm'
 import { textArray } from '../../postgres/db/array-literal.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { auditStream } from '../../events/streams/audit.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import { assertTenant } from '../../base/names/labels.ts'
@@ -129,13 +130,14 @@ function elsewhere(problem: string): MillraceError {
   return new MillraceError('CONFLICT', `the tenant ${problem}: use \`millrace tenants move\``)
 }
 
-/** Waits for publishes that had begun before the tenant was placed. */
+/** Waits for publishes that had begun before the tenant was placed. The history of deleted webhooks can stay at home. */
 async function hasAnything(home: Db, tenant: string, clock: Clock): Promise<boolean> {
   await awaitDecided(home, clock)
-  const { events, webhooks } = home.tables
+  const { events, streams, webhooks } = home.tables
   const [row] = await runQuery<{ any: boolean }>(
     home,
-    sql`select exists (select from ${events} e where e.tenant = ${tenant}::text)
+    sql`select exists (select from ${events} e where e.tenant = ${tenant}::text
+        and e.stream_id not in (select s.id from ${streams} s where s.name = ${auditStream}::text))
       or exists (select from ${webhooks} w where w.tenant = ${tenant}::text) as any`,
   )
   return row?.any === true

@@ -163,6 +163,34 @@ it('a move keeps the notice of a secret that is rotated while the tenant is on h
   )
 })
 
+it("W21: a move keeps a webhook's history, also of a change while the tenant is on hold", async () => {
+  const { tenant, webhook } = await createTenant()
+  await moveDuring(tenant, 'end_departure', () => ok('PATCH', webhook, { description: 'moving' }))
+  expect(await ok('GET', `${webhook}/history`)).toMatchObject({
+    history: [{ fields: ['description'] }, { type: 'webhook.created' }],
+  })
+})
+
+it("W21: a move doesn't count the history among the tenant's events", async () => {
+  const { tenant } = await createTenant()
+  expect(await moveTenant(installation.databases, ports, { tenant, to: 'us' })).toMatchObject({ events: 2 })
+})
+
+it('W21: the history of a deleted webhook keeps no tenant at home, and is still erased there', async () => {
+  const tenant = freshName('tenant')
+  const { id } = await ok<{ id: string }>('POST', '/v1/webhooks', {
+    stream: tenant,
+    tenant,
+    url: 'http://127.0.0.1:1/',
+  })
+  await ok('DELETE', `/v1/webhooks/${id}`)
+  await ok('PUT', `/v1/tenants/${tenant}?database=eu`)
+  const history = `/v1/streams/millrace.audit/search?key=${id}`
+  expect(await ok('GET', history)).toMatchObject({ events: [{ tenant }, { tenant }] })
+  await ok('DELETE', `/v1/tenants/${tenant}`)
+  expect(await ok('GET', history)).toMatchObject({ events: [] })
+})
+
 it('a move keeps a filter of 1,000 ids', async () => {
   const { tenant, webhook } = await createTenant()
   const filter = linksFilter(idsFrom(0))
