@@ -2,7 +2,8 @@
 -- without a success. p_not_healthy are locked, and already written. p_log is that of flush_outcomes.
 --
 -- A webhook stays reported until it has recovered. A lone success between two failures of one flush publishes no
--- `webhook.recovered`, so it doesn't end the outage here either.
+-- `webhook.recovered`, so it doesn't end the outage here either. But one that was disabled gets a new deadline when it is resumed,
+-- and so another warning.
 CREATE OR REPLACE FUNCTION "millrace"."report_failing"(p_not_healthy text[], p_log json, OUT o_keys text[], OUT o_data text[])
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans) AS $$
@@ -17,12 +18,13 @@ BEGIN
     SELECT w.id, w.is_reported, w.disable_after - v_default_limit AS since, w.failing_since, w.disable_after_ms,
         (SELECT s.name FROM "millrace"."streams" s WHERE s.id = w.stream_id) AS stream
       FROM "millrace"."webhooks" w
-      WHERE w.id = ANY (p_not_healthy) AND CASE WHEN w.is_reported THEN w.failing_since IS NULL
+      WHERE w.id = ANY (p_not_healthy) AND CASE WHEN w.failing_since IS NULL THEN w.is_reported IS NOT NULL
+        WHEN w.is_reported THEN w.state = 'disabled'
         ELSE w.state = 'active' AND w.disable_after IS NOT NULL
           AND greatest(w.failing_since, w.disable_after - v_default_limit) <= clock_timestamp() - interval '30 minutes' END
   LOOP
-    IF v_webhook.is_reported THEN
-      UPDATE "millrace"."webhooks" w SET is_reported = NULL WHERE w.id = v_webhook.id;
+    IF v_webhook.is_reported OR v_webhook.failing_since IS NULL THEN
+      UPDATE "millrace"."webhooks" w SET is_reported = CASE WHEN w.failing_since IS NOT NULL THEN false END WHERE w.id = v_webhook.id;
       CONTINUE;
     END IF;
     -- the last failure of each webhook

@@ -133,7 +133,7 @@ BEGIN
     SELECT f.id, f.news, CASE f.news
         WHEN 'webhook.disabled' THEN json_build_object('webhookId', f.id, 'stream', s.name, 'reason', f.state_reason)
         ELSE json_build_object('webhookId', f.id, 'stream', s.name, 'failingSince',
-          to_char(f.failed_since AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'), 'wasReported', f.is_reported IS TRUE) END AS data
+          to_char(f.failed_since AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'), 'wasReported', f.is_reported IS NOT NULL) END AS data
       FROM flushed f JOIN "millrace"."streams" s ON s.id = f.stream_id
       WHERE f.news = 'webhook.disabled' OR (f.news IS NOT NULL AND s.name <> 'millrace.webhooks')
   )

@@ -86,7 +86,7 @@ export function webhookTables(schema: PgSchema) {
       disableAfter: timestamptz('disable_after'),
       /** While it is failing: two attempts in a row have failed, or the endpoint has answered 429. */
       isInOutage: boolean('is_in_outage'),
-      /** A `webhook.failing` was published, and it hasn't recovered since; otherwise null. */
+      /** A `webhook.failing` was published, and it hasn't recovered since; otherwise null. False: it was disabled since. */
       isReported: boolean('is_reported'),
       /** Without a tenant: its latest events on `millrace.audit`, newest first. The index of tenants finds those of other webhooks. */
       auditOffsets: bigint('audit_offsets', { mode: 'number' }).array(),

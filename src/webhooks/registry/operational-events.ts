@@ -28,7 +28,7 @@ export type WebhookAlerts = {
     status: number | null
     error: string | null
   }
-  /** Every attempt has failed for 30 minutes. It is published once, until the webhook has recovered. */
+  /** Every attempt has failed for 30 minutes. It is published once, until the webhook has recovered or was disabled. */
   'webhook.failing': About & {
     failingSince: string
     /** From then on, an event that fails its last attempt disables the webhook; null: never. */

@@ -69,6 +69,34 @@ describe.for([
     expect(await webhooks.history(id)).toHaveLength(2)
   })
 
+  it('W20: warns again after a disabled webhook was resumed, but not after a pause or a new URL', async () => {
+    const platform = await start({ ...way, app() {} })
+    await platform.advance(1_000)
+    const { id, url } = await platform.webhook('acme', { tenant: 'acme', maxAttempts: 1 })
+    const failForLong = async (): Promise<void> => {
+      for (const ms of [0, minutes(31)]) await answerAfter(platform, ms, 500)
+    }
+    const disableAndResume = async (): Promise<void> => {
+      await answerAfter(platform, days(6), 500)
+      await platform.call('POST', `/v1/webhooks/${id}/resume`)
+    }
+    await failForLong()
+    await platform.call('POST', `/v1/webhooks/${id}/pause`)
+    await platform.call('PATCH', `/v1/webhooks/${id}`, { url: `${url}?new` })
+    await platform.call('POST', `/v1/webhooks/${id}/resume`)
+    await failForLong()
+    await disableAndResume()
+    await failForLong()
+    await disableAndResume()
+    for (const status of [500, 200, 500, 200]) await answerAfter(platform, 0, status)
+    const { events } = await platform.store.stream('millrace.webhooks').read()
+    expect(events.filter(({ type }) => type !== 'webhook.exhausted')).toMatchObject([
+      ...['failing', 'disabled', 'failing', 'disabled'].map((type) => ({ type: `webhook.${type}` })),
+      { data: { wasReported: true } },
+      { data: { wasReported: false } },
+    ])
+  })
+
   it('W21: a change reaches a webhook on millrace.audit, though nothing else happens', async () => {
     const platform = await start({ ...way, app() {} })
     const { webhooks, tenants } = platform.store
@@ -81,5 +109,9 @@ describe.for([
       await platform.advance(5_000)
       expect(platform.endpoints.at('log')).toHaveLength(n + 1)
     }
+    const other = await platform.webhook('other')
+    await platform.call('PATCH', `/v1/webhooks/${other.id}`, { description: 'new' })
+    await platform.advance(5_000)
+    expect(platform.endpoints.at('log')).toHaveLength(changes.length + 1)
   })
 })
