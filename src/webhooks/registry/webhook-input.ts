@@ -11,6 +11,7 @@ import {
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { assertTenant } from '../../base/names/labels.ts'
 import { assertReadableName } from '../../base/names/names.ts'
+import { auditStream } from '../../events/streams/audit.ts'
 import { assertFilter } from '../../events/streams/event-filter.ts'
 import { assertTypes } from '../../events/streams/type-filter.ts'
 import { validateCustomHeaders, validateHeaderPrefix } from '../sending/custom-headers.ts'
@@ -26,6 +27,11 @@ export function parseWebhookInput(value: unknown, policy: TargetPolicy): Webhook
   const input = parseBody(webhookInput, value)
   assertReadableName('stream', input.stream)
   if (typeof input.tenant === 'string') assertTenant(input.tenant)
+  if (typeof input.tenant === 'string' && input.stream === auditStream)
+    throw invalidInput(
+      'tenant',
+      `cannot be set for ${auditStream}: the customer would see the names of your keys`,
+    )
   if (typeof input.from === 'number') assertInteger(input.from, 'from', 0)
   return { ...input, ...checkedSettings(input, policy) }
 }

@@ -199,6 +199,36 @@ it("W21: a customer sees its own history, without the names of the operator's ke
   })
 })
 
+it("W21: an operator can't give a customer a webhook on the stream, whose deliveries would show these names", async () => {
+  await expect(
+    store.webhooks.create({ stream: 'millrace.audit', tenant: 'initech', url }),
+  ).rejects.toMatchObject({
+    code: 'INVALID_INPUT',
+    details: { field: 'tenant' },
+  })
+})
+
+it('W21: a request that is repeated with its Idempotency-Key is one change', async () => {
+  const app = createApp()
+  async function post(path: string, body: object): Promise<string> {
+    const headers = {
+      authorization: `Bearer ${rootKey}`,
+      'content-type': 'application/json',
+      'idempotency-key': path,
+    }
+    const init = { method: 'POST', headers, body: JSON.stringify(body) }
+    const send = () => app.fetch(new Request(`http://app.test/millrace/v1${path}`, init))
+    await Promise.all([send(), send()])
+    return ((await (await send()).json()) as { id: string }).id
+  }
+  const id = await post('/webhooks', { stream, url })
+  await post(`/webhooks/${id}/rotate-secret`, {})
+  expect(await store.webhooks.history(id)).toMatchObject([
+    { fields: ['secret'] },
+    { type: 'webhook.created' },
+  ])
+})
+
 it("W21: erasing a tenant erases its history, also of changes meanwhile, which never count as the tenant's events", async () => {
   const { id } = await store.webhooks.create({ stream, tenant: 'gone', url })
   expect(await store.tenants.get('gone')).toMatchObject({ lastEventAt: null })
