@@ -24,6 +24,7 @@ export const commandExamples: Record<string, string[]> = {
     'webhooks give-up wh_… 1042',
     'webhooks deliveries wh_… --state dead',
     'webhooks attempts wh_… --offset 1042',
+    'webhooks history wh_…',
     'webhooks trace orders 1042',
     'listen --stream orders',
     'listen --stream orders --answer 500,500,200',

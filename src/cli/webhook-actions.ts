@@ -23,7 +23,7 @@ const anyOffset = wholeNumber(0, Number.MAX_SAFE_INTEGER)
 
 type ListedState = WebhookDelivery['state'] | 'blocked'
 
-/** `millrace webhooks pause | resume | test | challenge | rotate-secret | seek | redrive | retry | give-up | deliveries | attempts | trace` */
+/** `millrace webhooks pause | resume | test | challenge | rotate-secret | seek | redrive | retry | give-up | deliveries | attempts | history | trace` */
 export function addWebhookActions(webhooks: Command, cli: Cli): void {
   const action = (
     name: string,
@@ -108,6 +108,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     .option('--since <time>', 'only attempts that ended at or after this time', time)
     .option('--until <time>', 'only attempts that ended before this time', time)
     .option('-n, --limit <n>', 'at most this many', wholeNumber(1, 10_000), 20)
+  action('history', 'List who has changed a webhook, newest first.', history)
   serverCommand(webhooks, cli, 'trace', trace)
     .description('List the deliveries of an event to each webhook.')
     .argument('<stream>', "the event's stream")
@@ -318,6 +319,17 @@ async function attempts(call: Call<AttemptFlags>, id: string): Promise<void> {
     none: 'No attempts are logged.',
   })
   for (const attempt of listed) cli.io.stdout.write(`\n${requestLines(attempt, style).join('\n')}\n`)
+}
+
+async function history({ client, options, list }: Call<object>, id: string): Promise<void> {
+  await list({
+    page: async () => ({ entries: await client.webhooks.history(id, options), next: null }),
+    items: (page) => page.entries,
+    head: ['at', 'type', 'fields', 'state', 'by', 'name'],
+    row: ({ at, type, fields, state, by }) =>
+      [at, type, fields.join(', ') || null, state, by.kind, by.name].map(cell),
+    none: 'No changes in the last 30 days.',
+  })
 }
 
 function requestLines({ at, offset, attempt, request }: WebhookAttempt, style: Style): string[] {

@@ -118,6 +118,7 @@ describe('millrace webhooks', () => {
       [],
     ])
     expect((await webhooks('deliveries', id, '--state', 'waiting')).err).toBe('There are no such events.\n')
+    expect((await webhooks('history', id)).out).toMatch(/webhook\.created .* key +root/)
     const traced = await webhooks('trace', 'listed', String(offset))
     expect(traced.out).toMatch(new RegExp(`\n${id} +dead +${receiver.url}/ +1 +– +answered 400\n$`))
     const attempts = await webhooks('attempts', id, '--offset', String(offset))
