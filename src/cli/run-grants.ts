@@ -22,13 +22,17 @@ export async function printGrants(io: Io, { role, schema, publishOnly }: Flags):
 }
 
 /** Asks the database which grants the role is missing. */
-export async function checkGrants(cli: Cli, { role, schema }: Flags): Promise<void> {
+export async function checkGrants(cli: Cli, { role, schema, publishOnly }: Flags): Promise<void> {
   const env = { ...cli.io.env, MILLRACE_SCHEMA: schemaOf(cli.io, schema) }
   const io = { ...cli.io, env }
   await withDatabase(io, 'millrace grants', async ({ db, description }) => {
     const style = createStyle(io.stdout, io.env)
     const lacking = await missingGrants(db, role)
     for (const grant of lacking) io.stdout.write(`${style.red('lacks')} ${grant}\n`)
+    if (lacking.length > 0 && publishOnly === true)
+      io.stderr.write(
+        '--check ignores --publish-only: a role that only publishes does not need all of these.\n',
+      )
     if (lacking.length > 0) cli.exitCode = 1
     else {
       // missing tables have no grants to check
