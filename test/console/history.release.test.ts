@@ -51,10 +51,10 @@ describe.skipIf(!hasBrowser)("an endpoint's history, in a browser", { timeout },
   })
 
   it.for([
-    ['en', 'History', /Paused.*By us/],
-    ['de', 'Änderungsverlauf', /Pausiert.*Von uns/],
-    ['es', 'Historial de cambios', /Pausado.*Por nosotros/],
-    ['fr', 'Historique des modifications', /Mis en pause.*Par nos soins/],
+    ['en', 'History', /Paused.*By the sender/],
+    ['de', 'Änderungsverlauf', /Pausiert.*Vom Absender/],
+    ['es', 'Historial de cambios', /Pausado.*Por el remitente/],
+    ['fr', 'Historique des modifications', /Mis en pause.*Par l’expéditeur/],
   ] as const)(
     "W21: shows it to the customer in %s, without the operator's keys",
     async ([language, name, pause]) => {

@@ -21,7 +21,11 @@ const leastSlots = 30
 /** How an endpoint is, for the console and the portal: how far behind, failing since when, and how its last attempts went. */
 export function EndpointHealth(props: { client: Client; webhook: Webhook; words?: Wording }): ReactNode {
   const { client, webhook, words = english } = props
-  const { data: attempts = [], dataUpdatedAt } = useQuery({
+  const {
+    data: attempts = [],
+    dataUpdatedAt,
+    errorUpdatedAt,
+  } = useQuery({
     queryKey: ['last attempts', webhook.id],
     async queryFn({ signal }) {
       const since = new Date(Date.now() - bothKeptMs)
@@ -30,7 +34,7 @@ export function EndpointHealth(props: { client: Client; webhook: Webhook; words?
     },
     placeholderData: undefined,
   })
-  const warnings = warningsOf(webhook, dataUpdatedAt, words)
+  const warnings = warningsOf(webhook, Math.max(dataUpdatedAt, errorUpdatedAt), words)
   if (warnings.length + attempts.length === 0) return null
   return (
     <section className={css.health} aria-label={words.health.title}>

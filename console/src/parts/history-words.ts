@@ -19,7 +19,7 @@ export const historyWords = {
   otherSettings: 'Other settings',
   byPortal: 'In this portal',
   byCustomer: 'Through the API',
-  byOperator: 'By us',
+  byOperator: 'By the sender',
 }
 
 export type HistoryWords = typeof historyWords

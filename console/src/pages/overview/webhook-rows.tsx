@@ -28,7 +28,7 @@ const problems: Record<Troubled['problem'], (since: string) => { state: ReactNod
     state: 'Retrying',
     detail: (
       <>
-        Retries for <Since at={since} />
+        Has been retrying for <Since at={since} />
       </>
     ),
   }),

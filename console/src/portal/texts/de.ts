@@ -332,7 +332,7 @@ export const texts: Texts = {
     otherSettings: 'Weitere Einstellungen',
     byPortal: 'In diesem Portal',
     byCustomer: 'Über die API',
-    byOperator: 'Von uns',
+    byOperator: 'Vom Absender',
   },
   settings: 'Einstellungen',
   newSecret: 'Neuer Schlüssel',

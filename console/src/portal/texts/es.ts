@@ -326,7 +326,7 @@ export const texts: Texts = {
     otherSettings: 'Otros ajustes',
     byPortal: 'En este portal',
     byCustomer: 'Mediante la API',
-    byOperator: 'Por nosotros',
+    byOperator: 'Por el remitente',
   },
   settings: 'Ajustes',
   newSecret: 'Nuevo secreto',

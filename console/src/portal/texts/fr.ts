@@ -328,7 +328,7 @@ export const texts: Texts = {
     otherSettings: 'Autres paramètres',
     byPortal: 'Dans ce portail',
     byCustomer: 'Via l’API',
-    byOperator: 'Par nos soins',
+    byOperator: 'Par l’expéditeur',
   },
   settings: 'Paramètres',
   newSecret: 'Nouveau secret',
