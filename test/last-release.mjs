@@ -62,6 +62,24 @@ const correctedResults = [
  */
 const internals = [
   [
+    'These rewrite the source of `wake_stream` and `wake_queue` by a pattern that no longer fits.',
+    'postgres/wakes/lost-wakes.test.ts > a publish whose session ends between its commit and its wake > N5: wakes when it is repeated',
+    'postgres/wakes/lost-wakes.test.ts > a publish whose session ends between its commit and its wake > N5: is found within a minute though nobody repeats it, and then nothing is looked for any more',
+    'postgres/wakes/lost-wakes.test.ts > a send whose session ends between its commit and its wake > N5: wakes when it is repeated',
+    'postgres/wakes/lost-wakes.test.ts > a send whose session ends between its commit and its wake > N5: is found within a minute though nobody repeats it, and then nothing is looked for any more',
+    'postgres/wakes/lost-wakes.test.ts > a publish to a topic whose session ends between its commit and its wake > N5: wakes when it is repeated',
+    'postgres/wakes/lost-wakes.test.ts > a publish to a topic whose session ends between its commit and its wake > N5: is found within a minute though nobody repeats it, and then nothing is looked for any more',
+  ],
+  [
+    "These list all tables, sequences or functions that run as their owner, and the relay's are new.",
+    'postgres/sequences/sequences.ci.test.ts > D1: every sequence jumps, and every table that takes numbers by itself checks for that first',
+    'postgres/sequences/sequences.ci.test.ts > D1: every table has a primary key, without which logical replication refuses changes',
+    'admin/tenants/table-rules.ci.test.ts > every table of the database has a rule, and rows to test it with',
+    'admin/tenants/table-rules.ci.test.ts > W7: adopting follows the rule of each table, and keeps all rows of an original',
+    'postgres/db/runtime-role.slow.test.ts > a role with less > is told by name what it lacks, before and while it works',
+    'postgres/db/functions.ci.test.ts > every function and procedure > fixes its search path, or is known not to',
+  ],
+  [
     'It asks for a case of each SQL function, or lists the grants on them, and there are new ones.',
     'postgres/db/functions.ci.test.ts > a role whose search path begins with a schema of somebody else > runs into none of them, whichever function or procedure it calls',
     'upgrade/old-databases/formats.slow.test.ts > a database that was filled in format 8 > extends the grants of the roles that run or publish, and gives others only what their work now needs',
