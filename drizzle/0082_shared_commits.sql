@@ -26,8 +26,8 @@ RETURN coalesce(nullif(least(5000, greatest(0,
 -- Says how the relay is:
 --
 -- - running: another session is in relay_wakes.
--- - needed: commits of our writers queue, or a relay has left without withdrawing its offer. A writer also gets this if many
---   others overlap with it, because those of one Promise.all have all written before the first commits.
+-- - needed: commits of our writers queue, or a relay has left without withdrawing its offer.
+-- - crowded: only for a writer, if many others overlap with it. Writers in lockstep see no queue, because all write before any commits.
 -- - closing: the offer was withdrawn, but some wakes may not have been sent yet.
 -- - off: none of these.
 CREATE OR REPLACE FUNCTION "millrace"."relay_state"() RETURNS text
@@ -44,7 +44,7 @@ BEGIN
   -- Our writers and our relay have read the sequence, and so have a lock on it.
   RETURN (
     SELECT CASE WHEN bool_or(s.relays) THEN 'running' WHEN v_until > 0 OR count(*) FILTER (WHERE s.queues) >= 2 THEN 'needed'
-        WHEN count(*) >= 8 AND current_setting(btrim('"millrace"', '"') || '.woken', true) <> '' THEN 'needed'
+        WHEN count(*) >= 8 AND current_setting(btrim('"millrace"', '"') || '.woken', true) <> '' THEN 'crowded'
         WHEN v_until < 0 THEN 'closing' ELSE 'off' END
       FROM (
         SELECT bool_or(l.locktype = 'advisory' AND (l.classid::bigint << 32 | l.objid::bigint) = hashtextextended('"millrace".relay', 0)) AS relays,
@@ -68,6 +68,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 DECLARE
   v_woken CONSTANT text := coalesce(current_setting(btrim('"millrace"', '"') || '.woken', true), '');
   v_offer_ms double precision;
+  v_state text;
   v_ignored text;
 BEGIN
   IF strpos(v_woken, concat(' ', p_subject, ' ')) > 0 THEN
@@ -86,8 +87,10 @@ BEGIN
   v_ignored := set_config(btrim('"millrace"', '"') || '.woken', concat(right(v_woken, 1000), ' ', p_subject, ' '), true);
   -- A relay that runs renews its offer earlier. Only one transaction in eight asks, because that reads pg_locks.
   IF v_offer_ms < 200 THEN
-    IF v_woken = '' AND hashtext(pg_current_xact_id()::text) & 7 = 0 AND "millrace"."relay_state"() = 'needed' THEN
-      PERFORM set_config(btrim('"millrace"', '"') || '.crowded', 'crowded', true),
+    v_state := CASE WHEN v_woken = '' AND hashtext(pg_current_xact_id()::text) & 7 = 0 THEN "millrace"."relay_state"() END;
+    IF v_state IN ('needed', 'crowded') THEN
+      -- a listener checks for a queue before it starts the relay, but a writer doesn't
+      PERFORM CASE WHEN v_state = 'needed' THEN set_config(btrim('"millrace"', '"') || '.crowded', 'crowded', true) END,
         CASE WHEN v_offer_ms = 0 THEN pg_notify(btrim('"millrace"', '"') || '.wake', 'crowded') END;
     END IF;
   END IF;
@@ -330,7 +333,7 @@ REVOKE ALL ON FUNCTION "millrace"."append_change" FROM PUBLIC;
 -- - null: this transaction.
 -- - 'relay': the same, and the result is `crowded` if the caller should start the relay: see leave_wake.
 -- - '': the process that has begun it. The wake is only announced, in case that process ends first.
--- - a server_run: a session of a process up to 0.6.0, if it is on this server. Then the result is the transaction's id, which
+-- - a server_run: the session of a burst (src/postgres/db/burst-wakes.ts), if it is on this server. Then the result is the transaction's id, which
 --   that session needs. In all other cases, the result is empty.
 --
 -- It is one expression, which Postgres puts in place of the call.

@@ -8,6 +8,7 @@ LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 DECLARE
   v_woken CONSTANT text := coalesce(current_setting(btrim('"millrace"', '"') || '.woken', true), '');
   v_offer_ms double precision;
+  v_state text;
   v_ignored text;
 BEGIN
   IF strpos(v_woken, concat(' ', p_subject, ' ')) > 0 THEN
@@ -26,8 +27,10 @@ BEGIN
   v_ignored := set_config(btrim('"millrace"', '"') || '.woken', concat(right(v_woken, 1000), ' ', p_subject, ' '), true);
   -- A relay that runs renews its offer earlier. Only one transaction in eight asks, because that reads pg_locks.
   IF v_offer_ms < 200 THEN
-    IF v_woken = '' AND hashtext(pg_current_xact_id()::text) & 7 = 0 AND "millrace"."relay_state"() = 'needed' THEN
-      PERFORM set_config(btrim('"millrace"', '"') || '.crowded', 'crowded', true),
+    v_state := CASE WHEN v_woken = '' AND hashtext(pg_current_xact_id()::text) & 7 = 0 THEN "millrace"."relay_state"() END;
+    IF v_state IN ('needed', 'crowded') THEN
+      -- a listener checks for a queue before it starts the relay, but a writer doesn't
+      PERFORM CASE WHEN v_state = 'needed' THEN set_config(btrim('"millrace"', '"') || '.crowded', 'crowded', true) END,
         CASE WHEN v_offer_ms = 0 THEN pg_notify(btrim('"millrace"', '"') || '.wake', 'crowded') END;
     END IF;
   END IF;

@@ -1,8 +1,8 @@
 -- Says how the relay is:
 --
 -- - running: another session is in relay_wakes.
--- - needed: commits of our writers queue, or a relay has left without withdrawing its offer. A writer also gets this if many
---   others overlap with it, because those of one Promise.all have all written before the first commits.
+-- - needed: commits of our writers queue, or a relay has left without withdrawing its offer.
+-- - crowded: only for a writer, if many others overlap with it. Writers in lockstep see no queue, because all write before any commits.
 -- - closing: the offer was withdrawn, but some wakes may not have been sent yet.
 -- - off: none of these.
 CREATE OR REPLACE FUNCTION "millrace"."relay_state"() RETURNS text
@@ -19,7 +19,7 @@ BEGIN
   -- Our writers and our relay have read the sequence, and so have a lock on it.
   RETURN (
     SELECT CASE WHEN bool_or(s.relays) THEN 'running' WHEN v_until > 0 OR count(*) FILTER (WHERE s.queues) >= 2 THEN 'needed'
-        WHEN count(*) >= 8 AND current_setting(btrim('"millrace"', '"') || '.woken', true) <> '' THEN 'needed'
+        WHEN count(*) >= 8 AND current_setting(btrim('"millrace"', '"') || '.woken', true) <> '' THEN 'crowded'
         WHEN v_until < 0 THEN 'closing' ELSE 'off' END
       FROM (
         SELECT bool_or(l.locktype = 'advisory' AND (l.classid::bigint << 32 | l.objid::bigint) = hashtextextended('"millrace".relay', 0)) AS relays,

@@ -3,7 +3,7 @@
 -- - null: this transaction.
 -- - 'relay': the same, and the result is `crowded` if the caller should start the relay: see leave_wake.
 -- - '': the process that has begun it. The wake is only announced, in case that process ends first.
--- - a server_run: a session of a process up to 0.6.0, if it is on this server. Then the result is the transaction's id, which
+-- - a server_run: the session of a burst (src/postgres/db/burst-wakes.ts), if it is on this server. Then the result is the transaction's id, which
 --   that session needs. In all other cases, the result is empty.
 --
 -- It is one expression, which Postgres puts in place of the call.

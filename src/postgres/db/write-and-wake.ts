@@ -1,4 +1,5 @@
 import { systemClock as clock } from '../../base/ports/system-ports.ts'
+import { writeInBurst, type Write, type WriteResult } from './burst-wakes.ts'
 import type { Db } from './port.ts'
 import { canRelay, runRelay } from './run-relay.ts'
 import { canShare } from './share-statement.ts'
@@ -9,36 +10,23 @@ const idleMs = 1_000
 /** The pause after a relay has failed, for example for lack of a grant or a connection. */
 const retryMs = 5_000
 
-/** Who wakes for a write: see `wake_after_write.sql`. */
-export type WhoWakes = '' | 'relay' | null
-
-/** A write in a caller's transaction. */
-export interface Write<Result> {
-  tx: object
-  kind: 'stream' | 'queue'
-  run(waker: WhoWakes): Promise<Result>
-}
-
-/** What waking has to know of a write. */
-export interface WriteResult {
-  /** Of the stream or the queue. */
-  id: number
-  /** What `wake_after_write` has returned. */
-  woken: unknown
-}
-
 /** By Drizzle's database, which the wrappers of a `Db` share. */
 const writers = new WeakMap<object, { writtenAt: number; mayRelayAt: number }>()
 
 /** Runs a write in a caller's transaction, and sees to it that workers are woken when that commits. */
 export async function writeAndWake<Result extends WriteResult>(
   db: Db,
-  { tx, kind, run }: Write<Result>,
+  write: Write<Result>,
 ): Promise<Result> {
-  const wakes = wakesAfterCommit(tx)
+  const wakes = wakesAfterCommit(write.tx)
+  if (wakes !== undefined) {
+    const result = await write.run('')
+    wakes[`${write.kind}s`].add(result.id)
+    return result
+  }
   // where a statement can't outlive its request, the relay is left to drains and forwarders
-  const result = await run(wakes !== undefined ? '' : canShare(db) && canRelay(db) ? 'relay' : null)
-  wakes?.[`${kind}s`].add(result.id)
+  if (!canShare(db) || !canRelay(db)) return write.run(null)
+  const result = await (db.capabilities.listen ? writeInBurst(db, write) : write.run('relay'))
   noteWrite(db, result.woken === 'crowded')
   return result
 }

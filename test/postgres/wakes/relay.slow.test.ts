@@ -18,14 +18,14 @@ beforeAll(async () => {
 })
 afterAll(() => server.close())
 
-/** Six writers whose commits take 50 ms. */
+/** Five writers whose commits take 100 ms, which is too little for burst-wakes.ts. */
 async function startWriters(write: (tx: pg.Client) => Promise<unknown>) {
   const counts = { commits: 0, left: 0 }
   const ending = new AbortController()
-  const loops = Array.from({ length: 6 }, async () => {
+  const loops = Array.from({ length: 5 }, async () => {
     const client = await connect(server.url)
     for (; !ending.signal.aborted; counts.commits++) {
-      await client.query('begin; set local commit_delay = 50000')
+      await client.query('begin; set local commit_delay = 100000')
       await write(client)
       const own = 'select from millrace.left_wakes where transaction_id = pg_current_xact_id()'
       if (await valueOf(client, `exists (${own})`)) counts.left++
@@ -63,13 +63,13 @@ it.each(['listener', 'poller', 'drain', 'writer'])(
 )
 
 it('N7: writers in lockstep start the relay, and their open transactions do not keep it', async () => {
-  const stream = appWith({ DATABASE_URL: server.url }).stream<{ made: number }>('waves')
-  await stream.publish({ type: 'made', data: 1 })
+  await appWith({ DATABASE_URL: server.url }).start()
   const owner = await connect(server.url)
+  await owner.query(publish('waves'))
   const writers = await Promise.all(Array.from({ length: 16 }, () => connect(server.url)))
   async function wave() {
-    await Promise.all(writers.map((tx) => tx.query('commit; begin')))
-    await Promise.all(writers.map((tx) => stream.publish({ type: 'made', data: 1 }, { tx })))
+    await Promise.all(writers.map((tx) => tx.query('commit; begin; set local commit_delay = 20000')))
+    await Promise.all(writers.map((tx) => tx.query(publish('waves'))))
     return valueOf(owner, 'millrace.relay_offer_ms()')
   }
   await expect.poll(wave, patience).toBeGreaterThan(0)

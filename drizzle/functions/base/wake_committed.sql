@@ -1,4 +1,4 @@
--- Wakes for the writes of a burst that have committed, or whose server has gone. Processes up to 0.6.0 call it. Returns
+-- Wakes for the writes of a burst that have committed, or whose server has gone: see src/postgres/db/burst-wakes.ts. Returns
 -- JSON: the server_run, and the positions (from 1) of the writes whose transactions have ended.
 --
 -- @param p_writes a list of objects with the write's server_run as `server`, its transaction's `id`, and the wake's `subject`
