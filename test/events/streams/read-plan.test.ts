@@ -56,7 +56,7 @@ describe('a stream', () => {
       const { rows } = await client.query<{ n: string }>(trim, ['orders'])
       expect(rows).toEqual([{ n: '100' }])
     })
-    // once to lock them, once to delete them
-    expect(trimmed).toEqual({ rows: 200, scans: 0 })
+    // once to lock them, once to delete them, and the one at which the stream now starts
+    expect(trimmed).toEqual({ rows: 201, scans: 0 })
   })
 })

@@ -90,7 +90,7 @@ it('W11: retention keeps the events that wait for a missing format, and for a da
     await runRetention(db, { clock: platform.time.clock })
     return (
       await platform.sql<{ data: number }>(
-        `select data from millrace.events where type <> 'reader.behind' order by "offset"`,
+        `select data from millrace.events where stream_id = (select id from millrace.streams where name = 'orders') order by "offset"`,
       )
     ).map(({ data }) => data)
   }
