@@ -4,6 +4,7 @@
 -- took the last one may be under way. 0: all of their wakes have been sent.
 -- No offer has 5 seconds left, unless the clock has stepped back.
 CREATE OR REPLACE FUNCTION "millrace"."relay_offer_ms"() RETURNS double precision
-LANGUAGE sql VOLATILE
-RETURN coalesce(nullif(least(5000, greatest(0,
-  pg_sequence_last_value('"millrace"."relay_until"') - date_part('epoch', clock_timestamp()) * 1000)), 5000), 0);
+LANGUAGE sql VOLATILE AS $$
+  SELECT coalesce(nullif(least(5000, greatest(0,
+    pg_sequence_last_value('"millrace"."relay_until"') - date_part('epoch', clock_timestamp()) * 1000)), 5000), 0)
+$$;

@@ -85,7 +85,7 @@ const withoutSearchPath: Record<string, string> = {
   run_headers: 'is inlined',
   run_lock: 'is inlined',
   worker_lock: 'is inlined',
-  relay_offer_ms: 'is inlined',
+  relay_offer_ms: 'is inlined, only into functions that fix theirs',
   server_run: 'is inlined',
   wake_after_write: 'is inlined',
   stream_lock_key: 'is inlined',
