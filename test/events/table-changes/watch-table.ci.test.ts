@@ -68,7 +68,7 @@ describe('a watched table', () => {
     await run('insert into held values (5)')
     expect(await read('held')).toHaveLength(1)
     const locks = await writer.query(
-      `select from pg_locks where locktype = 'advisory' and pid = pg_backend_pid()`,
+      `select from pg_locks where locktype = 'advisory' and objsubid = 2 and pid = pg_backend_pid()`,
     )
     expect(locks.rowCount).toBe(1)
     await writer.query('commit')

@@ -44,7 +44,7 @@ describe('npm start', { timeout }, () => {
   it('prints a rollback, a finished run and a verified webhook, without a click', async () => {
     server = await npmStart(folder)
     await Promise.all(
-      ['run 1 has done all its steps', verified, '✓ example-events #2 order.placed'].map((line) =>
+      ['run 1 has done all its steps', verified, '✓ example-events #3 order.placed'].map((line) =>
         server.said(line),
       ),
     )

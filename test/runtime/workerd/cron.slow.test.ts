@@ -45,6 +45,8 @@ describe('a cron run at the edge', () => {
     await edge.call('POST', '/v1/webhooks', { stream: 'orders', url: `${receiver.url}/hook` })
     // a new webhook starts a drain of its own, after the response
     await edge.settled()
+    // and retention has to note the age of its event on millrace.audit
+    await cron()
     await configureStream(edge.db, 'kept', { ageMs: 3_600_000 })
     await sendMessages(edge.db, 'jobs', [{ dataText: '1', delayMs: 3_600_000 }, { dataText: '2' }])
     const target = { kind: 'queue', name: 'jobs' } as const

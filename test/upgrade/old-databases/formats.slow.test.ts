@@ -3,6 +3,7 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { adoptEnvironment } from '../../../src/postgres/db/adopt-environment.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { missingGrants } from '../../../src/postgres/db/grants/check-grants.ts'
+import { ifItExists } from '../../../src/postgres/db/grants/extend-grants.ts'
 import { publishGrantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
 import { heldGrants } from '../../../src/postgres/db/grants/held-grants.ts'
 import { assertMigrated } from '../../../src/postgres/db/migrate/check-migrations.ts'
@@ -193,6 +194,9 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
     const functions = [
       'webhooks_of_tenants',
       'audit_webhooks',
+      'leave_wake',
+      'relay_tick',
+      ...(had('workers') ? ['relay_state', 'check_relay'] : []),
       ...(had('suspend_tenant') ? ['suspend_tenant_2'] : []),
       ...(had('write_webhooks') ? ['report_failing'] : []),
       ...(had('review_leases') ? ['grant_grace'] : []),
@@ -244,7 +248,7 @@ it.for([
     await runScript(
       db,
       `alter default privileges revoke execute on functions from public;
-    ${publishGrantStatements(web.name).join(';')}; ${script!.replace('ROLE', web.name)}`,
+    ${publishGrantStatements(web.name).map(ifItExists).join(';')}; ${script!.replace('ROLE', web.name)}`,
     )
     await migrate(db, { files: upgrade })
     const { stream, transaction } = createMillrace({ db: web.db })
