@@ -10,6 +10,9 @@ import { sleep } from '../../base/ports/sleep.ts'
 import { systemClock as clock } from '../../base/ports/system-ports.ts'
 import { wakeCommitted, type UnnotifiedWrite } from './burst-statements.ts'
 import type { Db, DirectConnection } from './port.ts'
+import { runRelay } from './run-relay.ts'
+import { canShare } from './share-statement.ts'
+import { wakesAfterCommit } from './wake-after-commit.ts'
 
 /** It is a burst if this many writes overlap with another transaction's within `windowMs`. */
 const overlapsOfBurst = 10
@@ -61,6 +64,9 @@ class Burst {
   #overlaps = 0
   #windowEndsAt = 0
   #isOn = false
+  /** Since the last call of the relay began. If not, the process leaves the relay to others, so that it can end. */
+  #hasWritten = false
+  #mayRelayAt = -Infinity
 
   constructor(db: Db) {
     this.#db = db
@@ -79,6 +85,8 @@ class Burst {
       const result = await run(server ?? 'relay')
       const subject = `${kind[0]}${result.id}`
       id = server && result.woken
+      this.#hasWritten = true
+      if (result.woken === 'crowded') this.#startRelay()
       if (id) this.#unnotified.set({ server: server!, id, subject }, target!)
       this.#noteWrite(name, subject)
       return result
@@ -86,6 +94,21 @@ class Burst {
       if (target && !id) target.pending--
       if (--this.#writing === 0) this.#lastTx = undefined
     }
+  }
+
+  /** Commits that queue release their callers one by one, so no burst would begin. */
+  #startRelay(): void {
+    if (clock.now() < this.#mayRelayAt) return
+    this.#mayRelayAt = Infinity
+    const goesOn = (): boolean => {
+      const hasWritten = this.#hasWritten
+      this.#hasWritten = false
+      return hasWritten
+    }
+    runRelay(this.#db, { goesOn }).then(
+      () => (this.#mayRelayAt = -Infinity),
+      () => (this.#mayRelayAt = clock.now() + retryMs),
+    )
   }
 
   #countOverlap(): void {
@@ -154,9 +177,19 @@ class Burst {
 /** By Drizzle's database, which the wrappers of a `Db` share. */
 const bursts = new WeakMap<object, Burst>()
 
-/** Runs a write, and notifies for it if it is part of a burst. The database needs sessions. */
-export function writeInBurst<Result extends WriteResult>(db: Db, write: Write<Result>): Promise<Result> {
-  const burst = bursts.get(db.drizzle) ?? new Burst(db)
-  bursts.set(db.drizzle, burst)
-  return burst.write(write)
+/** Runs a write in a caller's transaction, and sees to it that workers are woken when that commits. */
+export async function writeAndWake<Result extends WriteResult>(
+  db: Db,
+  write: Write<Result>,
+): Promise<Result> {
+  const wakes = wakesAfterCommit(write.tx)
+  if (wakes !== undefined) {
+    const result = await write.run('')
+    wakes[`${write.kind}s`].add(result.id)
+    return result
+  }
+  let burst = bursts.get(db.drizzle)
+  if (burst === undefined && canShare(db) && !db.pool?.hasOneSession)
+    bursts.set(db.drizzle, (burst = new Burst(db)))
+  return burst !== undefined && db.capabilities.listen ? burst.write(write) : write.run(null)
 }

@@ -49,7 +49,7 @@ async function untilMarked({ name }: Pick<Job, 'name'>, count = 1): Promise<void
 const listeners = async (): Promise<number> =>
   (
     await shop.query(
-      `select from pg_stat_activity where datname = current_database() and query like 'LISTEN %'`,
+      `select from pg_stat_activity where datname = current_database() and query ~ '^LISTEN |^select [^ ]*check_relay'`,
     )
   ).length
 
