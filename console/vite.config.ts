@@ -45,6 +45,17 @@ export default defineConfig({
     rolldownOptions: {
       // the operators' console, and the portal of one customer
       input: [here('index.html'), here('portal.html')],
+      // a portal's first page needs all of these small files, and they compress better as one
+      output: {
+        codeSplitting: {
+          groups: [
+            {
+              name: 'words',
+              test: /src.parts.((credential|health|history)-words|causes|is-late|local-span|webhook-formats)\.ts$/,
+            },
+          ],
+        },
+      },
       // "use client" means nothing to a page without a server of its own
       onLog: (level, log, handle) => {
         if (log.code !== 'MODULE_LEVEL_DIRECTIVE') handle(level, log)
