@@ -62,6 +62,17 @@ const correctedResults = [
  */
 const internals = [
   [
+    'These count rows or advisory locks exactly, or find a listener by its last statement.',
+    'events/streams/read-plan.test.ts > a stream > is trimmed without a look at what stays (S4)',
+    'events/table-changes/watch-table.ci.test.ts > a watched table > keeps readers from passing a transaction that is committing, also after a savepoint (S1)',
+    'work/jobs/result.slow.test.ts > R24: a thousand calls share their statements, send none while they wait, and leave no connection',
+  ],
+  [
+    "These give today's grants on a database that isn't migrated yet.",
+    'upgrade/old-databases/formats.slow.test.ts > lets a role with hand-picked grants publish in its transactions and with a key, where new functions are closed to PUBLIC',
+    'upgrade/old-databases/formats.slow.test.ts > lets a role with the documented grants publish in its transactions and with a key, where new functions are closed to PUBLIC',
+  ],
+  [
     'These rewrite the source of `wake_stream` and `wake_queue` by a pattern that no longer fits.',
     'postgres/wakes/lost-wakes.test.ts > a publish whose session ends between its commit and its wake > N5: wakes when it is repeated',
     'postgres/wakes/lost-wakes.test.ts > a publish whose session ends between its commit and its wake > N5: is found within a minute though nobody repeats it, and then nothing is looked for any more',
@@ -87,6 +98,9 @@ const internals = [
   [
     "These hold fixed that a webhook's change publishes nothing: they count drains, list who wakes, read the table of events, or expect the offset 1.",
     'runtime/edge/library.ci.test.ts > a library with `deliver`, where no process runs > delivers what waited for a webhook that it resumes',
+    'project/examples/start.slow.test.ts > npm start > prints a rollback, a finished run and a verified webhook, without a click',
+    'runtime/workerd/cron.slow.test.ts > a cron run at the edge > makes one statement when nothing is due, whatever waits for its time',
+    'webhooks/own-formats/declarations.test.ts > W11: retention keeps the events that wait for a missing format, and for a day after it is back',
     'server/http/new-work.ci.test.ts > every route that changes something wakes, unless it cannot make a delivery due',
     'runtime/drains/redrive.slow.test.ts > W3: blocked keys stay in order from one drain to the next',
     'app/library/wakes.ci.test.ts > N5: a call that makes work due notifies, and calls `deliver` > has a case here',
