@@ -1,3 +1,4 @@
+import { isOnCloudflare } from '../../base/ports/system-ports.ts'
 import { currentScope } from '../../postgres/db/drivers/invocation-scope.ts'
 import type { Dispatcher } from '../../runtime/host/dispatcher.ts'
 
@@ -103,7 +104,7 @@ function createRoot(): { runInAsyncScope<Result>(work: () => Result): Result } |
 
 /** In workerd, no other request can use the context of one. Outside of requests, it refuses to make random values. */
 function isInWorkerRequest(): boolean {
-  if (globalThis.navigator?.userAgent !== 'Cloudflare-Workers') return false
+  if (!isOnCloudflare()) return false
   try {
     crypto.getRandomValues(new Uint8Array(1))
     return true

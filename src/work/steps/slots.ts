@@ -1,3 +1,4 @@
+import { isOnCloudflare } from '../../base/ports/system-ports.ts'
 import type { PoolFacts } from '../../postgres/db/port.ts'
 
 /** Of a step's transaction. */
@@ -120,7 +121,7 @@ const byScope = new WeakMap<object, WeakMap<object, Slots>>()
 /** The same for all jobs that use a pool. @param drain tells drains apart */
 export function slotsOf({ id, size }: PoolFacts, drain: object): Slots {
   // in workerd, connections belong to an invocation, which can't wait for another one
-  const scope = globalThis.navigator?.userAgent === 'Cloudflare-Workers' ? drain : everywhere
+  const scope = isOnCloudflare() ? drain : everywhere
   const byPool = byScope.get(scope) ?? byScope.set(scope, new WeakMap()).get(scope)!
   return byPool.get(id) ?? byPool.set(id, new Slots(size)).get(id)!
 }
