@@ -158,7 +158,7 @@ describe.runIf(canDump)('a restored dump', () => {
           select string_agg('null::' || t::regtype::text, ', ') from unnest(p.proargtypes) t)) as call ${asOwner}`,
     )
     for (const { name, call } of calls.filter(({ name }) => !Object.hasOwn(harmless, name!))) {
-      const role = name === 'append' ? roles.reader : roles.web
+      const role = ofPublisher.includes(name!) ? roles.reader : roles.web
       const typed = call!.replace('null::anycompatible', `'1'::text`)
       const filled = name === 'import_events' ? `select millrace.import_events('a', 's', '[]', '[]')` : typed
       await expect(query(as(role, url), filled), name).rejects.toThrow(
