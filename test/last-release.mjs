@@ -62,6 +62,11 @@ const correctedResults = [
  */
 const internals = [
   [
+    "These expect that release's pages to name today's version.",
+    'project/docs/version.test.ts > the version in package.json > is in the name of every package file that a page installs',
+    'project/docs/version.test.ts > the version in package.json > leads the changelog',
+  ],
+  [
     "These expect that release's generated reference to have today's words, commands and routes.",
     'project/docs/reference.ci.test.ts > the reference is what the comments make: `npm run docs:code` writes it',
     'project/docs/routes-and-commands.ci.test.ts > endpoints.md is what the declarations make: `npm run docs:code` writes it',
@@ -97,6 +102,13 @@ const internals = [
     'admin/tenants/table-rules.ci.test.ts > W7: adopting follows the rule of each table, and keeps all rows of an original',
     'postgres/db/runtime-role.slow.test.ts > a role with less > is told by name what it lacks, before and while it works',
     'postgres/db/functions.ci.test.ts > every function and procedure > fixes its search path, or is known not to',
+    'postgres/db/restored-privileges.release.test.ts > a restored dump > gives no role more than its grants, and `migrate` closes it: pg_restore --no-acl',
+    'postgres/db/restored-privileges.release.test.ts > a restored dump > gives no role more than its grants, and `migrate` closes it: pg_restore --no-acl --no-owner',
+    'postgres/db/restored-privileges.release.test.ts > a restored dump > gives no role more than its grants, and `migrate` closes it: a plain dump without privileges',
+    'postgres/db/restored-privileges.release.test.ts > a restored dump > keeps its grants with --no-owner, also if a superuser restores it',
+    'postgres/db/restored-privileges.release.test.ts > a restored dump > loses the internal functions that default privileges have given to a publisher',
+    "project/docs/footprint.slow.test.ts > the page's statements remove all that Millrace has added",
+    'system/year/year.release.test.ts > fills every table, or says why not, and no clean-up fails',
   ],
   [
     'It asks for a case of each SQL function, or lists the grants on them, and there are new ones.',
@@ -104,7 +116,7 @@ const internals = [
     'upgrade/old-databases/formats.slow.test.ts > a database that was filled in format 8 > extends the grants of the roles that run or publish, and gives others only what their work now needs',
   ],
   [
-    "These hold fixed that a webhook's change publishes nothing: they count drains, list who wakes, read the table of events, or expect the offset 1.",
+    "These hold fixed that a webhook's change publishes nothing: they count drains, list who wakes, read the table of events, or expect fixed offsets.",
     'runtime/edge/library.ci.test.ts > a library with `deliver`, where no process runs > delivers what waited for a webhook that it resumes',
     'project/examples/start.slow.test.ts > npm start > prints a rollback, a finished run and a verified webhook, without a click',
     'runtime/workerd/cron.slow.test.ts > a cron run at the edge > makes one statement when nothing is due, whatever waits for its time',
@@ -115,6 +127,8 @@ const internals = [
     'server/scopes/owners.slow.test.ts > in a started app > gives one event to the endpoints of a user, a team and an organisation, and to a job, once each',
     'server/scopes/owners.slow.test.ts > in drains > gives one event to the endpoints of a user, a team and an organisation, and to a job, once each',
     'project/docs/service.slow.test.ts > the page on the service > W1: leads to verified webhooks through the Worker and a forwarder that is killed, and to a named production',
+    'app/first-call.release.test.ts > J1: in a function after an older deployment > store.streams does the same as a first call as later',
+    'app/first-call.release.test.ts > J1: in a process on an empty database > store.streams does the same as a first call as later',
   ],
   [
     'These list all fields of an erasure under an unknown name, which has gained `warning`.',
@@ -128,10 +142,14 @@ const internals = [
     'admin/tenants/erase-events.slow.test.ts > refuses bad offsets, a tenant and a transaction, and leaves other streams alone',
   ],
   [
-    "These list all routes, and a webhook's history is new.",
+    "These list all routes or calls, and a webhook's history is new.",
     'server/http/access-matrix.ci.test.ts > each operation at `/` admits the callers that access-matrix.txt lists, and refuses the others',
     'server/http/access-matrix.ci.test.ts > each operation at `/mounted/` admits the callers that access-matrix.txt lists, and refuses the others',
     'app/library/http-parity.test.ts > everything that the HTTP API does can be done in your own process',
+    'system/silence/formats.release.test.ts > (does not load)',
+    'system/silence/last-release.release.test.ts > (does not load)',
+    'system/silence/webhooks-of-tenants.release.test.ts > (does not load)',
+    'system/silence/webhooks.release.test.ts > (does not load)',
   ],
   [
     'These allow no further warning for a production app whose target guard is off, which now gets one.',
