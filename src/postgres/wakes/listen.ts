@@ -18,8 +18,8 @@ export interface ListenSteps extends Omit<SessionOptions, 'signal'> {
   notify?: ((channel: string, payload: string) => Promise<unknown>) | undefined
   /** Called with a session that can listen to user channels; undefined when it has ended. */
   onSession: (session: Session | undefined) => void
-  /** Runs beside the self-test, so that it adds no round trip. It must not reject. */
-  besideSelfTest: (query: DirectConnection['query']) => Promise<void>
+  /** Runs after the first self-test, and beside later ones, where it adds no round trip. It must not reject. */
+  checkRelay: (query: DirectConnection['query']) => Promise<void>
   /** The self-test has passed, so the session is no pooler's. It must not reject. */
   onProven?: ((query: DirectConnection['query']) => Promise<void>) | undefined
   /** All channels are being listened to, and the self-test has passed. */
@@ -71,16 +71,18 @@ async function prepare(
 ): Promise<void> {
   const { session, selfTest, proven } = given
   await listenInternally(steps, connection, session)
-  steps.onSession(session)
   await session.reconcile()
   const own = (nonce: string): Promise<unknown> =>
     session.run('the self-test', () => sendOn(connection, steps.channel, nonce))
   const outside = (nonce: string): Promise<unknown> => sendFromOutside(steps, nonce)
   const query: DirectConnection['query'] = (...statement) =>
     session.run('a statement', () => connection.query(...statement))
+  // A pooler passes notifications on while a statement runs. So nobody gets the session before a pooler is ruled out.
+  if (!proven) await selfTest.run(session, outside)
+  steps.onSession(session)
   await Promise.all([
-    steps.besideSelfTest(query),
-    selfTest.run(session, proven && steps.notify === undefined ? own : outside),
+    steps.checkRelay(query),
+    proven && selfTest.run(session, steps.notify === undefined ? own : outside),
   ])
   await steps.onProven?.(query)
   // For listeners that were added during the self-test.

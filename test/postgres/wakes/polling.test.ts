@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { MillraceError } from '../../../src/base/errors/millrace-error.ts'
 import type { Notifier } from '../../../src/postgres/wakes/notifier.ts'
 import { createDrivenClock, type DrivenClock } from '../../support/clock.ts'
@@ -41,6 +41,29 @@ describe('behind a transaction-mode pooler', () => {
       expect(notifier.lastError).toEqual(unsupported)
       await expect(soon(listener.ready, 'ready')).rejects.toEqual(unsupported)
       await expect(soon(notifier.listen('d').ready, 'ready')).rejects.toEqual(unsupported)
+    } finally {
+      await notifier.close()
+      await pooler.close()
+    }
+  })
+
+  it('runs no statement during the self-test, because the pooler would pass its notification on', async () => {
+    const pooler = await startPooler(harness.url)
+    const connection = await pooler.connect()
+    const [query, execute] = [vi.spyOn(connection, 'query'), vi.spyOn(connection, 'execute')]
+    const clock = createDrivenClock()
+    const notifier = harness.notifier({
+      connect: async () => connection,
+      ports: { ...harness.ports, clock },
+      async notify() {
+        notifier.listen('late').ready.catch(() => {})
+        notifier.expectWake!()
+      },
+    })
+    try {
+      notifier.start()
+      await untilPolling(notifier, clock)
+      expect([...execute.mock.calls, ...query.mock.calls]).toEqual([['LISTEN "millrace.wake"']])
     } finally {
       await notifier.close()
       await pooler.close()
