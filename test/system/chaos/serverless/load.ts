@@ -79,7 +79,11 @@ export class Load {
     await until(() => history.webhooks.every((facts) => isThrough(deliveriesOf(history, facts))))
     await this.#pass(3 * stepMs)
     history.healedAt = this.#platform.now
-    await until(() => this.#isDone())
+    await until(async () => {
+      // kills use up attempts, so a message's backoff can take longer than all steps. Its key waits behind it
+      while ((await this.#platform.store.queue('jobs').stats())!.delayed > 0) await this.#pass(stepMs)
+      return this.#isDone()
+    })
     await this.#pass(0)
     await this.#readDeadLetters()
   }
