@@ -18,7 +18,7 @@ export interface ListenSteps extends Omit<SessionOptions, 'signal'> {
   notify?: ((channel: string, payload: string) => Promise<unknown>) | undefined
   /** Called with a session that can listen to user channels; undefined when it has ended. */
   onSession: (session: Session | undefined) => void
-  /** Runs after the first self-test, and beside later ones, where it adds no round trip. It must not reject. */
+  /** Runs after the self-test. It must not reject. */
   checkRelay: (query: DirectConnection['query']) => Promise<void>
   /** The self-test has passed, so the session is no pooler's. It must not reject. */
   onProven?: ((query: DirectConnection['query']) => Promise<void>) | undefined
@@ -78,12 +78,9 @@ async function prepare(
   const query: DirectConnection['query'] = (...statement) =>
     session.run('a statement', () => connection.query(...statement))
   // A pooler passes notifications on while a statement runs. So nobody gets the session before a pooler is ruled out.
-  if (!proven) await selfTest.run(session, outside)
+  await selfTest.run(session, proven && steps.notify === undefined ? own : outside)
   steps.onSession(session)
-  await Promise.all([
-    steps.checkRelay(query),
-    proven && selfTest.run(session, steps.notify === undefined ? own : outside),
-  ])
+  await steps.checkRelay(query)
   await steps.onProven?.(query)
   // For listeners that were added during the self-test.
   await session.reconcile()

@@ -52,16 +52,17 @@ describe('behind a transaction-mode pooler', () => {
     const connection = await pooler.connect()
     const [query, execute] = [vi.spyOn(connection, 'query'), vi.spyOn(connection, 'execute')]
     const clock = createDrivenClock()
+    const notify = vi.fn<() => Promise<void>>(async () => {})
     const notifier = harness.notifier({
       connect: async () => connection,
       ports: { ...harness.ports, clock },
-      async notify() {
-        notifier.listen('late').ready.catch(() => {})
-        notifier.expectWake!()
-      },
+      notify,
     })
     try {
       notifier.start()
+      await eventually(() => expect(notify).toHaveBeenCalled())
+      notifier.listen('late').ready.catch(() => {})
+      notifier.expectWake!()
       await untilPolling(notifier, clock)
       expect([...execute.mock.calls, ...query.mock.calls]).toEqual([['LISTEN "millrace.wake"']])
     } finally {
