@@ -70,7 +70,7 @@ export class Load {
     await this.#pass(random.whole(0, longestPauseMs))
   }
 
-  /** Waits for what can be delivered, heals the rest, and waits for that. What isn't done in 360 steps shows in the history. */
+  /** Waits for what can be delivered, heals the rest, and waits for that. What isn't done in 360 steps, besides backoffs, shows in the history. */
   async finish(stepMs: number): Promise<void> {
     const history = this.#history
     const until = async (isDone: () => Promise<boolean> | boolean): Promise<void> => {
@@ -81,7 +81,8 @@ export class Load {
     history.healedAt = this.#platform.now
     await until(async () => {
       // kills use up attempts, so a message's backoff can take longer than all steps. Its key waits behind it
-      while ((await this.#platform.store.queue('jobs').stats())!.delayed > 0) await this.#pass(stepMs)
+      const backingOff = `select from millrace.messages where state = 'delayed' and due_at > now()`
+      while ((await this.#platform.sql(backingOff)).length > 0) await this.#pass(stepMs)
       return this.#isDone()
     })
     await this.#pass(0)
