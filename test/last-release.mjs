@@ -157,6 +157,10 @@ const internals = [
     'postgres/environment/not-live.slow.test.ts > J5: on an unknown platform, new declarations say how to keep previews out, until the environment has a name',
   ],
   [
+    "It lists the names in migrations that only look like the schema's, and the stream `millrace.audit` is new.",
+    'postgres/db/migrate.release.test.ts > the migration files > write the schema in double quotes everywhere, so that another name can be put in',
+  ],
+  [
     'It lists all fields of `webhook.recovered`, which has gained `wasReported`.',
     'webhooks/delivery/operational-events.slow.test.ts > operational events > tell of the first success after failures, and not of the second',
   ],

@@ -268,7 +268,7 @@ describe('the migration files', () => {
           line
             .replaceAll('"millrace"', '')
             .replaceAll(
-              /millrace\.(held|offsets|announced|arriving|called_at|claims_next|database_identity|shared_dedupe_key|watch|worker|schedule:)|['"]millrace(-|\.(webhooks|jobs)?['"])|(`|of )millrace |DECLARE millrace_batch/g,
+              /millrace\.(held|offsets|announced|arriving|called_at|claims_next|database_identity|shared_dedupe_key|watch|worker|audit|schedule:)|['"]millrace(-|\.(webhooks|jobs)?['"])|(`|of )millrace |DECLARE millrace_batch/g,
               '',
             ),
         )
