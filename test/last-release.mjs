@@ -161,6 +161,10 @@ const internals = [
     'postgres/db/migrate.release.test.ts > the migration files > write the schema in double quotes everywhere, so that another name can be put in',
   ],
   [
+    'It finds a field by the word "Key" in its placeholder, which the search box now has too.',
+    'console/journeys.release.test.ts > the console, in a browser > publishes by hand, finds the event by its key, and shows its exact bytes',
+  ],
+  [
     'It lists all fields of `webhook.recovered`, which has gained `wasReported`.',
     'webhooks/delivery/operational-events.slow.test.ts > operational events > tell of the first success after failures, and not of the second',
   ],

@@ -33,7 +33,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     await page.getByLabel('Data').fill('{"weight": 1.0, "id": 12345678901234567890}')
     await button(page, 'Publish').click()
     await page.getByRole('heading', { name: 'parcels' }).waitFor()
-    await page.getByPlaceholder('Key').fill('p-1')
+    await page.getByPlaceholder('Key', { exact: true }).fill('p-1')
     await page.keyboard.press('Enter')
     await page.getByRole('link', { name: /parcel\.sent/ }).click()
     await page.getByText('Exact bytes').click()
@@ -44,7 +44,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     await button(page, 'Clear').click()
     await page.getByRole('link', { name: /parcel\.sent/ }).click()
     await page.getByRole('link', { name: 'p-1', exact: true }).click()
-    await expect.poll(() => page.getByPlaceholder('Key').inputValue()).toBe('p-1')
+    await expect.poll(() => page.getByPlaceholder('Key', { exact: true }).inputValue()).toBe('p-1')
     expectClean(page)
   })
 

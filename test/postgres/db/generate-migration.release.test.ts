@@ -122,7 +122,7 @@ describe('npm run db:generate', { timeout: 120_000 }, () => {
     expect(await sources.generate('--oldest=0001_typo')).toMatchObject({ code: 1 })
     expect((await generated(`--oldest=${name}`)).split('\n')).toEqual([
       `-- Compatible with processes that know ${name}.`,
-      '-- Without drizzle/functions/offset_at.sql',
+      '-- Without drizzle/functions/events/offset_at.sql',
       'DROP FUNCTION "millrace"."offset_at";',
       '',
     ])
