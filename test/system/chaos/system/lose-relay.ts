@@ -20,7 +20,6 @@ const relays = `from pg_stat_activity where state = 'active' and query like 'cal
  * @param otherwise ends the relay in another way
  */
 export async function loseRelay(url: string, otherwise?: () => Promise<void>): Promise<void> {
-  const store = createMillrace({ db: createNodePostgresDb({ url }) })
   const lost = new AbortController()
   const giveUpAt = performance.now() + giveUpMs
   let cause: unknown
@@ -38,10 +37,15 @@ export async function loseRelay(url: string, otherwise?: () => Promise<void>): P
       void client.end()
     }
   }
-  async function write(tx: pg.Client): Promise<void> {
-    await tx.query('begin')
-    await store.stream('crowd').publish({ type: 'made', data: 0 }, { tx })
-    await tx.query('commit')
+  async function keepWriting(): Promise<void> {
+    // writers that share a store soon share their wakes too (burst-wakes.ts), and then need no relay
+    const store = createMillrace({ db: createNodePostgresDb({ url }) })
+    await repeat(async (tx) => {
+      await tx.query('begin')
+      await store.stream('crowd').publish({ type: 'made', data: 0 }, { tx })
+      await tx.query('commit')
+    })
+    await store.close()
   }
   async function kill(client: pg.Client): Promise<void> {
     const { rowCount } = await client.query(
@@ -50,8 +54,7 @@ export async function loseRelay(url: string, otherwise?: () => Promise<void>): P
     if (rowCount === 0) return delay(20)
     lost.abort()
   }
-  await Promise.all([repeat(kill).then(otherwise), ...Array.from({ length: 14 }, () => repeat(write))])
-  await store.close()
+  await Promise.all([repeat(kill).then(otherwise), ...Array.from({ length: 14 }, keepWriting)])
   if (!lost.signal.aborted) throw new Error('no relay has run', { cause })
 }
 
