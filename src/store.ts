@@ -41,7 +41,7 @@ import {
 import { listStreams } from './events/streams/stream-info.ts'
 import { eraseEvents } from './admin/tenants/erase-tenant.ts'
 import { createTenants, tenantCalls } from './admin/tenants/tenants-handle.ts'
-import { createSystemPorts, isOnCloudflare } from './base/ports/system-ports.ts'
+import { createSystemPorts } from './base/ports/system-ports.ts'
 import type { Millrace, MillraceOptions } from './millrace.ts'
 import { asForwarder } from './postgres/wakes/forwarder-alias.ts'
 import { createNotifier, type Notifier } from './postgres/wakes/notifier.ts'
@@ -127,7 +127,7 @@ function createStore(options: MillraceOptions, ports: Ports, tell?: TellingDb['t
   let closing: Promise<void> | undefined
   let closed: MillraceError | undefined
   // In workerd, only the request that has made a signal can use it. There, waiting claims end with the notifier.
-  const ending = isOnCloudflare() ? undefined : new AbortController()
+  const ending = globalThis.navigator?.userAgent === 'Cloudflare-Workers' ? undefined : new AbortController()
   const assertOpen = (): void => {
     if (closed !== undefined) throw closed
   }

@@ -1,5 +1,5 @@
 // The entry point of `millrace/next`.
-import { isOnCloudflare } from '../../base/ports/system-ports.ts'
+import { isOnCloudflare } from '../../runtime/edge/limits.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { isBelow } from '../../server/http/base-path.ts'
 import { consoleLog } from '../../base/ports/console-log.ts'

@@ -1,5 +1,5 @@
 // The entry point of `millrace/app` on Node.
-import { isOnCloudflare } from '../../base/ports/system-ports.ts'
+import { isOnCloudflare } from '../../runtime/edge/limits.ts'
 import { openProcessPool } from '../../runtime/edge/process-pool.ts'
 import { openWarningSender } from '../../webhooks/sending/node-warning-sender.ts'
 import { isolate } from '../adapters/cloudflare-isolate.ts'

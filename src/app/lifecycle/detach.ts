@@ -1,4 +1,3 @@
-import { isOnCloudflare } from '../../base/ports/system-ports.ts'
 import { currentScope } from '../../postgres/db/drivers/invocation-scope.ts'
 import type { Dispatcher } from '../../runtime/host/dispatcher.ts'
 
@@ -104,7 +103,7 @@ function createRoot(): { runInAsyncScope<Result>(work: () => Result): Result } |
 
 /** In workerd, no other request can use the context of one. Outside of requests, it refuses to make random values. */
 function isInWorkerRequest(): boolean {
-  if (!isOnCloudflare()) return false
+  if (globalThis.navigator?.userAgent !== 'Cloudflare-Workers') return false
   try {
     crypto.getRandomValues(new Uint8Array(1))
     return true

@@ -27,8 +27,3 @@ export function createSystemPorts(log: Log = silentLog): Ports {
     fetch: (input, init) => globalThis.fetch(input, init),
   }
 }
-
-/** Whether this code runs in workerd, whichever runtime it was bundled for. */
-export function isOnCloudflare(): boolean {
-  return globalThis.navigator?.userAgent === 'Cloudflare-Workers'
-}

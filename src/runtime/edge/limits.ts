@@ -1,4 +1,3 @@
-import { isOnCloudflare } from '../../base/ports/system-ports.ts'
 import { isSupabaseSession } from '../../postgres/db/address/looks-pooled.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
 import {
@@ -38,6 +37,11 @@ export const cloudflareBudgetMs = 870_000
 
 /** Each opens up to four connections, which leaves the app about half of the 15 that a pooler in session mode admits. */
 const sessionModeDrains = 2
+
+/** Whether this code runs in workerd, whichever runtime it was bundled for. */
+export function isOnCloudflare(): boolean {
+  return globalThis.navigator?.userAgent === 'Cloudflare-Workers'
+}
 
 /** What an invocation may use; Infinity: no limit. */
 export interface Limits extends Required<PlatformLimits> {

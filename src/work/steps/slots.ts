@@ -1,4 +1,3 @@
-import { isOnCloudflare } from '../../base/ports/system-ports.ts'
 import type { PoolFacts } from '../../postgres/db/port.ts'
 
 /** Of a step's transaction. */
@@ -121,7 +120,7 @@ const byScope = new WeakMap<object, WeakMap<object, Slots>>()
 /** The same for all jobs that use a pool. @param drain tells drains apart */
 export function slotsOf({ id, size }: PoolFacts, drain: object): Slots {
   // in workerd, connections belong to an invocation, which can't wait for another one
-  const scope = isOnCloudflare() ? drain : everywhere
+  const scope = globalThis.navigator?.userAgent === 'Cloudflare-Workers' ? drain : everywhere
   const byPool = byScope.get(scope) ?? byScope.set(scope, new WeakMap()).get(scope)!
   return byPool.get(id) ?? byPool.set(id, new Slots(size)).get(id)!
 }

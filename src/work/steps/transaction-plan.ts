@@ -1,4 +1,3 @@
-import { isOnCloudflare } from '../../base/ports/system-ports.ts'
 import { inTransactionOf, type TransactionSource } from '../../postgres/db/adapters/in-transaction-of.ts'
 import { isTransaction } from '../../postgres/db/adapters/clients.ts'
 import { inStyleOf, isHttpDatabase, type BatchDatabase } from '../../postgres/db/adapters/http-database.ts'
@@ -76,7 +75,7 @@ export function planTransaction(
         ? (given) => watchTransaction(parts.host.db, attempt, begin, given)
         : begin
       const transact: typeof begin = (given) => slots.transact(open, given, attempt)
-      const mayBeStale = client !== undefined && isOnCloudflare()
+      const mayBeStale = client !== undefined && globalThis.navigator?.userAgent === 'Cloudflare-Workers'
       const transaction = mayBeStale ? beginInWorkerd(attempt, transact, inside) : transact(inside)
       attempt.signal.addEventListener('abort', () => {
         void endUnlessRolledBack(parts.host.db, parts.code.ports.log, attempt, transaction)
