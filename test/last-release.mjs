@@ -161,6 +161,10 @@ const internals = [
     'postgres/db/migrate.release.test.ts > the migration files > write the schema in double quotes everywhere, so that another name can be put in',
   ],
   [
+    "It expects a function's source outside `events/`, where that release already had it.",
+    'postgres/db/generate-migration.release.test.ts > npm run db:generate > drops a function whose source is gone, once it is said which processes do without it',
+  ],
+  [
     'It finds a field by the word "Key" in its placeholder, which the search box now has too.',
     'console/journeys.release.test.ts > the console, in a browser > publishes by hand, finds the event by its key, and shows its exact bytes',
   ],
