@@ -52,11 +52,7 @@ async function play([, way, tenant], ordering, { lastsMs, events, status }, unti
     log.unshift(...page.attempts.toReversed())
     cursor = page.next
   }
-  // Neon sleeps after five idle minutes
-  const wakes = statementTimes.filter(
-    (at, n) => n === 0 || at - statementTimes[n - 1] > 5 * minute + slackMs,
-  ).length
-  return { requests, log, wakes }
+  return { requests, log, statementTimes }
 }
 
 /** Each event's attempts have consecutive numbers, and only one that succeeds comes before its time. */
@@ -114,10 +110,13 @@ describe.for(drivenWays)('order with %s', (way) => {
       // until just before the first event's last attempt, after which the events behind it begin their own
       const untilMs = outage.events[0].at + days - minute
       const none = await play(way, 'none', outage, untilMs)
+      // Neon sleeps after five idle minutes
+      const wouldSleepAt = (at) =>
+        !none.statementTimes.some((last) => at >= last - slackMs && at <= last + 5 * minute)
       for (const ordering of ['key', 'stream']) {
-        const { requests, log, wakes } = await play(way, ordering, outage, untilMs)
+        const { requests, log, statementTimes } = await play(way, ordering, outage, untilMs)
         expect(requests.length).toBeLessThanOrEqual(none.requests.length)
-        expect(wakes).toBeLessThanOrEqual(none.wakes)
+        expect(statementTimes.filter(wouldSleepAt)).toEqual([])
         expect(log.filter(({ offset, early }) => offset === log[0].offset && !early)).toHaveLength(9)
         expect(log.filter(({ outcome }) => outcome !== 'retry')).toEqual([])
         expectFullSchedules(log)
