@@ -16,7 +16,9 @@ export function parseAllowedTargets(text: string): string[] {
     const problem = entry.includes('://') ? originProblem(entry) : rangeProblem(entry)
     if (problem === null) return entry
     // the whole URL of an endpoint may have a secret before its host, or after it
-    const shown = entry.replace(/\/\/.*@/s, '//…@').replace(/(\/\/[^/?#]*[/?#]).+/s, '$1…')
+    const shown = entry
+      .replace(/\/\/(.*@)?/s, (_, user?: string) => (user ? '//…@' : '//'))
+      .replace(/(\/\/[^/?#]*[/?#]).+/s, '$1…')
     const message = `${setting} holds ${JSON.stringify(shown)}, which ${problem}`
     throw new MillraceError('INVALID_SETTING', message, { details: { setting } })
   })
