@@ -161,7 +161,7 @@ const internals = [
     'postgres/db/migrate.release.test.ts > the migration files > write the schema in double quotes everywhere, so that another name can be put in',
   ],
   [
-    "It expects a function's source outside `events/`, where that release already had it.",
+    'It expects the old path of `offset_at.sql`, which that release had already moved to `events/`.',
     'postgres/db/generate-migration.release.test.ts > npm run db:generate > drops a function whose source is gone, once it is said which processes do without it',
   ],
   [
