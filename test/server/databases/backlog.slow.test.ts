@@ -5,7 +5,7 @@ import { createSharedSettings } from '../../../src/server/databases/shared-setti
 import { startDelivery } from '../../../src/runtime/node/start-delivery.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../../src/admin/settings/settings.ts'
-import { startReceiver } from '../../support/receiver.ts'
+import { createGate, startReceiver } from '../../support/receiver.ts'
 import { createInstallation } from './support/installation.ts'
 
 /** Two databases, a forwarder for each, and a receiver. */
@@ -78,6 +78,27 @@ it('W1: what waits for a tenant that moves is delivered, though its new database
     await client.webhooks.resume(id)
     await receiver.waitFor(10, 20_000)
     expect(receiver.requests.filter(({ path }) => path === '/own')).toHaveLength(4)
+  } finally {
+    await close()
+  }
+}, 90_000)
+
+it('W2: a move aborts a slow request to a webhook for all customers, and repeats it with the same id', async () => {
+  const { databases, receiver, options, ports, client, close } = await startTwo()
+  try {
+    await createClient({ ...options, database: 'eu' }).tenants.put('globex')
+    const patient = { scheduleMs: [0, 600_000], timeoutMs: 30_000 }
+    await client.webhooks.create({ stream: 'orders', from: 'start', url: receiver.url, ...patient })
+    await createSharedSettings(databases).copyTo('eu')
+    // acme brings a retry along, so the worker in eu has to claim the webhook again
+    receiver.answerNext({ status: 500 }, { until: createGate().opened })
+    await client.stream('orders').publish({ type: 't', tenant: 'acme', data: {} })
+    await receiver.waitFor(1, 20_000)
+    await client.stream('orders').publish({ type: 't', tenant: 'globex', data: {} })
+    await receiver.waitFor(2, 20_000)
+    await moveTenant(databases, ports, { tenant: 'acme', to: 'eu' })
+    const [, slow, repeat] = await receiver.waitFor(3, 20_000)
+    expect(repeat!.headers['webhook-id']).toBe(slow!.headers['webhook-id'])
   } finally {
     await close()
   }

@@ -55,7 +55,10 @@ function deliverFrom(name: string, setup: Pick<DeliverySetup, 'db' | 'sealer'>):
   const send: Sender['send'] = (request) =>
     shared.sender.send({ ...request, headers: { ...request.headers, 'x-sent-by': name } })
   const sender = { ...shared.sender, send }
-  const delivery = startDelivery({ ...setup, settings, ports, shared: { ...shared, sender } })
+  // A move aborts requests that are still open after this time (backlog.slow.test.ts). The receiver shares this process,
+  // so with the default, a stall of one second would repeat a request that the receiver counts as a success.
+  const engine = { spillAfterMs: 30_000 }
+  const delivery = startDelivery({ ...setup, settings, ports, engine, shared: { ...shared, sender } })
   return {
     async stop() {
       await delivery.stop({ withinMs: 1_000 })
