@@ -109,6 +109,8 @@ class Group {
   /** A job may leave room to the other, but not for longer than N6 allows. */
   async #claimInTurns(): Promise<void> {
     const missed = (): Known[] => this.models.flatMap((model) => model.mayStartAt(this.now))
+    // one of its exceptions: a job that can't start is passed in each of a key's two lines in turn
+    const mostMs = this.shared.keyConcurrency && this.shared.keyRateLimit ? 2500 : 2000
     for (let idleRounds = 0, waitedMs = 0; ;) {
       const claims: Claimed[] = []
       for (const model of this.#random.chance(0.5) ? this.models : this.models.toReversed())
@@ -119,7 +121,7 @@ class Group {
       else if (++idleRounds % 2 === 0) {
         const sleepMs = Math.max(1, Math.min(...claims.map(({ nextDueMs }) => nextDueMs ?? Infinity)))
         waitedMs += sleepMs
-        assert.ok(waitedMs <= 2000, `left ${JSON.stringify([missed(), this.shared])}`)
+        assert.ok(waitedMs <= mostMs, `left ${JSON.stringify([missed(), this.shared])}`)
         await this.pass(sleepMs)
       }
     }
@@ -382,7 +384,9 @@ it.each(seeds)(
   async (daySeed) => expect(await play('flow', 1, daySeed)).toBeGreaterThan(0),
 )
 
-it.each(extent(seeds.slice(0, 1), seeds))(
+const passedInTwoLines = '463ec6a3-38'
+
+it.each(extent(seeds.slice(0, 1), [...new Set([...seeds, passedInTwoLines])]))(
   'Q14: so do the runs of two jobs, while deploys change a limit that they share (seed %s)',
   async (daySeed) => expect(await play('shared', 2, daySeed)).toBeGreaterThan(0),
 )
