@@ -1,4 +1,5 @@
 import { setTimeout as delay } from 'node:timers/promises'
+import { sql } from 'drizzle-orm'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { keyHolders } from '../../src/admin/findings/key-findings.ts'
@@ -6,7 +7,9 @@ import type { App } from '../../src/app/entries/node-app.ts'
 import { silentLog, systemClock } from '../../src/base/ports/system-ports.ts'
 import { createNeonHttpDb } from '../../src/postgres/db/drivers/neon-http.ts'
 import { createNodePostgresDb } from '../../src/postgres/db/drivers/node-postgres.ts'
+import { retryWhileLocked } from '../../src/postgres/db/lock-retry.ts'
 import type { Db, TxOption } from '../../src/postgres/db/port.ts'
+import { runQuery } from '../../src/postgres/db/run.ts'
 import { createDeferred } from '../../src/postgres/wakes/deferred.ts'
 import { startGateway, useGateway } from '../support/gateway.ts'
 import { hasPgBouncer, startPgBouncer } from '../support/pgbouncer.ts'
@@ -478,4 +481,31 @@ describe('the timeout of a statement', () => {
     for (const call of calls) await call({ tx })
     expect((await tx.query('show lock_timeout')).rows).toEqual([{ lock_timeout: '7s' }])
   })
+})
+
+// Nothing can force Postgres to mislabel a lock timeout, but a real cancel gives the same error.
+it.each([
+  ['repeats a write that is cancelled while it waits for a row', 'for update', 'transactionid', 'repeated'],
+  ['fails a write that is cancelled at another time', ', pg_sleep(60)', 'PgSleep', 'DATABASE_BUSY'],
+])('D5: %s', async (_, rest, waitEvent, expected) => {
+  const { db, pool } = sharedPool()
+  await (await begin()).query('select from millrace.installation for update')
+  const statement = sql.raw(`select 1 as cancelled from millrace.installation ${rest}`)
+  const write = vi
+    .fn<() => Promise<unknown>>()
+    .mockImplementationOnce(() => runQuery(db, statement))
+    .mockResolvedValue('repeated')
+  const outcome = retryWhileLocked(db, undefined, {}, write).catch(({ code }) => code)
+  const cancel = `select pg_cancel_backend(pid) from pg_stat_activity
+    where datname = current_database() and wait_event = $1 and query like '%1 as cancelled%'`
+  await vi.waitUntil(async () => (await pool.query(cancel, [waitEvent])).rowCount, patience)
+  expect(await outcome).toBe(expected)
+})
+
+it('D5: fails a write whose wait for a row ends at statement_timeout', async () => {
+  const { db } = sharedPool(apps.url(), '-c statement_timeout=500')
+  const lock = 'select 1 as one from millrace.installation for update'
+  await (await begin()).query(lock)
+  const outcome = retryWhileLocked(db, undefined, {}, () => runQuery(db, sql.raw(lock)))
+  await expect(outcome).rejects.toMatchObject({ details: { sqlState: '57014' } })
 })

@@ -73,7 +73,21 @@ export function untimedCommit(text: string): string {
 
 /** Whether a statement has given up waiting for a lock. It has changed nothing. */
 export function isLocked(error: unknown): boolean {
-  return isMillraceError(error) && error.details.sqlState === lockNotAvailable
+  if (!isMillraceError(error)) return false
+  return error.details.sqlState === lockNotAvailable || isMislabelledTimeout(Object(error.cause))
+}
+
+/**
+ * Now and then, Postgres reports the timeout of a wait for a contended row as a user's cancel. Only the text tells that
+ * from `statement_timeout`, so a server with another language fails the call. A cancel at any other point may have come
+ * after a procedure's commit, and a repeat would write twice.
+ */
+function isMislabelledTimeout({ code, message, where }: Record<string, unknown>): boolean {
+  return (
+    code === '57014' &&
+    String(message).endsWith('user request') &&
+    /^while [a-z ]+ tuple /.test(String(where))
+  )
 }
 
 /** Catches the timeout: the statement has no answers. */
