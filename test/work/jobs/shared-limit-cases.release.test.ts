@@ -143,6 +143,21 @@ describe.each(ways)('in %s', (_name, way) => {
     },
   )
 
+  it('Q12, Q14: workers stop claiming if a deploy turns on keyOrder while a later run waits', async () => {
+    const limit = { keyRateLimit: hourly }
+    const { send, deploy, names, platform } = await open(way, both(limit, 10, { keyOrder: false }))
+    await send('a1 a2', keyed, second)
+    await send('a-urgent', { ...keyed, priority: -1 }, second)
+    // slow responses, so that a worker that never rests makes few claims, and the test fails soon
+    platform.fault = () => 100
+    await deploy(both(limit, 10))
+    const before = platform.statements.length
+    await platform.advance(10 * second)
+    expect(platform.statements.slice(before).filter((text) => text.includes('lease_messages'))).toEqual([])
+    await platform.advance(2 * hour)
+    expect(names()).toEqual(['a1', 'a2', 'a-urgent'])
+  })
+
   it('Q14: a run that waits for a distant start leaves its key to other jobs', async () => {
     const { send, names } = await open(way, (app, work) => {
       const [account, quota] = [
@@ -211,6 +226,22 @@ describe.each(ways)('in %s', (_name, way) => {
     await send('a2', {}, 5 * second)
     expect(spans.map(({ name }) => name)).toEqual(['b1', 'a2', 'b2'])
     expect(spans[2]!.begun - spans[0]!.ended).toBeLessThanOrEqual(2 * second)
+  })
+
+  it('N6: a run that waits for a shared key starts soon after a newer run has used its turn', async () => {
+    const { send, names } = await open(way, (app, work) => {
+      const limit = app.limit('shared', { keyConcurrency: 2 })
+      app.job('h', { limit, keyConcurrency: 2, leaseMs: minute }, work(5 * second))
+      app.job('b', { limit, localConcurrency: 1 }, work(minute))
+      app.job('a', { limit, keyOrder: false }, work(10))
+      app.job('c', { limit }, work(10))
+    })
+    await send('h1 h2', keyed, second)
+    for (const name of ['b1', 'a1', 'c1']) await send(name, keyed, second)
+    // the first job in the line gets busy, so it can't pass the wake on when the slots become free
+    await send('b-none', {}, 1.3 * second)
+    await send('a2', keyed, 4 * second)
+    expect(names()).toEqual(expect.arrayContaining(['a1', 'a2', 'c1']))
   })
 
   it('N6: two limits in either order neither deadlock nor hold a place while they wait', async () => {

@@ -294,6 +294,8 @@ class Model {
       limit: this.#random.whole(1, 6),
       leaseMs: 24 * hour,
     })
+    // a worker would claim again at once, for ever
+    assert.ok(claim.messages.length > 0 || claim.nextDueMs !== 0, 'a claim has made no progress')
     for (const held of claim.messages) this.#start(held)
     for (const { id } of claim.messages) this.#assertNoneMoreUrgent(this.#open.get(id)!)
     return claim
@@ -385,8 +387,9 @@ it.each(seeds)(
 )
 
 const passedInTwoLines = '463ec6a3-38'
+const orderedWhileWaiting = '19923cc1-9'
 
-it.each(extent(seeds.slice(0, 1), [...new Set([...seeds, passedInTwoLines])]))(
+it.each(extent(seeds.slice(0, 1), [...new Set([...seeds, passedInTwoLines, orderedWhileWaiting])]))(
   'Q14: so do the runs of two jobs, while deploys change a limit that they share (seed %s)',
   async (daySeed) => expect(await play('shared', 2, daySeed)).toBeGreaterThan(0),
 )
