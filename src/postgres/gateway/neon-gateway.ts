@@ -44,7 +44,8 @@ export interface NeonGateway {
 export async function createNeonGateway(options: NeonGatewayOptions): Promise<NeonGateway> {
   const { host = '127.0.0.1', port = 0, log } = options
   const routes = createGatewayRoutes(options)
-  const server = createServer((request, response) => {
+  // Node would close a connection after 5 idle seconds, and a query that workerd sends on it at that moment would fail.
+  const server = createServer({ keepAliveTimeout: 0 }, (request, response) => {
     if (isForeignRequest(request.headers)) return void response.writeHead(403, { connection: 'close' }).end()
     if (routes.answer(request, response)) return
     response

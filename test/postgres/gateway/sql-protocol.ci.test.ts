@@ -38,6 +38,15 @@ async function post(body: unknown, headers: Record<string, string> = {}, to = ga
 }
 
 describe('POST /sql', () => {
+  it('sets no time after which it closes an idle connection', async () => {
+    const { headers } = await fetch(`http://${gateway.host}:${gateway.port}/sql`, {
+      method: 'POST',
+      headers: { 'Neon-Connection-String': database.url },
+      body: '{"query":"select 1"}',
+    })
+    expect([headers.get('connection'), headers.get('keep-alive')]).toEqual(['keep-alive', null])
+  })
+
   it('gives objects and JSON values unless asked for arrays and text', async () => {
     const query = `select 1::int4 as i, 2::int8 as b, true as t, '{"x":[1]}'::jsonb as j, 'NaN'::float8 as n,
       array[1,2]::int4[] as a, null::int4 as z`

@@ -10,7 +10,8 @@ const quiet = '/v1/streams/quiet/events?after=0'
 
 interface Opened {
   socket: Socket
-  status: Promise<number>
+  /** The start of the response, so that a failure shows why a request was refused. */
+  response: Promise<string>
 }
 
 /** Opens an event stream, or with another `accept` a long poll. */
@@ -23,17 +24,15 @@ function opener({ hostname, port }: URL, key: string, sockets: Socket[]): Open {
     socket.write(
       `GET ${path} HTTP/1.1\r\nhost: edge\r\nauthorization: Bearer ${key}\r\naccept: ${accept}\r\n\r\n`,
     )
-    const status = new Promise<number>((resolve) => {
-      socket
-        .once('data', (head) => resolve(Number(String(head).split(' ')[1])))
-        .once('close', () => resolve(0))
+    const response = new Promise<string>((resolve) => {
+      socket.once('data', (start) => resolve(String(start))).once('close', () => resolve(''))
     })
-    return { socket, status }
+    return { socket, response }
   }
 }
 
-async function accepted({ socket, status }: Opened): Promise<Socket> {
-  expect(await status).toBe(200)
+async function accepted({ socket, response }: Opened): Promise<Socket> {
+  expect(await response).toMatch(/^HTTP\/1\.1 200 /)
   return socket
 }
 
@@ -87,5 +86,5 @@ it('in workerd, all places are free a minute after 5,000 event streams were left
 
   // the key whose streams were left last comes first
   await inBatches(inAll, (index) => accepted(openerOf(inAll - 1 - index)(quiet)))
-  expect(await asRoot(quiet).status).toBe(429)
+  expect(await asRoot(quiet).response).toMatch(/^HTTP\/1\.1 429 /)
 }, 600_000)
