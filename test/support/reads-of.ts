@@ -34,3 +34,13 @@ export function readsOf(db: Db, work: (inside: Db) => Promise<unknown>): Promise
     }
   })
 }
+
+/**
+ * The cheapest of five rounds: one that has to plan again reads more, and other tests' migrations can cause that.
+ * Each round commits, so `work` must do the same every time.
+ */
+export async function cheapestReadsOf(db: Db, work: (inside: Db) => Promise<unknown>): Promise<Reads> {
+  const rounds: Reads[] = []
+  while (rounds.length < 5) rounds.push(await readsOf(db, work))
+  return rounds.toSorted((a, b) => a.buffers - b.buffers)[0]!
+}

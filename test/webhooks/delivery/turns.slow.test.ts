@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import type { EngineSettings } from '../../../src/webhooks/engine/limits/settings.ts'
-import { readsOf } from '../../support/reads-of.ts'
+import { cheapestReadsOf, readsOf } from '../../support/reads-of.ts'
 import {
   addEvents,
   addWebhooks,
@@ -277,8 +277,8 @@ describe('the position of a forwarder', () => {
     }
     const { claim, work, reconnect } = createClaimer(world, 10)
     await work()
-    reconnect()
-    const { buffers } = await readsOf(world.db, async (db) => {
+    const { buffers } = await cheapestReadsOf(world.db, async (db) => {
+      reconnect()
       await claim(undefined, db)
       expect((await db.drizzle.execute('select pg_current_xact_id_if_assigned() as id')).rows).toEqual([
         { id: null },

@@ -9,7 +9,7 @@ import { sweepQueues } from '../../../src/work/queues/sweep-queues.ts'
 import { publicUrl, rootKey, type DrivenPlatform } from '../../runtime/edge/support/driven-platform.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
-import { readsOf } from '../../support/reads-of.ts'
+import { cheapestReadsOf, readsOf } from '../../support/reads-of.ts'
 import { startEventApp, ways } from './support/event-app.ts'
 
 const start = usePlatform()
@@ -177,7 +177,7 @@ describe('the totals', () => {
     expect(await read(db)).toMatchObject(totals(50_000, 0, 0))
     await db.drizzle.execute(succeed(1, '1 minute'))
     expect(await read(db)).toMatchObject(totals(50_011, 0, 0))
-    const { buffers, entries } = await readsOf(db, measureJobs)
+    const { buffers, entries } = await cheapestReadsOf(db, measureJobs)
     expect(Math.max(buffers, entries)).toBeLessThan(100)
   })
 

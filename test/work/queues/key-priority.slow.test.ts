@@ -7,6 +7,7 @@ import type { QueueHandle } from '../../../src/work/queues/queue-handle.ts'
 import { ackMessages } from '../../../src/work/queues/settle-messages.ts'
 import { sweepQueues } from '../../../src/work/queues/sweep-queues.ts'
 import type { ClaimedMessage } from '../../../src/work/queues/message.ts'
+import { stopAutovacuum } from '../../postgres/db/support/statistics.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { installed, installsOf, startEventApp, ways } from '../jobs/support/event-app.ts'
 import { extent } from '../../support/extent.ts'
@@ -21,6 +22,8 @@ let store: Millrace
 let count = 0
 beforeAll(async () => {
   open = await openDb()
+  // Autovacuum's ANALYZE holds a snapshot, and the VACUUM in the test of costs would then keep the dead index entries.
+  await open.pool.query(stopAutovacuum)
   store = createMillrace({ db: open.db })
 })
 afterAll(async () => {
@@ -162,7 +165,7 @@ it.each([unordered[0]!, unordered[5]!])(
       await nextStarts(queue, running, 1)
       const started: number[] = []
       const costs: number[] = []
-      for (let round = 0; round < 3; round++) {
+      for (let round = 0; round < 6; round++) {
         await passTime(open, queue.name, hour)
         const reads = await readsOf(open.db, async (db) => {
           await ackMessages(db, queue.name, running)
@@ -171,8 +174,9 @@ it.each([unordered[0]!, unordered[5]!])(
         started.push(...prioritiesOf(running))
         costs.push(reads.buffers)
       }
-      expect(started).toEqual([0, 5, 5])
-      buffers.push(costs.at(-1)!)
+      expect(started).toEqual([0, 5, 5, 5, 5, 5])
+      // The first round starts an urgent message. Of the others, any may have had to plan again, so the cheapest counts.
+      buffers.push(Math.min(...costs.slice(1)))
     }
     expect(buffers[1]).toBeLessThan(2 * buffers[0]!)
   },
