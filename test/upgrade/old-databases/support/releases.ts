@@ -21,10 +21,11 @@ const commits = {
   7: 'c83801d0b904df81391a6ace45946794370e4e23',
   8: '721b059db991eac0b0076a01f83c64239984524b',
   9: 'cd497e7bf5441ac89b67ac3d1a89f000cf6cb0de',
+  10: '7dee4793cf6c1e952893f5e1b3ec9f05e7179d5d',
 }
 
 export type Format = keyof typeof commits
-export const formats: Format[] = [1, 2, 3, 4, 5, 6, 7, 8, 9]
+export const formats: Format[] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]
 /** Those whose fixture has the jobs, sources and watched table of the shop. */
 export const formatsWithShop: Format[] = formats.filter((format) => format >= 3)
 
