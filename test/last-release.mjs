@@ -22,7 +22,15 @@ export const modes = ['slow']
  *
  * @type {Explanation[]}
  */
-const correctedResults = []
+const correctedResults = [
+  [
+    'These expect a form of Retry-After to be ignored. It is now read as its sender means it.',
+    "webhooks/sending/retry-after.test.ts > parseRetryAfter > reads '1.5' as null",
+    "webhooks/sending/retry-after.test.ts > parseRetryAfter > reads '2026-01-15T12:01:00Z' as null",
+    'webhooks/sending/retry-after.test.ts > parseRetryAfter > ignores "15 Jan 2026 12:01:00 GMT"',
+    'webhooks/sending/retry-after.test.ts > parseRetryAfter > ignores "120, 60"',
+  ],
+]
 
 /**
  * These tests reach into internals, or hold fixed what docs/operate/upgrade.md lets change.

@@ -107,7 +107,7 @@ const parsers: [string, (text: string) => unknown, string[]][] = [
   [
     'Retry-After',
     (text) => parseRetryAfter(text, new Date(0)),
-    [`a${spaces}b`, '0'.repeat(length), `Thu, ${spaces}`],
+    [`a${spaces}b`, '0'.repeat(length), `Thu, ${spaces}`, `${'0'.repeat(length)}x`, '1,'.repeat(length / 2)],
   ],
   ['an answer to a webhook', cleanLine, [`a${spaces}b`, '\u202e'.repeat(length)]],
   [

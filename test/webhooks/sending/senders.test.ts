@@ -78,6 +78,13 @@ describe.each(senders)('the %s sender', (_name, create) => {
     })
   })
 
+  it('gives all values of a repeated Retry-After', async () => {
+    const server = await receiver((_request, response) => {
+      response.writeHead(429, { 'retry-after': ['0', '120'] }).end()
+    })
+    expect(await post(server.origin)).toMatchObject({ retryAfter: expect.stringMatching(/^0, ?120$/) })
+  })
+
   it('posts the exact bytes and headers, and gives the answer', async () => {
     const server = await receiver((_request, response) => {
       response.writeHead(503, { 'retry-after': '120' })

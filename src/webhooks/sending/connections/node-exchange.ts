@@ -163,7 +163,7 @@ export class Exchange implements Dispatcher.DispatchHandler {
     return {
       kind: 'answer',
       status: head.status,
-      retryAfter: head.first('retry-after') ?? null,
+      retryAfter: head.all('retry-after') ?? null,
       location: head.first('location'),
       challengeResponse: head.all('webhook-challenge-response'),
       headers: this.#request.keepsHeaders ? keptHeaders(head.headers) : undefined,
