@@ -1,19 +1,15 @@
-// The quick check: the static checks, `npm test`, and the test files that differ from `main`, or from the commit in the argument.
+// The quick check: the static checks, `npm test`, and the slower tests for what differs from `main`, or from the commit in the argument.
 import { spawn } from 'node:child_process'
 import { once } from 'node:events'
-import { git } from './suites/git.mjs'
+import { changedSince, slowTestsFor } from './suites/quick-check.mjs'
 
-const [base] = git('merge-base', 'HEAD', process.argv[2] ?? 'main')
-const edited = [
-  ...git('diff', '--name-only', '--diff-filter=d', base),
-  ...git('ls-files', '--others', '--exclude-standard'),
-].filter((path) => /^test\/.*\.(ci|slow|release)\.test\.ts$/.test(path))
+const slowTests = slowTestsFor(changedSince(process.argv[2]))
 
 const results = await Promise.all([
   runInTurn([['lint'], ['format:check'], ['typecheck'], ['db:check'], ['surface:check']]),
   runInTurn([
     ['test'],
-    ...(edited.length > 0 ? [['test:slow', '--', '--project=main', '--project=slow', ...edited]] : []),
+    ...(slowTests.length > 0 ? [['test:slow', '--', '--project=main', '--project=slow', ...slowTests]] : []),
   ]),
 ])
 const failed = results.flat()
