@@ -51,7 +51,7 @@ const unroutedEvents = `
   where t.retired_at is null group by t.stream_id, q.name`
 
 const activeWebhooks = `
-  select *, lease_until is null or lease_until <= now() as is_free from millrace.webhooks
+  select *, (greatest(lease_until, slowed_until) > now()) is not true as is_free from millrace.webhooks
   where state = 'active' and not suspended`
 
 const undeliveredEvents = `

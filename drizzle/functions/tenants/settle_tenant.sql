@@ -14,7 +14,7 @@ BEGIN
     WHERE d.webhook_id = t.delivery ->> 'webhook_id' AND d."offset" = t."offset"
       AND d.due_at > clock_timestamp() + interval '50 days';
   WITH going_on AS (
-    UPDATE "millrace"."webhooks" w SET suspended = false, lease_version = w.lease_version + 1,
+    UPDATE "millrace"."webhooks" w SET suspended = false, lease_version = w.lease_version + 1, saturated = false,
         due_at = (SELECT min(d.due_at) FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state = 'retrying')
       WHERE (w.tenant = p_tenant AND w.suspended AND NOT EXISTS (
           SELECT FROM "millrace"."tenants" t

@@ -8,6 +8,6 @@ BEGIN
       WHERE a.attrelid = '"millrace"."webhooks"'::regclass AND a.attnum > 0 AND NOT a.attisdropped
         AND a.attname <> ALL ('{id,stream_id,offset,due_at,saturated,settled,failing_since,disable_after,
           is_in_outage,slowed_until,slowed_rate,seen_through,newest_seen_at,is_reported,audit_offsets,
-          lease_token,lease_until,lease_version,owner,subscription,expires_at,lost_through}'));
+          lease_token,lease_until,lease_version,takeover_version,takeovers,owner,subscription,expires_at,lost_through}'));
 END
 $$;

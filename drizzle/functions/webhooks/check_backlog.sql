@@ -1,6 +1,9 @@
 -- Goes through all webhooks of these streams, and adds those that the backlog lacks. That sets the backlog up for a stream with a
 -- history, and later is a safety net. It leaves a stream alone whose last check has ended less than p_check_after ago.
 --
+-- 0.7.0 stored a pause as `saturated`, and could leave that flag behind. So it clears the flag of a webhook that has had a pause.
+-- If the flag was right, that costs one claim, whose worker sets it again.
+--
 -- A call checks about 5,000 webhooks, and the next call of any worker goes on from `routed_streams.checked_id`.
 -- o_more: call again. o_held: another call has locked one of the streams.
 CREATE OR REPLACE FUNCTION "millrace"."check_backlog"(p_stream_ids integer[], p_check_after interval, OUT o_more boolean, OUT o_held boolean)
@@ -12,6 +15,7 @@ DECLARE
   v_stream record;
   v_horizon bigint;
   v_page record;
+  v_cleared text[];
 BEGIN
   o_more := false;
   o_held := false;
@@ -35,14 +39,24 @@ BEGIN
         SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = v_id AND e."offset" <= v_horizon ORDER BY e."offset" DESC LIMIT 1), 0);
     END IF;
     SELECT count(*), max(w.id) AS last_id, array_agg(w.id) FILTER (WHERE w.is_behind) AS ids,
+        array_agg(w.id) FILTER (WHERE w.is_doubtful) AS doubtful_ids,
         array_agg("millrace"."backlog_line"("millrace"."format_key"(v_id, w.format), w.tenant)) FILTER (WHERE w.is_behind) AS lines
       INTO v_page FROM (
-        SELECT w.id, w.format, w.tenant, w.state = 'active' AND w."offset" < v_stream.through
+        SELECT w.id, w.format, w.tenant, w.saturated AND w.slowed_until IS NOT NULL AS is_doubtful,
+            w.state = 'active' AND w."offset" < v_stream.through
             AND (SELECT f.o_first FROM "millrace"."first_event"(v_id, w.tenant, w."offset") f) <= v_stream.through AS is_behind
           FROM "millrace"."webhooks" w
-          WHERE v_stream.through > 0 AND w.stream_id = ANY (ARRAY[v_id]) AND w.id > coalesce(v_stream.checked_id, '')
+          -- a stream's first check has nothing to find without a history
+          WHERE (v_stream.through > 0 OR v_stream.checked_at <> 'epoch' OR v_stream.checked_id IS NOT NULL)
+            AND w.stream_id = ANY (ARRAY[v_id]) AND w.id > coalesce(v_stream.checked_id, '')
           ORDER BY w.stream_id, w.id LIMIT v_room) w;
     PERFORM "millrace"."add_to_backlog"(v_page.ids, v_page.lines);
+    IF v_page.doubtful_ids IS NOT NULL THEN
+      v_cleared := ARRAY(SELECT w.id FROM "millrace"."webhooks" w WHERE w.id = ANY (v_page.doubtful_ids) FOR UPDATE SKIP LOCKED);
+      -- setting `due_at` lets keep_pause correct it
+      UPDATE "millrace"."webhooks" w SET saturated = false, due_at = w.due_at WHERE w.id = ANY (v_cleared);
+      PERFORM "millrace"."wake_webhook"(i.id) FROM unnest(v_cleared) AS i (id);
+    END IF;
     o_more := v_page.count = v_room;
     UPDATE "millrace"."routed_streams" r
       SET through = v_stream.through, checked_id = CASE WHEN o_more THEN v_page.last_id END,

@@ -76,7 +76,9 @@ BEGIN
   FOR v_webhook IN
     SELECT w.ctid AS row, w.id, w.stream_id, w.tenant, w.format, w."offset", w.lease_token, w.lease_until > now() AS busy,
         w.id = ANY (p_waited) AS has_waited, array_position(p_streams, w.stream_id) AS place,
-        w.due_at <= now() AS due, w.saturated AND w.due_at IS NOT NULL AS is_full, w.due_at, w.seen_through,
+        w.due_at <= now() AS due, w.due_at, w.seen_through,
+        -- it takes no new events before it is due: see keep_pause
+        (w.saturated AND w.due_at IS NOT NULL) OR (w.due_at = w.slowed_until) IS TRUE AS is_full,
         -- the first new events of its tenant, which are usually all
         ARRAY(SELECT e."offset" FROM "millrace"."events" e
           WHERE e.stream_id = w.stream_id AND e.tenant = ANY (ARRAY[w.tenant]) AND e."offset" > w."offset"

@@ -15,7 +15,8 @@ BEGIN
   FOR v_webhook IN
     SELECT c.id, c.due_at AS since, w.stream_id, w.tenant, w.lease_until, w.due_at <= v_now AS due,
         greatest(w."offset", CASE WHEN w.saturated THEN w.seen_through END) AS "offset",
-        w.state = 'active' AND NOT w.suspended AND (w.due_at <= v_now OR NOT w.saturated OR w.due_at IS NULL
+        w.state = 'active' AND NOT w.suspended AND (w.due_at <= v_now OR w.due_at IS NULL
+          OR (w.saturated OR w.due_at = w.slowed_until) IS NOT TRUE
           -- see lend_from_stream
           OR (w.seen_through IS NOT NULL AND w.due_at > v_now + interval '1 second')) AS takes_work
       FROM (

@@ -108,7 +108,9 @@ BEGIN
     SELECT w.ctid AS row, w.stream_id, w.tenant, w.timeout_ms, w.lease_until > v_now AS busy, w.expires_at <= v_now AS expired,
         -- a row under another format is moved to the right one
         w.state = 'active' AND NOT w.suspended AND "millrace"."format_key"(w.stream_id, w.format) = v_format AS active,
-        (w.due_at <= v_now) IS TRUE AS due, w.saturated AND w.due_at IS NOT NULL AS is_full, w.due_at, w.seen_through,
+        (w.due_at <= v_now) IS TRUE AS due, w.due_at, w.seen_through,
+        -- it takes no new events before it is due: see keep_pause
+        (w.saturated AND w.due_at IS NOT NULL) OR (w.due_at = w.slowed_until) IS TRUE AS is_full,
         -- earlier releases don't list 'credentials', and would send requests without them
         (w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY['credentials',
           substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL))

@@ -4,7 +4,7 @@
 -- With fewer than p_scan webhooks, or only a few for each stream, it checks each. Otherwise, it checks those that are leased, are in
 -- the backlog, or have events that the backlog doesn't cover yet. If that can't tell, it also checks up to ten times p_scan others.
 --
--- @param p_before only events from before then, and no webhooks whose events wait for a retry; null: all
+-- @param p_before only events from before then, and no webhooks whose events wait for a retry or a pause; null: all
 CREATE OR REPLACE FUNCTION "millrace"."webhooks_behind"(
   p_before timestamptz, p_scan integer, OUT o_ids text[], OUT o_since timestamptz, OUT o_capped boolean)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
@@ -64,7 +64,8 @@ BEGIN
             (SELECT * FROM "millrace"."webhooks" w WHERE u.tenant <> '' AND w.stream_id = u.stream_id AND w.tenant BETWEEN u.tenant AND u.tenant
               ORDER BY w.tenant OFFSET 0)) w
           WHERE w."offset" < u.last AND w.id NOT IN (SELECT unnest(v_ids))) w
-      WHERE w.state = 'active' AND NOT w.suspended AND (p_before IS NULL OR NOT w.saturated OR w.due_at IS NULL) LIMIT 2 * v_most
+      WHERE w.state = 'active' AND NOT w.suspended
+        AND (p_before IS NULL OR w.due_at IS NULL OR (w.saturated OR w.due_at = w.slowed_until) IS NOT TRUE) LIMIT 2 * v_most
   ), behind AS MATERIALIZED (
     SELECT w.*, f.o_first FROM likely w CROSS JOIN LATERAL "millrace"."first_event"(w.stream_id, w.tenant, w."offset") f
       ORDER BY f.o_first LIMIT v_asked

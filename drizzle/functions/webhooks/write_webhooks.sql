@@ -4,8 +4,7 @@
 -- Each of p_flags is a sum of the flags that are declared below; plan_tries has one more. p_disable has the reasons for webhooks
 -- to disable, by id, and p_settled what is done beyond the offset.
 --
--- While its endpoint has asked for a pause, a webhook counts as saturated, and is due when the pause ends. So the claims of every
--- release leave it alone until then (W19).
+-- During a pause, keep_pause replaces the `due_at` that is set here.
 --
 -- A webhook is also disabled when an event fails its last attempt, and all attempts have failed for disable_after_ms.
 --
@@ -66,7 +65,7 @@ BEGIN
         SET "offset" = greatest(w."offset", l."offset"), saturated = false, lease_token = NULL, lease_until = NULL
         FROM unnest(p_ids, p_offsets, p_versions) AS l (id, "offset", version)
         WHERE w.id = ANY (p_held_ids) AND w.id = l.id AND w.lease_version = l.version
-          AND NOT w.suspended AND w.due_at IS NULL AND w.settled IS NULL AND (w.slowed_until > now()) IS NOT TRUE
+          AND NOT w.suspended AND w.due_at IS NULL AND w.settled IS NULL
         RETURNING w.id
     )
     SELECT ARRAY(SELECT r.id FROM released r) INTO v_released;
@@ -93,7 +92,8 @@ BEGIN
     UPDATE "millrace"."webhooks" w SET
         "offset" = CASE WHEN w.lease_version = l.version THEN greatest(w."offset", l."offset") ELSE w."offset" END,
         -- the change may have made room
-        saturated = (l.saturated AND w.lease_version = l.version) OR (w.slowed_until > v_now) IS TRUE,
+        saturated = l.saturated AND w.lease_version = l.version,
+        -- during a pause, a new event can bring no try forward
         seen_through = CASE WHEN l.saturated AND (w.slowed_until > v_now) IS NOT TRUE THEN w.seen_through END,
         is_in_outage = CASE WHEN l.failed THEN l.is_in_outage ELSE w.is_in_outage END,
         settled = CASE
@@ -111,7 +111,7 @@ BEGIN
           THEN greatest(clock_timestamp() + v_lease, w.lease_until + interval '1 microsecond')
           ELSE w.lease_until END,
         -- a webhook without a retry only gets one when rows are written
-        due_at = CASE WHEN w.slowed_until > v_now THEN w.slowed_until WHEN w.due_at IS NOT NULL OR l.troubled THEN (
+        due_at = CASE WHEN w.due_at IS NOT NULL OR l.troubled THEN (
           SELECT d.due_at FROM "millrace"."deliveries" d
             WHERE d.webhook_id = w.id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1) END,
         failing_since = CASE

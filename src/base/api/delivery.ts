@@ -109,6 +109,11 @@ export interface WebhookAttempt {
   answer: string | null
   /** An early try that failed. It used up no attempt, and has the number of the attempt that is planned. */
   early?: boolean
+  /**
+   * A worker was lost before this attempt, and may have sent the event without logging that. So the endpoint may have received
+   * it twice. Only kept for a webhook's last ten takeovers.
+   */
+  afterTakeover?: boolean
   /** Who made it, as in `GET /v1/workers`. Null for customers, and if an earlier release made it. */
   worker: string | null
   /** What was sent. Only kept if the webhook has a format in code. */
@@ -227,13 +232,15 @@ export const webhookAttempt = {
   error: orNull(text),
   answer: orNull(text),
   'early?': boolean,
+  'afterTakeover?': boolean,
   'request?': object({
     headers: textMap,
     body: text,
     cutAtBytes: orNull(integer),
   } satisfies Fields<SentRequest>),
   worker: orNull(text),
-} satisfies Fields<Omit<WebhookAttempt, 'request' | 'early'>> & {
+} satisfies Fields<Omit<WebhookAttempt, 'request' | 'early' | 'afterTakeover'>> & {
   'request?': Schema<SentRequest>
   'early?': Schema<boolean>
+  'afterTakeover?': Schema<boolean>
 }

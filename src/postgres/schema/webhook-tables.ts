@@ -6,6 +6,7 @@ import {
   index,
   integer,
   json,
+  jsonb,
   primaryKey,
   real,
   text,
@@ -74,7 +75,7 @@ export function webhookTables(schema: PgSchema) {
       metadata: verbatimJson('metadata'),
       /** Low-water mark: every matching event up to here is delivered, or has a row in `deliveries`. */
       offset: bigint('offset', { mode: 'number' }).notNull(),
-      /** When the webhook's next retry is due, updated by each flush; null: none. */
+      /** When the webhook's next retry is due, updated by each flush; null: none. During a pause, its end: see keep_pause.sql. */
       dueAt: timestamptz('due_at'),
       /** So many deliveries have failed that new events wait in the stream until a retry makes room. */
       saturated: boolean('saturated').notNull().default(false),
@@ -113,6 +114,10 @@ export function webhookTables(schema: PgSchema) {
       leaseUntil: timestamptz('lease_until'),
       /** Counts the holders of the lease, and the changes that make a claim's data out of date. */
       leaseVersion: bigint('lease_version', { mode: 'number' }).notNull().default(0),
+      /** The `lease_version` of the last claim that took it over from a lost worker; null: none has. */
+      takeoverVersion: bigint('takeover_version', { mode: 'number' }),
+      /** Its last ten takeovers, newest first. `offsets`, an int8multirange, has the events that the lost worker may have sent. */
+      takeovers: jsonb('takeovers').$type<{ at: string; offsets: string }[]>(),
       createdAt: timestamptz('created_at')
         .notNull()
         .default(sql`clock_timestamp()`),

@@ -10,6 +10,8 @@ import { createDatabaseMetrics, gauge, textOf } from '../host/database-metrics.t
 export interface Metrics {
   /** Counts an attempt and its outcome. */
   onAttempt(report: AttemptReport): void
+  /** @internal Counts a webhook that was taken over from a lost worker. */
+  onTakeover?: (() => void) | undefined
   /**
    * The metrics as Prometheus text, including the delivery backlog and jobs. Four statements for each database. While a
    * database sleeps, there is none, and the last known values are used.
@@ -50,6 +52,12 @@ export function createMetrics({ databases, clock, sending }: MetricsOptions): Me
   // Plain numbers that are only written when they are read, because thousands are counted per second. Without the zeros,
   // Prometheus would see no increase for the first of each.
   const outcomes = { delivered: 0, retry: 0, dead: 0, disable: 0, abandoned: 0 }
+  const takeovers = createValues(
+    'counter',
+    'millrace_takeovers_total',
+    'Webhooks taken over from a worker whose lease had run out.',
+  )
+  let takenOver = 0
   const inFlight = gauge('millrace_sends_in_flight', 'Deliveries in flight.')
   const modes = gauge('millrace_wake_mode', 'How wakes arrive: 1 for the current mode.')
   const measured = createDatabaseMetrics()
@@ -61,7 +69,9 @@ export function createMetrics({ databases, clock, sending }: MetricsOptions): Me
       if (outcome.kind !== 'delivered' || attempt > 1) return
       latencies.count(Math.max(0, clock.date().getTime() - event.publishedAt.getTime()) / 1000)
     },
+    onTakeover: () => void takenOver++,
     async text() {
+      takeovers.set({}, takenOver)
       inFlight.set({}, sending())
       for (const [outcome, count] of Object.entries(outcomes)) attempts.set({ outcome }, count)
       modes.clear()
@@ -75,7 +85,7 @@ export function createMetrics({ databases, clock, sending }: MetricsOptions): Me
           await (name === null ? Promise.all(reads) : Promise.allSettled(reads))
         }),
       )
-      return textOf([attempts, durations, latencies, inFlight, modes, ...measured])
+      return textOf([attempts, durations, latencies, takeovers, inFlight, modes, ...measured])
     },
   }
 }

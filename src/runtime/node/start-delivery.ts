@@ -140,6 +140,7 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
     formatKeys,
     bounds,
     onTime: clock.learn,
+    onTakeover: metrics.onTakeover,
   })
   const waker = createWaker({ ports, polls: settings.poll, modes: notifier, seat: seatOf(notifier, engine) })
   const onClaim = (report: ClaimReport): void => {

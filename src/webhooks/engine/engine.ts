@@ -4,6 +4,7 @@ import { Alarm } from '../../base/ports/alarm.ts'
 import { createPatience, type Patience } from '../../base/ports/deadline.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
+import { warnOfLostLease } from '../sending/lost-lease.ts'
 import { warnOfRetry } from '../../base/ports/warn-of-retry.ts'
 import { warnOfLocalFailure } from '../sending/local-failure.ts'
 import { spendOn, unlimited, type Allowance } from './limits/allowance.ts'
@@ -47,6 +48,8 @@ export interface EngineOptions extends WorkerKeys {
   drain?: DrainTerms
   /** Called after every claim, before anything is sent. */
   onTime?: LearnTime
+  /** Called for each webhook that it takes over, because a lease has run out. */
+  onTakeover?: (() => void) | undefined
 }
 
 /** Webhooks that were leased for an engine, with the events that were read for them. */
@@ -130,6 +133,7 @@ export class Engine {
       write: (outcomes, leaseMs) => this.#askAgain(() => writeOutcomes(db, outcomes, leaseMs)),
       writeBeside: (outcomes, leaseMs) => this.#ask(() => writeOutcomes(db, outcomes, leaseMs)),
       onError: (error) => warnOfRetry(ports, { err: error }, 'Could not write delivery outcomes; retrying'),
+      onLost: (webhookId) => warnOfLostLease(ports, webhookId),
       outwaitsOutages: () => options.drain === undefined && !this.#stopping,
       onCaughtUp: () => this.#laneEnded({ at: 'nothing', retryAt: Infinity }, true),
       settings,
@@ -401,6 +405,10 @@ export class Engine {
     const loaded = due.length === 0 ? [] : await this.#loadDue(due)
     this.#feed.claimed(webhooks)
     for (const webhook of webhooks) {
+      if (webhook.isTakeover === true) {
+        warnOfLostLease(this.#options.ports, webhook.id)
+        this.#options.onTakeover?.()
+      }
       // the database has just moved the lease from the old lane to this one
       this.#lanes.get(webhook.id)?.lose()
       const lane = new Lane(webhook, token, leasedAt, services)

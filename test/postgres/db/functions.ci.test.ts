@@ -293,7 +293,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('drop_replaced', 'q', id, [1])
     // the triggers: a returned message has fired the first, and this fires the second
     await client.query('update millrace.queues set key_rate_limit = 2')
-    called.add('stamp_message').add('apply_rates')
+    called.add('stamp_message').add('keep_pause').add('apply_rates')
     await client.query('update millrace.queues set key_order = false, start_limit = 1, start_period_ms = 1')
     called.add('apply_key_rules')
     await call('room_for_starts', 0, 1, 1, 'now', 1)

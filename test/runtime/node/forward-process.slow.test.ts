@@ -65,6 +65,7 @@ describe('millrace forward, and millrace ring beside it', () => {
     const metrics = await (await fetch(`${url}/metrics`, { headers: { authorization } })).text()
     expect(metrics).toMatch(/millrace_wake_mode\{mode="\w+"\} 1/)
     expect(metrics).toContain('millrace_attempts_total{outcome="delivered"} 1')
+    expect(metrics).toContain('millrace_takeovers_total 0')
     // the connections that fetch keeps open do not hold it up
     const since = Date.now()
     expect(await child.stop()).toBe(0)

@@ -43,6 +43,7 @@ const reasons: Record<string, Reason> = {
     by: set(`saturated = true, due_at = coalesce(due_at, now() + interval '1 hour')`),
     allowsRetries: true,
   },
+  'has an endpoint that asks for a pause': { by: set(`slowed_until = now() + interval '1 minute'`) },
   'has a format of other code': {
     by: `${set(`format = 'legacy'`)}; select millrace.add_to_backlog('{w1}', array[millrace.ensure_stream('orders') || ' legacy'])`,
     lacks: 'format orders legacy',
@@ -144,8 +145,9 @@ describe.each(ways)('$way,', ({ before, scope }) => {
     it('leaves one alone for which it has no room', async () => {
       await prepare('')
       const taken = await claim(undefined, 1)
+      // the trigger keep_pause makes the setup's own updates lock their rows
       const neverLocked = await world.sql(
-        `select from millrace.webhooks where lease_token is null and xmax = '0'`,
+        `select from millrace.webhooks where lease_token is null and xmax in ('0', xmin)`,
       )
       expect([taken, neverLocked, await claim()].map(({ length }) => length)).toEqual([1, 1, 1])
     })

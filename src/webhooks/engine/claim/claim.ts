@@ -142,6 +142,8 @@ export interface ClaimedWebhook {
   failures?: number | undefined
   /** @internal Undefined: its endpoint hasn't asked us to slow down in the last minute. */
   slowed?: Slowed | undefined
+  /** @internal The lease of its last worker had run out. Default: false. */
+  isTakeover?: boolean | undefined
   /** Events up to this offset were published in format 1, and keep the ids they had. Default: 0. */
   format1Through?: number
 }
@@ -293,17 +295,19 @@ interface DescribedWebhook extends Omit<
   | 'unorderedRetries'
   | 'failures'
   | 'slowed'
+  | 'isTakeover'
   | 'format1Through'
 > {
   headers: Record<string, string> | null
   expiresInMs: number | null
-  /** Null: it has no delivery in trouble, and isn't slowed down. */
+  /** Null: it has no delivery in trouble, isn't slowed down, and wasn't taken over. */
   trouble: {
     recorded: number[] | null
     units: string[] | null
     unorderedRetries: number
     failures: number
     slowed: Slowed | null
+    isTakeover: boolean | null
   } | null
 }
 
@@ -327,6 +331,7 @@ function readRow({ expiresInMs, secrets, ...row }: DescribedRow): ClaimedWebhook
     unorderedRetries: 0,
     failures: undefined,
     slowed: undefined,
+    isTakeover: undefined,
     // with the spread first, Node 20 would give each object a shape of its own, which slows down every read of a field
     ...row,
     filterStamp: row.filterStamp ?? undefined,
@@ -387,6 +392,7 @@ export function readWebhooks(json: string): ClaimedWebhook[] {
       unorderedRetries: trouble?.unorderedRetries ?? 0,
       failures: trouble?.failures,
       slowed: trouble?.slowed ?? undefined,
+      isTakeover: trouble?.isTakeover || undefined,
       format1Through: lists.format1Through,
     }
   })

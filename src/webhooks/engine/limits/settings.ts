@@ -41,6 +41,7 @@ export const defaultEngineSettings: EngineSettings = {
   // enough to send 1,000 events a second to a receiver on the same continent (about 30 ms per request)
   maxConcurrency: 32,
   // the most new events that a crash may send again, and the largest load of retries; more than any concurrency needs
+  // lease_webhooks.sql relies on this
   maxWindow: 1024,
   maxWindowBytes: 8 * 1024 * 1024,
   // each event exists three or four times in memory while it is sent, and Node has more memory than that

@@ -32,6 +32,8 @@ export interface FlusherOptions {
   /** The same beside a flush that is under way. It is never repeated. */
   writeBeside: FlusherOptions['write']
   onError(error: unknown): void
+  /** A lease has run out, and the webhook's outcomes can't be saved any more. */
+  onLost(webhookId: string): void
   /** Whether overdue writers wait for a database that is away. A drain, or an engine that stops, has no time for that. */
   outwaitsOutages(): boolean
   /** The database has answered a flush after `holdsClaims` had returned true. */
@@ -146,7 +148,11 @@ export class Flusher {
         flying.get(id)!.writer.notWritten()
         flying.delete(id)
       }
-      for (const { writer } of flying.values()) writer.lose()
+      for (const [id, { writer }] of flying) {
+        // otherwise, a seek or a deletion has ended the lease
+        if (writer.lease.isOverdue) this.#options.onLost(id)
+        writer.lose()
+      }
       return busy.length > 0 ? Math.min(retryMs, next ?? retryMs) : next
     } catch (error) {
       onError(error)

@@ -65,6 +65,7 @@ export async function listAttempts(
             'durationMs', a.duration_ms, 'outcome', a.outcome, 'status', a.status, 'error', a.error,
             'answer', case when a.is_answer_apart then ${kept(db, sql`r.answer`)}::json else to_json(a.answer) end,
             'early', a.early, 'worker', a.worker, 'request', ${kept(db, sql`r.request`)},
+            'afterTakeover', ${isAfterTakeover(db)},
             'atUs', (extract(epoch from a.at) * 1000000::numeric)::bigint) order by ${newestFirst}), '[]')
           from (
             select * from (${logged(db)} union all ${successes(db)}) a
@@ -76,20 +77,37 @@ export async function listAttempts(
   const lines = JSON.parse(row.lines) as Line[]
   const { page, next } = pageOf(lines, limit, ({ atUs, offset, attempt }) => `${atUs}.${offset}.${attempt}`)
   const attempts = page.map((line) => {
-    const { atUs: _, request, early, ...attempt } = line
+    const { atUs: _, request, early, afterTakeover, ...attempt } = line
     return {
       ...attempt,
       ...(early && { early }),
+      ...(afterTakeover && { afterTakeover }),
       ...(request !== null && { request: JSON.parse(request) as SentRequest }),
     }
   })
   return { attempts, next }
 }
 
-type Line = Omit<WebhookAttempt, 'request' | 'early'> & {
+type Line = Omit<WebhookAttempt, 'request' | 'early' | 'afterTakeover'> & {
   atUs: number
   request: string | null
   early: boolean | null
+  afterTakeover: boolean | null
+}
+
+/**
+ * Whether `a` is its event's first attempt since a takeover of webhook `w` that left the event in doubt; null: it isn't. See
+ * drizzle/functions/webhooks/lease_webhooks.sql. Packed successes are searched as text, which is faster than unpacking them again.
+ */
+function isAfterTakeover({ tables }: Db): SQL {
+  return sql`(select true from jsonb_to_recordset(w.takeovers) as t (at timestamptz, offsets int8multirange)
+    where t.at < a.logged_at and t.offsets @> a."offset"
+      and (select true from ${tables.attempts} b
+        where b.webhook_id = w.id and b."offset" = a."offset" and b.at > t.at and b.at < a.logged_at limit 1) is null
+      and (select true from ${tables.successes} s
+        where s.webhook_id = w.id and s.at > t.at and s.at < a.logged_at
+          and strpos(s.entries, concat('[', a."offset", ',')) > 0 limit 1) is null
+    limit 1)`
 }
 
 /** A column of the row `r` in `sent_requests` that the flush of attempt `a` has written. */
