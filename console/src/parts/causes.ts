@@ -62,7 +62,8 @@ export const causes: Record<Failure['cause'], { title: string; advice: string }>
   },
   'server-error': {
     title: 'The endpoint answers with a server error',
-    advice: 'The requests arrive, but handling them fails. Look in the server’s log.',
+    advice:
+      'A 500 means that handling the request failed. A 502, 503, 504 or 52x often comes from a proxy: the server is down, overloaded or too slow, or it dropped the request. Look in the server’s log, and in the proxy’s.',
   },
   other: { title: 'Attempts are failing', advice: 'Fix the error below, then try again.' },
 }

@@ -223,7 +223,7 @@ export const texts: Texts = {
     'server-error': {
       title: 'Der Endpunkt antwortet mit einem Serverfehler',
       advice:
-        'Die Anfragen kommen an, aber die Verarbeitung schlägt fehl. Sehen Sie im Log des Servers nach.',
+        'Bei 500 ist die Verarbeitung der Anfrage fehlgeschlagen. 502, 503, 504 und 52x kommen oft von einem Proxy: Der Server ist ausgefallen, überlastet oder zu langsam, oder er hat die Anfrage abgebrochen. Sehen Sie in den Logs des Servers und des Proxys nach.',
     },
     other: {
       title: 'Die Versuche schlagen fehl',

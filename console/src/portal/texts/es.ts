@@ -219,7 +219,8 @@ export const texts: Texts = {
     },
     'server-error': {
       title: 'El endpoint responde con un error del servidor',
-      advice: 'Las solicitudes llegan, pero fallan al procesarse. Consulta el registro del servidor.',
+      advice:
+        'Un 500 indica un fallo al procesar la solicitud. Un 502, 503, 504 o 52x suele venir de un proxy: el servidor está caído, sobrecargado o tarda demasiado, o ha interrumpido la solicitud. Consulta los registros del servidor y del proxy.',
     },
     other: {
       title: 'Los intentos están fallando',

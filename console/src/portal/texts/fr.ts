@@ -221,8 +221,9 @@ export const texts: Texts = {
         'Lisez sa réponse. Vérifiez son contrôle de la signature, ainsi que les tailles et les types qu’il accepte.',
     },
     'server-error': {
-      title: 'Le serveur répond par une erreur interne',
-      advice: 'Les requêtes arrivent, mais leur traitement échoue. Consultez le journal du serveur.',
+      title: 'La réponse est une erreur de serveur',
+      advice:
+        'Un code 500 signifie que le traitement de la requête a échoué. Un code 502, 503, 504 ou 52x vient souvent d’un proxy. Le serveur est alors arrêté, surchargé ou trop lent, ou il a interrompu la requête. Consultez les journaux du serveur et du proxy.',
     },
     other: { title: 'Les tentatives échouent', advice: 'Corrigez l’erreur ci-dessous, puis réessayez.' },
   },
