@@ -3,10 +3,11 @@
 --
 -- A webhook that still has a token is taken over from a lost worker, which may have sent events without saving that. Their offsets
 -- go into `takeovers`, so that the log can explain a repeat (W1). They may be too many, but must not be too few.
+--
+-- It relies on its callers' planner settings, because setting them again would cost every event.
 CREATE OR REPLACE FUNCTION "millrace"."lease_webhooks"(p_rows tid[], p_token uuid, p_until timestamptz)
 RETURNS void
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-PLANNER (index_scans) SET enable_indexscan = off SET plan_cache_mode = force_generic_plan AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET enable_indexscan = off AS $$
 DECLARE
   v_leased integer;
 BEGIN
