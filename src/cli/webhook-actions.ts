@@ -311,8 +311,24 @@ async function attempts(call: Call<AttemptFlags>, id: string): Promise<void> {
     items: (page) => page.attempts,
     limit,
     head: ['at', 'offset', 'attempt', 'outcome', 'status', 'ms', 'worker', 'error or response'],
-    row: ({ at, offset, attempt, outcome, status, durationMs, error, answer, worker, early }) => [
-      ...[at, offset, early === true ? 'early' : attempt].map(cell),
+    row: ({
+      at,
+      offset,
+      attempt,
+      outcome,
+      status,
+      durationMs,
+      error,
+      answer,
+      worker,
+      early,
+      afterTakeover,
+    }) => [
+      ...[
+        at,
+        offset,
+        `${early === true ? 'early' : attempt}${afterTakeover === true ? ' (after takeover)' : ''}`,
+      ].map(cell),
       paint[outcome](outcome),
       ...[status, durationMs, worker, error ?? shortError(answer || null)].map(cell),
     ],

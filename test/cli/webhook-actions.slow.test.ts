@@ -131,6 +131,15 @@ describe('millrace webhooks', () => {
     expect(listed.out + attempts.out).not.toContain('\u001b[2J')
   })
 
+  it('W1: says that an attempt came after a takeover', async () => {
+    const { id, offset } = await withDeadLetter('taken')
+    const takeovers = JSON.stringify([{ at: new Date(0), offsets: `{[${offset},${offset}]}` }])
+    await server.db.drizzle.execute(
+      sql`update millrace.webhooks set takeovers = ${takeovers}::text::jsonb where id = ${id}`,
+    )
+    expect((await webhooks('attempts', id)).out).toMatch(/ 1 \(after takeover\) +dead /)
+  })
+
   it('prints the request of an attempt if it is kept, safe for a terminal', async () => {
     const { id, offset } = await withDeadLetter('printed')
     expect((await webhooks('attempts', id, '--requests')).out).toMatch(/\n\(no request is kept\)\n$/)

@@ -29,6 +29,12 @@ export function AttemptDetails({ attempt, isOpen = true }: { attempt: Attempt; i
           {worker && `, by ${worker}`}
         </span>
       </p>
+      {attempt.afterTakeover && (
+        <p>
+          After a takeover: a worker was lost, and may have sent this event before without logging it. The
+          endpoint may have received it twice.
+        </p>
+      )}
       {error !== null && (status === null || error.startsWith(`answered ${status}; `)) && (
         <p>{sentence(error)}</p>
       )}

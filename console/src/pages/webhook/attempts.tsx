@@ -104,7 +104,10 @@ function List({ id, attempts }: { id: string; attempts: Attempt[] }) {
                 </td>
                 <td className={`${table.number} ${table.wide}`}>{span(durationMs)}</td>
                 <td className={`${table.number} ${table.wide}`}>{offset}</td>
-                <td className={`${table.number} ${table.wide}`}>{attempt.early ? 'early' : number}</td>
+                <td className={`${table.number} ${table.wide}`}>
+                  {attempt.early ? 'early' : number}
+                  {attempt.afterTakeover && ', after a takeover'}
+                </td>
               </tr>
             )
           })}

@@ -99,6 +99,7 @@ export function DeliveryDetails(props: {
           {data.log.map((attempt, index) => (
             <li key={attempt.id}>
               <AttemptLine attempt={attempt} />
+              {attempt.afterTakeover && <p className={list.quiet}>{t.afterTakeover}</p>}
               {locationIn(attempt.error) && <code>{locationIn(attempt.error)}</code>}
               {attempt.answer && <pre tabIndex={0}>{attempt.answer}</pre>}
               {attempt.answer === '' && attempt.outcome === 'delivered' && (

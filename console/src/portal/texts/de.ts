@@ -292,6 +292,8 @@ export const texts: Texts = {
   attempts: 'Versuche',
   attempt: (number) => `Versuch ${number}`,
   earlyTry: (number) => `Zusätzlicher Versuch vor Versuch ${number}`,
+  afterTakeover:
+    'Der Absender wurde vor diesem Versuch unterbrochen. Ihr Endpunkt hat dieses Ereignis daher möglicherweise zweimal erhalten.',
   nextAttempt: 'Nächster Versuch',
   noAttempts: 'Zu diesem Ereignis ist kein Versuch gespeichert.',
   logAnswers: 'Erfolgreiche Antworten protokollieren',

@@ -188,6 +188,8 @@ export const en = {
   attempts: 'Attempts',
   attempt: (number: number) => `Attempt ${number}`,
   earlyTry: (number: number) => `Early try before attempt ${number}`,
+  afterTakeover:
+    'The sender was interrupted before this attempt, so your endpoint may have received this event twice.',
   nextAttempt: 'Next attempt',
   noAttempts: 'The log has no attempts for this event.',
   logAnswers: 'Log successful responses',

@@ -288,6 +288,8 @@ export const texts: Texts = {
   attempts: 'Intentos',
   attempt: (number) => `Intento ${number}`,
   earlyTry: (number) => `Envío anticipado antes del intento ${number}`,
+  afterTakeover:
+    'El remitente sufrió una interrupción antes de este intento, así que tu endpoint puede haber recibido este evento dos veces.',
   nextAttempt: 'Próximo intento',
   noAttempts: 'No hay intentos registrados de este evento.',
   logAnswers: 'Registrar las respuestas correctas',

@@ -289,6 +289,8 @@ export const texts: Texts = {
   attempts: 'Tentatives',
   attempt: (number) => `Tentative ${number}`,
   earlyTry: (number) => `Essai anticipé avant la tentative ${number}`,
+  afterTakeover:
+    'L’expéditeur a été interrompu avant cette tentative. Votre serveur a donc pu recevoir cet événement deux fois.',
   nextAttempt: 'Prochaine tentative',
   noAttempts: 'Aucune tentative n’est enregistrée pour cet événement.',
   logAnswers: 'Conserver les réponses en cas de succès',
