@@ -23,6 +23,7 @@ import { getTenant } from '../../../src/admin/tenants/read-tenants.ts'
 import { readOverview } from '../../../src/server/http/handlers/read-overview.ts'
 import { claimWebhooks } from '../../../src/webhooks/engine/claim/claim.ts'
 import { listWebhooks } from '../../../src/webhooks/registry/list-webhooks.ts'
+import { listAttempts } from '../../../src/webhooks/registry/log/list-attempts.ts'
 import { run } from '../../cli/support/run.ts'
 import { drainOnce } from '../../postgres/environment/support/original.ts'
 import { extent } from '../../support/extent.ts'
@@ -266,6 +267,21 @@ it.for([
     expect(await appendEach(web.db, 'orders', [shared], null)).toMatchObject([{ replayed: false }])
   },
 )
+
+it('W1: lets a role with only some columns of the webhooks go on listing attempts', async () => {
+  const { db, addRole } = await createPlace()
+  await restore(db, 10)
+  const support = await addRole('support')
+  await runScript(
+    db,
+    `grant usage on schema "millrace" to ${support.name};
+    grant select on "millrace".attempts, "millrace".successes, "millrace".sent_requests to ${support.name};
+    grant select (id) on "millrace".webhooks to ${support.name}`,
+  )
+  await migrate(db, { files })
+  const [id] = await select(db, 'select webhook_id from millrace.attempts limit 1')
+  expect((await listAttempts(support.db, String(id))).attempts).not.toEqual([])
+})
 
 it('lets roles with hand-picked grants go on migrating, adopting and failing runs', async () => {
   const { db, addRole } = await createPlace()

@@ -103,7 +103,8 @@ export function extendGrants(
     ...(routines.includes('keep_requests_2') ? grantsFor(needsOfAnswers, grants, schema) : []),
     ...(routines.includes('unrouted_streams') ? grantsFor(needsOfClaims, grants, schema) : []),
     ...(routines.includes('webhooks_behind') ? grantsFor(needsOfMonitoring, grants, schema) : []),
-    ...(routines.includes('advance_start') ? [grantOfStart(schema)] : []),
+    ...(routines.includes('advance_start') ? [grantOfColumn(schema, 'streams', 'starts_after')] : []),
+    ...(routines.includes('keep_pause') ? [grantOfColumn(schema, 'webhooks', 'takeovers')] : []),
     ...(routines.includes('plan_tries') ? grantsFor(needsOfRecovery, grants, schema) : []),
     ...(routines.includes('relay_wakes') ? grantsFor(needsOfRelay, grants, schema) : []),
     ...(routines.includes('audit_webhooks') ? grantsFor(needsOfAudit, grants, schema) : []),
@@ -129,14 +130,14 @@ function grantsForReaders(grants: readonly HeldGrant[], schema: string): string[
   )
 }
 
-/** Reads of events now use `streams.starts_after`, which a role with only some columns of that table would lack. */
-function grantOfStart(schema: string): string {
-  const streams = `"${schema}"."streams"`
+/** Reads now use a new column, which a role with only some columns of that table would lack. */
+function grantOfColumn(schema: string, name: string, column: string): string {
+  const table = `"${schema}"."${name}"`
   return `EXECUTE (
-    SELECT coalesce(${quotedText(`GRANT SELECT (starts_after) ON ${streams} TO `)}::text || pg_catalog.string_agg(
+    SELECT coalesce(${quotedText(`GRANT SELECT (${column}) ON ${table} TO `)}::text || pg_catalog.string_agg(
         CASE WHEN g.grantee = 0::oid THEN 'PUBLIC' ELSE g.grantee::regrole::text END, ', '::text), '')
       FROM pg_catalog.pg_attribute a CROSS JOIN LATERAL pg_catalog.aclexplode(a.attacl) g
-      WHERE a.attrelid = ${quotedText(streams)}::regclass::oid AND a.attname = 'id'::name AND g.privilege_type = 'SELECT'::text)`
+      WHERE a.attrelid = ${quotedText(table)}::regclass::oid AND a.attname = 'id'::name AND g.privilege_type = 'SELECT'::text)`
 }
 
 /** For each privilege on an object, what its holders now need too: privileges, and their table or function. */
