@@ -282,7 +282,7 @@ const config = {
         'src/cli/**',
         'src/runtime/node/**',
         'workers/**',
-        'test/*/*/run.ts',
+        'test/**/run.ts',
         'bench/**',
         'examples/**',
         'test/upgrade/old-programs/hosts/**',
