@@ -194,6 +194,12 @@ export const goals: readonly Goal[] = [
   figure('P117', 'down for 10 s, with no later event: what order adds', 'delays-no-later-event', 'added', 2),
   figure('P118', 'a burst of 200 to an endpoint that takes 10 a second', 'delays-burst', 'last', 30),
   figure('P118', 'as above, refused requests', 'delays-burst', 'refusals', 60),
+  ...Object.entries({
+    random: '429 for 2% at random: events that are still missing 7 s after the traffic',
+    account: 'the same, if one account of ten is refused',
+    key: 'the same, if one key of ten is refused with `Retry-After: 60`',
+    concurrent: 'the same, with 429 above ten requests at once',
+  }).map(([id, what]) => figure('P118', what, `delays-refuses-${id}`, 'missing', 0)),
   figure('P119', 'one request hangs: another key', 'delays-hang', 'other', 2),
   ...['killed', 'frozen', 'cut off'].flatMap((loss) => [
     figure('P120', `a forwarder is ${loss}`, `delays-${loss.replace(' ', '-')}`, 'worst', 6),

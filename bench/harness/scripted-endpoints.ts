@@ -3,8 +3,13 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { text } from 'node:stream/consumers'
 
-/** Decides how a customer answers the request that has just come. A 429 has `Retry-After: 1`. */
-export type Answer = () => number | 'never'
+/**
+ * Decides how a customer answers the request that has just come, for the event with the number `n` in its data. A plain 429 has
+ * `Retry-After: 1`, and any plain status takes 50 to 200 ms.
+ */
+export type Answer = (
+  n: number,
+) => number | 'never' | { status: number; retryAfter?: number; afterMs: number }
 
 /** Customers' endpoints on one origin without TLS, which answer in 50 to 200 ms. */
 export interface ScriptedEndpoints {
@@ -25,15 +30,17 @@ export async function startScriptedEndpoints(): Promise<ScriptedEndpoints> {
     // a killed forwarder may leave half a request
     const body = await text(request).catch(() => null)
     if (body === null) return
-    const status = answers.get(request.url!)!()
-    if (status === 'never') return
+    const { n } = (JSON.parse(body) as { data: { n: number } }).data
+    const answer = answers.get(request.url!)!(n)
+    if (answer === 'never') return
+    const usual = { retryAfter: answer === 429 ? 1 : undefined, afterMs: 50 + Math.random() * 150 }
+    const { status, retryAfter, afterMs } = typeof answer === 'number' ? { status: answer, ...usual } : answer
     if (status === 200) {
-      const { n } = (JSON.parse(body) as { data: { n: number } }).data
       accepted++
       if (!arrivals.has(n)) arrivals.set(n, performance.now())
     }
-    if (status === 429) response.setHeader('retry-after', '1')
-    setTimeout(() => response.writeHead(status).end(), 50 + Math.random() * 150)
+    if (retryAfter !== undefined) response.setHeader('retry-after', retryAfter)
+    setTimeout(() => response.writeHead(status).end(), afterMs)
   })
   await once(server.listen(0, '127.0.0.1'), 'listening')
   return {

@@ -2,7 +2,7 @@
 //
 // Each case has its own database, API and forwarders. 50 customers with four keys each get 10 events a second, and all endpoints answer
 // in 50 to 200 ms. Seconds count from the end of the trouble, or from just before the publish if that is later. The cases with a lost
-// forwarder run at the same time, and so do all the others, once their processes have started. `--before` measures that checkout in the
+// forwarder run at the same time. So do those with refusals, and all the others, once their processes have started. `--before` measures that checkout in the
 // same way, on its own tables.
 //
 // Time is real, with two exceptions. An event that hasn't arrived after a while counts with the time of its key's planned retry, or
@@ -12,6 +12,8 @@
 // - An endpoint that is down answers 503. Three keys get an event at the start, and a second one later. The next event is for one of
 //   these keys, 2 s after the outage. The backlog has started when the first events of all three keys have arrived.
 // - The endpoint of the burst refuses a request with 429 and `Retry-After: 1` if it has accepted ten in the last second.
+// - The endpoints that refuse some requests get steady traffic for one or two minutes (harness/refusing-endpoints.ts). The figure counts
+//   the events that they would take, and that haven't arrived 7 s later.
 // - Of two forwarders, the one is lost that delivers to a further customer with 10 events a second. A proxy cuts it off by dropping
 //   all bytes. The figure is the worst delay of any event.
 // - Postgres is away when proxies reset all connections of the forwarders, also new ones. Nobody publishes meanwhile. It begins while a
@@ -22,6 +24,7 @@ import type { Lab } from '../harness/lab.ts'
 import { isAmong } from '../harness/options.ts'
 import { passMinutes } from '../harness/pass-minutes.ts'
 import type { Forwarder, Forwarders } from '../harness/proxied-forwarders.ts'
+import { playRefusing, refusingEndpoints } from '../harness/refusing-endpoints.ts'
 import { openScene, type Scene } from '../harness/scene.ts'
 import { holdsWithin, prepareCheckouts } from '../harness/service.ts'
 
@@ -170,6 +173,13 @@ const ofEndpoints: Trouble[] = [
   { id: 'delays-hang', title: 'one request hangs: another key', units: { other: 's' }, play: hang },
 ]
 
+const ofRefusals: Trouble[] = Object.entries(refusingEndpoints).map(([id, endpoint]) => ({
+  id: `delays-refuses-${id}`,
+  title: `an endpoint ${endpoint.title}`,
+  units: { missing: 'missing' },
+  play: (scene) => playRefusing(scene, endpoint),
+}))
+
 const ofForwarders: Trouble[] = Object.entries(losses).flatMap(([loss, lose]) =>
   [false, true].map((hasPooler): Trouble => ({
     id: `delays-${loss.replace(' ', '-')}${hasPooler ? '-pooler' : ''}`,
@@ -224,6 +234,9 @@ export const delays: Part = {
         })),
       }))
     }
-    return { cases: [[...ofEndpoints, ...ofPostgres], ofForwarders].flatMap(casesOf), close: async () => {} }
+    return {
+      cases: [[...ofEndpoints, ...ofPostgres], ofRefusals, ofForwarders].flatMap(casesOf),
+      close: async () => {},
+    }
   },
 }
