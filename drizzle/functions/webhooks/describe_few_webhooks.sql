@@ -1,5 +1,5 @@
 -- Like describe_webhooks, but returns a JSON list of objects. That needs no aggregates, which cost most for a few webhooks.
--- Returns null if one of them is an agent's, logs answers, is slowed down, was just taken over, or has deliveries in trouble.
+-- Returns null if one of them is an agent's, logs answers, is slowed down, has begun to fail, was just taken over, or has deliveries in trouble.
 --
 -- It relies on its callers' planner settings, because setting them again would cost every event.
 CREATE OR REPLACE FUNCTION "millrace"."describe_few_webhooks"(p_ids text[], p_offsets bigint[], p_heads bigint[])
@@ -29,7 +29,7 @@ BEGIN
               FROM "millrace"."webhook_secrets" k WHERE k.webhook_id = w.id AND (k.expires_at IS NULL OR k.expires_at > now())
               ORDER BY k.expires_at DESC NULLS FIRST, k.created_at DESC) AS secrets
         FROM "millrace"."webhooks" w
-        WHERE w.id = p_ids[n] AND w.format <> 'mcp' AND NOT w.log_answers AND (w.slowed_until > now() - interval '1 minute') IS NOT TRUE
+        WHERE w.id = p_ids[n] AND w.format <> 'mcp' AND NOT w.log_answers AND (greatest(w.slowed_until, w.failing_since) > now() - interval '2 minutes') IS NOT TRUE
           AND w.takeover_version IS DISTINCT FROM w.lease_version AND coalesce(
           (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" > w."offset" ORDER BY d."offset" LIMIT 1),
           (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)

@@ -46,7 +46,8 @@ BEGIN
               ORDER BY c.position, k.expires_at DESC NULLS FIRST, k.created_at DESC
           ) k)),
       -- old dead letters are nothing that a worker has to know
-      bool_or(t.format = 'mcp' OR t.log_answers OR t.slowed_until > now() - interval '1 minute' OR t.takeover_version = t.lease_version OR coalesce(
+      bool_or(t.format = 'mcp' OR t.log_answers OR greatest(t.slowed_until, t.failing_since) > now() - interval '2 minutes'
+        OR t.takeover_version = t.lease_version OR coalesce(
         (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d."offset" > t."offset" ORDER BY d."offset" LIMIT 1),
         (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)
       ) IS NOT NULL)
@@ -61,12 +62,22 @@ BEGIN
             SELECT left("millrace"."tenant_secret"(i.id, w.tenant), 24) FROM "millrace"."installation" i) END) END),
         array_agg(CASE WHEN (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id LIMIT 1) IS NOT NULL
             OR w.takeover_version = w.lease_version
-            OR w.slowed_until > now() - interval '1 minute'
+            OR w.slowed_until > now() - interval '2 minutes'
           THEN json_build_object(
             'isTakeover', w.takeover_version = w.lease_version,
             'failures', CASE WHEN w.failing_since IS NULL THEN 0 WHEN w.is_in_outage THEN 2 ELSE 1 END,
-            'slowed', CASE WHEN w.slowed_until > now() - interval '1 minute' THEN json_build_object(
-              'pauseMs', ceil(extract(epoch FROM w.slowed_until - now()) * 1000), 'rate', w.slowed_rate) END,
+            'slowed', CASE WHEN p.rate IS NOT NULL OR w.slowed_until > now() OR w.failing_since IS NOT NULL THEN json_build_object(
+              'pauseMs', ceil(1000 * extract(epoch FROM CASE WHEN w.slowed_until > now() THEN w.slowed_until - now()
+                WHEN p.rate IS NULL THEN interval '-1 minute'
+                WHEN p.is_for_backlog THEN least(w.backlog_resumes_at - now(), interval '0') ELSE w.slowed_until - now() END)),
+              'rate', p.rate, 'isForBacklog', p.rate IS NOT NULL AND p.is_for_backlog,
+              'futileRounds', CASE WHEN p.rate IS NULL THEN 0 ELSE coalesce(w.futile_rounds, 0) END,
+              'failing', CASE WHEN w.failing_since IS NOT NULL THEN json_build_object(
+                'ms', ceil(extract(epoch FROM now() - w.failing_since) * 1000),
+                'refused', (SELECT count(*) FROM (
+                  SELECT d.first_failed_at, d.last_status FROM "millrace"."deliveries" d
+                    WHERE d.webhook_id = w.id ORDER BY d."offset" DESC LIMIT 32) d
+                  WHERE d.first_failed_at >= w.failing_since AND d.last_status IN (429, 503))) END) END,
             'units', (SELECT json_agg(DISTINCT d.unit) FROM "millrace"."deliveries" d
               WHERE d.webhook_id = w.id AND d.state <> 'dead' AND d.unit IS NOT NULL),
             'recorded', (SELECT json_agg(d."offset") FROM "millrace"."deliveries" d
@@ -77,7 +88,11 @@ BEGIN
         '"logAnswers" : ' || (json_object_agg(w.id, true) FILTER (WHERE w.log_answers))::text || ', '
       INTO v_agents, v_troubles, v_logging
       FROM unnest(p_ids) AS c (id)
-      LEFT JOIN LATERAL (SELECT * FROM "millrace"."webhooks" w WHERE w.id = c.id OFFSET 0) w ON true;
+      LEFT JOIN LATERAL (SELECT * FROM "millrace"."webhooks" w WHERE w.id = c.id OFFSET 0) w ON true
+      -- New events soon outgrow a rate. Retries may wait a minute for their `Retry-After`, and still need it then.
+      CROSS JOIN LATERAL (
+        SELECT CASE WHEN w.slowed_until > now() - interval '2 minutes' THEN w.slowed_rate END AS rate,
+          w.is_slowed_for_backlog IS TRUE OR w.slowed_until < now() - interval '30 seconds' AS is_for_backlog) p;
   END IF;
   RETURN format('{"agent" : %s, "trouble" : %s, %s', to_json(v_agents), to_json(v_troubles), v_logging) || substr(v_usual, 2);
 END

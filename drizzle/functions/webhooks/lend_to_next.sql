@@ -1,4 +1,4 @@
--- Like lend_try, for the one retry of a webhook that is due next and takes such tries. It leaves out those that are due after
+-- Like lend_try, for one of the retries of a webhook that are due next: the first that can take such a try. It leaves out those that are due after
 -- p_before. Returns whether there is one.
 --
 -- It relies on its callers' planner settings.
@@ -8,8 +8,9 @@ DECLARE
   v_head record;
 BEGIN
   -- a try of any of them counts, or one event would lend its try to each
-  SELECT (array_agg(d."offset"))[1] AS "offset", max(d.lent_through) AS lent_through INTO v_head FROM (
-      SELECT d."offset", d.lent_through FROM "millrace"."deliveries" d
+  SELECT (array_agg(d."offset" ORDER BY greatest(d.lent_from, now()), d.due_at))[1] AS "offset", max(d.lent_through) AS lent_through
+    INTO v_head FROM (
+      SELECT d."offset", d.lent_through, d.lent_from, d.due_at FROM "millrace"."deliveries" d
         WHERE d.webhook_id = p_id AND d.state = 'retrying' AND d.due_at < p_before ORDER BY d.due_at LIMIT 100) d
     WHERE d.lent_through IS NOT NULL;
   IF v_head."offset" IS NOT NULL AND p_since IS NOT NULL THEN

@@ -21,7 +21,12 @@ BEGIN
     v_at := v_at + interval '1 second' * (
       v_request_seconds + v_delays[least(attempt, cardinality(v_delays))] * (1 + v_chance * v_webhook.jitter_percent / 100));
   END LOOP;
-  UPDATE "millrace"."deliveries" d SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(v_at, d.early_from)
-    WHERE d.webhook_id = p_id AND d."offset" = p_offset AND v_at > p_lent_through AND d.due_at > greatest(v_at, d.early_from);
+  IF v_at <= p_lent_through THEN
+    RETURN;
+  END IF;
+  -- the last of these tries may have gone to another retry
+  v_at := greatest(v_at, p_lent_through + interval '1 second');
+  UPDATE "millrace"."deliveries" d SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(v_at, d.early_from, d.lent_from)
+    WHERE d.webhook_id = p_id AND d."offset" = p_offset AND d.due_at > greatest(v_at, d.early_from, d.lent_from);
 END
 $$;

@@ -1,4 +1,4 @@
--- The step of flush_outcomes that moves the next tries of webhooks in trouble: later if the endpoint has asked us to slow down (W19),
+-- The step of flush_outcomes that moves the next tries of webhooks in trouble: later if the worker has slowed down (W19),
 -- and earlier after a recovery or for events that wait (W18). p_held_ids are locked, and their deliveries are written. The other
 -- arguments are those of flush_outcomes.
 --
@@ -10,38 +10,74 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
 DECLARE
   v_saturated CONSTANT integer := 4;
+  v_succeeded CONSTANT integer := 8;
+  v_failed CONSTANT integer := 16;
   v_recovered CONSTANT integer := 256;
+  -- so that a recovery doesn't use up the early tries of an event that always fails
+  v_most_in_crowds CONSTANT integer := 6;
   v_now CONSTANT timestamptz := clock_timestamp();
   -- import_tenant postpones deliveries beyond this, while another database may still send them
   v_postponed CONSTANT timestamptz := v_now + interval '1200 hours';
+  v_lately CONSTANT timestamptz := v_now - interval '5 seconds';
+  -- the webhooks of which a request has failed in this flush, and those of which a retry has succeeded
+  v_with_failures text[];
+  v_with_retried text[];
+  v_was_crowded boolean;
   v_step record;
   v_unit text;
   v_head record;
 BEGIN
   FOR v_step IN
-    SELECT a.id, max(a."pauseMs") AS pause_ms, min(a.rate) AS rate
-      FROM json_to_recordset(p_log) AS a (id text, "pauseMs" integer, rate real)
-      WHERE a."pauseMs" IS NOT NULL AND a.id = ANY (p_held_ids) GROUP BY a.id
+    SELECT DISTINCT ON (a.id) a.*, max(a."pauseMs") OVER (PARTITION BY a.id) AS pause_ms
+      FROM ROWS FROM (json_to_recordset(p_log) AS (id text, "pauseMs" integer, rate real, "isForBacklog" boolean, "futileRounds" integer))
+        WITH ORDINALITY AS a (id, "pauseMs", rate, is_for_backlog, futile_rounds, place)
+      WHERE a."pauseMs" IS NOT NULL AND a.id = ANY (p_held_ids) ORDER BY a.id, a.place DESC
   LOOP
     UPDATE "millrace"."webhooks" w
-      SET slowed_until = greatest(w.slowed_until, v_now + v_step.pause_ms * interval '1 millisecond'), slowed_rate = v_step.rate
+      SET slowed_until = greatest(w.slowed_until, v_now + v_step.pause_ms * interval '1 millisecond'), slowed_rate = v_step.rate,
+        is_slowed_for_backlog = v_step.is_for_backlog, futile_rounds = v_step.futile_rounds,
+        backlog_resumes_at = v_now + interval '1 millisecond' * (
+          SELECT least(coalesce(max(r."earlyInMs"), 0), 60000) FROM json_to_recordset(p_rows) AS r (id text, "earlyInMs" integer) WHERE r.id = w.id)
       WHERE w.id = v_step.id;
   END LOOP;
 
+  SELECT array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'retry'), array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'delivered')
+    INTO v_with_failures, v_with_retried FROM json_to_recordset(p_log) AS a (id text, outcome text);
   FOR v_step IN
     SELECT l.id, l.flags FROM unnest(p_ids, p_flags) AS l (id, flags)
-      WHERE l.flags & (v_saturated | v_recovered) <> 0 AND l.id = ANY (p_held_ids)
+      WHERE l.flags & (v_saturated | v_succeeded | v_recovered) <> 0 AND l.id = ANY (p_held_ids)
   LOOP
-    IF v_step.flags & v_recovered <> 0 THEN
+    -- The endpoint works, so a 502 or 503 may be the event's own fault: its lending ends. Tries before `lent_from` weren't lent.
+    IF v_step.flags & (v_succeeded | v_failed) = v_succeeded AND (v_step.id = ANY (v_with_failures)
+        OR (SELECT w.failing_since FROM "millrace"."webhooks" w WHERE w.id = v_step.id) IS NOT NULL) THEN
+      UPDATE "millrace"."deliveries" d
+        SET lent_through = NULL, lent_from = NULL,
+          due_at = CASE WHEN d.is_brought_forward OR d.due_at < d.lent_from THEN d.due_at ELSE coalesce(d.planned_at, d.due_at) END,
+          planned_at = CASE WHEN d.is_brought_forward OR d.due_at < d.lent_from THEN d.planned_at END
+        WHERE d.ctid = ANY (ARRAY(
+          SELECT r.row FROM (
+            SELECT r.ctid AS row, r.lent_from FROM "millrace"."deliveries" r
+              WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
+              ORDER BY r.due_at LIMIT 5000) r
+            WHERE r.lent_from IS NOT NULL));
+    END IF;
+    -- A retry has succeeded while several early tries failed, so those may only have been too many at once.
+    v_was_crowded := v_step.id = ANY (v_with_retried) AND (
+      SELECT count(*) > 2 FROM (
+        SELECT a.early, a.at FROM "millrace"."attempts" a WHERE a.webhook_id BETWEEN v_step.id AND v_step.id
+          ORDER BY a.webhook_id DESC, a.id DESC LIMIT 64) a
+        WHERE a.early AND a.at > v_lately);
+    IF v_step.flags & v_recovered <> 0 OR v_was_crowded THEN
       -- the limit keeps a flush short during a redrive
       UPDATE "millrace"."deliveries" d
         SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(d.early_from, v_now), is_brought_forward = true
         WHERE d.ctid = ANY (ARRAY(
           SELECT r.row FROM (
-            SELECT r.ctid AS row, r.due_at, r.early_from, r.is_brought_forward FROM "millrace"."deliveries" r
+            SELECT r.ctid AS row, r.due_at, r.early_from, r.is_brought_forward, r.early_tries FROM "millrace"."deliveries" r
               WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
               ORDER BY r.due_at LIMIT 5000) r
-            WHERE r.early_from < r.due_at AND r.is_brought_forward IS NULL));
+            WHERE r.early_from < r.due_at AND CASE WHEN r.is_brought_forward IS NULL THEN v_step.flags & v_recovered <> 0
+              ELSE v_was_crowded AND r.early_from > v_lately AND r.early_tries < v_most_in_crowds END));
     END IF;
     IF v_step.flags & v_saturated <> 0 THEN
       PERFORM "millrace"."lend_from_stream"(v_step.id, v_postponed);

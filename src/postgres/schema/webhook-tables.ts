@@ -85,7 +85,7 @@ export function webhookTables(schema: PgSchema) {
       failingSince: timestamptz('failing_since'),
       /** Five days after the failure from which `disable_after_ms` counts; null: the next failure sets it. */
       disableAfter: timestamptz('disable_after'),
-      /** While it is failing: two attempts in a row have failed, or the endpoint has answered 429. */
+      /** While it is failing: two attempts in a row have failed. */
       isInOutage: boolean('is_in_outage'),
       /** A `webhook.failing` was published, and it hasn't recovered since; otherwise null. False: it was disabled since. */
       isReported: boolean('is_reported'),
@@ -95,6 +95,14 @@ export function webhookTables(schema: PgSchema) {
       slowedUntil: timestamptz('slowed_until'),
       /** The requests per second that it goes on with then; null: no limit. */
       slowedRate: real('slowed_rate'),
+      /** That rate only holds retries and the events behind them; null: it holds all. */
+      isSlowedForBacklog: boolean('is_slowed_for_backlog'),
+      /** When the last refused events may be sent again. A backlog's rate grows from then on. */
+      backlogResumesAt: timestamptz('backlog_resumes_at'),
+      /** How many times in a row a lower rate hasn't helped. */
+      futileRounds: integer('futile_rounds'),
+      /** When the endpoint last took an event that it had refused with a 429 or 503; null: it never has. */
+      tookRefusedAt: timestamptz('took_refused_at'),
       /** While it is saturated: events up to here have lent their first try to a retry; null: no retry takes such tries. */
       seenThrough: bigint('seen_through', { mode: 'number' }),
       /** When the newest of those events that it selects was published. */
@@ -244,10 +252,16 @@ export function webhookTables(schema: PgSchema) {
       plannedAt: timestamptz('planned_at'),
       /** No early try comes before this; null: none comes at all. */
       earlyFrom: timestamptz('early_from'),
-      /** The tries that waiting events lend up to this time are used; null: its last request may have reached the customer's code. */
+      /** The tries that waiting events lend up to this time are used; null: it takes no such tries. */
       lentThrough: timestamptz('lent_through'),
       /** A recovery has brought its next attempt forward already; null: none has. */
       isBroughtForward: boolean('is_brought_forward'),
+      /** When its first attempt failed; null: an earlier release has written the row. */
+      firstFailedAt: timestamptz('first_failed_at'),
+      /** How many early tries have failed that may have reached the customer's code; null: none. */
+      earlyTries: integer('early_tries'),
+      /** After a 502 or 503: no waiting event lends it a try before this, and a success of another event ends the lending. */
+      lentFrom: timestamptz('lent_from'),
     },
     (t) => [
       primaryKey({ columns: [t.webhookId, t.offset] }),

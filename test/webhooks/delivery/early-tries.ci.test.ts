@@ -80,7 +80,7 @@ describe.for(drivenWays)('early tries with %s', ([, way, tenant]) => {
   })
 
   it.for(['key', 'stream'])('W18: in %s order, a key is tried once a second at most', async (ordering) => {
-    const { platform, endpoints, publish } = await afterTwoAttempts({ ordering })
+    const { platform, endpoints, publish } = await afterTwoAttempts({ ordering }, { status: 521 })
     for (let n = 0; n < 30; n++) {
       await publish('a')
       await platform.advance(200)
@@ -133,6 +133,14 @@ describe.for(drivenWays)('early tries with %s', ([, way, tenant]) => {
       expect((await within(10 * minute)).length).toBeLessThanOrEqual(4)
     },
   )
+
+  it('W18: the last early try that an event may have keeps its `Retry-After`', async () => {
+    const { platform, endpoints, publish, within } = await afterTwoAttempts()
+    await platform.sql('update millrace.deliveries set early_tries = 29')
+    endpoints.answer = () => ({ status: 503, headers: { 'retry-after': '3600' } })
+    await publish('a')
+    expect(await within(59 * minute)).toEqual([0])
+  })
 
   it('W18: a schedule of its own ends the early tries', async () => {
     const { webhooks, id, publish, within } = await afterTwoAttempts()

@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { checkOut } from '../../upgrade/old-databases/support/releases.ts'
+import { beginPause } from './support/begin-pause.ts'
 
 const second = 1_000
 const minute = 60 * second
@@ -91,15 +92,13 @@ describe('a forwarder of 0.6.0', () => {
     const { platform, deployEarlier } = await startBoth({})
     const { endpoints, quietStore } = platform
     const publish = (data) => quietStore.stream('orders').publish({ type: 'made', data })
-    endpoints.answer = () =>
-      endpoints.arrivals.length === 0 ? { status: 429, headers: { 'retry-after': '30' } } : {}
-    await publish(0)
-    await platform.advance(5 * second)
+    await beginPause(platform, undefined)
+    const { length } = endpoints.arrivals
     deployEarlier()
     await publish(1)
-    await platform.advance(24 * second)
-    expect(endpoints.arrivals).toHaveLength(1)
-    await platform.advance(3 * second)
-    expect(endpoints.arrivals).toHaveLength(3)
+    await platform.advance(38 * second)
+    expect(endpoints.arrivals).toHaveLength(length)
+    await platform.advance(4 * second)
+    expect(endpoints.arrivals).toHaveLength(length + 1)
   })
 })

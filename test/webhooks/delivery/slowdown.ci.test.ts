@@ -1,12 +1,16 @@
 import { describe, expect, it } from 'vitest'
 import { mostAtOnce, urlOf } from '../../runtime/edge/support/driven-endpoints.ts'
-import { numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { dataOf, numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { extent } from '../../support/extent.ts'
+import { beginPause } from './support/begin-pause.ts'
 import { drivenWays } from './support/driven-ways.ts'
 
 const second = 1_000
 const minute = 60 * second
 const startPlatform = usePlatform()
+
+const refusal = (status, seconds) => ({ status, afterMs: 20, headers: { 'retry-after': String(seconds) } })
+const accepted = ({ endpoints }) => endpoints.arrivals.filter(({ status }) => status === 200)
 
 /** Takes ten requests in each second of the clock. */
 function fixedWindow() {
@@ -53,57 +57,146 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
     },
   )
 
+  it('W19: gets 14 events within 40 seconds if it takes one every two seconds', async () => {
+    const platform = await startPlatform(way)
+    await platform.webhook('shop', { tenant })
+    let takenAt = -Infinity
+    platform.endpoints.answer = ({ begun }) => {
+      if (begun - takenAt < 2 * second) return refusal(429, 2)
+      takenAt = begun
+      return {}
+    }
+    await platform.publish(numbered(14, (n) => ({ key: `k${n}`, tenant })))
+    await platform.advance(40 * second)
+    expect(accepted(platform)).toHaveLength(14)
+  })
+
   it.for([
-    [429, '20', 20 * second],
-    [503, '20', 20 * second],
-    [429, '3600', minute],
-    [429, undefined, second],
-  ])(
-    'W19: gets nothing after a %i with `Retry-After: %s`, and then its other events',
-    async ([status, value, pauseMs]) => {
+    [429, 20],
+    [503, 20],
+    [429, 3_600],
+  ])('W4: gets its other events at once after one %i with `Retry-After: %i`', async ([status, seconds]) => {
+    const platform = await startPlatform(way)
+    await platform.webhook('shop', { tenant })
+    const { arrivals } = platform.endpoints
+    platform.endpoints.answer = ({ data }) => (data === -1 ? refusal(status, seconds) : {})
+    await platform.publish([{ data: -1, key: 'a', tenant }])
+    await platform.advance(500)
+    await platform.publish(numbered(10, () => ({ tenant })))
+    await platform.advance(2 * second)
+    expect(accepted(platform)).toHaveLength(10)
+    await platform.advance(17 * second)
+    expect(arrivals).toHaveLength(11)
+  })
+
+  it.for([429, 503])(
+    'W19: gets nothing during a pause that its %i has asked for, and then its other events',
+    async (status) => {
       const platform = await startPlatform(way)
-      const { id } = await platform.webhook('shop', { tenant, scheduleMs: [0, 10 * minute] })
+      await platform.webhook('shop', { tenant, scheduleMs: [0, 10 * minute] })
       const { arrivals } = platform.endpoints
-      const headers = value === undefined ? {} : { 'retry-after': value }
-      platform.endpoints.answer = ({ data }) => (data === 0 ? { status, headers } : {})
-      await platform.publish([{ data: 0, key: 'a', tenant }])
-      await platform.untilArrived(1)
-      await platform.advance(Math.min(pauseMs / 2, 5 * second))
-      await platform.publish([{ data: 1, key: 'b', tenant }])
+      platform.endpoints.answer = () => refusal(status, 20)
+      await platform.publish(numbered(10, () => ({ tenant })))
+      await platform.advance(5 * second)
+      await platform.publish([{ data: 10, tenant }])
+      await platform.untilArrived(11)
+      await platform.advance(second)
+      platform.endpoints.answer = () => ({})
+      await platform.publish([{ data: 11, tenant }])
       await platform.advance(3 * second)
       // no lease is kept, so a drain has ended and a database can sleep
       const statements = platform.statements.length
-      await platform.advance(pauseMs - 10 * second)
-      if (pauseMs > 10 * second) expect(platform.statements.length - statements).toBeLessThanOrEqual(2)
-      await platform.untilArrived(2)
-      expect(arrivals[1].begun - arrivals[0].ended).toBeGreaterThanOrEqual(pauseMs)
-      expect(arrivals[1].begun - arrivals[0].ended).toBeLessThan(pauseMs + 2 * second)
-      expect((await platform.store.webhooks.deliveries(id, { state: 'retrying' })).deliveries).toMatchObject([
-        { trouble: { attempts: 1, status } },
-      ])
+      await platform.advance(10 * second)
+      expect(platform.statements.length - statements).toBeLessThanOrEqual(2)
+      await platform.untilArrived(12)
+      expect(arrivals[11].begun - arrivals[10].ended).toBeGreaterThanOrEqual(20 * second)
+      expect(arrivals[11].begun - arrivals[10].ended).toBeLessThan(22 * second)
     },
   )
 
+  it('W19: keeps the longer pause when an open request is refused with a shorter one', async () => {
+    const platform = await startPlatform(way)
+    await platform.webhook('shop', { tenant, scheduleMs: [0, 10 * minute] })
+    const { arrivals } = platform.endpoints
+    platform.endpoints.answer = ({ data }) =>
+      data === 20 ? { ...refusal(429, 1), afterMs: 3 * second } : refusal(429, 30)
+    await platform.publish(numbered(10, () => ({ tenant })))
+    await platform.advance(7 * second)
+    await platform.publish(numbered(5, (n) => ({ data: 20 + n, tenant })))
+    await platform.advance(2 * second)
+    const { length } = arrivals
+    await platform.advance(26 * second)
+    expect(arrivals).toHaveLength(length)
+    await platform.advance(5 * second)
+    expect(arrivals.length).toBeGreaterThan(length)
+  })
+
+  it('W19: is believed at once if each refusal makes a dead letter', async () => {
+    const platform = await startPlatform(way)
+    const { id } = await platform.webhook('shop', { tenant, maxAttempts: 1 })
+    const upAt = platform.now + 50 * second
+    platform.endpoints.answer = ({ begun }) =>
+      begun < upAt ? refusal(503, Math.ceil((upAt - begun) / second)) : {}
+    for (const { data } of numbered(30)) {
+      await platform.publish([{ data, tenant }])
+      await platform.advance(2 * second)
+    }
+    expect(await platform.store.webhooks.get(id)).toMatchObject({ dead: 9, unread: 0 })
+  })
+
+  it('W19: is not left alone for a minute after three seconds of maintenance', async () => {
+    const platform = await startPlatform(way)
+    await platform.webhook('shop', { tenant })
+    const upAt = platform.now + 3 * second
+    platform.endpoints.answer = ({ begun }) => (begun < upAt ? refusal(503, 60) : {})
+    for (const { data } of numbered(40)) {
+      await platform.publish([{ data, tenant }])
+      await platform.advance(200)
+    }
+    await platform.advance(second)
+    expect(dataOf(accepted(platform))).toEqual(
+      expect.arrayContaining(numbered(25).map(({ data }) => data + 15)),
+    )
+  })
+
+  it('W19: is not slowed down for long if it refuses three events of ten at any pace', async () => {
+    const platform = await startPlatform(way)
+    await platform.webhook('shop', { tenant })
+    platform.endpoints.answer = ({ data }) => (data < 10 || data % 10 < 3 ? refusal(429, 60) : {})
+    await platform.publish(numbered(210, () => ({ tenant })))
+    await platform.advance(25 * second)
+    expect(accepted(platform)).toHaveLength(140)
+  })
+
+  it('W19: gets the events behind many that it never takes, after about a minute', async () => {
+    const platform = await startPlatform(way)
+    await platform.webhook('shop', { tenant })
+    platform.endpoints.answer = ({ data }) => (data < 100 ? refusal(429, 3_600) : {})
+    await platform.publish(numbered(110, () => ({ tenant })))
+    await platform.advance(135 * second)
+    expect(accepted(platform)).toHaveLength(10)
+  })
+
   it.for([
-    ['giveUp', (webhooks, id, offset) => webhooks.giveUp(id, offset), 30 * second],
-    ['a new URL', (webhooks, id) => webhooks.update(id, { url: urlOf('moved') }), 5 * second],
+    ['giveUp', (webhooks, id, offset) => webhooks.giveUp(id, offset), 40 * second],
+    ['a new URL', (webhooks, id) => webhooks.update(id, { url: urlOf('moved') }), 0],
   ])(
     'W19: gets its waiting event without needless claims, after %s during the pause',
     async ([, change, dueMs]) => {
       const platform = await startPlatform(way)
       const { webhooks } = platform.store
       const { id } = await platform.webhook('shop', { tenant })
-      const { arrivals } = platform.endpoints
-      platform.endpoints.answer = ({ data }) =>
-        data === 0 ? { status: 429, headers: { 'retry-after': '30' } } : {}
-      await platform.publish([{ data: 0, tenant }])
-      await platform.advance(5 * second)
+      await beginPause(platform, tenant)
+      const changedAt = platform.now
       await platform.publish([{ data: 1, tenant }])
       await change(webhooks, id, (await webhooks.attempts(id)).attempts[0].offset)
       const statements = platform.statements.length
-      await platform.untilArrived(2)
-      expect(Math.abs(arrivals[1].begun - arrivals[0].begun - dueMs)).toBeLessThan(2 * second)
-      expect(platform.statements.length - statements).toBeLessThan(30)
+      await platform.time.until(() => accepted(platform).length === 1)
+      expect(Math.abs(platform.now - changedAt - dueMs)).toBeLessThan(2 * second)
+      const claims = platform.statements
+        .slice(statements)
+        .filter((text) => /claim_webhooks|find_work/.test(text))
+      expect(claims.length).toBeLessThan(10)
     },
   )
 
@@ -137,30 +230,27 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
 
   it('W19: gets full speed again a minute later', async () => {
     const platform = await startPlatform(way)
-    await platform.webhook('shop', { tenant })
-    const { arrivals } = platform.endpoints
-    platform.endpoints.answer = () => (arrivals.length === 0 ? { status: 429 } : {})
-    await platform.publish([{ data: 0, tenant }])
+    await platform.webhook('shop', { tenant, scheduleMs: [0, 10 * minute] })
+    platform.endpoints.answer = ({ data }) => (data < 0 ? { status: 429 } : {})
+    await platform.publish(numbered(11, (n) => ({ data: -n, tenant })))
     await platform.advance(minute + 5 * second)
     await platform.publish(numbered(20, () => ({ tenant })))
     await platform.advance(3 * second)
-    expect(arrivals).toHaveLength(22)
+    expect(accepted(platform)).toHaveLength(21)
   })
 })
 
 it('W19: a drain without a queue waits for a short pause, and then sends what has come meanwhile', async () => {
   const platform = await startPlatform({})
   await platform.webhook('shop', { scheduleMs: [0, 10 * minute] })
-  const { arrivals } = platform.endpoints
-  platform.endpoints.answer = ({ data }) =>
-    data === 0 ? { status: 429, headers: { 'retry-after': '5' } } : {}
-  await platform.publish([{ data: 0 }])
+  platform.endpoints.answer = ({ data }) => (data < 10 ? refusal(429, 2) : {})
+  await platform.publish(numbered(10))
+  await platform.advance(500)
+  await platform.publish([{ data: 10 }])
+  await platform.advance(second)
+  expect(accepted(platform)).toHaveLength(0)
   await platform.advance(2 * second)
-  await platform.publish([{ data: 1 }])
-  await platform.advance(2 * second)
-  expect(arrivals).toHaveLength(1)
-  await platform.advance(3 * second)
-  expect(arrivals).toHaveLength(2)
+  expect(accepted(platform)).toHaveLength(1)
 })
 
 describe.for(drivenWays)('one slow request, with %s', ([, way, tenant]) => {

@@ -15,8 +15,8 @@ export interface EarlyFacts {
 const gapMs = 1_000
 
 const unconnected = new Set<SendErrorReason>(['connect', 'dns', 'tls', 'alpn', 'forbidden', 'proxy'])
-/** A proxy has found no server. Those from 521 on are Cloudflare's, whose 520 and 524 come after the server has got the request. */
-const ofProxies = new Set([502, 503, 521, 522, 523, 525, 526, 530])
+/** Cloudflare has found no server. Its 520 and 524 come after the server has got the request, and so can any 502 or 503. */
+const ofProxies = new Set([521, 522, 523, 525, 526, 530])
 
 /** Whether the request was an early try that has failed. */
 export function failedEarly(outcome: Outcome | null): boolean {

@@ -89,9 +89,13 @@ export function decideOutcome(facts: AttemptFacts): Outcome {
   return { kind: 'retry', delayMs, why: outcome.why, isFree: true, isEarly: true }
 }
 
-/** The delay that the answer asks for; 0: none. */
+/** Cloudflare answers with these statuses itself, so their `Retry-After` is a fixed value, and not the endpoint's. */
+export const ofCloudflare: ReadonlySet<number> = new Set([520, 521, 522, 523, 524, 525, 526])
+
+/** The delay that the endpoint asks for; 0: none. */
 export function retryAfterMs(result: SendResult, now: () => Date): number {
-  return result.kind === 'answer' ? (parseRetryAfter(result.retryAfter, now()) ?? 0) * 1000 : 0
+  if (result.kind !== 'answer' || ofCloudflare.has(result.status)) return 0
+  return (parseRetryAfter(result.retryAfter, now()) ?? 0) * 1000
 }
 
 function outcomeOfAttempt(facts: AttemptFacts): Outcome {

@@ -140,7 +140,7 @@ export interface ClaimedWebhook {
   unorderedRetries: number
   /** @internal How many attempts in a row have failed, counted up to 2. Default: 0. */
   failures?: number | undefined
-  /** @internal Undefined: its endpoint hasn't asked us to slow down in the last minute. */
+  /** @internal Undefined: it isn't failing, and wasn't slowed down in the last two minutes. */
   slowed?: Slowed | undefined
   /** @internal The lease of its last worker had run out. Default: false. */
   isTakeover?: boolean | undefined

@@ -111,6 +111,7 @@ export class Lane implements Writer {
       services,
       alarm,
       hasNext: () => !this.isDone && this.#hasReady && !this.lease.isOverdue,
+      hasNew: () => webhook.ordering !== 'stream' && order.hasReadyBelow(Infinity),
       next: () => this.#next(),
       onPlace: () => {
         if (!this.isDone) this.#heedChange()
@@ -452,8 +453,8 @@ export class Lane implements Writer {
 
   /** The database knows the pause, and hands the webhook out again at its end (W19). */
   #heedPause(): void {
-    if (this.#requests.pauseMs <= awaitedPauseMs || this.#requests.underway > 0 || this.#outwaitedMs > 0)
-      return
+    const { slowdown, underway } = this.#requests
+    if ((slowdown?.pauseMs ?? 0) <= awaitedPauseMs || underway > 0 || this.#outwaitedMs > 0) return
     this.#phase = 'stopping'
     this.#finishBelow = 0
   }
@@ -461,7 +462,7 @@ export class Lane implements Writer {
   /** Without a queue, nothing would start a drain at the end of the pause. So this one waits for it, if it has the time. */
   get #outwaitedMs(): number {
     const { drain } = this.#services
-    const { pauseMs } = this.#requests
+    const pauseMs = this.#requests.slowdown?.pauseMs ?? 0
     return pauseMs > 0 && drain?.outwaits(pauseMs) === true ? pauseMs : 0
   }
 
@@ -526,7 +527,9 @@ export class Lane implements Writer {
   /** Returns what to send now. An overdue lane starts nothing until a flush has renewed its lease. */
   #next(): Item | undefined {
     if (this.#phase === 'ended' || this.lease.isOverdue) return undefined
-    return this.#phase === 'stopping' ? this.#order.nextBelow(this.#finishBelow) : this.#order.next()
+    if (this.#phase === 'stopping') return this.#order.nextBelow(this.#finishBelow)
+    const unsent = this.#requests.slowdown?.prefersNew ? this.#order.nextBelow(Infinity) : undefined
+    return unsent ?? this.#order.next()
   }
 
   /** Null: the request doesn't count, so its event is sent again. */
@@ -585,8 +588,7 @@ export class Lane implements Writer {
   #settle(item: Item, result: SendResult, outcome: Outcome): void {
     const attempt = item.attempts + 1
     if (outcome.kind === 'abandoned') return this.#unspill(item)
-    const slowed = this.#requests.judged(outcome, result)
-    this.#outbox.attempted(item, attempt, outcome, result, slowed)
+    this.#outbox.attempted(item, attempt, outcome, result, this.#requests.judged(item, outcome, result))
     if (outcome.kind === 'delivered' || outcome.kind === 'dead') this.#pass(item)
     else this.#hold(item)
     if (item.entry !== null) this.#progress.settle(item.entry)

@@ -8,14 +8,14 @@ import type { SendResult } from '../../sending/sender.ts'
 import type { AnswerLimit } from '../limits/answer-limit.ts'
 import type { Delivery } from '../attempt/attempt.ts'
 import { failedEarly } from '../attempt/early-tries.ts'
-import type { Outcome } from '../attempt/retry-policy.ts'
+import { ofCloudflare, retryAfterMs, type Outcome } from '../attempt/retry-policy.ts'
 import type { DrainTerms } from '../limits/drain-terms.ts'
 import { FormatRunner, type FormatRunnerOptions } from './format-runner.ts'
 import { Pace, slowMs, type Host, type Place, type Places } from '../limits/limits.ts'
 import type { Item } from './order.ts'
 import type { OwnRequest } from '../attempt/run-format.ts'
 import type { EngineSettings } from '../limits/settings.ts'
-import { Slowdown, type Slowed } from '../limits/slowdown.ts'
+import { Slowdown, type Refusal } from '../limits/slowdown.ts'
 
 /** What {@link Requests} need from the engine. */
 export interface RequestsServices {
@@ -32,6 +32,8 @@ export interface RequestsServices {
 export interface RequestsOptions extends FormatRunnerOptions {
   services: RequestsServices
   hasNext: () => boolean
+  /** An event that never had to wait is ready. */
+  hasNew: () => boolean
   /** A place became free that it had been waiting for. */
   onPlace: () => void
   /** @param request what a format of the app had made */
@@ -45,18 +47,19 @@ type Flight = Link<{
   since: number
   /** How many answers the endpoint had given before. */
   answers: number
+  number: number
 }>
 
 /** Sends events to one webhook: as many at once, and as fast, as the limits allow. */
 export class Requests {
   /** Something was sent, or its format has ended without a request. */
   any = false
+  /** Undefined: time is stopped, so a pause would never end. */
+  readonly slowdown: Slowdown | undefined
   readonly #options: RequestsOptions
   /** Requests per second; null: no limit. */
   readonly #rateLimit: number | null
   readonly #pace: Pace
-  /** Undefined: time is stopped, so a pause would never end. */
-  readonly #slowdown: Slowdown | undefined
   readonly #host: Host
   /** Undefined: the webhook has a built-in format. */
   readonly #formats: FormatRunner | undefined
@@ -64,6 +67,8 @@ export class Requests {
   /** Oldest first. */
   readonly #underway = createLinkedList<Flight['value']>()
   #answers = 0
+  /** The number of the request that has just ended. */
+  #lastEnded = 0
   #awaitsPlace = false
   /** Its turn to send while `onAnswer` is behind. */
   #turn: 'none' | 'awaited' | 'given' = 'none'
@@ -74,7 +79,7 @@ export class Requests {
     this.#rateLimit = chatOf(services.delivery.formatsOf, webhook)?.rateLimit ?? webhook.rateLimit
     const isPaced = services.drain?.isTimeStopped !== true
     this.#pace = new Pace(services.clock, isPaced ? this.#rateLimit : null)
-    if (isPaced) this.#slowdown = new Slowdown(services.clock, webhook.slowed)
+    if (isPaced) this.slowdown = new Slowdown(services.clock, webhook.slowed)
     this.#host = services.places.hold(new URL(webhook.url).host)
     if (isOwnFormat(webhook.format)) this.#formats = new FormatRunner(options)
   }
@@ -110,11 +115,6 @@ export class Requests {
     return this.#pace.restMs()
   }
 
-  /** The time until the pause ends that the endpoint has asked for; 0 or less: there is none. */
-  get pauseMs(): number {
-    return this.#slowdown?.pauseMs ?? 0
-  }
-
   /** Sends what can be sent now. */
   send(): void {
     const { places } = this.#options.services
@@ -126,13 +126,23 @@ export class Requests {
     }
   }
 
-  /** Says how the endpoint reacted, which decides how fast it gets more. Returns undefined unless it has asked us to slow down. */
-  judged(outcome: Outcome, result: SendResult): Slowed | undefined {
+  /** Says how the endpoint reacted, which decides how fast it gets more. Returns what follows from a failure. */
+  judged(item: Item, outcome: Outcome, result: SendResult): Refusal | undefined {
     const delivered = outcome.kind === 'delivered'
     const timedOut = result.kind === 'error' && result.reason === 'timeout'
     if (!timedOut) this.#answers++
     this.#pace.outcome(delivered, timedOut)
-    return delivered ? undefined : this.#slowdown?.heard(result, failedEarly(outcome))
+    this.slowdown?.ended(item, delivered)
+    if (delivered || this.slowdown === undefined) return undefined
+    const askedMs = retryAfterMs(result, this.#options.services.clock.date)
+    const { status, retryAfter } = result.kind === 'answer' ? result : { status: 0, retryAfter: null }
+    const isRefused = status === 429 || (status === 503 && askedMs > 0)
+    let slowed: Refusal['slowed']
+    // an early try counts whatever its failure, so that a recovery finds the endpoint's pace too (W18)
+    if (isRefused || failedEarly(outcome))
+      slowed = this.slowdown.refused(this.#lastEnded, item, outcome, isRefused ? askedMs : null)
+    const isInvited = status === 429 || (ofCloudflare.has(status) && retryAfter !== null)
+    return { slowed, triesEarly: isInvited || typeof slowed?.rate === 'number' }
   }
 
   /** Sends nothing for a while. */
@@ -170,7 +180,7 @@ export class Requests {
   }
 
   get #waitMs(): number {
-    return this.#pace.waitMs(this.#slowdown?.nextAt)
+    return this.#pace.waitMs(this.slowdown?.nextAt(this.#options.hasNew))
   }
 
   /** How many requests may run at once. One that is slow may only be its key's fault, so there is always a second (W4). */
@@ -249,10 +259,10 @@ export class Requests {
   #send(item: Item, place: Place): void {
     const { webhook, services } = this.#options
     this.#pace.sent()
-    this.#slowdown?.sent(place.since)
+    const number = this.slowdown?.sent(place.since, item.entry !== null && webhook.ordering !== 'stream') ?? 0
     this.#turn = 'none'
     this.any = true
-    const flight = this.#underway.add({ item, since: place.since, answers: this.#answers })
+    const flight = this.#underway.add({ item, since: place.since, answers: this.#answers, number })
     const request = item.prepared?.request
     const end = (result: SendResult): void => this.#ended(flight, place, result, request)
     const event = request === undefined ? item.event : { ...item.event, request }
@@ -262,6 +272,7 @@ export class Requests {
   }
 
   #ended(flight: Flight, place: Place, result: SendResult, request: OwnRequest | undefined): void {
+    this.#lastEnded = flight.value.number
     this.#underway.remove(flight)
     this.#options.services.places.leave(place)
     this.#options.onResult(flight.value.item, result, request)

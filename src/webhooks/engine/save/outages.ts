@@ -4,7 +4,6 @@ const outageFailures = 2
 /** Tells from the outcomes of one webhook when its endpoint has an outage, and when that is over (W18). */
 export class Outages {
   #failures: number
-  #hasSucceeded = false
   /** Local time. */
   #recoveredAt = -Infinity
 
@@ -22,7 +21,6 @@ export class Outages {
     const recovers = this.isOngoing
     if (recovers) this.#recoveredAt = now
     this.#failures = 0
-    this.#hasSucceeded = true
     return recovers
   }
 
@@ -30,14 +28,5 @@ export class Outages {
   failed(begunAt: number): boolean {
     this.#failures++
     return begunAt < this.#recoveredAt
-  }
-
-  /**
-   * A single 429 is an outage. Returns whether to bring the retries forward without waiting for a success: an endpoint that has taken
-   * other requests is back after its pause.
-   */
-  refused(): boolean {
-    this.#failures = outageFailures
-    return this.#hasSucceeded
   }
 }

@@ -4,7 +4,7 @@ import type { SendResult } from '../../sending/sender.ts'
 import type { ClaimedWebhook } from '../claim/claim.ts'
 import { notPrepared, type FormatFailure } from '../attempt/format-failure.ts'
 import { earlyFactsOf } from '../attempt/early-tries.ts'
-import { isRefusal, type Slowed } from '../limits/slowdown.ts'
+import type { Refusal } from '../limits/slowdown.ts'
 import { FormatLog } from './format-log.ts'
 import type { Item } from '../lane/order.ts'
 import type { Progress, Settled } from '../read/progress.ts'
@@ -110,10 +110,8 @@ export class Outbox {
   /**
    * Records the outcome of an attempt. Events that succeed right away are logged together and get no row in
    * `deliveries`.
-   *
-   * @param slowed the endpoint has asked us to slow down
    */
-  attempted(item: Item, attempt: number, outcome: Judgement, result: SendResult, slowed?: Slowed): void {
+  attempted(item: Item, attempt: number, outcome: Judgement, result: SendResult, refusal?: Refusal): void {
     const delivered = outcome.kind === 'delivered'
     const facts = delivered ? undefined : earlyFactsOf(outcome, result, this.#clock.date)
     if (this.#noteHealth(delivered, facts?.isEarly === true, result)) this.#edit().recovered = true
@@ -138,6 +136,7 @@ export class Outbox {
         error,
         answer,
         ...facts,
+        triesEarly: refusal?.triesEarly,
       })
     if (outcome.kind === 'disable') this.#edit().disable ??= outcome.why
     if (atOnce) return
@@ -150,7 +149,7 @@ export class Outbox {
       error,
       answer,
       early: facts?.isEarly === true || undefined,
-      ...slowed,
+      ...refusal?.slowed,
     })
   }
 
@@ -162,7 +161,6 @@ export class Outbox {
       return this.#outages.succeeded(now)
     }
     if (!isEarly) this.#health = { succeeded: this.#health.succeeded, failed: true }
-    if (isRefusal(result)) return this.#outages.refused()
     return !isEarly && this.#outages.failed(now - result.durationMs)
   }
 

@@ -70,9 +70,10 @@ export interface DeliveryRow extends Partial<EarlyFacts> {
   answer: string | null
   /** Why the app's format has failed. */
   formatError?: string
+  triesEarly?: boolean | undefined
 }
 
-/** An entry in the attempt log, and whether the endpoint has asked us to slow down. */
+/** An entry in the attempt log, and how it has changed the pace. */
 export interface AttemptRow extends Partial<Slowed> {
   offset: number
   attempt: number

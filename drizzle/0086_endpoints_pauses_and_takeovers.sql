@@ -1,4 +1,18 @@
 -- Compatible with processes that know 0000_baseline.
+ALTER TABLE "millrace"."deliveries" ADD COLUMN "first_failed_at" timestamp with time zone;
+--> statement-breakpoint
+ALTER TABLE "millrace"."deliveries" ADD COLUMN "early_tries" integer;
+--> statement-breakpoint
+ALTER TABLE "millrace"."deliveries" ADD COLUMN "lent_from" timestamp with time zone;
+--> statement-breakpoint
+ALTER TABLE "millrace"."webhooks" ADD COLUMN "is_slowed_for_backlog" boolean;
+--> statement-breakpoint
+ALTER TABLE "millrace"."webhooks" ADD COLUMN "backlog_resumes_at" timestamp with time zone;
+--> statement-breakpoint
+ALTER TABLE "millrace"."webhooks" ADD COLUMN "futile_rounds" integer;
+--> statement-breakpoint
+ALTER TABLE "millrace"."webhooks" ADD COLUMN "took_refused_at" timestamp with time zone;
+--> statement-breakpoint
 ALTER TABLE "millrace"."webhooks" ADD COLUMN "takeover_version" bigint;
 --> statement-breakpoint
 ALTER TABLE "millrace"."webhooks" ADD COLUMN "takeovers" jsonb;
@@ -760,7 +774,7 @@ $$;
 --> statement-breakpoint
 -- From drizzle/functions/webhooks/describe_few_webhooks.sql
 -- Like describe_webhooks, but returns a JSON list of objects. That needs no aggregates, which cost most for a few webhooks.
--- Returns null if one of them is an agent's, logs answers, is slowed down, was just taken over, or has deliveries in trouble.
+-- Returns null if one of them is an agent's, logs answers, is slowed down, has begun to fail, was just taken over, or has deliveries in trouble.
 --
 -- It relies on its callers' planner settings, because setting them again would cost every event.
 CREATE OR REPLACE FUNCTION "millrace"."describe_few_webhooks"(p_ids text[], p_offsets bigint[], p_heads bigint[])
@@ -790,7 +804,7 @@ BEGIN
               FROM "millrace"."webhook_secrets" k WHERE k.webhook_id = w.id AND (k.expires_at IS NULL OR k.expires_at > now())
               ORDER BY k.expires_at DESC NULLS FIRST, k.created_at DESC) AS secrets
         FROM "millrace"."webhooks" w
-        WHERE w.id = p_ids[n] AND w.format <> 'mcp' AND NOT w.log_answers AND (w.slowed_until > now() - interval '1 minute') IS NOT TRUE
+        WHERE w.id = p_ids[n] AND w.format <> 'mcp' AND NOT w.log_answers AND (greatest(w.slowed_until, w.failing_since) > now() - interval '2 minutes') IS NOT TRUE
           AND w.takeover_version IS DISTINCT FROM w.lease_version AND coalesce(
           (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" > w."offset" ORDER BY d."offset" LIMIT 1),
           (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)
@@ -852,7 +866,8 @@ BEGIN
               ORDER BY c.position, k.expires_at DESC NULLS FIRST, k.created_at DESC
           ) k)),
       -- old dead letters are nothing that a worker has to know
-      bool_or(t.format = 'mcp' OR t.log_answers OR t.slowed_until > now() - interval '1 minute' OR t.takeover_version = t.lease_version OR coalesce(
+      bool_or(t.format = 'mcp' OR t.log_answers OR greatest(t.slowed_until, t.failing_since) > now() - interval '2 minutes'
+        OR t.takeover_version = t.lease_version OR coalesce(
         (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d."offset" > t."offset" ORDER BY d."offset" LIMIT 1),
         (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)
       ) IS NOT NULL)
@@ -867,12 +882,22 @@ BEGIN
             SELECT left("millrace"."tenant_secret"(i.id, w.tenant), 24) FROM "millrace"."installation" i) END) END),
         array_agg(CASE WHEN (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id LIMIT 1) IS NOT NULL
             OR w.takeover_version = w.lease_version
-            OR w.slowed_until > now() - interval '1 minute'
+            OR w.slowed_until > now() - interval '2 minutes'
           THEN json_build_object(
             'isTakeover', w.takeover_version = w.lease_version,
             'failures', CASE WHEN w.failing_since IS NULL THEN 0 WHEN w.is_in_outage THEN 2 ELSE 1 END,
-            'slowed', CASE WHEN w.slowed_until > now() - interval '1 minute' THEN json_build_object(
-              'pauseMs', ceil(extract(epoch FROM w.slowed_until - now()) * 1000), 'rate', w.slowed_rate) END,
+            'slowed', CASE WHEN p.rate IS NOT NULL OR w.slowed_until > now() OR w.failing_since IS NOT NULL THEN json_build_object(
+              'pauseMs', ceil(1000 * extract(epoch FROM CASE WHEN w.slowed_until > now() THEN w.slowed_until - now()
+                WHEN p.rate IS NULL THEN interval '-1 minute'
+                WHEN p.is_for_backlog THEN least(w.backlog_resumes_at - now(), interval '0') ELSE w.slowed_until - now() END)),
+              'rate', p.rate, 'isForBacklog', p.rate IS NOT NULL AND p.is_for_backlog,
+              'futileRounds', CASE WHEN p.rate IS NULL THEN 0 ELSE coalesce(w.futile_rounds, 0) END,
+              'failing', CASE WHEN w.failing_since IS NOT NULL THEN json_build_object(
+                'ms', ceil(extract(epoch FROM now() - w.failing_since) * 1000),
+                'refused', (SELECT count(*) FROM (
+                  SELECT d.first_failed_at, d.last_status FROM "millrace"."deliveries" d
+                    WHERE d.webhook_id = w.id ORDER BY d."offset" DESC LIMIT 32) d
+                  WHERE d.first_failed_at >= w.failing_since AND d.last_status IN (429, 503))) END) END,
             'units', (SELECT json_agg(DISTINCT d.unit) FROM "millrace"."deliveries" d
               WHERE d.webhook_id = w.id AND d.state <> 'dead' AND d.unit IS NOT NULL),
             'recorded', (SELECT json_agg(d."offset") FROM "millrace"."deliveries" d
@@ -883,7 +908,11 @@ BEGIN
         '"logAnswers" : ' || (json_object_agg(w.id, true) FILTER (WHERE w.log_answers))::text || ', '
       INTO v_agents, v_troubles, v_logging
       FROM unnest(p_ids) AS c (id)
-      LEFT JOIN LATERAL (SELECT * FROM "millrace"."webhooks" w WHERE w.id = c.id OFFSET 0) w ON true;
+      LEFT JOIN LATERAL (SELECT * FROM "millrace"."webhooks" w WHERE w.id = c.id OFFSET 0) w ON true
+      -- New events soon outgrow a rate. Retries may wait a minute for their `Retry-After`, and still need it then.
+      CROSS JOIN LATERAL (
+        SELECT CASE WHEN w.slowed_until > now() - interval '2 minutes' THEN w.slowed_rate END AS rate,
+          w.is_slowed_for_backlog IS TRUE OR w.slowed_until < now() - interval '30 seconds' AS is_for_backlog) p;
   END IF;
   RETURN format('{"agent" : %s, "trouble" : %s, %s', to_json(v_agents), to_json(v_troubles), v_logging) || substr(v_usual, 2);
 END
@@ -899,8 +928,361 @@ BEGIN
     SELECT string_agg(quote_ident(a.attname), ', ' ORDER BY a.attnum) FROM pg_attribute a
       WHERE a.attrelid = '"millrace"."webhooks"'::regclass AND a.attnum > 0 AND NOT a.attisdropped
         AND a.attname <> ALL ('{id,stream_id,offset,due_at,saturated,settled,failing_since,disable_after,
-          is_in_outage,slowed_until,slowed_rate,seen_through,newest_seen_at,is_reported,audit_offsets,
+          is_in_outage,slowed_until,slowed_rate,is_slowed_for_backlog,backlog_resumes_at,futile_rounds,took_refused_at,
+          seen_through,newest_seen_at,is_reported,audit_offsets,
           lease_token,lease_until,lease_version,takeover_version,takeovers,owner,subscription,expires_at,lost_through}'));
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/write_deliveries.sql
+-- Writes deliveries in trouble, removes those that no longer are, and adds to the attempt log, for webhooks locked
+-- by hold_webhooks. p_rows has the new state of deliveries. p_promote names units whose head is gone: the next
+-- blocked delivery of each becomes the head and is due at once. Returns the operational events for deliveries that
+-- have just become dead. It is planned for every call, because the sizes vary.
+--
+-- The worker may not know yet that a delivery was given up (W14). So it changes no dead letter, nor one that is being sent again,
+-- which has lost its unit.
+--
+-- A row with `refers` points to its answer in the log instead of repeating it. Versions that only read last_answer
+-- don't set that.
+--
+-- A row with `formatError` waits at least as long as its format has failed already, up to 15 minutes, so the delay doubles
+-- whichever process tries next.
+--
+-- An early try that has failed leaves the attempts and the planned time as they were (W18). A row says so with `isEarly`. Those of
+-- earlier releases, and those without a request, don't say, and are early if the planned time hasn't come. `earlyInMs` is the
+-- time until the next try may be early, and `isUnreached` says that the request can't have reached the customer's code. 0.7.0
+-- says that after a 502 or 503 too. With `triesEarly`, the next try is early: after about 1, 4, 16 … seconds, or after 1, 1.5, 2.25 …
+-- while the endpoint takes other events that it has refused.
+CREATE OR REPLACE FUNCTION "millrace"."write_deliveries"(
+  p_ids text[],
+  p_rows json,
+  p_promote json,
+  p_log json,
+  OUT o_keys text[],
+  OUT o_data text[]
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET enable_seqscan = off SET enable_sort = on SET plan_cache_mode = force_custom_plan AS $$
+DECLARE
+  -- with ten attempts, an event reaches the customer's code at most 40 times
+  v_most_early_tries CONSTANT integer := 30;
+  v_most_after_refusals CONSTANT integer := 5;
+  v_gone_ids text[];
+  v_gone_offsets bigint[];
+  v_step record;
+  v_status integer;
+  v_shared_streams integer[];
+  v_shared_offsets bigint[];
+  v_shared_tenants text[];
+BEGIN
+  WITH logged AS (
+    INSERT INTO "millrace"."attempts" (webhook_id, "offset", attempt, at, duration_ms, outcome, status, error, answer, early, worker)
+      SELECT a.id, a."offset", a.attempt, clock_timestamp(), a."durationMs", a.outcome, a.status, a.error, a.answer, a.early,
+          nullif(current_setting('millrace.worker', true), '')
+        FROM json_to_recordset(coalesce(p_log, '[]')) AS a (
+          id text, "offset" bigint, attempt integer, "durationMs" integer, outcome text,
+          status integer, error text, answer text, early boolean)
+        JOIN unnest(p_ids) AS h (id) ON h.id = a.id
+      RETURNING id, webhook_id, "offset", answer
+  ), answered AS MATERIALIZED (
+    SELECT DISTINCT ON (l.webhook_id, l."offset") l.* FROM logged l WHERE l.answer <> ''
+      ORDER BY l.webhook_id, l."offset", l.id DESC
+  ), held AS MATERIALIZED (
+    SELECT w.id, w.stream_id, w.tenant, w.max_attempts, w.took_refused_at, w.failing_since, w.schedule_ms IS NULL AS has_default_schedule
+      FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
+  ), changed AS MATERIALIZED (
+    SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
+        facts.*, tries.early_tries,
+        -- an early try doesn't make a webhook count as failing, so no success would end its lending
+        facts.may_be_unreached AND (h.failing_since IS NOT NULL OR NOT facts.is_early) AS lends_in_doubt,
+        h.took_refused_at > now() - interval '2 minutes' AS takes_refused,
+        CASE WHEN h.has_default_schedule AND r.attempts + 1 < h.max_attempts AND tries.early_tries < v_most_early_tries
+          THEN facts.asked_at END AS early_from
+      FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
+        id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
+        status integer, error text, answer text, refers boolean, "formatError" text, tenant text,
+        "isEarly" boolean, "earlyInMs" integer, "isUnreached" boolean, "triesEarly" boolean)
+      JOIN held h ON h.id = r.id
+      LEFT JOIN LATERAL (
+        SELECT * FROM "millrace"."deliveries" d WHERE r.state = 'retrying' AND d.webhook_id = r.id AND d."offset" = r."offset" OFFSET 0
+      ) was ON true
+      CROSS JOIN LATERAL (
+        SELECT was.attempts IS NOT NULL AND coalesce(r."isEarly", was.planned_at > now(), false) AS is_early,
+          r.status IN (502, 503) AS may_be_unreached, now() + r."earlyInMs" * interval '1 millisecond' AS asked_at,
+          -- a redrive begins anew
+          CASE WHEN was.attempts > 0 THEN coalesce(was.first_failed_at, was.created_at) ELSE now() END AS first_failed_at
+      ) facts
+      CROSS JOIN LATERAL (
+        SELECT CASE WHEN was.attempts > 0 THEN coalesce(was.early_tries, 0) ELSE 0 END
+          + (facts.is_early AND (facts.may_be_unreached OR r."triesEarly" OR r."isUnreached" IS NOT TRUE) IS TRUE)::integer AS early_tries
+      ) tries
+  ), spared AS (
+    -- an endpoint that was failing before gets its whole time again, because it had no chance meanwhile
+    UPDATE "millrace"."webhooks" w SET disable_after = NULL
+      WHERE w.id = ANY (ARRAY(SELECT r.id FROM changed r WHERE r."formatError" IS NOT NULL)) AND w.disable_after IS NOT NULL
+  ), written AS (
+    INSERT INTO "millrace"."deliveries" AS d (
+        webhook_id, "offset", unit, state, attempts, due_at, last_status, last_error, last_answer, answer_attempt_id,
+        format_error, format_failing_since, updated_at, early_from, lent_through, is_brought_forward,
+        planned_at, first_failed_at, early_tries, lent_from)
+      SELECT r.id, r."offset", r.unit, r.state, CASE WHEN r.is_early THEN r.was_attempts ELSE r.attempts END,
+          least(next.attempt_at, next.try_at), r.status, r.error, CASE WHEN a.id IS NULL THEN r.answer END, a.id,
+          r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
+          CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
+          -- The request began after it was due, so an event that has come since then still has its first try to lend.
+          CASE WHEN CASE WHEN r.may_be_unreached THEN r.lends_in_doubt ELSE r."isUnreached" END AND r.early_from IS NOT NULL
+            THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
+          CASE WHEN r.is_early THEN r.is_brought_forward END,
+          CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
+          CASE WHEN r.lends_in_doubt THEN now() + (now() - r.first_failed_at) / 2::double precision END
+        FROM changed r
+        CROSS JOIN LATERAL (
+          -- without planned_at, somebody has asked for a retry meanwhile
+          SELECT CASE WHEN r.is_early THEN greatest(coalesce(r.planned_at, r.was_due_at), r.asked_at)
+              WHEN r.state = 'retrying' THEN clock_timestamp() + r.delay * interval '1 millisecond' END AS attempt_at,
+            CASE WHEN r."triesEarly" IS NOT TRUE OR r.early_from IS NULL THEN NULL
+              WHEN r.takes_refused THEN greatest(r.early_from, now() + 1.5::double precision ^ (r.early_tries - 1)::double precision * interval '1 second')
+              -- with jitter, so that events which were refused together find out at different times whether the endpoint is back
+              WHEN r.early_tries < v_most_after_refusals THEN greatest(r.early_from,
+                now() + 4::double precision ^ (r.early_tries - (hashint8(r."offset") & 255) / 512::double precision) * interval '1 second')
+              END AS try_at
+          OFFSET 0
+        ) next
+        -- a full join is never a nested loop, which would take quadratic time here
+        FULL JOIN answered a ON a.webhook_id = r.id AND a."offset" = r."offset" AND r.refers AND a.answer = r.answer
+        WHERE coalesce(r.state, 'gone') <> 'gone'
+      ON CONFLICT (webhook_id, "offset") DO UPDATE SET
+        state = excluded.state, attempts = excluded.attempts,
+        due_at = CASE WHEN excluded.format_error IS NULL OR d.format_failing_since IS NULL THEN excluded.due_at
+          ELSE greatest(excluded.due_at,
+            clock_timestamp() + least(clock_timestamp() - d.format_failing_since, interval '15 minutes')) END,
+        format_error = excluded.format_error,
+        format_failing_since = CASE WHEN excluded.format_error IS NOT NULL
+          THEN coalesce(d.format_failing_since, excluded.format_failing_since) END,
+        last_status = excluded.last_status, last_error = excluded.last_error,
+        last_answer = excluded.last_answer, answer_attempt_id = excluded.answer_attempt_id,
+        updated_at = excluded.updated_at, planned_at = excluded.planned_at, early_from = excluded.early_from,
+        lent_through = excluded.lent_through, is_brought_forward = excluded.is_brought_forward,
+        first_failed_at = excluded.first_failed_at, early_tries = excluded.early_tries, lent_from = excluded.lent_from
+        WHERE d.state <> 'dead' AND d.unit IS NOT DISTINCT FROM excluded.unit
+  ), shared AS (
+    SELECT array_agg(h.stream_id) AS streams, array_agg(r."offset") AS offsets, array_agg(r.tenant) AS tenants
+      FROM changed r JOIN held h ON h.id = r.id WHERE h.tenant IS NULL
+  )
+  -- No events for webhooks on the operational stream itself: each would be one more delivery that may fail.
+  SELECT array_agg(r.id ORDER BY r.id, r."offset"),
+      array_agg(json_build_object('webhookId', r.id, 'stream', s.name, 'offset', r."offset", 'type', e.type,
+        'key', e.key, 'attempts', r.attempts, 'status', r.status, 'error', r.error)::text ORDER BY r.id, r."offset"),
+      ARRAY(SELECT g.id FROM changed g WHERE g.state = 'gone'), ARRAY(SELECT g."offset" FROM changed g WHERE g.state = 'gone'),
+      (SELECT a.streams FROM shared a), (SELECT a.offsets FROM shared a), (SELECT a.tenants FROM shared a)
+    INTO o_keys, o_data, v_gone_ids, v_gone_offsets, v_shared_streams, v_shared_offsets, v_shared_tenants
+    FROM changed r JOIN held h ON h.id = r.id
+    JOIN "millrace"."streams" s ON s.id = h.stream_id AND s.name <> 'millrace.webhooks'
+    LEFT JOIN LATERAL (
+      SELECT e.type, e.key FROM "millrace"."events" e WHERE e.stream_id = h.stream_id AND e."offset" = r."offset" OFFSET 0) e ON true
+    WHERE r.state = 'dead' AND 'dead' IS DISTINCT FROM (
+      SELECT d.state FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset");
+  IF v_shared_offsets IS NOT NULL THEN
+    PERFORM "millrace"."note_failed_events"(v_shared_streams, v_shared_offsets, v_shared_tenants);
+  END IF;
+  -- One by one, because a join reads the whole table if the statistics say that it is empty. The settings end with this call.
+  SET LOCAL plan_cache_mode = force_generic_plan;
+  SET LOCAL enable_sort = off;
+  FOR v_step IN SELECT * FROM unnest(v_gone_ids, v_gone_offsets) AS g (id, "offset") LOOP
+    DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset"
+      RETURNING d.last_status INTO v_status;
+    IF v_status IN (429, 503) THEN
+      UPDATE "millrace"."webhooks" w SET took_refused_at = now() WHERE w.id = v_step.id AND w.took_refused_at IS DISTINCT FROM now();
+    END IF;
+  END LOOP;
+  -- If the first delivery left in a unit isn't blocked, the unit has a head already.
+  FOR v_step IN
+    SELECT p.id, head."offset" FROM json_to_recordset(p_promote) AS p (id text, unit text)
+      CROSS JOIN LATERAL (
+        SELECT d."offset", d.state FROM "millrace"."deliveries" d
+          WHERE d.webhook_id = p.id AND d.unit BETWEEN p.unit AND p.unit AND d.state <> 'dead'
+          ORDER BY d.unit, d."offset" LIMIT 1) head
+      WHERE p.id = ANY (p_ids) AND head.state = 'blocked'
+  LOOP
+    UPDATE "millrace"."deliveries" d SET state = 'retrying', due_at = clock_timestamp(), updated_at = clock_timestamp()
+      WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset";
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/lend_try.sql
+-- Makes a retry due at the next time at which a waiting event would have been tried without order (W18), unless it is due
+-- before. That event has waited since p_since, and its tries up to p_lent_through are used.
+--
+-- It relies on its callers' planner settings.
+CREATE OR REPLACE FUNCTION "millrace"."lend_try"(p_id text, p_offset bigint, p_since timestamptz, p_lent_through timestamptz)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  -- the same as defaultScheduleMs, in seconds
+  v_delays CONSTANT double precision[] := '{0,5,300,1800,7200,18000,36000,50400,72000,86400}';
+  -- a delay only begins when the request before it has failed, and that is saved
+  v_request_seconds CONSTANT double precision := 0.5;
+  -- from 0 up to 1, and the same in each call for this event
+  v_chance CONSTANT double precision := extract(microseconds FROM p_since)::integer % 1000 / 1000.0;
+  v_webhook record;
+  v_at timestamptz := p_since;
+BEGIN
+  SELECT w.max_attempts, w.jitter_percent INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id;
+  FOR attempt IN 2 .. v_webhook.max_attempts LOOP
+    EXIT WHEN v_at > p_lent_through;
+    v_at := v_at + interval '1 second' * (
+      v_request_seconds + v_delays[least(attempt, cardinality(v_delays))] * (1 + v_chance * v_webhook.jitter_percent / 100));
+  END LOOP;
+  IF v_at <= p_lent_through THEN
+    RETURN;
+  END IF;
+  -- the last of these tries may have gone to another retry
+  v_at := greatest(v_at, p_lent_through + interval '1 second');
+  UPDATE "millrace"."deliveries" d SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(v_at, d.early_from, d.lent_from)
+    WHERE d.webhook_id = p_id AND d."offset" = p_offset AND d.due_at > greatest(v_at, d.early_from, d.lent_from);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/lend_to_next.sql
+-- Like lend_try, for one of the retries of a webhook that are due next: the first that can take such a try. It leaves out those that are due after
+-- p_before. Returns whether there is one.
+--
+-- It relies on its callers' planner settings.
+CREATE OR REPLACE FUNCTION "millrace"."lend_to_next"(p_id text, p_since timestamptz, p_before timestamptz) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_head record;
+BEGIN
+  -- a try of any of them counts, or one event would lend its try to each
+  SELECT (array_agg(d."offset" ORDER BY greatest(d.lent_from, now()), d.due_at))[1] AS "offset", max(d.lent_through) AS lent_through
+    INTO v_head FROM (
+      SELECT d."offset", d.lent_through, d.lent_from, d.due_at FROM "millrace"."deliveries" d
+        WHERE d.webhook_id = p_id AND d.state = 'retrying' AND d.due_at < p_before ORDER BY d.due_at LIMIT 100) d
+    WHERE d.lent_through IS NOT NULL;
+  IF v_head."offset" IS NOT NULL AND p_since IS NOT NULL THEN
+    PERFORM "millrace"."lend_try"(p_id, v_head."offset", p_since, v_head.lent_through);
+  END IF;
+  RETURN v_head."offset" IS NOT NULL;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/plan_tries.sql
+-- The step of flush_outcomes that moves the next tries of webhooks in trouble: later if the worker has slowed down (W19),
+-- and earlier after a recovery or for events that wait (W18). p_held_ids are locked, and their deliveries are written. The other
+-- arguments are those of flush_outcomes.
+--
+-- An early try moves a retry's `due_at`, and keeps its time by the schedule in `planned_at`. write_deliveries moves it back if
+-- the try fails. The database does both, so that a worker of an earlier release uses up no attempt either.
+CREATE OR REPLACE FUNCTION "millrace"."plan_tries"(p_held_ids text[], p_ids text[], p_flags integer[], p_rows json, p_log json)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_saturated CONSTANT integer := 4;
+  v_succeeded CONSTANT integer := 8;
+  v_failed CONSTANT integer := 16;
+  v_recovered CONSTANT integer := 256;
+  -- so that a recovery doesn't use up the early tries of an event that always fails
+  v_most_in_crowds CONSTANT integer := 6;
+  v_now CONSTANT timestamptz := clock_timestamp();
+  -- import_tenant postpones deliveries beyond this, while another database may still send them
+  v_postponed CONSTANT timestamptz := v_now + interval '1200 hours';
+  v_lately CONSTANT timestamptz := v_now - interval '5 seconds';
+  -- the webhooks of which a request has failed in this flush, and those of which a retry has succeeded
+  v_with_failures text[];
+  v_with_retried text[];
+  v_was_crowded boolean;
+  v_step record;
+  v_unit text;
+  v_head record;
+BEGIN
+  FOR v_step IN
+    SELECT DISTINCT ON (a.id) a.*, max(a."pauseMs") OVER (PARTITION BY a.id) AS pause_ms
+      FROM ROWS FROM (json_to_recordset(p_log) AS (id text, "pauseMs" integer, rate real, "isForBacklog" boolean, "futileRounds" integer))
+        WITH ORDINALITY AS a (id, "pauseMs", rate, is_for_backlog, futile_rounds, place)
+      WHERE a."pauseMs" IS NOT NULL AND a.id = ANY (p_held_ids) ORDER BY a.id, a.place DESC
+  LOOP
+    UPDATE "millrace"."webhooks" w
+      SET slowed_until = greatest(w.slowed_until, v_now + v_step.pause_ms * interval '1 millisecond'), slowed_rate = v_step.rate,
+        is_slowed_for_backlog = v_step.is_for_backlog, futile_rounds = v_step.futile_rounds,
+        backlog_resumes_at = v_now + interval '1 millisecond' * (
+          SELECT least(coalesce(max(r."earlyInMs"), 0), 60000) FROM json_to_recordset(p_rows) AS r (id text, "earlyInMs" integer) WHERE r.id = w.id)
+      WHERE w.id = v_step.id;
+  END LOOP;
+
+  SELECT array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'retry'), array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'delivered')
+    INTO v_with_failures, v_with_retried FROM json_to_recordset(p_log) AS a (id text, outcome text);
+  FOR v_step IN
+    SELECT l.id, l.flags FROM unnest(p_ids, p_flags) AS l (id, flags)
+      WHERE l.flags & (v_saturated | v_succeeded | v_recovered) <> 0 AND l.id = ANY (p_held_ids)
+  LOOP
+    -- The endpoint works, so a 502 or 503 may be the event's own fault: its lending ends. Tries before `lent_from` weren't lent.
+    IF v_step.flags & (v_succeeded | v_failed) = v_succeeded AND (v_step.id = ANY (v_with_failures)
+        OR (SELECT w.failing_since FROM "millrace"."webhooks" w WHERE w.id = v_step.id) IS NOT NULL) THEN
+      UPDATE "millrace"."deliveries" d
+        SET lent_through = NULL, lent_from = NULL,
+          due_at = CASE WHEN d.is_brought_forward OR d.due_at < d.lent_from THEN d.due_at ELSE coalesce(d.planned_at, d.due_at) END,
+          planned_at = CASE WHEN d.is_brought_forward OR d.due_at < d.lent_from THEN d.planned_at END
+        WHERE d.ctid = ANY (ARRAY(
+          SELECT r.row FROM (
+            SELECT r.ctid AS row, r.lent_from FROM "millrace"."deliveries" r
+              WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
+              ORDER BY r.due_at LIMIT 5000) r
+            WHERE r.lent_from IS NOT NULL));
+    END IF;
+    -- A retry has succeeded while several early tries failed, so those may only have been too many at once.
+    v_was_crowded := v_step.id = ANY (v_with_retried) AND (
+      SELECT count(*) > 2 FROM (
+        SELECT a.early, a.at FROM "millrace"."attempts" a WHERE a.webhook_id BETWEEN v_step.id AND v_step.id
+          ORDER BY a.webhook_id DESC, a.id DESC LIMIT 64) a
+        WHERE a.early AND a.at > v_lately);
+    IF v_step.flags & v_recovered <> 0 OR v_was_crowded THEN
+      -- the limit keeps a flush short during a redrive
+      UPDATE "millrace"."deliveries" d
+        SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(d.early_from, v_now), is_brought_forward = true
+        WHERE d.ctid = ANY (ARRAY(
+          SELECT r.row FROM (
+            SELECT r.ctid AS row, r.due_at, r.early_from, r.is_brought_forward, r.early_tries FROM "millrace"."deliveries" r
+              WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
+              ORDER BY r.due_at LIMIT 5000) r
+            WHERE r.early_from < r.due_at AND CASE WHEN r.is_brought_forward IS NULL THEN v_step.flags & v_recovered <> 0
+              ELSE v_was_crowded AND r.early_from > v_lately AND r.early_tries < v_most_in_crowds END));
+    END IF;
+    IF v_step.flags & v_saturated <> 0 THEN
+      PERFORM "millrace"."lend_from_stream"(v_step.id, v_postponed);
+    END IF;
+  END LOOP;
+
+  FOR v_step IN
+    SELECT r.id, array_agg(DISTINCT r.unit) AS units FROM json_to_recordset(p_rows) AS r (id text, unit text, state text)
+      WHERE r.state IN ('retrying', 'blocked') AND r.unit IS NOT NULL AND r.id = ANY (p_held_ids) GROUP BY r.id
+  LOOP
+    -- without order, so many failures would saturate the webhook, and all its keys would share their early tries
+    PERFORM FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id AND d.state <> 'dead' ORDER BY d.unit OFFSET 999 LIMIT 1;
+    IF FOUND THEN
+      PERFORM "millrace"."lend_to_next"(v_step.id, d.created_at, v_postponed)
+        FROM (SELECT d.state, d.created_at FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id ORDER BY d."offset" DESC LIMIT 1) d
+        WHERE d.state = 'blocked';
+      CONTINUE;
+    END IF;
+    FOREACH v_unit IN ARRAY v_step.units LOOP
+      SELECT d."offset", d.state, d.due_at, d.lent_through INTO v_head FROM "millrace"."deliveries" d
+        WHERE d.webhook_id = v_step.id AND d.unit BETWEEN v_unit AND v_unit AND d.state <> 'dead'
+        ORDER BY d.unit, d."offset" LIMIT 1;
+      CONTINUE WHEN (v_head.state = 'retrying' AND v_head.lent_through IS NOT NULL AND v_head.due_at < v_postponed) IS NOT TRUE;
+      PERFORM "millrace"."lend_try"(v_step.id, v_head."offset", d.created_at, v_head.lent_through) FROM (
+          SELECT d.state, d.created_at FROM "millrace"."deliveries" d
+            WHERE d.webhook_id = v_step.id AND d.unit BETWEEN v_unit AND v_unit AND d.state <> 'dead'
+            ORDER BY d.unit DESC, d."offset" DESC LIMIT 1) d
+        WHERE d.state = 'blocked';
+    END LOOP;
+  END LOOP;
 END
 $$;
 --> statement-breakpoint
