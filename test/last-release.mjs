@@ -30,6 +30,33 @@ const correctedResults = [
     'webhooks/sending/retry-after.test.ts > parseRetryAfter > ignores "15 Jan 2026 12:01:00 GMT"',
     'webhooks/sending/retry-after.test.ts > parseRetryAfter > ignores "120, 60"',
   ],
+  [
+    'These expect one refusal to pause a whole webhook, which starved it. That now takes a run of refusals.',
+    'webhooks/delivery/slowdown.ci.test.ts > an endpoint that asks us to slow down, with two forwarders, for a tenant > W19: gets nothing after a 429 with `Retry-After: 20`, and then its other events',
+    'webhooks/delivery/slowdown.ci.test.ts > an endpoint that asks us to slow down, with two forwarders, for a tenant > W19: gets nothing after a 503 with `Retry-After: 20`, and then its other events',
+    'webhooks/delivery/slowdown.ci.test.ts > an endpoint that asks us to slow down, with two forwarders, for a tenant > W19: gets nothing after a 429 with `Retry-After: 3600`, and then its other events',
+    'webhooks/delivery/slowdown.ci.test.ts > an endpoint that asks us to slow down, with two forwarders, for a tenant > W19: gets nothing after a 429 with `Retry-After: undefined`, and then its other events',
+    'webhooks/delivery/slowdown.ci.test.ts > an endpoint that asks us to slow down, with two forwarders, for a tenant > W19: gets its waiting event without needless claims, after giveUp during the pause',
+    'webhooks/delivery/slowdown.ci.test.ts > an endpoint that asks us to slow down, with drains with a platform queue > W19: gets nothing after a 429 with `Retry-After: 20`, and then its other events',
+    'webhooks/delivery/slowdown.ci.test.ts > an endpoint that asks us to slow down, with drains with a platform queue > W19: gets nothing after a 503 with `Retry-After: 20`, and then its other events',
+    'webhooks/delivery/slowdown.ci.test.ts > an endpoint that asks us to slow down, with drains with a platform queue > W19: gets nothing after a 429 with `Retry-After: 3600`, and then its other events',
+    'webhooks/delivery/slowdown.ci.test.ts > an endpoint that asks us to slow down, with drains with a platform queue > W19: gets nothing after a 429 with `Retry-After: undefined`, and then its other events',
+    'webhooks/delivery/slowdown.ci.test.ts > an endpoint that asks us to slow down, with drains with a platform queue > W19: gets its waiting event without needless claims, after giveUp during the pause',
+    'webhooks/delivery/slowdown.ci.test.ts > W19: a drain without a queue waits for a short pause, and then sends what has come meanwhile',
+    'webhooks/delivery/early-tries.release.test.ts > a forwarder of 0.6.0 > W19: keeps to a pause that an endpoint has asked for',
+  ],
+  [
+    "These expect a 502 or 503 to bring a try for each new event, although the customer's code may have run. The gaps now grow.",
+    'webhooks/delivery/early-tries.ci.test.ts > early tries with two forwarders, for a tenant > W18: in key order, a key is tried once a second at most',
+    'webhooks/delivery/early-tries.ci.test.ts > early tries with two forwarders, for a tenant > W18: in stream order, a key is tried once a second at most',
+    'webhooks/delivery/early-tries.ci.test.ts > early tries with drains with a platform queue > W18: in key order, a key is tried once a second at most',
+    'webhooks/delivery/early-tries.ci.test.ts > early tries with drains with a platform queue > W18: in stream order, a key is tried once a second at most',
+    "webhooks/delivery/order-costs-no-time.ci.test.ts > order with two forwarders, for a tenant > W18: never makes a key's newest event wait longer (6d696c6c two forwarders, for a tenant 0)",
+    "webhooks/delivery/order-costs-no-time.ci.test.ts > order with two forwarders, for a tenant > W18: never makes a key's newest event wait longer (6d696c6c two forwarders, for a tenant 1)",
+    'webhooks/delivery/order-costs-no-time.ci.test.ts > order with two forwarders, for a tenant > W18: costs a dead endpoint and the database nothing (6d696c6c two forwarders, for a tenant 0)',
+    "webhooks/delivery/order-costs-no-time.ci.test.ts > order with drains with a platform queue > W18: never makes a key's newest event wait longer (6d696c6c drains with a platform queue 0)",
+    'webhooks/delivery/order-costs-no-time.ci.test.ts > order with drains with a platform queue > W18: costs a dead endpoint and the database nothing (6d696c6c drains with a platform queue 0)',
+  ],
 ]
 
 /**
@@ -37,6 +64,18 @@ const correctedResults = [
  *
  * @type {Explanation[]}
  */
-const internals = []
+const internals = [
+  [
+    'It asks for a case of each SQL function, and there is a new one.',
+    'postgres/db/functions.ci.test.ts > a role whose search path begins with a schema of somebody else > runs into none of them, whichever function or procedure it calls',
+  ],
+  [
+    "These tell a lock by `xmax`, which the trigger `keep_pause` sets in the tests' own setup.",
+    "webhooks/delivery/claim-rules.slow.test.ts > 'a forwarder, for a retry', > and a tenant's webhook: > leaves one alone for which it has no room",
+    "webhooks/delivery/claim-rules.slow.test.ts > 'a forwarder, for a retry', > and a webhook for all: > leaves one alone for which it has no room",
+    "webhooks/delivery/claim-rules.slow.test.ts > 'a drain, for a retry', > and a tenant's webhook: > leaves one alone for which it has no room",
+    "webhooks/delivery/claim-rules.slow.test.ts > 'a drain, for a retry', > and a webhook for all: > leaves one alone for which it has no room",
+  ],
+]
 
 export const explanations = [...correctedResults, ...internals]

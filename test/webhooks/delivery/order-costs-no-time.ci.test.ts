@@ -123,4 +123,13 @@ describe.for(drivenWays)('order with %s', (way) => {
       }
     },
   )
+
+  it('W18: costs an endpoint that answers 503 no more requests than without order', async () => {
+    const outage = { ...outageOf(seeds[0]), lastsMs: Infinity, status: 503 }
+    const untilMs = outage.events[0].at + 8 * hour
+    const none = await play(way, 'none', outage, untilMs)
+    const { requests, log } = await play(way, 'key', outage, untilMs)
+    expect(requests.length).toBeLessThanOrEqual(none.requests.length)
+    expectFullSchedules(log)
+  })
 })
