@@ -72,7 +72,7 @@ export class Slowdown {
 
   /** Whether new events go first: they aren't held, or they can show that only some events are refused. */
   get prefersNew(): boolean {
-    return this.#slowed.rate !== null && (this.#slowed.isForBacklog || this.#restarts)
+    return this.#slowed.isForBacklog || (this.#slowed.rate !== null && this.#failingSince !== null)
   }
 
   /** Returns the request's number. @param isNew its event never had to wait */

@@ -27,7 +27,7 @@ export const exceptions: { reason: string; forwarder: number[]; drains: number[]
   {
     reason:
       "One account's events are refused in a row, which looks like a limit of the whole endpoint until others have succeeded.",
-    forwarder: [253, 342],
+    forwarder: [342],
     drains: [],
   },
   {
