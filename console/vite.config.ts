@@ -51,7 +51,7 @@ export default defineConfig({
           groups: [
             {
               name: 'words',
-              test: /src.parts.((credential|health|history)-words|causes|is-late|local-span|webhook-formats)\.ts$/,
+              test: /src.parts.((credential|health|history)-words|causes|format|is-late|local-span|webhook-formats)\.ts$/,
             },
           ],
         },

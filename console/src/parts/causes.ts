@@ -1,11 +1,5 @@
 import type { Failure } from '../api.ts'
 
-/** For Slack and Discord, whose answers aren't about a route, a signature or a server of the customer's. */
-export const chatCause = {
-  title: 'Messages aren’t reaching the channel',
-  advice: 'The error below says why. If the channel or its webhook is gone, enter a new URL in the settings.',
-}
-
 /** Each cause of a failure in plain words, and what to do about it. */
 export const causes: Record<Failure['cause'], { title: string; advice: string }> = {
   dns: {
@@ -63,7 +57,7 @@ export const causes: Record<Failure['cause'], { title: string; advice: string }>
   'server-error': {
     title: 'The endpoint answers with a server error',
     advice:
-      'A 500 means that handling the request failed. A 502, 503, 504 or 52x often comes from a proxy: the server is down, overloaded or too slow, or it dropped the request. Look in the server’s log, and in the proxy’s.',
+      'Look in the server’s log. A 502, 503, 504 or 52x often comes from a proxy: the server is down or too slow, or it dropped the request.',
   },
   other: { title: 'Attempts are failing', advice: 'Fix the error below, then try again.' },
 }
