@@ -51,7 +51,7 @@ export interface MillraceOptions extends PollOptions {
    * - queues: `send`, `sendMany`, `update`, `cancel`, `redrive`, `configure`, and a worker that stops. If the queue
    *   has a target, also `ack`, `giveBack`, `retry` and `fail`
    * - topics: `publish`
-   * - webhooks: `create`, `import`, `update`, `resume`, `seek`, `redrive`, `retry`, `retryAll`, `giveUp`, `rotateSecret`
+   * - webhooks: `create`, `import`, `update`, `resume`, `seek`, `recover`, `redrive`, `retry`, `retryAll`, `giveUp`, `rotateSecret`
    * - schedules: `put`, `resume`, `runNow`
    * - tenants: `resume`, `erase`
    *
@@ -143,7 +143,7 @@ export interface Millrace {
    * with neon-http it is one request. `work` returns the writes without awaiting them.
    *
    * These writes need several statements: `trim`; `put`, `resume` and `runNow` of schedules; `pause`, `resume`,
-   * `rotateSecret`, `redrive`, `retry`, `retryAll` and `giveUp` of webhooks; `suspend` and `resume` of tenants.
+   * `rotateSecret`, `recover`, `redrive`, `retry`, `retryAll` and `giveUp` of webhooks; `suspend` and `resume` of tenants.
    *
    * @example
    * await app.store.batch((tx) => [

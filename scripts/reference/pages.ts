@@ -114,8 +114,8 @@ const webhooks: Page = {
     {
       title: 'Replay or skip events',
       intro:
-        'An event that has used up its [retries](../webhooks/retries.md) is a dead letter. Replay one event with `retry`, the dead letters with `redrive`, or everything since a time with `seek`.',
-      entries: of('webhooks', 'retry retryAll redrive seek giveUp'),
+        'An event that has used up its [retries](../webhooks/retries.md) is a dead letter. After an outage, use `recover`. Replay one event with `retry`, the dead letters with `redrive`, or everything since a time with `seek`.',
+      entries: of('webhooks', 'recover retry retryAll redrive seek giveUp'),
     },
     {
       title: 'The delivery log',

@@ -5,7 +5,7 @@ import {
   type WebhookAttempt,
   type WebhookDelivery,
 } from '../base/api/delivery.ts'
-import type { RedriveProgress, RedriveRange } from '../base/api/redrive.ts'
+import type { EarlyOption, RedriveProgress, RedriveRange } from '../base/api/redrive.ts'
 import type { SeekTarget, Webhook } from '../base/api/webhook.ts'
 import { isOwnFormat } from '../base/api/webhook-format.ts'
 import { commandText } from './command-text.ts'
@@ -23,7 +23,7 @@ const anyOffset = wholeNumber(0, Number.MAX_SAFE_INTEGER)
 
 type ListedState = WebhookDelivery['state'] | 'blocked'
 
-/** `millrace webhooks pause | resume | test | challenge | rotate-secret | seek | redrive | retry | give-up | deliveries | attempts | history | trace` */
+/** `millrace webhooks pause | resume | test | challenge | rotate-secret | seek | recover | redrive | retry | give-up | deliveries | attempts | history | trace` */
 export function addWebhookActions(webhooks: Command, cli: Cli): void {
   const action = (
     name: string,
@@ -71,17 +71,24 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
       place,
     )
     .option('--skip-retries', 'earlier events that wait for a retry become dead letters')
+  action(
+    'recover',
+    'Send all that has failed or waits behind a failure, in order, and turn a disabled webhook on.',
+    recover,
+  )
   action('redrive', 'Send dead letters again, with a new set of attempts.', redrive)
     .option('--since <time>', 'only events that became dead letters at or after this time', time)
     .option('--until <time>', 'only those that became dead letters before this time (default: now)', time)
   action(
     'retry',
     'Send one event again now, or one that a seek has skipped.',
-    async (call, id, offset: number) => {
-      await call.client.webhooks.retry(id, offset, call.options)
+    async (call: Call<EarlyOption>, id, offset: number) => {
+      await call.client.webhooks.retry(id, offset, { ...call.options, early: call.flags.early })
       call.done({ offset }, `offset ${offset} will be sent again${await readHoldLines(call, id)}`)
     },
-  ).argument('<offset>', "the event's offset", anyOffset)
+  )
+    .argument('<offset>', "the event's offset", anyOffset)
+    .option('--early', 'a waiting retry that fails again loses no attempt')
   action(
     'give-up',
     'Make one event a dead letter, so that those behind it go on.',
@@ -204,6 +211,17 @@ async function seek(call: Call<{ skipRetries?: true }>, id: string, to: SeekTarg
     { offset, waiting },
     `${id} continues after offset ${offset}${dead}${waiting > 0 ? left : ''}${holdLines(webhook, style)}`,
   )
+}
+
+async function recover(call: Call, id: string): Promise<void> {
+  let resent = 0
+  for (let hasMore = true; hasMore;) {
+    const step = await call.client.webhooks.recover(id, call.options)
+    resent += step.resent
+    hasMore = step.hasMore
+  }
+  const line = resent === 0 ? 'there are no failed events to send' : `queued ${counted(resent, 'event')}`
+  call.done({ resent }, `${line}${await readHoldLines(call, id)}`)
 }
 
 async function redrive(call: Call<RedriveRange>, id: string): Promise<void> {

@@ -10,6 +10,7 @@ import type {
 } from '../base/api/delivery.ts'
 import type { CurrentFailure } from '../base/api/failure.ts'
 import type { HistoryEntry } from '../base/api/history.ts'
+import type { EarlyOption, Recovered } from '../base/api/redrive.ts'
 import type { ResumeOption, SeekTarget } from '../base/api/webhook.ts'
 import { bodyOf, withDataText } from './data.ts'
 import { typeList } from './events.ts'
@@ -83,6 +84,11 @@ export interface WebhookActions {
    */
   seek(id: string, place: SeekTarget, options?: CallOptions): Promise<number>
   /**
+   * Sends all that has failed or waits behind a failure, a key's events oldest first, and turns a disabled webhook on. A
+   * waiting retry that fails again loses no attempt. While `hasMore` is true, call it again at once.
+   */
+  recover(id: string, options?: CallOptions): Promise<Recovered>
+  /**
    * Sends dead letters again, with a new set of attempts: all, or those of a period, 5,000 in each request. Returns
    * how many.
    *
@@ -94,7 +100,7 @@ export interface WebhookActions {
    *
    * @throws NOT_FOUND; CONFLICT if it waits for its turn, or the webhook's types, filter or format leave it out
    */
-  retry(id: string, offset: number, options?: CallOptions): Promise<void>
+  retry(id: string, offset: number, options?: CallOptions & EarlyOption): Promise<void>
   /**
    * Makes one event that waits or is retried a dead letter, so that those behind it go on. A repeat changes nothing.
    *
@@ -158,9 +164,9 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
     })
   const onDelivery =
     (action: string): WebhookActions['retry'] =>
-    async (id, offset, { signal } = {}) => {
+    async (id, offset, { signal, early } = {}) => {
       const path = `${item(id)}/deliveries/${segment('offset', String(offset))}/${action}`
-      await send({ method: 'POST', path, signal })
+      await send({ method: 'POST', path, signal, ...(early !== undefined && { body: bodyOf({ early }) }) })
     }
   return {
     pause: async (id, options) => jsonOf(await post(id, 'pause', options)),
@@ -181,6 +187,7 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
         'time' in place ? { time: place.time.toISOString(), skipRetries: place.skipRetries } : place
       return jsonOf<{ offset: number }>(await post(id, 'seek', options, body)).offset
     },
+    recover: async (id, options) => jsonOf(await post(id, 'recover', options)),
     async redrive(id, { signal, onProgress, ...range } = {}) {
       warnOfOptions('webhooks.redrive', range, { since: true, until: true })
       return redriveInSteps(

@@ -79,12 +79,12 @@ BEGIN
                     WHERE d.webhook_id = w.id ORDER BY d."offset" DESC LIMIT 32) d
                   WHERE d.first_failed_at >= w.failing_since AND d.last_status IN (429, 503))) END) END,
             'units', (SELECT json_agg(DISTINCT d.unit) FROM "millrace"."deliveries" d
-              WHERE d.webhook_id = w.id AND d.state <> 'dead' AND d.unit IS NOT NULL),
+              WHERE NOT p.has_many_units AND d.webhook_id = w.id AND d.state <> 'dead' AND d.unit IS NOT NULL),
             'recorded', (SELECT json_agg(d."offset") FROM "millrace"."deliveries" d
               WHERE d.webhook_id = w.id AND d."offset" > w."offset"),
-            'unorderedRetries', (SELECT count(*) FROM (
+            'unorderedRetries', CASE WHEN p.has_many_units THEN 2147483647 ELSE (SELECT count(*) FROM (
               SELECT FROM "millrace"."deliveries" d
-                WHERE d.webhook_id = w.id AND d.state = 'retrying' AND d.unit IS NULL LIMIT 1000) t)) END),
+                WHERE d.webhook_id = w.id AND d.state = 'retrying' AND d.unit IS NULL LIMIT 1000) t) END) END),
         '"logAnswers" : ' || (json_object_agg(w.id, true) FILTER (WHERE w.log_answers))::text || ', '
       INTO v_agents, v_troubles, v_logging
       FROM unnest(p_ids) AS c (id)
@@ -92,7 +92,14 @@ BEGIN
       -- New events soon outgrow a rate. Retries may wait a minute for their `Retry-After`, and still need it then.
       CROSS JOIN LATERAL (
         SELECT CASE WHEN w.slowed_until > now() - interval '2 minutes' THEN w.slowed_rate END AS rate,
-          w.is_slowed_for_backlog IS TRUE OR w.slowed_until < now() - interval '30 seconds' AS is_for_backlog) p;
+          w.is_slowed_for_backlog IS TRUE OR w.slowed_until < now() - interval '30 seconds' AS is_for_backlog,
+          -- A recovery can queue any number of keys, too many to list in each claim. Without the list, the worker must take no
+          -- new events, so it gets a count that keeps it saturated. follow_recoveries ends that.
+          w.recovery_version IS NOT NULL AND w.ordering = 'key' AND (
+            SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state = 'retrying' ORDER BY d.due_at OFFSET 999 LIMIT 1
+          ) IS NOT NULL AND (
+            SELECT d.unit FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1
+          ) IS NOT NULL AS has_many_units OFFSET 0) p;
   END IF;
   RETURN format('{"agent" : %s, "trouble" : %s, %s', to_json(v_agents), to_json(v_troubles), v_logging) || substr(v_usual, 2);
 END

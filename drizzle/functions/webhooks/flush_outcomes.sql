@@ -70,6 +70,9 @@ BEGIN
   IF v_held.o_not_healthy IS NOT NULL OR p_rows IS NOT NULL THEN
     PERFORM "millrace"."plan_tries"(v_held.o_ids, p_ids, p_flags, p_rows, p_log);
   END IF;
+  IF p_rows IS NOT NULL THEN
+    PERFORM "millrace"."follow_recoveries"(v_held.o_ids, p_ids, p_flags, p_versions, p_rows);
+  END IF;
   IF p_success_counts IS NOT NULL THEN
     PERFORM "millrace"."log_successes"(p_ids, p_success_counts, p_successes, coalesce(v_held.o_busy || v_held.o_lost, '{}'));
   END IF;

@@ -16,7 +16,9 @@ BEGIN
     SELECT json_agg(u) FROM (
       SELECT p.id, p.unit FROM json_to_recordset(p_promote) AS p (id text, unit text)
       UNION
-      SELECT r.id, r.unit FROM json_to_recordset(p_rows) AS r (id text, unit text)
-        WHERE r.id = ANY (v_changed) AND r.unit IS NOT NULL) u);
+      -- a recovery may have given the delivery a unit since the worker loaded it
+      SELECT r.id, coalesce(r.unit, (SELECT d.unit FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset"))
+        FROM json_to_recordset(p_rows) AS r (id text, "offset" bigint, unit text) WHERE r.id = ANY (v_changed)) u
+      WHERE u.unit IS NOT NULL);
 END
 $$;

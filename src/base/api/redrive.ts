@@ -22,3 +22,17 @@ export interface RedriveProgress {
   /** What dies from this time on isn't part of the redrive. */
   until: string
 }
+
+/** What one call of `recover` has done. */
+export interface Recovered {
+  /** How many events it has queued. Events that the webhook hasn't reached yet follow them, and aren't counted. */
+  resent: number
+  /** More are left: call it again at once. */
+  hasMore: boolean
+}
+
+/** How to send one event again. */
+export interface EarlyOption {
+  /** If the event waits for a retry and fails again, it keeps its attempts and the time of its next one. Default: false. */
+  early?: boolean | undefined
+}

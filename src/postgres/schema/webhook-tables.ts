@@ -126,6 +126,12 @@ export function webhookTables(schema: PgSchema) {
       takeoverVersion: bigint('takeover_version', { mode: 'number' }),
       /** Its last ten takeovers, newest first. `offsets`, an int8multirange, has the events that the lost worker may have sent. */
       takeovers: jsonb('takeovers').$type<{ at: string; offsets: string }[]>(),
+      /** The `lease_version` that `recover` has set; null: a later worker has left fewer than 1,000 retries. */
+      recoveryVersion: bigint('recovery_version', { mode: 'number' }),
+      /** The offset of the last delivery that `recover` has looked at. */
+      recoveredThrough: bigint('recovered_through', { mode: 'number' }),
+      /** Until then, the webhook pauses, and `recover` goes on after `recovered_through`; null: its last step is done. */
+      recoveringUntil: timestamptz('recovering_until'),
       createdAt: timestamptz('created_at')
         .notNull()
         .default(sql`clock_timestamp()`),

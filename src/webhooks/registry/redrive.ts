@@ -1,12 +1,17 @@
 import { sql, type SQL } from 'drizzle-orm'
-import { maxRedriveLimit, type RedriveProgress, type RedriveRange } from '../../base/api/redrive.ts'
+import {
+  maxRedriveLimit,
+  type EarlyOption,
+  type RedriveProgress,
+  type RedriveRange,
+} from '../../base/api/redrive.ts'
 import { assertNoBatch } from '../../postgres/db/batch.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
 import { dateText } from '../../base/errors/date-text.ts'
-import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { noWebhook } from './get-webhook.ts'
 import { getFate } from './log/list-deliveries.ts'
 import type { DeliveryReader } from './log/read-content.ts'
@@ -107,14 +112,22 @@ export async function retryDelivery(
   db: Db,
   id: string,
   offset: number,
-  options: TxOption = {},
+  options: TxOption & EarlyOption = {},
   reader: DeliveryReader = {},
 ): Promise<void> {
   // drivers return a stored offset as text
   assertInteger(Number(offset), 'offset', 0)
+  const { early = false } = options
+  if (typeof early !== 'boolean') throw invalidInput('early', 'must be true or false')
   const on = executorFor(db, options)
   assertNoBatch(on, 'a retry')
-  const { moved } = await revive(on, id, sql`d.state <> 'blocked' and d."offset" = ${offset}::bigint`, 1)
+  const { moved } = await revive(
+    on,
+    id,
+    sql`d.state <> 'blocked' and d."offset" = ${offset}::bigint`,
+    1,
+    early,
+  )
   if (moved > 0) return
   const { deliveries } = on.tables
   const [blocked] = await runQuery<{ head: string }>(
@@ -166,6 +179,7 @@ async function revive(
   id: string,
   which: SQL,
   limit: number,
+  isEarly = false,
 ): Promise<{ moved: number; isFull: boolean }> {
   if (!isWebhookId(id)) throw noWebhook()
   const { webhooks, deliveries, events } = on.tables
@@ -173,6 +187,11 @@ async function revive(
   // a dead letter whose event was trimmed keeps saying what went wrong
   const isThere = sql`(d.state <> 'dead' or (
     select true from ${events} e where e.stream_id = (select t.stream_id from t) and e."offset" = d."offset"))`
+  // like recover_delivery.sql
+  const plan = isEarly
+    ? sql`planned_at = case when d.state <> 'dead' then coalesce(d.planned_at, d.due_at) end, early_tries = null,
+        is_brought_forward = null, updated_at = case when d.state = 'dead' then clock_timestamp() else d.updated_at end`
+    : sql`planned_at = null, updated_at = clock_timestamp()`
   const [row] = await runQuery<{ moved: number; found: number }>(
     on,
     sql`with t as (select w.id, w.stream_id from ${webhooks} w where w.id = ${id}::text for update),
@@ -185,7 +204,7 @@ async function revive(
         update ${deliveries} d set
           unit = case when d.state = 'dead' then null else d.unit end,
           attempts = case when d.state = 'dead' then 0 else d.attempts end,
-          state = 'retrying', due_at = clock_timestamp(), planned_at = null, updated_at = clock_timestamp()
+          state = 'retrying', due_at = clock_timestamp(), ${plan}
         where ${wanted} and d."offset" between (select c.first from chosen c) and (select c.last from chosen c)
           and ${isThere} returning 1
       ), due as (

@@ -1,7 +1,7 @@
 import type { Calls } from '../../postgres/db/calls.ts'
 import type { ChallengeOutcome, DeliveredEvent, RotatedSecret, TestOutcome } from '../../base/api/delivery.ts'
 import type { CurrentFailure } from '../../base/api/failure.ts'
-import type { RedriveRange } from '../../base/api/redrive.ts'
+import type { EarlyOption, Recovered, RedriveRange } from '../../base/api/redrive.ts'
 import type { ImportedEndpoint, ImportOptions, ImportResult } from '../../base/api/webhook-import.ts'
 import type {
   CountOption,
@@ -41,6 +41,7 @@ import { getDelivery, listDeliveries, type DeliveryListRange } from './log/list-
 import { listEventDeliveries, type EventDeliveryRange } from './log/list-event-deliveries.ts'
 import { listWebhooks, type WebhookListRange } from './list-webhooks.ts'
 import { withPublicKey } from './public-key.ts'
+import { recoverWebhook } from './recover.ts'
 import { redriveWebhook, retryDelivery, retryWebhook } from './redrive.ts'
 import { rotateSecret, type Rotation } from './rotate-secret.ts'
 import { seekWebhook } from './seek-webhook.ts'
@@ -217,6 +218,19 @@ export interface Webhooks {
    */
   seek(id: string, target: SeekTarget, options?: TxOption): Promise<number>
   /**
+   * Sends all that has failed or waits behind a failure, dead letters too, and turns a disabled webhook on. A key's events
+   * go out oldest first. Returns `{ resent, hasMore }`, where `resent` counts the events that it has queued.
+   *
+   * A waiting retry that fails again keeps its attempts and its time. A dead letter gets a new set of attempts. A paused
+   * webhook stays paused.
+   *
+   * One call takes 10,000 events. While `hasMore` is true, call it again within 30 seconds: the webhook waits for that.
+   *
+   * @example
+   * const { resent, hasMore } = await webhooks.recover(id)
+   */
+  recover(id: string, options?: TxOption): Promise<Recovered>
+  /**
    * Replays dead letters, each with a new set of attempts. Returns how many it has queued.
    *
    * They go out in no particular order. Only those that died before the call are taken, so one that dies again isn't
@@ -234,10 +248,10 @@ export interface Webhooks {
    * Replays one event now, even if it was delivered, or if a `seek` has skipped it.
    *
    * @example
-   * await webhooks.retry(id, offset)
+   * await webhooks.retry(id, offset, { early: true })
    * @throws CONFLICT if the event still waits for its turn, or the webhook's types, filter or format leave it out
    */
-  retry(id: string, offset: number, options?: TxOption): Promise<void>
+  retry(id: string, offset: number, options?: TxOption & EarlyOption): Promise<void>
   /**
    * Turns one waiting or failing event into a dead letter, so that the events behind it go on. A repeat changes
    * nothing.
@@ -328,6 +342,7 @@ export const webhookCalls: Calls<Webhooks> = {
   update: { options: 2, wakes: 'all' },
   resume: { options: 1, wakes: 'all' },
   seek: { options: 2, wakes: 'all' },
+  recover: { options: 1, wakes: 'all' },
   redrive: { options: 1, wakes: 'all' },
   retry: { options: 2, wakes: 'all' },
   giveUp: { options: 2, wakes: 'all' },
@@ -426,11 +441,18 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
         )
       return offset
     },
+    recover(id, given) {
+      warnOfUnknown(ports.log, 'webhooks.recover', given, { tx: true })
+      return recoverWebhook(db, id, byLibrary(given))
+    },
     redrive(id, given) {
       warnOfUnknown(ports.log, 'webhooks.redrive', given, { tx: true, since: true, until: true })
       return redriveWebhook(db, id, given)
     },
-    retry: (id, offset, given) => retryDelivery(db, id, offset, given),
+    retry(id, offset, given) {
+      warnOfUnknown(ports.log, 'webhooks.retry', given, { tx: true, early: true })
+      return retryDelivery(db, id, offset, given)
+    },
     giveUp: (id, offset, given) => giveUpDelivery(db, id, offset, waiting(given)),
     retryAll: (id, given) => retryWebhook(db, id, given),
     failure: (id) => getWebhookFailure(db, id),

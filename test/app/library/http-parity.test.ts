@@ -77,6 +77,7 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'GET /v1/webhooks/:id/attempts': webhooks.attempts,
   'GET /v1/webhooks/:id/failure': webhooks.failure,
   'GET /v1/webhooks/:id/history': webhooks.history,
+  'POST /v1/webhooks/:id/recover': webhooks.recover,
   'POST /v1/webhooks/:id/retry': webhooks.retryAll,
   'GET /v1/sources': store.sources.list,
   'GET /v1/sources/:name': store.sources.get,

@@ -172,6 +172,7 @@ const cases: Record<string, Case> = {
     )
     return prepared
   },
+  'webhooks.recover': onWebhook(({ id }, tx) => store.webhooks.recover(id, tx)),
   'webhooks.retryAll': onWebhook(({ id }, tx) => store.webhooks.retryAll(id, tx)),
   'webhooks.rotateSecret': onWebhook(({ id }, tx) => store.webhooks.rotateSecret(id, tx), operational),
   'webhooks.pause': onAudited(({ id }, tx) => store.webhooks.pause(id, tx)),

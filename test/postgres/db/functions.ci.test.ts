@@ -525,6 +525,9 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('lend_try', 'w', 0, '2000-01-01', '2001-01-01')
     await call('lend_to_next', 'w', '2000-01-01', 'infinity')
     await call('lend_from_stream', 'w', 'infinity')
+    await call('recover_webhook', 'w', 10, 0)
+    await call('recover_delivery', 'w', 0, 'k', 0)
+    await call('follow_recoveries', ['w'], ['w'], [4], [0], rows)
     await call('give_up_delivery', 'none', 0, true, 1)
     await call('write_webhooks', ['w'], null, null, null, null, ...lane, 1000)
     await call(

@@ -54,6 +54,7 @@ const calls: [string, (one: Paused) => Promise<unknown>][] = [
   ],
   ['giveUp', ({ webhooks, id, refused }) => webhooks.giveUp(id, refused)],
   ['retry', ({ webhooks, id, refused }) => webhooks.retry(id, refused)],
+  ['recover', ({ webhooks, id }) => webhooks.recover(id)],
   ['retryAll', ({ webhooks, id }) => webhooks.retryAll(id)],
   ['a seek', ({ webhooks, id }) => webhooks.seek(id, { offset: 0 })],
   ['a new schedule', ({ webhooks, id }) => webhooks.update(id, { scheduleMs: [0, second] })],

@@ -1,4 +1,12 @@
-import { nothing, resumeBody, rotationBody, seekBody, testBody, webhookRedriveBody } from '../bodies.ts'
+import {
+  deliveryRetryBody,
+  nothing,
+  resumeBody,
+  rotationBody,
+  seekBody,
+  testBody,
+  webhookRedriveBody,
+} from '../bodies.ts'
 import { boolean, integer, named, object, orNull, text, time } from '../json-schema.ts'
 import { none, ok, type Routes } from './route.ts'
 
@@ -74,6 +82,18 @@ export const webhookActionRoutes = {
     body: seekBody,
     answers: ok(object({ offset: integer, waiting: integer })),
   },
+  'POST /v1/webhooks/:id/recover': {
+    summary: 'Send all that has failed, in order',
+    scopes: ['manage', 'read'],
+    callers: ['keys', 'tenant keys', 'portal tokens'],
+    shows: 'own webhook',
+    database: 'tenant',
+    wakes: 'all work',
+    repeat: 'acts again',
+    body: nothing,
+    optional: true,
+    answers: ok(object({ resent: integer, hasMore: boolean })),
+  },
   'POST /v1/webhooks/:id/redrive': {
     summary: 'Send dead letters again',
     scopes: ['manage', 'read'],
@@ -106,6 +126,8 @@ export const webhookActionRoutes = {
     database: 'tenant',
     wakes: 'all work',
     repeat: 'acts again',
+    body: deliveryRetryBody,
+    optional: true,
     answers: none,
   },
   'POST /v1/webhooks/:id/deliveries/:offset/give-up': {

@@ -109,6 +109,7 @@ export function extendGrants(
     ...(routines.includes('relay_wakes') ? grantsFor(needsOfRelay, grants, schema) : []),
     ...(routines.includes('audit_webhooks') ? grantsFor(needsOfAudit, grants, schema) : []),
     ...(routines.includes('choose_webhooks') ? grantsFor(needsOfPhases, grants, schema) : []),
+    ...(routines.includes('recover_webhook') ? grantsFor(needsOfRecover, grants, schema) : []),
   ].map(ifItExists)
 }
 
@@ -259,6 +260,12 @@ const needsOfPhases: Needs = {
     'trail_positions',
   ),
   'EXECUTE write_webhooks': toExecute('disable_after_lead'),
+}
+
+/** Flushes take part in `webhooks.recover`, and the pages call it in place of a redrive. */
+const needsOfRecover: Needs = {
+  'EXECUTE write_deliveries': toExecute('follow_recoveries', 'recover_delivery'),
+  'EXECUTE wake_webhook': toExecute('recover_webhook', 'recover_delivery'),
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {

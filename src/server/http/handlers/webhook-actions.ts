@@ -1,4 +1,5 @@
 import {
+  deliveryRetryBody,
   nothing,
   resumeBody,
   rotationBody,
@@ -15,6 +16,7 @@ import { invalidInput, MillraceError } from '../../../base/errors/millrace-error
 import { challengeWebhook } from '../../../webhooks/registry/challenge-webhook.ts'
 import { getWebhook } from '../../../webhooks/registry/get-webhook.ts'
 import { giveUpDelivery } from '../../../webhooks/registry/give-up.ts'
+import { recoverWebhook } from '../../../webhooks/registry/recover.ts'
 import {
   redriveStep,
   redriveWebhook,
@@ -68,6 +70,7 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
       // a customer must not see the offsets of others, so return the last of its own before that place
       return { offset: shownWebhook(view, await getWebhook(db, id)).offset, waiting }
     }),
+    'POST /v1/webhooks/:id/recover': act(options, nothing, (id, _, { by }) => recoverWebhook(db, id, { by })),
     'POST /v1/webhooks/:id/redrive': act(options, webhookRedriveBody, async (id, { since, until, limit }) => {
       const range = {
         since: since === undefined ? undefined : timeOf('since', since),
@@ -79,8 +82,13 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
     'POST /v1/webhooks/:id/retry': act(options, nothing, async (id) => ({
       retried: await retryWebhook(db, id),
     })),
-    'POST /v1/webhooks/:id/deliveries/:offset/retry': actOnDelivery(options, (id, offset, view) =>
-      retryDelivery(db, id, offset, {}, view),
+    'POST /v1/webhooks/:id/deliveries/:offset/retry': actOnDelivery(
+      options,
+      async (id, offset, view, request) => {
+        // programs may send any body here, because earlier releases didn't read it
+        const { early }: { early?: unknown } = await readOptionalObject(request).catch(() => ({}))
+        await retryDelivery(db, id, offset, parseBody(deliveryRetryBody, { early }), view)
+      },
     ),
     'POST /v1/webhooks/:id/deliveries/:offset/give-up': actOnDelivery(options, (id, offset, view) =>
       giveUpDelivery(db, id, offset, { clock }, view),
@@ -126,11 +134,11 @@ function targetOf({ offset, time, skipRetries }: Described<typeof seekBody>, vie
 
 function actOnDelivery(
   options: AppOptions,
-  run: (id: string, offset: number, view: View) => Promise<void>,
+  run: (id: string, offset: number, view: View, request: Request) => Promise<void>,
 ): Handler<string> {
   return async (c) => {
     const [id, view] = [c.req.param('id') ?? '', viewOf(c)]
-    await run(id, view.offsets.find(integerOf(c.req.param('offset') ?? '', 'offset', 0)), view)
+    await run(id, view.offsets.find(integerOf(c.req.param('offset') ?? '', 'offset', 0)), view, c.req.raw)
     notifyHost(options.ports, options.onWebhookChange, { id, change: 'revived' })
     return c.body(null, 204)
   }

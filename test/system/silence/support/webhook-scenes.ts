@@ -38,6 +38,7 @@ const ofWebhooks = operationsOf<Hook>('webhooks', storeCalls.webhooks.calls, {
   redrive: ({ id }, { tx }, { store }) => store.webhooks.redrive(id, { tx }),
   retry: ({ id, offset }, { tx }, { store }) => store.webhooks.retry(id, offset, { tx }),
   giveUp: ({ id, offset }, { tx }, { store }) => store.webhooks.giveUp(id, offset, { tx }),
+  recover: ({ id }, { tx }, { store }) => store.webhooks.recover(id, { tx }),
   retryAll: ({ id }, { tx }, { store }) => store.webhooks.retryAll(id, { tx }),
   rotateSecret: ({ id }, { tx }, { store }) => store.webhooks.rotateSecret(id, { tx }),
   delete: ({ id }, { tx }, { store }) => store.webhooks.delete(id, { tx }),

@@ -59,6 +59,10 @@ export function webhookFields(): RouteHelps {
       until: 'only events that became dead letters before this time (default: now)',
       limit: 'send only this many. The response then has `remaining`, and the `until` to continue with',
     },
+    'POST /v1/webhooks/:id/deliveries/:offset/retry': {
+      early:
+        'if the event waits for a retry and fails again, it keeps its attempts and the time of its next one',
+    },
     'POST /v1/webhooks/import': {
       stream: 'the stream of all these webhooks',
       endpoints:

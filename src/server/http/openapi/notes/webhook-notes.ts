@@ -52,6 +52,11 @@ export const webhookNotes = {
     '`waiting` counts the earlier events that are still to be retried. `skipRetries` makes them dead letters.',
     "With a portal's token and `skipRetries: false`, a `time` only moves it back.",
   ],
+  'POST /v1/webhooks/:id/recover': [
+    "Queues dead letters, waiting retries and the events behind them, a key's oldest first, and turns a disabled webhook on. " +
+      'A waiting retry that fails again loses no attempt.',
+    'One request takes 10,000 events. While `hasMore` is true, repeat it within 30 seconds: the webhook waits for that.',
+  ],
   'POST /v1/webhooks/:id/retry': ['One request covers up to 5,000 retries.'],
   'POST /v1/webhooks/:id/deliveries/:offset/retry': [
     'This also works for an event that was delivered, or that a `seek` has skipped.',

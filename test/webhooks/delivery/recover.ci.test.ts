@@ -1,0 +1,190 @@
+import { describe, expect, it } from 'vitest'
+import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { drivenWays } from './support/driven-ways.ts'
+
+const second = 1_000
+const minute = 60 * second
+const startPlatform = usePlatform()
+
+describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
+  /** An endpoint that answers 500. `fail` leaves retries, and `kill` dead letters. */
+  async function outage(input = {}) {
+    const platform = await startPlatform(way)
+    const { id } = await platform.webhook('shop', { tenant, giveUpOn: [422], ...input })
+    const { endpoints, store } = platform
+    const { webhooks } = store
+    let published = 0
+    const answer = (status, afterMs = 200) => (endpoints.answer = () => ({ status, afterMs }))
+    const publish = (...keys) => platform.publish(keys.map((key) => ({ data: published++, key, tenant })))
+    const publishTo =
+      (status) =>
+      async (...keys) => {
+        answer(status)
+        await publish(...keys)
+        await platform.advance(10 * second)
+        answer(500)
+      }
+    /** What the endpoint has accepted after so many more milliseconds. */
+    async function accepted(ms = 5 * second) {
+      await platform.advance(ms)
+      return endpoints.arrivals.filter(({ status }) => status === 200).map(({ data }) => data)
+    }
+    const deliveries = async () => (await webhooks.deliveries(id)).deliveries.toReversed()
+    const [fail, kill] = [publishTo(500), publishTo(422)]
+    return { platform, endpoints, webhooks, id, answer, publish, fail, kill, accepted, deliveries }
+  }
+
+  it.for(['key', 'stream'])('W22: in %s order, dead letters go before later events', async (ordering) => {
+    const { webhooks, id, answer, fail, kill, accepted } = await outage({ ordering })
+    await kill('a', 'a')
+    await fail('a', 'a')
+    answer(200)
+    // with stream order, the last event waits in the stream
+    expect(await webhooks.recover(id)).toEqual({ resent: ordering === 'key' ? 4 : 3, hasMore: false })
+    expect(await accepted()).toEqual([0, 1, 2, 3])
+    expect(await webhooks.recover(id)).toEqual({ resent: 0, hasMore: false })
+  })
+
+  it('W22: puts events that a redrive has queued back in order', async () => {
+    const { platform, endpoints, webhooks, id, fail, kill, accepted } = await outage()
+    await kill('a', 'a')
+    await fail('a')
+    await webhooks.redrive(id)
+    await platform.advance(10 * second)
+    endpoints.answer = ({ data }) => ({ status: data === 0 ? 500 : 200 })
+    await webhooks.recover(id)
+    expect(await accepted()).toEqual([])
+    endpoints.answer = () => ({})
+    await webhooks.recover(id)
+    expect(await accepted()).toEqual([0, 1, 2])
+  })
+
+  it.for([{}, { maxAttempts: 3, scheduleMs: [0, second, 60 * minute] }])(
+    'W22: twenty tries by hand at a dead endpoint cost no attempt and no time, with %j',
+    async (input) => {
+      const { platform, endpoints, webhooks, id, fail, deliveries } = await outage(input)
+      await fail('a', 'a')
+      const plan = async () => [
+        await deliveries(),
+        await platform.sql('select disable_after from millrace.webhooks'),
+      ]
+      const before = await plan()
+      for (let press = 0; press < 20; press++) {
+        await (press % 2 ? webhooks.recover(id) : webhooks.retry(id, before[0][0].offset, { early: true }))
+        await platform.advance(2 * second)
+      }
+      expect(endpoints.arrivals).toHaveLength(22)
+      expect(await plan()).toEqual(before)
+    },
+  )
+
+  it('W22: a retry keeps its attempts and its time while a dead letter goes first', async () => {
+    const { endpoints, webhooks, id, fail, kill, accepted, deliveries } = await outage()
+    await kill('a')
+    await fail('a')
+    const { attempts, dueAt } = (await deliveries())[1].trouble
+    endpoints.answer = ({ data }) => ({ status: data === 0 ? 200 : 500 })
+    await webhooks.recover(id)
+    expect(await accepted()).toEqual([0])
+    expect(endpoints.arrivals.at(-1).data).toBe(1)
+    expect((await deliveries())[1].trouble).toMatchObject({ attempts, dueAt })
+  })
+
+  it('W22 W21: turns a disabled webhook on, and a 410 costs no attempt', async () => {
+    const { platform, webhooks, id, answer, publish, accepted, deliveries } = await outage()
+    answer(410)
+    await publish('a', 'a')
+    for (let press = 0; press < 3; press++) {
+      await platform.advance(2 * second)
+      expect(await webhooks.get(id)).toMatchObject({ state: 'disabled' })
+      expect((await deliveries())[0].trouble.attempts).toBe(1)
+      if (press === 2) answer(200)
+      await webhooks.recover(id)
+    }
+    expect(await accepted()).toEqual([0, 1])
+    await webhooks.recover(id)
+    expect((await webhooks.history(id)).filter(({ fields }) => fields.includes('state'))).toHaveLength(3)
+  })
+
+  it('W22: leaves a pause alone, and an event that was given up before its turn', async () => {
+    const { platform, webhooks, id, answer, publish, kill, accepted, deliveries } = await outage()
+    await kill('a')
+    await platform.time.finish(webhooks.pause(id))
+    await publish('a', 'a')
+    await platform.time.finish(webhooks.giveUp(id, (await deliveries())[2].offset))
+    answer(200)
+    expect(await webhooks.recover(id)).toMatchObject({ resent: 1 })
+    expect(await accepted()).toEqual([])
+    await webhooks.resume(id)
+    expect(await accepted()).toEqual([0, 1])
+    await webhooks.recover(id)
+    expect(await accepted()).toEqual([0, 1, 2])
+  })
+
+  it('W22: a request that is under way and fails neither undoes it nor passes a dead letter', async () => {
+    const { platform, endpoints, webhooks, id, answer, publish, fail, kill, accepted } = await outage()
+    await kill('a')
+    await fail('b')
+    answer(500, 5 * second)
+    await webhooks.retryAll(id)
+    await publish('a')
+    await platform.advance(2 * second)
+    endpoints.answer = ({ data }) => ({ status: data === 0 ? 500 : 200 })
+    await webhooks.recover(id)
+    expect(await accepted(20 * second)).toEqual([1])
+  })
+
+  it('W22: a key goes on after a redriven request that was under way', async () => {
+    const { platform, webhooks, id, answer, fail, kill, accepted } = await outage()
+    await kill('a')
+    await fail('a')
+    answer(200, 5 * second)
+    await webhooks.redrive(id)
+    await platform.advance(2 * second)
+    await webhooks.recover(id)
+    expect(await accepted(20 * second)).toEqual([0, 1])
+  })
+
+  it('W22: sends nothing between its steps, and goes on by itself if none follows', async () => {
+    const { platform, webhooks, id, answer, publish, fail, kill, accepted } = await outage()
+    const step = () => platform.sql(`select * from millrace.recover_webhook('${id}', 1, 65536)`)
+    await kill('a', 'a')
+    await fail('a')
+    answer(200)
+    expect(await step()).toMatchObject([{ o_resent: 1, o_has_more: true }])
+    await publish('a')
+    expect(await accepted(20 * second)).toEqual([])
+    expect(await webhooks.recover(id)).toEqual({ resent: 2, hasMore: false })
+    expect(await accepted()).toEqual([0, 1, 2, 3])
+
+    await kill('b', 'b')
+    answer(200)
+    await step()
+    await publish('c')
+    expect((await accepted(35 * second)).slice(4).sort()).toEqual([4, 6])
+    expect(await webhooks.recover(id)).toEqual({ resent: 1, hasMore: false })
+  })
+
+  it('W22: new events wait behind more keys than a claim lists', async () => {
+    const { platform, webhooks, id, answer, publish, accepted } = await outage()
+    const count = 1_050
+    await platform.time.finish(webhooks.pause(id))
+    for (let from = 0; from < count; from += 350)
+      await publish(...Array.from({ length: 350 }, (_, n) => `k${from + n}`))
+    await platform.sql(`
+      with w as (update millrace.webhooks set "offset" = millrace.last_offset() returning id)
+      insert into millrace.deliveries (webhook_id, "offset", unit, state)
+        select w.id, e."offset", e.key, 'dead' from w, millrace.events e where e.key like 'k%'`)
+    await webhooks.recover(id)
+    await publish(`k${count - 1}`)
+    const [{ claim }] = await platform.sql(
+      `select millrace.describe_webhooks(array['${id}'], null, null) as claim`,
+    )
+    expect(claim.length).toBeLessThan(3_000)
+    answer(200, 10)
+    await webhooks.resume(id)
+    const all = await accepted(minute)
+    expect(all).toHaveLength(count + 1)
+    expect(all.filter((data) => data >= count - 1)).toEqual([count - 1, count])
+  })
+})
