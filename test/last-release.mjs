@@ -24,6 +24,10 @@ export const modes = ['slow']
  */
 const correctedResults = [
   [
+    'This expects the search by key to stop after half of its 20,000 events, because a short stream kept its share.',
+    'server/http/search-by-key.ci.test.ts > reads a limited part of a long history, says so, and still finds the old events of a tenant or a quiet stream',
+  ],
+  [
     'These expect a form of Retry-After to be ignored. It is now read as its sender means it.',
     "webhooks/sending/retry-after.test.ts > parseRetryAfter > reads '1.5' as null",
     "webhooks/sending/retry-after.test.ts > parseRetryAfter > reads '2026-01-15T12:01:00Z' as null",
@@ -65,6 +69,11 @@ const correctedResults = [
  * @type {Explanation[]}
  */
 const internals = [
+  [
+    "These expect a typed key as `key` in the console's address. It is now `search`, and links with `key` stay exact.",
+    'console/journeys.release.test.ts > the console, in a browser > publishes by hand, finds the event by its key, and shows its exact bytes',
+    'console/webhooks.release.test.ts > webhooks in the console > finds deliveries by type, key and time, however far back, and keeps that in the address',
+  ],
   [
     'It asks for a case of each SQL function, and there is a new one.',
     'postgres/db/functions.ci.test.ts > a role whose search path begins with a schema of somebody else > runs into none of them, whichever function or procedure it calls',

@@ -60,7 +60,7 @@ const routeTree = root.addChildren([
   }),
   createRoute({
     ...under('/streams/$stream'),
-    validateSearch: texts('type', 'key', 'tenant', 'before', 'event'),
+    validateSearch: texts('type', 'key', 'search', 'tenant', 'before', 'event'),
     component: lazyPage(streamPage, 'EventsView'),
   }),
   createRoute({
@@ -81,12 +81,12 @@ const routeTree = root.addChildren([
   }),
   createRoute({
     ...under('/webhooks'),
-    validateSearch: texts('stream', 'tenant', 'failing', 'add'),
+    validateSearch: texts('stream', 'tenant', 'failing', 'problem', 'add'),
     component: lazyPage(() => import('./pages/webhooks/webhooks.tsx'), 'WebhooksPage'),
   }),
   createRoute({
     ...under('/webhooks/$id'),
-    validateSearch: texts('state', 'type', 'key', 'since', 'until', 'event'),
+    validateSearch: texts('state', 'type', 'key', 'search', 'since', 'until', 'event'),
     component: lazyPage(webhookPage, 'DeliveriesView'),
   }),
   createRoute({

@@ -101,6 +101,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     .option('--state <state>', `only this state: ${deliveryStates.join(', ')}`, deliveryState)
     .option('-t, --types <list>', 'only these event types, such as order.*', list)
     .option('--key <key>', 'only events with this ordering key')
+    .option('--search <text>', 'only events whose key is like this text, such as "order 1042"')
     .option('--since <time>', 'only events published at or after this time', time)
     .option('--until <time>', 'only events published before this time', time)
     .option('-n, --limit <n>', 'at most this many', wholeNumber(1, 10_000), 20)
@@ -249,6 +250,7 @@ type DeliveryFlags = {
   state?: ListedState
   types?: string[]
   key?: string
+  search?: string
   since?: Date
   until?: Date
 }
@@ -361,7 +363,14 @@ async function history({ client, options, list }: Call<object>, id: string): Pro
     items: (page) => page.entries,
     head: ['at', 'type', 'fields', 'state', 'by', 'name'],
     row: ({ at, type, fields, state, by }) =>
-      [at, type, fields.join(', ') || null, state, by.kind, by.name].map(cell),
+      [
+        at,
+        type,
+        fields.join(', ') || null,
+        state,
+        by.isCustomer ? `customer's ${by.kind}` : by.kind,
+        by.name,
+      ].map(cell),
     none: 'No changes in the last 30 days.',
   })
 }

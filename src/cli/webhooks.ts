@@ -1,3 +1,4 @@
+import { webhookProblems, type ProblemFilter } from '../base/api/overview.ts'
 import type { Command } from 'commander'
 import { webhookCredentials } from '../base/api/webhook-auth.ts'
 import { hasNull, type Schema } from '../base/api/json-schema.ts'
@@ -40,6 +41,7 @@ export function addWebhooks(program: Command, cli: Cli): void {
     .option('-s, --stream <stream>', 'only those of this stream')
     .option('--tenant <id>', 'only those of this tenant')
     .option('--failing', 'only those that are disabled or currently fail every attempt')
+    .option('--problem <problem>', `only those with this problem: ${webhookProblems.join(', ')} or any`)
   const create = serverCommand(webhooks, cli, 'create', createOne)
     .description('Create a webhook. Its signing secret is printed only once.')
     .argument('<stream>', webhookChoices.stream.description)
@@ -68,6 +70,7 @@ interface ListFlags {
   stream?: string
   tenant?: string
   failing?: true
+  problem?: ProblemFilter
 }
 
 function listAll({ client, flags, list, style }: Call<ListFlags>): Promise<void> {

@@ -164,8 +164,8 @@ export function createStream<Events extends object>(send: Send, name: string): S
       assertTenantSpelling(options)
       warnOfNext('before', options)
       warnOfTenant('stream.search', options)
-      const { before, limit, types, key, tenant, signal } = options
-      const query = { before, limit, type: typeList(types), key, tenant }
+      const { before, limit, types, key, search, tenant, signal } = options
+      const query = { before, limit, type: typeList(types), key, search, tenant }
       const answer = await send({ path: `${path}/search`, query, signal })
       return { events: eventsOf<Events>(answer), next: jsonOf<{ next: number | null }>(answer).next }
     },

@@ -1,3 +1,4 @@
+import type { ProblemFilter } from '../base/api/overview.ts'
 import type { StreamReaders } from '../base/api/reader.ts'
 import type { StreamSummary } from '../base/api/stream.ts'
 
@@ -135,6 +136,8 @@ export interface SearchOptions extends CallOptions {
   types?: readonly string[] | undefined
   /** Only events with this key. */
   key?: string | undefined
+  /** Only events whose key a person would mean by this text: `Order #1042` finds `order_1042`. Default: all. */
+  search?: string | undefined
   /** Only the events of this tenant. */
   tenant?: string | undefined
 }
@@ -202,4 +205,9 @@ export interface WebhookListOptions extends CallOptions {
    * suspended tenants aren't failing. Default: both.
    */
   failing?: boolean | undefined
+  /**
+   * Only those that are `late` by over a minute, `paused` while events wait, or `flaky`, or that have `retrying` or `dead`
+   * deliveries. `any` lists all of these, and the failing ones. Default: all.
+   */
+  problem?: ProblemFilter | undefined
 }

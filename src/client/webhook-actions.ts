@@ -42,6 +42,8 @@ export interface DeliveryListOptions extends RangeOptions<number> {
   types?: readonly string[] | undefined
   /** Only events with this key. */
   key?: string | undefined
+  /** Only events whose key a person would mean by this text: `Order #1042` finds `order_1042`. Default: all. */
+  search?: string | undefined
   /** Only the delivery with this `webhook-id` header, however old it is. */
   messageId?: string | undefined
 }

@@ -71,7 +71,7 @@ export function createWebhooks(send: Send): WebhooksClient {
     async list(options = {}) {
       assertTenantSpelling(options)
       warnOfTenant('webhooks.list', options)
-      const { stream, tenant, agents, failing, signal } = options
+      const { stream, tenant, agents, failing, problem, signal } = options
       return jsonOf(
         await send({
           path: collection,
@@ -81,6 +81,7 @@ export function createWebhooks(send: Send): WebhooksClient {
             tenant,
             agents: agents?.toString(),
             failing: failing?.toString(),
+            problem,
           },
           signal,
         }),

@@ -40,7 +40,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     await expect
       .poll(() => page.getByLabel('JSON').textContent())
       .toBe('{"weight": 1.0, "id": 12345678901234567890}')
-    expect(new URL(page.url()).search).toMatch(/^\?key=p-1&event=\d+$/)
+    expect(new URL(page.url()).search).toMatch(/^\?search=p-1&event=\d+$/)
     await button(page, 'Clear').click()
     await page.getByRole('link', { name: /parcel\.sent/ }).click()
     await page.getByRole('link', { name: 'p-1', exact: true }).click()

@@ -301,7 +301,7 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     await page.getByRole('link', { name: 'rare' }).click()
     await page.getByRole('dialog').getByText('key k-2').waitFor()
     await page.keyboard.press('Escape')
-    await expect.poll(() => page.url()).toMatch(/\?type=ra\*&key=k-2&since=20\S+Z$/)
+    await expect.poll(() => page.url()).toMatch(/\?type=ra\*&search=k-2&since=20\S+Z$/)
     await page.reload()
     await page.getByRole('link', { name: 'rare' }).waitFor()
     await expectAccessible(page)

@@ -1,9 +1,6 @@
 /** The server searches a thousand events for each page. After this many empty pages, we ask the user whether to go on. */
 const mostPages = 10
 
-/** So many events are looked through without a match. */
-export const seenAtOnce = mostPages * 1_000
-
 interface DeliveryPage<Delivery> {
   deliveries: Delivery[]
   next: number | null

@@ -17,6 +17,9 @@ const titles: Record<Problem['problem'], string> = {
   waits: 'Waiting events will be deleted',
 }
 
+/** The server names this many readers for each problem. */
+const mostNamed = 10
+
 /** Readers that need attention, with one notice for each problem. */
 export function ReaderProblems({ problems }: { problems: Problem[] }): ReactNode {
   return Object.entries(titles).map(([kind, title]) => {
@@ -28,6 +31,7 @@ export function ReaderProblems({ problems }: { problems: Problem[] }): ReactNode
             {alike.map((found) => (
               <Line key={`${found.stream} ${found.kind} ${found.name}`} {...found} />
             ))}
+            {alike.length >= mostNamed && <li>Only the first {alike.length} are shown.</li>}
           </ul>
         </Notice>
       )

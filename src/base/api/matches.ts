@@ -5,7 +5,7 @@ const messageStates = ['ready', 'delayed', 'leased', 'blocked', 'done', 'dead'] 
 
 /** What a search has found. */
 export interface Matches {
-  /** Up to 20 whose name or description contains the text, an exact match first. */
+  /** Up to 20 whose name or description contains the text, an exact match first. If the search by key is incomplete, also those that its first words may mean. */
   tenants: { name: string; description: string | null }[]
   /** The event that is delivered with this `webhook-id` header. */
   events: { stream: string; offset: number; type: string; tenant: string | null }[]
@@ -20,7 +20,7 @@ export interface Matches {
     /** What the text was read as. */
     key: string
     tenant: string | null
-    /** Up to 20 with this key, newest first. Those whose key ends with it after a separator follow, such as `order_1042`. */
+    /** Up to 20 with this key, newest first. Those whose key is like it follow, such as `order_1042` for `Order #1042`. */
     events: {
       stream: string
       offset: number

@@ -19,6 +19,10 @@ export interface Overview {
   }[]
   /** Whose the lag, the retries and the dead letters are: at most 5 webhooks for each problem. One with several comes once for each. */
   troubled: TroubledWebhook[]
+  /** How many webhooks fail or have a problem, named or not. `webhooks.list({ problem: 'any' })` lists them. */
+  troubledCount: number
+  /** Whether the database has any jobs, and any other queues. */
+  uses: { jobs: boolean; queues: boolean }
   /** Queues with a message that waits for a retry, or with a dead letter of the last day: at most 10. One with both comes twice. */
   failingQueues: FailingQueue[]
   /** Deliveries that failed, and those that wait for them. */
@@ -52,7 +56,10 @@ export interface Overview {
   warning?: string
 }
 
-const webhookProblems = ['late', 'paused', 'flaky', 'retrying', 'dead'] as const
+export const webhookProblems = ['late', 'paused', 'flaky', 'retrying', 'dead'] as const
+
+/** A problem to list webhooks by. `late` means more than a minute, and `any` includes failing webhooks. */
+export type ProblemFilter = TroubledWebhook['problem'] | 'any'
 
 /** A webhook with a problem. */
 export interface TroubledWebhook {
@@ -161,6 +168,8 @@ export const overviewFields = {
   troubled: list(
     object({ id: text, url: text, tenant: orNull(text), problem: oneOf(...webhookProblems), since: time }),
   ),
+  troubledCount: integer,
+  uses: object({ jobs: boolean, queues: boolean }),
   failingQueues: list(object({ name: text, isJob: boolean, failure: object(failureFields) })),
   deliveries: object({ retrying: integer, blocked: integer, dead: integer }),
   oldestWaitingAt: orNull(time),

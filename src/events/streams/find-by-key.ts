@@ -3,6 +3,7 @@ import type { Matches } from '../../base/api/matches.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
+import { matchesSearch } from './key-search.ts'
 import { storedEvents } from './stored-events.ts'
 
 /** How many events a search checks. Keys have no index, because every publish would pay for it. */
@@ -11,38 +12,59 @@ const maxEvents = 20
 const maxStreams = 10
 
 /**
- * Finds the latest events with an ordering key, in all streams but Millrace's own. `1042` also finds `order_1042`, but not
- * `11042`. Each stream gets an equal share of the search, so that a busy one can't hide the others. One statement.
+ * Finds the latest events that match a text, in all streams but Millrace's own. Each stream gets an equal share of the
+ * search, so that a busy one can't hide the others. What short streams leave over is shared in another round. One statement.
  *
  * @param tenant only checks this tenant's events, and so reaches much further back
  */
 export async function findByKey(db: Db, key: string, tenant: string | null): Promise<Matches['byKey']> {
+  // with a range of offsets, Postgres would prefer the primary key to the index of tenants
+  const isUnchecked = tenant === null ? sql`e."offset" < s.low` : sql`e."offset" + 0::bigint < s.low`
   const [row] = await runQuery<{ found: string }>(
     db,
-    sql`with filled as materialized (
+    sql`with recursive filled as materialized (
         select s.id, s.name, s.starts_after, e."offset" as first from ${db.tables.streams} s
         cross join lateral (${eventsOfStream(db, tenant, sql`asc`)} limit 1) e where not starts_with(s.name, 'millrace.'::text)
-      ), checked as materialized (
-        select s.name as stream, s.first, e.* from filled s cross join lateral (${eventsOfStream(db, tenant, sql`desc`)}
-          limit (select greatest(1, ${maxChecked}::bigint / greatest(1, count(*))) from filled)) e
+      ), rounds as (
+        select s.*, ${Number.MAX_SAFE_INTEGER}::bigint as low, null::bigint as high, null::jsonb as events,
+          greatest(${maxChecked}::bigint, count(*) over ()) as room, count(*) over () as unfinished from filled s
+        union all
+        select s.id, s.name, s.starts_after, s.first, c.low, c.high, c.events,
+          s.room - sum(c.count::integer) over (), count(*) filter (where c.low > s.first) over ()
+        from rounds s cross join lateral (
+          select count(*), min(e."offset") as low, max(e."offset") as high,
+            jsonb_agg(jsonb_build_object('stream', s.name, 'offset', e."offset", 'type', e.type, 'key', e.key, 'tenant', e.tenant,
+              'publishedAt', ${isoText(sql`e.published_at`)})) filter (where ${matchesSearch(sql`e`, key)}) as events
+          from (${eventsOfStream(db, tenant, sql`desc`, isUnchecked)} limit s.room / s.unfinished) e) c
+        where s.low > s.first and s.room >= s.unfinished
       ), listed as materialized (
-        select c.stream, c."offset", c.type, c.key, c.tenant, ${isoText(sql`c.published_at`)} as "publishedAt",
-          row_number() over (order by c.key <> ${key}::text, c."offset" desc) as place
-        from checked c where right(c.key, length(${key}::text)) = ${key}::text
-          and left(c.key, -length(${key}::text)) !~ '[[:alnum:]]$'::text
+        select r.name, e.value,
+          row_number() over (order by e.value ->> 'key'::text <> ${key}::text, e.value -> 'offset'::text desc) as place
+        from rounds r cross join lateral jsonb_array_elements(r.events) e
       )
       select json_build_object(
-        'events', array(select to_jsonb(l) - 'place'::text from listed l order by l.place limit ${maxEvents}::integer),
-        'cappedStreams', array(select c.stream from checked c group by c.stream
-          having min(c."offset") > min(c.first) or c.stream in (select l.stream from listed l where l.place > ${maxEvents}::bigint)
-          order by max(c."offset") desc limit ${maxStreams}::integer))::text as found`,
+        'events', array(select l.value from listed l order by l.place limit ${maxEvents}::integer),
+        'cappedStreams', array(select r.name from rounds r group by r.name
+          having min(r.low) > min(r.first) or r.name in (select l.name from listed l where l.place > ${maxEvents}::bigint)
+          order by count(r.events) = 0::bigint, max(r.high) desc limit ${maxStreams}::integer))::text as found`,
   )
   return { key, tenant, ...(JSON.parse(row!.found) as Omit<Matches['byKey'], 'key' | 'tenant'>) }
 }
 
+/** Joins the results of several searches, under the text of the first. */
+export function joinFound(results: Matches['byKey'][]): Matches['byKey'] {
+  const byOffset = new Map(
+    results.flatMap(({ events }) => events).map((event) => [`${event.stream} ${event.offset}`, event]),
+  )
+  const events = [...byOffset.values()]
+  const cut = events.splice(maxEvents).map(({ stream }) => stream)
+  const streams = new Set([...cut, ...results.flatMap(({ cappedStreams }) => cappedStreams)])
+  return { ...results[0]!, events, cappedStreams: [...streams].slice(0, maxStreams) }
+}
+
 /** The events of the stream `s`. `any` and the order choose the index of tenants. */
-function eventsOfStream(db: Db, tenant: string | null, direction: SQL): SQL {
-  const all = sql`select e."offset", e.type, e.key, e.tenant, e.published_at from ${storedEvents(db)}`
+function eventsOfStream(db: Db, tenant: string | null, direction: SQL, range: SQL = sql`true`): SQL {
+  const all = sql`select e."offset", e.type, e.key, e.tenant, e.published_at from ${storedEvents(db)} and ${range}`
   return tenant === null
     ? sql`${all} order by e."offset" ${direction}`
     : sql`${all} and e.tenant = any (array[${tenant}::text]) order by e.tenant ${direction}, e."offset" ${direction}`

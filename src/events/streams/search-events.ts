@@ -10,6 +10,7 @@ import { assertTenantSpelling } from '../../base/errors/misspelled-tenant.ts'
 import { assertTenant } from '../../base/names/labels.ts'
 import { assertReadableName } from '../../base/names/names.ts'
 import type { StoredEvent } from './event.ts'
+import { matchesSearch } from './key-search.ts'
 import { toEvent, type EventRow } from './read-events.ts'
 import { splitTypes } from './type-filter.ts'
 
@@ -26,6 +27,8 @@ export interface EventSearch {
   types?: readonly string[]
   /** Only events with this ordering key. Default: all. */
   key?: string
+  /** Only events whose key a person would mean by this text: `Order #1042` finds `order_1042`. Default: all. */
+  search?: string
   /** Only the events of this tenant. Default: all. */
   tenant?: string
 }
@@ -47,14 +50,14 @@ export interface FoundEvents {
  */
 export async function searchEvents(db: Db, stream: string, search: EventSearch = {}): Promise<FoundEvents> {
   assertReadableName('stream', stream)
-  const { key = null, tenant } = search
+  const { key = null, tenant, search: text } = search
   assertTenantSpelling(search)
   if (tenant !== undefined) assertTenant(tenant)
   const limit = assertInteger(search.limit ?? mediumPage.default, 'limit', 1, mediumPage.max)
   const before = search.before === undefined ? null : assertInteger(search.before, 'before', 0)
   const { exact, patterns } = splitTypes(search.types)
   const anyType = exact === null && patterns === null
-  const scanned = anyType && key === null ? limit : scanLimit
+  const scanned = anyType && key === null && text === undefined ? limit : scanLimit
   const { streams, events } = db.tables
   const rows = await runQuery<SearchRow>(
     db,
@@ -62,13 +65,14 @@ export async function searchEvents(db: Db, stream: string, search: EventSearch =
         select s.id, s.starts_after, least(h.o_horizon, ${before}::bigint - 1) as top
         from ${streams} s cross join lateral ${qualified(db, 'horizon')}(s.id) h where s.name = ${stream}::text
       ), looked as materialized (
-        select e."offset", e.type, e.key from place p cross join lateral (
-          select l."offset", l.type, l.key from ${events} l where l.stream_id = p.id and l."offset" > p.starts_after and l."offset" <= p.top
+        select e."offset", e.type, e.key, e.tenant from place p cross join lateral (
+          select l."offset", l.type, l.key, l.tenant from ${events} l where l.stream_id = p.id and l."offset" > p.starts_after and l."offset" <= p.top
             ${tenant === undefined ? sql`` : sql`and l.tenant = ${tenant}::text`}
           order by l."offset" desc limit ${scanned}::integer) e
       ), found as materialized (
         select l."offset" from looked l
         where (${key}::text is null or l.key = ${key}::text)
+          and ${text === undefined ? sql`true` : matchesSearch(sql`l`, text)}
           and (${anyType}::boolean or l.type = any(${textArray(exact)}) or l.type like any(${textArray(patterns)}))
         order by l."offset" desc limit ${limit}::integer
       ), page as (${fittingRows(sql`

@@ -1,3 +1,4 @@
+import type { ProblemFilter } from '../../base/api/overview.ts'
 import { shortPage } from '../../base/api/page-sizes.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
 import { fittingRows, pageOf } from '../../postgres/db/page-of.ts'
@@ -10,6 +11,7 @@ import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { assertTenant } from '../../base/names/labels.ts'
 import { assertReadableName } from '../../base/names/names.ts'
 import { isFailing } from './is-failing.ts'
+import { hasProblem } from './troubled-webhooks.ts'
 import { isWebhookId } from './webhook-id.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
 
@@ -30,6 +32,11 @@ export interface WebhookListRange {
    * webhooks and those of suspended tenants aren't failing. Default: both.
    */
   failing?: boolean
+  /**
+   * Only those that are `late` by over a minute, `paused` while events wait, or `flaky`, or that have `retrying` or `dead`
+   * deliveries. `any` lists all of these, and the failing ones. Default: all.
+   */
+  problem?: ProblemFilter
 }
 
 /**
@@ -39,7 +46,7 @@ export interface WebhookListRange {
  * @throws INVALID_INPUT, INVALID_NAME
  */
 export async function listWebhooks(db: Db, range: WebhookListRange = {}): Promise<WebhookPage> {
-  const { cursor = '', limit = shortPage.default, stream, tenant, agents, failing } = range
+  const { cursor = '', limit = shortPage.default, stream, tenant, agents, failing, problem } = range
   if (cursor !== '' && !isWebhookId(cursor)) throw invalidInput('cursor', 'must be the `next` of a page')
   assertInteger(limit, 'limit', 1, shortPage.max)
   if (stream !== undefined) assertReadableName('stream', stream)
@@ -54,6 +61,7 @@ export async function listWebhooks(db: Db, range: WebhookListRange = {}): Promis
       ${tenant === undefined ? sql`` : sql`and ${isOfTenant}`}
       ${agents === undefined ? sql`` : sql`and (w.owner is not null) = ${agents}::boolean`}
       ${failing === undefined ? sql`` : sql`and ${isFailing} = ${failing}::boolean`}
+      ${problem === undefined ? sql`` : sql`and ${hasProblem(db, problem, tenant !== undefined)}`}
     order by w.id limit ${limit + 1}::integer`
   const rows = await runQuery<{ view: string; found: number }>(
     db,

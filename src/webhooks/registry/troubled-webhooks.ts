@@ -1,77 +1,142 @@
 import { sql, type SQL } from 'drizzle-orm'
-import type { TroubledWebhook } from '../../base/api/overview.ts'
+import { webhookProblems, type ProblemFilter, type TroubledWebhook } from '../../base/api/overview.ts'
+import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
+import { isFailing } from './is-failing.ts'
+import { maxIds } from './log/delivery-backlog.ts'
+
+type Problem = TroubledWebhook['problem']
 
 /** How many webhooks are named for each problem. */
 const maxNamed = 5
-/** How many rows of each kind are read. Postgres can't see this limit, so it takes the index even if it expects fewer. */
-const sample = sql`limit (select 1000)`
+/** How many of the last hour's logged attempts the overview reads. */
+const maxAttempts = 100_000
+/** The most that `webhooks_behind` lists. */
+const maxLate = 5_000
 /** A failure or two is no pattern. */
 const leastFailures = 3
+/** A shorter wait is no news. Also in the console's is-late.ts. */
+const lateBefore = sql`now() - interval '1 minute'`
+
+/** The result of {@link troubledJson}. */
+export interface Troubled {
+  /** A list for each problem. */
+  named: TroubledWebhook[][]
+  /** How many webhooks fail or have a problem. */
+  count: number
+  capped: boolean
+}
 
 /**
- * An SQL expression: a list of {@link TroubledWebhook}s for each problem. They say whose the overview's figures are.
+ * An SQL expression: {@link Troubled}, which says whose the overview's figures are. Tenants take turns in each list, and
+ * deliveries are read for each webhook, so that one customer's trouble doesn't hide another's.
  *
  * @param backlog the result of `backlogJson`
  */
 export function troubledJson(db: Db, backlog: SQL): SQL {
-  const problems: Record<TroubledWebhook['problem'], SQL> = {
-    late: waiting(db, sql`${backlog} -> 'lateIds'::text`, sql`u.o_untried_since`),
-    paused: waiting(db, sql`${backlog} -> 'pausedIds'::text`, sql`u.o_since`),
-    flaky: flaky(db),
-    retrying: retrying(db),
-    dead: dead(db),
+  const ids = (field: string): SQL =>
+    sql`json_array_elements_text(${backlog} -> ${field}::text) with ordinality as i (id, place)`
+  const waiting = (field: string, since: SQL, checked: SQL): SQL => sql`select w.id, ${since}, i.place
+    from ${ids(field)} cross join lateral ${webhook(db, sql`i.id`)} cross join lateral ${unread(db)}
+    where ${checked} and ${since} is not null`
+  const isAnyLate = sql`(select (${backlog} ->> 'oldestWaitingAt'::text)::timestamptz < ${lateBefore})`
+  const problems: Record<Problem, SQL> = {
+    late: waiting('lateIds', sql`u.o_untried_since`, sql`(i.place <= ${maxNamed}::bigint or ${isAnyLate})`),
+    paused: waiting('pausedIds', sql`u.o_since`, sql`true`),
+    flaky: sql`select f.id, f.first, -f.count from (${flaky(db, sql`failures`)}) f`,
+    retrying: sql`select d.id, min(d.created_at), -count(*) from ${sample(db, sql`'retrying'`, sql`d.due_at`)} d group by d.id`,
+    dead: sql`select d.id, max(d.updated_at), rank() over (order by max(d.updated_at) desc)
+      from ${sample(db, sql`'dead'`, sql`d."offset"`)} d group by d.id`,
   }
-  const lists = Object.entries(problems).map(
-    ([problem, found]) => sql`array(
-      select json_build_object('id', w.id, 'url', w.url, 'tenant', w.tenant, 'problem', ${problem}::text, 'since', ${isoText(sql`f.since`)})
-      from (${found} limit ${maxNamed}::integer) f (id, since) cross join lateral ${webhook(db, sql`f.id`)})`,
+  const found = webhookProblems.map((name) => sql`select ${name}::text, f.* from (${problems[name]}) f`)
+  const lists = webhookProblems.map(
+    (name) => sql`array(
+      select json_build_object('id', w.id, 'url', w.url, 'tenant', w.tenant, 'problem', f.problem, 'since', ${isoText(sql`f.since`)})
+      from found f cross join lateral ${webhook(db, sql`f.id`)} where f.problem = ${name}::text
+      order by row_number() over (partition by w.tenant order by f.place, f.id), f.place, f.id limit ${maxNamed}::integer)`,
   )
-  return sql`(with failures as materialized (
-      select * from (select a.webhook_id, a."offset", a.at, a.outcome, a.early from ${db.tables.attempts} a order by a.id desc ${sample}) a
-      where a.outcome <> 'delivered' and a.early is not true and a.at > now() - interval '1 hour')
-    select json_build_array(${sql.join(lists, sql`, `)}))`
+  return sql`(with failures as materialized (${failures(sql`${db.tables.attempts}`, maxAttempts)}),
+      found as materialized (select * from (${sql.join(found, sql` union all `)}) f (problem, id, since, place))
+    select json_build_object('named', json_build_array(${sql.join(lists, sql`, `)}),
+      'count', (select count(*) from (select i.id from ${ids('failingIds')}
+        union select f.id from found f where f.problem <> 'late' or f.since < ${lateBefore}) f),
+      'capped', exists (select from found f group by f.problem having count(*) >= ${maxIds}::bigint)
+        or exists (select from failures f having sum(f.logged)::bigint = ${maxAttempts}::bigint)
+        or (${isAnyLate} and (${backlog} -> 'capped'::text ->> 'behind'::text)::boolean) is true
+        or ${maxIds}::integer in (json_array_length(${backlog} -> 'failingIds'::text), json_array_length(${backlog} -> 'pausedIds'::text))))`
+}
+
+/**
+ * An SQL condition: the webhook `w` has this problem. It also finds those that the overview doesn't reach.
+ *
+ * @param areFew checks each webhook by itself, so that one tenant's list doesn't read the trouble of all
+ * @throws INVALID_INPUT
+ */
+export function hasProblem(db: Db, problem: ProblemFilter, areFew: boolean): SQL {
+  // Postgres expects few rows from an array, and so always builds a hash table of them
+  const isAmong = (ids: SQL): SQL => sql`(w.id in (select unnest(array(${ids})))) is true`
+  const behind = sql`select unnest(b.o_ids) from ${qualified(db, 'webhooks_behind')}(null::timestamptz, ${maxLate}::integer) b`
+  const has = (state: SQL, order: SQL): SQL =>
+    areFew
+      ? sql`(select true from ${db.tables.deliveries} d where d.webhook_id = w.id and d.state = ${state} order by ${order} limit 1)`
+      : isAmong(withDeliveries(db, state, order))
+  const attempts = sql`(select * from ${db.tables.attempts} a ${areFew ? sql`where a.webhook_id = w.id offset 0` : sql``})`
+  const mayBeLate = areFew ? sql`w.state = 'active' and not w.suspended` : isAmong(behind)
+  const conditions: Record<Problem, SQL> = {
+    retrying: has(sql`'retrying'`, sql`d.due_at`),
+    dead: has(sql`'dead'`, sql`d."offset"`),
+    flaky: isAmong(sql`select f.id from (${flaky(db, sql`(${failures(attempts, null)})`)}) f`),
+    paused: sql`case when w.state = 'paused' and not w.suspended then (select u.o_since is not null from ${unread(db)}) end`,
+    late: sql`case when ${mayBeLate} then (select u.o_untried_since < ${lateBefore} from ${unread(db)}) end`,
+  }
+  if (problem === 'any') return sql`(${sql.join([isFailing, ...Object.values(conditions)], sql` or `)})`
+  if (!webhookProblems.includes(problem))
+    throw invalidInput('problem', `must be one of any, ${webhookProblems.join(', ')}`)
+  return conditions[problem]
 }
 
 function webhook(db: Db, id: SQL): SQL {
   return sql`(select * from ${db.tables.webhooks} w where w.id = ${id} offset 0) w`
 }
 
-/** Of a JSON list of ids, those for which events wait. */
-function waiting(db: Db, ids: SQL, since: SQL): SQL {
-  return sql`select w.id, ${since} from json_array_elements_text(${ids}) with ordinality as i (id, place)
-    cross join lateral ${webhook(db, sql`i.id`)}
-    cross join lateral ${qualified(db, 'unread_events')}(w.stream_id, 'webhook', coalesce(w.tenant, ''), w.id, 1) u
-    where ${since} is not null order by i.place`
+function unread(db: Db): SQL {
+  return sql`${qualified(db, 'unread_events')}(w.stream_id, 'webhook', coalesce(w.tenant, ''), w.id, 1) u`
+}
+
+/** Each webhook's failed attempts in the last hour. Postgres can't see the limit, so it takes the index even if it expects fewer. */
+function failures(attempts: SQL, limit: number | null): SQL {
+  return sql`select a.webhook_id as id, count(*) as logged, count(a.failed_at), min(a.failed_at) as first, max(a.failed_at) as last
+    from (
+      select a.webhook_id, case when a.outcome <> 'delivered' and a.early is not true then a.at end as failed_at
+      from ${attempts} a where a.at > now() - interval '1 hour' order by a.at desc limit (select ${limit}::integer)) a
+    group by a.webhook_id`
 }
 
 /** A success resets `failing_since`. That column has the time of a flush, which can be seconds after the failure. */
-function flaky(db: Db): SQL {
-  return sql`select w.id, f.first from (
-      select a.webhook_id, min(a.at) as first, count(*) from failures a
-      group by a.webhook_id having count(*) >= ${leastFailures}::bigint) f
-    cross join lateral ${webhook(db, sql`f.webhook_id`)}
-    where w.state = 'active' and not w.suspended and coalesce(w.failing_since > f.first + interval '10 seconds', true)
-    order by f.count desc, w.id`
+function flaky(db: Db, failed: SQL): SQL {
+  return sql`select f.* from ${failed} f cross join lateral ${webhook(db, sql`f.id`)}
+    where f.count >= ${leastFailures}::bigint and w.state = 'active' and not w.suspended
+      and coalesce(w.failing_since > f.first + interval '10 seconds', true)`
 }
 
-function retrying(db: Db): SQL {
-  return sql`select d.webhook_id, min(d.created_at) from ${deliveriesIn(db, sql`'retrying'`, sql`d.due_at`)} d
-    group by d.webhook_id order by count(*) desc, d.webhook_id`
+/** The ids of the webhooks that have deliveries in a state. It reads one entry for each, of the index that `order` chooses. */
+function withDeliveries(db: Db, state: SQL, order: SQL): SQL {
+  return sql`with recursive owners as (
+      select ''::text as id
+      union all select d.webhook_id from owners o cross join lateral (
+        select d.webhook_id from ${db.tables.deliveries} d where d.state = ${state} and d.webhook_id > o.id
+        order by d.webhook_id, ${order} limit 1) d)
+    select o.id from owners o where o.id <> ''::text`
 }
 
-function dead(db: Db): SQL {
-  return sql`select d.webhook_id, max(d.updated_at) from ${deliveriesIn(db, sql`'dead'`, sql`d."offset"`)} d
-    group by d.webhook_id order by 2 desc, d.webhook_id`
-}
-
-/** The first in the order of the state's index, and those that have just failed, so that an old heap can't hide new trouble. */
-function deliveriesIn(db: Db, state: SQL, order: SQL): SQL {
-  const rows = sql`select d.webhook_id, d."offset", d.state, d.created_at, d.updated_at from ${db.tables.deliveries} d`
-  return sql`((${rows} where d.state = ${state} order by d.webhook_id, ${order} ${sample})
-    union select d.* from failures a
-      cross join lateral (${rows} where d.webhook_id = a.webhook_id and d."offset" = a."offset" offset 0) d
-      where d.state = ${state})`
+/** Some deliveries of each webhook. Those that have just failed are added, so that many old heaps can't hide new trouble. */
+function sample(db: Db, state: SQL, order: SQL): SQL {
+  return sql`(select o.id, d.* from (
+      select o.id, count(*) over () from ((${withDeliveries(db, state, order)} limit ${maxIds}::integer)
+        union (select f.id from failures f order by f.last desc nulls last limit 100)) o) o
+    cross join lateral (
+      select d.created_at, d.updated_at from ${db.tables.deliveries} d where d.webhook_id = o.id and d.state = ${state}
+      order by ${order} desc limit 1 + ${maxIds}::bigint / o.count) d)`
 }

@@ -287,8 +287,6 @@ export interface Webhooks {
    * Returns the webhook's last 50 changes, newest first, each as `{ type, fields, by, state, at }`. They come from the stream
    * `millrace.audit`, which keeps all changes for 30 days, also those of deleted webhooks.
    *
-   * For a webhook with a tenant, it looks at that tenant's last 10,000 changes.
-   *
    * @example
    * const changes = await webhooks.history(id)
    */

@@ -24,7 +24,7 @@ it('the overview names whose the lag, the retries and the dead letters are', asy
   await world.sql(
     `update millrace.events set published_at = now() - interval '17 minutes' where tenant = 'f'`,
   )
-  const { troubled, oldestWaitingAt } = await client.overview()
+  const { troubled, oldestWaitingAt, troubledCount, uses } = await client.overview()
   expect(troubled.map(({ problem, tenant }) => `${problem}: ${tenant}`)).toEqual([
     ...['f', 'a', 'b', 'c', 'd'].map((tenant) => `late: ${tenant}`),
     'paused: paused',
@@ -33,4 +33,63 @@ it('the overview names whose the lag, the retries and the dead letters are', asy
     'dead: flaky',
   ])
   expect(troubled[0]!.since).toBe(oldestWaitingAt)
+
+  expect({ troubledCount, uses }).toEqual({ troubledCount: 4, uses: { jobs: false, queues: false } })
+  for (const [problem, tenants] of [
+    ['late', 'f'],
+    ['paused', 'paused'],
+    ['flaky', 'flaky'],
+    ['retrying', 'down'],
+    ['dead', 'flaky'],
+    ['any', 'down,f,flaky,paused'],
+  ] as const) {
+    const { webhooks } = await client.webhooks.list({ problem })
+    expect(
+      webhooks
+        .map(({ tenant }) => tenant)
+        .toSorted()
+        .join(),
+      problem,
+    ).toBe(tenants)
+    for (const tenant of ['a', 'f', 'paused', 'paused-and-quiet', 'flaky', 'down', 'healthy']) {
+      const own = await client.webhooks.list({ problem, tenant })
+      expect(own.webhooks, `${problem} ${tenant}`).toHaveLength(Number(tenants.split(',').includes(tenant)))
+    }
+  }
+  await expect(client.webhooks.list({ problem: 'toString' as 'any' })).rejects.toMatchObject({
+    code: 'INVALID_INPUT',
+  })
+})
+
+it("one customer's trouble hides no other's, and the list has all that the overview counts", async () => {
+  const world = await createWorld()
+  onTestFinished(() => world.close())
+  const client = checkedClient(world.db)
+  for (const tenant of ['quiet', ...Array<string>(11).fill('loud')]) await world.webhook({ tenant })
+  for (const [tenant, count, age] of [
+    ['quiet', 4, '30 minutes'],
+    ['loud', 1_100, '1 minute'],
+  ]) {
+    const rows = `from millrace.webhooks, generate_series(1, ${count}) n, (select now() - interval '${age}' as at) t where tenant = '${tenant}'`
+    await world.sql(`insert into millrace.attempts (webhook_id, "offset", attempt, at, duration_ms, outcome) select id, n, 1, at, 1, 'retry' ${rows};
+      insert into millrace.deliveries (webhook_id, "offset", state, attempts, due_at, updated_at)
+      select id, n, case n % 2 when 0 then 'dead' else 'retrying' end, 1, case n % 2 when 1 then now() end, at ${rows}`)
+  }
+  const { troubled, troubledCount, capped } = await client.overview()
+  expect(troubled.filter(({ tenant }) => tenant === 'quiet').map(({ problem }) => problem)).toEqual([
+    'flaky',
+    'retrying',
+    'dead',
+  ])
+  expect({ troubledCount, capped }).toEqual({ troubledCount: 12, capped: [] })
+  const { next } = await client.webhooks.list({ problem: 'any', limit: 7 })
+  expect(await client.webhooks.list({ problem: 'any', cursor: next! })).toMatchObject({
+    webhooks: { length: 5 },
+    next: null,
+  })
+
+  await world.sql(
+    `update millrace.webhooks set state = 'disabled', failing_since = case tenant when 'loud' then now() end`,
+  )
+  expect((await client.overview()).failing[1]).toMatchObject({ tenant: 'quiet' })
 })

@@ -1,5 +1,5 @@
 import { sql } from 'drizzle-orm'
-import { expect, it, vi } from 'vitest'
+import { expect, it, onTestFinished, vi } from 'vitest'
 import { listJobRuns } from '../../../src/app/jobs/list-runs.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
@@ -58,6 +58,21 @@ async function createTrappedDatabase() {
   await plantTraps(database.url)
   return database
 }
+
+it("support's searches and lists run into no trap", async () => {
+  const database = await createTrappedDatabase()
+  const db = createNodePostgresDb({ url: database.url })
+  onTestFinished(() => db.close().then(() => database.drop()))
+  const client = checkedClient(db)
+  await client.stream('orders').publish({ type: 'made', tenant: 'acme', key: 'order_1', data: 1 })
+  for (const search of ['Acme order 1', 'order 1']) {
+    expect((await client.search(search)).byKey.events).toHaveLength(1)
+    expect((await client.stream('orders').search({ search })).events).toHaveLength(1)
+  }
+  for (const whose of [{}, { tenant: 'acme' }])
+    expect((await client.webhooks.list({ ...whose, problem: 'any' })).webhooks).toEqual([])
+  expect((await client.overview()).troubledCount).toBe(0)
+})
 
 it('the jobs of an app run into no trap', async () => {
   const database = await createTrappedDatabase()

@@ -36,6 +36,67 @@ it.for([
   expect(await found(text)).toEqual(events)
 })
 
+it('the search box, a stream and a webhook find the same events, and `key` stays exact', async () => {
+  const stream = client.stream('shop')
+  const { id } = await world.webhook({ stream: 'shop', tenant: 'hooli' })
+  const keys = ['77', 'order_77', 'cart_177', 'order_770', 'Größe/Ü8', '(.*)', 'a\\b[9]', '注文-😀']
+  for (const key of keys) await stream.publish({ type: 'invoice.paid', tenant: 'hooli', key, data: 1 })
+  const both = ['77', 'order_77']
+  const keysOf = (events: { key: string | null }[]) => events.map(({ key }) => key).toSorted()
+  for (const [search, wanted] of Object.entries({
+    '#77': both,
+    'Hooli 77': both,
+    'invoice # 77.': both,
+    'order 77': ['order_77'],
+    ORDER_77: ['order_77'],
+    '“order-77”': ['order_77'],
+    'HOOLI order #77': ['order_77'],
+    'grÖße ü8': ['Größe/Ü8'],
+    '(.*)': ['(.*)'],
+    'A\\B[9': ['a\\b[9]'],
+    '😀': ['注文-😀'],
+    'cart 77': [],
+    'globex 77': [],
+    '8': [],
+    '.*': [],
+  })) {
+    const results = [
+      (await client.search(search)).byKey.events,
+      (await stream.search({ search })).events,
+      (await client.webhooks.deliveries(id, { search })).deliveries,
+    ]
+    expect.soft(results.map(keysOf), search).toEqual([wanted, wanted, wanted])
+  }
+  expect(keysOf((await stream.search({ key: '77' })).events)).toEqual(['77'])
+  expect(keysOf((await client.webhooks.deliveries(id, { key: '77' })).deliveries)).toEqual(['77'])
+  await stream.publish({ type: 'a', tenant: 'globex', key: '78', data: 1 })
+  expect(await client.webhooks.deliveries(id, { search: 'globex 78' })).toEqual({
+    deliveries: [],
+    next: null,
+  })
+  await expect(stream.search({ search: 'a\0' })).rejects.toMatchObject({ code: 'INVALID_INPUT' })
+})
+
+it("takes a customer's name, and a name that is also a word hides nothing", async () => {
+  const names = ['Initech Inc', 'Initech Europe', 'Order Desk']
+  for (const [n, name] of names.entries()) {
+    await world.sql(`insert into millrace.tenants (name, description) values ('org_${n}', '${name}')`)
+    await world.publishFor([`org_${n}`], 'order_55')
+  }
+  const owners = async (text: string) =>
+    (await client.search(text)).byKey.events.map(({ tenant }) => tenant).toSorted()
+  expect(await owners('initech inc order 55')).toEqual(['org_0'])
+  expect(await owners('Initech 55')).toEqual(['org_0', 'org_1'])
+  expect(await owners('order 55')).toEqual(['org_0', 'org_1', 'org_2'])
+})
+
+it('gives a long stream the share that short ones leave', async () => {
+  await world.sql(`insert into millrace.events (stream_id, "offset", tenant, key, type, data, published_at)
+    select s.id, nextval('millrace.event_offset'), 'busy', 'k' || n, 'a', '1', now()
+    from millrace.streams s, generate_series(1, 19000) n where s.name = 'orders'`)
+  expect(await found('1042')).toEqual(['invoices 1042', 'orders 1042', 'orders order_1042'])
+})
+
 it('names the stream if more events have the key than are listed', async () => {
   await world.publish(Array.from({ length: 21 }, () => 'often'))
   expect((await found('often')).slice(19)).toEqual(['orders often', 'more in orders'])
@@ -50,7 +111,7 @@ it('reads a limited part of a long history, says so, and still finds the old eve
   for (const prepare of ['', 'analyze millrace.events']) {
     await world.sql(prepare)
     for (const [text, most] of Object.entries({
-      '1042': 10_100,
+      '1042': 20_100,
       'busy 1042': 20_100,
       'Acme Ltd 1042': 100,
     })) {

@@ -72,7 +72,7 @@ it('W12: failed jobs and disabled webhooks are alerts, and an alert that fails s
   await test.advance(1000)
   expect(channel.shown.map(textOf)).toEqual([
     'sync has failed (1×): <!here> it is down',
-    `${id} is disabled: answered 410 Gone`,
+    `orders: ${id} is disabled: answered 410 Gone`,
   ])
   isDown = true
   await failOnce()
@@ -101,12 +101,15 @@ it.for(['slack', 'discord'] as const)(
       respond: (request) => (request.url === url ? statuses.shift()! : respond(request)),
     })
     await app.store.webhooks.create({ stream: 'millrace.webhooks', format, url: channel.url })
-    const { id } = await app.store.webhooks.create({ stream: 'orders', url })
+    const { id } = await app.store.webhooks.create({ stream: 'orders', tenant: 'acme', url })
     for (const data of [1, 2]) {
-      await app.store.stream('orders').publish({ type: 'made', data })
+      await app.store.stream('orders').publish({ type: 'made', tenant: 'acme', data })
       await test.advance(43_200_000)
     }
-    expect(channel.shown.map(textOf)).toEqual([`${id} is failing: answered 501`, `${id} works again`])
+    expect(channel.shown.map(textOf)).toEqual([
+      `acme: ${id} is failing: answered 501`,
+      `acme: ${id} works again`,
+    ])
   },
 )
 

@@ -272,3 +272,11 @@ it('reads a history without the events of 50,000 other webhooks, whatever the st
     })
   }
 })
+
+it("keeps a history after 11,000 changes of the same customer's other webhook", async () => {
+  const { id } = await store.webhooks.create({ stream, tenant: 'restless', url })
+  await world.sql(`insert into millrace.events (stream_id, "offset", type, key, tenant, data, published_at)
+    select s.id, nextval('millrace.event_offset'), 'webhook.updated', 'wh_other', 'restless', '{}', now()
+    from millrace.streams s, generate_series(1, 11000) where s.name = 'millrace.audit'`)
+  expect(await store.webhooks.history(id)).toMatchObject([{ type: 'webhook.created' }])
+})

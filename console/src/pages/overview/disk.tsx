@@ -1,8 +1,11 @@
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import type { Overview } from '../../api.ts'
+import { LeftOut } from '../../parts/left-out.tsx'
 import { Panel } from '../../parts/page.tsx'
 import css from './overview.module.css'
+
+const mostStreams = 5
 
 /** The size of the tables, and the streams that fill them. */
 export function Disk({ disk }: Pick<Overview, 'disk'>): ReactNode {
@@ -36,6 +39,7 @@ export function Disk({ disk }: Pick<Overview, 'disk'>): ReactNode {
           </li>
         ))}
       </ul>
+      {disk.streams.length >= mostStreams && <LeftOut>These are the {mostStreams} largest streams.</LeftOut>}
       {unlimited !== undefined && (
         <div className={css.hint}>
           <p>To delete old events of {unlimited}, choose it above, or run:</p>

@@ -88,7 +88,7 @@ function useIsFresh(overview: Overview | undefined): boolean {
 }
 
 function Numbers({ overview, readAt }: { overview: Overview; readAt: number }) {
-  const { webhooks, failing, failingQueues, deliveries, messages, runs, stuck } = overview
+  const { webhooks, failing, failingQueues, deliveries, messages, runs, stuck, uses } = overview
   const deadLetters = overview.deadLetters - runs.dead
   const inProgress = messages.leased - runs.leased
   const dead = deliveries.dead + deadLetters
@@ -105,70 +105,95 @@ function Numbers({ overview, readAt }: { overview: Overview; readAt: number }) {
       {overview.stalled.oldest.length > 0 && <Stalls stalled={overview.stalled} stuck={stuck} />}
       {stuck.length > 0 && <Stuck stuck={stuck} level="warn" />}
       {readers.length > 0 && <ReaderProblems problems={readers} />}
-      <Figures>
-        <Figure
-          label={
-            <Link to="/webhooks" search={{ failing: failing.length > 0 ? 'yes' : undefined }}>
-              Failing endpoints
-            </Link>
-          }
-          hint={`of ${shown(all, 'webhooks')}`}
-          tone={failing.length > 0 ? 'bad' : undefined}
-        >
-          {capped(failing.length, mostNamed)}
-        </Figure>
-        <Waiting overview={overview} />
-        <Figure
-          label="Deliveries retrying"
-          hint={
-            deliveries.blocked > 0
-              ? `and ${shown(deliveries.blocked, 'deliveries.blocked')} waiting`
-              : undefined
-          }
-          tone={deliveries.retrying > 0 ? 'warn' : undefined}
-        >
-          {capped(deliveries.retrying)}
-        </Figure>
-        <Figure
-          label={<Link to={deliveries.dead > 0 ? '/webhooks' : '/queues'}>Dead letters</Link>}
-          hint={
-            deadLetters === 0
-              ? undefined
-              : deliveries.dead === 0
-                ? 'in queues'
-                : `including ${capped(deadLetters)} in queues`
-          }
-          tone={dead > 0 ? 'bad' : undefined}
-        >
-          {capped(dead)}
-        </Figure>
-        <Figure
-          label={<Link to="/queues">Messages ready</Link>}
-          hint={inProgress > 0 ? `and ${shown(inProgress, 'messages.leased')} in progress` : undefined}
-        >
-          {capped(messages.ready - runs.ready)}
-        </Figure>
-        <Figure
-          label={<Link to="/jobs">Runs ready</Link>}
-          hint={runs.leased > 0 ? `and ${shown(runs.leased, 'runs.leased')} running` : undefined}
-        >
-          {capped(runs.ready)}
-        </Figure>
-        <Figure label={<Link to="/jobs">Failed runs</Link>} tone={runs.dead > 0 ? 'bad' : undefined}>
-          {capped(runs.dead)}
-        </Figure>
-      </Figures>
-      {failing.length + troubled.length + failingQueues.length > 0 && (
-        <Attention failing={failing} troubled={troubled} failingQueues={failingQueues} />
+      {(all > 0 || uses.queues || uses.jobs) && (
+        <Figures>
+          {all > 0 && (
+            <>
+              <Figure
+                label={
+                  <Link to="/webhooks" search={{ failing: failing.length > 0 ? 'yes' : undefined }}>
+                    Failing endpoints
+                  </Link>
+                }
+                hint={`of ${shown(all, 'webhooks')}`}
+                tone={failing.length > 0 ? 'bad' : undefined}
+              >
+                {capped(failing.length, mostNamed)}
+              </Figure>
+              <Waiting overview={overview} />
+              <Figure
+                label={
+                  <Link to="/webhooks" search={{ problem: 'retrying' }}>
+                    Deliveries retrying
+                  </Link>
+                }
+                hint={
+                  deliveries.blocked > 0
+                    ? `and ${shown(deliveries.blocked, 'deliveries.blocked')} waiting`
+                    : undefined
+                }
+                tone={deliveries.retrying > 0 ? 'warn' : undefined}
+              >
+                {capped(deliveries.retrying)}
+              </Figure>
+            </>
+          )}
+          {(all > 0 || uses.queues) && (
+            <Figure
+              label={
+                deliveries.dead > 0 || !uses.queues ? (
+                  <Link to="/webhooks" search={{ problem: 'dead' }}>
+                    Dead letters
+                  </Link>
+                ) : (
+                  <Link to="/queues">Dead letters</Link>
+                )
+              }
+              hint={
+                deadLetters === 0
+                  ? undefined
+                  : deliveries.dead === 0
+                    ? 'in queues'
+                    : `including ${capped(deadLetters)} in queues`
+              }
+              tone={dead > 0 ? 'bad' : undefined}
+            >
+              {capped(dead)}
+            </Figure>
+          )}
+          {uses.queues && (
+            <Figure
+              label={<Link to="/queues">Messages ready</Link>}
+              hint={inProgress > 0 ? `and ${shown(inProgress, 'messages.leased')} in progress` : undefined}
+            >
+              {capped(messages.ready - runs.ready)}
+            </Figure>
+          )}
+          {uses.jobs && (
+            <>
+              <Figure
+                label={<Link to="/jobs">Runs ready</Link>}
+                hint={runs.leased > 0 ? `and ${shown(runs.leased, 'runs.leased')} running` : undefined}
+              >
+                {capped(runs.ready)}
+              </Figure>
+              <Figure label={<Link to="/jobs">Failed runs</Link>} tone={runs.dead > 0 ? 'bad' : undefined}>
+                {capped(runs.dead)}
+              </Figure>
+            </>
+          )}
+        </Figures>
       )}
+      {(overview.troubledCount + troubled.length + failingQueues.length > 0 ||
+        overview.capped.includes('troubledCount')) && <Attention {...overview} troubled={troubled} />}
       {stuck.length > 0 && <Stuck stuck={stuck} level="note" />}
-      <ActivityPanel />
+      <ActivityPanel hasWebhooks={all > 0} hasJobs={uses.jobs} />
       <div className={css.columns}>
         <div className={css.side}>
           <Disk disk={overview.disk} />
         </div>
         <div className={css.side}>
-          <Upcoming schedules={overview.schedules} />
+          {overview.schedules.length > 0 && <Upcoming schedules={overview.schedules} />}
           <System />
         </div>
       </div>
@@ -207,14 +232,8 @@ function Waiting({ overview }: { overview: Overview }) {
 
 function Upcoming({ schedules }: Pick<Overview, 'schedules'>) {
   return (
-    <Panel title="Next schedules">
+    <Panel title="Next schedules" actions={schedules.length > 5 && <Link to="/schedules">Show all</Link>}>
       <ul className={css.rows}>
-        {schedules.length === 0 && (
-          <li>
-            <small>No schedules yet.</small>
-            <Link to="/schedules">Schedules</Link>
-          </li>
-        )}
         {schedules.slice(0, 5).map(({ name, nextAt, target, isJob }) => (
           <li key={name}>
             <div>

@@ -8,6 +8,9 @@ import css from './overview.module.css'
 
 type Item = Overview['stuck'][number]
 
+/** The overview has this many, warnings first. */
+const mostItems = 20
+
 /** What only a person can move. Notes may be on purpose, so they are no alert. */
 export function Stuck({ stuck, level }: Pick<Overview, 'stuck'> & Pick<Item, 'level'>): ReactNode {
   const items = stuck.filter((item) => item.level === level)
@@ -22,6 +25,9 @@ export function Stuck({ stuck, level }: Pick<Overview, 'stuck'> & Pick<Item, 'le
           <Advice text={item.advice} />
         </li>
       ))}
+      {stuck.length >= mostItems && stuck.at(-1)?.level === level && (
+        <li>Only the first {mostItems} are shown.</li>
+      )}
     </ul>
   )
   return level === 'note' ? (

@@ -6,12 +6,14 @@ import { client, type QueueStats, type WaitingMessage } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { errorLine } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
+import { LeftOut } from '../../parts/left-out.tsx'
 import { Panel } from '../../parts/page.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
 import { When } from '../../parts/when.tsx'
 import css from './queue.module.css'
 
+const mostShown = 100
 const route = getRouteApi('/queues/$queue')
 
 const states = {
@@ -54,7 +56,7 @@ export function Messages({ stats }: { stats: QueueStats }) {
     search.state !== undefined && search.state in states ? (search.state as keyof typeof states) : first
   const messages = useQuery({
     queryKey: ['queue', queue, 'messages', state],
-    queryFn: ({ signal }) => client.queue(queue).peek(state, { limit: 100, signal }),
+    queryFn: ({ signal }) => client.queue(queue).peek(state, { limit: mostShown, signal }),
   })
   return (
     <>
@@ -76,6 +78,9 @@ export function Messages({ stats }: { stats: QueueStats }) {
             )
           }
         </Answer>
+        {messages.data?.length === mostShown && (
+          <LeftOut>Only the first {mostShown} messages are shown.</LeftOut>
+        )}
       </Panel>
     </>
   )

@@ -1,8 +1,12 @@
 import { Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import type { Matches } from '../../api.ts'
+import { LeftOut } from '../../parts/left-out.tsx'
 import { Panel } from '../../parts/page.tsx'
 import css from '../overview/overview.module.css'
+
+/** The server names this many streams. */
+const mostStreams = 10
 
 /** Where the search by key has stopped, and how to go on. */
 export function OlderEvents({ byKey: { key, tenant, cappedStreams } }: Pick<Matches, 'byKey'>): ReactNode {
@@ -12,15 +16,20 @@ export function OlderEvents({ byKey: { key, tenant, cappedStreams } }: Pick<Matc
       <ul className={css.rows}>
         {cappedStreams.map((stream) => (
           <li key={stream}>
-            <Link to="/streams/$stream" params={{ stream }} search={{ key, tenant: tenant ?? undefined }}>
-              Search {stream} for the exact key
+            <Link
+              to="/streams/$stream"
+              params={{ stream }}
+              search={{ search: key, tenant: tenant ?? undefined }}
+            >
+              Search all of {stream}
             </Link>
             <span aria-hidden>→</span>
           </li>
         ))}
       </ul>
+      {cappedStreams.length >= mostStreams && <LeftOut>Other streams may have it too.</LeftOut>}
       {tenant === null && (
-        <p className={css.hint}>To look much further back, put the tenant’s id first, as in “acme {key}”.</p>
+        <LeftOut>To look much further back, put the tenant’s id first, as in “acme 1042”.</LeftOut>
       )}
     </Panel>
   )

@@ -3,6 +3,7 @@ import { getRouteApi, Link, Navigate, type LinkProps } from '@tanstack/react-rou
 import type { ReactNode } from 'react'
 import { client, type ListedRun, type Matches } from '../../api.ts'
 import { shortTime } from '../../parts/format.ts'
+import { LeftOut } from '../../parts/left-out.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
 import { linkToRun } from '../../parts/link-to-run.ts'
 import { pastedId } from '../../parts/pasted-id.ts'
@@ -13,6 +14,8 @@ import css from '../overview/overview.module.css'
 import { OlderEvents } from './older-events.tsx'
 
 const route = getRouteApi('/search')
+/** The server finds this many tenants. */
+const mostTenants = 20
 
 interface Result {
   name: string
@@ -49,7 +52,7 @@ export function SearchPage(): ReactNode {
   )
 }
 
-interface Findings extends Pick<Matches, 'byKey'> {
+interface Findings extends Pick<Matches, 'byKey' | 'tenants'> {
   results: Result[]
   /** The only match. */
   only: Result['link'] | undefined
@@ -71,7 +74,7 @@ async function search(q: string, signal: AbortSignal): Promise<Findings> {
       ? []
       : (await inputs({ limit: 5, state: 'failed' })).runs.filter(isNew)
   const results = [
-    ...resultsOf(matches),
+    ...resultsOf(q, matches),
     ...failed.map((run) => ({
       ...resultOfRun(run),
       about: `Failed in ${run.job}, with this text in its input`,
@@ -86,18 +89,30 @@ async function search(q: string, signal: AbortSignal): Promise<Findings> {
   return {
     results,
     byKey: matches.byKey,
+    tenants: matches.tenants,
     only: isOnly ? all[0]!.link : undefined,
     listsRuns: latest.length > 0 || next !== null,
   }
 }
 
-function Found({ q, results, byKey, only, listsRuns }: Findings & { q: string }): ReactNode {
+function Found({ q, results, byKey, tenants, only, listsRuns }: Findings & { q: string }): ReactNode {
   if (only !== undefined) return <Navigate {...only} replace />
   return (
     <>
       {(results.length > 0 || !listsRuns) && (
         <Panel>
           <Results q={q} results={results} isCapped={byKey.cappedStreams.length > 0} />
+          {byKey.tenant !== null && (
+            <LeftOut>
+              Only the events of <TenantName tenant={byKey.tenant} /> were searched.
+            </LeftOut>
+          )}
+          {tenants.some((tenant) => isGuess(q, tenant)) && (
+            <LeftOut>If you mean one of these tenants, put its id first to search its events.</LeftOut>
+          )}
+          {tenants.length >= mostTenants && (
+            <LeftOut>Only {mostTenants} tenants are shown. Type more of the name to find others.</LeftOut>
+          )}
         </Panel>
       )}
       <OlderEvents byKey={byKey} />
@@ -123,8 +138,8 @@ function Results({ q, results, isCapped }: { q: string; results: Result[]; isCap
   if (first === undefined)
     return (
       <Empty title={isCapped ? 'Nothing found so far' : 'Nothing found in this database'}>
-        Search for an event’s key, such as <code>1042</code>, a tenant’s name or description, the id of a
-        webhook or a run, a dedupe key, a text in a run’s input, or the whole <code>webhook-id</code> header
+        Search for an event’s key, such as <code>order 1042</code>, a tenant’s name or description, the id of
+        a webhook or a run, a dedupe key, a text in a run’s input, or the whole <code>webhook-id</code> header
         of a delivery. Test events and deleted events can’t be found.
       </Empty>
     )
@@ -174,7 +189,12 @@ function resultsOfKey({ events, cappedStreams }: Matches['byKey']): Result[] {
   }))
 }
 
-function resultsOf({ byKey, tenants, events, messages, webhooks, runs }: Matches): Result[] {
+/** Only the first words of the search fit this tenant. */
+function isGuess(q: string, { name, description }: Matches['tenants'][number]): boolean {
+  return ![name, description].join('\n').toLowerCase().includes(q.toLowerCase())
+}
+
+function resultsOf(q: string, { byKey, tenants, events, messages, webhooks, runs }: Matches): Result[] {
   return [
     ...events.map((event) => ({
       name: event.type,
@@ -205,6 +225,7 @@ function resultsOf({ byKey, tenants, events, messages, webhooks, runs }: Matches
       name,
       about: description ?? 'Tenant',
       link: { to: '/tenants/$tenant', params: { tenant: name } },
+      mustBeRead: isGuess(q, { name, description }),
     })),
   ]
 }

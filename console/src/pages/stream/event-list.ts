@@ -1,11 +1,15 @@
 import { useEffect, useReducer, useRef } from 'react'
 import { client, type StoredEvent } from '../../api.ts'
+import { liveSearch } from './live-search.ts'
 
 /** Which events of a stream are wanted. */
 export interface EventFilter {
   stream: string
   types: string[] | undefined
+  /** An exact key, from a link. */
   key: string | undefined
+  /** What was typed for the key. */
+  search: string | undefined
   tenant: string | undefined
   /** Begin below this offset, and do not follow. */
   before: number | undefined
@@ -78,7 +82,7 @@ function onTop(list: EventList, newest: readonly StoredEvent[]): EventList {
 export function useEventList(filter: EventFilter, isRead: () => boolean) {
   const [list, dispatch] = useReducer(change, nothing)
   const fetching = useRef(false)
-  const { stream, key, tenant, before } = filter
+  const { stream, key, search, tenant, before } = filter
   const types = filter.types?.join()
   useEffect(() => {
     const stop = new AbortController()
@@ -91,13 +95,13 @@ export function useEventList(filter: EventFilter, isRead: () => boolean) {
       .finally(() => (fetching.current = false))
     return () => stop.abort()
     // oxlint-disable-next-line react/exhaustive-deps -- the parts of the filter, not the object
-  }, [stream, types, key, tenant, before])
+  }, [stream, types, key, search, tenant, before])
   const more = async (): Promise<void> => {
     if (fetching.current || typeof list.next !== 'number') return
     fetching.current = true
     try {
-      const search = { types: filter.types, key, tenant, before: list.next, limit: pageSize }
-      dispatch({ kind: 'page', ...(await client.stream(stream).search(search)) })
+      const range = { types: filter.types, key, search, tenant, before: list.next, limit: pageSize }
+      dispatch({ kind: 'page', ...(await client.stream(stream).search(range)) })
     } catch (error) {
       dispatch({ kind: 'failed', error })
     } finally {
@@ -116,13 +120,13 @@ interface Following {
 
 /** Resolves with the first page; what comes later is dispatched until the signal aborts. */
 async function begin(
-  { stream: name, types, key, tenant, before }: EventFilter,
+  { stream: name, types, key, search, tenant, before }: EventFilter,
   following: Following,
 ): Promise<void> {
   const { signal, dispatch } = following
   const stream = client.stream(name)
   const from = before ?? (await stream.head({ signal })) + 1
-  const page = await stream.search({ types, key, tenant, before: from, limit: pageSize, signal })
+  const page = await stream.search({ types, key, search, tenant, before: from, limit: pageSize, signal })
   if (signal.aborted) return
   dispatch({ kind: 'page', ...page })
   if (before !== undefined) return
@@ -131,15 +135,18 @@ async function begin(
     onInterrupted: () => dispatch({ kind: 'connected', isLive: false }),
     onResumed: () => dispatch({ kind: 'connected', isLive: true }),
   })
-  follow(events, key, following).catch((error: unknown) => {
-    if (!signal.aborted) dispatch({ kind: 'failed', error })
-  })
+  const isFound = search === undefined ? () => true : liveSearch(name, search, signal)
+  follow(events, (event) => (key === undefined || event.key === key) && isFound(event), following).catch(
+    (error: unknown) => {
+      if (!signal.aborted) dispatch({ kind: 'failed', error })
+    },
+  )
 }
 
 /** Takes events in, and rests now and then: what is published meanwhile comes in one page. */
 async function follow(
   events: AsyncIterable<StoredEvent>,
-  key: string | undefined,
+  isWanted: (event: StoredEvent) => boolean | Promise<boolean>,
   { signal, dispatch, isRead }: Following,
 ): Promise<void> {
   let batch: StoredEvent[] = []
@@ -151,7 +158,7 @@ async function follow(
     batch = []
   }
   for await (const event of events) {
-    if (key === undefined || event.key === key) batch.push(event)
+    if (await isWanted(event)) batch.push(event)
     timer ??= setTimeout(flush, flushMs)
     if (performance.now() - restedAt < restMs) continue
     await new Promise((resolve) => setTimeout(resolve, restMs))

@@ -15,16 +15,23 @@ const route = getRouteApi('/streams/$stream')
 
 /** The events of a stream, live, with what is known of one of them beside. */
 export function Events({ stream }: { stream: string }) {
-  const { type, key, tenant, before, event } = route.useSearch()
+  const { type, key, search, tenant, before, event } = route.useSearch()
   const navigate = route.useNavigate()
   const scroller = useRef<HTMLDivElement>(null)
-  const filter: EventFilter = { stream, key, tenant, types: type?.split(/[\s,]+/), before: offsetOf(before) }
+  const filter: EventFilter = {
+    stream,
+    key,
+    search,
+    tenant,
+    types: type?.split(/[\s,]+/),
+    before: offsetOf(before),
+  }
   const { list, more, show, remove } = useEventList(filter, () => (scroller.current?.scrollTop ?? 0) > 0)
-  const isFiltered = [type, key, tenant, before].some((part) => part !== undefined)
+  const isFiltered = [type, key, search, tenant, before].some((part) => part !== undefined)
   const open = (offset: number | undefined): void =>
     void navigate({
       to: '.',
-      search: { type, key, tenant, before, event: offset?.toString() },
+      search: { type, key, search, tenant, before, event: offset?.toString() },
       // Back closes an event, however many were looked at
       replace: event !== undefined,
     })
@@ -34,7 +41,7 @@ export function Events({ stream }: { stream: string }) {
   }
   return (
     <>
-      <Filter isLive={list.isLive} key={[type, key, tenant, before].join('\n')} />
+      <Filter isLive={list.isLive} key={[type, key, search, tenant, before].join('\n')} />
       <div className={css.view} data-open={event === undefined ? undefined : true}>
         <div className={css.frame} style={digits(list.events[0]?.offset)}>
           <div className={css.labels} aria-hidden>
@@ -94,7 +101,7 @@ function Nothing(props: { stream: string; isFiltered: boolean; lookFurther: (() 
   if (lookFurther !== undefined) {
     return (
       <Empty
-        title="No match in 10,000 events"
+        title="No match so far"
         actions={
           <Button variant="default" onClick={lookFurther}>
             Search older events
@@ -115,7 +122,7 @@ function Nothing(props: { stream: string; isFiltered: boolean; lookFurther: (() 
 
 /** What is looked for stands in the address. */
 function Filter({ isLive }: { isLive: boolean }) {
-  const { type, key, tenant, before } = route.useSearch()
+  const { type, key, search, tenant, before } = route.useSearch()
   const navigate = route.useNavigate()
   return (
     <div className={css.tools} role="search">
@@ -126,12 +133,17 @@ function Filter({ isLive }: { isLive: boolean }) {
           const text = (name: string): string => String(form.get(name) ?? '').trim()
           void navigate({
             to: '.',
-            search: { type: text('type'), key: text('key'), tenant: text('tenant'), before: text('before') },
+            search: {
+              type: text('type'),
+              [text('key') === key ? 'key' : 'search']: text('key'),
+              tenant: text('tenant'),
+              before: text('before'),
+            },
           })
         }}
       >
         <TextInput name="type" defaultValue={type} placeholder="Type, such as order.*" aria-label="Type" />
-        <TextInput name="key" defaultValue={key} placeholder="Key" aria-label="Key" />
+        <TextInput name="key" defaultValue={key ?? search} placeholder="Key" aria-label="Key" />
         <TextInput name="tenant" defaultValue={tenant} placeholder="Tenant" aria-label="Tenant" />
         <TextInput
           name="before"
@@ -144,7 +156,7 @@ function Filter({ isLive }: { isLive: boolean }) {
         <Button type="submit" variant="default" size="sm">
           Search
         </Button>
-        {[type, key, tenant, before].some((part) => part !== undefined) && (
+        {[type, key, search, tenant, before].some((part) => part !== undefined) && (
           <Button variant="subtle" size="sm" onClick={() => void navigate({ to: '.', search: {} })}>
             Clear
           </Button>

@@ -1,9 +1,11 @@
 import { useQuery } from '@tanstack/react-query'
+import { Link } from '@tanstack/react-router'
 import IconUsers from '@tabler/icons-react/icons/IconUsers'
 import { client, type StreamInfo } from '../../api.ts'
 import { Snippet } from '../../parts/copy.tsx'
 import { capped, count, span, splitUrl } from '../../parts/format.ts'
 import { Notice } from '../../parts/notice.tsx'
+import { LeftOut } from '../../parts/left-out.tsx'
 import { Panel } from '../../parts/page.tsx'
 import { DeleteConsumer, ReaderLink, ReaderProblems } from '../../parts/reader-problems.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
@@ -13,6 +15,9 @@ import { When } from '../../parts/when.tsx'
 import { useMay } from '../../shell/grant.ts'
 import { ConsumerFailure, ConsumerState, RebuildConsumer } from './app-consumer.tsx'
 import css from './readers.module.css'
+
+/** The server lists this many readers of each kind. */
+const mostListed = 100
 
 const stops = { paused: 'Paused', disabled: 'Disabled', suspended: 'Tenant suspended' }
 
@@ -35,6 +40,19 @@ export function Readers({ stream }: { stream: string }) {
               <NoReaders />
             ) : (
               <ReaderTable {...{ stream, consumers, jobs }} />
+            )}
+            {[
+              jobs,
+              consumers.filter(({ kind }) => kind === 'webhook'),
+              consumers.filter(({ kind }) => kind !== 'webhook'),
+            ].some(({ length }) => length >= mostListed) && (
+              <LeftOut>
+                Only {mostListed} readers of each kind are shown. See{' '}
+                <Link to="/webhooks" search={{ stream }}>
+                  all webhooks
+                </Link>{' '}
+                of this stream.
+              </LeftOut>
             )}
           </Panel>
         </>

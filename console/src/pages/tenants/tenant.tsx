@@ -6,6 +6,7 @@ import { causes } from '../../parts/causes.ts'
 import { Figure, Figures } from '../../parts/figures.tsx'
 import { capped } from '../../parts/format.ts'
 import { Hidden } from '../../parts/hidden.tsx'
+import { LeftOut } from '../../parts/left-out.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
 import { useFailure } from '../../parts/recovery.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
@@ -35,9 +36,9 @@ export function TenantPage(): ReactNode {
   })
   const webhooks = useQuery({
     queryKey: ['tenant', tenant, 'webhooks'],
-    queryFn: async ({ signal }) => (await client.webhooks.list({ tenant, limit: 20, signal })).webhooks,
+    queryFn: ({ signal }) => client.webhooks.list({ tenant, limit: 20, signal }),
   })
-  const stream = webhooks.data?.[0]?.stream
+  const stream = webhooks.data?.webhooks[0]?.stream
   const actions = (
     <>
       {mayRead && <OpenPortal tenant={tenant} stream={stream} />}
@@ -59,7 +60,7 @@ export function TenantPage(): ReactNode {
         }
       >
         <Answer query={webhooks} rows={2}>
-          {(all) =>
+          {({ webhooks: all }) =>
             all.length === 0 ? (
               <Empty title={`No webhooks for ${tenant}`}>Your customer can add one in the portal.</Empty>
             ) : (
@@ -71,6 +72,14 @@ export function TenantPage(): ReactNode {
             )
           }
         </Answer>
+        {webhooks.data?.next && (
+          <LeftOut>
+            This tenant has more webhooks.{' '}
+            <Link to="/webhooks" search={{ tenant }}>
+              Show all
+            </Link>
+          </LeftOut>
+        )}
       </Panel>
       <Hidden what="Events and runs" needs={['read']} />
       {mayRead && webhooks.isSuccess && <TenantEvents tenant={tenant} usual={stream} />}

@@ -6,8 +6,8 @@ import { client, type Delivery, type Webhook } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { Bulk } from '../../parts/bulk.tsx'
 import { DeliveryState, deliveryStates } from '../../parts/delivery-state.tsx'
-import { findDeliveries, restOf, seenAtOnce } from '../../parts/find-deliveries.ts'
-import { capped, count, firstLine, fullTime, locationIn, shortTime } from '../../parts/format.ts'
+import { findDeliveries, restOf } from '../../parts/find-deliveries.ts'
+import { capped, firstLine, fullTime, locationIn, shortTime } from '../../parts/format.ts'
 import { More } from '../../parts/more.tsx'
 import { Panel } from '../../parts/page.tsx'
 import { useRedrive } from '../../parts/redrive.tsx'
@@ -111,7 +111,7 @@ function Nothing(props: {
     return (
       <Empty
         icon={<IconSend size={20} />}
-        title={`No match in ${count(seenAtOnce * (query.data?.pages.length ?? 1))} events`}
+        title="No match so far"
         actions={
           <Button
             variant="default"

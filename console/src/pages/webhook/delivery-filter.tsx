@@ -10,13 +10,13 @@ const route = getRouteApi('/webhooks/$id')
 
 /** What of the address selects deliveries, besides their state. */
 export function useDeliveryFilter() {
-  const { type, key, since, until } = route.useSearch()
-  return { types: type?.split(/[\s,]+/), key, since: timeIn(since), until: timeIn(until) }
+  const { type, key, search, since, until } = route.useSearch()
+  return { types: type?.split(/[\s,]+/), key, search, since: timeIn(since), until: timeIn(until) }
 }
 
 /** A button that says what the deliveries are filtered by, and changes it. */
 export function DeliveryFilter() {
-  const { state, type, key } = route.useSearch()
+  const { state, type, key, search: typed } = route.useSearch()
   const { since, until } = useDeliveryFilter()
   const navigate = route.useNavigate()
   const [isOpen, setOpen] = useState(false)
@@ -26,7 +26,7 @@ export function DeliveryFilter() {
   }
   const parts = [
     type,
-    key && `key ${key}`,
+    (key ?? typed) && `key ${key ?? typed}`,
     since && `since ${shortMinute(since)}`,
     until && `before ${shortMinute(until)}`,
   ].filter(Boolean)
@@ -51,11 +51,16 @@ export function DeliveryFilter() {
               event.preventDefault()
               const { text } = formValues(new FormData(event.currentTarget))
               const time = (name: string): string => text(name) && addressOf(new Date(text(name)))
-              filterBy({ type: text('type'), key: text('key'), since: time('since'), until: time('until') })
+              filterBy({
+                type: text('type'),
+                [text('key') === key ? 'key' : 'search']: text('key'),
+                since: time('since'),
+                until: time('until'),
+              })
             }}
           >
             <TextInput name="type" label="Type" placeholder="order.*" defaultValue={type} data-autofocus />
-            <TextInput name="key" label="Key" defaultValue={key} />
+            <TextInput name="key" label="Key" defaultValue={key ?? typed} />
             <TextInput
               name="since"
               label="Published since"

@@ -1,4 +1,4 @@
-import { Button, SegmentedControl, TextInput } from '@mantine/core'
+import { Button, NativeSelect, SegmentedControl, TextInput } from '@mantine/core'
 import { useInfiniteQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import IconBolt from '@tabler/icons-react/icons/IconBolt'
@@ -20,16 +20,31 @@ import css from './webhooks.module.css'
 
 const route = getRouteApi('/webhooks')
 
+const problems = [
+  { value: 'any', label: 'Needs attention' },
+  { value: 'late', label: 'Over a minute late' },
+  { value: 'paused', label: 'Paused, events wait' },
+  { value: 'flaky', label: 'Fails on and off' },
+  { value: 'retrying', label: 'Has retries' },
+  { value: 'dead', label: 'Has dead letters' },
+] as const
+
+function useProblem(): (typeof problems)[number]['value'] | undefined {
+  const { problem } = route.useSearch()
+  return problems.find(({ value }) => value === problem)?.value
+}
+
 /** All webhooks, or those of one stream. */
 export function WebhooksPage() {
   const { stream, tenant, failing, add } = route.useSearch()
+  const problem = useProblem()
   const navigate = route.useNavigate()
   const may = useMay()
   const webhooks = useInfiniteQuery({
-    queryKey: ['webhooks', stream, tenant, failing],
+    queryKey: ['webhooks', stream, tenant, failing, problem],
     queryFn: ({ pageParam, signal }) =>
       client.webhooks.list({
-        ...{ stream, tenant, cursor: pageParam, limit: 100, signal },
+        ...{ stream, tenant, problem, cursor: pageParam, limit: 100, signal },
         failing: failing === undefined ? undefined : true,
       }),
     initialPageParam: undefined as string | undefined,
@@ -64,6 +79,8 @@ export function WebhooksPage() {
           {({ pages }) => {
             const found = pages.flatMap((page) => page.webhooks)
             if (found.length > 0) return <List webhooks={found} />
+            if (problem !== undefined || (failing !== undefined && (stream ?? tenant) !== undefined))
+              return <Empty icon={<IconBolt size={20} />} title="No webhooks match these filters" />
             if (failing !== undefined)
               return (
                 <Empty icon={<IconCircleCheck size={20} />} title="Every endpoint answers">
@@ -95,7 +112,7 @@ export function WebhooksPage() {
         opened={add !== undefined}
         stream={stream}
         tenant={tenant}
-        close={() => void navigate({ to: '.', search: { stream, tenant, failing } })}
+        close={() => void navigate({ to: '.', search: { stream, tenant, failing, problem } })}
       />
     </Page>
   )
@@ -104,6 +121,7 @@ export function WebhooksPage() {
 /** Which webhooks are shown stands in the address. */
 function Filter() {
   const { stream, tenant, failing } = route.useSearch()
+  const problem = useProblem()
   const navigate = route.useNavigate()
   return (
     <form
@@ -114,11 +132,14 @@ function Filter() {
         event.preventDefault()
         const form = new FormData(event.currentTarget)
         const text = (name: string): string => String(form.get(name)).trim()
-        void navigate({ to: '.', search: { stream: text('stream'), tenant: text('tenant'), failing } })
+        void navigate({
+          to: '.',
+          search: { stream: text('stream'), tenant: text('tenant'), failing, problem },
+        })
       }}
     >
       <SegmentedControl
-        value={failing === undefined ? '' : 'yes'}
+        value={problem !== undefined ? 'problem' : failing === undefined ? '' : 'yes'}
         onChange={(next) => void navigate({ to: '.', search: { stream, tenant, failing: next } })}
         aria-label="Health"
         data={[
@@ -126,13 +147,25 @@ function Filter() {
           { value: 'yes', label: 'Failing' },
         ]}
       />
+      <NativeSelect
+        value={problem ?? ''}
+        onChange={({ target }) =>
+          void navigate({ to: '.', search: { stream, tenant, problem: target.value } })
+        }
+        aria-label="Problem"
+        data={[{ value: '', label: 'Filter by problem' }, ...problems]}
+      />
       <TextInput name="stream" defaultValue={stream} placeholder="Stream" aria-label="Stream" />
       <TextInput name="tenant" defaultValue={tenant} placeholder="Tenant" aria-label="Tenant" />
       <Button type="submit" variant="default" size="sm">
         Search
       </Button>
       {(stream ?? tenant) !== undefined && (
-        <Button variant="subtle" size="sm" onClick={() => void navigate({ to: '.', search: { failing } })}>
+        <Button
+          variant="subtle"
+          size="sm"
+          onClick={() => void navigate({ to: '.', search: { failing, problem } })}
+        >
           Clear
         </Button>
       )}

@@ -28,9 +28,9 @@ export const tones: Record<State, Tone> = {
 }
 
 /** A key can begin with `evt_`, too, but hardly goes on like a `webhook-id`. */
-function filterOf(search: string): { messageId?: string; key?: string } {
+function filterOf(search: string): { messageId?: string; search?: string } {
   if (search === '') return {}
-  return /^evt_[0-9a-f]{32,36}_\d/.test(search) ? { messageId: search } : { key: search }
+  return /^evt_[0-9a-f]{32,36}_\d/.test(search) ? { messageId: search } : { search }
 }
 
 /** What became of the newest events, each to be opened. */

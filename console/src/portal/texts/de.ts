@@ -271,7 +271,7 @@ export const texts: Texts = {
   found: (count) => `Treffer: ${count}`,
   noneFound: 'Keine Ereignisse gefunden',
   noneFoundHelp:
-    'Geben Sie den ganzen Header webhook-id oder den ganzen Schlüssel ein. Testereignisse und gelöschte Ereignisse lassen sich nicht finden.',
+    'Geben Sie den ganzen Header webhook-id oder das Ende eines Schlüssels ein. Testereignisse und gelöschte Ereignisse lassen sich nicht finden.',
   olderLeft: 'Ältere Ereignisse wurden noch nicht durchsucht.',
   eventType: 'Ereignistyp',
   period: 'Zeitraum',

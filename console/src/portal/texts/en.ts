@@ -167,7 +167,7 @@ export const en = {
   found: (count: number) => `Results: ${count}`,
   noneFound: 'No events found',
   noneFoundHelp:
-    'Enter the whole webhook-id header or the whole key. Test events and deleted events can’t be found.',
+    'Enter the whole webhook-id header or the end of a key. Test events and deleted events can’t be found.',
   olderLeft: 'Older events have not been searched yet.',
   eventType: 'Event type',
   period: 'Time',

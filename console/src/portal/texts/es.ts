@@ -267,7 +267,7 @@ export const texts: Texts = {
   found: (count) => `Resultados: ${count}`,
   noneFound: 'No se encontraron eventos',
   noneFoundHelp:
-    'Escribe la cabecera webhook-id completa o la clave completa. Los eventos de prueba y los eliminados no se pueden encontrar.',
+    'Escribe la cabecera webhook-id completa o el final de una clave. Los eventos de prueba y los eliminados no se pueden encontrar.',
   olderLeft: 'Aún no se ha buscado en los eventos más antiguos.',
   eventType: 'Tipo de evento',
   period: 'Periodo',

@@ -268,7 +268,7 @@ export const texts: Texts = {
   found: (count) => `Résultats : ${count}`,
   noneFound: 'Aucun événement trouvé',
   noneFoundHelp:
-    'Saisissez l’en-tête webhook-id en entier ou la clé en entier. Les événements de test et les événements supprimés sont introuvables.',
+    'Saisissez l’en-tête webhook-id en entier ou la fin d’une clé. Les événements de test et les événements supprimés sont introuvables.',
   olderLeft: 'Les événements plus anciens n’ont pas encore été parcourus.',
   eventType: 'Type d’événement',
   period: 'Période',

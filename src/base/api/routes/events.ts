@@ -42,7 +42,7 @@ export const eventRoutes = {
     callers: ['keys'],
     database: 'tenant',
     wakes: 'nothing',
-    query: { before: integer, limit: integer, type: text, key: text, tenant: text },
+    query: { before: integer, limit: integer, type: text, key: text, search: text, tenant: text },
     answers: ok(named('FoundEvents')),
   },
   'DELETE /v1/streams/:stream/events': {

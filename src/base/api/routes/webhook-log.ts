@@ -21,7 +21,16 @@ export const webhookLogRoutes = {
     shows: 'own webhook',
     database: 'tenant',
     wakes: 'nothing',
-    query: { ...page, state: text, type: text, key: text, messageId: text, since: time, until: time },
+    query: {
+      ...page,
+      state: text,
+      type: text,
+      key: text,
+      search: text,
+      messageId: text,
+      since: time,
+      until: time,
+    },
     answers: ok(pageOf('deliveries', named('Delivery'), integer)),
   },
   'GET /v1/webhooks/:id/deliveries/:offset': {

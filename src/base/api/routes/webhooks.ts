@@ -31,7 +31,7 @@ export const webhookRoutes = {
     shows: 'own data',
     database: 'tenant',
     wakes: 'nothing',
-    query: { ...page, stream: text, tenant: text, agents: boolean, failing: boolean },
+    query: { ...page, stream: text, tenant: text, agents: boolean, failing: boolean, problem: text },
     answers: ok(pageOf('webhooks', named('Webhook'))),
   },
   'GET /v1/webhooks/:id': {

@@ -1,19 +1,31 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { Matches } from '../../../base/api/matches.ts'
-import { bigintArray } from '../../../postgres/db/array-literal.ts'
+import { bigintArray, textArray } from '../../../postgres/db/array-literal.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import { runQuery } from '../../../postgres/db/run.ts'
 import { assertLabel } from '../../../base/names/labels.ts'
-import { findByKey } from '../../../events/streams/find-by-key.ts'
+import { findByKey, joinFound } from '../../../events/streams/find-by-key.ts'
 import { messageIds, offsetsIn } from '../../../webhooks/signing/message-id.ts'
 import { reference } from '../job-lists/run-details.ts'
 
 /** How many tenants and streams are searched. A tenant's exact name is always found. */
 const maxRows = 100_000
 const maxTenants = 20
+/** How many tenants' events are searched if a name fits several. */
+const maxGuesses = 3
+
+/** A tenant that the first words of a text may mean. */
+interface Guess {
+  name: string
+  description: string | null
+  /** The text without those words. */
+  rest: string
+  /** 0: they are its id; 1: its id or description, in any case; 2: the start of either. */
+  distance: number
+}
 
 /**
- * Finds what a question to support starts from. At most three statements.
+ * Finds what a question to support starts from. At most three statements, and one for each guess at a tenant.
  *
  * @throws INVALID_INPUT
  */
@@ -21,10 +33,9 @@ export async function findMatches(db: Db, text: string): Promise<Matches> {
   const byKey = { key: text, tenant: null, events: [], cappedStreams: [] }
   if (text === '') return { tenants: [], events: [], messages: [], webhooks: [], runs: [], byKey }
   assertLabel(text, 'q', 256)
-  const [, firstWords = '', lastWord = ''] = /^(.*\S) +(\S+)$/.exec(text) ?? []
-  const [row] = await runQuery<{ installation: string; tenant: string | null; found: string }>(
+  const [row] = await runQuery<{ installation: string; guesses: string; found: string }>(
     db,
-    sql`select i.id::text as installation, (${tenantOfEvents(db, firstWords)}) as tenant, json_build_object(
+    sql`select i.id::text as installation, (${guessTenants(db, text)})::text as guesses, json_build_object(
         'tenants', (select coalesce(json_agg(t), '[]') from (${tenantsLike(db, text)}) t),
         'messages', (${messagesWithId(db, text)}),
         'runs', (${runsWith(db, text)}),
@@ -33,16 +44,58 @@ export async function findMatches(db: Db, text: string): Promise<Matches> {
       from ${db.tables.installation} i`,
   )
   const found = JSON.parse(row!.found) as Omit<Matches, 'events' | 'byKey'>
-  const { installation, tenant } = row!
+  const { installation, guesses } = row!
   const events = await eventsWithId(db, text, installation)
   // nobody means a key by one of Millrace's own ids
   if (events.length + found.messages.length + found.webhooks.length > 0) return { ...found, events, byKey }
-  return { ...found, events, byKey: await findByKey(db, tenant === null ? text : lastWord, tenant) }
+  const keyed = await findEvents(db, text, JSON.parse(guesses) as Guess[])
+  const others = keyed.tenants.filter(({ name }) => !found.tenants.some((one) => one.name === name))
+  return { ...found, tenants: [...found.tenants, ...others].slice(0, maxTenants), events, byKey: keyed.byKey }
+}
+
+/** A guess only adds to the search of all events, or a customer named "Order Desk" would hide everybody's `order 1042`. */
+async function findEvents(
+  db: Db,
+  text: string,
+  guesses: Guess[],
+): Promise<Pick<Matches, 'byKey' | 'tenants'>> {
+  const [best, second] = guesses
+  if (
+    best !== undefined &&
+    best.distance < 2 &&
+    (best.distance !== second?.distance || best.rest !== second.rest)
+  )
+    return { byKey: await findByKey(db, best.rest, best.name), tenants: [] }
+  const results = [await findByKey(db, text, null)]
+  for (const { name, rest } of guesses.slice(0, maxGuesses)) results.push(await findByKey(db, rest, name))
+  const byKey = joinFound(results)
+  const isOpen = guesses.length > maxGuesses || byKey.cappedStreams.length > 0
+  return { byKey, tenants: isOpen ? guesses.map(({ name, description }) => ({ name, description })) : [] }
+}
+
+/** Selects a JSON list of {@link Guess}es, the best first. */
+function guessTenants(db: Db, text: string): SQL {
+  const gaps = [...text.matchAll(/(?<=\S) +(?=\S)/g)]
+  if (gaps.length === 0) return sql`select '[]'::json`
+  const starts = gaps.map(({ index }) => text.slice(0, index))
+  const rests = gaps.map(({ index }) => text.slice(index).trim())
+  return sql`with splits as (select unnest(${textArray(starts)}) as words, unnest(${textArray(rests)}) as rest)
+    select coalesce(json_agg(g), '[]') from (select * from (
+      select distinct on (g.name) g.* from (
+        select e.tenant as name, null as description, s.rest, (e.tenant <> s.words)::integer as distance
+        from splits s, unnest(array[s.words, lower(s.words)]) as n (name), lateral (${tenantOfEvents(db, sql`n.name`)}) e
+        union all
+        select t.name, t.description, s.rest, case when lower(s.words) in (lower(t.name), lower(t.description)) then 1 else 2 end
+        from (select * from ${db.tables.tenants} limit ${maxRows}::integer) t, splits s
+        where strpos(lower(concat(t.name, chr(10), t.description)), lower(${starts[0]}::text)) > 0
+          and (starts_with(lower(t.name), lower(s.words)) or starts_with(lower(t.description), lower(s.words)))
+      ) g order by g.name, length(g.rest), g.distance
+    ) g order by length(g.rest), g.distance, g.name limit ${maxTenants}::integer) g`
 }
 
 /** Selects the name if an event has this tenant. */
-function tenantOfEvents(db: Db, name: string): SQL {
-  return sql`select e.tenant from ${db.tables.events} e where e.tenant between ${name}::text and ${name}::text order by e.tenant limit 1`
+function tenantOfEvents(db: Db, name: SQL): SQL {
+  return sql`select e.tenant from ${db.tables.events} e where e.tenant between ${name} and ${name} order by e.tenant limit 1`
 }
 
 /** A tenant that only has events, or lives in another database, may have no row here. */
@@ -51,7 +104,7 @@ function tenantsLike(db: Db, text: string): SQL {
   return sql`select t.name, max(t.description) as description from (
       select t.name, t.description from ${tenants} t where t.name = ${text}::text
       union all select p.tenant, null from ${placements} p where p.tenant = ${text}::text
-      union all select e.tenant, null from (${tenantOfEvents(db, text)}) e
+      union all select e.tenant, null from (${tenantOfEvents(db, sql`${text}::text`)}) e
       union all (select t.name, t.description from (select * from ${tenants} limit ${maxRows}::integer) t
         where strpos(lower(concat(t.name, chr(10), t.description)), lower(${text}::text)) > 0 limit ${maxTenants}::integer)
     ) t group by t.name order by t.name <> ${text}::text, t.name limit ${maxTenants}::integer`

@@ -9,15 +9,19 @@ import { readStalls } from '../../../admin/health/stalls.ts'
 import { readStuck } from '../../../admin/health/stuck.ts'
 import { readReaderProblems } from '../../../events/streams/reader-problems.ts'
 import { listFailingQueues } from '../../../work/queues/failing-queues.ts'
-import { backlogJson, type DeliveryBacklog } from '../../../webhooks/registry/log/delivery-backlog.ts'
+import {
+  backlogJson,
+  withoutIds,
+  type DeliveryBacklog,
+} from '../../../webhooks/registry/log/delivery-backlog.ts'
 import { latestFailure } from '../../../webhooks/registry/log/get-failure.ts'
 import { failingSince } from '../../../webhooks/registry/is-failing.ts'
-import { troubledJson } from '../../../webhooks/registry/troubled-webhooks.ts'
+import { troubledJson, type Troubled } from '../../../webhooks/registry/troubled-webhooks.ts'
 import { causeOf } from '../../../webhooks/sending/failure-text.ts'
 
 /** How many rows of each kind are counted, so that an overview always takes about the same time. */
 const maxRows = 10_000
-/** How many schedules are listed. */
+/** How many schedules and failing webhooks are listed. */
 const maxNamed = 10
 
 /** Of all jobs, or of all other queues. */
@@ -26,10 +30,10 @@ interface MessageCounts extends Record<keyof Overview['messages'] | 'dead', numb
   letters: number
 }
 
-interface Counts extends Pick<Overview, 'schedules'> {
+interface Counts extends Pick<Overview, 'schedules' | 'uses'> {
   backlog: DeliveryBacklog
   failing: (Omit<Overview['failing'][number], 'cause'> & { error: string | null })[]
-  troubled: Overview['troubled'][]
+  troubled: Troubled
   runs: MessageCounts
   plain: MessageCounts
 }
@@ -62,7 +66,9 @@ export async function readOverview(db: Db): Promise<Overview> {
     capped: cappedFields(counts),
     schedules,
     failing: counts.failing.map(({ error, ...webhook }) => ({ ...webhook, cause: causeOf(error ?? '') })),
-    troubled: counts.troubled.flat(),
+    troubled: counts.troubled.named.flat(),
+    troubledCount: counts.troubled.count,
+    uses: counts.uses,
     failingQueues,
     stalled,
     stuck,
@@ -72,12 +78,13 @@ export async function readOverview(db: Db): Promise<Overview> {
   }
 }
 
-function cappedFields({ backlog: { capped }, runs, plain }: Counts): string[] {
+function cappedFields({ backlog: { capped }, troubled, runs, plain }: Counts): string[] {
   const isFull = (...counts: number[]): boolean => Math.max(...counts) >= maxRows
   // they share an index
   const timed = [runs, plain].map(({ delayed, leased }) => delayed + leased)
   return Object.entries({
     webhooks: capped.webhooks,
+    troubledCount: troubled.capped || capped.webhooks,
     'deliveries.retrying': capped.retrying,
     'deliveries.blocked': capped.blocked,
     'deliveries.dead': capped.dead,
@@ -96,8 +103,10 @@ function cappedFields({ backlog: { capped }, runs, plain }: Counts): string[] {
 async function readCounts(db: Db): Promise<Counts> {
   const [row] = await runQuery<{ counts: string }>(
     db,
-    sql`select json_build_object('backlog', b.backlog, 'failing', ${failing(db, sql`b.backlog -> 'failingIds'::text`)},
+    sql`select json_build_object('backlog', ${withoutIds(sql`b.backlog`)}, 'failing', ${failing(db, sql`b.backlog -> 'failingIds'::text`)},
         'troubled', ${troubledJson(db, sql`b.backlog`)},
+        'uses', json_build_object('jobs', exists (select from ${db.tables.queues} q where q.is_job),
+          'queues', exists (select from ${db.tables.queues} q where not q.is_job)),
         'runs', ${messageCounts(db, true)}, 'plain', ${messageCounts(db, false)}, 'schedules', ${nextSchedules(db)})::text as counts
       from (select ${backlogJson(db, maxRows)} as backlog offset 0) b`,
   )
@@ -136,13 +145,16 @@ function failedWithCalls(db: Db): SQL {
     select l.id from letters l where (select count(*) from letters) < ${maxRows}::integer))) f where f.o_has_dead`
 }
 
-/** Describes the webhooks in a JSON list of ids. */
+/** Describes the first webhooks in a JSON list of ids. Tenants take turns, so that one can't fill the list. */
 function failing(db: Db, ids: SQL): SQL {
   return sql`(select coalesce(json_agg(f), '[]') from (
       select w.id, (select s.name from ${db.tables.streams} s where s.id = w.stream_id) as stream, w.url, w.state,
         ${isoText(failingSince())} as "failingSince", w.tenant, (select l.error from (${latestFailure(db)}) l) as error
-      from json_array_elements_text(${ids}) with ordinality as i (id, place)
-      cross join lateral (select * from ${db.tables.webhooks} w where w.id = i.id offset 0) w order by i.place) f)`
+      from (
+        select w.*, i.place, row_number() over (partition by w.tenant order by i.place) as turn
+        from json_array_elements_text(${ids}) with ordinality as i (id, place)
+        cross join lateral (select * from ${db.tables.webhooks} w where w.id = i.id offset 0) w
+        order by turn, i.place limit ${maxNamed}::integer) w order by w.turn, w.place) f)`
 }
 
 function nextSchedules(db: Db): SQL {

@@ -13,6 +13,7 @@ export function search({ db }: AppOptions): Handler<'GET /v1/streams/:stream/sea
       limit: integer(query, 'limit'),
       types: list(query, 'type'),
       key: single(query, 'key'),
+      search: single(query, 'search'),
       tenant: single(query, 'tenant'),
     })
     return jsonText(c, `{"events":[${events.map(eventText).join(',')}],"next":${next}}`)

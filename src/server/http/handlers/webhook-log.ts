@@ -36,6 +36,7 @@ function deliveries({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/deliverie
       state,
       types: list(query, 'type'),
       key: single(query, 'key'),
+      search: single(query, 'search'),
       messageId: single(query, 'messageId'),
     }
     const id = c.req.param('id')

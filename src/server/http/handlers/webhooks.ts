@@ -1,3 +1,4 @@
+import type { ProblemFilter } from '../../../base/api/overview.ts'
 import type { webhookRoutes } from '../../../base/api/routes/webhooks.ts'
 import type { WebhookChange, WebhookInput } from '../../../base/api/webhook.ts'
 import { requestOf } from '../../../postgres/db/run-once.ts'
@@ -83,6 +84,7 @@ function list(options: AppOptions): Handler<'GET /v1/webhooks'> {
       ...(tenant === undefined ? {} : { tenant }),
       agents: boolean(query, 'agents'),
       failing: boolean(query, 'failing'),
+      problem: single(query, 'problem') as ProblemFilter | undefined,
     })
     return c.json({ ...page, webhooks: page.webhooks.map((webhook) => shownWebhook(view, webhook)) })
   }

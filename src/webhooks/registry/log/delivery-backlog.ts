@@ -7,12 +7,6 @@ import { isFailing } from '../is-failing.ts'
 /** How far delivery is behind, in the whole database. */
 export interface DeliveryBacklog {
   webhooks: { active: number; paused: number; disabled: number }
-  /** Up to 10 webhooks that fail, those that have done so longest first. */
-  failingIds: string[]
-  /** Up to 10 of those that are `behind`, the furthest first. */
-  lateIds: string[]
-  /** Up to 100 that are paused, those that were changed last first. */
-  pausedIds: string[]
   deliveries: { retrying: number; blocked: number; dead: number }
   /** Active webhooks with events that they haven't tried. Retries don't count, or one endpoint that is down would hide the rest. */
   behind: number
@@ -26,29 +20,40 @@ export interface DeliveryBacklog {
 
 /** Limits the time that metrics take, no matter how many webhooks and deliveries there are. */
 const maxCounted = 100_000
-/** How many webhooks that are behind are counted. More than this is an outage, whatever the number. */
-const maxBehind = 1_000
+/** How many webhooks with one problem are counted. More than this is an outage, whatever the number. */
+export const maxIds = 1_000
 
 /** Reads how far delivery is behind, for metrics. One statement. */
 export async function deliveryBacklog(db: Db): Promise<DeliveryBacklog> {
-  const [row] = await runQuery<{ backlog: string }>(db, sql`select ${backlogJson(db)}::text as backlog`)
+  const [row] = await runQuery<{ backlog: string }>(
+    db,
+    sql`select ${withoutIds(backlogJson(db))}::text as backlog`,
+  )
   return JSON.parse(row!.backlog) as DeliveryBacklog
 }
 
-/** An SQL expression: a {@link DeliveryBacklog}, with up to `maxDeliveries` of each state. */
+/** The result of {@link backlogJson} without its lists, which only SQL reads. */
+export function withoutIds(backlog: SQL): SQL {
+  return sql`(${backlog}::jsonb - '{failingIds,lateIds,pausedIds}'::text[])`
+}
+
+/**
+ * An SQL expression: a {@link DeliveryBacklog}, with up to `maxDeliveries` of each state. It also has `failingIds` and `lateIds`,
+ * the oldest trouble first, and `pausedIds`, the last changed first.
+ */
 export function backlogJson(db: Db, maxDeliveries: number = maxCounted): SQL {
   const most = sql`${maxDeliveries}::bigint`
   return sql`(select json_build_object(
       'webhooks', json_build_object('active', w.active, 'paused', w.paused, 'disabled', w.disabled),
-      'failingIds', coalesce(w.failing[1:10], '{}'::text[]),
-      'lateIds', b.o_ids[1:10], 'pausedIds', coalesce(w.paused_ids[1:100], '{}'::text[]),
+      'failingIds', coalesce(w.failing[1:${maxIds}::integer], '{}'::text[]),
+      'lateIds', b.o_ids, 'pausedIds', coalesce(w.paused_ids[1:${maxIds}::integer], '{}'::text[]),
       'deliveries', json_build_object('retrying', least(d.retrying, ${most}), 'blocked', least(d.blocked, ${most}), 'dead', d.dead),
       'behind', cardinality(b.o_ids), 'oldestWaitingAt', ${isoText(sql`b.o_since`)},
       'lagSeconds', round(greatest(extract(epoch from clock_timestamp() - b.o_since), 0.0), 3),
       'capped', json_build_object('webhooks', w.capped, 'behind', b.o_capped,
         'retrying', d.retrying >= ${most}, 'blocked', d.blocked >= ${most} or d.has_more, 'dead', d.dead >= ${most}))
     from (${webhookCounts(db)}) w, (${deliveryCounts(db, most)} offset 0) d,
-      ${qualified(db, 'webhooks_behind')}(null::timestamptz, ${maxBehind}::integer) b)`
+      ${qualified(db, 'webhooks_behind')}(null::timestamptz, ${maxIds}::integer) b)`
 }
 
 /** No index has the state, so this reads the table once. */

@@ -10,8 +10,6 @@ import { isWebhookId } from '../webhook-id.ts'
 
 /** Also in audit_webhooks.sql. */
 const maxEntries = 50
-/** How many changes of a tenant's webhooks are checked. */
-const maxChecked = 10_000
 
 /**
  * Returns a webhook's latest changes, newest first. It reads no events of other tenants. It also ignores the horizon, or one open
@@ -29,9 +27,10 @@ export async function getWebhookHistory(db: Executor, id: string): Promise<Histo
         select json_build_object('type', c.type, 'fields', c.data -> 'fields'::text, 'by', c.data -> 'by'::text,
           'state', c.data -> 'state'::text, 'at', ${isoText(sql`c.published_at`)})
         from ${streams} s cross join lateral (
-          -- only the index of tenants has this order
-          (${changes} and w.tenant is not null and e.tenant between w.tenant and w.tenant
-            order by e.tenant desc, e."offset" desc limit (select ${maxChecked}::integer))
+          -- only the index of tenants has this order, and a limit that Postgres can't see makes it prefer the index
+          (select * from (${changes} and w.tenant is not null and e.tenant between w.tenant and w.tenant
+            order by e.tenant desc, e."offset" desc limit (select null::integer)) e
+            where e.key = w.id limit ${maxEntries}::integer)
           union all
           select e.* from unnest(w.audit_offsets) as o (n) cross join lateral (${changes} and e."offset" = o.n offset 0) e) c
         where s.name = ${auditStream}::text and c.key = w.id

@@ -6,6 +6,7 @@ import type { Db, Executor } from '../../../postgres/db/port.ts'
 import { runQuery } from '../../../postgres/db/run.ts'
 import { assertInteger } from '../../../base/errors/assert.ts'
 import { invalidInput, MillraceError } from '../../../base/errors/millrace-error.ts'
+import { searchMatcher } from '../../../events/streams/key-search.ts'
 import { assertTypes, typeMatcher } from '../../../events/streams/type-filter.ts'
 import { offsetsIn } from '../../signing/message-id.ts'
 import { deliveryRow, fieldsOfRow, successfulRetries, type DeliveryRow } from './delivery-row.ts'
@@ -20,6 +21,8 @@ export interface DeliveryListRange extends FateRange {
   types?: readonly string[] | undefined
   /** Only events with this ordering key. Default: all. */
   key?: string | undefined
+  /** Only events whose key a person would mean by this text: `Order #1042` finds `order_1042`. Default: all. */
+  search?: string | undefined
   /** Only the delivery with this `webhook-id` header, however old it is. */
   messageId?: string | undefined
 }
@@ -37,11 +40,12 @@ export async function listDeliveries(
   range: DeliveryListRange = {},
   reader: DeliveryReader = {},
 ): Promise<{ deliveries: WebhookDelivery[]; next: number | null }> {
-  const { limit = shortPage.default, state, types, key, messageId } = range
+  const { limit = shortPage.default, state, types, key, search, messageId } = range
   assertInteger(limit, 'limit', 1, shortPage.max)
   if (state !== undefined && !(deliveryStates as readonly string[]).includes(state))
     throw invalidInput('state', `must be one of ${deliveryStates.join(', ')}`)
   if (types !== undefined) assertTypes(types)
+  const isFound = search === undefined ? () => true : searchMatcher(search)
   const { seen, more } =
     messageId === undefined ? await readFates(db, id, range) : await findFate(db, id, messageId, range)
   const isOfType = typeMatcher(types)
@@ -50,7 +54,8 @@ export async function listDeliveries(
       isShown(one, reader) &&
       (state === undefined || one.state === state) &&
       (types === undefined || (one.type !== null && isOfType(one.type))) &&
-      (key === undefined || one.key === key),
+      (key === undefined || one.key === key) &&
+      isFound(one),
   )
   const deliveries = found.slice(0, limit)
   const last = found.length > limit ? deliveries.at(-1) : more ? seen.at(-1) : undefined

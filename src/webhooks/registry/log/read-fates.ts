@@ -31,13 +31,14 @@ export type Fate = Pick<WebhookDelivery, 'offset' | 'state' | 'messageId' | 'typ
 
 /** A {@link Fate}, and what may be done with it. */
 export interface SeenFate extends Fate {
+  tenant: string | null
   /** Only a seek has kept it from the webhook, so it can still be sent. */
   isPassedOver: boolean
   /** The webhook's types, filter or format keep it from the customer, or would if they were asked (W15). */
   isHidden: boolean
 }
 
-interface Line extends SeenEvent, Pick<Fate, 'publishedAt'> {
+interface Line extends SeenEvent, Pick<SeenFate, 'publishedAt' | 'tenant'> {
   identity: IdentifiedEvent | null
 }
 
@@ -73,7 +74,7 @@ export async function readFates(
             'present', case when bool_or(s.skipped) then json_build_object('types', w.types, 'filter', w.filter) end)
           from ${webhookSpans} s where s.webhook_id = w.id)::text as standing,
         ${idScheme(db)}::text as scheme,
-        (select coalesce(json_agg(json_build_object('offset', o."offset", 'type', e.type, 'row', d.state,
+        (select coalesce(json_agg(json_build_object('offset', o."offset", 'type', e.type, 'row', d.state, 'tenant', coalesce(e.tenant, w.tenant),
             'key', coalesce(e.key, nullif(d.unit, '')), 'publishedAt', ${isoText(sql`e.published_at`)},
             'identity', ${eventIdentity()}, 'isSkipped', ${isSkipped(db, sql`o."offset"`)})
             order by o."offset" desc), '[]')
@@ -91,13 +92,15 @@ export async function readFates(
   // events that didn't fit are left for the next page
   const lowest = data.size < asked.length ? Math.min(...data.keys()) : 0
   const seen = found.flatMap((event): SeenFate[] => {
-    const { offset, type, key, publishedAt, identity } = event
+    const { offset, type, key, tenant, publishedAt, identity } = event
     if (offset < lowest) return []
     const state = fates.of(event, data.get(offset))
     const isPassedOver = fates.isPassedOver(event, data.get(offset))
     // nobody knows what a format in code would make of an event that it hasn't seen
     const isHidden = event.isSkipped || (state === 'skipped' && (!isPassedOver || isOwnFormat(row.format)))
-    return [{ offset, state, messageId: idOf(identity), type, key, publishedAt, isPassedOver, isHidden }]
+    return [
+      { offset, state, messageId: idOf(identity), type, key, tenant, publishedAt, isPassedOver, isHidden },
+    ]
   })
   return { seen, more: found.length === count || seen.length < found.length }
 }

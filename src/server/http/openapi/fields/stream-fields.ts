@@ -33,6 +33,7 @@ export function streamFields(): RouteHelps {
       ...limit(mediumPage),
       ...ofTypes,
       ...ofKey,
+      '?search': 'only events that [a search](../operate/console.md#search-for-an-event) for this text finds',
       ...ofTenant,
     },
     'GET /v1/streams': { ...limit(mediumPage), '?prefix': 'only streams whose names begin with this' },

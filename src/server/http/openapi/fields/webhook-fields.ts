@@ -30,6 +30,8 @@ export function webhookFields(): RouteHelps {
       ...ofTenant,
       '?stream': 'only those of this stream',
       '?agents': "only AI agents' subscriptions, or with `false` only the others (default: all)",
+      '?problem':
+        'only webhooks with [this problem](../operate/console.md#see-who-needs-attention): `late`, `paused`, `flaky`, `retrying`, `dead` or `any`',
       '?failing': 'only failing webhooks, or with `false` only the others (default: all)',
     },
     'GET /v1/webhooks/:id': {
@@ -89,6 +91,7 @@ export function webhookFields(): RouteHelps {
       ...limit(shortPage),
       ...ofTypes,
       ...ofKey,
+      '?search': 'only events that [a search](../operate/console.md#search-for-an-event) for this text finds',
       '?state': 'only `delivered`, `retrying`, `waiting`, `dead` or `skipped` ones',
       '?messageId': 'only the delivery with this `webhook-id` header',
       '?since': 'only events published at or after this time',

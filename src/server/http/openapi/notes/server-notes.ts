@@ -21,7 +21,7 @@ export const serverNotes = {
       'event, and the next schedules. `runs` says how many of the messages and dead letters are runs of ' +
       "jobs. `stalled` has work that is due and doesn't move, `stuck` what only a person can move, `disk` has sizes and growth, and `formats` " +
       'lists your own formats that have a problem. `capped` lists the counts that have stopped at a limit.',
-    '`troubled` names up to 5 webhooks for each `problem`: `late`, `paused`, `flaky`, `retrying` and `dead`.',
+    '`troubled` names up to 5 webhooks for each `problem`: `late`, `paused`, `flaky`, `retrying` and `dead`. `troubledCount` counts all that fail or have a problem. `uses` says whether there are jobs and queues.',
   ],
   'GET /v1/activity': [
     '`span` is `hour` (60 minutes) or `day` (48 half hours). Events and runs only count while they are ' +
@@ -31,7 +31,7 @@ export const serverNotes = {
   'GET /v1/search': [
     'Finds up to 20 tenants by a part of their name or description, and also a run by its dedupe key. ' +
       'It searches one database. Beyond 100,000 tenants, use the exact name.',
-    '`byKey` has the events with this ordering key, among the latest 20,000. `acme 1042` only checks those of the tenant `acme`.',
+    '`byKey` has the events whose ordering key is like the text, among the latest 20,000. `acme 1042` only checks those of the tenant `acme`.',
   ],
   'GET /v1/workers': [
     'A `name` is `forwarder:HOST:ID`, `app:HOST:ID` or `drain:ID`. A process gets a new id at each ' +

@@ -1,0 +1,59 @@
+import { sql, type SQL } from 'drizzle-orm'
+import { assertLabel } from '../../base/names/labels.ts'
+
+/** Spaces and punctuation. They are listed, because Postgres's own classes depend on the database's locale. */
+const separator = '[ -/:-@\\[-`{-~\u00a0-\u00bf\u2000-\u206f\u3000-\u3003]'
+/** Postgres keeps only 32 compiled patterns, and would compile more than that again for each event. */
+const maxWords = 16
+
+type Searched = Record<'key' | 'type' | 'tenant', string | null>
+
+/**
+ * The one rule by which people find events, as patterns that JavaScript and Postgres read alike. The text's last word has to
+ * end the key, and each word before it has to be in the key, the type or the tenant. Case and punctuation don't matter.
+ * So `#1042` and `Acme order 1042` find `order_1042`, but not `order_11042`.
+ */
+function patternsOf(text: string): { ending: string | null; others: string[] } {
+  assertLabel(text, 'search', 256)
+  const words = text
+    .split(/\s/)
+    .map((word) => word.split(new RegExp(separator)).filter(Boolean).map(inAnyCase).join(`${separator}+`))
+    .filter(Boolean)
+    .slice(-maxWords)
+    .map((word) => `(?:^|${separator})${word}`)
+  const last = words.pop()
+  return {
+    ending: last === undefined ? null : `${last}${separator}*$`,
+    others: words.map((word) => `${word}(?:$|${separator})`),
+  }
+}
+
+/** Nothing needs escaping: each character with a meaning in a pattern is a separator. */
+function inAnyCase(letters: string): string {
+  return Array.from(letters, (letter) => {
+    const forms = [letter, letter.toLowerCase(), letter.toUpperCase()]
+    return `[${forms.filter((form) => form.length === letter.length).join('')}]`
+  }).join('')
+}
+
+/** Tests events against what a person has typed. @throws INVALID_INPUT */
+export function searchMatcher(text: string): (event: Searched) => boolean {
+  const { ending, others } = patternsOf(text)
+  const end = ending === null ? null : new RegExp(ending, 'u')
+  const words = others.map((word) => new RegExp(word, 'u'))
+  return ({ key, type, tenant }) =>
+    key === text ||
+    (key !== null &&
+      end !== null &&
+      end.test(key) &&
+      words.every((word) => word.test([key, type, tenant].join(' '))))
+}
+
+/** {@link searchMatcher} as an SQL condition. @param event the alias of the event's row */
+export function matchesSearch(event: SQL, text: string): SQL {
+  const { ending, others } = patternsOf(text)
+  const words = others.map(
+    (word) => sql` and concat_ws(' ', ${event}.key, ${event}.type, ${event}.tenant) ~ ${word}::text`,
+  )
+  return sql`(${event}.key = ${text}::text or ${event}.key ~ ${ending}::text${sql.join(words)})`
+}
