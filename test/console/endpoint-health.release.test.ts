@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { expectClean, expectReadable, hasBrowser, timeout } from './support/browser.ts'
+import { expectClean, expectReadable, figure, hasBrowser, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 
 describe.skipIf(!hasBrowser)('how an endpoint is doing', { timeout }, () => {
@@ -23,11 +23,12 @@ describe.skipIf(!hasBrowser)('how an endpoint is doing', { timeout }, () => {
 
     const page = await site.open()
     async function expectHealth(): Promise<void> {
-      await page.getByText('The oldest waiting event was published 3 hours ago.').waitFor()
-      await page.getByText('1 of the last 3 attempts failed; they typically take 11 seconds.').waitFor()
+      await figure(page, 'Waiting events', '1 oldest: 3 hours').waitFor()
+      await figure(page, 'Failed attempts', '33% 1 of the last 3').waitFor()
+      await figure(page, 'Typical time', '11 seconds').waitFor()
       await page.getByText(/^3\sh(ours)? behind/).waitFor()
       expect(
-        await page.getByRole('img', { name: 'Successes in a row at its end: 2.' }).locator('rect').count(),
+        await page.getByRole('img', { name: 'Successes in a row at its end: 2.' }).locator('title').count(),
       ).toBe(3)
       await expectReadable(page)
     }
@@ -38,5 +39,21 @@ describe.skipIf(!hasBrowser)('how an endpoint is doing', { timeout }, () => {
     await page.getByRole('link', { name: /127\.0\.0\.1/ }).click()
     await expectHealth()
     expectClean(page)
+  })
+
+  it("doesn't call an endpoint healthy if every fifth attempt fails", async () => {
+    const { client, world } = site
+    const { id } = await world.webhook({ tenant: 'flaky' })
+    await world.sql(`insert into millrace.attempts (webhook_id, "offset", attempt, at, duration_ms, outcome)
+      select '${id}', n, 1, now() - n * interval '1 minute', 200, case when n % 5 = 0 then 'retry' else 'delivered' end
+      from generate_series(1, 100) n`)
+    const page = await site.open(`/webhooks/${id}`)
+    await page.getByText('Recent attempts failed').waitFor()
+    await page.goto(
+      (await client.createPortalLink({ tenant: 'flaky', stream: 'orders', language: 'en' })).url,
+    )
+    await page.getByRole('link', { name: 'Recent attempts failed' }).click()
+    await figure(page, 'Failed attempts', '20%').waitFor()
+    expect(await page.getByText('Active', { exact: true }).count()).toBe(0)
   })
 })

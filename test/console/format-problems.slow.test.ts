@@ -33,7 +33,7 @@ describe.skipIf(!hasBrowser)("the console of a forwarder, beside an app's format
     await failing.getByText('no <b>template</b>').waitFor()
     await expectAccessible(page)
     await failing.getByRole('link', { name: id }).click()
-    await page.getByText('Unread', { exact: true }).waitFor()
+    await page.getByText('Waiting events', { exact: true }).waitFor()
     await failing.getByText("Fix the format's function").waitFor()
 
     await app.close()

@@ -1,7 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { createClient } from '../../src/client/client.ts'
 import {
-  button,
   expectAccessible,
   expectClean,
   expectReadable,
@@ -61,7 +60,7 @@ describe.skipIf(!hasBrowser)("an endpoint's history, in a browser", { timeout },
       const page = await openPage(await openProfile(site.browser))
       await page.goto((await site.client.createPortalLink({ ...place, language, readOnly: true })).url)
       await page.getByRole('link', { name: '/new' }).click()
-      await button(page, name).press('Enter')
+      await page.getByRole('link', { name }).press('Enter')
       const history = page.getByRole('region', { name })
       expect(await history.getByRole('listitem').nth(2).textContent()).toMatch(pause)
       expect(await history.textContent()).not.toMatch(/support|root|rateLimit/)

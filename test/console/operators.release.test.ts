@@ -4,6 +4,7 @@ import {
   button,
   expectClean,
   expectReadable,
+  figure,
   hasBrowser,
   openPage,
   openProfile,
@@ -41,17 +42,17 @@ describe.skipIf(!hasBrowser)('actions in the portal and the console', { timeout 
   useConsole((started) => (site = started))
 
   it.for([
-    ['en', 'paused', 'Events that have waited: 2.', 'Resume', 'New events are being sent'],
-    ['de', 'disabled', 'Wartende Ereignisse: 2.', 'Wieder einschalten', 'Neue Ereignisse werden wieder'],
+    ['en', 'paused', 'Waiting events: 2.', 'Resume', 'New events are being sent'],
+    ['de', 'disabled', 'Wartende Ereignisse: 2.', 'Einschalten und senden', 'Neue Ereignisse werden wieder'],
     ['es', 'paused', 'Eventos en espera: 2.', 'Reanudar', 'Los eventos nuevos vuelven'],
-    ['fr', 'disabled', 'Événements en attente : 2.', 'Réactiver', 'L’envoi reprend'],
+    ['fr', 'disabled', 'Événements en attente : 2.', 'Réactiver et envoyer', 'L’envoi reprend'],
   ])(
     'W13: a customer skips what has waited, by keyboard: %s, %s',
     async ([language, state, count, resume, done]) => {
       const id = await withBacklog(language)
       await site.world.sql('update millrace.webhooks set state = $2 where id = $1', [id, state])
       const page = await openPortal(language, { language })
-      await page.getByText(count).waitFor()
+      await figure(page, count.split(/\s?:/)[0]!, '2').waitFor()
       await expectReadable(page)
       await button(page, resume).press('Tab')
       await page.keyboard.press('Enter')
@@ -70,7 +71,7 @@ describe.skipIf(!hasBrowser)('actions in the portal and the console', { timeout 
   it('a customer sends what has waited, and one who may only read gets no choice', async () => {
     const id = await withBacklog('sent')
     const reading = await openPortal('sent', { readOnly: true })
-    await reading.getByText('have waited: 2.').waitFor()
+    await figure(reading, 'Waiting events', '2').waitFor()
     expect(await button(reading, /resume/i).count()).toBe(0)
     await button(await openPortal('sent'), 'Resume').press('Enter')
     await expect.poll(() => statesOf(id)).toEqual(['delivered', 'delivered'])
@@ -81,15 +82,15 @@ describe.skipIf(!hasBrowser)('actions in the portal and the console', { timeout 
     const all = await site.world.webhook({ stream: 'many', paused: true })
     for (let n = 0; n < 11; n++) await publish('many', 1_000, { type: 'b' })
     const typed = await site.open(`/webhooks/${id}`)
-    await typed.getByText('have waited: 2.').waitFor()
+    await figure(typed, 'Waiting events', '2').waitFor()
     const asked: string[] = []
     typed.on('request', (request) => asked.push(request.url()))
     await button(typed, 'Skip and resume').click()
-    await typed.getByRole('dialog').getByText('have waited: 2.').waitFor()
+    await typed.getByRole('dialog').getByText('Waiting events: 2.').waitFor()
     await button(typed, 'Cancel').click()
     expect(asked.join()).not.toContain('countTo')
     const page = await site.open(`/webhooks/${all.id}`)
-    await page.getByText('have waited: 10,000+.').waitFor()
+    await figure(page, 'Waiting events', '10,000+').waitFor()
     await button(page, 'Skip and resume').click()
     await button(page.getByRole('dialog'), 'Skip and resume').click()
     await page.getByText('New events are sent.').waitFor()
@@ -113,7 +114,7 @@ describe.skipIf(!hasBrowser)('actions in the portal and the console', { timeout 
     })
     await publish('down', 1)
     const page = await site.open(`/webhooks/${id}/settings`)
-    await page.getByText('still to be sent: 1').waitFor()
+    await figure(page, 'Waiting events', '1').waitFor()
     expect(await page.getByRole('progressbar').count()).toBe(0)
     await button(page, 'Send a test event').click()
     await page.getByRole('dialog').getByLabel('Event type').selectOption('a')

@@ -99,25 +99,24 @@ const inRelease: Task[] = [
       await portal.locator('summary').click()
       return button(portal, 'Send again')
     },
-    done: 'It is on its way.',
+    done: 'Events queued for sending: 1.',
   },
   {
     name: 'retrying failed events',
     place: bad,
-    begin: async (portal) => button(portal, 'Retry failed events now'),
-    done: 'were queued',
+    begin: async (portal) => button(portal, 'Send undelivered events'),
+    done: 'Events queued for sending',
   },
   {
     name: 'resending since a time',
     place: good,
     async begin(portal) {
       const send = await inDialog(portal, 'Resend events', 'Send again')
-      await portal.getByText('All events since a certain time').click()
       await portal.getByRole('dialog').getByLabel('Time', { exact: true }).selectOption('Choose a time')
       await portal.getByRole('textbox', { name: 'Since' }).fill('2999-01-01T00:00')
       return send
     },
-    done: 'were queued',
+    done: 'There were no events',
   },
   { name: 'pausing', place: settings, begin: async (portal) => button(portal, 'Pause'), done: 'Resume' },
   {
@@ -134,7 +133,7 @@ const inRelease: Task[] = [
     name: 'resuming',
     place: good,
     begin: async (portal) => button(portal, 'Resume'),
-    done: 'being sent again',
+    done: 'The pause has ended.',
   },
   {
     name: 'deleting',

@@ -62,7 +62,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     await page.getByText('Every attempt failed for 5 days.').waitFor()
     await page.getByRole('alert').getByText('database is locked').waitFor()
     expect(await page.getByRole('alert').count()).toBe(1)
-    await button(page, 'Turn on again').press('Enter')
+    await button(page, 'Turn on and send').press('Enter')
     await page.getByText('Every attempt failed for 5 days.').waitFor({ state: 'detached' })
     expect(await page.locator('main :focus').count()).toBe(1)
     expect(await site.client.webhooks.get(endpoints.bad)).toMatchObject({ state: 'active' })
@@ -90,11 +90,18 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     const since = Date.parse((await site.client.webhooks.get(id)).failingSince!)
     const [from, deadline] = await page.evaluate(
       (times) =>
-        times.map((ms) => new Date(ms).toLocaleString('en', { dateStyle: 'medium', timeStyle: 'short' })),
+        times.map((ms) =>
+          new Date(ms).toLocaleString('en', {
+            month: 'short',
+            day: 'numeric',
+            hour: 'numeric',
+            minute: '2-digit',
+          }),
+        ),
       [since, since + 5 * 86_400_000],
     )
-    await page.getByText(`Every attempt has failed since ${from}.`).waitFor()
-    await page.getByText(`can be turned off from ${deadline}.`).waitFor()
+    await page.getByText(`no success since ${from}`).waitFor()
+    await page.getByText(`${deadline} disabled then`).waitFor()
     await sql(`update millrace.deliveries set due_at = now() - interval '1 minute' where webhook_id = $1`, [
       id,
     ])
@@ -127,7 +134,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     await page.locator('[aria-live]').getByText('Results: 1').waitFor({ state: 'attached' })
     await button(page, 'Give up').click()
     await page.getByText('Results: 0').waitFor({ state: 'attached' })
-    await row('order.large').getByText('Failed', { exact: true }).waitFor()
+    await row('order.large').getByText('Given up', { exact: true }).waitFor()
     await row('order.large').getByText('We have stopped trying.').waitFor()
     await page.getByRole('radio', { name: 'All' }).press('Space')
     await row('order.old').getByText('Skipped').click()
@@ -170,20 +177,17 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     expectClean(page)
   })
 
-  it('sends everything since a time again, or what failed', async () => {
+  it('sends everything since a time again', async () => {
     const page = await open()
     await goTo(page, `#/endpoints/${endpoints.good}`)
     const arrivals = () => site.world.receiver.requests.filter(({ path }) => path === '/webhooks').length
-    for (const [choice, time, count] of [
-      ['All failed events', undefined, 1],
-      ['All events since a certain time', 'Choose a time', 4],
-      ['All events since a certain time', 'Last 24 hours', 4],
+    for (const [time, count] of [
+      ['Choose a time', 4],
+      ['Last 24 hours', 4],
     ] as const) {
       const before = arrivals()
       await button(page, 'Resend events').click()
-      await page.getByText(choice).click()
-      if (time !== undefined)
-        await page.getByRole('dialog').getByLabel('Time', { exact: true }).selectOption(time)
+      await page.getByRole('dialog').getByLabel('Time', { exact: true }).selectOption(time)
       if (time === 'Choose a time')
         await page.getByRole('textbox', { name: 'Since' }).fill('2020-01-01T00:00')
       await button(page.getByRole('dialog'), 'Send again').click()
@@ -431,7 +435,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     const id = await (await startFormats(site)).deliverTo('classic')
     const page = await open({ tenant: 'classic', stream: 'shop' })
     await goTo(page, `#/endpoints/${id}`)
-    await page.locator('summary').filter({ hasText: 'broken' }).getByText('Waiting').click()
+    await page.locator('summary').filter({ hasText: 'broken' }).getByText('In line').click()
     await page.getByText('The problem is on our side').waitFor()
     await page.locator('summary').filter({ hasText: 'paid' }).click()
     await page.getByLabel('Body').getByText(`note=${markup}`).waitFor()
@@ -454,12 +458,12 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     await press('Enter')
     await page.getByRole('heading', { name: /\/webhooks/ }).waitFor()
     expect(await page.evaluate(() => document.activeElement?.tagName)).toBe('H1')
-    await press('Tab', 'Tab')
+    await press('Tab', 'Tab', 'Tab')
     await press('Enter')
     await page.getByRole('dialog', { name: 'Resend events' }).waitFor()
     await press('Escape')
     expect(await page.evaluate(() => document.activeElement?.textContent)).toBe('Resend events')
-    await press('Tab', 'Tab', 'ArrowRight', 'ArrowRight', 'ArrowRight', 'ArrowRight')
+    await press('Tab', 'Tab', 'Tab', 'ArrowRight', 'ArrowRight', 'ArrowRight', 'ArrowRight')
     await expect.poll(() => page.locator('summary').count()).toBe(1)
     // past the search, its button and the filters
     await press('Tab', 'Tab', 'Tab', 'Tab', 'Tab', 'Enter')

@@ -1,15 +1,23 @@
 import type { Page } from 'playwright-core'
 import { describe, expect, it } from 'vitest'
-import { addDeadLetters, dieAgain } from '../support/dead-letters.ts'
+import { addDeadLetters } from '../support/dead-letters.ts'
 import { createGate } from '../support/receiver.ts'
-import { button, expectAccessible, hasBrowser, openPage, openProfile, timeout } from './support/browser.ts'
+import {
+  button,
+  expectAccessible,
+  figure,
+  hasBrowser,
+  openPage,
+  openProfile,
+  timeout,
+} from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 
 let site: TestConsole
 
 async function inConsole(id: string): Promise<Page> {
   const page = await site.open(`/webhooks/${id}`)
-  await button(page, 'Send all dead letters again').click()
+  await button(page, 'Send undelivered events').click()
   return page
 }
 
@@ -19,11 +27,10 @@ async function inPortal(): Promise<Page> {
     (await site.client.createPortalLink({ tenant: 'portal', stream: 'orders', language: 'en' })).url,
   )
   await page.getByRole('link', { name: /\/hook/ }).click()
-  await button(page, 'Resend events').click()
   return page
 }
 
-describe.skipIf(!hasBrowser)('a large redrive, in a browser', { timeout }, () => {
+describe.skipIf(!hasBrowser)('a large recovery, in a browser', { timeout }, () => {
   useConsole((started) => void (site = started))
 
   it.for([
@@ -44,23 +51,22 @@ describe.skipIf(!hasBrowser)('a large redrive, in a browser', { timeout }, () =>
     const page = await open(id)
     const cut = createGate()
     let requests = 0
-    await page.route('**/redrive', (route) =>
-      ++requests === 3 ? cut.opened.then(() => route.abort()) : route.continue(),
+    await page.route('**/recover', (route) =>
+      ++requests === 2 ? cut.opened.then(() => route.abort()) : route.continue(),
     )
-    const dialog = page.getByRole('dialog')
-    await button(dialog, 'Send again').click()
-    const bar = dialog.getByRole('progressbar', { name: '5,000 of 6,000 queued' })
-    await bar.waitFor()
+    const send = button(page, tenant === 'console' ? 'Send' : 'Send undelivered events')
+    await send.click()
+    const progress = page.getByText(/queued for sending: [\d,]+\. Keep this page open/)
+    await progress.waitFor()
     await expectAccessible(page)
-    await dieAgain(db)
     cut.open()
-    await bar.waitFor({ state: 'detached' })
-    await button(dialog, 'Send again').click()
-    await dialog.waitFor({ state: 'detached' })
-    expect(await site.client.webhooks.get(id)).toMatchObject({ retrying: 1_000, dead: 5_000 })
+    await progress.waitFor({ state: 'detached' })
+    await send.click()
+    await page.getByText(/queued for sending: [\d,]+\.$/).waitFor()
+    expect(await site.client.webhooks.get(id)).toMatchObject({ retrying: 6_000, dead: 0 })
 
-    const unsent = (count: string) => page.getByRole('progressbar', { name: `still to be sent: ${count}` })
-    await unsent('1,000').waitFor()
+    const unsent = (count: string) => figure(page, 'Waiting events', count)
+    await unsent('6,000').waitFor()
     await addDeadLetters(db, id, 6_000)
     await site.client.webhooks.redrive(id)
     await page.reload()
@@ -70,6 +76,6 @@ describe.skipIf(!hasBrowser)('a large redrive, in a browser', { timeout }, () =>
         select "offset" from millrace.deliveries where webhook_id = $1 order by 1 offset 3000 limit 1)`,
       [id],
     )
-    expect(await unsent('9,000').evaluate((shown: HTMLProgressElement) => shown.position)).toBe(0.25)
+    await unsent('9,000').waitFor()
   })
 })

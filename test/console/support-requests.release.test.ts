@@ -76,7 +76,7 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     await button(portal, 'Send test event').click()
     await portal.getByRole('alert').filter({ hasText: 'test event' }).getByText('Location: http://').waitFor()
     await page.keyboard.press('Escape')
-    await page.getByRole('link', { name: 'Blocked by a retry' }).waitFor()
+    await page.getByRole('region', { name: 'Health' }).waitFor()
     expect(await page.getByRole('alert').innerText()).toContain(location)
   })
 
@@ -210,7 +210,7 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
       const { id } = await tried(tenant, '/slow', ['k'], { maxAttempts: 2, scheduleMs: [0, 3_600_000] })
       const page =
         tenant === 'portal' ? await openPortal(tenant, `endpoints/${id}`) : await site.open(`/webhooks/${id}`)
-      const retry = button(page, 'Retry failed events now')
+      const retry = button(page, 'Send undelivered events')
       await retry.waitFor()
       // without the regular refresh, only the one after the action can end it
       await page.evaluate(() => {

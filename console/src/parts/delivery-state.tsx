@@ -4,7 +4,7 @@ import { Status, type Tone } from './status.tsx'
 /** What became of an event at a webhook, in a word. */
 export const deliveryStates: Record<Delivery['state'], [Tone, string]> = {
   delivered: ['good', 'Delivered'],
-  waiting: ['off', 'Waiting'],
+  waiting: ['off', 'In line'],
   retrying: ['warn', 'Retrying'],
   dead: ['bad', 'Dead'],
   skipped: ['off', 'Skipped'],

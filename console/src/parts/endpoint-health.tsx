@@ -1,77 +1,61 @@
-import { useQuery } from '@tanstack/react-query'
 import type { Client } from 'millrace/client'
 import type { ReactNode } from 'react'
 import type { Attempt, Webhook } from '../api.ts'
 import css from './endpoint-health.module.css'
-import { healthWords, type HealthWords } from './health-words.ts'
+import { Figure } from './figures.tsx'
+import { english, type Wording } from './health-words.ts'
 import { isLate } from './is-late.ts'
+import { hasFailed, isFlaky, useLastAttempts } from './last-attempts.ts'
 import { localSpan } from './local-span.ts'
+import { useWaiting } from './use-waiting.ts'
+import { useNow } from './when.tsx'
 
-interface Wording {
-  language: string
-  health: HealthWords
-}
-
-const english: Wording = { language: 'en-GB', health: healthWords }
-/** The log keeps successes this long, and failures longer. Counting older attempts would inflate the share of failures. */
-const bothKeptMs = 7 * 86_400_000
-/** A few attempts get narrow bars too. */
-const leastSlots = 30
-
-/** How an endpoint is, for the console and the portal: how far behind, failing since when, and how its last attempts went. */
+/** An endpoint's four figures and its last attempts, for the console and the portal. */
 export function EndpointHealth(props: { client: Client; webhook: Webhook; words?: Wording }): ReactNode {
   const { client, webhook, words = english } = props
-  const {
-    data: attempts = [],
-    dataUpdatedAt,
-    errorUpdatedAt,
-  } = useQuery({
-    queryKey: ['last attempts', webhook.id],
-    async queryFn({ signal }) {
-      const since = new Date(Date.now() - bothKeptMs)
-      const page = await client.webhooks.attempts(webhook.id, { since, limit: 100, signal })
-      return page.attempts.filter(({ early }) => !early).sort((a, b) => Date.parse(a.at) - Date.parse(b.at))
-    },
-    placeholderData: undefined,
-  })
-  const warnings = warningsOf(webhook, Math.max(dataUpdatedAt, errorUpdatedAt), words)
-  if (warnings.length + attempts.length === 0) return null
+  const { language, health } = words
+  const { id, state, suspended, failingSince, disableAfterMs, missesAt, lagMs, timeoutMs } = webhook
+  const attempts = useLastAttempts(client, id)
+  const waiting = useWaiting(client, webhook, language)
+  const failed = attempts.filter(hasFailed).length
+  const median = attempts.map(({ durationMs }) => durationMs).sort((a, b) => a - b)[
+    Math.floor(attempts.length / 2)
+  ]
+  const since = Date.parse(failingSince ?? '')
+  // a flaky endpoint's deadline would come and go with each attempt
+  const isDown = isLate(useNow() - since)
+  const disables = isDown && state === 'active' && !suspended && disableAfterMs !== null
+  const deadline = disables ? since + disableAfterMs : missesAt
+  const share = median !== undefined && health.ofLast(failed, attempts.length)
   return (
-    <section className={css.health} aria-label={words.health.title}>
-      <div className={css.words}>
-        {warnings.map((text) => (
-          <p key={text} className={css.warning}>
-            {text}
-          </p>
-        ))}
-        {attempts.length > 0 && <p>{summaryOf(attempts, words)}</p>}
-      </div>
+    <section className={css.health} aria-label={health.title}>
+      <dl>
+        <Figure
+          label={health.failed}
+          hint={isDown ? health.failingSince(dateOf(since, language)) : share}
+          tone={isFlaky(attempts) ? 'bad' : undefined}
+        >
+          {share ? (failed / attempts.length).toLocaleString(language, { style: 'percent' }) : '–'}
+        </Figure>
+        <Figure label={health.typical} hint={health.timeout(localSpan(timeoutMs, language))}>
+          {median === undefined ? '–' : localSpan(median, language)}
+        </Figure>
+        <Figure label={health.waiting} hint={isLate(lagMs) && health.oldest(localSpan(lagMs, language))}>
+          {waiting}
+        </Figure>
+        <Figure
+          label={health.deadline}
+          hint={deadline !== null && (disables ? health.disables : health.deletes)}
+        >
+          {deadline === null ? '–' : dateOf(deadline, language)}
+        </Figure>
+      </dl>
       {attempts.length > 0 && <Chart attempts={attempts} words={words} />}
     </section>
   )
 }
 
-function warningsOf(webhook: Webhook, now: number, { language, health }: Wording): string[] {
-  const { state, suspended, failingSince, disableAfterMs, lagMs } = webhook
-  const warnings: string[] = []
-  // a flaky endpoint's deadline would come and go with each attempt
-  if (failingSince !== null && isLate(now - Date.parse(failingSince))) {
-    const since = Date.parse(failingSince)
-    warnings.push(health.failingSince(dateOf(since, language)))
-    if (state === 'active' && !suspended && disableAfterMs !== null)
-      warnings.push(health.turnedOffFrom(dateOf(since + disableAfterMs, language)))
-  }
-  if (isLate(lagMs)) warnings.push(health.oldestWaiting(localSpan(lagMs, language)))
-  return warnings
-}
-
-function summaryOf(attempts: Attempt[], { language, health }: Wording): string {
-  const durations = attempts.map(({ durationMs }) => durationMs).sort((a, b) => a - b)
-  const median = durations[Math.floor(durations.length / 2)]!
-  return health.summary(attempts.filter(hasFailed).length, attempts.length, localSpan(median, language))
-}
-
-/** A bar for each attempt, the oldest first. Its direction shows the outcome too, because not everybody can tell red from green. */
+/** A bar for each attempt. A failure also has a mark below it, because not everybody can tell its colour. */
 function Chart({
   attempts,
   words: { language, health },
@@ -79,55 +63,48 @@ function Chart({
   attempts: Attempt[]
   words: Wording
 }): ReactNode {
-  const longest = Math.max(1, ...attempts.map(({ durationMs }) => durationMs))
-  const slots = Math.max(leastSlots, attempts.length)
+  // a few attempts get narrow bars too
+  const slot = 84 / Math.max(30, attempts.length)
   const failures = attempts.map(hasFailed)
   const endsFailed = failures.at(-1)!
   const streak = failures.length - 1 - failures.lastIndexOf(!endsFailed)
-  const period = new Intl.DateTimeFormat(language, timeStyle).formatRange(
-    new Date(attempts[0]!.at),
-    new Date(attempts.at(-1)!.at),
-  )
   return (
     <figure className={css.chart}>
-      <svg
-        viewBox={`0 -1 ${slots} 2`}
-        preserveAspectRatio="none"
-        role="img"
-        aria-label={health.chart(streak, endsFailed)}
-      >
-        {attempts.map(({ at, offset, durationMs }, place) => {
-          // a refused connection takes no time, and still has to show
-          const height = Math.max(0.15, durationMs / longest)
-          const isBad = failures[place]
+      <figcaption>{health.lastAttempts}</figcaption>
+      <svg role="img" aria-label={health.chart(streak, endsFailed)}>
+        {[100, 1_000, 10_000].map((ms) => (
+          <g key={ms} transform={`translate(0 ${baseline - heightOf(ms)})`}>
+            <text x="14%">{(ms / 1000).toLocaleString(language)} s</text>
+            <line x1="16%" x2="100%" />
+          </g>
+        ))}
+        {attempts.map(({ id, at, durationMs }, place) => {
+          const column = { x: `${16 + place * slot}%`, width: `${slot * 0.75}%` }
           return (
-            <rect
-              key={`${at} ${offset}`}
-              className={isBad ? css.bad : css.good}
-              x={place}
-              y={isBad ? 0 : -height}
-              width={0.75}
-              height={height}
-            >
-              <title>{`${dateOf(Date.parse(at), language)} · ${localSpan(durationMs, language)}`}</title>
-            </rect>
+            <g key={id} className={failures[place] ? css.bad : undefined}>
+              <title>{`${dateOf(at, language)} · ${localSpan(durationMs, language)}`}</title>
+              <rect {...column} y={baseline - heightOf(durationMs)} height={heightOf(durationMs)} />
+              {failures[place] && <rect {...column} y={baseline + 2} height={3} />}
+            </g>
           )
         })}
-        <line x2={slots} />
       </svg>
-      <figcaption>
-        <span>{period}</span> <span>{health.legend(localSpan(longest, language))}</span>
-      </figcaption>
     </figure>
   )
 }
 
-function hasFailed({ outcome }: Attempt): boolean {
-  return outcome !== 'delivered'
+const baseline = 46
+
+/** In pixels, on one logarithmic scale for all endpoints. A refused connection takes no time, and still has to show. */
+function heightOf(ms: number): number {
+  return Math.min(baseline, Math.max(3, 13 * Math.log10(ms / 10)))
 }
 
-const timeStyle = { dateStyle: 'medium', timeStyle: 'short' } as const
-
-function dateOf(ms: number, language: string): string {
-  return new Date(ms).toLocaleString(language, timeStyle)
+function dateOf(at: number | string, language: string): string {
+  return new Date(at).toLocaleString(language, {
+    month: 'short',
+    day: 'numeric',
+    hour: 'numeric',
+    minute: '2-digit',
+  })
 }

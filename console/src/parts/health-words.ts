@@ -1,17 +1,41 @@
-/** What `EndpointHealth` says, in English. The portal has translations. */
+/**
+ * How an endpoint is doing, in English. The portal has translations. Only attempts "fail", and every event that is
+ * still to be delivered "waits".
+ */
 export const healthWords = {
   title: 'Health',
   behind: (time: string): string => `${time} behind`,
-  oldestWaiting: (time: string): string => `The oldest waiting event was published ${time} ago.`,
-  failingSince: (date: string): string => `Every attempt has failed since ${date}.`,
-  turnedOffFrom: (date: string): string => `If this goes on, the endpoint can be turned off from ${date}.`,
-  summary: (failed: number, all: number, time: string): string =>
-    all === 1
-      ? `The last attempt ${failed === 0 ? 'succeeded' : 'failed'}; it took ${time}.`
-      : `${failed === 0 ? 'None' : failed} of the last ${all} attempts failed; they typically take ${time}.`,
-  legend: (longest: string): string => `Successes point up, failures down. The longest bar is ${longest}.`,
+  failed: 'Failed attempts',
+  ofLast: (failed: number, all: number): string => `${failed} of the last ${all}`,
+  failingSince: (date: string): string => `no success since ${date}`,
+  typical: 'Typical time',
+  timeout: (time: string): string => `limit: ${time}`,
+  waiting: 'Waiting events',
+  oldest: (time: string): string => `oldest: ${time}`,
+  deadline: 'Deadline',
+  disables: 'disabled then, if still failing',
+  deletes: 'the oldest waiting event is deleted',
+  lastAttempts: 'Last attempts',
   chart: (streak: number, hasFailed: boolean): string =>
     `Chart of the last attempts and their durations. ${hasFailed ? 'Failures' : 'Successes'} in a row at its end: ${streak}.`,
 }
 
-export type HealthWords = typeof healthWords
+export const recoveryWords = {
+  send: 'Send undelivered events',
+  enable: 'Turn on and send',
+  changed: 'Settings changed after this error.',
+  queued: (count: string): string => `Events queued for sending: ${count}.`,
+  none: 'There were no events to send again.',
+  keepOpen: 'Keep this page open.',
+  enabled: 'The endpoint is on again.',
+  othersFollow: 'The other waiting events follow.',
+  held: 'Nothing is sent until deliveries are resumed.',
+}
+
+export interface Wording {
+  language: string
+  health: typeof healthWords
+  recovery: typeof recoveryWords
+}
+
+export const english: Wording = { language: 'en-GB', health: healthWords, recovery: recoveryWords }

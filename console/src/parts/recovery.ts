@@ -1,10 +1,7 @@
 import { useQuery } from '@tanstack/react-query'
 import type { Client } from 'millrace/client'
 import type { Failure, Webhook } from '../api.ts'
-import type { Redrive } from './redrive.tsx'
-
-/** What to do about a failure that is older than the webhook's settings. */
-export const changedHint = 'Settings changed after this error. Retry to test them.'
+import type { Wording } from './health-words.ts'
 
 /** Why a webhook fails; null: it doesn't, or somebody has stopped it on purpose. */
 export function useFailure(client: Client, webhook: Webhook): Failure | null {
@@ -19,13 +16,33 @@ export function useFailure(client: Client, webhook: Webhook): Failure | null {
   return enabled ? data : null
 }
 
-/** After a fix: sends all that has failed, and turns a disabled webhook on again. */
+/** Whether a button can make events go out that otherwise wouldn't now. */
+export function isHeldUp({ state, suspended, retrying, dead }: Webhook): boolean {
+  return !suspended && (state !== 'active' || retrying + dead > 0)
+}
+
+/** Queues all undelivered events, and turns a disabled webhook on. Returns what has happened, in words. */
 export async function recover(
   { webhooks }: Client,
-  { id, state, dead }: Webhook,
-  redrive: Redrive,
-): Promise<void> {
-  await webhooks.retryAll(id)
-  if (dead > 0) await redrive.run()
-  if (state === 'disabled') await webhooks.resume(id)
+  { id, state, unread, retrying, blocked }: Webhook,
+  { language, recovery: words }: Wording,
+  onProgress: (text: string) => void,
+): Promise<string> {
+  let total = 0
+  const queued = (): string => (total > 0 ? words.queued(total.toLocaleString(language)) : words.none)
+  for (;;) {
+    const { resent, hasMore } = await webhooks.recover(id)
+    total += resent
+    if (!hasMore) break
+    if (total > 0) onProgress(`${queued()} ${words.keepOpen}`)
+  }
+  // somebody may have stopped it since the page last asked
+  const now = await webhooks.get(id)
+  if (now.state !== 'active' || now.suspended) return `${queued()} ${words.held}`
+  const parts = [
+    state === 'disabled' && words.enabled,
+    queued(),
+    unread > retrying + blocked && words.othersFollow,
+  ]
+  return parts.filter(Boolean).join(' ')
 }

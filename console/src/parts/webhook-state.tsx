@@ -5,7 +5,7 @@ import { Status } from './status.tsx'
 import { Since } from './when.tsx'
 
 /** How a webhook does, in a few words. */
-export function WebhookState({ webhook }: { webhook: Webhook }) {
+export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?: boolean }) {
   const { state, suspended, failingSince, retrying, dead, lag, lagMs } = webhook
   if (state === 'disabled') return <Status tone="bad">Disabled</Status>
   if (state === 'paused') return <Status tone="off">Paused</Status>
@@ -19,6 +19,7 @@ export function WebhookState({ webhook }: { webhook: Webhook }) {
   if (retrying > 0) return <Status tone="warn">Retrying {deliveryCount(webhook, 'retrying')}</Status>
   if (isLate(lagMs)) return <Status tone="warn">{span(lagMs)} behind</Status>
   if (dead > 0) return <Status tone="warn">Delivering, {deliveryCount(webhook, 'dead')} dead</Status>
+  if (isFlaky) return <Status tone="warn">Recent attempts failed</Status>
   return <Status tone="good">{lag > 100 ? 'Catching up' : 'Delivering'}</Status>
 }
 

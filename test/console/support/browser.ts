@@ -81,6 +81,11 @@ export function button(place: Page | Locator, name: string | RegExp): Locator {
   return place.getByRole('button', { name, exact: typeof name === 'string' })
 }
 
+/** The labelled figure that begins with this value. */
+export function figure(page: Page, label: string, value: string): Locator {
+  return page.locator('dl > div').filter({ hasText: `${label}${value}` })
+}
+
 /** What the page asked for has come. */
 export async function loaded(page: Page): Promise<void> {
   await page.locator('main h1').first().waitFor()

@@ -39,7 +39,6 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
           run={() => client.webhooks.resume(id)}
           done={afterResuming ?? 'Resumed where it stopped.'}
           scopes={['manage', 'read']}
-          variant="filled"
         >
           Resume
         </Action>
@@ -89,7 +88,7 @@ function Replay({ webhook, close }: { webhook: Webhook; close: () => void }) {
       const earlier = skipRetries
         ? 'Earlier retries are dead letters now.'
         : stillWaiting(await client.webhooks.get(id))
-      say(`${earlier} The webhook continues after offset ${count(offset)}.`)
+      say(`${earlier} The webhook continues after offset ${count(offset)}. ${standstill ?? ''}`)
       close()
     },
   })

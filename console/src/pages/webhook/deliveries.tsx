@@ -3,14 +3,12 @@ import { useInfiniteQuery, type UseInfiniteQueryResult } from '@tanstack/react-q
 import { getRouteApi, Link } from '@tanstack/react-router'
 import IconSend from '@tabler/icons-react/icons/IconSend'
 import { client, type Delivery, type Webhook } from '../../api.ts'
-import { Action } from '../../parts/action.tsx'
 import { Bulk } from '../../parts/bulk.tsx'
 import { DeliveryState, deliveryStates } from '../../parts/delivery-state.tsx'
 import { findDeliveries, restOf } from '../../parts/find-deliveries.ts'
-import { capped, firstLine, fullTime, locationIn, shortTime } from '../../parts/format.ts'
+import { firstLine, fullTime, locationIn, shortTime } from '../../parts/format.ts'
 import { More } from '../../parts/more.tsx'
 import { Panel } from '../../parts/page.tsx'
-import { useRedrive } from '../../parts/redrive.tsx'
 import { useSelection } from '../../parts/selection.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
@@ -29,9 +27,8 @@ const states = ['delivered', 'waiting', 'retrying', 'dead', 'skipped'] as const
 
 /** What became of each event, and why some have not arrived. */
 export function Deliveries({ webhook }: { webhook: Webhook }) {
-  const { id, dead } = webhook
+  const { id } = webhook
   const isSending = useStandstill(webhook) === null
-  const redrive = useRedrive(client, id)
   const { event, ...search } = route.useSearch()
   const navigate = route.useNavigate()
   const state = states.find((known) => known === search.state)
@@ -60,20 +57,6 @@ export function Deliveries({ webhook }: { webhook: Webhook }) {
           ]}
         />
         <DeliveryFilter key={Object.values(search).join('\n')} />
-        {dead > 0 && isSending && (
-          <Action
-            ml="auto"
-            run={redrive.run}
-            done="Sending all dead letters again."
-            ask={{
-              title: 'Send all dead letters again?',
-              body: redrive.progress ?? `Each of the ${capped(dead)} gets a new set of attempts.`,
-              confirm: 'Send again',
-            }}
-          >
-            Send all dead letters again
-          </Action>
-        )}
       </div>
       <Panel>
         <Answer query={deliveries}>
@@ -155,8 +138,13 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
         actions={[
           {
             label: 'Retry now',
-            done: 'Retried:',
-            run: ([offset = 0]) => client.webhooks.retry(id, offset),
+            done: 'Events queued for sending:',
+            // one after the other, so that a key's oldest event is the first
+            size: selection.ids.length,
+            async run(offsets) {
+              for (const offset of offsets.toSorted((a, b) => a - b))
+                await client.webhooks.retry(id, offset, { early: true })
+            },
           },
         ]}
       />

@@ -132,8 +132,8 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
             {standstill !== null && <span>{standstill}</span>}
             {standstill === null && state !== 'waiting' && (
               <Action
-                run={() => client.webhooks.retry(id, offset)}
-                done={`Event ${offset} is being sent${state === 'skipped' ? '' : ' again'}.`}
+                run={() => client.webhooks.retry(id, offset, { early: true })}
+                done={`Event ${offset} is queued for sending.`}
               >
                 {sendWords[state]}
               </Action>

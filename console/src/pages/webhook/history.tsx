@@ -55,12 +55,20 @@ function List({ entries }: { entries: HistoryEntry[] }): ReactNode {
             </td>
             <td>{describeChange(entry, historyWords, (field) => field)}</td>
             <td>
-              {kinds[entry.by.kind]} {entry.by.name !== null && <code>{entry.by.name}</code>}
-              {entry.by.isCustomer && <span className={table.quiet}> (customer)</span>}
+              <Actor by={entry.by} />
             </td>
           </tr>
         ))}
       </tbody>
     </table>
+  )
+}
+
+export function Actor({ by }: Pick<HistoryEntry, 'by'>): ReactNode {
+  return (
+    <>
+      {kinds[by.kind]} {by.name !== null && <code>{by.name}</code>}
+      {by.isCustomer && ' (customer)'}
+    </>
   )
 }

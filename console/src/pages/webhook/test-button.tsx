@@ -4,10 +4,12 @@ import { useState, type ReactNode } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { span } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
+import { isHeldUp } from '../../parts/recovery.ts'
 import { problemText, sentence } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
 import { typesOf } from '../../parts/types-of.ts'
 import { useMay } from '../../shell/grant.ts'
+import { SendButtons } from './send-buttons.tsx'
 import css from './webhook.module.css'
 
 const plainType = 'millrace.test'
@@ -68,6 +70,11 @@ export function TestButton({ webhook }: { webhook: Webhook }): ReactNode {
           {chosen !== undefined && <Json text={JSON.stringify(chosen.example)} />}
           {error !== null && <p role="alert">{problemText(error)}</p>}
           {data !== undefined && <Outcome {...data} />}
+          {data?.delivered && isHeldUp(webhook) && (
+            <Group gap="sm">
+              <SendButtons webhook={webhook} />
+            </Group>
+          )}
         </Stack>
       </Modal>
     </>

@@ -2,26 +2,22 @@ import { useQuery } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import type { ReactNode } from 'react'
 import { client, type Webhook } from '../../api.ts'
-import { DeliveryProgress } from '../../parts/delivery-progress.tsx'
 import { EndpointHealth } from '../../parts/endpoint-health.tsx'
-import { Figure, Figures } from '../../parts/figures.tsx'
-import { capped, count, fullTime, span, splitUrl } from '../../parts/format.ts'
-import { Notice } from '../../parts/notice.tsx'
+import { count, splitUrl } from '../../parts/format.ts'
+import { isFlaky, useLastAttempts } from '../../parts/last-attempts.ts'
 import { Page, Views } from '../../parts/page.tsx'
 import { Answer } from '../../parts/states.tsx'
 import { TenantLink } from '../../parts/tenant-link.tsx'
 import { useIsPast, When } from '../../parts/when.tsx'
 import { WebhookState } from '../../parts/webhook-state.tsx'
 import { useOwnTenant } from '../../shell/grant.ts'
-import { Resumption } from '../tenants/tenant-actions.tsx'
 import { WebhookActions } from './actions.tsx'
 import { Attempts } from './attempts.tsx'
+import { Banner } from './banner.tsx'
 import { Deliveries } from './deliveries.tsx'
 import { FormatTrouble } from './format-trouble.tsx'
 import { History } from './history.tsx'
 import { Settings } from './settings.tsx'
-import { WaitingEvents } from './waiting-events.tsx'
-import { WebhookFailure } from './webhook-failure.tsx'
 import css from './webhook.module.css'
 
 /** A webhook: how it does, what can be done, its views, and one of them. */
@@ -31,6 +27,7 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
     queryFn: ({ signal }) => client.webhooks.get(id, { signal }),
   })
   const { host = id, path = '' } = webhook.data === undefined ? {} : splitUrl(webhook.data.url)
+  const attempts = useLastAttempts(client, id)
   const params = { id }
   const isBound = useOwnTenant() !== null
   return (
@@ -43,7 +40,7 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
         {(data) => (
           <>
             <p className={css.line}>
-              <WebhookState webhook={data} />
+              <WebhookState webhook={data} isFlaky={isFlaky(attempts)} />
               <span>
                 Stream{' '}
                 {isBound ? (
@@ -67,11 +64,9 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
               {data.agent !== null && <AgentLine agent={data.agent} />}
             </p>
             <FormatTrouble webhook={data} />
-            <WebhookFailure webhook={data} />
-            <Standstill webhook={data} />
+            <Banner webhook={data} />
             <EndpointHealth client={client} webhook={data} />
-            <DeliveryProgress client={client} webhook={data} />
-            <Numbers webhook={data} />
+            <Losses webhook={data} />
             <Views label="Views of the webhook">
               <Link to="/webhooks/$id" params={params} activeOptions={{ exact: true, includeSearch: false }}>
                 Deliveries
@@ -100,47 +95,15 @@ function typesOf({ types }: Webhook): string {
   return types.length > 5 ? `${types.length} event types` : types.join(', ')
 }
 
-/** Why nothing is delivered, and what to do about it. */
-function Standstill({ webhook }: { webhook: Webhook }) {
-  const { state, stateReason, suspended, tenant, ahead, missed, missesAt } = webhook
-  const waiting =
-    missesAt === null
-      ? 'Its events wait, as long as the stream keeps them.'
-      : `Its events wait, but the stream’s retention deletes the oldest on ${fullTime(new Date(missesAt))}.`
+function Losses({ webhook: { missed, ahead } }: { webhook: Webhook }): ReactNode {
+  if (missed === 0 && !ahead) return null
   return (
-    <>
-      {suspended && tenant !== null && (
-        <Notice title={`The tenant ${tenant} is suspended`} tone="warn">
-          <p>Nothing is sent until it is resumed. {waiting}</p>
-          <Resumption name={tenant}>Resume the tenant</Resumption>
-        </Notice>
-      )}
-      {state === 'paused' && (
-        <Notice title="This webhook is paused" tone="warn">
-          <p>Nothing is sent until you resume it. {!suspended && waiting}</p>
-          <WaitingEvents webhook={webhook} />
-        </Notice>
-      )}
-      {state === 'disabled' && (
-        <Notice title={stateReason === null ? 'Disabled' : `Disabled: ${stateReason}`} tone="bad">
-          <p>{waiting} Once the endpoint works again, resume the webhook.</p>
-          <WaitingEvents webhook={webhook} />
-        </Notice>
-      )}
-      {missed > 0 && (
-        <Notice title={`It has missed ${count(missed)} ${missed === 1 ? 'event' : 'events'}`} tone="warn">
-          <p>Retention or a trim deleted them before they were delivered.</p>
-        </Notice>
-      )}
-      {ahead && (
-        <Notice title="This webhook is ahead of its stream" tone="warn">
-          <p>
-            It has delivered events that this database lost, in a failover or a restore. New events are
-            delivered. To repeat earlier ones, choose “Send again or skip”.
-          </p>
-        </Notice>
-      )}
-    </>
+    <p>
+      {missed > 0 &&
+        `It has missed ${count(missed)} ${missed === 1 ? 'event' : 'events'}, which retention or a trim deleted first. `}
+      {ahead &&
+        'This webhook is ahead of its stream: it has delivered events that this database lost, in a failover or a restore. New events are delivered. To repeat earlier ones, choose “Send again or skip”.'}
+    </p>
   )
 }
 
@@ -156,29 +119,6 @@ function AgentLine({ agent: { owner, expiresAt } }: { agent: NonNullable<Webhook
         </>
       )}
     </span>
-  )
-}
-
-function Numbers({ webhook }: { webhook: Webhook }) {
-  const { id, unread, lagMs, retrying, blocked, dead } = webhook
-  const leading = (state: string, label: string): ReactNode => (
-    <Link to="/webhooks/$id" params={{ id }} search={{ state }}>
-      {label}
-    </Link>
-  )
-  return (
-    <Figures>
-      <Figure label="Unread" hint={unread > 0 ? `for ${span(lagMs)}` : undefined}>
-        {capped(unread)}
-      </Figure>
-      <Figure label={leading('retrying', 'Retrying')} tone={retrying > 0 ? 'warn' : undefined}>
-        {capped(retrying)}
-      </Figure>
-      <Figure label={leading('waiting', 'Blocked by a retry')}>{capped(blocked)}</Figure>
-      <Figure label={leading('dead', 'Dead letters')} tone={dead > 0 ? 'bad' : undefined}>
-        {capped(dead)}
-      </Figure>
-    </Figures>
   )
 }
 

@@ -185,7 +185,7 @@ function List({ webhooks }: { webhooks: Webhook[] }) {
         <tr>
           <th>Endpoint</th>
           <th className={table.narrow}>State</th>
-          <th className={`${table.number} ${table.wide}`}>Behind</th>
+          <th className={`${table.number} ${table.wide}`}>Waiting</th>
           <th className={`${table.number} ${table.wide}`}>Dead</th>
           <th className={table.wide}>Tenant</th>
           <th className={table.wide}>Stream</th>

@@ -57,10 +57,13 @@ export function DeliveryDetails(props: {
   const { data } = details
   const [notice, tell] = useState<NoticeProps>()
   const action = useMutation({
-    mutationFn: (call: 'retry' | 'giveUp') => client.webhooks[call](id, offset),
+    mutationFn: (call: 'retry' | 'giveUp') =>
+      call === 'retry'
+        ? client.webhooks.retry(id, offset, { early: true })
+        : client.webhooks.giveUp(id, offset),
     onMutate: onAction,
     onSuccess(_, call) {
-      tell({ title: call === 'retry' ? t.onItsWay : t.givenUp })
+      tell({ title: call === 'retry' ? t.recovery.queued('1') : t.givenUp })
       refresh()
     },
     onError: tellProblem(t, tell),

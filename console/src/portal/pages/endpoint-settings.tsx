@@ -9,7 +9,7 @@ import { Page } from '../parts/page.tsx'
 import { Answer, tellProblem } from '../parts/states.tsx'
 import { goTo } from '../route.ts'
 import { useTexts } from '../texts/texts.ts'
-import { EndpointFailure } from './endpoint-failure.tsx'
+import { Banner } from './banner.tsx'
 import { EndpointForm } from './endpoint-form.tsx'
 import { useEndpoint } from './endpoint.tsx'
 import css from './endpoint-settings.module.css'
@@ -34,6 +34,7 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
   const t = useTexts()
   const { client } = useAccess()
   const [notice, tell] = useState<NoticeProps>()
+  const [sent, tellSent] = useState<NoticeProps>()
   const [isDeleting, setDeleting] = useState(false)
   const pause = useMutation({
     mutationFn: () => client.webhooks.pause(id),
@@ -58,16 +59,12 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
         save={async (input) => {
           const saved = await client.webhooks.update(id, input)
           tell({ title: t.saved })
+          tellSent(undefined)
           return saved
         }}
       />
       <Outcome notice={notice} />
-      {notice?.title === t.saved && (
-        <EndpointFailure
-          endpoint={endpoint}
-          tell={(told) => (told.tone === 'bad' ? tell(told) : goTo('endpoints', id))}
-        />
-      )}
+      {notice?.title === t.saved && <Banner endpoint={endpoint} notice={sent} tell={tellSent} />}
       {!isChat(endpoint) && <Signing endpoint={endpoint} />}
       {state === 'active' && (
         <section className={css.part}>

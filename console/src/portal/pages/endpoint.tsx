@@ -1,6 +1,5 @@
 import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
-import { DeliveryProgress } from '../../parts/delivery-progress.tsx'
 import { EndpointHealth } from '../../parts/endpoint-health.tsx'
 import { shownUrl } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
@@ -8,17 +7,17 @@ import { Button, ButtonLink } from '../parts/button.tsx'
 import { EndpointFilter } from '../parts/endpoint-filter.tsx'
 import { EndpointState } from '../parts/endpoint-state.tsx'
 import { EndpointTypes } from '../parts/endpoint-types.tsx'
-import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
+import type { NoticeProps } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
 import { Answer } from '../parts/states.tsx'
+import { useRoute } from '../route.ts'
 import { useTexts } from '../texts/texts.ts'
+import { Banner } from './banner.tsx'
 import { Deliveries } from './deliveries.tsx'
-import { EndpointFailure } from './endpoint-failure.tsx'
 import css from './endpoint.module.css'
 import { EndpointFormat } from './format-field.tsx'
 import { History } from './history.tsx'
 import { ResendDialog } from './resend-dialog.tsx'
-import { ResumeButtons, WaitingEvents } from './resume.tsx'
 import { TestButton } from './test-button.tsx'
 
 export function useEndpoint(id: string) {
@@ -33,7 +32,8 @@ export function useEndpoint(id: string) {
 export function EndpointPage({ id }: { id: string }) {
   const t = useTexts()
   const endpoint = useEndpoint(id)
-  if (endpoint.data !== undefined) return <Shown endpoint={endpoint.data} />
+  const View = useRoute()[2] === 'history' ? History : Shown
+  if (endpoint.data !== undefined) return <View endpoint={endpoint.data} />
   return (
     <Page title={t.endpoints} back={{ to: '#/', label: t.endpoints }}>
       <Answer query={endpoint}>{() => null}</Answer>
@@ -44,7 +44,7 @@ export function EndpointPage({ id }: { id: string }) {
 function Shown({ endpoint }: { endpoint: Endpoint }) {
   const t = useTexts()
   const { client, readOnly } = useAccess()
-  const { id, description, state, suspended } = endpoint
+  const { id, description, state, suspended, missed, filter } = endpoint
   const isSending = state === 'active' && !suspended
   const [notice, tell] = useState<NoticeProps>()
   const [isResending, setResending] = useState(false)
@@ -67,61 +67,18 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
           </span>
           <EndpointFormat endpoint={endpoint} />
           {description && <span>{description}</span>}
+          <a href={`#/endpoints/${id}/history`}>{t.history.title}</a>
         </div>
       }
       actions={actions}
     >
-      <EndpointFailure endpoint={endpoint} tell={tell} />
-      <Trouble endpoint={endpoint} tell={tell} />
-      <Losses endpoint={endpoint} />
-      <Outcome notice={notice} />
+      <Banner endpoint={endpoint} notice={notice} tell={tell} />
       <EndpointHealth client={client} webhook={endpoint} words={t} />
-      <DeliveryProgress client={client} webhook={endpoint} words={t} />
+      {/* a filter might have left out some of them */}
+      {missed > 0 && <p>{t.missed(`${filter === null ? '' : '≤ '}${missed.toLocaleString(t.language)}`)}</p>}
       <EndpointFilter endpoint={endpoint} />
       <Deliveries endpoint={endpoint} isSending={isSending} />
-      <History id={id} />
       {isResending && <ResendDialog id={id} tell={tell} onClose={() => setResending(false)} />}
     </Page>
   )
-}
-
-/** What the endpoint has missed, and when it will miss more. */
-function Losses({ endpoint: { missed, missesAt, filter } }: { endpoint: Endpoint }) {
-  const t = useTexts()
-  const day = (at: string): string => new Date(at).toLocaleDateString(t.language, { dateStyle: 'long' })
-  // a filter might have left out some of them
-  const amount = `${filter === null ? '' : '≤ '}${missed.toLocaleString(t.language)}`
-  return (
-    <>
-      {missed > 0 && <Notice tone="warn" title={t.missed(amount)} />}
-      {missesAt !== null && <Notice tone="warn" title={t.missesFrom(day(missesAt))} />}
-    </>
-  )
-}
-
-/** Why nothing is sent. */
-function Trouble({ endpoint, tell }: { endpoint: Endpoint; tell: (notice: NoticeProps) => void }) {
-  const t = useTexts()
-  const { readOnly } = useAccess()
-  const { state, suspended } = endpoint
-  if (suspended) return <Notice tone="warn" title={t.suspendedHelp} />
-  if (state === 'paused') {
-    return (
-      <Notice
-        tone="warn"
-        title={t.paused}
-        action={
-          !readOnly && (
-            <div className={css.buttons}>
-              <ResumeButtons endpoint={endpoint} tell={tell} words={t.resume} />
-            </div>
-          )
-        }
-      >
-        <p>{t.pausedHelp}</p>
-        <WaitingEvents endpoint={endpoint} />
-      </Notice>
-    )
-  }
-  return null
 }

@@ -1,31 +1,18 @@
 import { useQuery } from '@tanstack/react-query'
-import { useState, type ReactNode } from 'react'
+import type { ReactNode } from 'react'
 import { describeChange, type HistoryEntry, type HistoryWords } from '../../parts/history-words.ts'
-import { useAccess } from '../api.ts'
+import { shownUrl } from '../../parts/webhook-formats.ts'
+import { useAccess, type Endpoint } from '../api.ts'
 import { Ago } from '../parts/ago.tsx'
-import { Button } from '../parts/button.tsx'
 import list from '../parts/list.module.css'
+import { Page } from '../parts/page.tsx'
 import { Answer } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import css from './history.module.css'
 
-/** Who has changed the endpoint, and when. It is only loaded when somebody opens it. */
-export function History({ id }: { id: string }): ReactNode {
-  const { history: words } = useTexts()
-  const [isOpen, setOpen] = useState(false)
-  return (
-    <section className={css.history} aria-label={words.title}>
-      <div>
-        <Button aria-expanded={isOpen} onClick={() => setOpen(!isOpen)}>
-          {words.title}
-        </Button>
-      </div>
-      {isOpen && <Changes id={id} />}
-    </section>
-  )
-}
-
-function Changes({ id }: { id: string }): ReactNode {
+/** Who has changed the endpoint, and when. */
+export function History({ endpoint }: { endpoint: Endpoint }): ReactNode {
+  const { id } = endpoint
   const t = useTexts()
   const { client } = useAccess()
   const history = useQuery({
@@ -41,30 +28,32 @@ function Changes({ id }: { id: string }): ReactNode {
     logAnswers: t.logAnswers,
   }
   return (
-    <Answer query={history}>
-      {(entries) => (
-        <>
-          <p className={list.quiet}>{entries.length > 0 ? t.history.help : t.history.none}</p>
-          <ul className={list.list} hidden={entries.length === 0}>
-            {entries.map((entry) => (
-              <li key={JSON.stringify(entry)} className={list.row}>
-                <span>
-                  {describeChange(entry, t.history, (field) => names[field] ?? t.history.otherSettings)}
-                </span>
-                <span className={list.quiet}>
-                  <Ago at={entry.at} />
-                </span>
-                <span className={list.quiet}>{describeActor(entry.by, t.history)}</span>
-              </li>
-            ))}
-          </ul>
-        </>
-      )}
-    </Answer>
+    <Page title={t.history.title} back={{ to: `#/endpoints/${id}`, label: shownUrl(endpoint) }}>
+      <Answer query={history}>
+        {(entries) => (
+          <section className={css.history} aria-label={t.history.title}>
+            <p className={list.quiet}>{entries.length > 0 ? t.history.help : t.history.none}</p>
+            <ul className={list.list} hidden={entries.length === 0}>
+              {entries.map((entry) => (
+                <li key={JSON.stringify(entry)} className={list.row}>
+                  <span>
+                    {describeChange(entry, t.history, (field) => names[field] ?? t.history.otherSettings)}
+                  </span>
+                  <span className={list.quiet}>
+                    <Ago at={entry.at} />
+                  </span>
+                  <span className={list.quiet}>{describeActor(entry.by, t.history)}</span>
+                </li>
+              ))}
+            </ul>
+          </section>
+        )}
+      </Answer>
+    </Page>
   )
 }
 
-function describeActor({ kind, name, isCustomer }: HistoryEntry['by'], words: HistoryWords): string {
+export function describeActor({ kind, name, isCustomer }: HistoryEntry['by'], words: HistoryWords): string {
   if (!isCustomer) return words.byOperator
   if (kind === 'portal') return words.byPortal
   return name === null ? words.byCustomer : `${words.byCustomer} (${name})`

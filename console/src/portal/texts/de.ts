@@ -138,12 +138,11 @@ export const texts: Texts = {
   disabled: 'Abgeschaltet',
   catchingUp: 'Holt auf',
   lastFailed: 'Zuletzt fehlgeschlagen',
-  hasFailed: 'Nicht alles zugestellt',
+  hasDead: 'Nicht alles zugestellt',
   failing: 'Schlägt fehl',
   suspended: 'Ausgesetzt',
   suspendedHelp: 'Die Zustellung ist ausgesetzt. Ihre Ereignisse warten, solange wir sie speichern.',
   missed: (amount) => `Ereignisse, die vor der Zustellung gelöscht wurden: ${amount}`,
-  missesFrom: (day) => `Ab dem ${day} werden die ältesten wartenden Ereignisse gelöscht.`,
   disabledGone:
     'Ihr Server hat mit 410 Gone geantwortet. Das heißt: Dorthin soll nichts mehr geschickt werden.',
   disabledFailing: (time) => `${time} lang ist jeder Versuch fehlgeschlagen.`,
@@ -153,14 +152,17 @@ export const texts: Texts = {
   health: {
     title: 'Zustand',
     behind: (time) => `${time} im Rückstand`,
-    oldestWaiting: (time) => `Das älteste wartende Ereignis ist ${time} alt.`,
-    failingSince: (date) => `Seit dem ${date} ist jeder Versuch fehlgeschlagen.`,
-    turnedOffFrom: (date) => `Hält das an, kann der Endpunkt ab dem ${date} abgeschaltet werden.`,
-    summary: (failed, all, time) =>
-      all === 1
-        ? `Der letzte Versuch ${failed === 0 ? 'war erfolgreich' : 'ist fehlgeschlagen'}; er dauerte ${time}.`
-        : `${failed === 0 ? 'Keiner' : failed} der letzten ${all} Versuche ${failed > 1 ? 'sind' : 'ist'} fehlgeschlagen; sie dauern typischerweise ${time}.`,
-    legend: (longest) => `Erfolge zeigen nach oben, Fehler nach unten. Längster Balken: ${longest}.`,
+    failed: 'Fehlversuche',
+    ofLast: (failed, all) => `${failed} der letzten ${all}`,
+    failingSince: (date) => `kein Erfolg seit ${date}`,
+    typical: 'Typische Dauer',
+    timeout: (time) => `Limit: ${time}`,
+    waiting: 'Wartende Ereignisse',
+    oldest: (time) => `ältestes: ${time}`,
+    deadline: 'Frist',
+    disables: 'Abschaltung, falls die Fehler anhalten',
+    deletes: 'das älteste wartende Ereignis wird gelöscht',
+    lastAttempts: 'Letzte Versuche',
     chart: (streak, hasFailed) =>
       `Diagramm der letzten Versuche und ihrer Dauer. ${hasFailed ? 'Fehler' : 'Erfolge'} in Folge am Ende: ${streak}.`,
   },
@@ -230,21 +232,28 @@ export const texts: Texts = {
       advice: 'Beheben Sie den folgenden Fehler und versuchen Sie es erneut.',
     },
   },
-  changedHint: 'Die Einstellungen wurden nach diesem Fehler geändert. Versuchen Sie es jetzt erneut.',
-  retryAll: 'Fehlgeschlagene jetzt senden',
-  enable: 'Wieder einschalten',
+  recovery: {
+    send: 'Nicht Zugestelltes senden',
+    enable: 'Einschalten und senden',
+    changed: 'Die Einstellungen wurden nach diesem Fehler geändert.',
+    queued: (count) => `Zum Senden eingereihte Ereignisse: ${count}.`,
+    none: 'Es gab keine Ereignisse, die erneut zu senden waren.',
+    keepOpen: 'Bitte diese Seite geöffnet lassen.',
+    enabled: 'Der Endpunkt ist wieder eingeschaltet.',
+    othersFollow: 'Die übrigen wartenden Ereignisse folgen.',
+    held: 'Es wird nichts gesendet, bis die Zustellung fortgesetzt wird.',
+  },
+  deadCount: (count) => `Aufgegebene Ereignisse: ${count}.`,
   pausedHelp:
     'Es wird nichts gesendet. Ihre Ereignisse warten, solange wir sie speichern, und werden später der Reihe nach zugestellt.',
   pause: 'Pausieren',
-  resumed: 'Ereignisse werden wieder gesendet.',
+  resumed: 'Die Pause ist beendet.',
   resume: 'Fortsetzen',
   waited: (count) => `Wartende Ereignisse: ${count}.`,
-  waitedHelp: 'Sie werden beim Einschalten gesendet, sofern Sie sie nicht überspringen.',
-  waitedFiltered: 'Der Filter lässt möglicherweise einige davon aus.',
   skipAndResume: 'Überspringen und fortsetzen',
   skipWaiting: 'Wartende Ereignisse überspringen',
   skipWaitingHelp:
-    'Nur neue Ereignisse werden gesendet. Ereignisse, die auf einen weiteren Versuch warten, gelten als fehlgeschlagen.',
+    'Nur neue Ereignisse werden gesendet. Ereignisse, die auf einen weiteren Versuch warten, werden aufgegeben.',
   resumedWithNew: 'Neue Ereignisse werden wieder gesendet.',
 
   sendTest: 'Testereignis senden',
@@ -259,9 +268,9 @@ export const texts: Texts = {
   deliveries: 'Zustellungen',
   all: 'Alle',
   delivered: 'Zugestellt',
-  waiting: 'Wartet',
+  waiting: 'Steht an',
   retrying: 'Wird wiederholt',
-  dead: 'Fehlgeschlagen',
+  dead: 'Aufgegeben',
   skipped: 'Übersprungen',
   noDeliveries: 'Noch keine Ereignisse',
   noDeliveriesHelp:
@@ -307,16 +316,10 @@ export const texts: Texts = {
   giveUp: 'Aufgeben',
   givenUp:
     'Es gibt keine weiteren Versuche. Spätere Ereignisse warten nicht mehr darauf, und es lässt sich erneut senden.',
-  onItsWay: 'Ist unterwegs.',
 
   resend: 'Ereignisse erneut senden',
-  resendFailed: 'Alle fehlgeschlagenen',
-  resendSince: 'Alles seit einem Zeitpunkt',
   resendHelp: 'Auch schon zugestellte Ereignisse kommen noch einmal, mit derselben webhook-id.',
   since: 'Seit',
-  queued: (done, total) => `${done} von ${total} eingereiht. Bitte diese Seite geöffnet lassen.`,
-  unsent: (count) => `Noch zu sendende Ereignisse: ${count}`,
-  resent: 'Die Ereignisse wurden zum Senden eingereiht.',
 
   history: {
     title: 'Änderungsverlauf',
@@ -348,5 +351,5 @@ export const texts: Texts = {
   switchInTime: 'Danach lehnt Ihr Server unsere Anfragen ab, wenn Sie nicht gewechselt haben.',
   delete: 'Endpunkt löschen',
   deleteHelp:
-    'Er bekommt ab sofort nichts mehr. Fehlgeschlagene Ereignisse lassen sich dann nicht mehr senden.',
+    'Er bekommt ab sofort nichts mehr. Nicht zugestellte Ereignisse lassen sich dann nicht mehr senden.',
 }

@@ -1,8 +1,6 @@
 import { causes } from '../../parts/causes.ts'
 import { credentialWords } from '../../parts/credential-words.ts'
-import { healthWords } from '../../parts/health-words.ts'
-import { changedHint } from '../../parts/recovery.ts'
-import { english } from '../../parts/redrive.tsx'
+import { healthWords, recoveryWords } from '../../parts/health-words.ts'
 import { requestWords } from '../../parts/request-words.ts'
 import { formatWords } from '../../parts/webhook-formats.ts'
 import { historyWords } from '../../parts/history-words.ts'
@@ -114,12 +112,11 @@ export const en = {
   disabled: 'Disabled',
   catchingUp: 'Catching up',
   lastFailed: 'Recent attempts failed',
-  hasFailed: 'Has failed events',
+  hasDead: 'Not all delivered',
   failing: 'Failing',
   suspended: 'Suspended',
   suspendedHelp: 'Deliveries are suspended. Your events wait for as long as we store them.',
   missed: (amount: string) => `Events that were deleted before we could deliver them: ${amount}`,
-  missesFrom: (day: string) => `From ${day} on, the oldest waiting events are deleted.`,
   disabledGone: 'Your server answered 410 Gone, which tells us to stop sending.',
   disabledFailing: (time: string) => `Every attempt failed for ${time}.`,
   disabledRefused: (answer: string) => `The service refused this URL, with the response ${answer}`,
@@ -127,20 +124,17 @@ export const en = {
     'Events wait here for as long as we store them. Check your server, then turn the endpoint on again.',
   health: healthWords,
   causes,
-  changedHint,
-  retryAll: 'Retry failed events now',
-  enable: 'Turn on again',
+  recovery: recoveryWords,
+  deadCount: (count: string) => `Events that were given up: ${count}.`,
   pausedHelp:
     'Nothing is sent. Your events wait for as long as we store them, and go out in order when you resume.',
   pause: 'Pause',
-  resumed: 'Events are being sent again.',
+  resumed: 'The pause has ended.',
   resume: 'Resume',
-  waited: (count: string) => `Events that have waited: ${count}.`,
-  waitedHelp: 'They are sent when you turn it on, unless you skip them.',
-  waitedFiltered: 'The filter may leave some of them out.',
+  waited: (count: string) => `Waiting events: ${count}.`,
   skipAndResume: 'Skip and resume',
   skipWaiting: 'Skip the waiting events',
-  skipWaitingHelp: 'Only new events are sent. Events that wait for a retry count as failed.',
+  skipWaitingHelp: 'Only new events are sent. Events that wait for a retry are given up.',
   resumedWithNew: 'New events are being sent again.',
 
   sendTest: 'Send test event',
@@ -155,9 +149,9 @@ export const en = {
   deliveries: 'Deliveries',
   all: 'All',
   delivered: 'Delivered',
-  waiting: 'Waiting',
+  waiting: 'In line',
   retrying: 'Retrying',
-  dead: 'Failed',
+  dead: 'Given up',
   skipped: 'Skipped',
   noDeliveries: 'No events yet',
   noDeliveriesHelp:
@@ -202,16 +196,10 @@ export const en = {
   sendNow: 'Send now',
   giveUp: 'Give up',
   givenUp: 'We have stopped trying. Later events no longer wait for it, and you can still send it again.',
-  onItsWay: 'It is on its way.',
 
   resend: 'Resend events',
-  resendFailed: 'All failed events',
-  resendSince: 'All events since a certain time',
   resendHelp: 'Events that already arrived are sent again, with the same webhook-id.',
   since: 'Since',
-  queued: english.queued,
-  unsent: english.unsent,
-  resent: 'The events were queued for sending.',
 
   history: historyWords,
   settings: 'Settings',
@@ -225,7 +213,7 @@ export const en = {
     'Requests may be signed with only the new secret at once, or with the old one for up to 24 hours. Let your server accept both for that time.',
   switchInTime: 'After that, your server rejects our requests unless you have switched.',
   delete: 'Delete endpoint',
-  deleteHelp: 'It receives nothing from now on. Events that failed can no longer be sent again.',
+  deleteHelp: 'It receives nothing from now on. Undelivered events can no longer be sent.',
 }
 
 export type Texts = typeof en

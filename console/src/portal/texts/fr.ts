@@ -137,12 +137,11 @@ export const texts: Texts = {
   disabled: 'Désactivé',
   catchingUp: 'Rattrape son retard',
   lastFailed: 'Échecs récents',
-  hasFailed: 'Événements en échec',
+  hasDead: 'Événements non reçus',
   failing: 'En échec',
   suspended: 'Suspendu',
   suspendedHelp: 'Les envois sont suspendus. Vos événements attendent tant que nous les conservons.',
   missed: (amount) => `Événements supprimés avant d’avoir pu être envoyés : ${amount}`,
-  missesFrom: (day) => `À partir du ${day}, les plus anciens événements en attente sont supprimés.`,
   disabledGone: 'Votre serveur a répondu 410 Gone : il ne faut plus rien lui envoyer.',
   disabledFailing: (time) => `Toutes les tentatives ont échoué pendant ${time}.`,
   disabledRefused: (answer) => `Le service a refusé cette URL, avec la réponse ${answer}`,
@@ -151,15 +150,17 @@ export const texts: Texts = {
   health: {
     title: 'État',
     behind: (time) => `${time} de retard`,
-    oldestWaiting: (time) => `Le plus ancien événement en attente a été publié il y a ${time}.`,
-    failingSince: (date) => `Toutes les tentatives échouent depuis le ${date}.`,
-    turnedOffFrom: (date) =>
-      `Si cela continue, le point de terminaison pourra être désactivé à partir du ${date}.`,
-    summary: (failed, all, time) =>
-      all === 1
-        ? `La dernière tentative a ${failed === 0 ? 'réussi' : 'échoué'} en ${time}.`
-        : `${failed === 0 ? 'Aucun' : failed} ${failed > 1 ? 'échecs' : 'échec'} sur les ${all} dernières tentatives, qui durent en général ${time}.`,
-    legend: (longest) => `Succès vers le haut, échecs vers le bas. Barre la plus longue : ${longest}.`,
+    failed: 'Tentatives échouées',
+    ofLast: (failed, all) => `${failed} sur les ${all} dernières`,
+    failingSince: (date) => `aucun succès depuis le ${date}`,
+    typical: 'Durée typique',
+    timeout: (time) => `limite : ${time}`,
+    waiting: 'Événements en attente',
+    oldest: (time) => `le plus ancien : ${time}`,
+    deadline: 'Échéance',
+    disables: 'désactivation si les échecs persistent',
+    deletes: 'le plus ancien événement en attente est supprimé',
+    lastAttempts: 'Dernières tentatives',
     chart: (streak, hasFailed) =>
       `Graphique des dernières tentatives et de leur durée. ${hasFailed ? 'Échecs' : 'Succès'} consécutifs à la fin : ${streak}.`,
   },
@@ -227,21 +228,28 @@ export const texts: Texts = {
     },
     other: { title: 'Les tentatives échouent', advice: 'Corrigez l’erreur ci-dessous, puis réessayez.' },
   },
-  changedHint: 'Les paramètres ont changé depuis cette erreur. Réessayez pour les tester.',
-  retryAll: 'Relancer les échecs maintenant',
-  enable: 'Réactiver',
+  recovery: {
+    send: 'Envoyer les événements non reçus',
+    enable: 'Réactiver et envoyer',
+    changed: 'Les paramètres ont changé depuis cette erreur.',
+    queued: (count) => `Événements à envoyer mis en file : ${count}.`,
+    none: 'Il n’y avait aucun événement à renvoyer.',
+    keepOpen: 'Gardez cette page ouverte.',
+    enabled: 'Le point de terminaison est réactivé.',
+    othersFollow: 'Les autres événements en attente suivront.',
+    held: 'Rien n’est envoyé avant la reprise des envois.',
+  },
+  deadCount: (count) => `Événements abandonnés : ${count}.`,
   pausedHelp:
     'Rien n’est envoyé. Vos événements attendent tant que nous les conservons, et partiront dans l’ordre à la reprise.',
   pause: 'Mettre en pause',
-  resumed: 'Les événements sont de nouveau envoyés.',
+  resumed: 'La pause est terminée.',
   resume: 'Reprendre',
   waited: (count) => `Événements en attente : ${count}.`,
-  waitedHelp: 'Ils partiront à la réactivation, sauf si vous les ignorez.',
-  waitedFiltered: 'Le filtre peut en exclure certains.',
   skipAndResume: 'Ignorer et reprendre',
   skipWaiting: 'Ignorer les événements en attente',
   skipWaitingHelp:
-    'Seuls les nouveaux événements sont envoyés. Ceux qui attendent une nouvelle tentative comptent comme échoués.',
+    'Seuls les nouveaux événements sont envoyés. Ceux qui attendent une nouvelle tentative sont abandonnés.',
   resumedWithNew: 'L’envoi reprend avec les nouveaux événements.',
 
   sendTest: 'Envoyer un test',
@@ -256,9 +264,9 @@ export const texts: Texts = {
   deliveries: 'Envois',
   all: 'Tous',
   delivered: 'Reçu',
-  waiting: 'En attente',
+  waiting: 'En file',
   retrying: 'Nouvel essai',
-  dead: 'Échoué',
+  dead: 'Abandonné',
   skipped: 'Ignoré',
   noDeliveries: 'Aucun événement',
   noDeliveriesHelp:
@@ -304,16 +312,10 @@ export const texts: Texts = {
   giveUp: 'Abandonner',
   givenUp:
     'Il n’y aura plus de tentatives. Les événements suivants ne l’attendent plus, et il peut encore être renvoyé.',
-  onItsWay: 'C’est parti.',
 
   resend: 'Renvoyer des événements',
-  resendFailed: 'Tous ceux qui ont échoué',
-  resendSince: 'Tout depuis un moment donné',
   resendHelp: 'Les événements déjà reçus arrivent à nouveau, avec le même webhook-id.',
   since: 'Depuis',
-  queued: (done, total) => `${done} sur ${total} en file d’attente. Gardez cette page ouverte.`,
-  unsent: (count) => `Événements restant à envoyer : ${count}`,
-  resent: 'Les événements ont été mis en file d’attente.',
 
   history: {
     title: 'Historique des modifications',
@@ -344,5 +346,5 @@ export const texts: Texts = {
     'Les requêtes peuvent être signées aussitôt avec le seul nouveau secret, ou avec l’ancien pendant 24 heures au plus. Votre serveur doit accepter les deux pendant ce temps.',
   switchInTime: 'Ensuite, votre serveur refusera nos requêtes si vous n’avez pas fait le changement.',
   delete: 'Supprimer le point de terminaison',
-  deleteHelp: 'Il ne recevra plus rien. Les événements qui ont échoué ne pourront plus être renvoyés.',
+  deleteHelp: 'Il ne recevra plus rien. Les événements non reçus ne pourront plus être envoyés.',
 }

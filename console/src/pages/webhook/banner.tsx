@@ -1,0 +1,63 @@
+import { Group } from '@mantine/core'
+import type { ReactNode } from 'react'
+import { client, type Webhook } from '../../api.ts'
+import { causes } from '../../parts/causes.ts'
+import { chatCause } from '../../parts/chat-cause.ts'
+import { FailureNotice } from '../../parts/failure-notice.tsx'
+import { recoveryWords } from '../../parts/health-words.ts'
+import { LastAnswer } from '../../parts/last-answer.tsx'
+import { Notice } from '../../parts/notice.tsx'
+import { useFailure } from '../../parts/recovery.ts'
+import { usePause } from '../../parts/use-pause.ts'
+import { isChat } from '../../parts/webhook-formats.ts'
+import { deliveryCount } from '../../parts/webhook-state.tsx'
+import { When } from '../../parts/when.tsx'
+import { Resumption } from '../tenants/tenant-actions.tsx'
+import { Actor } from './history.tsx'
+import { SendButtons } from './send-buttons.tsx'
+
+/** The main reason why events don't arrive, and the button that sends them. */
+export function Banner({ webhook }: { webhook: Webhook }): ReactNode {
+  const { id, state, stateReason, suspended, tenant, dead } = webhook
+  const failure = useFailure(client, webhook)
+  const buttons = <SendButtons webhook={webhook} />
+  if (suspended && tenant !== null)
+    return (
+      <Notice title={`The tenant ${tenant} is suspended`} tone="warn">
+        <p>Nothing is sent until it is resumed.</p>
+        <Resumption name={tenant}>Resume the tenant</Resumption>
+      </Notice>
+    )
+  if (state === 'active' && failure !== null)
+    return (
+      <FailureNotice failure={failure} isChat={isChat(webhook)}>
+        {buttons}
+        {failure.changedSince && <b>{recoveryWords.changed}</b>}
+      </FailureNotice>
+    )
+  if (state === 'active' && dead === 0) return null
+  const cause = failure && (isChat(webhook) ? chatCause : causes[failure.cause])
+  const titles = {
+    active: `Dead letters: ${deliveryCount(webhook, 'dead')}`,
+    paused: 'This webhook is paused',
+    disabled: stateReason === null ? 'Disabled' : `Disabled: ${stateReason}`,
+  }
+  return (
+    <Notice title={titles[state]} tone={state === 'disabled' ? 'bad' : 'warn'}>
+      {state === 'paused' && <PausedBy id={id} />}
+      {cause && <p>{`${cause.title}. ${cause.advice}`}</p>}
+      {failure && <LastAnswer failure={failure} />}
+      <Group gap="sm">{buttons}</Group>
+    </Notice>
+  )
+}
+
+function PausedBy({ id }: { id: string }): ReactNode {
+  const pause = usePause(client, id)
+  if (pause === undefined) return null
+  return (
+    <p aria-live="off">
+      Paused <When at={pause.at} /> by: <Actor by={pause.by} />
+    </p>
+  )
+}

@@ -1,0 +1,71 @@
+import { useState, type ReactNode } from 'react'
+import { client, type Scope, type Webhook } from '../../api.ts'
+import { Action } from '../../parts/action.tsx'
+import { english, recoveryWords } from '../../parts/health-words.ts'
+import { recover } from '../../parts/recovery.ts'
+import { say } from '../../parts/toast.ts'
+import { useStandstill } from '../../parts/use-standstill.ts'
+import { useWaiting } from '../../parts/use-waiting.ts'
+import { deliveryCount } from '../../parts/webhook-state.tsx'
+
+const scopes: Scope[] = ['manage', 'read']
+
+/** Lets a webhook go on: with all that is undelivered or, if it stands still, without the waiting events. */
+export function SendButtons({ webhook }: { webhook: Webhook }): ReactNode {
+  const { id, state, unread, dead } = webhook
+  const standstill = useStandstill({ ...webhook, state: 'active' })
+  const waiting = useWaiting(client, webhook)
+  const [progress, setProgress] = useState<string>()
+  if (standstill !== null) return <p>{standstill}</p>
+  const withDead = {
+    title: 'Send all undelivered events?',
+    body:
+      progress ??
+      `This includes the dead letters (${deliveryCount(webhook, 'dead')}), which get a new set of attempts.`,
+    confirm: 'Send',
+  }
+  const skipping = {
+    title: 'Skip the waiting events?',
+    body: `Waiting events: ${waiting}. Only new events are sent, and retries become dead letters. You can send the others later, as long as the stream keeps them.`,
+    confirm: 'Skip and resume',
+    danger: true,
+  }
+  return (
+    <>
+      {state === 'paused' ? (
+        <Action
+          variant="filled"
+          scopes={scopes}
+          run={() => client.webhooks.resume(id)}
+          done="Resumed where it stopped."
+        >
+          Resume deliveries
+        </Action>
+      ) : (
+        <Action
+          variant="filled"
+          scopes={state === 'disabled' ? scopes : ['manage']}
+          run={() =>
+            recover(client, webhook, english, setProgress)
+              .then(say)
+              .finally(() => setProgress(undefined))
+          }
+          ask={dead > 0 ? withDead : undefined}
+        >
+          {state === 'disabled' ? recoveryWords.enable : recoveryWords.send}
+        </Action>
+      )}
+      {dead === 0 && progress}
+      {state !== 'active' && unread > 0 && (
+        <Action
+          scopes={scopes}
+          run={() => client.webhooks.resume(id, { skipWaiting: true })}
+          done="Resumed. New events are sent."
+          ask={skipping}
+        >
+          Skip and resume
+        </Action>
+      )}
+    </>
+  )
+}

@@ -1,0 +1,96 @@
+import type { ReactNode } from 'react'
+import { LastAnswer } from '../../parts/last-answer.tsx'
+import { isHeldUp, useFailure } from '../../parts/recovery.ts'
+import { usePause } from '../../parts/use-pause.ts'
+import { isChat } from '../../parts/webhook-formats.ts'
+import { useAccess, type Endpoint } from '../api.ts'
+import { Ago } from '../parts/ago.tsx'
+import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
+import type { Texts } from '../texts/en.ts'
+import { useTexts } from '../texts/texts.ts'
+import { describeActor } from './history.tsx'
+import { SendButtons } from './send-buttons.tsx'
+
+interface Props {
+  endpoint: Endpoint
+  /** What became of the last action. */
+  notice: NoticeProps | undefined
+  tell: (notice: NoticeProps) => void
+}
+
+/** The main reason why events don't arrive, and the button that sends them. A good test takes the reason's place. */
+export function Banner({ endpoint, notice, tell }: Props): ReactNode {
+  const t = useTexts()
+  const { readOnly } = useAccess()
+  const action = !readOnly && <SendButtons endpoint={endpoint} tell={tell} />
+  const works = notice?.title === (isChat(endpoint) ? t.chat : t).testWorked
+  const isOffering = works && isHeldUp(endpoint)
+  return (
+    <>
+      {!isOffering && <Reason endpoint={endpoint} action={action} />}
+      <Outcome notice={isOffering ? { ...notice, action } : notice} />
+    </>
+  )
+}
+
+function Reason({ endpoint, action }: { endpoint: Endpoint; action: ReactNode }): ReactNode {
+  const { id, state, stateReason, suspended, dead, deliveriesCapped } = endpoint
+  const t = useTexts()
+  const failure = useFailure(useAccess().client, endpoint)
+  if (suspended) return <Notice tone="warn" title={t.suspendedHelp} />
+  if (state === 'paused') return <Pause id={id} action={action} />
+  const cause = failure && (isChat(endpoint) ? t.chat : t.causes[failure.cause])
+  const givenUp =
+    dead > 0 &&
+    t.deadCount(`${dead.toLocaleString(t.language)}${deliveriesCapped && dead >= 10_000 ? '+' : ''}`)
+  const isDisabled = state === 'disabled'
+  const title = isDisabled ? disabledText(t, stateReason) : cause?.title
+  if (title === undefined) return givenUp && <Notice tone="warn" title={givenUp} action={action} />
+  // the advice for a status that we retry would mislead after one that tells us to stop
+  const hasAdvice = cause !== null && !stateReason?.startsWith('answered ')
+  return (
+    <Notice tone="bad" title={title} action={action}>
+      <p>
+        {hasAdvice && isDisabled && `${cause.title}. `}
+        {hasAdvice ? cause.advice : (isChat(endpoint) ? t.chat : t).disabledHelp}
+      </p>
+      {failure && <LastAnswer failure={failure} />}
+      <p aria-live="off">
+        {failure?.changedSince && <b>{t.recovery.changed}</b>} {givenUp}{' '}
+        {failure?.nextAttemptAt && (
+          <>
+            {t.nextAttempt}: <Ago at={failure.nextAttemptAt} expected />
+          </>
+        )}
+      </p>
+    </Notice>
+  )
+}
+
+function Pause({ id, action }: { id: string; action: ReactNode }): ReactNode {
+  const t = useTexts()
+  const pause = usePause(useAccess().client, id)
+  return (
+    <Notice tone="warn" title={t.paused} action={action}>
+      {pause && (
+        <p aria-live="off">
+          {describeActor(pause.by, t.history)}, <Ago at={pause.at} />
+        </p>
+      )}
+      <p>{t.pausedHelp}</p>
+    </Notice>
+  )
+}
+
+/** Translates the server's reason. One that this page doesn't know is shown as it is. */
+function disabledText(t: Texts, reason: string | null): string {
+  if (reason === 'answered 410 Gone') return t.disabledGone
+  const [, count, unit] =
+    /^every attempt has failed for (\d+) (day|hour|minute|second)s?$/.exec(reason ?? '') ?? []
+  if (unit !== undefined)
+    return t.disabledFailing(
+      Number(count).toLocaleString(t.language, { style: 'unit', unit, unitDisplay: 'long' }),
+    )
+  if (reason?.startsWith('answered ')) return t.disabledRefused(reason.slice('answered '.length))
+  return reason ?? t.disabled
+}
