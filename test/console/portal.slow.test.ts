@@ -49,7 +49,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
       await new Promise((changed) => addEventListener('hashchange', changed, { once: true }))
     }, place)
     await page.getByRole('heading', { level: 1 }).waitFor()
-    await page.getByRole('status').waitFor({ state: 'detached' })
+    await page.getByRole('status', { name: 'Loading' }).waitFor({ state: 'detached' })
   }
   it('says why an endpoint was disabled, and lets it go on', async () => {
     const { sql } = site.world
@@ -484,7 +484,7 @@ describe.skipIf(!hasBrowser)("a customer's portal, in a browser", { timeout }, (
     if (await choose.isVisible()) await choose.check()
     const first = page.locator('summary').first()
     if (await first.isVisible()) await first.click()
-    await page.getByRole('status').waitFor({ state: 'detached' })
+    await page.getByRole('status', { name: 'Loading' }).waitFor({ state: 'detached' })
     await expectReadable(page)
     expectClean(page)
   })

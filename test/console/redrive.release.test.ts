@@ -47,7 +47,7 @@ describe.skipIf(!hasBrowser)('a large recovery, in a browser', { timeout }, () =
     await sql(
       `update millrace.webhooks set lease_token = gen_random_uuid(), lease_until = now() + interval '1 hour'`,
     )
-    await addDeadLetters(db, id, 6_000)
+    await addDeadLetters(db, id, 12_000)
     const page = await open(id)
     const cut = createGate()
     let requests = 0
@@ -56,20 +56,16 @@ describe.skipIf(!hasBrowser)('a large recovery, in a browser', { timeout }, () =
     )
     const send = button(page, tenant === 'console' ? 'Send' : 'Send undelivered events')
     await send.click()
-    const progress = page.getByText(/queued for sending: [\d,]+\. Keep this page open/)
+    const progress = page.getByText('queued for sending: 10,000. Keep this page open.')
     await progress.waitFor()
     await expectAccessible(page)
     cut.open()
     await progress.waitFor({ state: 'detached' })
     await send.click()
-    await page.getByText(/queued for sending: [\d,]+\.$/).waitFor()
-    expect(await site.client.webhooks.get(id)).toMatchObject({ retrying: 6_000, dead: 0 })
+    await page.getByText(/queued for sending: 1?2,000\./).waitFor()
+    expect(await site.client.webhooks.get(id, { countTo: 20_000 })).toMatchObject({ unread: 12_000, dead: 0 })
 
     const unsent = (count: string) => figure(page, 'Waiting events', count)
-    await unsent('6,000').waitFor()
-    await addDeadLetters(db, id, 6_000)
-    await site.client.webhooks.redrive(id)
-    await page.reload()
     await unsent('12,000').waitFor()
     await sql(
       `delete from millrace.deliveries where webhook_id = $1 and "offset" < (

@@ -14,6 +14,7 @@ export function useLastAttempts(
   const { data = [] } = useQuery({
     queryKey: ['last attempts', id],
     async queryFn({ signal }) {
+      // oxlint-disable-next-line no-restricted-properties -- a date to compare with the log's, not a duration
       const since = new Date(Date.now() - bothKeptMs)
       const { attempts } = await client.webhooks.attempts(id, { since, limit: 100, signal })
       const counted = attempts.filter((attempt) => !(attempt.early && hasFailed(attempt)))

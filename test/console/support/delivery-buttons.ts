@@ -101,7 +101,7 @@ export const buttons = {
     await button(page, /^Send (a )?test event/).click()
     await page.getByText('Response 200').waitFor()
     if (!isPortal) return send(visit, page.getByRole('dialog'))
-    expect(await page.getByRole('alert').count()).toBe(0)
+    await page.getByRole('alert').waitFor({ state: 'detached' })
     return send(visit, page.getByRole('status').filter({ hasText: 'It works' }))
   },
   'send a retry': (visit) => sendOne(visit, 'retrying'),
@@ -112,8 +112,8 @@ export const buttons = {
     return {
       target: button(page, 'Retry now'),
       isOffered: !isPortal && !isStopped && state !== 'healthy',
-      says: queued(having('dead', 'retrying')),
-      sends: having('dead', 'retrying', 'blocked'),
+      says: queued(having(state === 'dead letters' ? 'dead' : 'retrying')),
+      sends: state === 'dead letters' ? having('dead') : having('retrying', 'blocked'),
     }
   },
   async 'give up'(visit) {

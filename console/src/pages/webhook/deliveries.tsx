@@ -118,8 +118,13 @@ function Nothing(props: {
   )
 }
 
-function canRetry({ state }: Pick<Delivery, 'state'>): boolean {
-  return state === 'retrying' || state === 'dead'
+/** The retries and dead letters that can be sent together: only the oldest of each key, or they could pass each other. */
+function selectable({ ordering }: Webhook, newestFirst: Delivery[]): number[] {
+  const oldest = new Map<string | number, number>()
+  for (const { state, key, offset } of newestFirst)
+    if (state === 'retrying' || state === 'dead')
+      oldest.set({ stream: '', key, none: null }[ordering] ?? offset, offset)
+  return [...oldest.values()]
 }
 
 function List(props: { webhook: Webhook; isSending: boolean; deliveries: Delivery[] }) {
@@ -129,7 +134,8 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
   const hasData = useOwnTenant() === null || !hasOwnFormat(webhook)
   const canSelect = useMay()('manage') && isSending
   const search = route.useSearch()
-  const selection = useSelection(canSelect ? deliveries.filter(canRetry).map(({ offset }) => offset) : [])
+  const offsets = canSelect ? selectable(webhook, deliveries) : []
+  const selection = useSelection(offsets)
   return (
     <>
       <Bulk
@@ -139,12 +145,7 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
           {
             label: 'Retry now',
             done: 'Events queued for sending:',
-            // one after the other, so that a key's oldest event is the first
-            size: selection.ids.length,
-            async run(offsets) {
-              for (const offset of offsets.toSorted((a, b) => a - b))
-                await client.webhooks.retry(id, offset, { early: true })
-            },
+            run: ([offset = 0]) => client.webhooks.retry(id, offset, { early: true }),
           },
         ]}
       />
@@ -175,7 +176,7 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
             <tr key={offset}>
               {canSelect && (
                 <td className={table.above}>
-                  {canRetry({ state }) && (
+                  {offsets.includes(offset) && (
                     <Checkbox
                       size="xs"
                       checked={selection.has(offset)}

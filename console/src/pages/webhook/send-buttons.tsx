@@ -44,7 +44,7 @@ export function SendButtons({ webhook }: { webhook: Webhook }): ReactNode {
       ) : (
         <Action
           variant="filled"
-          scopes={state === 'disabled' ? scopes : ['manage']}
+          scopes={scopes}
           run={() =>
             recover(client, webhook, english, setProgress)
               .then(say)
