@@ -1,4 +1,5 @@
 import { joinBytes } from '../../base/json/join-bytes.ts'
+import { decodeAnswer } from './decode-answer.ts'
 
 /** How much of an answer's body is read and kept: enough for the message of an error page. */
 export const maxAnswerBytes = 16 * 1024
@@ -14,8 +15,8 @@ const controlCharacters = /[\u0000-\u0008\u000b-\u001f\u007f-\u009f\p{Bidi_Contr
 export interface AnswerCollector {
   /** Takes a piece; false once it has enough. */
   add(chunk: Uint8Array): boolean
-  /** What was collected, as clean text of at most 16 KiB: invalid UTF-8 is replaced, control characters are removed. */
-  text(): string
+  /** What was collected, as clean text of at most 16 KiB: invalid bytes are replaced, control characters are removed. */
+  text(contentType?: string): string
 }
 
 export function collectAnswer(): AnswerCollector {
@@ -28,15 +29,18 @@ export function collectAnswer(): AnswerCollector {
       length += part.length
       return length < maxAnswerBytes
     },
-    text: () => (length === 0 ? '' : cleanText(joinBytes(parts, length))),
+    text: (contentType = '') => (length === 0 ? '' : cleanText(joinBytes(parts, length), contentType)),
   }
 }
 
 /** As {@link collectAnswer}, from a stream, which it stops reading once it has enough. */
-export async function readAnswerText(chunks: AsyncIterable<Uint8Array>): Promise<string> {
+export async function readAnswerText(
+  chunks: AsyncIterable<Uint8Array>,
+  contentType: string,
+): Promise<string> {
   const answer = collectAnswer()
   for await (const chunk of chunks) if (!answer.add(chunk)) break
-  return answer.text()
+  return answer.text(contentType)
 }
 
 export function withoutControls(text: string): string {
@@ -44,11 +48,11 @@ export function withoutControls(text: string): string {
 }
 
 /** Clean text of at most 16 KiB in UTF-8. */
-function cleanText(bytes: Uint8Array): string {
-  const text = withoutControls(decode(bytes))
-  // a replacement character is longer than the byte it stands for
+function cleanText(bytes: Uint8Array, contentType: string): string {
+  const text = withoutControls(decodeAnswer(bytes, contentType, bytes.length === maxAnswerBytes))
+  // in UTF-8, a character can be longer than the bytes it was read from
   const clean = new TextEncoder().encode(text)
-  return clean.length <= maxAnswerBytes ? text : decode(clean.subarray(0, maxAnswerBytes))
+  return clean.length <= maxAnswerBytes ? text : decodeAnswer(clean.subarray(0, maxAnswerBytes), '', true)
 }
 
 /** What the log shows of a body: its text, or a note where it came compressed although we asked for `identity`. */
@@ -72,9 +76,4 @@ export function cleanLine(text: string): string {
     .replace(/[\s\p{Cc}\p{Bidi_Control}]+/gu, ' ')
     .trim()
     .slice(0, 300)
-}
-
-/** A full buffer may end inside a character, which is then dropped. */
-function decode(bytes: Uint8Array): string {
-  return new TextDecoder().decode(bytes, { stream: bytes.length === maxAnswerBytes })
 }

@@ -93,7 +93,13 @@ async function readAnswer(
     body?.cancel().catch(() => {})
     throw notHttp()
   }
-  const text = body === null ? '' : await readAnswerText(chunksOf(body, deadline, request.needsEnd === true))
+  const text =
+    body === null
+      ? ''
+      : await readAnswerText(
+          chunksOf(body, deadline, request.needsEnd === true),
+          headers.get('content-type') ?? '',
+        )
   const encoding = headers.get('content-encoding')
   // Cloudflare asks for these whatever we send, and every runtime's `fetch` unpacks them. If that fails, there is no text.
   const isUnpacked = (encoding === 'gzip' || encoding === 'br') && text !== ''

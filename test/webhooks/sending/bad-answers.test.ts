@@ -2,6 +2,8 @@ import { createServer, type AddressInfo } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
 import { collectAnswer, cleanLine } from '../../../src/webhooks/sending/answer-text.ts'
 import { createCancel } from '../../../src/webhooks/sending/cancel.ts'
+import { createFetchSender } from '../../../src/webhooks/sending/fetch-sender.ts'
+import { hideIn } from '../../../src/webhooks/sending/hide-credentials.ts'
 import { createNodeSender } from '../../../src/webhooks/sending/node-sender.ts'
 
 const closing: (() => Promise<void> | void)[] = []
@@ -10,7 +12,7 @@ afterEach(async () => {
 })
 
 /** The address of a server that answers every request with this text. */
-async function answering(text: string): Promise<string> {
+async function answering(text: string | Buffer): Promise<string> {
   const server = createServer((socket) => {
     socket.on('error', () => {})
     socket.once('data', () => socket.end(text))
@@ -40,5 +42,48 @@ describe('the text of an answer', () => {
     answer.add(new TextEncoder().encode(`a${bidi}b\0\u001b\u0085c\td\nשלום 😀`))
     expect(answer.text()).toBe('abc\td\nשלום 😀')
     expect(cleanLine(`a${bidi}b`)).toBe('a b')
+  })
+})
+
+describe('an answer that names a charset', () => {
+  const latin1 = (text: string): Buffer => Buffer.from(text, 'latin1')
+  function read(charset: string, ...chunks: Buffer[]): string {
+    const answer = collectAnswer()
+    for (const chunk of chunks) answer.add(chunk)
+    return answer.text(`text/html; Charset=${charset}`)
+  }
+
+  it.for([createNodeSender, createFetchSender])('is decoded by sender %#', async (create) => {
+    const head = 'HTTP/1.1 500 Oops\r\ncontent-type: text/plain;charset=ISO-8859-1\r\ncontent-length: 8'
+    const url = await answering(latin1(`${head}\r\n\r\nungültig`))
+    const options = { policy: { allowInsecure: true }, fetch }
+    const sender = create(options)
+    closing.push(() => sender.close())
+    const request = { url, headers: {}, body: '{}', timeoutMs: 20_000, cancel: createCancel() }
+    expect(await sender.send(request)).toMatchObject({ body: 'ungültig' })
+  })
+
+  it.for([
+    ['"windows-1251"', Buffer.from('cef8e8e1eae03a2031', 'hex'), 'Ошибка: 1'],
+    ['Shift_JIS', Buffer.from('83478389815b', 'hex'), 'エラー'],
+    ['utf-16', Buffer.from('\ufeffОшибка 1', 'utf16le'), 'Ошибка 1'],
+    ['iso-8859-1', Buffer.from('really UTF-8: ü'), 'really UTF-8: ü'],
+    ['unknown', latin1('aüb'), 'a\ufffdb'],
+  ] as const)('is readable with %s', ([charset, bytes, text]) => {
+    expect(read(charset, bytes)).toBe(text)
+  })
+
+  it('stays within 16 KiB', () => {
+    expect(read('latin1', latin1(`a${'ü'.repeat(20_000)}`))).toBe(`a${'ü'.repeat(8_191)}`)
+  })
+
+  it('still has its credentials hidden, whether it repeats their bytes or encodes them again', () => {
+    const password = 'große-Straße-42'
+    for (const charset of ['latin1', 'windows-1251', 'shift_jis', 'gbk', 'utf-16'])
+      expect(hideIn(read(charset, latin1('ungültig: '), Buffer.from(password)), [password])).toMatch(
+        /: \*\*\*$/,
+      )
+    expect(hideIn(read('latin1', latin1(`«${password}»`)), [password])).toBe('«***»')
+    expect(hideIn(read('utf-16le', Buffer.from(password, 'utf16le')), [password])).toBe('***')
   })
 })

@@ -167,7 +167,10 @@ export class Exchange implements Dispatcher.DispatchHandler {
       location: head.first('location'),
       challengeResponse: head.all('webhook-challenge-response'),
       headers: this.#request.keepsHeaders ? keptHeaders(head.headers) : undefined,
-      body: loggedBody(head.first('content-encoding') ?? null, () => this.#answer?.text() ?? ''),
+      body: loggedBody(
+        head.first('content-encoding') ?? null,
+        () => this.#answer?.text(head.first('content-type')) ?? '',
+      ),
       durationMs,
     }
   }

@@ -137,7 +137,7 @@ function readAnswer(
       location: headers.location,
       challengeResponse: headers['webhook-challenge-response']?.toString(),
       headers: keepsHeaders ? keptHeaders(Object.entries(headers)) : undefined,
-      body: loggedBody(headers['content-encoding'] ?? null, collected.text),
+      body: loggedBody(headers['content-encoding'] ?? null, () => collected.text(headers?.['content-type'])),
     }
   const ended = new Promise<Answer>((resolve, reject) => {
     const end = (): void => {
