@@ -8,7 +8,8 @@ export const causes: Record<Failure['cause'], { title: string; advice: string }>
   },
   tls: {
     title: 'The certificate or TLS setup isn’t valid',
-    advice: 'Use a current certificate for this host name from a public authority, with its full chain.',
+    advice:
+      'Use a current certificate for this host name from a public authority, with its full chain. Don’t require a client certificate.',
   },
   timeout: {
     title: 'The endpoint doesn’t answer in time',
@@ -16,7 +17,8 @@ export const causes: Record<Failure['cause'], { title: string; advice: string }>
   },
   connection: {
     title: 'The connection fails',
-    advice: 'Check the host and port, that the server is running, and that its firewall lets requests in.',
+    advice:
+      'If it is refused, check the host, port and firewall, and that the server is running. If it is reset, the server may crash or require a client certificate, which isn’t sent.',
   },
   'forbidden-address': {
     title: 'The address isn’t allowed',

@@ -174,7 +174,7 @@ export const texts: Texts = {
     tls: {
       title: 'Das Zertifikat oder die TLS-Konfiguration ist ungültig',
       advice:
-        'Verwenden Sie ein gültiges Zertifikat einer öffentlichen Stelle für diesen Hostnamen, mit vollständiger Kette.',
+        'Verwenden Sie ein gültiges Zertifikat einer öffentlichen Stelle für diesen Hostnamen, mit vollständiger Kette. Verlangen Sie kein Client-Zertifikat.',
     },
     timeout: {
       title: 'Der Endpunkt antwortet nicht rechtzeitig',
@@ -183,7 +183,8 @@ export const texts: Texts = {
     },
     connection: {
       title: 'Die Verbindung schlägt fehl',
-      advice: 'Prüfen Sie Host und Port, ob der Server läuft und ob seine Firewall Anfragen durchlässt.',
+      advice:
+        'Wird sie abgelehnt, prüfen Sie Host, Port, Firewall und ob der Server läuft. Bricht sie ab (reset), stürzt der Server vielleicht ab oder verlangt ein Client-Zertifikat, das nicht gesendet wird.',
     },
     'forbidden-address': {
       title: 'Die Adresse ist nicht erlaubt',

@@ -171,7 +171,8 @@ export const texts: Texts = {
     },
     tls: {
       title: 'El certificado o la configuración TLS no son válidos',
-      advice: 'Usa un certificado vigente para este host, de una autoridad pública y con la cadena completa.',
+      advice:
+        'Usa un certificado vigente para este host, de una autoridad pública y con la cadena completa. No exijas un certificado de cliente.',
     },
     timeout: {
       title: 'El endpoint no responde a tiempo',
@@ -181,7 +182,7 @@ export const texts: Texts = {
     connection: {
       title: 'La conexión falla',
       advice:
-        'Comprueba el host y el puerto, que el servidor esté en marcha y que su firewall deje pasar las solicitudes.',
+        'Si se rechaza, comprueba el host, el puerto, el firewall y que el servidor esté en marcha. Si se corta (reset), puede que el servidor falle o exija un certificado de cliente, que no se envía.',
     },
     'forbidden-address': {
       title: 'La dirección no está permitida',

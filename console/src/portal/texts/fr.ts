@@ -172,7 +172,7 @@ export const texts: Texts = {
     tls: {
       title: 'Le certificat ou la configuration TLS n’est pas valide',
       advice:
-        'Utilisez un certificat valide pour cet hôte, émis par une autorité publique, avec sa chaîne complète.',
+        'Utilisez un certificat valide pour cet hôte, émis par une autorité publique, avec sa chaîne complète. N’exigez pas de certificat client.',
     },
     timeout: {
       title: 'Le serveur ne répond pas à temps',
@@ -182,7 +182,7 @@ export const texts: Texts = {
     connection: {
       title: 'La connexion échoue',
       advice:
-        'Vérifiez l’hôte et le port, que le serveur fonctionne et que son pare-feu laisse passer les requêtes.',
+        'Si elle est refusée, vérifiez l’hôte, le port, le pare-feu et que le serveur fonctionne. Si elle est coupée (reset), le serveur plante peut-être ou exige un certificat client, qui n’est pas envoyé.',
     },
     'forbidden-address': {
       title: 'L’adresse n’est pas autorisée',
