@@ -4,6 +4,7 @@ import type {
   DeliveredEvent,
   EventDelivery,
   RotatedSecret,
+  SignedRequest,
   TestOutcome,
   WebhookAttempt,
   WebhookDelivery,
@@ -67,6 +68,17 @@ export interface WebhookActions {
    * @throws CONFLICT if the server doesn't deliver webhooks; INVALID_INPUT if the type has no example
    */
   test(id: string, options?: CallOptions & { type?: string | undefined }): Promise<TestOutcome>
+  /**
+   * The request for an event or for a type's example, signed now and without credentials. Nothing is sent.
+   *
+   * @throws NOT_FOUND, also for an unknown event; INVALID_INPUT if the type has no example; CONFLICT if the webhook leaves
+   *   the event out, or its format fails or puts the secret into the body
+   */
+  sign(
+    id: string,
+    subject: { offset: number } | { type: string },
+    options?: CallOptions,
+  ): Promise<SignedRequest>
   /** Asks the endpoint to prove that it has the secret. @throws CONFLICT, like `test` */
   challenge(id: string, options?: CallOptions): Promise<ChallengeOutcome>
   /**
@@ -179,6 +191,7 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       return jsonOf(await post(id, 'resume', options, { skipWaiting }))
     },
     test: async (id, options) => jsonOf(await post(id, 'test', options, { type: options?.type })),
+    sign: async (id, subject, options) => jsonOf(await post(id, 'sign', options, subject)),
     challenge: async (id, options) => jsonOf(await post(id, 'challenge', options)),
     async rotateSecret(id, { signal, idempotencyKey, ...rotation } = {}) {
       return jsonOf(await post(id, 'rotate-secret', { signal, idempotencyKey }, rotation))

@@ -156,6 +156,15 @@ export interface TestOutcome {
   formatError?: string
 }
 
+/** A webhook's request with a new signature, for the caller to send. */
+export interface SignedRequest {
+  /** Without the webhook's `auth`, `secretHeaders` and `headers`. */
+  headers: Record<string, string>
+  body: string
+  /** The names of a format's or an event's headers that were left out, because they may be secret. */
+  omittedHeaders: string[]
+}
+
 /** The result of an endpoint challenge of Standard Webhooks. */
 export interface ChallengeOutcome {
   /** The endpoint has proved that it has the secret. */

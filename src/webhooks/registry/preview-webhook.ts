@@ -10,13 +10,11 @@ import type { NewEvent, StoredEvent } from '../../events/streams/event.ts'
 import { filterMatcher } from '../../events/streams/event-filter.ts'
 import { typeMatcher } from '../../events/streams/type-filter.ts'
 import { validateEvent } from '../../events/streams/validate-event.ts'
-import { createDelivery, type DeliveryOptions } from '../engine/attempt/attempt.ts'
+import type { DeliveryOptions } from '../engine/attempt/attempt.ts'
 import { readWebhooks, type ClaimedWebhook } from '../engine/claim/claim.ts'
 import { prepareHeaders, spelledHeaders } from '../sending/send-request.ts'
-import type { SendAnswer, Sender, SendRequest } from '../sending/sender.ts'
-import { createSigner } from '../signing/sign.ts'
-import { attemptNow } from './attempt-now.ts'
 import { noWebhook } from './get-webhook.ts'
+import { recordAttempt } from './record-attempt.ts'
 import { isWebhookId } from './webhook-id.ts'
 
 /** The attempt whose request you want to see. */
@@ -45,15 +43,6 @@ interface PreviewParts extends Pick<DeliveryOptions, 'sealer' | 'formats'> {
   ports: Pick<Ports, 'clock' | 'random'>
 }
 
-/** Accepts an event, and also grants a request for a token. */
-const accepted: SendAnswer = {
-  kind: 'answer',
-  status: 200,
-  retryAfter: null,
-  body: '{"access_token":"preview"}',
-  durationMs: 0,
-}
-
 /**
  * Makes a real attempt with a sender that only records, whatever the webhook's state. Returns null if the webhook doesn't
  * take the event, or its format skips it. One statement, which writes nothing.
@@ -76,15 +65,9 @@ export async function previewWebhook(
   const event = asStored(validateEvent(given), publishedAt)
   const { webhook, installationId } = await readWebhook(db, stream, id)
   if (!takes(webhook, event)) return null
-  const sent: SendRequest[] = []
-  const sender: Sender = { send: async (request) => (sent.push(request), accepted), async close() {} }
-  const delivery = createDelivery({ ...parts, sender, createSigner })(installationId)
-  const call = { attempt, at: time, clock, log: null, signal: new AbortController().signal }
-  const result = await attemptNow(delivery, webhook, event, call)
-  if (result.kind === 'skipped') return null
-  if (result.kind !== 'answer') throw noRequest(result.kind === 'failed' ? result.error : result.message)
-  // a request for a token comes first
-  const request = sent.at(-1)!
+  const call = { attempt, at: time, signal: new AbortController().signal }
+  const request = await recordAttempt(parts, { webhook, installationId }, event, call)
+  if (request === null) return null
   const headerNames = Object.keys(spelledHeaders(request))
   return {
     url: webhook.url,
@@ -124,8 +107,4 @@ async function readWebhook(
 function takes({ tenant, types, filter }: ClaimedWebhook, event: StoredEvent): boolean {
   const isOwn = tenant === null || tenant === event.tenant
   return isOwn && typeMatcher(types)(event.type) && filterMatcher(filter)(event)
-}
-
-function noRequest(reason: string): MillraceError {
-  return new MillraceError('CONFLICT', `the request cannot be made: ${reason}`)
 }

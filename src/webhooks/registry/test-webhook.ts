@@ -1,6 +1,7 @@
 import { sql } from 'drizzle-orm'
 import type { TestOutcome } from '../../base/api/delivery.ts'
 import { isOwnFormat } from '../../base/api/webhook-format.ts'
+import type { StoredEvent } from '../../events/streams/event.ts'
 import { typeMatcher } from '../../events/streams/type-filter.ts'
 import { createDatabaseClock, databaseMsText } from '../../postgres/db/database-clock.ts'
 import { toNumber } from '../../postgres/db/decode.ts'
@@ -10,7 +11,7 @@ import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { foreignDatabase } from '../../postgres/db/translate-error.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertLabel } from '../../base/names/labels.ts'
-import type { Ports } from '../../base/ports/ports.ts'
+import type { Clock, Ports } from '../../base/ports/ports.ts'
 import { readWebhooks, type ClaimedWebhook } from '../engine/claim/claim.ts'
 import type { Delivery } from '../engine/attempt/attempt.ts'
 import { formatTimeoutMs, logFormatFailure, notPrepared } from '../engine/attempt/format-failure.ts'
@@ -70,7 +71,7 @@ export async function testWebhook(
   return outcomeOf(result, triedExamples ? skipsExamples : skipsTest)
 }
 
-async function readExample(db: Db, id: string, type: string): Promise<Probe> {
+export async function readExample(db: Db, id: string, type: string): Promise<Probe> {
   assertLabel(type, 'type', 256)
   if (!isWebhookId(id)) throw noWebhook()
   const [row] = await runQuery<{ example: string | null }>(
@@ -92,9 +93,36 @@ export async function sendProbe(
   parts: ProbeParts,
   { headers, isExample, ...probe }: Probe & { headers?: Record<string, string> },
 ): Promise<{ webhook: ClaimedWebhook; result: AttemptResult; triedExamples?: boolean }> {
+  const { webhook, installationId, clock, askedAt } = await readProbed(db, id, parts.ports)
+  const now = clock.date()
+  const delivery = parts.delivery(installationId)
+  const to = { ...webhook, headers: { ...webhook.headers, ...headers } }
+  const call = { attempt: 1, at: now, signal: parts.signal, clock, log: parts.ports.log }
+  if (!isOwnFormat(webhook.format))
+    return { webhook, result: await attemptNow(delivery, to, probeEvent(webhook, probe, now), call) }
+  const declared = delivery.formatsOf?.(webhook.stream)
+  if (declared?.formats.has(webhook.format) !== true) throw await lackingFormat(db, webhook)
+  let first: AttemptResult = { kind: 'skipped' }
+  const events = isExample ? [probe] : testEventsOf(declared, webhook)
+  for (const event of events) {
+    const result = await attemptNow(delivery, to, probeEvent(webhook, event, now), call)
+    if (result.kind === 'answer' || result.kind === 'error') return { webhook, result }
+    if (first.kind === 'skipped') first = result
+    if (clock.now() - askedAt >= formatTimeoutMs) break
+  }
+  if (first.kind === 'failed') logFormatFailure(parts.ports, webhook, first)
+  return { webhook, result: first, triedExamples: events.length > 1 }
+}
+
+/** A webhook for which a request may be made now, and the database's clock. One statement. */
+export async function readProbed(
+  db: Db,
+  id: string,
+  ports: ProbeParts['ports'],
+): Promise<{ webhook: ClaimedWebhook; installationId: string; clock: Clock; askedAt: number }> {
   if (!isWebhookId(id)) throw noWebhook()
   const { webhooks, installation } = db.tables
-  const clock = createDatabaseClock(db, parts.ports)
+  const clock = createDatabaseClock(db, ports)
   const askedAt = clock.now()
   const [row] = await runQuery<{
     webhook: string
@@ -114,33 +142,21 @@ export async function sendProbe(
   if (!row.ours) throw new MillraceError('WRONG_ENVIRONMENT', foreignDatabase)
   if (row.suspended) throw new MillraceError('CONFLICT', 'the tenant is suspended, so nothing is sent to it')
   clock.learn(toNumber(row.now), askedAt)
-  const now = clock.date()
-  const webhook = readWebhooks(row.webhook)[0]!
-  const delivery = parts.delivery(row.installation_id)
-  const to = { ...webhook, headers: { ...webhook.headers, ...headers } }
-  // events never have negative offsets, and each test uses another one, because receivers drop duplicates
-  const facts = {
+  return { webhook: readWebhooks(row.webhook)[0]!, installationId: row.installation_id, clock, askedAt }
+}
+
+export function probeEvent(webhook: ClaimedWebhook, { type, dataText }: Probe, now: Date): StoredEvent {
+  return {
+    // events never have negative offsets, and each test uses another one, because receivers drop duplicates
     offset: -now.getTime(),
+    type,
+    dataText,
     key: null,
+    tenant: isOwnFormat(webhook.format) ? webhook.tenant : null,
     headers: null,
     publishedAt: now,
     publishedUs: now.getTime() * 1000,
   }
-  const call = { attempt: 1, at: now, signal: parts.signal, clock, log: parts.ports.log }
-  if (!isOwnFormat(webhook.format))
-    return { webhook, result: await attemptNow(delivery, to, { ...facts, ...probe, tenant: null }, call) }
-  const declared = delivery.formatsOf?.(webhook.stream)
-  if (declared?.formats.has(webhook.format) !== true) throw await lackingFormat(db, webhook)
-  let first: AttemptResult = { kind: 'skipped' }
-  const events = isExample ? [probe] : testEventsOf(declared, webhook)
-  for (const event of events) {
-    const result = await attemptNow(delivery, to, { ...facts, ...event, tenant: webhook.tenant }, call)
-    if (result.kind === 'answer' || result.kind === 'error') return { webhook, result }
-    if (first.kind === 'skipped') first = result
-    if (clock.now() - askedAt >= formatTimeoutMs) break
-  }
-  if (first.kind === 'failed') logFormatFailure(parts.ports, webhook, first)
-  return { webhook, result: first, triedExamples: events.length > 1 }
 }
 
 /** A format may only know the stream's own types, so it gets their examples after the test event. */

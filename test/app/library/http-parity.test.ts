@@ -18,6 +18,8 @@ const ofTheServer = [
   'GET /v1/workers',
   // several databases are one installation to servers only
   'GET /v1/databases',
+  // for the portal and the console: an app's own code has `preview`
+  'POST /v1/webhooks/:id/sign',
   // called by providers
   ...['POST /in/:name', 'GET /in/:name'],
   // signed with the server's root key

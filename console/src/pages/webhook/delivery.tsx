@@ -17,6 +17,7 @@ import { hasOwnFormat } from '../../parts/webhook-formats.ts'
 import { When } from '../../parts/when.tsx'
 import { useOwnTenant } from '../../shell/grant.ts'
 import { AttemptDetails } from './attempt-details.tsx'
+import { CopyAsCurl } from './copy-as-curl.tsx'
 import css from './webhook.module.css'
 
 interface DeliveryProps {
@@ -128,6 +129,7 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
             </section>
           )}
           {body !== undefined && state !== 'skipped' && <ExactBody body={body} />}
+          {type !== null && <CopyAsCurl webhook={webhook} offset={offset} />}
           <p className={css.buttons}>
             {standstill !== null && <span>{standstill}</span>}
             {standstill === null && state !== 'waiting' && (

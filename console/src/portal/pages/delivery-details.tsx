@@ -13,6 +13,7 @@ import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Snippet } from '../parts/snippet.tsx'
 import { Answer, tellProblem } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
+import { DeliveryAsCurl } from './copy-as-curl.tsx'
 import css from './endpoint.module.css'
 import { WaitsFor } from './waits-for.tsx'
 
@@ -95,6 +96,7 @@ export function DeliveryDetails(props: {
         </section>
       )}
       {data.body !== undefined && data.log.length > 0 && <ExactBody body={data.body} words={t.sent} />}
+      {data.type !== null && <DeliveryAsCurl endpoint={endpoint} offset={offset} />}
       <section>
         <h3>{t.attempts}</h3>
         {data.log.length === 0 && <p className={list.quiet}>{t.noAttempts}</p>}

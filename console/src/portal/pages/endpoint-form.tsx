@@ -7,6 +7,7 @@ import { Button } from '../parts/button.tsx'
 import { EndpointFilter } from '../parts/endpoint-filter.tsx'
 import { Checkbox, TextField } from '../parts/fields.tsx'
 import { Problem, problemText } from '../parts/states.tsx'
+import { useDeveloperTexts } from '../texts/developer-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { AuthField, HeadersField } from './credential-fields.tsx'
 import css from './endpoint-form.module.css'
@@ -43,6 +44,17 @@ export function EndpointForm(props: {
   const [isEmpty, setEmpty] = useState(false)
   const { mutate, isPending, error, shown, round } = useSave(of, save)
   const problem = error === null ? null : problemText(t, error)
+  const { localHint } = useDeveloperTexts()
+  const urlProblem =
+    isHidden || service ? (
+      t.badUrl
+    ) : (
+      <>
+        <span>{t.badUrl}</span>
+        <br />
+        {localHint}
+      </>
+    )
   const onSubmit = (given: FormData): void => {
     const text = (name: string): string => String(given.get(name) ?? '').trim()
     const chosen = types === null || !given.has('types') ? types : text('types').split(/\s+/).filter(Boolean)
@@ -79,7 +91,7 @@ export function EndpointForm(props: {
         autoComplete={isHidden || service ? 'off' : undefined}
         defaultValue={isHidden ? '' : shown?.url}
         required={!isHidden}
-        problem={problem === t.badUrl ? problem : null}
+        problem={problem === t.badUrl ? urlProblem : null}
       />
       <TextField
         label={t.description}

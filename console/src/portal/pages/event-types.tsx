@@ -1,10 +1,13 @@
 import { useState } from 'react'
 import type { EventType } from '../api.ts'
+import { Button } from '../parts/button.tsx'
 import fields from '../parts/fields.module.css'
 import list from '../parts/list.module.css'
 import { Page } from '../parts/page.tsx'
 import { Answer, Empty, Found } from '../parts/states.tsx'
+import { useDeveloperTexts } from '../texts/developer-texts.ts'
 import { useTexts } from '../texts/texts.ts'
+import { downloadJson } from './download-json.ts'
 import { TypeDetails } from './type-details.tsx'
 import { useEventTypes } from './types-field.tsx'
 
@@ -17,8 +20,13 @@ export function EventTypesPage() {
   const found = (types.data ?? []).filter(({ type, description }) =>
     `${type} ${description}`.toLowerCase().includes(word),
   )
+  const { downloadAll } = useDeveloperTexts()
+  const schemas = (types.data ?? []).flatMap(({ type, schema }) => (schema === null ? [] : [[type, schema]]))
+  const download = schemas.length > 0 && (
+    <Button onClick={() => downloadJson('schemas.json', Object.fromEntries(schemas))}>{downloadAll}</Button>
+  )
   return (
-    <Page title={t.eventTypes}>
+    <Page title={t.eventTypes} actions={download}>
       <Answer query={types}>
         {(all) =>
           all.length === 0 ? (

@@ -2,9 +2,13 @@ import { useMemo, useState, type ReactNode } from 'react'
 import { Json } from '../../parts/json.tsx'
 import { linesOf } from '../../parts/json-text.ts'
 import { useAccess, type EventType } from '../api.ts'
+import { Button } from '../parts/button.tsx'
 import { Select } from '../parts/fields.tsx'
 import list from '../parts/list.module.css'
+import { useDeveloperTexts } from '../texts/developer-texts.ts'
 import { useTexts } from '../texts/texts.ts'
+import { ExampleAsCurl } from './copy-as-curl.tsx'
+import { downloadJson } from './download-json.ts'
 import { exampleRequest } from './example-request.ts'
 import { nameOf } from './format-field.tsx'
 import { hasFields, shapeOf, type Shape } from './schema-shape.ts'
@@ -17,6 +21,7 @@ export function TypeDetails({
   schema,
 }: Pick<EventType, 'type' | 'example' | 'schema'>): ReactNode {
   const t = useTexts()
+  const { download } = useDeveloperTexts()
   const shape = useMemo(() => shapeOf(schema ?? {}), [schema])
   const isDescribed = shape.types.length > 0
   const data = example ?? shape.sample
@@ -30,11 +35,13 @@ export function TypeDetails({
         </section>
       )}
       {data !== undefined && <Example type={type} data={data} isMadeUp={example === null} />}
+      {example !== null && <ExampleAsCurl type={type} />}
       {schema !== null && (
         <section>
           <details className={css.schema} open={!isDescribed}>
             <summary>{t.schema}</summary>
             <Json text={linesOf(schema)} exact />
+            <Button onClick={() => downloadJson(`${type}.schema.json`, schema)}>{download}</Button>
           </details>
         </section>
       )}

@@ -6,7 +6,7 @@ interface TextFieldProps {
   /** Stands behind the label: `optional`. */
   note?: string
   help?: ReactNode
-  problem?: string | null | undefined
+  problem?: ReactNode
 }
 
 /** One line, or several with `rows`. */

@@ -4,10 +4,11 @@ import {
   resumeBody,
   rotationBody,
   seekBody,
+  signBody,
   testBody,
   webhookRedriveBody,
 } from '../bodies.ts'
-import { boolean, integer, named, object, orNull, text, time } from '../json-schema.ts'
+import { boolean, integer, list, named, object, orNull, text, textMap, time } from '../json-schema.ts'
 import { none, ok, type Routes } from './route.ts'
 
 export const webhookActionRoutes = {
@@ -58,6 +59,17 @@ export const webhookActionRoutes = {
     body: nothing,
     optional: true,
     answers: ok(object({ verified: boolean, error: orNull(text) })),
+  },
+  'POST /v1/webhooks/:id/sign': {
+    summary: 'Get a signed request without sending it',
+    scopes: ['manage', 'read'],
+    callers: ['keys', 'tenant keys', 'portal tokens'],
+    shows: 'own webhook',
+    database: 'tenant',
+    wakes: 'nothing',
+    repeat: 'no effect',
+    body: signBody,
+    answers: ok(object({ headers: textMap, body: text, omittedHeaders: list(text) })),
   },
   'POST /v1/webhooks/:id/rotate-secret': {
     summary: 'Create a new secret. The old one keeps signing for a while',

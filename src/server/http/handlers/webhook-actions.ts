@@ -4,6 +4,7 @@ import {
   resumeBody,
   rotationBody,
   seekBody,
+  signBody,
   testBody,
   webhookRedriveBody,
 } from '../../../base/api/bodies.ts'
@@ -26,6 +27,7 @@ import {
 import { rotateSecret } from '../../../webhooks/registry/rotate-secret.ts'
 import { seekWebhook } from '../../../webhooks/registry/seek-webhook.ts'
 import { pauseWebhook, resumeWebhook } from '../../../webhooks/registry/set-state.ts'
+import { signRequest } from '../../../webhooks/registry/sign-request.ts'
 import { testWebhook, type ProbeParts } from '../../../webhooks/registry/test-webhook.ts'
 import { readOptionalObject } from '../body.ts'
 import { notifyHost, type AppOptions } from '../context.ts'
@@ -53,6 +55,7 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
     'POST /v1/webhooks/:id/challenge': act(options, nothing, (id, _, { signal }) =>
       challengeWebhook(db, id, { ...probeParts(options, signal), sealer }),
     ),
+    'POST /v1/webhooks/:id/sign': sign(options),
     'POST /v1/webhooks/:id/rotate-secret': act(options, rotationBody, async (id, rotation, request) => {
       const rotated = await rotateSecret(request.db, id, rotation, {
         sealer,
@@ -122,6 +125,18 @@ function probeParts({ delivery, ports }: AppOptions, signal: AbortSignal): Probe
   if (delivery === undefined)
     throw new MillraceError('CONFLICT', 'this server does not deliver webhooks, so it cannot send a test')
   return { delivery, ports, signal }
+}
+
+function sign({ db, delivery, ports, sealer }: AppOptions): Handler<'POST /v1/webhooks/:id/sign'> {
+  return async (c) => {
+    const view = viewOf(c)
+    const { offset, type } = parseBody(signBody, await readOptionalObject(c.req.raw))
+    if ((offset === undefined) === (type === undefined))
+      throw invalidInput('offset', 'or type is required, not both')
+    const subject = type === undefined ? { offset: view.offsets.find(offset!) } : { type }
+    const parts = { delivery, ports, sealer, signal: c.req.raw.signal }
+    return c.json(await signRequest(db, c.req.param('id'), subject, parts, view))
+  }
 }
 
 function targetOf({ offset, time, skipRetries }: Described<typeof seekBody>, view: View): SeekTarget {

@@ -10,7 +10,7 @@ export type Hide = (text: string) => string
 const maxBodyBytes = 16_384
 const hidden = '***'
 /** A format may also send a key of the app, which only the name of its header gives away. */
-const secretName = /auth|cookie|secret|token|password|api[-_]?key/
+export const secretName = /auth|cookie|secret|token|password|api[-_]?key/
 
 /**
  * Adds the request to its result, as the log may keep it. The answer loses the secrets, too: it may repeat the request.

@@ -43,6 +43,10 @@ export function webhookFields(): RouteHelps {
     },
     'POST /v1/webhooks/:id/resume': { skipWaiting: 'skip the events that have waited' },
     'POST /v1/webhooks/:id/test': { type: 'send the example of this event type' },
+    'POST /v1/webhooks/:id/sign': {
+      offset: "the offset of one of the webhook's events",
+      type: 'instead of `offset`: an event type that has an example',
+    },
     'POST /v1/webhooks/:id/rotate-secret': {
       secret: 'the new signing secret (default: generated)',
       overlapMs: ranged('how long the old secret keeps signing. 0 ends all earlier secrets at once', {

@@ -42,6 +42,11 @@ export const webhookNotes = {
   'POST /v1/webhooks/:id/test': [
     "Sends an event of the type `millrace.test`, or the example of `type`, and returns the endpoint's response.",
   ],
+  'POST /v1/webhooks/:id/sign': [
+    "Returns the request for an event or an example, signed now. It lacks the webhook's `auth`, `secretHeaders` and `headers`. " +
+      '`omittedHeaders` names other headers that were left out because they may be secret.',
+    'Answers 409 if the webhook leaves the event out, its tenant is suspended, or its format fails or puts the secret into the body.',
+  ],
   'POST /v1/webhooks/:id/rotate-secret': [
     "A portal's token never gets a private key. For `v2a` and `v1a`, both `secret` and `publicKey` are " +
       'then the public key.',
