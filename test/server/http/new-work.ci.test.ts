@@ -249,6 +249,7 @@ it('every route that changes something wakes, unless it cannot make a delivery d
       "POST /v1/session",
       "POST /v1/tokens",
       "POST /v1/webhooks/:id/challenge",
+      "POST /v1/webhooks/:id/sign",
       "POST /v1/webhooks/:id/test",
       "PUT /v1/locks/:name",
       "PUT /v1/streams/:stream/agents",
