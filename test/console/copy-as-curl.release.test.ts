@@ -45,7 +45,6 @@ async function copy(place: Pick<Page, 'locator'>, title = 'Copy as curl'): Promi
 async function runCopied(page: Page): Promise<unknown> {
   await page.context().grantPermissions(['clipboard-read'])
   await paste(await page.evaluate(() => navigator.clipboard.readText()))
-  await page.evaluate(() => navigator.clipboard.writeText('false').catch(() => {}))
   const { path, body, headers } = site.world.receiver.requests.at(-1)!
   expect(path).toBe('/laptop')
   return new Webhook(webhook.secret).verify(body, headers as Record<string, string>)
@@ -72,6 +71,7 @@ describe.runIf(hasBrowser && hasCurl)('"Copy as curl", in a browser', { timeout 
   ])('copies an example, in %s', async ([language, title]) => {
     const page = await openPortal('/types', { language })
     await page.locator('summary', { hasText: type }).click()
+    await page.context().grantPermissions(['clipboard-write'])
     await copy(page, title)
     expect(await runCopied(page)).toMatchObject({ type, data: example })
     await expectReadable(page)
