@@ -39,7 +39,7 @@ export async function buildWorker(config) {
         '--metafile=meta.json',
       ],
       // the banner looks for a newer version
-      { cwd: folder, env: { ...process.env, WRANGLER_HIDE_BANNER: 'true' } },
+      { cwd: folder, env: { ...process.env, WRANGLER_HIDE_BANNER: 'true', WRANGLER_SEND_METRICS: 'false' } },
     )
     const file = `out/${parse(config.main).name}.js`
     const code = await readFile(join(folder, file), 'utf8')
