@@ -49,6 +49,7 @@ export default defineConfig({
       output: {
         codeSplitting: {
           groups: [
+            { name: 'queries', test: /react-query.*use(Infinite)?Query\.js$/ },
             {
               name: 'words',
               test: /src.parts.((credential|health|history)-words|causes|format|is-late|local-span|webhook-formats)\.ts$/,
