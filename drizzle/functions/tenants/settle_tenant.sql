@@ -9,10 +9,13 @@ BEGIN
     SELECT p_tenant, p_tag, i.database_name, false FROM "millrace"."installation" i
     ON CONFLICT (tenant) DO UPDATE SET database = excluded.database, away = false, held_until = NULL, untold = false;
   -- deliveries that import_tenant has postponed
-  UPDATE "millrace"."deliveries" d SET due_at = d.due_at - interval '2400 hours'
+  UPDATE "millrace"."deliveries" d
+    SET due_at = d.due_at - CASE WHEN d.due_at > now() + interval '1200 hours' THEN interval '2400 hours' ELSE interval '0' END,
+      -- a try by hand may have made the postponed time its plan
+      planned_at = d.planned_at - CASE WHEN d.planned_at > now() + interval '1200 hours' THEN interval '2400 hours' ELSE interval '0' END
     FROM "millrace"."shared_trouble"(p_tenant) t
     WHERE d.webhook_id = t.delivery ->> 'webhook_id' AND d."offset" = t."offset"
-      AND d.due_at > clock_timestamp() + interval '50 days';
+      AND greatest(d.due_at, d.planned_at) > clock_timestamp() + interval '50 days';
   WITH going_on AS (
     UPDATE "millrace"."webhooks" w SET suspended = false, lease_version = w.lease_version + 1, saturated = false,
         due_at = (SELECT min(d.due_at) FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state = 'retrying')

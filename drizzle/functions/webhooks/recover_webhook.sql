@@ -17,16 +17,18 @@ DECLARE
   v_through bigint;
   v_pause_until timestamptz;
 BEGIN
-  SELECT w.stream_id, w.tenant, w.ordering, w."offset", w.state = 'disabled' AS is_disabled, w.recovering_until, w.recovered_through
+  SELECT w.stream_id, w.tenant, w.ordering, w."offset", w.state = 'disabled' AS is_disabled,
+      -- while nothing was sent, the earlier steps still hold
+      CASE WHEN w.recovering_until > CASE w.state WHEN 'active' THEN clock_timestamp() ELSE w.updated_at END THEN w.recovered_through END AS through
     INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id FOR UPDATE;
   IF NOT FOUND THEN
     RETURN;
   END IF;
-  v_through := CASE WHEN v_webhook.recovering_until > clock_timestamp() THEN v_webhook.recovered_through ELSE -1 END;
+  v_through := coalesce(v_webhook.through, -1);
   o_resent := 0;
   FOR v_row IN
     SELECT d.*, e.key, e."offset" IS NOT NULL AS is_stored FROM (
-        SELECT d."offset", d.state, d.unit, d.attempts, coalesce(d.planned_at, d.due_at) AS attempt_at FROM "millrace"."deliveries" d
+        SELECT d."offset", d.state, d.unit, d.attempts, greatest(d.planned_at, d.due_at) AS attempt_at FROM "millrace"."deliveries" d
           WHERE d.webhook_id = p_id AND d."offset" > v_through ORDER BY d."offset" LIMIT p_limit) d
       LEFT JOIN LATERAL (
         SELECT e."offset", e.key FROM "millrace"."events" e WHERE e.stream_id = v_webhook.stream_id AND e."offset" = d."offset" OFFSET 0) e ON true
@@ -54,7 +56,8 @@ BEGIN
     UPDATE "millrace"."webhooks" w
       SET lease_version = w.lease_version + p_version_step, recovery_version = w.lease_version + p_version_step,
         recovered_through = v_through, recovering_until = v_pause_until,
-        slowed_until = greatest(nullif(w.slowed_until, w.recovering_until), v_pause_until),
+        slowed_until = greatest(nullif(w.slowed_until, w.recovering_until),
+          CASE WHEN o_resent > 0 OR w.slowed_until = w.recovering_until THEN v_pause_until END),
         -- our pause must not bring back the rate of one that the endpoint asked for long ago
         slowed_rate = CASE WHEN w.slowed_until > now() - interval '2 minutes' THEN w.slowed_rate END,
         due_at = (SELECT d.due_at FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1)

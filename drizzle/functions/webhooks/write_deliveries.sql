@@ -60,7 +60,8 @@ BEGIN
         -- an early try doesn't make a webhook count as failing, so no success would end its lending
         facts.may_be_unreached AND (h.failing_since IS NOT NULL OR NOT facts.is_early) AS lends_in_doubt,
         h.took_refused_at > now() - interval '2 minutes' AS takes_refused,
-        CASE WHEN h.has_default_schedule AND r.attempts + 1 < h.max_attempts AND tries.early_tries < v_most_early_tries
+        -- a refused try by hand is repeated whatever the schedule (W22)
+        CASE WHEN (h.has_default_schedule AND r.attempts + 1 < h.max_attempts OR facts.is_early AND r."triesEarly") AND tries.early_tries < v_most_early_tries
           THEN facts.asked_at END AS early_from
       FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
         id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,

@@ -200,7 +200,7 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       ...(had('workers') ? ['relay_state', 'check_relay'] : []),
       ...(had('suspend_tenant') ? ['suspend_tenant_2'] : []),
       ...(had('write_deliveries') ? ['follow_recoveries', 'recover_delivery'] : []),
-      ...(had('wake_webhook') ? ['recover_webhook', 'recover_delivery'] : []),
+      ...(had('wake_webhook') ? ['recover_webhook', 'recover_delivery', 'wake_stream'] : []),
       ...(had('write_webhooks') ? ['report_failing', 'disable_after_lead'] : []),
       ...(had('lease_webhooks')
         ? ['survey_streams', 'abandoned_webhooks', 'choose_webhooks', 'trail_positions']

@@ -5,6 +5,8 @@ import { drivenWays } from './support/driven-ways.ts'
 const second = 1_000
 const minute = 60 * second
 const startPlatform = usePlatform()
+/** A step of one event. */
+const stepOf = (id) => `select * from millrace.recover_webhook('${id}', 1, 65536)`
 
 describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
   /** An endpoint that answers 500. `fail` leaves retries, and `kill` dead letters. */
@@ -147,7 +149,7 @@ describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
 
   it('W22: sends nothing between its steps, and goes on by itself if none follows', async () => {
     const { platform, webhooks, id, answer, publish, fail, kill, accepted } = await outage()
-    const step = () => platform.sql(`select * from millrace.recover_webhook('${id}', 1, 65536)`)
+    const step = () => platform.sql(stepOf(id))
     await kill('a', 'a')
     await fail('a')
     answer(200)
@@ -163,6 +165,39 @@ describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
     await publish('c')
     expect((await accepted(35 * second)).slice(4).sort()).toEqual([4, 6])
     expect(await webhooks.recover(id)).toEqual({ resent: 1, hasMore: false })
+  })
+
+  it('W22: finds the pace of a rate limit, also with an own schedule', async () => {
+    const { endpoints, webhooks, id, fail, accepted } = await outage({ scheduleMs: [0, second, 60 * minute] })
+    await fail(...Array.from({ length: 20 }, (_, n) => `k${n}`))
+    endpoints.answer = (now) =>
+      endpoints.arrivals.filter(({ status, begun }) => status === 200 && begun > now.begun - second).length <
+      5
+        ? {}
+        : { status: 429, headers: { 'retry-after': '1' } }
+    await webhooks.recover(id)
+    expect(await accepted(minute)).toHaveLength(20)
+  })
+
+  it('W22: steps that are far apart turn a disabled webhook on', async () => {
+    const { platform, id, answer, kill } = await outage()
+    await kill('a', 'b')
+    await platform.sql(`update millrace.webhooks set state = 'disabled'`)
+    answer(200)
+    for (const o_turned_on of [false, true]) {
+      expect(await platform.sql(stepOf(id))).toMatchObject([{ o_turned_on }])
+      await platform.advance(minute)
+    }
+  })
+
+  it('W22: dead letters whose events are deleted pause nothing', async () => {
+    const { platform, id, answer, publish, kill, accepted } = await outage()
+    await kill('a', 'b')
+    await platform.sql(`delete from millrace.events where type = 'made'`)
+    answer(200)
+    expect(await platform.sql(stepOf(id))).toMatchObject([{ o_resent: 0, o_has_more: true }])
+    await publish('a')
+    expect(await accepted()).toEqual([2])
   })
 
   it('W22: new events wait behind more keys than a claim lists', async () => {
@@ -187,4 +222,21 @@ describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
     expect(all).toHaveLength(count + 1)
     expect(all.filter((data) => data >= count - 1)).toEqual([count - 1, count])
   })
+})
+
+it("W22: a try by hand during a tenant's move keeps the retry's time", async () => {
+  const platform = await startPlatform({ forwarders: 1 })
+  const { id } = await platform.webhook('shop')
+  const { webhooks } = platform.store
+  platform.endpoints.answer = () => ({ status: 500 })
+  await platform.publish([{ data: 0, tenant: 'acme' }])
+  await platform.advance(10 * second)
+  const before = await webhooks.deliveries(id)
+  await platform.sql(`select millrace.import_tenant('acme',
+    json_build_object('trouble', (select json_agg(delivery) from millrace.shared_trouble('acme')))::text)`)
+  expect(await webhooks.recover(id)).toMatchObject({ resent: 0 })
+  await webhooks.retry(id, before.deliveries[0].offset, { early: true })
+  await platform.sql(`update millrace.installation set database_name = 'home'`)
+  await platform.sql(`select millrace.settle_tenant('acme', 'tag')`)
+  expect((await webhooks.deliveries(id)).deliveries[0].trouble.dueAt).toBe(before.deliveries[0].trouble.dueAt)
 })

@@ -265,7 +265,7 @@ const needsOfPhases: Needs = {
 /** Flushes take part in `webhooks.recover`, and the pages call it in place of a redrive. */
 const needsOfRecover: Needs = {
   'EXECUTE write_deliveries': toExecute('follow_recoveries', 'recover_delivery'),
-  'EXECUTE wake_webhook': toExecute('recover_webhook', 'recover_delivery'),
+  'EXECUTE wake_webhook': toExecute('recover_webhook', 'recover_delivery', 'wake_stream'),
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {
