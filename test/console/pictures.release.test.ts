@@ -82,7 +82,7 @@ describe.runIf(hasBrowser)('the pictures in docs/images', { timeout }, () => {
     )
     const page = await open({
       colorScheme: 'light',
-      viewport: { width: 930, height: 900 },
+      viewport: { width: 930, height: 1190 },
       deviceScaleFactor: 2,
     })
     const link = await site.client.createPortalLink({ tenant: 'acme', stream: 'events', language: 'en' })
