@@ -106,8 +106,9 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     await site.client.stream('parcels').publish({ type: 'sent', data: 1 })
     const page = await site.open('/streams/parcels/settings')
     const toggle = page.getByRole('switch', { name: 'Let AI agents read this stream and subscribe to it' })
-    await toggle.check()
+    await toggle.click()
     await page.getByText('Agents can subscribe now.').waitFor()
+    expect(await toggle.isChecked()).toBe(true)
     const { receiver } = site.world
     receiver.answerNext(({ body }) => ({ body: String(body) }))
     const delivery = { mode: 'webhook', url: `${receiver.url}/agent`, secret }
