@@ -87,6 +87,7 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
       if (granted.name !== role) io.stdout.write(`${printable(roleText(granted))}\n`)
     if (grants !== undefined && !dryRun) io.stdout.write(`${ok}${role} has all grants that Millrace needs\n`)
     if (done.fromFormat === 1) conversionWarnings(await connectedProcesses(db)).forEach(warn)
+    if (done.refusal !== undefined) warn(printable(done.refusal))
     warn(await lossOf(db, done, dryRun))
     warn(await findCitusProblem(db))
     if (deploy && !dryRun) await checkOwner(io, db)

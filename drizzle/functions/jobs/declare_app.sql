@@ -22,7 +22,7 @@ DECLARE
 BEGIN
   SELECT * INTO v_ask FROM jsonb_to_record(p_request) AS r (
     environment text, app text, hash text, version text, url text, mode text, declarations jsonb, "cronTimes" jsonb,
-    since timestamptz, "isPassive" boolean, "usedForMs" double precision, "waitMs" double precision, "notesWorkers" boolean);
+    since timestamptz, "isPassive" boolean, "usedForMs" double precision, "waitMs" double precision);
   SELECT CASE
       WHEN NOT "millrace"."belongs_to_environment"(i.environment, i.database_identity, v_ask.environment) THEN 'foreign'
       WHEN i.database_name IS NOT NULL THEN 'several' END
@@ -52,10 +52,6 @@ BEGIN
         v_row.state = 'current' AND (v_ask.url IS NULL OR v_ask.url = v_row.url OR v_ask.mode = 'ask')
         OR v_row.state = 'replaced' AND (v_ask.mode = 'sync' OR v_ask.mode = 'contest' AND v_row.alone_since > clock_timestamp() - v_wait)
     ) THEN
-      IF v_ask."notesWorkers" IS NULL THEN
-        PERFORM "millrace"."expect_workers"("millrace"."declared_jobs"(d.declarations), false)
-          FROM "millrace"."deployments" d WHERE d.id = v_row.id;
-      END IF;
       RETURN jsonb_build_object('outcome', v_row.state, 'id', v_row.id);
     END IF;
     LOCK TABLE "millrace"."deployments" IN SHARE ROW EXCLUSIVE MODE;
@@ -112,10 +108,7 @@ BEGIN
         url = CASE WHEN v_is_new OR v_is_back OR v_ask.version IN ('', d.versions[1]) THEN coalesce(v_ask.url, d.url) ELSE d.url END,
         alone_since = CASE WHEN d.state = 'replaced' AND v_ask.mode = 'contest' THEN coalesce(d.alone_since, clock_timestamp()) END
     WHERE d.id = v_row.id;
-  IF v_ask."notesWorkers" IS NULL THEN
-    PERFORM "millrace"."expect_workers"("millrace"."declared_jobs"(d.declarations), false)
-      FROM "millrace"."deployments" d WHERE d.id = v_row.id;
-  ELSIF v_new_jobs <> '{}' THEN
+  IF v_new_jobs <> '{}' THEN
     PERFORM "millrace"."expect_workers"(v_new_jobs, true);
   END IF;
   -- for schedules, forwarders, and the processes of other deployments, which answer with note_deployment

@@ -72,16 +72,14 @@ export interface WebhookSettings {
    * out 408, 410 and 429. Default: none.
    *
    * They are failures like others: they publish `webhook.exhausted`, and count towards `disableAfterMs`.
-   * A 410 that you list no longer disables it at once. The rules of Slack and Discord come first. Processes of 0.3.0 and
-   * earlier ignore this setting.
+   * A 410 that you list no longer disables it at once. The rules of Slack and Discord come first.
    */
   giveUpOn: (number | '4xx')[] | null
   /**
    * Disables the webhook when an event fails its last attempt, and every attempt has failed for this long: 1 second to
    * 365 days. With null, it is never disabled. Default: 432,000,000 (5 days).
    *
-   * With null, a 410 is retried like any other failure, and so is a refusal by Slack or Discord. Processes of 0.4.0 and
-   * earlier still disable the webhook for those.
+   * With null, a 410 is retried like any other failure, and so is a refusal by Slack or Discord.
    */
   disableAfterMs: number | null
   /** The time limit of an attempt, until the response is complete: 1000 to 30,000 ms, default 15,000. */
@@ -109,8 +107,7 @@ export interface WebhookSettings {
    * Also logs the response when a first attempt succeeds: its first 16 KiB, with `***` in place of credentials.
    * Responses to failed attempts and to retries are always logged. Default: `false`.
    *
-   * A response stays as long as its attempt, also after you turn this off. Processes of 0.5.0 and earlier ignore this
-   * setting.
+   * A response stays as long as its attempt, also after you turn this off.
    */
   logAnswers: boolean
   /** What the webhook is for: at most 1024 characters. */

@@ -87,7 +87,7 @@ export function severalDatabases(): MillraceError {
 }
 
 async function ask(db: Db, request: object): Promise<Answer> {
-  const json = JSON.stringify({ ...request, environment: db.environment, notesWorkers: true })
+  const json = JSON.stringify({ ...request, environment: db.environment })
   const [row] = await runQuery<{ answer: string }>(
     db,
     sql`select ${qualified(db, 'declare_app')}(${json}::text::jsonb)::text as answer`,

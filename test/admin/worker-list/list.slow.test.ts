@@ -1,7 +1,7 @@
 import { hostname } from 'node:os'
 import { sql } from 'drizzle-orm'
 import pg from 'pg'
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
+import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { findUnattendedJobs } from '../../../src/admin/health/unattended-jobs.ts'
 import { listWorkers } from '../../../src/admin/health/workers.ts'
 import { readSettings } from '../../../src/admin/settings/settings.ts'
@@ -275,16 +275,9 @@ describe('O1: doctor', () => {
     expect(await unattended()).toEqual(['bill'])
   })
 
-  it("doesn't miss the workers of the previous release, until one of this release has had the job", async () => {
-    /** That release sends the same requests, but for one field. */
-    async function declareAsBefore(jobs: string[]): Promise<void> {
-      const { stringify } = JSON
-      const spy = vi
-        .spyOn(JSON, 'stringify')
-        .mockImplementation((...given) => stringify(...given)?.replace(',"notesWorkers":true', ''))
-      await declare(jobs).finally(() => spy.mockRestore())
-    }
-    await declareAsBefore(['bill'])
+  it("doesn't miss the workers of a job from before the list, until one has had the job", async () => {
+    await declare(['bill'])
+    await asOwner('update millrace.jobs set expects_worker = false')
     expect(await unattended()).toEqual([])
     const app = appOf(['bill', 'mail'])
     await declare(['bill', 'mail'])
@@ -293,7 +286,5 @@ describe('O1: doctor', () => {
     await expect.poll(list, patience).toHaveLength(1)
     await app.close()
     expect(await unattended()).toEqual(['bill', 'mail'])
-    await declareAsBefore(['bill', 'mail'])
-    expect(await unattended()).toEqual([])
   })
 })

@@ -163,13 +163,11 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('read_tenant_events', 's', 0, 10, ['a'], ['a%'], 1_000_000, 1000, 'x')
     await call('read_tails', '[{"tail":0,"stream":"s","after":0,"tenants":["x"],"whole":true}]', 1_000_000)
     await call('offset_at', 1, '2000-01-01')
-    for (const tenant of [null, 'x']) await call('count_events', 1, tenant, 0, 10, 10)
     await call('trim_events', 's', 1, 10, null)
     await call('expire_events', 's', 0, 1, 10)
     await call('note_holds', 1, [1], ['x'], 1)
     await call('delete_events', 1, [], [])
     await call('advance_start', 1)
-    await call('owed_events', 1, [1], ['x'])
     await call('owed_events_2', 1, [1], ['x'], false)
     await call('release_holds', 1)
     await call('remember_for_consumer', 1, 'none', '{}')
@@ -245,11 +243,14 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       ['ack_messages'],
     ] as const) {
       const [claimed] = await call<{ o_id: string; o_lease: string }>(
-        'claim_messages',
+        'lease_messages',
         'q',
         1,
         null,
         1000,
+        null,
+        0,
+        null,
         null,
       )
       const of = settle === 'bury_messages' ? id : 'q'
@@ -276,7 +277,6 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const name of ['move_front', 'find_front', 'find_heads', 'next_due_at']) await call(name, id)
     for (const name of ['has_old_snapshot', 'entries_read', 'free_connections']) await call(name)
     await call('ready_messages', id, null, 1)
-    await call('lock_ready', id, ['a'], [], 1)
     await call('lock_next', id, ['a'], [], 1, false)
     for (const name of ['ready_in_turns', 'release_delayed']) await call(name, id, 1)
     await call('next_tenants', id, 0, 1)
@@ -313,7 +313,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('has_started', 0, null, null, '{}')
     await call('replace_messages', 'q', id, 'now', [1], ['k'], [-1], ['debounce'], [0])
     await call('free_dedupe_keys', [1], false)
-    for (const name of ['last_step', 'end_waits', 'lock_run', 'cancel_run']) await call(name, 0)
+    for (const name of ['last_step', 'end_waits', 'lock_run']) await call(name, 0)
     for (const name of ['answer_callers', 'mark_awaited', 'reopen_runs', 'remove_runs']) await call(name, [0])
     await call('declare_deadlines', id, '{"startWithinMs":1}')
     await call('declare_deadlines', id, '{}')
@@ -324,12 +324,11 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('drop_late', id, [0], true)
     await call('late_reason')
     await call('open_failure', 0)
-    for (const name of ['bury_late', 'report_late']) await call(name, [0])
+    await call('bury_late', [0])
     await call('send_failure_hooks', 'q', [0])
     await call('failed_choices', 'q', '[]')
     await call('cancel_replaced', 'q', [0], true)
     await call('with_time_left', null, '2000-01-01')
-    await call('unfinished_runs', id, 'k', 'x')
     await call('callers_of', [0])
     await call('try_lock_runs', [0], true, 0)
     await call('try_cancel', [0], null, true, true, 0)
@@ -388,9 +387,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('park_run', 0, ['a'])
     await call('find_run', 'q', null, 'a')
     await call('unrouted_through', 'q', 'a', null)
-    await call('end_runs', id, 'succeeded', [0], null, null, null)
     await call('ack_runs', 'q', [0], null, null, null, false)
-    await call('fail_runs', 'q', [0], true)
     await call('hook_headers', '{}', 0, 'k', null)
     await call('send_end_hooks', [0], ['{}'])
     await call('note_crashes', id, [0])
@@ -400,7 +397,6 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const name of ['publish_alerts', 'next_alert_at']) await call(name, true)
     for (const name of ['has_alert_listener', 'failure_alerts', 'stall_alerts', 'report_stalls'])
       await call(name)
-    await call('pass_causes', [0], ['{}'])
     await call('expired_runs', id, null, 1)
     for (const name of ['add_to_totals', 'due_runs']) await call(name, id, 1)
     for (const name of ['measure_jobs', 'run_buckets']) await call(name)
@@ -423,7 +419,6 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('hold_webhooks', ['w'], [token])
     await call('describe_webhooks', ['w'], null, null)
     await call('describe_few_webhooks', ['w'], null, null)
-    await call('route_events', [1], [null], [10], 1, token)
     await call('route_to_webhooks', [1], [null], [10], 1, token, [''])
     await call('format_key', 1, 'legacy')
     await call('known_formats', ['format s legacy'])
@@ -432,7 +427,6 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('formats_in_use')
     await call('format_webhooks', 1, 'legacy', 1)
     await call('lease_webhooks', ['(0,1)'], token, '2000-01-01')
-    await call('claim_webhooks', true, [1], [0], ['w'], token, 1000, 1, 1, null, ['k'])
     await call('claim_webhooks_and_events', true, [1], [0], ['w'], token, 1000, 1, 1, null, ['k'], 1, 1, '{}')
     called.add('choose_webhooks')
     await call('survey_streams', [1], true, [1], [0], token, [''], 10)
@@ -441,7 +435,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('tenant_pages', [1], ['x'], [0], [10], null, 1000)
     await call('events_after', 1, 'x', 0)
     await call('fill_backlog', null, '1 hour')
-    await call('claim_backlog', crypto.randomUUID(), 1000, 0, 1000, ['k'])
+    await call('claim_backlog_2', crypto.randomUUID(), 1000, 0, 1000, ['k'], '{}')
     await call('backlog_line', '', null)
     await call('first_event', 1, 'x', 0)
     await call('unrouted_streams', '1 hour')
@@ -450,10 +444,9 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('add_to_backlog', ['w'], [''])
     await call('waiting_webhooks', [''], ['k'], true, 1, 3, null, null, '{}')
     await call('move_in_backlog', ['w'])
-    await call('first_pages', ['w'], 10, 1000)
-    for (const name of ['fill_backlog', 'claim_backlog', 'first_pages', 'route_to_jobs'])
-      called.add(`${name}_2`)
-    await call('waiting_targets', 1)
+    await call('first_pages_2', ['w'], 10, 1000, '{}')
+    for (const name of ['fill_backlog', 'route_to_jobs']) called.add(`${name}_2`)
+    await call('waiting_queues', 1, false)
     const job = checkJob({ name: 'job', cron: '@daily', concurrency: 1, on: [{ stream: 's' }] })
     const app = { app: '', hash: 'h', version: '', since: 'epoch', cronTimes: { job: '2100-01-01' } }
     const declarations = { jobs: [job], streams: [{ name: 's', formats: [{ name: 'legacy' }] }] }
@@ -544,7 +537,6 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     )
     await call('log_successes', ['w'], [1000], ['[]'], [])
     await call('keep_requests_2', '[]', '[]', ['w'], [1], [1], [true], [null], [null], ['"ok"'], [], [])
-    await call('keep_requests', '[]', '[]', ['w'], [2], [1], [true], [null], ['{}'], ['w'], [3])
 
     await call('append', 's', ...event, null, null, ['x'])
     await call('begin_erasure', 'x')

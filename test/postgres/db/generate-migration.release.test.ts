@@ -42,7 +42,7 @@ describe('npm run db:generate', { timeout: 120_000 }, () => {
       out: expect.stringContaining('  -- louder'),
     })
     const text = await generated('--name=louder')
-    expect(text).toMatch(/^-- Compatible with processes that know 0000_baseline\.\n/)
+    expect(text).toMatch(/^-- Compatible with processes that know 0080_log_answers\.\n/)
     expect(objectsOf([{ name: '', sql: text }]).map(({ name }) => name)).toEqual([
       'zeta',
       'append',
@@ -101,10 +101,10 @@ describe('npm run db:generate', { timeout: 120_000 }, () => {
     ['argument', ['p_lease_ms integer,', 'p_lease_ms integer, p_more text,']],
     ['column of the result', ['o_key text,', 'o_key text, o_more text,']],
   ])('refuses one more %s: it needs a new function', async (_, change) => {
-    sources.edit('claim_messages', change)
+    sources.edit('lease_messages', change)
     const refused = {
       code: 1,
-      out: expect.stringContaining('/claim_messages.sql: its arguments or its result'),
+      out: expect.stringContaining('/lease_messages.sql: its arguments or its result'),
     }
     expect(await sources.generate()).toMatchObject(refused)
   })

@@ -131,7 +131,7 @@ describe('with a job, two customers and a webhook for all events', () => {
     await world.sql('insert into millrace.backlog (webhook_id) select id from millrace.webhooks')
     const horizons = await countHorizons()
     const claimed = await world.sql(
-      `select o_ids, o_held from millrace.claim_backlog(gen_random_uuid(), 1000, 5, 60000, '{}')`,
+      `select o_ids, o_held from millrace.claim_backlog_2(gen_random_uuid(), 1000, 5, 60000, '{}', '{}')`,
     )
     await open.rollback()
     expect(claimed).toEqual([{ o_ids: [], o_held: true }])

@@ -107,9 +107,9 @@ it('remembers 1 MiB of earlier filters, and still knows that the events of added
 it.each([
   (known: SQL) =>
     sql`o_webhooks is not null as given
-      from millrace.claim_webhooks(true, '{}', '{}', '{}', gen_random_uuid(), 1000, 5, 5, null, ${known})`,
+      from millrace.claim_webhooks_and_events(true, '{}', '{}', '{}', gen_random_uuid(), 1000, 5, 5, null, ${known}, 0, 0, '{}')`,
   (known: SQL) =>
-    sql`o_ids <> '{}' as given from millrace.claim_backlog(gen_random_uuid(), 1000, 5, 30000, ${known})`,
+    sql`o_ids <> '{}' as given from millrace.claim_backlog_2(gen_random_uuid(), 1000, 5, 30000, ${known}, '{}')`,
 ])(
   'gives an earlier release no webhook with a large filter, even one that compresses well (%#)',
   async (claim) => {

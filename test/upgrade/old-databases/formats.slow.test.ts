@@ -5,14 +5,16 @@ import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-post
 import { missingGrants } from '../../../src/postgres/db/grants/check-grants.ts'
 import { ifItExists } from '../../../src/postgres/db/grants/extend-grants.ts'
 import { publishGrantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
-import { heldGrants } from '../../../src/postgres/db/grants/held-grants.ts'
+import { heldGrants, type HeldGrant } from '../../../src/postgres/db/grants/held-grants.ts'
 import { assertMigrated } from '../../../src/postgres/db/migrate/check-migrations.ts'
 import { appendEach } from '../../../src/events/streams/append-events.ts'
 import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import type { MigrationFile } from '../../../src/postgres/db/migrate/migration-file.ts'
+import { objectsOf } from '../../../src/postgres/db/migrate/objects.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import type { Db, DirectConnection } from '../../../src/postgres/db/port.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
+import { quotedName } from '../../../src/postgres/db/sql-text.ts'
 import { dueChores } from '../../../src/runtime/drains/chores.ts'
 import { cleanUpTasks } from '../../../src/runtime/drains/clean-up-tasks.ts'
 import { createMillrace } from '../../../src/millrace.ts'
@@ -159,12 +161,13 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       db,
       `revoke execute on function "millrace".append, "millrace".wake_stream, "millrace".wake_queue from ${limited.name};
       grant execute on function "millrace".trim_events to ${limited.name} with grant option;
-      revoke execute on function "millrace".claim_messages from public;
+      revoke execute on function "millrace".send_messages from public;
       grant usage on schema "millrace" to ${web.name}; grant execute on function "millrace".append to ${web.name}`,
     )
-    const custom = async (): Promise<unknown[]> =>
-      (await heldGrants(db)).filter(({ role, name }) => role === limited.name || name === 'claim_messages')
-    const before = await custom()
+    const custom = async (): Promise<HeldGrant[]> =>
+      (await heldGrants(db)).filter(({ role, name }) => role === limited.name || name === 'send_messages')
+    const kept = new Set(objectsOf(files).map(({ name }) => name))
+    const before = (await custom()).filter(({ name, privilege }) => privilege !== 'EXECUTE' || kept.has(name))
     const later = withLater(`CREATE FUNCTION "millrace"."later"() RETURNS integer RETURN 7;
       REVOKE ALL ON FUNCTION "millrace"."later" FROM PUBLIC`)
     expect((await migrate(db, { files: later })).roles).toEqual([
@@ -176,13 +179,8 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
     expect(await select(app.db, 'select millrace.later()')).toEqual([7])
     const after = await custom()
     const all = ['SELECT', 'INSERT', 'UPDATE', 'DELETE']
-    const had = (name: string) => before.some((grant) => (grant as { name: string }).name === name)
+    const had = (name: string) => before.some((grant) => grant.name === name)
     const hasRuns = had('runs')
-    const successors = Object.fromEntries(
-      ['route_to_jobs', 'fill_backlog', 'claim_backlog', 'first_pages', 'describe_webhooks']
-        .filter(had)
-        .map((name) => [name === 'describe_webhooks' ? 'describe_few_webhooks' : `${name}_2`, ['EXECUTE']]),
-    )
     const needed = {
       reader_states: ['SELECT', 'UPDATE', 'DELETE'],
       held_ranges: ['SELECT'],
@@ -193,30 +191,11 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       run_events: hasRuns && format < 4 ? ['SELECT', 'INSERT'] : [],
     }
     const functions = [
-      'webhooks_of_tenants',
-      'audit_webhooks',
       'leave_wake',
       'relay_tick',
       ...(had('workers') ? ['relay_state', 'check_relay'] : []),
-      ...(had('suspend_tenant') ? ['suspend_tenant_2'] : []),
-      ...(had('write_deliveries') ? ['follow_recoveries', 'recover_delivery'] : []),
-      ...(had('wake_webhook') ? ['recover_webhook', 'recover_delivery', 'wake_stream'] : []),
-      ...(had('write_webhooks') ? ['report_failing', 'disable_after_lead'] : []),
-      ...(had('lease_webhooks')
-        ? ['survey_streams', 'abandoned_webhooks', 'choose_webhooks', 'trail_positions']
-        : []),
-      ...(had('review_leases') ? ['grant_grace'] : []),
-      ...(had('write_deliveries') ? ['plan_tries', 'lend_try', 'lend_to_next', 'lend_from_stream'] : []),
-      ...(had('keep_requests') ? ['keep_requests_2'] : []),
-      ...(had('stalled_webhooks')
-        ? ['overdue_webhooks', 'stalled_among', 'unrouted_events', 'webhooks_behind', 'first_event']
-        : []),
-      ...(had('lease_webhooks') || had('move_in_backlog')
-        ? [
-            ...['add_to_backlog', 'advance_backlog', 'backlog_line', 'check_backlog', 'fill_backlog_2'],
-            ...['first_event', 'move_in_backlog', 'unrouted_streams', 'waiting_webhooks'],
-          ]
-        : []),
+      ...(had('wake_webhook') ? ['wake_stream'] : []),
+      ...(had('lease_webhooks') ? ['fill_backlog_2', 'move_in_backlog'] : []),
     ].filter((name) => !had(name))
     // from format 7 on, a role has had these from the start
     const added = Object.entries({
@@ -224,7 +203,7 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       ...(had('webhook_leases') &&
         !had('backlog') && { backlog: all, routed_streams: ['SELECT', 'INSERT', 'UPDATE'] }),
       ...(format < 7 && needed),
-      ...(format < 8 && { ...successors, ancestry: ['SELECT'] }),
+      ...(format < 8 && { ancestry: ['SELECT'] }),
     }).flatMap(([name, privileges]) =>
       privileges.map((privilege) => ({ role: limited.name, name, privilege, grantable: false })),
     )
@@ -269,6 +248,28 @@ it.for([
     expect(await appendEach(web.db, 'orders', [shared], null)).toMatchObject([{ replayed: false }])
   },
 )
+
+it('grants a new routine to the roles that use Millrace, unless it runs as its owner or is closed on purpose', async () => {
+  const { db, addRole } = await createPlace()
+  await migrate(db, { files })
+  const [reader, stranger] = [await addRole(`An "odd" $$ role's \\`), await addRole('stranger')]
+  const create = (name: string, options = ''): string =>
+    `CREATE OR REPLACE FUNCTION "millrace"."${name}"() RETURNS integer ${options} RETURN 7;\n`
+  await runScript(
+    db,
+    `${create('new_body')} create table millrace.theirs ();
+    revoke execute on all routines in schema millrace from public;
+    alter default privileges revoke execute on functions from public;
+    grant select on millrace.events to ${quotedName(reader.name)};
+    grant select on millrace.theirs, millrace.job_runs to ${stranger.name}`,
+  )
+  const first = `${['new_body', 'plain', 'closed_later'].map((name) => create(name)).join('')}${create('as_owner', 'SECURITY DEFINER')}`
+  const second = `${create('closed_later', 'SECURITY DEFINER')}REVOKE ALL ON FUNCTION "millrace"."closed_later" FROM PUBLIC`
+  await migrate(db, { files: [...withLater(first), { name: '9001_later', sql: second }] })
+  expect((await heldGrants(db)).filter(({ privilege }) => privilege === 'EXECUTE')).toEqual([
+    { role: reader.name, name: 'plain', privilege: 'EXECUTE', grantable: false },
+  ])
+})
 
 it('W1: lets a role with only some columns of the webhooks go on listing attempts', async () => {
   const { db, addRole } = await createPlace()
@@ -318,10 +319,10 @@ it('lets a role with hand-picked grants go on finding work, where new functions 
   for (const call of [
     'route_to_jobs()',
     `fill_backlog(null, '1 hour')`,
-    `claim_backlog(gen_random_uuid(), 1000, 1, 60000, '{}')`,
-    `first_pages('{}', 1, 1000)`,
+    `claim_backlog_2(gen_random_uuid(), 1000, 1, 60000, '{}', '{}')`,
+    `first_pages_2('{}', 1, 1000, '{}')`,
     `describe_few_webhooks('{}', '{}', '{}')`,
-    `keep_requests('[]', '[]', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}')`,
+    `keep_requests_2('[]', '[]', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}')`,
   ])
     expect(await select(limited.db, `select true from millrace.${call}`)).toEqual([true])
 })

@@ -15,7 +15,7 @@ import { extent } from '../../support/extent.ts'
 import { startMillraceProcess } from '../../support/millrace-process.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { untilStored, type Api } from './support/api.ts'
-import { createPlace, select } from './support/database.ts'
+import { createPlace, describeSchema, select } from './support/database.ts'
 import { fill, hourMs, type Claimed } from './support/fill.ts'
 import { grantAsIn, passTime, restore } from './support/fixture.ts'
 import { expectToGoOn } from './support/goes-on.ts'
@@ -23,7 +23,7 @@ import { declarePools } from './support/pools.ts'
 import {
   checkOut,
   formats,
-  formatsWithShop,
+  runningFormats,
   runCommand,
   startServer,
   startShopOf,
@@ -115,7 +115,9 @@ describe('a busy app of format 1', { timeout }, () => {
   })
 })
 
-describe.each(tried.slice(1))('a process of format %i, with the grants it had', { timeout }, (format) => {
+const running = runningFormats.filter((format) => tried.includes(format))
+
+describe.each(running)('a process of format %i, with the grants it had', { timeout }, (format) => {
   it("starts on this version's schema, and does every kind of work there", async () => {
     const receiver = await startReceiver()
     onTestFinished(receiver.close)
@@ -174,9 +176,7 @@ describe.each(tried.slice(1))('a process of format %i, with the grants it had', 
   })
 })
 
-const shopFormats = formatsWithShop.filter((format) => tried.includes(format))
-
-describe.each(shopFormats)('an app of format %i, with the grants it had', { timeout }, (format) => {
+describe.each(running)('an app of format %i, with the grants it had', { timeout }, (format) => {
   it("continues its runs on this version's schema", async () => {
     const receiver = await startReceiver()
     onTestFinished(receiver.close)
@@ -191,24 +191,27 @@ describe.each(shopFormats)('an app of format %i, with the grants it had', { time
   })
 })
 
-describe.each(extent<Format[]>([6], [5, 6]))(
-  "a worker of format %i, on this version's schema",
-  { timeout },
-  (format) => {
-    it('R25: ships no order that was refunded or cancelled, or has atMostOnce, when its label is retried', async () => {
-      const { db, url, addRole } = await createPlace()
-      const role = await addRole('app')
-      const release = checkOut(format)
-      onTestFinished(release.remove)
-      await runCommand(release, ['migrate', '--role', role.name], { DATABASE_URL: url })
-      await migrate(db, { files })
-      const script = compiled('test/upgrade/old-databases/support/failed-orders-process.ts')
-      const output = await runCommand({ script }, [release.library], { DATABASE_URL: role.url })
-      // these workers don't say which step is behind a wrapped cause, so that order stays failed too
-      expect(output).toContain('shipped: ["open"]')
-    })
-  },
-)
+describe.each(extent<Format[]>([8], [5, 6, 7, 8]))('a process of format %i', { timeout }, (format) => {
+  it('keeps `migrate` from changing anything until it is killed, and then refuses to start', async () => {
+    const { db, url } = await createPlace()
+    const env = { DATABASE_URL: url }
+    const release = checkOut(format)
+    onTestFinished(release.remove)
+    await runCommand(release, ['migrate'], env)
+    const old = await start(release, 'serve', env)
+    const states = (): Promise<unknown[]> => select(db, 'select o_state from millrace.present_workers()')
+    await expect.poll(states).toEqual(['listening'])
+    const before = await describeSchema(db)
+    const advice = /older than 0\.6\.0 .* forwarder:.* Stop all old processes/
+    expect(await runCommand(present, ['migrate', '--dry-run'], env)).toMatch(advice)
+    await expect(runCommand(present, ['migrate'], env)).rejects.toThrow(advice)
+    expect(await describeSchema(db)).toEqual(before)
+    await old.kill()
+    await expect.poll(states).toEqual([])
+    await migrate(db, { files })
+    await expect(start(release, 'serve', env)).rejects.toThrow(/NOT_MIGRATED/)
+  })
+})
 
 it(
   'J1 J11: pools of this version take over from a process of the last release that runs all jobs',

@@ -128,9 +128,9 @@ it("doesn't let a queue's credentials follow it to another origin", async () => 
 
 it.each([
   [
-    `o_webhooks is not null as given from millrace.claim_webhooks(true, '{}', '{}', '{}', gen_random_uuid(), 1000, 5, 5, null, $1)`,
+    `o_webhooks is not null as given from millrace.claim_webhooks_and_events(true, '{}', '{}', '{}', gen_random_uuid(), 1000, 5, 5, null, $1, 0, 0, '{}')`,
   ],
-  [`o_ids <> '{}' as given from millrace.claim_backlog(gen_random_uuid(), 1000, 5, 30000, $1)`],
+  [`o_ids <> '{}' as given from millrace.claim_backlog_2(gen_random_uuid(), 1000, 5, 30000, $1, '{}')`],
 ])('gives a webhook only to workers that know credentials and have their key (%#)', async (claim) => {
   const { id } = await storeWith().webhooks.create({ stream: 'orders', url: guarded.url })
   await store.webhooks.update(id, { auth: oauth })

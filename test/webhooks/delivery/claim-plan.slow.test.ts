@@ -3,8 +3,8 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { rowsTouched } from '../../support/rows-touched.ts'
 import { createWorld, type World } from './support/world.ts'
 
-const claim = `select o_webhooks from millrace.claim_webhooks(false, array[$1::integer], array[$2::bigint], '{}',
-  gen_random_uuid(), 30000, 100, 300, null, '{}')`
+const claim = `select o_webhooks from millrace.claim_webhooks_and_events(false, array[$1::integer], array[$2::bigint], '{}',
+  gen_random_uuid(), 30000, 100, 300, null, '{}', 0, 0, '{}')`
 
 describe('a claim', () => {
   let world: World

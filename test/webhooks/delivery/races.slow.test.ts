@@ -191,7 +191,7 @@ describe('races at the database', () => {
   it("a drain's claim takes no webhook that another worker has leased since it was found (W3)", async () => {
     await world.webhook()
     await world.publish(['k'])
-    const look = `select o_ids, o_held from millrace.claim_backlog(gen_random_uuid(), 1000, 5, 60000, '{}')`
+    const look = `select o_ids, o_held from millrace.claim_backlog_2(gen_random_uuid(), 1000, 5, 60000, '{}', '{}')`
     const { rows } = await heldUp(
       world,
       (db) => db.drizzle.execute(look),
@@ -294,7 +294,7 @@ describe('races at the database', () => {
     const ids = [(await world.webhook()).id, (await world.webhook()).id]
     await world.publish(['k'])
     const [earlier] = await world.sql<{ lists: { id: string[] } }>(`select o_webhooks::json as lists
-      from millrace.claim_webhooks(true, '{}', '{}', '{}', gen_random_uuid(), 1000, 5, 5, null, '{}')`)
+      from millrace.claim_webhooks_and_events(true, '{}', '{}', '{}', gen_random_uuid(), 1000, 5, 5, null, '{}', 0, 0, '{}')`)
     expect(earlier!.lists.id.toSorted()).toEqual(ids.toSorted())
     await world.sql(
       `with rare as (

@@ -60,7 +60,7 @@ describe('while another session holds an old snapshot', () => {
       await passTime(open, queue.name, 24 * hourMs)
       await queue.send({ data: 1, type: 'a', priority: 2 })
       const { entries } = await readsOf(open.db, async (on) => {
-        expect(await runQuery(on, sql`select o_ready from millrace.waiting_targets(10)`)).toEqual([
+        expect(await runQuery(on, sql`select o_ready from millrace.waiting_queues(10, false)`)).toEqual([
           { o_ready: 2 },
         ])
         const { messages } = await claimMessages(on, queue.name, { limit: 10, types })
@@ -114,7 +114,7 @@ describe('while another session holds an old snapshot', () => {
     const other = await open.pool.connect()
     onTestFinished(() => other.release(true))
     await other.query('begin')
-    await other.query('select millrace.claim_messages($1, 2, null, null)', [queue.name])
+    await other.query('select millrace.lease_messages($1, 2, null, null, null, 0, null, null)', [queue.name])
     expect(await take(queue, 1)).toMatchObject([{ data: 3 }])
     await moveFront(queue)
     await other.query('rollback')

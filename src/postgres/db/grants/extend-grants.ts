@@ -1,3 +1,5 @@
+import type { MigrationFile } from '../migrate/migration-file.ts'
+import { objectsOf } from '../migrate/objects.ts'
 import { quotedName, quotedText } from '../sql-text.ts'
 import { grantStatements, publishGrantStatements } from './grant-statements.ts'
 import type { HeldGrant } from './held-grants.ts'
@@ -33,23 +35,6 @@ const signsOfRuntime: Record<string, string[]> = {
   EXECUTE: ['append', 'trim_events'],
 }
 
-/**
- * A write in a caller's transaction used to call one of the first, and now needs the others too. Default privileges may close
- * new functions, so whoever has one of the first gets them, also PUBLIC. They run with the caller's privileges, so they
- * allow nothing new.
- */
-const wakeFunctions = new Set(['wake_stream', 'wake_queue'])
-const transactionFunctions = [
-  'send_one',
-  'append_one',
-  'wake_after_write',
-  'server_run',
-  'wake_committed',
-  'announce_wake',
-]
-/** The same for a publish with an idempotency key. */
-const sharingRoutines = ['publish_each', 'append_each']
-
 /** Tells from their grants what the roles are for. */
 export function grantedRoles(grants: readonly HeldGrant[]): GrantedRole[] {
   const names = new Set(grants.flatMap(({ role }) => role ?? []))
@@ -70,18 +55,30 @@ function allowsPublishing({ privilege, name }: HeldGrant): boolean {
   return privilege === 'EXECUTE' && name === 'append'
 }
 
+/** What a schema had before an upgrade. */
+export interface BeforeUpgrade {
+  grants: readonly HeldGrant[]
+  /** The names of its routines. */
+  routines: readonly string[]
+}
+
 /**
  * The statements that keep roles working after a migration. They belong in its transaction, because processes that are
  * running use its functions as soon as it commits.
  *
- * @param grants from before the upgrade
- * @param routines the names of those that the migration creates
+ * @param applied the migrations of that transaction
+ * @param files all migrations
  */
 export function extendGrants(
-  grants: readonly HeldGrant[],
+  { grants, routines: existing }: BeforeUpgrade,
   schema: string,
-  routines: readonly string[],
+  applied: readonly MigrationFile[],
+  files: readonly MigrationFile[],
 ): string[] {
+  if (grants.length === 0) return []
+  const routines = objectsOf(applied).flatMap(({ kind, name }) =>
+    kind === 'function' || kind === 'procedure' ? name : [],
+  )
   const wanted = ({ name: role, kind }: GrantedRole): string[] => {
     if (kind === 'runtime')
       return [
@@ -93,42 +90,47 @@ export function extendGrants(
   }
   return [
     ...grantedRoles(grants).flatMap(wanted).filter(namesObjects),
-    ...(routines.includes('wake_after_write') ? grantsForWriters(grants, schema, transactionFunctions) : []),
-    ...(routines.includes('publish_each') ? grantsForWriters(grants, schema, sharingRoutines) : []),
-    ...(routines.includes('unread_events') ? grantsForReaders(grants, schema) : []),
-    ...(routines.includes('continue_scans') ? grantsFor(needsOfCleanUp, grants, schema) : []),
-    ...(routines.includes('renew_ancestry') ? grantsFor(needsOfAncestry, grants, schema) : []),
-    ...(routines.includes('pass_on_events') ? grantsFor(needsOfErasures, grants, schema) : []),
-    ...(routines.includes('fill_backlog_2') ? grantsFor(needsOfLooks, grants, schema) : []),
-    ...(routines.includes('keep_requests_2') ? grantsFor(needsOfAnswers, grants, schema) : []),
-    ...(routines.includes('unrouted_streams') ? grantsFor(needsOfClaims, grants, schema) : []),
-    ...(routines.includes('webhooks_behind') ? grantsFor(needsOfMonitoring, grants, schema) : []),
-    ...(routines.includes('advance_start') ? [grantOfColumn(schema, 'streams', 'starts_after')] : []),
-    ...(routines.includes('keep_pause') ? [grantOfColumn(schema, 'webhooks', 'takeovers')] : []),
-    ...(routines.includes('plan_tries') ? grantsFor(needsOfRecovery, grants, schema) : []),
-    ...(routines.includes('relay_wakes') ? grantsFor(needsOfRelay, grants, schema) : []),
-    ...(routines.includes('audit_webhooks') ? grantsFor(needsOfAudit, grants, schema) : []),
-    ...(routines.includes('choose_webhooks') ? grantsFor(needsOfPhases, grants, schema) : []),
-    ...(routines.includes('recover_webhook') ? grantsFor(needsOfRecover, grants, schema) : []),
+    ...grantsOfNew(
+      routines.filter((name) => !existing.includes(name)),
+      grants,
+      schema,
+      files,
+    ),
+    ...applied.flatMap(({ name }) => grantsFor(needsOf[name] ?? {}, grants, schema)),
+    ...applied.flatMap(({ name }) => (columnOf[name] ? grantOfColumn(schema, ...columnOf[name]) : [])),
   ].map(ifItExists)
 }
 
-function grantsForWriters(grants: readonly HeldGrant[], schema: string, routines: string[]): string[] {
-  const roles = new Set(grants.filter(({ name }) => wakeFunctions.has(name)).map(granteeOf))
-  return [...roles].flatMap((to) =>
-    routines.map((name) => `GRANT EXECUTE ON ROUTINE "${schema}"."${name}" TO ${to}`),
+/**
+ * Default privileges may close new routines, which would break the old ones that call them. So whoever has a grant on one of our
+ * tables or routines gets them, also PUBLIC. That allows nothing new, because they run with their caller's privileges. Those that
+ * run as their owner are left out, and so are those that a migration closes, even a later one.
+ */
+function grantsOfNew(
+  routines: readonly string[],
+  grants: readonly HeldGrant[],
+  schema: string,
+  files: readonly MigrationFile[],
+): string[] {
+  if (routines.length === 0) return []
+  const closed = files.flatMap(({ sql }) => sql.match(/^ *REVOKE .*/gm) ?? []).join()
+  const open = routines.filter((name) => !closed.includes(`"${name}"`))
+  const ours = new Set(objectsOf(files).flatMap(({ kind, name }) => (kind === 'view' ? [] : name)))
+  return Array.from(
+    new Set(grants.filter(({ name }) => ours.has(name)).map(granteeOf)),
+    (to) => `EXECUTE (
+      SELECT coalesce('GRANT EXECUTE ON ROUTINE '::text || pg_catalog.string_agg(p.oid::regprocedure::text, ', '::text)
+          || ${quotedText(` TO ${to}`)}::text, '')
+        FROM pg_catalog.pg_proc p
+        WHERE p.pronamespace = '"${schema}"'::regnamespace::oid AND p.proname = ANY ('{${open.join()}}'::name[])
+          AND NOT p.prosecdef AND NOT pg_catalog.has_function_privilege('public'::name, p.oid, 'EXECUTE'::text))`,
   )
 }
 
-/** Whoever could read a consumer's page or a webhook's state now also reads what they have missed. */
-function grantsForReaders(grants: readonly HeldGrant[], schema: string): string[] {
-  const reading = grants.filter(
-    ({ name, privilege }) => privilege === 'SELECT' && ['offsets', 'webhooks'].includes(name),
-  )
-  return Array.from(
-    new Set(reading.map(granteeOf)),
-    (to) => `GRANT SELECT ON TABLE "${schema}"."reader_states" TO ${to}`,
-  )
+/** The table and the new column of each migration that needs {@link grantOfColumn}. */
+const columnOf: Record<string, [string, string]> = {
+  '0082_shared_commits': ['streams', 'starts_after'],
+  '0086_endpoints_pauses_and_takeovers': ['webhooks', 'takeovers'],
 }
 
 /** Reads now use a new column, which a role with only some columns of that table would lack. */
@@ -141,136 +143,57 @@ function grantOfColumn(schema: string, name: string, column: string): string {
       WHERE a.attrelid = ${quotedText(table)}::regclass::oid AND a.attname = 'id'::name AND g.privilege_type = 'SELECT'::text)`
 }
 
-/** For each privilege on an object, what its holders now need too: privileges, and their table or function. */
-type Needs = Record<string, [string, string][]>
+/** For each privilege on an object, what its holders now need too: tables or functions, and the privileges on them. */
+type Needs = Record<string, Record<string, string>>
 
 const all = 'SELECT, INSERT, UPDATE, DELETE'
 
-/** Whoever could save failed deliveries, or do a part of the clean-up, now needs more for that. */
-const needsOfCleanUp: Needs = {
-  'INSERT deliveries': [[all, 'failed_events']],
-  'DELETE deliveries': [
-    ['SELECT, UPDATE', 'scans'],
-    ['SELECT, UPDATE, DELETE', 'reader_states'],
-  ],
-  'DELETE runs': [[all, 'dedupe_tenants']],
-  'SELECT horizon_marks': [['SELECT', 'held_ranges']],
-  'EXECUTE trim_events': [['EXECUTE', 'expire_events']],
-}
-
-/** The check of the environment, `migrate` and `adopt` now use `ancestry` wherever they use `installation`. */
-const needsOfAncestry: Needs = {
-  'SELECT installation': [['SELECT', 'ancestry']],
-  'INSERT installation': [['INSERT', 'ancestry']],
-  'UPDATE installation': [[all, 'ancestry']],
-  'DELETE installation': [['SELECT, DELETE', 'ancestry']],
-  'TRUNCATE installation': [['SELECT, DELETE, TRUNCATE', 'ancestry']],
-}
-
-/** Whoever could fail a run, remove one or publish an alert now also notes its event, for erasures. */
-const needsOfErasures: Needs = {
-  'INSERT runs': [['SELECT, INSERT', 'run_events']],
-  'DELETE runs': [['SELECT, INSERT', 'run_events']],
-  'INSERT job_alerts': [['SELECT, INSERT, UPDATE', 'failed_events']],
-}
-
-/** The callers of these functions now call new ones, which run with the caller's privileges too. */
-const needsOfLooks: Needs = {
-  'EXECUTE route_to_jobs': [['EXECUTE', 'route_to_jobs_2']],
-  'EXECUTE fill_backlog': [['EXECUTE', 'fill_backlog_2']],
-  'EXECUTE claim_backlog': [['EXECUTE', 'claim_backlog_2']],
-  'EXECUTE first_pages': [['EXECUTE', 'first_pages_2']],
-  'EXECUTE describe_webhooks': [['EXECUTE', 'describe_few_webhooks']],
-}
-
-/** Likewise, for `logAnswers`. */
-const needsOfAnswers: Needs = { 'EXECUTE keep_requests': [['EXECUTE', 'keep_requests_2']] }
-
-const toExecute = (...names: string[]): Needs[string] => names.map((name) => ['EXECUTE', name])
-
-const backlogFunctions = toExecute(
-  'add_to_backlog',
-  'advance_backlog',
-  'backlog_line',
-  'check_backlog',
-  'fill_backlog_2',
-  'first_event',
-  'move_in_backlog',
-  'unrouted_streams',
-  'waiting_webhooks',
-)
-
-/** Forwarders now use the backlog too. Its functions run with the caller's privileges. */
-const needsOfClaims: Needs = {
-  'INSERT webhook_leases': [
-    [all, 'backlog'],
-    ['SELECT, INSERT, UPDATE', 'routed_streams'],
-  ],
-  'EXECUTE lease_webhooks': backlogFunctions,
-  'EXECUTE move_in_backlog': backlogFunctions,
-  'EXECUTE format_work': toExecute('backlog_line'),
-}
-
-/** Monitoring and the calls for tenants have new functions, which run with the caller's privileges. */
-const needsOfMonitoring: Needs = {
-  'SELECT backlog': [
-    ['SELECT', 'routed_streams'],
-    ['SELECT', 'webhook_leases'],
-  ],
-  'SELECT webhooks': toExecute('webhooks_of_tenants'),
-  // for roles that read through pg_read_all_data, or only some columns
-  'EXECUTE unread_events': toExecute('webhooks_of_tenants', 'first_event'),
-  'EXECUTE stalled_webhooks': toExecute(
-    'overdue_webhooks',
-    'stalled_among',
-    'webhooks_behind',
-    'unrouted_events',
-    'first_event',
-  ),
-}
-
-/** Claims and flushes now call new functions, which run with the caller's privileges. */
-const needsOfRecovery: Needs = {
-  'EXECUTE review_leases': toExecute('grant_grace'),
-  'EXECUTE write_deliveries': toExecute('plan_tries', 'lend_try', 'lend_to_next', 'lend_from_stream'),
-}
-
-/** Whoever sends or works takes part in the relay. Publishers get their part from `publishGrantStatements`. */
-const needsOfRelay: Needs = {
-  'EXECUTE wake_stream': toExecute('relay_wakes'),
-  'INSERT messages': toExecute('leave_wake', 'relay_tick'),
-  'INSERT workers': toExecute('leave_wake', 'relay_tick', 'relay_state', 'check_relay'),
-}
-
-/** So do changes of webhooks, and the flushes of failing ones. */
-const needsOfAudit: Needs = {
-  'EXECUTE wake_webhook': toExecute('audit_webhooks'),
-  'EXECUTE wake_webhooks': toExecute('audit_webhooks'),
-  'DELETE webhooks': toExecute('audit_webhooks'),
-  'EXECUTE suspend_tenant': toExecute('suspend_tenant_2', 'audit_webhooks'),
-  'EXECUTE write_webhooks': toExecute('report_failing'),
-}
-
-/** Parts of claims and flushes have become functions, which run with the caller's privileges. */
-const needsOfPhases: Needs = {
-  'EXECUTE lease_webhooks': toExecute(
-    'survey_streams',
-    'abandoned_webhooks',
-    'choose_webhooks',
-    'trail_positions',
-  ),
-  'EXECUTE write_webhooks': toExecute('disable_after_lead'),
-}
-
-/** Flushes take part in `webhooks.recover`, and the pages call it in place of a redrive. */
-const needsOfRecover: Needs = {
-  'EXECUTE write_deliveries': toExecute('follow_recoveries', 'recover_delivery'),
-  'EXECUTE wake_webhook': toExecute('recover_webhook', 'recover_delivery', 'wake_stream'),
+/**
+ * What a role's work needs after a migration, where no rule can say who should have it: tables, functions that run as their
+ * owner, and old functions with a new caller.
+ */
+const needsOf: Record<string, Needs> = {
+  '0067_readers': {
+    'SELECT offsets': { reader_states: 'SELECT' },
+    'SELECT webhooks': { reader_states: 'SELECT' },
+  },
+  '0068_clean_up': {
+    'INSERT deliveries': { failed_events: all },
+    'DELETE deliveries': { scans: 'SELECT, UPDATE', reader_states: 'SELECT, UPDATE, DELETE' },
+    'DELETE runs': { dedupe_tenants: all },
+    'SELECT horizon_marks': { held_ranges: 'SELECT' },
+    'EXECUTE trim_events': { expire_events: 'EXECUTE' },
+  },
+  '0073_copies_and_erased_events': {
+    'SELECT installation': { ancestry: 'SELECT' },
+    'INSERT installation': { ancestry: 'INSERT' },
+    'UPDATE installation': { ancestry: all },
+    'DELETE installation': { ancestry: 'SELECT, DELETE' },
+    'TRUNCATE installation': { ancestry: 'SELECT, DELETE, TRUNCATE' },
+    'INSERT runs': { run_events: 'SELECT, INSERT' },
+    'DELETE runs': { run_events: 'SELECT, INSERT' },
+    'INSERT job_alerts': { failed_events: 'SELECT, INSERT, UPDATE' },
+  },
+  '0078_costs_follow_the_work': {
+    'INSERT webhook_leases': { backlog: all, routed_streams: 'SELECT, INSERT, UPDATE' },
+    'SELECT backlog': { routed_streams: 'SELECT', webhook_leases: 'SELECT' },
+    'EXECUTE lease_webhooks': { fill_backlog_2: 'EXECUTE', move_in_backlog: 'EXECUTE' },
+  },
+  '0082_shared_commits': {
+    'INSERT messages': { leave_wake: 'EXECUTE', relay_tick: 'EXECUTE' },
+    'INSERT workers': {
+      leave_wake: 'EXECUTE',
+      relay_tick: 'EXECUTE',
+      relay_state: 'EXECUTE',
+      check_relay: 'EXECUTE',
+    },
+  },
+  '0087_recover_webhooks': { 'EXECUTE wake_webhook': { wake_stream: 'EXECUTE' } },
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {
   return grants.flatMap((grant) =>
-    (needs[`${grant.privilege} ${grant.name}`] ?? []).map(([privilege, name]) =>
+    Object.entries(needs[`${grant.privilege} ${grant.name}`] ?? {}).map(([name, privilege]) =>
       grantAgain({ role: grant.role, name, privilege, grantable: false }, schema),
     ),
   )

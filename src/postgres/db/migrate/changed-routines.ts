@@ -2,18 +2,20 @@ import { sql } from 'drizzle-orm'
 import type { Executor } from '../port.ts'
 import { runQuery } from '../run.ts'
 import { sqlFor, type MigrationFile } from './migration-file.ts'
+import { objectsOf } from './objects.ts'
 
 /** A function or procedure in a generated migration. It ends with a line that begins with `$$;` or `RETURN`. */
 const routine =
   /^CREATE OR REPLACE (FUNCTION|PROCEDURE) "millrace"\."(\w+)"\([^]*?\n(?:\$\$;|RETURN [^]*?;$)/gm
 
-/** The functions and procedures in the migrations, each in its latest version. */
+/** The functions and procedures that the migrations leave, each in its latest version. */
 export function routinesOf(files: readonly MigrationFile[]): Map<string, string> {
   const texts = new Map<string, string>()
   for (const { sql: text } of files)
     for (const [definition, kind = '', name] of text.matchAll(routine))
       texts.set(`${kind.toLowerCase()} ${name}`, definition)
-  return texts
+  const left = new Set(objectsOf(files).map(({ kind, name }) => `${kind} ${name}`))
+  return new Map([...texts].filter(([name]) => left.has(name)))
 }
 
 /**

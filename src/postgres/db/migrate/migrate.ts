@@ -12,7 +12,8 @@ import { isSchemaProvided, withoutCreateSchema } from './create-schema.ts'
 import { bridgeFromFormat1 } from './format-1/bridge.ts'
 import { followsLoss } from './lost-data.ts'
 import { recordOf, sqlFor, type MigrationFile } from './migration-file.ts'
-import { assertComplete, isView, objectsOf } from './objects.ts'
+import { assertComplete, isView } from './objects.ts'
+import { olderProcessesText } from './older-processes.ts'
 import { assertCompatible } from './plan.ts'
 import { readApplied, readState, stateAfter, type CheckedMigrations } from './read-state.ts'
 import { isSchemaOnly, rebuildSchemaOnly } from './schema-only.ts'
@@ -54,6 +55,8 @@ export interface Migrated {
   revokes?: string[]
   /** @internal What was repaired, in words. In a dry run: what would be. Absent if there is nothing. */
   repairs?: string[]
+  /** @internal In a dry run: why the migration would be refused. */
+  refusal?: string
 }
 
 /**
@@ -72,7 +75,7 @@ export interface Migrated {
  *
  * @throws MIGRATION_CHANGED; NOT_MIGRATED if this version isn't compatible with the database, or something else was
  *   dropped since; TRANSACTION_UNSUPPORTED if the driver has no sessions; DATABASE_BUSY if another transaction
- *   holds a table for about a minute; ABORTED
+ *   holds a table for about a minute, or a process runs that is too old for the new tables; ABORTED
  */
 export async function migrate(db: Db, options: MigrateOptions): Promise<Migrated> {
   const grants = options.grantTo === undefined ? undefined : grantStatements(options.grantTo, db.schema)
@@ -145,9 +148,13 @@ async function run(
   const found = await inspect(db, migrator, files)
   const { missing, already, format, schemaOnly } = found
   if (missing.length > 0) await assertCitusPlacement(db)
+  const refusal = missing.length > 0 && already.length > 0 ? await olderProcessesText(migrator) : null
+  if (refusal !== null && options.dryRun !== true)
+    throw new MillraceError('DATABASE_BUSY', refusal, { details: { schema } })
   const repairs = repairsOf(found)
   const upgrades = format === 1 || schemaOnly || (missing.length > 0 && already.length > 0)
   const held = upgrades || repairs.length > 0 ? await heldGrants(db) : []
+  const before = { grants: held, routines: upgrades ? await routinesIn(migrator) : [] }
   const roles = grantedRoles(held)
   const result: Migrated = {
     applied: missing,
@@ -156,6 +163,7 @@ async function run(
     ...(format && { fromFormat: format }),
     ...(roles.length > 0 && { roles }),
     ...(repairs.length > 0 && { repairs }),
+    ...(refusal !== null && { refusal }),
   }
   const rebuild = schemaOnly ? await rebuildSchemaOnly(connection, files, { schema, grants: held }) : null
   if (options.dryRun === true) return { ...result, ...revokesOf(await openFunctions(db, files)) }
@@ -167,7 +175,7 @@ async function run(
   }
   const applyAll = (name: string, statements: string[]): Promise<void> =>
     applyStep(
-      { name, statements: [...statements, ...extendGrants(held, schema, routinesIn(files))] },
+      { name, statements: [...statements, ...extendGrants(before, schema, files, files)] },
       missing,
       files.length,
     )
@@ -175,7 +183,11 @@ async function run(
   else if (rebuild !== null) await applyAll('of a schema-only copy', rebuild)
   else
     for (const file of files.filter(({ name }) => missing.includes(name)))
-      await applyStep(await fileStep(file, migrator, held), [file.name], migrator.recorded + 1)
+      await applyStep(
+        await fileStep(file, migrator, extendGrants(before, schema, [file], files)),
+        [file.name],
+        migrator.recorded + 1,
+      )
   await guardCitusCommits(db, migrator)
   const closing = revokesOf(await openFunctions(db, files))
   const statements = [
@@ -242,7 +254,7 @@ async function repair(
     ...(unrecorded.length > 0 ? [ensureInstallation(schema, environment)] : []),
     `DROP TABLE IF EXISTS "${schema}"."__drizzle_migrations"`,
     ...lacking.map((view) => viewStatement(view, applied, schema)),
-    ...extendGrants(held, schema, []),
+    ...extendGrants({ grants: held, routines: [] }, schema, [], files),
   ]
   await apply(migrator, { name: 'after drizzle-kit', statements, locks: [] })
   migrator.recorded += unrecorded.length
@@ -256,20 +268,20 @@ function revokesOf(open: readonly OpenFunction[]): Pick<Migrated, 'revokes'> {
 async function fileStep(
   file: MigrationFile,
   migrator: Migrator,
-  held: HeldGrant[],
+  grants: string[],
 ): Promise<Omit<Step, 'locks'>> {
   const { connection, schema, recorded } = migrator
-  const grants = extendGrants(held, schema, routinesIn([file]))
   const whole = sqlFor(file, schema)
   const text =
     recorded === 0 && (await isSchemaProvided(connection, schema)) ? withoutCreateSchema(whole) : whole
   return { name: file.name, statements: [text, await recordOf(file, schema), ...grants] }
 }
 
-function routinesIn(files: readonly MigrationFile[]): string[] {
-  return objectsOf(files).flatMap(({ kind, name }) =>
-    kind === 'function' || kind === 'procedure' ? name : [],
+async function routinesIn({ connection, schema }: Migrator): Promise<string[]> {
+  const rows = await connection.query(
+    `select p.proname::text as name from pg_catalog.pg_proc p where p.pronamespace = '"${schema}"'::regnamespace::oid`,
   )
+  return rows.map(({ name }) => String(name))
 }
 
 /** After an incomplete restore, the table may lack its primary key. */

@@ -26,6 +26,8 @@ const commits = {
 
 export type Format = keyof typeof commits
 export const formats: Format[] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]
+/** Those whose processes can run on this version's schema. */
+export const runningFormats: Format[] = formats.filter((format) => format >= 9)
 /** Those whose fixture has the jobs, sources and watched table of the shop. */
 export const formatsWithShop: Format[] = formats.filter((format) => format >= 3)
 
