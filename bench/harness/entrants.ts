@@ -51,11 +51,6 @@ export const pgBoss = peer(
   'localConcurrency 10, batchSize 100, burstWhenBatchFull, pollingIntervalSeconds 0.5',
 )
 export const pgBossNotify = peer(['pg-boss'], `${pgBoss.settings}, useListenNotify, notify`, 'notify')
-export const pgBossWithHono: Entrant = {
-  ...pgBoss,
-  settings: `${pgBoss.settings}; a Hono route, and undici`,
-  project: installOnce('hono', () => installPeer(['hono', '@hono/node-server', 'undici', 'pg-boss'])),
-}
 export const graphile = peer(['graphile-worker'], 'concurrentJobs 10')
 export const graphileBatching = peer(
   ['graphile-worker'],
@@ -63,3 +58,20 @@ export const graphileBatching = peer(
   'batching',
 )
 export const bullMq = peer(['bullmq', 'pg'], 'createPostgresBackend, concurrency 10')
+
+function withHono(entrant: Entrant, settings: string = entrant.settings): Entrant {
+  const packages = ['hono', '@hono/node-server', 'undici', 'pg-boss', 'graphile-worker']
+  return {
+    ...entrant,
+    settings: `${settings}; a Hono route, and undici`,
+    project: installOnce('hono', () => installPeer(packages)),
+  }
+}
+
+export const pgBossWithHono = withHono(pgBoss)
+/** Like Millrace, they deliver an event at once. */
+export const listenersWithHono: readonly Entrant[] = [
+  withHono(pgBossNotify, 'localConcurrency 1, batchSize 100, burstWhenBatchFull, useListenNotify, notify'),
+  withHono(graphile),
+  withHono(graphileBatching),
+]

@@ -1,3 +1,5 @@
+import { earlierBuild } from './options.ts'
+
 /** A row of the table: what is to be reached, in one place. */
 export interface Goal {
   row: string
@@ -39,10 +41,18 @@ export const goals: readonly Goal[] = [
     figure('P104', 'from a request to its webhook: 16 busy publishers', 'webhooks-busy', 'cpu', 0.5),
     figure('P104', 'the same, each with an `Idempotency-Key`', 'webhooks-keyed', 'cpu', 0.8),
     figure('P104', 'a steady 300 a second', 'webhooks-300', 'cpu', 1),
-    figure('P104', 'a steady 20 a second', 'webhooks-20', 'cpu', 1.05),
+    figure('P104', 'a steady 20 a second', 'webhooks-20', 'cpu', 1),
   ].map((goal) => ({ ...goal, against: ['pg-boss'] })),
+  ...Object.entries({ 'graphile-worker': 1, 'pg-boss, notify': 0.65 }).map(([peer, atMost]) => ({
+    ...figure('P104', 'a steady 20 a second', 'webhooks-20', 'cpu', atMost),
+    against: [peer],
+  })),
   figure('P105', 'from publish to receipt, at 300 a second', 'webhooks-300', 'p99', 50),
   figure('P110', 'what Postgres does for a lone event', 'lone-plain', 'all', 3.2),
+  {
+    ...figure('P110', 'as above, if `--before` is 7dee4793', 'lone-plain', 'all', 0.7),
+    against: [earlierBuild],
+  },
   figure(
     'P110',
     'the same, with a dead letter, credentials, two secrets and a format',
@@ -61,6 +71,7 @@ export const goals: readonly Goal[] = [
   one('P1', 'as above, append', 'publish-one', ['emmett'], 1),
   one('P2', 'publish 1,000 at once', 'publish-many', ['bare'], 0.8),
   one('P4', 'deliver to a local receiver, 1 webhook', 'deliver-1', ['bare'], 0.8),
+  one('P4', 'as above, if `--before` is cd497e7b', 'deliver-1', [earlierBuild], 0.95),
   one('P4', 'deliver to a local receiver, 50 webhooks', 'deliver-50', ['bare'], 0.8),
   figure('P5', 'publish to receipt at 100 events/s, p99', 'latency', 'p99', 25),
   figure('P6', 'SQL statements per delivered event, 1 webhook', 'deliver-1', 'statements', 0.05),
@@ -167,6 +178,8 @@ export const goals: readonly Goal[] = [
   figure('P114', 'the overview', 'overview-50000', 'buffers', 23_200),
   figure('P114', '`doctor`', 'doctor-50000', 'buffers', 312_000),
   figure('P114', 'an idle poll of 1,000 streams', 'idle-streams-1000', 'buffers', 4_700),
+  figure('P133', 'a delivery after 30 minutes of a snapshot', 'old-snapshot', 'during', 1_400),
+  figure('P133', 'after its end and a vacuum, against the time before it', 'old-snapshot', 'lasting', 1.5),
   ...Object.entries({
     listening: 'events through a replay, due retries and a kill',
     polling: 'the same, by polling',

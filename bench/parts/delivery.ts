@@ -2,11 +2,16 @@
 //
 // The receiver, Millrace and Postgres share two cores, so any work in Postgres also slows down sending.
 // pg_stat_statements counts all that the engine sends, from its start to its stop.
+// `--before` runs that checkout's source in the same process, with a database of its own.
+import type * as driver from '../../src/postgres/db/drivers/node-postgres.ts'
+import type * as migrator from '../../src/postgres/db/migrate/migrate.ts'
+import type * as files from '../../src/postgres/db/migrate/node-files.ts'
 import { createBareSender } from '../harness/bare-sender.ts'
 import type { Case, Contestant, Part, Sample } from '../harness/case.ts'
 import { addWebhooks, publishKeyed, removeWebhooks, startEngine } from '../harness/deliveries.ts'
 import type { Base, Lab } from '../harness/lab.ts'
 import { payloadText } from '../harness/load.ts'
+import { earlierBuild } from '../harness/options.ts'
 
 interface Load {
   webhooks: number
@@ -64,10 +69,30 @@ export async function deliverBacklog(
   return { rate, statements }
 }
 
+/** Another checkout's `deliverBacklog`, with its own driver and tables. */
+async function openEarlier(
+  lab: Lab,
+  checkout: string,
+): Promise<{ deliver(load: Load): Promise<Sample>; close(): Promise<void> }> {
+  const from = <Module>(path: string): Promise<Module> => import(`${checkout}/${path}.ts`)
+  const { createNodePostgresDb } = await from<typeof driver>('src/postgres/db/drivers/node-postgres')
+  const { migrate } = await from<typeof migrator>('src/postgres/db/migrate/migrate')
+  const { readMigrationFiles } = await from<typeof files>('src/postgres/db/migrate/node-files')
+  const part = await from<{ deliverBacklog: typeof deliverBacklog }>('bench/parts/delivery')
+  const base = await lab.openBase('delivery-before', { isEmpty: true })
+  const db = createNodePostgresDb({ url: base.url, maxConnections: base.pool.options.max })
+  await migrate(db, { files: await readMigrationFiles() })
+  return {
+    deliver: (load) => part.deliverBacklog({ ...base, db }, lab, load),
+    close: () => db.close().then(base.close),
+  }
+}
+
 export const delivery: Part = {
   name: 'delivery',
-  async open(lab, { quick }) {
+  async open(lab, { quick, before }) {
     const base = await lab.openBase('delivery')
+    const earlier = before === undefined ? undefined : await openEarlier(lab, before)
     const loads: Load[] = quick
       ? [
           { webhooks: 1, events: 500, concurrency: 32 },
@@ -88,6 +113,7 @@ export const delivery: Part = {
             'the engine with its defaults, timed from its start; so many that its connections, LISTEN and claim are a small part, and the same for both',
           measure: () => deliverBacklog(base, lab, load),
         },
+        ...(earlier ? [{ name: earlierBuild, measure: () => earlier.deliver(load) }] : []),
         bare(lab, load),
       ],
     }))
@@ -96,7 +122,10 @@ export const delivery: Part = {
       notes: [
         'Statements are counted by pg_stat_statements: everything the engine sent from start to stop, including LISTEN, claims and flushes.',
       ],
-      close: () => base.close(),
+      async close() {
+        await earlier?.close()
+        await base.close()
+      },
     }
   },
 }

@@ -4,34 +4,39 @@
 // local receiver, with the options for Node in `deploy/`. The figure is the CPU time of both processes and of Postgres for
 // each delivered event. Each tool keeps its processes and its database through all cases, and delivers 18,000 events
 // before it is timed, the last 2,000 from a single publisher. A steady stream is evenly spaced, and is timed while it flows, without its start and its end.
-// Measure on a quiet machine: on a busy one, events queue up and share statements, as if they came faster.
+// The tools take turns. Only a tool's own processes and the sessions of its own database count, so nobody pays for another's polls.
+// The server's background processes count for the tool whose turn it is.
+// Measure on a quiet machine: on a busy one, events queue up and share statements, as if they came faster. The transactions for
+// each event show that.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Case, Part, Sample } from '../harness/case.ts'
 import { monotonicMs } from '../harness/clock.ts'
-import { builds, pgBossWithHono, type Entrant } from '../harness/entrants.ts'
+import { builds, listenersWithHono, pgBossWithHono, type Entrant } from '../harness/entrants.ts'
 import type { Lab } from '../harness/lab.ts'
 import { together } from '../harness/load.ts'
 import { percentile } from '../harness/stats.ts'
-import { openWebhookSite, type CpuTimes, type WebhookSite } from '../harness/webhook-site.ts'
+import { openWebhookSite, type Usage, type WebhookSite } from '../harness/webhook-site.ts'
 
 const cpuUnits = {
   cpu: 'CPU µs/event',
   route: 'in the route',
   sender: 'in the sender',
   postgres: 'in Postgres',
+  transactions: 'transactions/event',
 }
 /** Longer than outcomes wait to be saved. */
 const settleMs = 300
-/** As long as pg-boss waits between two polls. */
-const leadInSeconds = 0.5
+/** During the others' turns, a pool closes its idle sessions. New ones need this long to plan their statements. */
+const leadInSeconds = 2
 
-function perEvent({ route, sender, postgres }: CpuTimes, events: number): Sample {
+function perEvent({ route, sender, postgres, transactions }: Usage, events: number): Sample {
   const each = (ms: number): number => (1000 * ms) / events
   return {
     cpu: each(route + sender + postgres),
     route: each(route),
     sender: each(sender),
     postgres: each(postgres),
+    transactions: transactions / events,
   }
 }
 
@@ -42,7 +47,7 @@ async function busy(
   { withKey = false, publishers = 16 } = {},
 ): Promise<Sample> {
   const { done } = await receiver.expect(count)
-  const cpu = await site.watchCpu()
+  const cpu = await site.watchUsage()
   let next = 0
   const publishing = together(publishers, async () => {
     while (next < count) await site.publish(next++, withKey)
@@ -75,7 +80,7 @@ async function steady(
     delay(Math.max(0, start + (n * 1000) / perSecond - monotonicMs()))
   // between two requests, so that none is counted in part
   const used = turnOf(first - 0.5)
-    .then(site.watchCpu)
+    .then(site.watchUsage)
     .then((cpu) => turnOf(first + count - 0.5).then(cpu))
   for (let n = 0; n < first + count; n++) {
     if (monotonicMs() < start + (n * 1000) / perSecond) await turnOf(n)
@@ -96,8 +101,10 @@ export const installedWebhooks: Part = {
       if (sites.has(entrant)) return sites.get(entrant)!
       const site = await openWebhookSite(lab, entrant, quick ? 50 : 1_000)
       sites.set(entrant, site)
+      // graphile-worker stalls on a large backlog after its empty table was analyzed
+      const bursts = listenersWithHono.includes(entrant) && !quick ? 20 : 1
       for (const withKey of [true, false]) {
-        await busy(lab, site, quick ? 100 : 8_000, { withKey })
+        for (let n = 0; n < bursts; n++) await busy(lab, site, quick ? 100 : 8_000 / bursts, { withKey })
         await site.vacuum()
       }
       await busy(lab, site, quick ? 10 : 2_000, { publishers: 1 })
@@ -112,7 +119,7 @@ export const installedWebhooks: Part = {
       ...about,
       contestants: entrants.map((entrant) => ({
         name: entrant.name,
-        settings: entrant === pgBossWithHono ? entrant.settings : '`createApp` and `millrace forward`',
+        settings: own.includes(entrant) ? '`createApp` and `millrace forward`' : entrant.settings,
         measure: async () => measure(await warmSite(entrant)),
       })),
     })
@@ -131,6 +138,7 @@ export const installedWebhooks: Part = {
           caseOf(
             { id: `webhooks-${rate}`, title: `a steady ${rate} a second`, units: { ...cpuUnits, ...delays } },
             (site) => steady(lab, site, rate, quick ? 0.5 : rate < 100 ? 3 : 1.5),
+            [...own, pgBossWithHono, ...listenersWithHono],
           ),
         ),
         caseOf(

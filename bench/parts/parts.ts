@@ -20,6 +20,7 @@ import { internetPart } from './internet.ts'
 import { latency } from './latency.ts'
 import { loneEvent } from './lone-event.ts'
 import { memory } from './memory.ts'
+import { oldSnapshot } from './old-snapshot.ts'
 import { publish } from './publish.ts'
 import { queues } from './queues.ts'
 import { retention } from './retention.ts'
@@ -48,6 +49,7 @@ export const parts: readonly Part[] = [
   fanOutPart,
   customers,
   buffers,
+  oldSnapshot,
   badDay,
   delays,
   queues,

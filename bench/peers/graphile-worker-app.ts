@@ -5,7 +5,11 @@ import { postSigned } from './post-signed.ts'
 // as https://worker.graphile.org/docs/performance sets it
 const batching = { localQueue: { size: 500 }, completeJobBatchDelay: 0, failJobBatchDelay: 0 }
 // by default, it prints a line for each job
-const logger = new Logger(() => () => {})
+export const logger = new Logger(() => () => {})
+
+export function presetOf(connectionString?: string, variant?: string): GraphileConfig.Preset {
+  return { worker: { connectionString, concurrentJobs: handlers, ...(variant === 'batching' && batching) } }
+}
 
 /** Its worker listens, so it takes the direct address. The variant `batching` claims and completes in batches. */
 export async function open({ handle, variant, webhookUrl }: ToolSettings): Promise<Tool> {
@@ -17,13 +21,7 @@ export async function open({ handle, variant, webhookUrl }: ToolSettings): Promi
     async start() {
       await run({
         logger,
-        preset: {
-          worker: {
-            connectionString: direct,
-            concurrentJobs: handlers,
-            ...(variant === 'batching' && batching),
-          },
-        },
+        preset: presetOf(direct, variant),
         taskList: {
           receipt: async (order) => handle(order as Order),
           webhook: (order) => postSigned(webhookUrl!, order),

@@ -1,6 +1,7 @@
 import { table } from '../../scripts/markdown.ts'
 import { compact } from '../harness/format.ts'
 import type { PartResult } from '../harness/results.ts'
+import { spread } from '../harness/stats.ts'
 import { machineOf } from './machines.ts'
 import { goalRows, measuredRows, peerOf, peersAhead, type Measured, type Row } from './rows.ts'
 import { comparisons, furtherRows, partFiles, topics } from './topics.ts'
@@ -32,8 +33,10 @@ export function topicTable(parts: readonly string[], results: readonly PartResul
   const cells = topicRows(parts, results).map((one, n, all) => [
     one.result === all[n - 1]?.result ? '' : sourceOf(one.result, results),
     one.what,
-    `${one.verdicts.some(({ goal }) => goal.against !== null) ? compact(one.own.median) : valueText({ value: one.own })} ${one.unit}`,
-    one.others.map(({ name, median }) => `${nameOf(name)}: ${compact(median)}`).join('; '),
+    `${one.verdicts.some(({ goal }) => goal.against !== null) ? compact(one.own.median) : valueText({ value: one.own })} ${one.unit}${transactionsText(one, 'Millrace')}`,
+    one.others
+      .map(({ name, median }) => `${nameOf(name)}: ${compact(median)}${transactionsText(one, name)}`)
+      .join('; '),
     ratioText(one, 'the best on Postgres'),
   ])
   const missing = parts.filter((name) => !results.some(({ part }) => part === name))
@@ -43,6 +46,14 @@ export function topicTable(parts: readonly string[], results: readonly PartResul
       : []),
     ...(missing.length > 0 ? [`No run is kept of ${missing.map(linkTo).join(' or ')}.`] : []),
   ].join('\n\n')
+}
+
+/** What stands beside a CPU time, if the case has counted transactions. */
+function transactionsText({ result, case: id, metric }: Measured, contestant: string): string {
+  const { units, contestants } = result.cases.find((one) => one.id === id)!
+  if (metric !== 'cpu' || units.transactions === undefined) return ''
+  const { samples } = contestants.find(({ name }) => name === contestant)!
+  return ` (${compact(spread(samples.map(({ transactions }) => transactions!)).median)} tx)`
 }
 
 /** Every row in which another product has the better median. */
@@ -75,7 +86,7 @@ function likeWithLike(one: Measured): Measured {
 
 /** Outside the comparisons, BullMQ runs on Redis. */
 function nameOf(contestant: string): string {
-  const name = peerOf(contestant) ?? contestant
+  const name = contestant.replace(/^[^,]+/, (product) => peerOf(product) ?? product)
   return name === 'BullMQ' ? 'BullMQ on Redis' : name
 }
 

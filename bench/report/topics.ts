@@ -37,6 +37,7 @@ export const topics: Record<string, string[]> = {
   internet: ['internet', 'formats'],
   webhooks: ['delivery', 'latency', 'fan-out', 'customers', 'memory'],
   customers: ['buffers', 'bad-day'],
+  snapshot: ['old-snapshot'],
   delays: ['delays'],
   queues: ['queues', 'bursts'],
   jobs: ['worker-processes', 'steps', 'far-steps', 'installed-weight'],
@@ -51,6 +52,8 @@ export const furtherRows: readonly Row[] = [
   row('as above, its first 100 events', 'retention-start', 'page'),
   row('retention deletes events of 2 KB, of 1,000 customers', 'retention-rate', 'cpu'),
   row('as above, with the start of workerd and of the isolate', 'worker-first', 'all'),
+  row('a delivery before the snapshot', 'old-snapshot', 'before'),
+  row('a delivery after its end and a vacuum', 'old-snapshot', 'after'),
   row('the very first start, at 50,000 customers', 'first-start-50000', 'buffers'),
   ...['listening', 'polling'].flatMap((mode) => [
     row(`${mode}: the delay of healthy customers`, `bad-day-${mode}`, 'p50'),
