@@ -72,6 +72,8 @@ async function steady(
 ): Promise<Sample> {
   const first = Math.ceil(leadInSeconds * perSecond)
   const count = Math.round(seconds * perSecond)
+  // opens the bench's own session, which would otherwise make the count start late
+  await site.watchUsage()
   const { times } = await receiver.record(first + count)
   const sentAt: number[] = []
   const publishing: Promise<void>[] = []
@@ -89,7 +91,9 @@ async function steady(
   }
   await Promise.all(publishing)
   const delays = [...(await times)].filter(([n]) => n >= first).map(([n, at]) => at - sentAt[n]!)
-  return { ...perEvent(await used, count), p50: percentile(delays, 0.5), p99: percentile(delays, 0.99) }
+  const [p50, p99] = [percentile(delays, 0.5), percentile(delays, 0.99)]
+  if (p99 > 1_000) console.log('    A tool has fallen behind by over a second, so its CPU time is too low.')
+  return { ...perEvent(await used, count), p50, p99 }
 }
 
 export const installedWebhooks: Part = {

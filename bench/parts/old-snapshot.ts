@@ -4,7 +4,8 @@
 // arrived. Otherwise, slow claims would take more events each, and look cheaper. Every statement of the forwarder counts, and publishing
 // doesn't. Before each count, the forwarder delivers for five seconds.
 //
-// - The dead rows of the snapshot's 30 minutes are written in bulk (harness/dead-rows.ts).
+// - The dead rows of the snapshot's 30 minutes are written in bulk (harness/dead-rows.ts). For a snapshot of one minute, that gave
+//   4% more buffers than real traffic, and about 10% more in the look-ups of webhooks.
 // - After the snapshot, vacuum leaves the tables at their size, as it does when their last pages are in use. The goal allows a minute
 //   to recover, but the bench only gives it those five seconds.
 import { setTimeout as delay } from 'node:timers/promises'
@@ -65,8 +66,8 @@ async function measure(site: Service & Meter, { quick, statements }: RunOptions)
     return totalOf(counted, 'buffers') / events
   }
   await site.start('forward', site.env)
-  // the backlog's first moves are shorter than the later ones
-  for (let n = 0; n < 5; n++) await deliver(site, round)
+  // gets past the backlog's first moves, which are short, and puts none into the two short counts
+  for (let n = 0; n < 7; n++) await deliver(site, round)
   const before = await buffersEach('before', round)
   const during = await withSnapshot(site, async () => {
     await leaveDeadRows(site.pool, healthy.map(webhookOf), quick ? 60 : 1_800)
