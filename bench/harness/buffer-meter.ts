@@ -47,7 +47,7 @@ export async function openMeter({ url, pool }: Service, nested: boolean): Promis
       return rows
     },
     async quiet(ms = 2_000) {
-      const busy = `select from millrace.webhook_leases union all select from pg_stat_activity
+      const busy = `select from millrace.webhook_leases where held > 0 union all select from pg_stat_activity
         where usename = $1 and (state <> 'idle' or state_change > now() - $2 * interval '1 millisecond')
         union all select where not exists (select from pg_stat_statements(false) where pg_get_userbyid(userid) = $1)`
       await delay(ms)

@@ -9,7 +9,9 @@ export async function watchTransactions(pool: pg.Pool): Promise<() => Promise<nu
   async function read(): Promise<number> {
     const { rows } = await pool.query<{ calls: number }>(
       `select coalesce(sum(calls), 0)::float8 as calls from pg_stat_statements join pg_database d on d.oid = dbid
-         where datname = current_database() and toplevel and query !~* '^(begin|commit|set)' and strpos(query, 'from pg_stat_') = 0`,
+         where datname = current_database() and toplevel and query !~* '^(begin|commit|set)'
+           -- the bench's own statements, and the checks of deferred foreign keys
+           and strpos(query, 'from pg_stat_') = 0 and query not like '% FOR KEY SHARE OF x'`,
     )
     return rows[0]!.calls
   }
