@@ -110,7 +110,7 @@ async function catchUp(service: Service, receipts: Receipts): Promise<Sample> {
 /** Also waits for the leases of a killed forwarder, after which its requests are repeated. */
 async function allSaved({ pool }: Service, receipts: Receipts, withinMs: number): Promise<void> {
   const isReleased = async (): Promise<boolean> =>
-    (await pool.query('select from millrace.webhook_leases')).rowCount === 0
+    (await pool.query('select from millrace.webhook_leases where held > 0')).rowCount === 0
   await holdsWithin(withinMs, () => receipts.missing() === 0 && isReleased())
 }
 

@@ -139,7 +139,7 @@ async function losePostgres(scene: Scene, awayMs: number): Promise<Sample> {
   await scene.stopTraffic()
   // the requests of a lease that nobody gives back are repeated when it ends
   const isSettled = async (): Promise<boolean> =>
-    (await scene.pool.query('select from millrace.webhook_leases')).rowCount === 0 &&
+    (await scene.pool.query('select from millrace.webhook_leases where held > 0')).rowCount === 0 &&
     scene.endpoints.arrivals.size === scene.published.length
   if (!(await holdsWithin(60_000, isSettled))) throw new Error('delivery has not recovered after a minute')
   return { repeats: scene.endpoints.repeats() }
