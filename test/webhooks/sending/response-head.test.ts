@@ -17,6 +17,17 @@ it('a head is the same, however the network cuts it', () => {
     for (const size of [1, 7]) expect(readInPieces(bytes, size), name).toEqual(readInPieces(bytes, Infinity))
 })
 
+it('a usual head is the same in one piece and in many, with any byte changed, added or missing', () => {
+  const usual = 'HTTP/1.1 200 OK\r\nA-b: c: d\r\nA-B: 1\r\n\r\n'
+  for (let at = 0; at <= usual.length; at++)
+    for (const odd of ['', ...'\r\n\t :01a\0\x7f\xa0', usual])
+      for (const replaced of [0, 1]) {
+        const text = usual.slice(0, at) + odd + usual.slice(at + replaced)
+        for (const size of [usual.length, Infinity])
+          expect(readInPieces(text, size), text).toEqual(readInPieces(text, 1))
+      }
+})
+
 it('W1: no bytes after the status line change the status, or bring a line break into a header', () => {
   const piece = fc.constantFrom(
     '\r',

@@ -54,16 +54,16 @@ export class Wire {
 
   /** What undici gets in place of the chunk. */
   #read(head: ResponseHead, chunk: Buffer, socket: Socket): Buffer | null {
-    const rest = chunk.subarray(head.read(chunk))
+    const headBytes = head.read(chunk)
     if (head.state === 'foreign') socket.destroy(notHttp())
     if (head.state === 'foreign' || head.state === 'reading') return null
-    const framing = framingOf(head, rest.length)
+    const framing = framingOf(head, chunk.length - headBytes)
     this.isReusable = framing.isReusable
     this.isGuess = framing.isGuess
     // an idle connection must not keep a large one
     this.#head = null
     const plain = Buffer.from(plainHead(head, framing), 'latin1')
-    return rest.length === 0 ? plain : Buffer.concat([plain, rest])
+    return headBytes === chunk.length ? plain : Buffer.concat([plain, chunk.subarray(headBytes)])
   }
 }
 

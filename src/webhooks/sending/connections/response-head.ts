@@ -4,6 +4,8 @@ const maxHeadBytes = 128 * 1024
 const statusLine = /^HTTP\/(\d(?:\.\d)?)[ \t]+([1-9]\d\d)(?!\d)/i
 /** Source: RFC 9110, section 5.6.2. */
 const token = /^[!#$%&'*+\-.^_`|~0-9a-z]+$/
+/** A whole, final head with nothing to mend or trim, as nearly all servers send it. */
+const usualHead = /^HTTP\/1\.1 [2-5]\d\d [ -~]*\r\n(?:[\w-]+: [!-~][ -~]*(?<! )\r\n)*\r\n/
 // oxlint-disable-next-line no-control-regex -- it finds them
 const controlCharacters = /[\u0000-\u0008\u000a-\u001f\u007f]/g
 
@@ -31,6 +33,8 @@ export class ResponseHead {
   /** Takes a piece of the response, and returns how many of its bytes belong to the head. */
   read(chunk: Buffer): number {
     const piece = chunk.toString('latin1')
+    if (this.#bytes === 0 && piece.length <= maxHeadBytes && usualHead.test(piece))
+      return this.#readUsual(piece)
     let at = 0
     while (this.state === 'reading' && at < chunk.length) {
       const lineEnd = piece.indexOf('\n', at)
@@ -57,6 +61,18 @@ export class ResponseHead {
     for (const header of this.headers)
       if (header[0] === name) joined = joined === undefined ? header[1] : `${joined},${header[1]}`
     return joined
+  }
+
+  #readUsual(text: string): number {
+    this.state = 'whole'
+    this.version = '1.1'
+    this.status = Number(text.slice(9, 12))
+    let at = text.indexOf('\n') + 1
+    for (let end; (end = text.indexOf('\r', at)) > at; at = end + 2) {
+      const colon = text.indexOf(':', at)
+      this.headers.push([text.slice(at, colon).toLowerCase(), text.slice(colon + 2, end)])
+    }
+    return (this.#bytes = at + 2)
   }
 
   #readLine(text: string): void {
