@@ -27,4 +27,15 @@ describe.skipIf(!hasBrowser)('work that is stuck', { timeout }, () => {
     await page.getByRole('heading', { name: 'old-mailer' }).waitFor()
     expectClean(page)
   })
+
+  it('the overview names an old snapshot, as text', async () => {
+    const oldSnapshot = { summary: 'the session <b>pg_dump</b> has held a snapshot', advice: 'Let it finish' }
+    await site.client.stream('orders').publish({ type: 'made', data: 1 })
+    const json = { ...(await site.client.overview()), oldSnapshot }
+    const page = await site.open()
+    await page.route('**/v1/overview', (route) => route.fulfill({ json }))
+    await page.reload()
+    for (const text of Object.values(oldSnapshot)) await page.getByRole('alert').getByText(text).waitFor()
+    await expectAccessible(page)
+  })
 })

@@ -4,6 +4,7 @@ import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Sealer } from '../../webhooks/sealing/seal.ts'
+import { explainSnapshot, readOldestSnapshot } from '../health/old-snapshot.ts'
 import { citusCommits } from './citus-findings.ts'
 import { missingCleanUp } from './clean-up-findings.ts'
 import { queuedCommits } from './commit-findings.ts'
@@ -19,6 +20,7 @@ import {
   formats,
   readers,
   restores,
+  snapshotFindings,
   stalls,
   stuck,
 } from './state-findings.ts'
@@ -54,6 +56,7 @@ export const tableChecks: readonly Check[] = [
   ['sequences', ({ db }) => sequences(db)],
   ['restores', ({ db }) => restores(db)],
   ['horizon', ({ db, isDeployed }) => horizonHolders(db, !isDeployed)],
+  ['snapshot', ({ db }) => readOldestSnapshot(db).then(explainSnapshot).then(snapshotFindings)],
   ['transactions', ({ db, isDeployed }) => keyHolders(db, !isDeployed)],
   ['transactions', ({ db }) => rightsOverTransactions(db)],
   ['transactions', ({ db }) => queuedCommits(db)],

@@ -11,7 +11,7 @@ import { sql } from 'drizzle-orm'
 import { runQuery } from '../../postgres/db/run.ts'
 import { readStalls } from '../health/stalls.ts'
 import { readStuck } from '../health/stuck.ts'
-import type { Stall, Stalls } from '../../base/api/overview.ts'
+import type { Overview, Stall, Stalls } from '../../base/api/overview.ts'
 import type { ReaderProblem } from '../../base/api/reader.ts'
 import type { Stuck } from '../../base/api/stuck.ts'
 import { droppedAdvice, findDroppedJobs } from '../health/dropped-jobs.ts'
@@ -47,6 +47,11 @@ export function readerFindings(problems: readonly ReaderProblem[]): Finding[] {
     topic: 'readers',
     text: `${kind} ${name}${tenant === null ? '' : ` of ${tenant}`} on the stream ${stream} ${summary}. ${advice}`,
   }))
+}
+
+/** It never fails, because every backup holds a snapshot. */
+export function snapshotFindings(old: Overview['oldSnapshot']): Finding[] {
+  return old ? [{ level: 'warn', topic: 'snapshot', text: `${old.summary}. ${old.advice}` }] : []
 }
 
 /** Whether secrets are encrypted, and can be decrypted. */

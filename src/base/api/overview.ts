@@ -51,6 +51,8 @@ export interface Overview {
   formats: FormatProblem[]
   /** Readers that hold a stream past its retention, have missed events, or will. */
   readerProblems: ReaderProblem[]
+  /** Who has blocked vacuum for 10,000 transactions or more, and what to do, for people to read. */
+  oldSnapshot: { summary: string; advice: string } | null
   disk: DiskUse
   /** Only over HTTP: a setting of this server is unsafe in production. */
   warning?: string
@@ -205,6 +207,7 @@ export const overviewFields = {
   stuck: list(object(stuckFields)),
   formats: list(object(formatProblemFields)),
   readerProblems: list(object(readerProblemFields)),
+  oldSnapshot: orNull(object({ summary: text, advice: text })),
   disk: object({
     bytes: integer,
     growthBytesPerDay: integer,

@@ -1,6 +1,7 @@
 import {
   formatFindings,
   readerFindings,
+  snapshotFindings,
   stallFindings,
   stuckFindings,
 } from '../../admin/findings/state-findings.ts'
@@ -29,6 +30,7 @@ export async function serviceFindings(app: DeployedApp): Promise<Finding[]> {
     ...formatFindings(overview.formats ?? []),
     ...stuckFindings(overview.stuck ?? []),
     ...readerFindings(overview.readerProblems ?? []),
+    ...snapshotFindings(overview.oldSnapshot),
     { level: 'note', topic: 'database', text: notChecked },
   ]
 }

@@ -7,6 +7,7 @@ import {
   runMetricsText,
   type MeasuredJobs,
 } from '../../admin/health/run-metrics.ts'
+import { readOldestSnapshot } from '../../admin/health/old-snapshot.ts'
 import { maxReaders, measureReaders } from '../../admin/health/reader-metrics.ts'
 import { maxNamed, readReaderProblems } from '../../events/streams/reader-problems.ts'
 import { readStalls, usualScan } from '../../admin/health/stalls.ts'
@@ -17,24 +18,28 @@ export interface Measured extends Metric {
   measure(labels: Labels, db: Db): Promise<void>
 }
 
-/** All of them, for a process that delivers. */
-export function createDatabaseMetrics(): Measured[] {
+/** A server that doesn't deliver only has what the alerts need. */
+export function createDatabaseMetrics({ delivers }: { delivers: boolean }): Measured {
   const capped = createCappedGauge()
-  return [
+  const metrics = [
     createBacklogGauges(capped),
     createStallGauge(capped),
-    createFormatGauge(capped),
-    createReaderGauges(capped),
+    createSnapshotGauge(),
+    ...(delivers ? [createFormatGauge(capped), createReaderGauges(capped)] : []),
     createRunMetrics(capped),
   ]
+  return {
+    text: () => textOf(metrics),
+    // In turn. At once, they would open new sessions, which the pool then prefers to those that have cached their plans.
+    async measure(labels, db) {
+      for (const { measure } of metrics) await measure(labels, db)
+    },
+  }
 }
 
-/** What the alerts need, for a server that doesn't deliver. In turn, because a function may have few connections. */
 export async function databaseMetricsText(db: Db): Promise<string> {
-  const capped = createCappedGauge()
-  const metrics = [createBacklogGauges(capped), createStallGauge(capped), createRunMetrics(capped)]
-  for (const { measure } of metrics) await measure({}, db)
-  return textOf(metrics)
+  const { measure, text } = createDatabaseMetrics({ delivers: false })
+  return measure({}, db).then(text)
 }
 
 export function gauge(name: string, help: string): Values {
@@ -51,6 +56,11 @@ function createRunMetrics(capped: Values): Measured {
     text: () => runMetricsText([...known.values()], capped),
     measure: async (labels, db) => void known.set(labels.database, [labels, await measureJobs(db)]),
   }
+}
+
+function createSnapshotGauge(): Measured {
+  const { text, set } = gauge('millrace_snapshot_age_transactions', 'Age of the oldest snapshot in Postgres.')
+  return { text, measure: async (labels, db) => set(labels, (await readOldestSnapshot(db))?.age ?? 0) }
 }
 
 function createStallGauge(capped: Values): Measured {

@@ -13,7 +13,7 @@ export interface Metrics {
   /** @internal Counts a webhook that was taken over from a lost worker. */
   onTakeover?: (() => void) | undefined
   /**
-   * The metrics as Prometheus text, including the delivery backlog and jobs. Four statements for each database. While a
+   * The metrics as Prometheus text, including the delivery backlog and jobs. A database's statements run in turn. While a
    * database sleeps, there is none, and the last known values are used.
    */
   text(): Promise<string>
@@ -60,7 +60,7 @@ export function createMetrics({ databases, clock, sending }: MetricsOptions): Me
   let takenOver = 0
   const inFlight = gauge('millrace_sends_in_flight', 'Deliveries in flight.')
   const modes = gauge('millrace_wake_mode', 'How wakes arrive: 1 for the current mode.')
-  const measured = createDatabaseMetrics()
+  const measured = createDatabaseMetrics({ delivers: true })
 
   return {
     onAttempt({ event, attempt, result, outcome }) {
@@ -80,12 +80,12 @@ export function createMetrics({ databases, clock, sending }: MetricsOptions): Me
           const labels: Labels = name === null ? {} : { database: name }
           modes.set({ ...labels, mode: mode() }, 1)
           if (mode() === 'sleeping') return
-          const reads = measured.map(({ measure }) => measure(labels, db))
+          const read = measured.measure(labels, db)
           // if one can't be reached, still report the others
-          await (name === null ? Promise.all(reads) : Promise.allSettled(reads))
+          await (name === null ? read : Promise.allSettled([read]))
         }),
       )
-      return textOf([attempts, durations, latencies, takeovers, inFlight, modes, ...measured])
+      return textOf([attempts, durations, latencies, takeovers, inFlight, modes, measured])
     },
   }
 }

@@ -10,6 +10,9 @@ import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-post
 import { createMetrics } from '../../../src/runtime/node/metrics.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
 import { isInstalled } from '../../support/installed.ts'
+import { migrateDatabase } from '../../support/migrated.ts'
+import { startThrowawayPostgres } from '../../support/throwaway-postgres.ts'
+import { holdSnapshot, passTransactions } from '../../support/old-snapshot.ts'
 import { hasPgBouncer, startPgBouncer } from '../../support/pgbouncer.ts'
 
 const rules = /^groups:[^`]*/m.exec(readFileSync('docs/operate/monitoring.md', 'utf8'))![0]
@@ -49,8 +52,8 @@ function expectAlerts(scrapes: string[], alerts: string[]): void {
 }
 
 /** Of a process that delivers nothing. */
-function scrape(): Promise<string> {
-  const databases = () => [{ name: null, db: world.db, mode: () => 'listening' as const }]
+function scrape(db = world.db): Promise<string> {
+  const databases = () => [{ name: null, db, mode: () => 'listening' as const }]
   return createMetrics({ databases, clock: systemClock, sending: () => 0 }).text()
 }
 
@@ -102,6 +105,17 @@ async function failRun(): Promise<string[]> {
   return [before, await scrape()]
 }
 
+/** On a server of its own, so that the snapshots of other tests don't age. */
+async function keepSnapshot(): Promise<string[]> {
+  const { url, close } = await startThrowawayPostgres()
+  const db = createNodePostgresDb({ url })
+  onTestFinished(() => db.close().then(close))
+  await migrateDatabase(url)
+  await holdSnapshot(url)
+  await passTransactions(url, 100_001)
+  return [await scrape(db)]
+}
+
 async function refuseListen(): Promise<string[]> {
   const db = createNodePostgresDb({ url: world.url, directUrl: `${world.url}_missing` })
   onTestFinished(() => db.close())
@@ -134,12 +148,13 @@ const scenes: [condition: string, alerts: string[], scrapes: () => Promise<strin
   ['an event has waited for a minute', ['MillraceWebhooksLate'], () => leaveEvent(61)],
   ['an event has waited for three', ['MillraceStalled', 'MillraceWebhooksLate'], () => leaveEvent(180)],
   ['a run fails', ['MillraceRunsFail'], failRun],
+  ['a snapshot stays open', ['MillraceOldSnapshot'], keepSnapshot],
   ['LISTEN cannot connect', ['MillraceNoNotifications'], refuseListen],
   ['a pooler drops notifications', ['MillraceNoNotifications'], listenThroughPooler],
   [
     'more retries wait than are counted',
     ['MillraceRetriesKeepRising'],
-    async () => [await addDeliveries('orders', 'retrying').then(scrape)],
+    async () => [await addDeliveries('orders', 'retrying').then(() => scrape())],
   ],
 ]
 

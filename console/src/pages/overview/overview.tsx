@@ -22,6 +22,9 @@ const Attention = lazy(async () => ({
 const FormatProblems = lazy(async () => ({
   default: (await fromServer(() => import('./format-problems.tsx'))).FormatProblems,
 }))
+const OldSnapshot = lazy(async () => ({
+  default: (await fromServer(() => import('./old-snapshot.tsx'))).OldSnapshot,
+}))
 const ReaderProblems = lazy(async () => ({
   default: (await fromServer(() => import('../../parts/reader-problems.tsx'))).ReaderProblems,
 }))
@@ -104,6 +107,7 @@ function Numbers({ overview, readAt }: { overview: Overview; readAt: number }) {
       {overview.formats.length > 0 && <FormatProblems formats={overview.formats} />}
       {overview.stalled.oldest.length > 0 && <Stalls stalled={overview.stalled} stuck={stuck} />}
       {stuck.length > 0 && <Stuck stuck={stuck} level="warn" />}
+      {overview.oldSnapshot && <OldSnapshot {...overview.oldSnapshot} />}
       {readers.length > 0 && <ReaderProblems problems={readers} />}
       {(all > 0 || uses.queues || uses.jobs) && (
         <Figures>

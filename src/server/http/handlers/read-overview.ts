@@ -5,6 +5,7 @@ import type { Db } from '../../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../../postgres/db/run.ts'
 import { readDiskUse } from '../../../admin/health/disk.ts'
 import { readFormatProblems } from '../../../admin/health/format-problems.ts'
+import { explainSnapshot, readOldestSnapshot } from '../../../admin/health/old-snapshot.ts'
 import { readStalls } from '../../../admin/health/stalls.ts'
 import { readStuck } from '../../../admin/health/stuck.ts'
 import { readReaderProblems } from '../../../events/streams/reader-problems.ts'
@@ -38,9 +39,9 @@ interface Counts extends Pick<Overview, 'schedules' | 'uses'> {
   plain: MessageCounts
 }
 
-/** What needs attention: seven statements at once, which take a limited time. */
+/** What needs attention: eight statements at once, which take a limited time. */
 export async function readOverview(db: Db): Promise<Overview> {
-  const [counts, failingQueues, stalled, stuck, formats, readerProblems, disk] = await Promise.all([
+  const [counts, failingQueues, stalled, stuck, formats, readerProblems, disk, holder] = await Promise.all([
     readCounts(db),
     listFailingQueues(db),
     readStalls(db),
@@ -48,6 +49,7 @@ export async function readOverview(db: Db): Promise<Overview> {
     readFormatProblems(db),
     readReaderProblems(db),
     readDiskUse(db),
+    readOldestSnapshot(db),
   ])
   const { backlog, runs, plain, schedules } = counts
   const both = (state: keyof MessageCounts): number => runs[state] + plain[state]
@@ -74,6 +76,7 @@ export async function readOverview(db: Db): Promise<Overview> {
     stuck,
     formats,
     readerProblems,
+    oldSnapshot: explainSnapshot(holder),
     disk,
   }
 }
