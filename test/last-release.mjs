@@ -70,6 +70,10 @@ const correctedResults = [
  */
 const internals = [
   [
+    'This expects the console to say "Took 2 attempts". That number left out early tries, so it now says "Needed a retry".',
+    'console/app-login.slow.test.ts > the recipe "Use your own login" > support staff get from the key of an order to its attempts, and can change nothing',
+  ],
+  [
     "These call or name internal SQL functions that only 0.5.0 and earlier used. Today's tests use their successors.",
     'app/portal-formats.slow.test.ts > what was sent > is deleted when its attempt is: after 7 or 30 days, or beyond the newest thousand successes',
     'postgres/db/generate-migration.release.test.ts > npm run db:generate > refuses one more argument: it needs a new function',

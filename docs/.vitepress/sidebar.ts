@@ -58,7 +58,7 @@ export const sidebar: Section[] = [
       page(
         '/webhooks/retries',
         'Retries and order',
-        'failed deliveries, disabled endpoints, replays, rotating secrets',
+        'failed attempts, disabled endpoints, replays, rotating secrets',
       ),
       page('/webhooks/authentication', 'Authentication', 'passwords, tokens and OAuth 2 for endpoints'),
       page('/webhooks/formats', 'Formats', 'your own payloads and signatures'),

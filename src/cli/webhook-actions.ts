@@ -73,7 +73,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     .option('--skip-retries', 'earlier events that wait for a retry become dead letters')
   action(
     'recover',
-    'Send all that has failed or waits behind a failure, in order, and turn a disabled webhook on.',
+    'Send retries, dead letters and the events behind them, in order, and turn a disabled webhook on.',
     recover,
   )
   action('redrive', 'Send dead letters again, with a new set of attempts.', redrive)
@@ -221,7 +221,7 @@ async function recover(call: Call, id: string): Promise<void> {
     resent += step.resent
     hasMore = step.hasMore
   }
-  const line = resent === 0 ? 'there are no failed events to send' : `queued ${counted(resent, 'event')}`
+  const line = resent === 0 ? 'there are no events to send again' : `queued ${counted(resent, 'event')}`
   call.done({ resent }, `${line}${await readHoldLines(call, id)}`)
 }
 

@@ -98,7 +98,7 @@ export interface WebhookActions {
    */
   seek(id: string, place: SeekTarget, options?: CallOptions): Promise<number>
   /**
-   * Sends all that has failed or waits behind a failure, a key's events oldest first, and turns a disabled webhook on. A
+   * Sends retries, dead letters and the events behind them, a key's events oldest first, and turns a disabled webhook on. A
    * waiting retry that fails again loses no attempt. While `hasMore` is true, call it again at once.
    */
   recover(id: string, options?: CallOptions): Promise<Recovered>

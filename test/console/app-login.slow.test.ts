@@ -104,7 +104,7 @@ describe.runIf(hasBrowser)('the recipe "Use your own login"', { timeout }, () =>
     await expect.poll(() => webhooks.delivery(id, offset)).toMatchObject({ state: 'delivered', attempts: 2 })
     const page = await openAs('support')
     await page.goto(at('app', '/millrace/search?q=1042'))
-    await page.getByText('Took 2 attempts').waitFor()
+    await page.getByText('Needed a retry').waitFor()
     await page.getByRole('link', { name: /erp/ }).click()
     await page.getByText('It was sent more than once.').waitFor()
     await page.getByText('Response 504').waitFor()

@@ -46,6 +46,43 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
       expect(await plans()).toEqual(before)
     })
 
+    it('stops blaming an endpoint that has accepted an event since', async () => {
+      const scene = await arrange(site, 'retrying', createRandom(testSeed()))
+      const { tenant } = scene
+      const page = await openEndpoint(site, place, scene)
+      await page.getByText('answers with a server error').waitFor()
+      await site.client.stream(tenant).publish({ type: 'fine', tenant, data: 1 })
+      await page.getByText('wait for a retry after an earlier error').waitFor()
+      expect(await page.getByText('answers with a server error').count()).toBe(0)
+      expect(await button(page, 'Send undelivered events').count()).toBe(1)
+    })
+
+    it('takes back its confirmation after another 410', async () => {
+      const scene = await arrange(site, 'disabled', createRandom(testSeed()))
+      site.world.receiver.answer({ status: 410 })
+      const page = await openEndpoint(site, place, scene)
+      await button(page, 'Turn on and send').click()
+      if (place === 'console') await button(page.getByRole('dialog'), 'Send').click()
+      await page.getByText('Events queued').waitFor()
+      await page.getByText('answered 410 Gone').first().waitFor()
+      await page.getByText('Events queued').waitFor({ state: 'detached' })
+    })
+
+    it('says that it shows only the latest attempts', async () => {
+      const scene = await arrange(site, 'retrying', createRandom(testSeed()))
+      site.world.receiver.answer({ status: 500 })
+      const { offset, type } = scene.events.at(-1)!
+      const most = place === 'console' ? 50 : 20
+      for (let tries = 0; tries < most; tries++) {
+        await site.client.webhooks.retry(scene.id, offset, { early: true })
+        await settled(site, scene.id)
+      }
+      const page = await openEndpoint(site, place, scene)
+      await page.locator('summary, td').getByText(type).click()
+      await page.getByText(`Only the latest ${most} are shown.`).waitFor()
+      expect(await page.getByText('uses up no attempt').count()).toBe(most)
+    })
+
     it.for([
       ['pause', 'Nothing is sent until deliveries are resumed.'],
       ['recover', 'There were no events to send again.'],
@@ -61,6 +98,17 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
       await page.getByText(said).waitFor()
       expect(scene.got().length > 0).toBe(call === 'recover')
     })
+  })
+
+  it('a good test in the portal hides no later trouble', async () => {
+    const scene = await arrange(site, 'healthy', createRandom(testSeed()))
+    const { tenant } = scene
+    const page = await openEndpoint(site, 'portal', scene)
+    await button(page, 'Send test event').click()
+    await page.getByText('It works').waitFor()
+    site.world.receiver.answer({ status: 500 })
+    await site.client.stream(tenant).publish({ type: 'late', tenant, data: 1 })
+    await page.getByText('answers with a server error').waitFor()
   })
 
   it("the portal's resend of the last hour skips no older event that still waits", async () => {

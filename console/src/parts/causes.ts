@@ -59,7 +59,7 @@ export const causes: Record<Failure['cause'], { title: string; advice: string }>
   'server-error': {
     title: 'The endpoint answers with a server error',
     advice:
-      'Look in the server’s log. A 502, 503, 504 or 52x often comes from a proxy: the server is down or too slow, or it dropped the request.',
+      'Look in the server’s log. A 500 usually means that its code has thrown an error. A 502, 503, 504 or 52x often comes from a proxy: the server is down or too slow, or it dropped the request.',
   },
   other: { title: 'Attempts are failing', advice: 'Fix the error below, then try again.' },
 }

@@ -3,6 +3,7 @@ import type { ReactNode } from 'react'
 import type { Failure } from '../api.ts'
 import { causes } from './causes.ts'
 import { chatCause } from './chat-cause.ts'
+import { recoveryWords } from './health-words.ts'
 import { LastAnswer } from './last-answer.tsx'
 import { Notice } from './notice.tsx'
 import { When } from './when.tsx'
@@ -14,13 +15,15 @@ export function FailureNotice(props: {
   url?: string | undefined
   /** They go to Slack or Discord. */
   isChat?: boolean
+  /** Other requests have succeeded since. */
+  isPast?: boolean
   children: ReactNode
 }): ReactNode {
-  const { failure, url, isChat, children } = props
+  const { failure, url, isChat, isPast, children } = props
   const { cause, nextAttemptAt } = failure
   const { title, advice } = isChat ? chatCause : causes[cause]
   return (
-    <Notice title={title} tone="bad">
+    <Notice title={isPast ? recoveryWords.earlier : title} tone={isPast ? 'warn' : 'bad'}>
       <p>{advice}</p>
       {url !== undefined && (
         <p style={{ overflowWrap: 'anywhere' }}>

@@ -27,7 +27,9 @@ export const recoveryWords = {
   queued: (count: string): string => `Events queued for sending: ${count}.`,
   none: 'There were no events to send again.',
   keepOpen: 'Keep this page open.',
-  enabled: 'The endpoint is on again.',
+  earlier: 'Some events wait for a retry after an earlier error',
+  unordered:
+    'Sending single events can let later ones pass those that were given up. To keep the order, use “Send undelivered events”.',
   othersFollow: 'The other waiting events follow.',
   held: 'Nothing is sent until deliveries are resumed.',
 }

@@ -21,10 +21,15 @@ export function isHeldUp({ state, suspended, retrying, dead }: Webhook): boolean
   return !suspended && (state !== 'active' || retrying + dead > 0)
 }
 
+/** Whether an event that is sent by hand, or a retry that its success releases, can pass a dead letter. */
+export function mayPassDead({ dead, ordering }: Webhook): boolean {
+  return dead > 0 && ordering !== 'none'
+}
+
 /** Queues all undelivered events, and turns a disabled webhook on. Returns what has happened, in words. */
 export async function recover(
   { webhooks }: Client,
-  { id, state, unread, retrying, blocked }: Webhook,
+  { id, unread, retrying, blocked }: Webhook,
   { language, recovery: words }: Wording,
   onProgress: (text: string) => void,
 ): Promise<string> {
@@ -39,10 +44,5 @@ export async function recover(
   // somebody may have stopped it since the page last asked
   const now = await webhooks.get(id)
   if (now.state !== 'active' || now.suspended) return `${queued()} ${words.held}`
-  const parts = [
-    state === 'disabled' && words.enabled,
-    queued(),
-    unread > retrying + blocked && words.othersFollow,
-  ]
-  return parts.filter(Boolean).join(' ')
+  return unread > retrying + blocked ? `${queued()} ${words.othersFollow}` : queued()
 }

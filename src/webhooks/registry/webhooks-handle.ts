@@ -218,7 +218,7 @@ export interface Webhooks {
    */
   seek(id: string, target: SeekTarget, options?: TxOption): Promise<number>
   /**
-   * Sends all that has failed or waits behind a failure, dead letters too, and turns a disabled webhook on. A key's events
+   * Sends retries, dead letters and the events behind them, and turns a disabled webhook on. A key's events
    * go out oldest first. Returns `{ resent, hasMore }`, where `resent` counts the events that it has queued.
    *
    * A waiting retry that fails again keeps its attempts and its time. A dead letter gets a new set of attempts. A paused
@@ -275,7 +275,7 @@ export interface Webhooks {
    * Returns why the webhook is failing, as `{ cause, error, answer, nextAttemptAt }`. `answer` is the start of the
    * response's body. Returns null if the webhook isn't failing, or if the log no longer says why.
    *
-   * A failure stays until deliveries succeed again and no failed event waits for a later retry, or until its event is
+   * A failure stays until deliveries succeed again and no event waits for a later retry, or until its event is
    * skipped by a seek or given up. A successful test event doesn't count. After a new URL or new credentials, it has `changedSince: true` until a
    * delivery succeeds, and the console and the portal suggest a retry.
    *

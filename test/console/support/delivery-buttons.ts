@@ -55,8 +55,7 @@ function send({ page, state, isPortal, having }: Visit, within: Page | Locator =
     target,
     isOffered: state !== 'healthy',
     confirm: async () => !isPortal && having('dead').length > 0 && inDialog(page, 'Send'),
-    says:
-      state === 'disabled' ? `The endpoint is on again. ${count} The other waiting events follow.` : count,
+    says: state === 'disabled' ? `${count} The other waiting events follow.` : count,
     sends: having('dead', 'retrying', 'blocked', 'unread'),
     leaves: { state: 'active', unread: 0, dead: 0 },
   }
@@ -64,6 +63,7 @@ function send({ page, state, isPortal, having }: Visit, within: Page | Locator =
 
 async function sendOne(visit: Visit, fate: Fate): Promise<Plan> {
   const event = await visit.openEvent(fate)
+  expect(await visit.page.getByText('To keep the order').count()).toBe(visit.state === 'dead letters' ? 1 : 0)
   return {
     target: button(visit.page, /^(Send again|Send now|Retry now)$/),
     isOffered: !visit.isStopped,
@@ -109,6 +109,7 @@ export const buttons = {
   'send a skipped event': (visit) => sendOne(visit, 'skipped'),
   async 'send a selection'({ page, isPortal, isStopped, state, having }) {
     if (!isPortal && !isStopped) await page.getByLabel('Select all').click()
+    if (!isPortal && state === 'dead letters') await page.getByText('To keep the order').waitFor()
     return {
       target: button(page, 'Retry now'),
       isOffered: !isPortal && !isStopped && state !== 'healthy',

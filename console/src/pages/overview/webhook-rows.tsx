@@ -29,7 +29,7 @@ const problems: Record<Troubled['problem'], (since: string) => { state: ReactNod
     state: 'Retrying',
     detail: (
       <>
-        Has been retrying for <Since at={since} />
+        An event has waited <Since at={since} /> since an attempt failed
       </>
     ),
   }),

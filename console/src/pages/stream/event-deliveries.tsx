@@ -32,7 +32,7 @@ export function EventDeliveries({ stream, offset }: { stream: string; offset: nu
                     <span>{splitUrl(url).path}</span>
                   </Link>
                   <DeliveryState state={state} />
-                  {state === 'delivered' && attempts > 1 && <small>Took {attempts} attempts</small>}
+                  {state === 'delivered' && attempts > 1 && <small>Needed a retry</small>}
                   {trouble !== null && (
                     <small>{trouble.status === null ? trouble.error : `Response ${trouble.status}`}</small>
                   )}

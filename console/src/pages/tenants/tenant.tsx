@@ -121,7 +121,9 @@ function WebhookRow({ webhook }: { webhook: Webhook }): ReactNode {
         <Link to="/webhooks/$id" params={{ id }}>
           {url}
         </Link>
-        <small>{failure === null ? stream : causes[failure.cause].title}</small>
+        <small>
+          {failure === null || webhook.failingSince === null ? stream : causes[failure.cause].title}
+        </small>
       </div>
       <WebhookState webhook={webhook} />
     </li>

@@ -1,4 +1,4 @@
-import { useInfiniteQuery, useQuery } from '@tanstack/react-query'
+import { useInfiniteQuery } from '@tanstack/react-query'
 import { Modal, Stack } from '@mantine/core'
 import IconArrowsSplit2 from '@tabler/icons-react/icons/IconArrowsSplit2'
 import { useState } from 'react'
@@ -72,19 +72,22 @@ function List(props: { topics: { topic: string; queues: number }[]; show: (topic
 }
 
 function Queues({ topic }: { topic: string }) {
-  const queues = useQuery({
+  const queues = useInfiniteQuery({
     queryKey: ['topic', topic],
-    queryFn: ({ signal }) => client.topic(topic).queues({ limit: 500, signal }),
+    queryFn: ({ pageParam, signal }) => client.topic(topic).queues({ cursor: pageParam, limit: 500, signal }),
+    initialPageParam: undefined as string | undefined,
+    getNextPageParam: ({ next }) => next ?? undefined,
+    select: ({ pages }) => pages.flatMap((page) => page.queues),
   })
   return (
     <Stack gap="md">
       <Answer query={queues} rows={2}>
-        {({ queues }) =>
-          queues.length === 0 ? (
+        {(names) =>
+          names.length === 0 ? (
             <p>No queues are bound to this topic.</p>
           ) : (
             <ul className={css.queues} aria-label="Queues">
-              {queues.map((queue) => (
+              {names.map((queue) => (
                 <li key={queue}>
                   {queue}
                   <Action
@@ -100,6 +103,7 @@ function Queues({ topic }: { topic: string }) {
           )
         }
       </Answer>
+      <More query={queues} />
     </Stack>
   )
 }

@@ -24,7 +24,7 @@ export function AttemptDetails({ attempt, isOpen = true }: { attempt: Attempt; i
           {status === null ? 'No response' : `Response ${status}`} after {span(durationMs)}
         </Status>{' '}
         <span className={table.quiet}>
-          {attempt.early ? `Early try before attempt ${number}` : `Attempt ${number}`},{' '}
+          {attempt.early ? 'Early try (ahead of schedule, uses up no attempt)' : `Attempt ${number}`},{' '}
           {fullTime(new Date(at))}
           {worker && `, by ${worker}`}
         </span>

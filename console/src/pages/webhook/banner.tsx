@@ -30,7 +30,7 @@ export function Banner({ webhook }: { webhook: Webhook }): ReactNode {
     )
   if (state === 'active' && failure !== null)
     return (
-      <FailureNotice failure={failure} isChat={isChat(webhook)}>
+      <FailureNotice failure={failure} isChat={isChat(webhook)} isPast={webhook.failingSince === null}>
         {buttons}
         {failure.changedSince && <b>{recoveryWords.changed}</b>}
       </FailureNotice>
@@ -48,6 +48,12 @@ export function Banner({ webhook }: { webhook: Webhook }): ReactNode {
       {cause && <p>{`${cause.title}. ${cause.advice}`}</p>}
       {failure && <LastAnswer failure={failure} />}
       <Group gap="sm">{buttons}</Group>
+      {state === 'disabled' && (
+        <p>
+          “Turn on and send” sends retries and dead letters now. “Resume” sends no dead letters, and retries
+          keep their time.
+        </p>
+      )}
     </Notice>
   )
 }

@@ -7,8 +7,10 @@ import { Bulk } from '../../parts/bulk.tsx'
 import { DeliveryState, deliveryStates } from '../../parts/delivery-state.tsx'
 import { findDeliveries, restOf } from '../../parts/find-deliveries.ts'
 import { firstLine, fullTime, locationIn, shortTime } from '../../parts/format.ts'
+import { recoveryWords } from '../../parts/health-words.ts'
 import { More } from '../../parts/more.tsx'
 import { Panel } from '../../parts/page.tsx'
+import { mayPassDead } from '../../parts/recovery.ts'
 import { useSelection } from '../../parts/selection.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
@@ -149,6 +151,9 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
           },
         ]}
       />
+      {selection.ids.length > 0 && mayPassDead(webhook) && (
+        <p className={table.more}>{recoveryWords.unordered}</p>
+      )}
       <table className={table.table}>
         <thead>
           <tr>

@@ -7,7 +7,9 @@ import { Action } from '../../parts/action.tsx'
 import { Snippet } from '../../parts/copy.tsx'
 import { DeliveryState } from '../../parts/delivery-state.tsx'
 import { fullTime } from '../../parts/format.ts'
+import { recoveryWords } from '../../parts/health-words.ts'
 import { Json } from '../../parts/json.tsx'
+import { mayPassDead } from '../../parts/recovery.ts'
 import { ExactBody } from '../../parts/sent-request.tsx'
 import { Answer } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
@@ -15,7 +17,7 @@ import { useBlocker } from '../../parts/use-blocker.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
 import { hasOwnFormat } from '../../parts/webhook-formats.ts'
 import { When } from '../../parts/when.tsx'
-import { useOwnTenant } from '../../shell/grant.ts'
+import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { AttemptDetails } from './attempt-details.tsx'
 import { CopyAsCurl } from './copy-as-curl.tsx'
 import css from './webhook.module.css'
@@ -51,6 +53,7 @@ export function DeliveryDialog({ webhook, offset, close }: DeliveryProps) {
 function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
   const { id, stream } = webhook
   const standstill = useStandstill(webhook)
+  const warnsOfOrder = useMay()('manage') && standstill === null && mayPassDead(webhook)
   const isBound = useOwnTenant() !== null
   const isOwn = hasOwnFormat(webhook)
   const delivery = useQuery({
@@ -121,6 +124,7 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
                 )
               }
             </Answer>
+            {attempts.data?.next && <p>Only the latest {attempts.data.attempts.length} are shown.</p>}
           </section>
           {dataText !== null && !(isOwn && isBound) && (
             <section>
@@ -130,6 +134,7 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
           )}
           {body !== undefined && state !== 'skipped' && <ExactBody body={body} />}
           {type !== null && <CopyAsCurl webhook={webhook} offset={offset} />}
+          {warnsOfOrder && state !== 'waiting' && <p>{recoveryWords.unordered}</p>}
           <p className={css.buttons}>
             {standstill !== null && <span>{standstill}</span>}
             {standstill === null && state !== 'waiting' && (

@@ -1,4 +1,4 @@
-import type { ReactNode } from 'react'
+import { useState, type ReactNode } from 'react'
 import { LastAnswer } from '../../parts/last-answer.tsx'
 import { isHeldUp, useFailure } from '../../parts/recovery.ts'
 import { usePause } from '../../parts/use-pause.ts'
@@ -24,7 +24,11 @@ export function Banner({ endpoint, notice, tell }: Props): ReactNode {
   const { readOnly } = useAccess()
   const action = !readOnly && <SendButtons endpoint={endpoint} tell={tell} />
   const works = notice?.title === (isChat(endpoint) ? t.chat : t).testWorked
-  const isOffering = works && isHeldUp(endpoint)
+  // a good test must not hide trouble that begins after it
+  const health = `${endpoint.state} ${endpoint.failingSince}`
+  const [told, setTold] = useState({ notice, health })
+  if (told.notice !== notice) setTold({ notice, health })
+  const isOffering = works && isHeldUp(endpoint) && told.health === health
   return (
     <>
       {!isOffering && <Reason endpoint={endpoint} action={action} />}
@@ -48,8 +52,9 @@ function Reason({ endpoint, action }: { endpoint: Endpoint; action: ReactNode })
   if (title === undefined) return givenUp && <Notice tone="warn" title={givenUp} action={action} />
   // the advice for a status that we retry would mislead after one that tells us to stop
   const hasAdvice = cause !== null && !stateReason?.startsWith('answered ')
+  const isPast = !isDisabled && endpoint.failingSince === null
   return (
-    <Notice tone="bad" title={title} action={action}>
+    <Notice tone={isPast ? 'warn' : 'bad'} title={isPast ? t.recovery.earlier : title} action={action}>
       <p>
         {hasAdvice && isDisabled && `${cause.title}. `}
         {hasAdvice ? cause.advice : (isChat(endpoint) ? t.chat : t).disabledHelp}

@@ -89,7 +89,7 @@ export function Deliveries(props: {
         <TypeFilter endpoint={endpoint} listed={found} value={type} onChange={setType} />
         <PeriodFields value={period} onChange={setPeriod} isFilter />
       </div>
-      <Found count={isFiltered && isSettled ? found.length : undefined} />
+      <Found count={isFiltered && isSettled ? found.length : undefined} hasMore={deliveries.hasNextPage} />
       <div className={list.list}>
         <Answer query={deliveries}>
           {() =>

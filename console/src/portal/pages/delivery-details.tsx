@@ -2,6 +2,7 @@ import { useMutation, useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { locationIn } from '../../parts/format.ts'
 import { Json } from '../../parts/json.tsx'
+import { mayPassDead } from '../../parts/recovery.ts'
 import { ExactBody, SentRequest } from '../../parts/sent-request.tsx'
 import { Status, type Tone } from '../../parts/status.tsx'
 import { hasOwnFormat } from '../../parts/webhook-formats.ts'
@@ -30,11 +31,11 @@ export function useDelivery(id: string, offset: number, enabled = true) {
   return useQuery({
     queryKey: ['endpoint', id, 'delivery', offset],
     async queryFn({ signal }) {
-      const [delivery, { attempts }] = await Promise.all([
+      const [delivery, { attempts, next }] = await Promise.all([
         client.webhooks.delivery(id, offset, { signal }),
         client.webhooks.attempts(id, { offset, limit: 20, signal }),
       ])
-      return { ...delivery, log: attempts }
+      return { ...delivery, log: attempts, isLogCut: next !== null }
     },
     enabled,
   })
@@ -116,12 +117,14 @@ export function DeliveryDetails(props: {
             </li>
           ))}
         </ul>
+        {data.isLogCut && <p className={list.quiet}>{t.onlyLatest(data.log.length)}</p>}
       </section>
       {isSending && trouble?.dueAt && (
         <p className={list.quiet}>
           {t.nextAttempt}: <Ago at={trouble.dueAt} expected />
         </p>
       )}
+      {!readOnly && canSend && mayPassDead(endpoint) && <p>{t.recovery.unordered}</p>}
       {!readOnly && (canSend || canGiveUp) && (
         <div className={css.buttons}>
           {canSend && (
@@ -156,7 +159,7 @@ function AttemptLine({ attempt }: { attempt: Attempt }) {
         {t.after(seconds.format(durationMs < 1000 ? durationMs : durationMs / 1000))}
       </Status>
       <span>
-        {attempt.early ? t.earlyTry(number) : t.attempt(number)}, <Ago at={at} />
+        {attempt.early ? t.earlyTry : t.attempt(number)}, <Ago at={at} />
       </span>
     </div>
   )

@@ -23,7 +23,7 @@ export function SendButtons(props: { endpoint: Endpoint; tell: (notice: NoticePr
     mutationFn: () =>
       state === 'paused'
         ? client.webhooks.resume(id).then(() => t.resumed)
-        : recover(client, endpoint, t, say),
+        : recover(client, endpoint, t, (title) => tell({ tone: 'warn', title })),
     onSuccess: say,
     onError: tellProblem(t, tell),
     onSettled: refresh,

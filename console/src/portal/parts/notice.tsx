@@ -1,4 +1,4 @@
-import { useEffect, useRef, type ReactNode } from 'react'
+import { useEffect, useRef, useState, type ReactNode } from 'react'
 import css from './notice.module.css'
 
 /** Something to know about the page, and what can be done about it. */
@@ -26,12 +26,17 @@ export function Notice({ tone = 'good', title, children, action, isUrgent = tone
 /** What became of an action. It scrolls into view, because the button may be far away. Screen readers need its place beforehand. */
 export function Outcome({ notice }: { notice: NoticeProps | undefined }) {
   const shown = useRef<HTMLDivElement>(null)
+  const [expired, expire] = useState<NoticeProps>()
   useEffect(() => {
     if (notice !== undefined) shown.current?.scrollIntoView({ block: 'nearest' })
+    // a bare confirmation is soon out of date, whereas problems and test results are there to be studied
+    if (notice === undefined || notice.tone || notice.children) return
+    const timer = setTimeout(() => expire(notice), 8_000)
+    return () => clearTimeout(timer)
   }, [notice])
   return (
     <div ref={shown} className={css.outcome} aria-live="polite">
-      {notice && <Notice {...notice} />}
+      {notice && notice !== expired && <Notice {...notice} />}
     </div>
   )
 }

@@ -64,11 +64,11 @@ export function More({
 }
 
 /** Tells screen readers how much a search has found; undefined: there is no search, or no result yet. */
-export function Found({ count }: { count: number | undefined }): ReactNode {
+export function Found({ count, hasMore }: { count: number | undefined; hasMore?: boolean }): ReactNode {
   const t = useTexts()
   return (
     <p className={fields.hidden} aria-live="polite">
-      {count !== undefined && t.found(count)}
+      {count !== undefined && t.found(`${count}${hasMore ? '+' : ''}`)}
     </p>
   )
 }

@@ -240,7 +240,9 @@ export const texts: Texts = {
     queued: (count) => `Zum Senden eingereihte Ereignisse: ${count}.`,
     none: 'Es gab keine Ereignisse, die erneut zu senden waren.',
     keepOpen: 'Bitte diese Seite geöffnet lassen.',
-    enabled: 'Der Endpunkt ist wieder eingeschaltet.',
+    earlier: 'Einige Ereignisse warten nach einem früheren Fehler auf eine Wiederholung',
+    unordered:
+      'Beim Senden einzelner Ereignisse können spätere die aufgegebenen überholen. Mit „Nicht Zugestelltes senden“ bleibt die Reihenfolge erhalten.',
     othersFollow: 'Die übrigen wartenden Ereignisse folgen.',
     held: 'Es wird nichts gesendet, bis die Zustellung fortgesetzt wird.',
   },
@@ -301,7 +303,8 @@ export const texts: Texts = {
   data: 'Daten des Ereignisses',
   attempts: 'Versuche',
   attempt: (number) => `Versuch ${number}`,
-  earlyTry: (number) => `Zusätzlicher Versuch vor Versuch ${number}`,
+  earlyTry: 'Zusätzlicher Versuch außer Plan (zählt nicht mit)',
+  onlyLatest: (count) => `Nur die letzten ${count} werden angezeigt.`,
   afterTakeover:
     'Der Absender wurde vor diesem Versuch unterbrochen. Ihr Endpunkt hat dieses Ereignis daher möglicherweise zweimal erhalten.',
   nextAttempt: 'Nächster Versuch',

@@ -158,7 +158,7 @@ export const en = {
     'Events show up here as they happen. Send a test event to see whether your server answers.',
   idOrKey: 'webhook-id or event key',
   search: 'Search',
-  found: (count: number) => `Results: ${count}`,
+  found: (count: string) => `Results: ${count}`,
   noneFound: 'No events found',
   noneFoundHelp:
     'Enter the whole webhook-id header or the end of a key. Test events and deleted events can’t be found.',
@@ -181,7 +181,8 @@ export const en = {
   data: 'Event data',
   attempts: 'Attempts',
   attempt: (number: number) => `Attempt ${number}`,
-  earlyTry: (number: number) => `Early try before attempt ${number}`,
+  earlyTry: 'Early try (ahead of schedule, uses up no attempt)',
+  onlyLatest: (count: number) => `Only the latest ${count} are shown.`,
   afterTakeover:
     'The sender was interrupted before this attempt, so your endpoint may have received this event twice.',
   nextAttempt: 'Next attempt',

@@ -237,7 +237,9 @@ export const texts: Texts = {
     queued: (count) => `Eventos puestos en cola: ${count}.`,
     none: 'No había eventos que reenviar.',
     keepOpen: 'Esta página debe seguir abierta.',
-    enabled: 'El endpoint vuelve a estar activo.',
+    earlier: 'Algunos eventos esperan un reintento tras un error anterior',
+    unordered:
+      'Al enviar eventos sueltos, los posteriores pueden adelantar a los abandonados. Para mantener el orden, usa «Enviar los no entregados».',
     othersFollow: 'Los demás eventos en espera saldrán después.',
     held: 'No se envía nada hasta que se reanuden los envíos.',
   },
@@ -297,7 +299,8 @@ export const texts: Texts = {
   data: 'Datos del evento',
   attempts: 'Intentos',
   attempt: (number) => `Intento ${number}`,
-  earlyTry: (number) => `Envío anticipado antes del intento ${number}`,
+  earlyTry: 'Envío anticipado (no gasta ningún intento)',
+  onlyLatest: (count) => `Solo se muestran los últimos ${count}.`,
   afterTakeover:
     'El remitente sufrió una interrupción antes de este intento, así que tu endpoint puede haber recibido este evento dos veces.',
   nextAttempt: 'Próximo intento',

@@ -235,7 +235,9 @@ export const texts: Texts = {
     queued: (count) => `Événements à envoyer mis en file : ${count}.`,
     none: 'Il n’y avait aucun événement à renvoyer.',
     keepOpen: 'Gardez cette page ouverte.',
-    enabled: 'Le point de terminaison est réactivé.',
+    earlier: 'Des événements attendent une nouvelle tentative après une erreur passée',
+    unordered:
+      'Après un envoi isolé, des événements plus récents peuvent devancer ceux qui ont été abandonnés. Pour garder l’ordre, utilisez « Envoyer les événements non reçus ».',
     othersFollow: 'Les autres événements en attente suivront.',
     held: 'Rien n’est envoyé avant la reprise des envois.',
   },
@@ -296,7 +298,8 @@ export const texts: Texts = {
   data: 'Données de l’événement',
   attempts: 'Tentatives',
   attempt: (number) => `Tentative ${number}`,
-  earlyTry: (number) => `Essai anticipé avant la tentative ${number}`,
+  earlyTry: 'Essai anticipé (ne consomme aucune tentative)',
+  onlyLatest: (count) => `Seules les ${count} dernières sont affichées.`,
   afterTakeover:
     'L’expéditeur a été interrompu avant cette tentative. Votre serveur a donc pu recevoir cet événement deux fois.',
   nextAttempt: 'Prochaine tentative',

@@ -95,7 +95,7 @@ export const webhookActionRoutes = {
     answers: ok(object({ offset: integer, waiting: integer })),
   },
   'POST /v1/webhooks/:id/recover': {
-    summary: 'Send all that has failed, in order',
+    summary: 'Send undelivered events, in order',
     scopes: ['manage', 'read'],
     callers: ['keys', 'tenant keys', 'portal tokens'],
     shows: 'own webhook',
