@@ -66,6 +66,7 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
       await page.getByText('Events queued').waitFor()
       await page.getByText('answered 410 Gone').first().waitFor()
       await page.getByText('Events queued').waitFor({ state: 'detached' })
+      expect(await button(page, 'Turn on and send').count()).toBe(1)
     })
 
     it('says that it shows only the latest attempts', async () => {
@@ -109,6 +110,7 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
     site.world.receiver.answer({ status: 500 })
     await site.client.stream(tenant).publish({ type: 'late', tenant, data: 1 })
     await page.getByText('answers with a server error').waitFor()
+    expect(await button(page, 'Send undelivered events').count()).toBe(1)
   })
 
   it("the portal's resend of the last hour skips no older event that still waits", async () => {

@@ -133,7 +133,7 @@ function Numbers({ overview, readAt }: { overview: Overview; readAt: number }) {
                 }
                 hint={
                   deliveries.blocked > 0
-                    ? `and ${shown(deliveries.blocked, 'deliveries.blocked')} waiting`
+                    ? `and ${shown(deliveries.blocked, 'deliveries.blocked')} in line`
                     : undefined
                 }
                 tone={deliveries.retrying > 0 ? 'warn' : undefined}
