@@ -100,6 +100,7 @@ const internals = [
   ],
   [
     'These expect processes older than 0.6.0 to run on the new tables.',
+    'postgres/db/migrate.release.test.ts > the migration files > only ever add: outside of the functions they make, nothing but an index is dropped or deleted',
     'postgres/db/generate-migration.release.test.ts > npm run db:generate > writes exactly the functions that changed, what they call first',
     "admin/worker-list/list.slow.test.ts > O1: doctor > doesn't miss the workers of the previous release, until one of this release has had the job",
     "upgrade/old-databases/releases.slow.test.ts > a worker of format 6, on this version's schema > R25: ships no order that was refunded or cancelled, or has atMostOnce, when its label is retried",

@@ -278,10 +278,11 @@ describe('the migration files', () => {
     expect(unquoted).toEqual([])
   })
 
-  it('only ever add: outside of the functions they make, nothing but an index is dropped or deleted', () => {
+  it('only ever add: outside of the functions they make, nothing but an index or a retired function is dropped or deleted', () => {
     const destructive = files.flatMap(({ name, sql: text }) =>
       text
         .replace(/AS \$\$[^]*?\$\$/g, '')
+        .replace(/^-- Without drizzle\/functions\/.*\nDROP (FUNCTION|PROCEDURE) \S+;$/gm, '')
         // this key only gains a column, and earlier releases write the table through functions alone
         .replace(/DROP CONSTRAINT "job_triggers_stream_id_queue_id_pk"/, '')
         .split('\n')

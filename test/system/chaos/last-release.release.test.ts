@@ -1,7 +1,7 @@
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { PlatformOptions } from '../../runtime/edge/support/driven-platform.ts'
 import { withQueue } from '../../runtime/edge/support/ways.ts'
-import { checkOut, formats, type Release } from '../../upgrade/old-databases/support/releases.ts'
+import { checkOut, runningFormats, type Release } from '../../upgrade/old-databases/support/releases.ts'
 import { extent } from '../../support/extent.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { testSeed } from '../../support/random.ts'
@@ -13,20 +13,6 @@ import { roundsOnPlatform } from './silence/rounds-on-platform.ts'
 
 const timeout = 900_000
 const seed = testSeed()
-let release: Release
-let way: PlatformOptions
-let forwarders: PlatformOptions
-
-beforeAll(async () => {
-  release = checkOut(formats.at(-1)!)
-  const { createEdge } = await import(`${release.folder}/src/runtime/edge/create-edge.ts`)
-  way = { ...withQueue, createEarlierEdge: createEdge }
-  forwarders = {
-    forwarders: 2,
-    earlierDelivery: await import(`${release.folder}/src/runtime/node/start-delivery.ts`),
-  }
-}, timeout)
-afterAll(() => release.remove())
 
 async function newDatabase(): Promise<string> {
   const database = await createMigratedDatabase()
@@ -34,27 +20,44 @@ async function newDatabase(): Promise<string> {
   return database.url
 }
 
-it('W1 W2 W3 W4 W5 N6: hold with processes of the last release beside new ones', { timeout }, async () => {
-  const history = await troubleProcesses({ seed, durationMs: 5_000, rounds: extent(3, 20) }, release.script)
-  expect(checkHistory(history), `seed ${seed}`).toEqual([])
-  expect(history.published.length).toBeGreaterThan(0)
-})
+describe.each(runningFormats)('beside the release of format %i', (format) => {
+  let release: Release
+  let way: PlatformOptions
+  let forwarders: PlatformOptions
 
-it('W1 W2 W3 W4 W5 Q1 Q2: hold while drains of both releases are killed', { timeout }, async () => {
-  const { violations } = await runOnPlatform(await newDatabase(), { seed, way, kills: extent(30, 500) })
-  expect(violations, `seed ${seed}`).toEqual([])
-})
+  beforeAll(async () => {
+    release = checkOut(format)
+    const { createEdge } = await import(`${release.folder}/src/runtime/edge/create-edge.ts`)
+    way = { ...withQueue, createEarlierEdge: createEdge }
+    forwarders = {
+      forwarders: 2,
+      earlierDelivery: await import(`${release.folder}/src/runtime/node/start-delivery.ts`),
+    }
+  }, timeout)
+  afterAll(() => release.remove())
 
-it('N6: drains of both releases leave nothing due in the silence', { timeout }, async () => {
-  const silences = await roundsOnPlatform(await newDatabase(), { seed, way, rounds: extent(4, 100) })
-  expect(silences.flatMap(checkSilence), `seed ${seed}`).toEqual([])
-})
-
-it('N6: forwarders of both releases leave nothing due in the silence', { timeout }, async () => {
-  const silences = await roundsOnPlatform(await newDatabase(), {
-    seed,
-    way: forwarders,
-    rounds: extent(12, 200),
+  it('W1 W2 W3 W4 W5 N6: hold with its processes beside new ones', { timeout }, async () => {
+    const history = await troubleProcesses({ seed, durationMs: 5_000, rounds: extent(3, 20) }, release.script)
+    expect(checkHistory(history), `seed ${seed}`).toEqual([])
+    expect(history.published.length).toBeGreaterThan(0)
   })
-  expect(silences.flatMap(checkSilence), `seed ${seed}`).toEqual([])
+
+  it('W1 W2 W3 W4 W5 Q1 Q2: hold while drains of both releases are killed', { timeout }, async () => {
+    const { violations } = await runOnPlatform(await newDatabase(), { seed, way, kills: extent(30, 500) })
+    expect(violations, `seed ${seed}`).toEqual([])
+  })
+
+  it('N6: drains of both releases leave nothing due in the silence', { timeout }, async () => {
+    const silences = await roundsOnPlatform(await newDatabase(), { seed, way, rounds: extent(4, 100) })
+    expect(silences.flatMap(checkSilence), `seed ${seed}`).toEqual([])
+  })
+
+  it('N6: forwarders of both releases leave nothing due in the silence', { timeout }, async () => {
+    const silences = await roundsOnPlatform(await newDatabase(), {
+      seed,
+      way: forwarders,
+      rounds: extent(12, 200),
+    })
+    expect(silences.flatMap(checkSilence), `seed ${seed}`).toEqual([])
+  })
 })

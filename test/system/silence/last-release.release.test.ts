@@ -1,30 +1,31 @@
 import { afterAll, beforeAll, describe } from 'vitest'
 import type { PlatformOptions } from '../../runtime/edge/support/driven-platform.ts'
-import { checkOut, formats, type Release } from '../../upgrade/old-databases/support/releases.ts'
+import { checkOut, runningFormats, type Release } from '../../upgrade/old-databases/support/releases.ts'
 import { extent } from '../../support/extent.ts'
 import { testPairs } from './support/pairs.ts'
 import { useStage } from './support/stage.ts'
 import { webhookScene, webhookStates } from './support/webhook-scenes.ts'
 
 const start = useStage()
-let release: Release
-let drains: PlatformOptions
-let forwarder: PlatformOptions
 
-beforeAll(async () => {
-  release = checkOut(formats.at(-1)!)
-  const { createEdge } = await import(`${release.folder}/src/runtime/edge/create-edge.ts`)
-  drains = { queue: {}, createEarlierEdge: createEdge }
-  forwarder = {
-    forwarders: 1,
-    earlierDelivery: await import(`${release.folder}/src/runtime/node/start-delivery.ts`),
-  }
-}, 900_000)
-afterAll(() => release.remove())
+describe.each(runningFormats)('beside the release of format %i', (format) => {
+  let release: Release
+  let drains: PlatformOptions
+  let forwarder: PlatformOptions
 
-const startBoth: typeof start = (way, jobs) => start(way, jobs, way === 'drains' ? drains : forwarder)
+  beforeAll(async () => {
+    release = checkOut(format)
+    const { createEdge } = await import(`${release.folder}/src/runtime/edge/create-edge.ts`)
+    drains = { queue: {}, createEarlierEdge: createEdge }
+    forwarder = {
+      forwarders: 1,
+      earlierDelivery: await import(`${release.folder}/src/runtime/node/start-delivery.ts`),
+    }
+  }, 900_000)
+  afterAll(() => release.remove())
 
-describe('beside the last release', () => {
+  const startBoth: typeof start = (way, jobs) => start(way, jobs, way === 'drains' ? drains : forwarder)
+
   for (const tenant of [undefined, 'acme'])
     testPairs(startBoth, webhookScene(tenant, webhookStates), extent(23, 3))
 })
