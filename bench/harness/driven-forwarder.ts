@@ -99,7 +99,8 @@ async function forward(
   const engine = new code.Engine({
     ...{ db, ports, settings, environment: null },
     delivery: code.createDelivery({ sender, createSigner: createNodeSigner, sealer, formats, ports }),
-    keyIds: [...sealer.keyIds, ...(hasFormat ? [`format ${stream} envelope`] : [])],
+    keyIds: sealer.keyIds,
+    formatKeys: hasFormat ? [`format ${stream} envelope`] : [],
   })
   const [row] = await db.drizzle.select().from(db.tables.streams).where(eq(db.tables.streams.name, stream))
   const { id } = row!

@@ -161,7 +161,7 @@ BEGIN
       -- drain waits for what is due in under one: see grant_grace.
       (SELECT min(CASE WHEN l.graced_ids IS NULL THEN l.ends_at WHEN l.graced_ids = '{}' THEN l.ends_at + interval '25 seconds'
           ELSE least(l.ends_at, v_now + interval '0.9 seconds') END)
-        FROM "millrace"."webhook_leases" l WHERE l.ends_at > now()),
+        FROM "millrace"."webhook_leases" l WHERE l.held > 0 AND l.ends_at > now()),
       -- if it is due, another call has it
       (SELECT greatest(a.at, v_now + interval '1 second') FROM "millrace"."next_alert_at"(false) AS a (at)
         WHERE a.at IS NOT NULL AND (SELECT f.at FROM "millrace"."unreported_failures" f ORDER BY f.queue_id, f.at LIMIT 1) IS NOT NULL),

@@ -86,11 +86,8 @@ BEGIN
         CASE WHEN w.tenant IS NULL THEN (
           SELECT e."offset" FROM "millrace"."events" e
             WHERE e.stream_id = w.stream_id AND e."offset" > w."offset" ORDER BY e."offset" DESC LIMIT 1) END AS head,
-        -- earlier releases don't list 'credentials', and would send requests without them
-        (w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY['credentials',
-          substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL))
-          -- nor do they list 'large filters', and would send every event
-          AND ('large filters' = ANY (p_key_ids) OR "millrace"."is_large_filter"(w.filter) IS NOT TRUE) AND (
+        (w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY[
+          substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL)) AND (
             -- not EXISTS, for which Postgres would read the secrets of all webhooks
             SELECT k.id FROM "millrace"."webhook_secrets" k
               WHERE k.webhook_id = w.id AND (k.expires_at IS NULL OR k.expires_at > now())

@@ -22,9 +22,8 @@ PLANNER (cached_plan, index_scans, index_order, nested_loops) AS $$
 DECLARE
   v_until timestamptz := clock_timestamp() + p_lease_ms * interval '1 millisecond';
   v_found record;
-  v_ended uuid[];
+  v_ended uuid[] := "millrace"."ended_leases"();
 BEGIN
-  SELECT array_agg(l.token) INTO v_ended FROM "millrace"."webhook_leases" l WHERE l.ends_at <= now();
   IF v_ended IS NOT NULL THEN
     PERFORM "millrace"."grant_grace"(v_ended);
   END IF;

@@ -1,4 +1,4 @@
--- Leases webhooks that have work and that nobody else holds, and returns everything needed to deliver to them.
+-- The full claim: leases webhooks that have work and that nobody else holds, and returns everything needed to deliver to them.
 -- docs/contributing/delivery.md follows one claim through the seven phases.
 --
 -- It looks at the webhooks of p_stream_ids (of all streams if p_all), at the changed webhooks in p_ids, and always at due
@@ -90,7 +90,6 @@ DECLARE
   -- an open transaction has kept waiting_webhooks from some work
   v_missed boolean;
   v_lease_until timestamptz;
-  v_last_head bigint;
   v_positions json[];
   v_trails boolean;
   v_is_check_due boolean;
@@ -98,10 +97,9 @@ DECLARE
 BEGIN
   -- 1. Prepare.
   SELECT i.id::text, i.environment, "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment),
-      nullif(ARRAY(SELECT l.token FROM "millrace"."webhook_leases" l WHERE l.ends_at <= now()), '{}'),
       (SELECT true FROM "millrace"."webhooks" d
         WHERE "millrace"."format_key"(d.stream_id, d.format) = ANY (v_formats) AND d.state = 'active' AND d.due_at <= now() LIMIT 1)
-    INTO o_installation_id, o_environment, o_ours, v_ended, v_has_retries FROM "millrace"."installation" i;
+    INTO o_installation_id, o_environment, o_ours, v_has_retries FROM "millrace"."installation" i;
   o_unreadable := '[]';
   o_busy := '[]';
   o_elsewhere := '[]';
@@ -110,6 +108,7 @@ BEGIN
     SELECT '[]', false, false INTO o_routed, o_more, o_held;
     RETURN;
   END IF;
+  v_ended := "millrace"."ended_leases"();
   IF v_ended IS NOT NULL THEN
     v_spared := "millrace"."grant_grace"(v_ended);
   END IF;
@@ -187,15 +186,12 @@ BEGIN
     v_lease_until := clock_timestamp() + p_lease_ms * interval '1 millisecond';
     SET LOCAL synchronous_commit = off;
     PERFORM "millrace"."lease_webhooks"(v_chosen.o_rows, p_token, v_lease_until);
-    -- No horizon above an event that exists: if somebody sets the sequence back, the offsets after the last one are taken again.
-    v_last_head := v_chosen.o_heads[cardinality(v_chosen.o_heads)];
     INSERT INTO "millrace"."webhook_leases" (token, webhook_ids, held, ends_at, stream_id, horizon, graced_ids)
       VALUES (p_token, v_chosen.o_ids, cardinality(v_chosen.o_ids), v_lease_until, v_survey.o_streams[1],
-        CASE WHEN v_last_head > 0 THEN least(v_survey.o_horizons[1], v_last_head) END,
+        least(v_survey.o_horizons[1], coalesce(v_chosen.o_heads[cardinality(v_chosen.o_heads)], 0)),
         CASE WHEN 'short lease' = ANY (p_key_ids) THEN '{}'::text[] END);
     o_webhooks := coalesce(
-      CASE WHEN cardinality(v_chosen.o_ids) <= 10 AND 'webhook rows' = ANY (p_key_ids)
-        THEN "millrace"."describe_few_webhooks"(v_chosen.o_ids, v_chosen.o_offsets, v_chosen.o_heads) END,
+      CASE WHEN cardinality(v_chosen.o_ids) <= 10 THEN "millrace"."describe_few_webhooks"(v_chosen.o_ids, v_chosen.o_offsets, v_chosen.o_heads) END,
       "millrace"."describe_webhooks"(v_chosen.o_ids, v_chosen.o_offsets, v_chosen.o_heads));
   END IF;
 
@@ -254,6 +250,6 @@ BEGIN
       CASE WHEN v_missed OR v_chosen.o_missed OR NOT v_reviewed THEN 1000 END)
     INTO o_next_due_in_ms FROM "millrace"."webhook_leases" l
     -- The caller claims again if it loses a lease. A look at the end of its own short one would cost most events a statement.
-    WHERE l.ends_at > now() AND (l.token <> p_token OR l.graced_ids IS NULL);
+    WHERE l.held > 0 AND l.ends_at > now() AND (l.token <> p_token OR l.graced_ids IS NULL);
 END
 $$;

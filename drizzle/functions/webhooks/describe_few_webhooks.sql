@@ -29,11 +29,13 @@ BEGIN
               FROM "millrace"."webhook_secrets" k WHERE k.webhook_id = w.id AND (k.expires_at IS NULL OR k.expires_at > now())
               ORDER BY k.expires_at DESC NULLS FIRST, k.created_at DESC) AS secrets
         FROM "millrace"."webhooks" w
-        WHERE w.id = p_ids[n] AND w.format <> 'mcp' AND NOT w.log_answers AND (greatest(w.slowed_until, w.failing_since) > now() - interval '2 minutes') IS NOT TRUE
+        WHERE w.id BETWEEN p_ids[n] AND p_ids[n] AND w.format <> 'mcp' AND NOT w.log_answers AND (greatest(w.slowed_until, w.failing_since) > now() - interval '2 minutes') IS NOT TRUE
           AND w.takeover_version IS DISTINCT FROM w.lease_version AND coalesce(
           (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" > w."offset" ORDER BY d."offset" LIMIT 1),
           (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)
-        ) IS NULL) t)
+        ) IS NULL
+        -- backwards, as in release_webhooks
+        ORDER BY w.id DESC LIMIT 1) t)
     FROM generate_subscripts(p_ids, 1) n) INTO v_rows;
   RETURN CASE WHEN array_position(v_rows, NULL) IS NULL THEN '[' || array_to_string(v_rows, ',') || ']' END;
 END

@@ -27,6 +27,10 @@ CREATE OR REPLACE FUNCTION "millrace"."flush_outcomes"(
 )
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+  v_released text[];
+  -- all other webhooks
+  v_ids text[] := p_ids;
+  v_tokens uuid[] := p_tokens;
   v_held record;
   v_dead record;
   v_now record;
@@ -40,7 +44,13 @@ DECLARE
   v_claims uuid[];
   v_counts integer[];
 BEGIN
-  v_held := "millrace"."hold_webhooks"(p_ids, p_tokens);
+  -- Usually all went well, and the webhooks are given back: flag 1, with or without 8.
+  IF p_flags <@ '{1,9}' AND coalesce(p_disable, p_settled, p_rows, p_promote, p_log) IS NULL THEN
+    v_released := "millrace"."release_webhooks"(p_ids, p_tokens, p_offsets, p_versions);
+    SELECT coalesce(array_agg(l.id), '{}'), array_agg(l.token) INTO v_ids, v_tokens
+      FROM unnest(p_ids, p_tokens) AS l (id, token) WHERE cardinality(v_released) < cardinality(p_ids) AND l.id <> ALL (v_released);
+  END IF;
+  v_held := "millrace"."hold_webhooks"(v_ids, v_tokens);
   -- The log says which events have used their last attempt, whichever release the worker has. A dead letter that isn't in the log
   -- has lost its event, so its previous attempt was its last. That only counts if it was late enough: while no worker ran, the
   -- endpoint may have recovered.

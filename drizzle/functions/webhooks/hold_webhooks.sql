@@ -16,6 +16,9 @@ CREATE OR REPLACE FUNCTION "millrace"."hold_webhooks"(
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, hash_joins) AS $$
 BEGIN
+  IF p_ids = '{}' THEN
+    RETURN;
+  END IF;
   SELECT coalesce(array_agg(h.id), '{}'), array_agg(h.id) FILTER (WHERE h.not_healthy),
       array_agg(h.state) FILTER (WHERE h.not_healthy), array_agg(h.failing_since) FILTER (WHERE h.not_healthy),
       array_agg(h.disable_after) FILTER (WHERE h.not_healthy)

@@ -43,14 +43,10 @@ BEGIN
   FOREACH v_stream IN ARRAY p_asked LOOP
     -- not EXISTS, because Postgres would then read all of them
     SELECT (SELECT w.id FROM "millrace"."webhooks" w WHERE w.stream_id = v_stream AND w.tenant IS NOT NULL
-          ORDER BY w.tenant LIMIT 1) IS NOT NULL AS has_tenants,
+          ORDER BY w.tenant DESC LIMIT 1) IS NOT NULL AS has_tenants,
         (SELECT true FROM "millrace"."webhooks" w WHERE w.stream_id = v_stream AND w.tenant IS NULL
-          ORDER BY "millrace"."format_key"(w.stream_id, w.format) LIMIT 1) AS has_shared,
-        l.horizon, ARRAY(SELECT e."offset" FROM "millrace"."events" e
-          WHERE e.stream_id = v_stream AND e."offset" > l.horizon ORDER BY e."offset" LIMIT 64) AS since
-      INTO v_found FROM (
-        -- only for the first stream, because it reads all leases
-        SELECT max(l.horizon) AS horizon FROM "millrace"."webhook_leases" l WHERE l.stream_id = v_stream AND v_stream = p_asked[1]) l;
+          ORDER BY "millrace"."format_key"(w.stream_id, w.format) LIMIT 1) AS has_shared
+      INTO v_found;
     IF v_found.has_shared THEN
       SELECT count(*), coalesce(array_agg(w.id) FILTER (WHERE w."offset" < (
           SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = v_stream ORDER BY e."offset" DESC LIMIT 1)
@@ -84,13 +80,12 @@ BEGIN
     END IF;
     o_streams := o_streams || v_stream;
     o_from := o_from || v_position;
-    -- If the events since an earlier claim's horizon leave no offset out, no publish is open below the last of them. That
-    -- saves reading all locks of the server. p_routed would not do instead, because it is only the caller's word.
-    IF v_found.since[cardinality(v_found.since)] = v_found.horizon + cardinality(v_found.since) AND cardinality(v_found.since) < 64 THEN
-      o_horizons := o_horizons || v_found.since[cardinality(v_found.since)];
-      CONTINUE;
+    -- claims only store the horizon of their first stream
+    IF v_stream = p_asked[1] THEN
+      v_horizon := "millrace"."claim_horizon"(v_stream);
+    ELSE
+      v_horizon := "millrace"."horizon"(v_stream);
     END IF;
-    v_horizon := "millrace"."horizon"(v_stream);
     o_horizons := o_horizons || v_horizon.o_horizon;
     IF v_horizon.o_horizon < v_horizon.o_last THEN
       o_held := o_held OR EXISTS (SELECT FROM "millrace"."events" e WHERE e.stream_id = v_stream AND e."offset" > v_horizon.o_horizon);

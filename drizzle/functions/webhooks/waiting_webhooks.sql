@@ -111,11 +111,8 @@ BEGIN
         (w.due_at <= v_now) IS TRUE AS due, w.due_at, w.seen_through,
         -- it takes no new events before it is due: see keep_pause
         (w.saturated AND w.due_at IS NOT NULL) OR (w.due_at = w.slowed_until) IS TRUE AS is_full,
-        -- earlier releases don't list 'credentials', and would send requests without them
-        (w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY['credentials',
-          substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL))
-          -- nor do they list 'large filters', and would send every event
-          AND ('large filters' = ANY (p_key_ids) OR "millrace"."is_large_filter"(w.filter) IS NOT TRUE) AS opens,
+        (w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY[
+          substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL)) AS opens,
         (SELECT f.o_first FROM "millrace"."first_event"(w.stream_id, w.tenant, w."offset") f WHERE (w.lease_until > v_now) IS NOT TRUE) AS first
       INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = v_id;
     -- A row that waits for its webhook's retry ends the line, and that retry has a timer. Any other row in the future has none, so

@@ -55,27 +55,12 @@ DECLARE
   -- the last failure was part of an outage
   v_in_outage CONSTANT integer := 512;
   v_lease CONSTANT interval := p_lease_ms * interval '1 millisecond';
-  v_released text[];
-  v_now timestamptz;
+  v_now CONSTANT timestamptz := clock_timestamp();
 BEGIN
-  -- Usually all went well, and the webhooks are given back. Setting up the statement below would cost more than that work.
-  IF p_flags <@ ARRAY[v_release, v_release | v_succeeded] AND p_not_healthy IS NULL AND p_disable IS NULL AND p_settled IS NULL THEN
-    WITH released AS (
-      UPDATE "millrace"."webhooks" w
-        SET "offset" = greatest(w."offset", l."offset"), saturated = false, lease_token = NULL, lease_until = NULL
-        FROM unnest(p_ids, p_offsets, p_versions) AS l (id, "offset", version)
-        WHERE w.id = ANY (p_held_ids) AND w.id = l.id AND w.lease_version = l.version
-          AND NOT w.suspended AND w.due_at IS NULL AND w.settled IS NULL
-        RETURNING w.id
-    )
-    SELECT ARRAY(SELECT r.id FROM released r) INTO v_released;
-    IF cardinality(v_released) = cardinality(p_held_ids) THEN
-      o_news := '[]';
-      RETURN;
-    END IF;
-    p_held_ids := ARRAY(SELECT unnest(p_held_ids) EXCEPT SELECT unnest(v_released));
+  IF p_held_ids IS NULL THEN
+    o_news := '[]';
+    RETURN;
   END IF;
-  v_now := clock_timestamp();
   WITH lane AS MATERIALIZED (
     SELECT l.id, l."offset", l.version, l.flags & v_release <> 0 AS release, l.flags & v_renew <> 0 AS renew,
         l.flags & v_saturated <> 0 AS saturated, l.flags & v_succeeded <> 0 AS succeeded, l.flags & v_failed <> 0 AS failed,

@@ -186,22 +186,33 @@ export function webhookTables(schema: PgSchema) {
    * The webhooks that a claim leased, until all of them are given back: how claims find what a worker that died has left.
    * An index on the leases themselves would make each lease cost as much as five.
    */
-  const webhookLeases = schema.table('webhook_leases', {
-    token: uuid('token').primaryKey(),
-    webhookIds: text('webhook_ids').array().notNull(),
-    /**
-     * How many of them weren't given back yet. It is too high if a lease ended in another way; claims count again after
-     * `ends_at`.
-     */
-    held: integer('held').notNull(),
-    /** The first of the leases ends then, or later if it was renewed. */
-    endsAt: timestamptz('ends_at').notNull(),
-    /** A stream that the claim looked at, and at most its horizon then. Later claims go on from there. */
-    streamId: integer('stream_id'),
-    horizon: bigint('horizon', { mode: 'number' }),
-    /** The webhooks that have had their grace period since the last renewal; null: these leases have none. */
-    gracedIds: text('graced_ids').array(),
-  })
+  const webhookLeases = schema.table(
+    'webhook_leases',
+    {
+      token: uuid('token').primaryKey(),
+      webhookIds: text('webhook_ids').array().notNull(),
+      /**
+       * How many of them weren't given back yet. It is too high if a lease ended in another way; claims count again after
+       * `ends_at`. 0: this row is the front (see ended_leases.sql).
+       */
+      held: integer('held').notNull(),
+      /** The first of the leases ends then, or later if it was renewed. */
+      endsAt: timestamptz('ends_at').notNull(),
+      /** A stream that the claim looked at, and at most its horizon then. Later claims go on from there. */
+      streamId: integer('stream_id'),
+      horizon: bigint('horizon', { mode: 'number' }),
+      /** The webhooks that have had their grace period since the last renewal; null: these leases have none. */
+      gracedIds: text('graced_ids').array(),
+    },
+    (t) => [
+      index('webhook_leases_end')
+        .on(t.endsAt)
+        .where(sql`${t.held} > 0`),
+      index('webhook_leases_front')
+        .on(t.endsAt)
+        .where(sql`${t.held} = 0`),
+    ],
+  )
 
   const webhookSecrets = schema.table(
     'webhook_secrets',

@@ -60,6 +60,9 @@ export async function claimInLoop(options: LoopOptions): Promise<void> {
   const backoff = createBackoff(errorPauses)
   let told = false
   for (;;) {
+    // with one wake after another, the waker never says that something is due
+    const knownAt = Math.min(dueAt, wanted.retryAt)
+    if (knownAt <= ports.clock.now()) wanted.due()
     const scope = wanted.take()
     if (scope !== null) {
       gathering.beforeClaim()
@@ -79,6 +82,7 @@ export async function claimInLoop(options: LoopOptions): Promise<void> {
         }
         noteSkipped(scope, report, wanted)
         dueAt = report.nextDueInMs === null ? Infinity : now + Math.max(report.nextDueInMs, 0)
+        if (report.isSmall === true) dueAt = Math.min(dueAt, knownAt)
         // a worker that polls has to be near if the one that does the work is lost
         if (report.started > 0 || report.elsewhere.length > 0) waker.active()
         told = tellForeign(report, told, ports)
@@ -173,7 +177,7 @@ function createWanted(clock: Clock, leaseMs: number) {
   function scope(): Required<ClaimScope> | null {
     if (!all && !due && streams.size + webhooks.size === 0) return null
     // otherwise, the streams with new wakes would get all the room that becomes free
-    return { streams: all || allOnceFree ? 'all' : [...streams], webhooks: [...webhooks] }
+    return { streams: all || allOnceFree ? 'all' : [...streams], webhooks: [...webhooks], isDue: due }
   }
 
   return {
@@ -205,6 +209,9 @@ function createWanted(clock: Clock, leaseMs: number) {
       const isNext = again.retryAt < retryAt
       if (isNext) retryAt = again.retryAt
       return takesMore || isNext
+    },
+    get retryAt() {
+      return retryAt
     },
     /** When to claim what is delayed, and retries; Infinity: there are none. */
     get laterAt() {

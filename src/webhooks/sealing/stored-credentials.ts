@@ -4,12 +4,6 @@ import { openSecret, sealSecret } from './stored-secret.ts'
 /** Each kind is encrypted by itself, so that one can change without the other. */
 export type CredentialKind = 'auth' | 'headers'
 
-/**
- * Workers list this among the ids of their keys. Earlier releases don't, so claims never give them a webhook that they
- * would call without its credentials.
- */
-export const knowsCredentials = 'credentials'
-
 /** The encryption context of credentials. @param owner that of the signing secret */
 export function credentialsContext(owner: string, kind: CredentialKind): string {
   return `${owner} ${kind}`

@@ -5,7 +5,7 @@ import type { App } from '../../../src/app/entries/node-app.ts'
 import { maxPageBytes } from '../../../src/postgres/db/page-of.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import type { StoredEvent } from '../../../src/events/streams/event.ts'
-import { createLargeFilters, knowsLargeFilters } from '../../../src/webhooks/engine/claim/large-filters.ts'
+import { createLargeFilters } from '../../../src/webhooks/engine/claim/large-filters.ts'
 import { call, useApps } from '../../app/support/apps.ts'
 import { clicked, idOf, idsFrom, linksFilter } from './support/ids.ts'
 
@@ -103,22 +103,3 @@ it('remembers 1 MiB of earlier filters, and still knows that the events of added
   const { deliveries } = await app.store.webhooks.deliveries(id, { state: 'delivered', limit: 100 })
   expect(deliveries).toHaveLength(20)
 })
-
-it.each([
-  (known: SQL) =>
-    sql`o_webhooks is not null as given
-      from millrace.claim_webhooks_and_events(true, '{}', '{}', '{}', gen_random_uuid(), 1000, 5, 5, null, ${known}, 0, 0, '{}')`,
-  (known: SQL) =>
-    sql`o_ids <> '{}' as given from millrace.claim_backlog_2(gen_random_uuid(), 1000, 5, 30000, ${known}, '{}')`,
-])(
-  'gives an earlier release no webhook with a large filter, even one that compresses well (%#)',
-  async (claim) => {
-    await app.store.webhooks.create({ ...endpoint, filter: linksFilter(['x'.repeat(5_000)]) })
-    await query(sql`update millrace.webhooks set due_at = now() - interval '1 hour'`)
-    await query(sql`delete from millrace.webhook_secrets`)
-    for (const known of ['credentials', knowsLargeFilters])
-      expect(await query(sql`select ${claim(sql`array[${known}::text]`)}`)).toEqual([
-        { given: known === knowsLargeFilters },
-      ])
-  },
-)

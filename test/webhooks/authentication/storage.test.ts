@@ -131,12 +131,12 @@ it.each([
     `o_webhooks is not null as given from millrace.claim_webhooks_and_events(true, '{}', '{}', '{}', gen_random_uuid(), 1000, 5, 5, null, $1, 0, 0, '{}')`,
   ],
   [`o_ids <> '{}' as given from millrace.claim_backlog_2(gen_random_uuid(), 1000, 5, 30000, $1, '{}')`],
-])('gives a webhook only to workers that know credentials and have their key (%#)', async (claim) => {
+])('gives a webhook only to workers that have the key of its credentials (%#)', async (claim) => {
   const { id } = await storeWith().webhooks.create({ stream: 'orders', url: guarded.url })
   await store.webhooks.update(id, { auth: oauth })
   await world.sql(`update millrace.webhooks set due_at = now() - interval '1 hour'`)
   const { keyIds } = await createSealer({ current: key })
   expect(await countUnreadable(world.db, [])).toBe(1)
-  for (const known of [keyIds, ['credentials'], [...keyIds, 'credentials']])
-    expect(await world.sql(`select ${claim}`, [known])).toEqual([{ given: known.length === 2 }])
+  for (const known of [[], keyIds])
+    expect(await world.sql(`select ${claim}`, [known])).toEqual([{ given: known === keyIds }])
 })

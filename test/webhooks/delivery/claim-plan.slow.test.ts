@@ -37,7 +37,7 @@ describe('a claim', () => {
       ['webhooks', 'webhook_secrets', 'events', 'deliveries'],
       async () => {
         const { rows } = await client.query<{ o_webhooks: string }>(claim, [streams[0]!.id, 0])
-        ids = (JSON.parse(rows[0]!.o_webhooks) as { id: string[] }).id
+        ids = (JSON.parse(rows[0]!.o_webhooks) as { id: string }[]).map(({ id }) => id)
       },
     )
     return { ids, touched }

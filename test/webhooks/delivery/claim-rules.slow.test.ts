@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { claimFrom } from './support/claim-from.ts'
 import { addEvents, addWebhooks, claimAsDrain, streamIdOf } from './support/customers.ts'
 import { createWorld, type World } from './support/world.ts'
 
@@ -12,7 +13,7 @@ const set = (columns: string) => `update millrace.webhooks set ${columns} where 
 const secret = (expiresAt: string, sealed = 'v1.other.x') =>
   `insert into millrace.webhook_secrets (id, webhook_id, sealed, expires_at) values ('s', 'w1', '${sealed}', ${expiresAt})`
 const withCredentials = (columns: string) => set(`credentials_origin = url, ${columns}`)
-const everything = ['mine', 'other', 'credentials', 'large filters', 'format orders legacy']
+const everything = ['mine', 'other', 'format orders legacy']
 
 interface Reason {
   /** SQL that gives the webhook this reason. */
@@ -58,14 +59,6 @@ const reasons: Record<string, Reason> = {
     by: withCredentials(`sealed_headers = 'v1.other.x'`),
     lacks: 'other',
   },
-  'has credentials that an old release would leave out': {
-    by: withCredentials(`sealed_headers = 'v1.mine.x'`),
-    lacks: 'credentials',
-  },
-  'has a filter that an old release would ignore': {
-    by: set(`filter = json_build_object('data', repeat('x', 5000))`),
-    lacks: 'large filters',
-  },
 }
 
 /** These look like a reason, and are none. */
@@ -78,18 +71,21 @@ const noReasons = {
   'whose unreadable secret has expired': secret(`now() - interval '1 second'`),
 }
 
-/** In SQL, because `claimWebhooks` can't lack what old releases lack. */
 async function claimAsForwarder(
-  scope: 'all' | 'stream' | 'ids' | 'none',
+  scope: 'all' | 'small' | 'stream' | 'ids' | 'none',
   keyIds: string[],
   room: number,
 ): Promise<string[]> {
-  const streams = scope === 'stream' ? [await streamIdOf(world)] : []
-  const [row] = await world.sql<{ ids: string[] | null }>(
-    `select o_webhooks::json -> 'id' as ids from millrace.claim_webhooks_and_events($1, $2, '{0}', $3, gen_random_uuid(), 600000, $5, 3 * $5, null, $4, 0, 0, '{}')`,
-    [scope === 'all', streams, scope === 'ids' ? ['w1', 'w2'] : [], keyIds, room],
-  )
-  return row!.ids ?? []
+  const id = await streamIdOf(world)
+  const streams = { all: 'all', small: [id], stream: [id] }[scope] ?? []
+  const { webhooks } = await claimFrom(world, 0, {
+    scope: { streams, webhooks: scope === 'ids' ? ['w1', 'w2'] : [], isDue: scope !== 'small' },
+    keyIds,
+    formatKeys: keyIds.filter((key) => key.startsWith('format ')),
+    limit: room,
+    tenantLimit: 3 * room,
+  })
+  return webhooks.map((webhook) => webhook.id)
 }
 
 const listed = `select millrace.fill_backlog(null, '36 hours')`
@@ -97,6 +93,7 @@ const due = `${listed}; delete from millrace.backlog; update millrace.webhooks s
 /** Every way on which a claim comes to a webhook. */
 const ways = [
   { way: 'a forwarder, for a new event', before: '', scope: 'stream' },
+  { way: 'a small claim', before: '', scope: 'small' },
   { way: 'a forwarder, after a change', before: '', scope: 'ids' },
   { way: 'a forwarder, from the backlog', before: listed, scope: 'all' },
   { way: 'a forwarder, for a retry', before: due, scope: 'none' },

@@ -77,8 +77,7 @@ describe('a forwarder of 0.6.0', () => {
       await publish(1)
       await platform.advance(minute)
       expect([endpoints.arrivals.length, await head()]).toEqual([3, before])
-      const claims = () =>
-        platform.statements.filter((text) => text.includes('claim_webhooks_and_events')).length
+      const claims = () => platform.statements.filter((text) => text.includes('claim_webhooks')).length
       const claimsBefore = claims()
       await platform.advance(minute)
       expect(claims()).toBe(claimsBefore)

@@ -290,12 +290,9 @@ describe('races at the database', () => {
     expect(await world.sql(left)).not.toContainEqual({ token })
   })
 
-  it('both descriptions of webhooks say the same, and an earlier release gets the one that it reads', async () => {
+  it('both descriptions of webhooks say the same', async () => {
     const ids = [(await world.webhook()).id, (await world.webhook()).id]
     await world.publish(['k'])
-    const [earlier] = await world.sql<{ lists: { id: string[] } }>(`select o_webhooks::json as lists
-      from millrace.claim_webhooks_and_events(true, '{}', '{}', '{}', gen_random_uuid(), 1000, 5, 5, null, '{}', 0, 0, '{}')`)
-    expect(earlier!.lists.id.toSorted()).toEqual(ids.toSorted())
     await world.sql(
       `with rare as (
         update millrace.webhooks set format = 'own', description = 'd', credentials_origin = '', sealed_headers = 'h',

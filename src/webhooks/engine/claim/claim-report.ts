@@ -22,6 +22,8 @@ export interface ClaimReport {
   elsewhere: string[]
   /** Milliseconds until there may be something to claim again, as far as the database knows now. */
   nextDueInMs: number | null
+  /** @internal `nextDueInMs` only adds to what earlier claims have said. Default: false. */
+  isSmall?: boolean
   /** The environment the database belongs to, if it isn't this process's. Nothing is claimed then. */
   foreignEnvironment: { environment: string | null } | null
 }

@@ -16,12 +16,14 @@ import { keyIdsOf, type WorkerKeys } from './key-ids.ts'
 import type { Settled } from '../read/progress.ts'
 import { toTenantPages, type PagesById } from './tenant-pages.ts'
 
-/** Which webhooks a claim looks at, in addition to those with a due retry and those of dead workers. */
+/** Which webhooks a claim looks at. A full claim adds those with a due retry and those of dead workers. */
 export interface ClaimScope {
   /** Webhooks with new events in these streams. */
   streams: 'all' | readonly number[]
   /** Webhooks that were changed. */
   webhooks?: readonly string[]
+  /** A retry or the end of a lease may be due, so only a full claim will do. Default: false. */
+  isDue?: boolean
 }
 
 /** Instead of an offset in `routed`: the claim goes on from the position in the database. */
@@ -150,6 +152,8 @@ export interface ClaimedWebhook {
 
 /** The result of {@link claimWebhooks}. */
 export interface Claim {
+  /** It has only looked at new events, so `nextDueInMs` adds to what earlier claims have said. */
+  isSmall: boolean
   webhooks: ClaimedWebhook[]
   /** The next events of tenants' webhooks, including `busy` ones. Some may be missing. */
   pages: PagesById
@@ -238,7 +242,12 @@ export async function claimWebhooks(db: Db, request: ClaimRequest): Promise<Clai
     ]),
   )
   if (row === undefined) throw new Error('the claim returned no row')
+  return readClaim(row)
+}
+
+export function readClaim(row: ClaimRow): Claim {
   return {
+    isSmall: false,
     webhooks: row.o_webhooks === null ? [] : readWebhooks(row.o_webhooks),
     pages: row.o_pages === null ? new Map() : toTenantPages(row.o_pages),
     unreadable: JSON.parse(row.o_unreadable) as string[],
@@ -406,7 +415,7 @@ export function readWebhooks(json: string): ClaimedWebhook[] {
   return webhooks
 }
 
-interface ClaimRow {
+export interface ClaimRow {
   /** Null: none. */
   o_webhooks: string | null
   o_pages: string | null
@@ -417,7 +426,7 @@ interface ClaimRow {
   o_more: boolean
   o_held: boolean
   o_active: string
-  o_next_due_in_ms: string | null
+  o_next_due_in_ms: string | number | null
   o_installation_id: string
   o_environment: string | null
   o_ours: boolean

@@ -1,6 +1,3 @@
-import { knowsCredentials } from '../../sealing/stored-credentials.ts'
-import { knowsLargeFilters } from './large-filters.ts'
-
 /** What a worker has beside Millrace's own code. Webhooks that need more are left to other workers. */
 export interface WorkerKeys {
   /** The ids of its master keys, which decrypt secrets. Default: none. */
@@ -9,10 +6,7 @@ export interface WorkerKeys {
   formatKeys?: readonly string[] | undefined
 }
 
-/** The worker can read what `describe_few_webhooks` returns. */
-const knowsRows = 'webhook rows'
-
-/** The list that both claims take as their key ids. It also says what this release can do that earlier ones can't. */
+/** The list that full claims and drains take as their key ids. */
 export function keyIdsOf({ keyIds = [], formatKeys = [] }: WorkerKeys): string[] {
-  return [...keyIds, ...formatKeys, knowsCredentials, knowsLargeFilters, knowsRows]
+  return [...keyIds, ...formatKeys]
 }

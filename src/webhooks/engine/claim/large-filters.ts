@@ -12,9 +12,6 @@ import { filterMatcher } from '../../../events/streams/event-filter.ts'
 import type { ClaimedWebhook } from './claim.ts'
 import { gatherReads } from './gather-reads.ts'
 
-/** Workers list this among the ids of their keys. Earlier releases don't, so claims give them no such webhook. */
-export const knowsLargeFilters = 'large filters'
-
 /** Returns the events that match a webhook's large filter: at once if it is in memory. */
 export type SelectEvents = (webhook: Stamped, events: StoredEvent[]) => StoredEvent[] | Promise<StoredEvent[]>
 

@@ -6,6 +6,8 @@ import type { DirectConnection } from '../../../../src/postgres/db/port.ts'
 const smallTables = new Set([
   ...['installation', 'migrations', 'deployments', 'timers', 'deployment_timers', 'drain_slots', 'backfills'],
   'scans',
+  // a row for each claim that is at work
+  'webhook_leases',
   ...['streams', 'routed_streams', 'event_types', 'webhook_formats'],
   ...['queues', 'topic_bindings', 'jobs', 'job_triggers', 'job_alerts', 'run_totals'],
 ])
