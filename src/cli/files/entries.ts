@@ -1,4 +1,5 @@
 // Cuts a file into JSON values while it is read: one value, several in a row (NDJSON), or the elements of arrays.
+import { isSpace } from '../../base/json/scan.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { decodeUtf8, maxValueBytes, type Source } from './source.ts'
 
@@ -40,10 +41,6 @@ const [newline, quote, backslash, comma, colon] = Buffer.from('\n"\\,:')
 const [openBrace, closeBrace, openBracket, closeBracket] = Buffer.from('{}[]')
 /** Files that were joined with `cat` also have one in the middle. */
 const byteOrderMark = Buffer.from('\ufeff')
-
-function isSpace(byte: number): boolean {
-  return byte === 0x20 || byte === 0x0a || byte === 0x0d || byte === 0x09
-}
 
 /** An entry whose end hasn't been read yet. */
 interface OpenEntry extends Place {

@@ -1,3 +1,4 @@
+import { isObject } from '../../base/json/is-object.ts'
 import type {
   EventFilter,
   FilterAlternative,
@@ -189,10 +190,6 @@ const comparisons: Record<FilterComparison, (a: number, b: number) => boolean> =
 
 function fieldOf(value: unknown, name: string): unknown {
   return isObject(value) && Object.hasOwn(value, name) ? value[name] : undefined
-}
-
-function isObject(value: unknown): value is Record<string, unknown> {
-  return typeof value === 'object' && value !== null && !Array.isArray(value)
 }
 
 /** Webhooks at about the same position share their events. */

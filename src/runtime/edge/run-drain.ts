@@ -1,3 +1,4 @@
+import { earlier } from '../../base/ports/earlier.ts'
 import { createDatabaseClock } from '../../postgres/db/database-clock.ts'
 import { currentScope } from '../../postgres/db/drivers/invocation-scope.ts'
 import { foreignDatabaseNamed } from '../../postgres/db/translate-error.ts'
@@ -86,16 +87,12 @@ export async function runDrain(setup: DrainSetup, run: Run): Promise<CronReport>
     if (drained.cutShort > 0)
       advise(ports, 'warn', { attempts: drained.cutShort, budgetMs: run.budgetMs }, cutShortAdvice(run))
     const bounds = { ms: Math.max(0, endAt - clock.now()), what: 'starting the next drain' }
-    const nextDueInMs = earliest(drained.nextDueInMs, deployment?.contestInMs?.() ?? null)
+    const nextDueInMs = earlier(drained.nextDueInMs, deployment?.contestInMs?.() ?? null)
     await within(clock, bounds, handOn(setup, run, { ...drained, nextDueInMs }))
     return reportOf(drained)
   } finally {
     await endsWithin(clock, Math.max(0, endAt - clock.now()), Promise.all([sender.close(), ...calls]))
   }
-}
-
-function earliest(oneMs: number | null, otherMs: number | null): number | null {
-  return oneMs === null || otherMs === null ? (oneMs ?? otherMs) : Math.min(oneMs, otherMs)
 }
 
 function cutShortAdvice({ cause }: Run): string {

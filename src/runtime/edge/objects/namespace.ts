@@ -1,4 +1,5 @@
 // Durable Objects as a queue of wakes: one object is the scheduler, and each of the others runs one drain at a time.
+import { refuseSetting } from '../../../postgres/db/address/read-address.ts'
 import { parseUrl } from '../../../base/errors/parse-url.ts'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
 import type { Environment } from '../../../admin/settings/settings.ts'
@@ -84,7 +85,8 @@ export function hasObjects(env: Environment): boolean {
 
 /** @throws INVALID_SETTING */
 export function objectsOf(env: Environment): Objects {
-  if (!hasObjects(env)) refuse('MILLRACE_OBJECTS', "must be the binding of Millrace's Durable Object class")
+  if (!hasObjects(env))
+    refuseSetting('MILLRACE_OBJECTS', "must be the binding of Millrace's Durable Object class")
   const namespace = env.MILLRACE_OBJECTS as ObjectNamespace
   const locationHint = locationOf(env)
   // an object never moves, so another location needs other objects
@@ -127,12 +129,8 @@ function locationOf({
   if (given !== '')
     return (
       names.find((name) => name === given) ??
-      refuse('MILLRACE_OBJECTS_LOCATION', `must be one of ${names.join(', ')}`)
+      refuseSetting('MILLRACE_OBJECTS_LOCATION', `must be one of ${names.join(', ')}`)
     )
   const host = (typeof url === 'string' && parseUrl(url)?.hostname) || ''
   return names.find((name) => locations[name]?.test(host))
-}
-
-function refuse(setting: string, why: string): never {
-  throw new MillraceError('INVALID_SETTING', `${setting} ${why}`, { details: { setting } })
 }

@@ -1,6 +1,7 @@
 import type { EventFilter } from '../../../base/api/event-filter.ts'
 import { webhookSettings } from '../../../base/api/webhook.ts'
 import type { FormatName } from '../../../base/api/webhook-format.ts'
+import { earlier } from '../../../base/ports/earlier.ts'
 import { arrayLiteral, numbersLiteral } from '../../../postgres/db/array-literal.ts'
 import { databaseMsText } from '../../../postgres/db/database-clock.ts'
 import { toNumber, toNumberOrNull } from '../../../postgres/db/decode.ts'
@@ -265,154 +266,95 @@ export function readClaim(row: ClaimRow): Claim {
   }
 }
 
-/** The columns that `describe_webhooks` returns: a list for each field, and the secrets beside them. */
-type DescribedColumns = {
-  [Field in keyof DescribedWebhook]: DescribedWebhook[Field][]
-} & {
-  /** The same for all of them. */
-  format1Through: number
-  /** By id, because few webhooks have any. */
-  credentials: Record<string, ClaimedWebhook['credentials']> | null
-  notes: Record<string, ClaimedWebhook['notes']> | null
-  giveUpOn: Record<string, ClaimedWebhook['giveUpOn']> | null
-  disableAfterMs: Record<string, number | null> | null
-  logAnswers?: Record<string, true>
-  filterStamps: Record<string, string> | null
-  /** Parallel lists; `of` has the position of the webhook. Null: none of them has a secret. */
-  secrets: { [Field in 'id' | 'sealed']: string[] | null } & {
-    of: number[] | null
-    expiresInMs: (number | null)[] | null
-  }
-}
-
-interface DescribedWebhook extends Omit<
-  ClaimedWebhook,
-  | 'filterStamp'
-  | 'giveUpOn'
-  | 'logAnswers'
-  | 'disableAfterMs'
-  | 'headers'
-  | 'credentials'
-  | 'notes'
-  | 'opened'
-  | 'hide'
-  | 'secrets'
-  | 'signer'
-  | 'secretsForMs'
-  | 'recorded'
-  | 'units'
-  | 'unorderedRetries'
-  | 'failures'
-  | 'slowed'
-  | 'isTakeover'
-  | 'format1Through'
-> {
-  headers: Record<string, string> | null
-  expiresInMs: number | null
-  /** Null: it has no delivery in trouble, isn't slowed down, and wasn't taken over. */
-  trouble: {
-    recorded: number[] | null
-    units: string[] | null
-    unorderedRetries: number
-    failures: number
-    slowed: Slowed | null
-    isTakeover: boolean | null
-  } | null
-}
-
-/** What `describe_few_webhooks` returns for each. It has null for undefined. */
-interface DescribedRow extends Omit<
-  ClaimedWebhook,
-  'secrets' | 'secretsForMs' | 'signer' | 'agent' | 'recorded' | 'units' | 'unorderedRetries'
-> {
+/** What the database says of a webhook. A field without a value is null, or missing. */
+interface Described extends Omit<ClaimedWebhook, 'secrets'> {
   expiresInMs: number | null
   secrets: { id: string; sealed: string; expiresInMs: number | null }[]
+  /** Null: it has no delivery in trouble, isn't slowed down, and wasn't taken over. */
+  trouble: Pick<
+    ClaimedWebhook,
+    'recorded' | 'units' | 'unorderedRetries' | 'failures' | 'slowed' | 'isTakeover'
+  > | null
 }
 
-function readRow({ expiresInMs, secrets, ...row }: DescribedRow): ClaimedWebhook {
-  const expiries = [expiresInMs, ...secrets.map((secret) => secret.expiresInMs)].filter((ms) => ms !== null)
-  return {
-    signer: undefined,
-    agent: null,
-    logAnswers: undefined,
-    recorded: [],
-    units: [],
-    unorderedRetries: 0,
-    failures: undefined,
-    slowed: undefined,
-    isTakeover: undefined,
-    // with the spread first, Node 20 would give each object a shape of its own, which slows down every read of a field
-    ...row,
-    filterStamp: row.filterStamp ?? undefined,
-    giveUpOn: row.giveUpOn ?? undefined,
-    disableAfterMs:
-      row.disableAfterMs === webhookSettings.disableAfterMs.default ? undefined : row.disableAfterMs,
-    headers: row.headers ?? {},
-    credentials: row.credentials ?? undefined,
-    notes: row.notes ?? undefined,
-    secrets: secrets.map(({ id, sealed }) => ({ id, sealed })),
-    secretsForMs: expiries.length === 0 ? null : Math.min(...expiries),
-  }
+/** What `describe_webhooks` returns: a list for each field, or an object by id if few webhooks have that field. */
+type DescribedColumns = Record<string, unknown[] | Record<string, unknown> | null> & {
+  id: string[]
+  format1Through: number
+  /** Parallel lists; `of` has the position of the webhook. Null: none of them has a secret. */
+  secrets: { of: number[] | null; id: string[]; sealed: string[]; expiresInMs: (number | null)[] }
 }
+
+type GetField = <Field extends keyof Described>(field: Field) => Described[Field]
 
 /** Reads what `describe_webhooks` or `describe_few_webhooks` returns. */
 export function readWebhooks(json: string): ClaimedWebhook[] {
-  if (json.startsWith('[')) return (JSON.parse(json) as DescribedRow[]).map(readRow)
-  const { secrets, ...lists } = JSON.parse(json) as DescribedColumns
-  const webhooks = lists.id.map((id, n): ClaimedWebhook => {
-    const trouble = lists.trouble[n]
-    return {
-      id,
-      streamId: lists.streamId[n]!,
-      stream: lists.stream[n]!,
-      tenant: lists.tenant[n]!,
-      url: lists.url[n]!,
-      types: lists.types[n]!,
-      filter: lists.filter[n]!,
-      filterStamp: lists.filterStamps?.[id],
-      ordering: lists.ordering[n]!,
-      format: lists.format[n]!,
-      agent: lists.agent[n]!,
-      maxAttempts: lists.maxAttempts[n]!,
-      scheduleMs: lists.scheduleMs[n]!,
-      jitterPercent: lists.jitterPercent[n]!,
-      giveUpOn: lists.giveUpOn?.[id],
-      disableAfterMs: lists.disableAfterMs?.[id],
-      timeoutMs: lists.timeoutMs[n]!,
-      rateLimit: lists.rateLimit[n]!,
-      headers: lists.headers[n] ?? {},
-      credentials: lists.credentials?.[id],
-      notes: lists.notes?.[id],
-      eventHeaders: lists.eventHeaders[n]!,
-      headerPrefix: lists.headerPrefix[n]!,
-      logAnswers: lists.logAnswers?.[id],
-      offset: lists.offset[n]!,
-      head: lists.head[n]!,
-      saturated: lists.saturated[n]!,
-      settled: lists.settled[n]!,
-      dueInMs: lists.dueInMs[n]!,
-      secrets: [],
-      signature: lists.signature?.[n],
-      signer: undefined,
-      secretsForMs: lists.expiresInMs[n]!,
-      version: lists.version[n]!,
-      recorded: trouble?.recorded ?? [],
-      units: trouble?.units ?? [],
-      unorderedRetries: trouble?.unorderedRetries ?? 0,
-      failures: trouble?.failures,
-      slowed: trouble?.slowed ?? undefined,
-      isTakeover: trouble?.isTakeover || undefined,
-      format1Through: lists.format1Through,
-    }
-  })
-  for (const [n, position] of (secrets.of ?? []).entries()) {
-    const webhook = webhooks[position]!
-    webhook.secrets.push({ id: secrets.id![n]!, sealed: secrets.sealed![n]! })
-    const expiresInMs = secrets.expiresInMs![n]!
-    if (expiresInMs !== null)
-      webhook.secretsForMs = Math.min(expiresInMs, webhook.secretsForMs ?? expiresInMs)
+  const found = JSON.parse(json) as Described[] | DescribedColumns
+  if (Array.isArray(found)) return found.map((row) => toWebhook((field) => row[field]))
+  const secrets = found.id.map((): Described['secrets'] => [])
+  const { of, id: ids, sealed, expiresInMs } = found.secrets
+  of?.forEach((at, n) => secrets[at]!.push({ id: ids[n]!, sealed: sealed[n]!, expiresInMs: expiresInMs[n]! }))
+  const format1Through = found.id.map(() => found.format1Through)
+  const columns: Record<string, DescribedColumns[string] | undefined> = {
+    ...found,
+    secrets,
+    format1Through,
+    filterStamp: found.filterStamps,
   }
-  return webhooks
+  return found.id.map((id, n) =>
+    toWebhook((field) => {
+      const column = columns[field]
+      return (Array.isArray(column) ? column[n] : column?.[id]) as never
+    }),
+  )
+}
+
+/** It names every field, so that all webhooks have one shape. Otherwise, Node would read their fields more slowly. */
+function toWebhook(get: GetField): ClaimedWebhook {
+  const [trouble, secrets, disableAfterMs] = [get('trouble'), get('secrets'), get('disableAfterMs')]
+  return {
+    id: get('id'),
+    streamId: get('streamId'),
+    stream: get('stream'),
+    tenant: get('tenant'),
+    url: get('url'),
+    types: get('types'),
+    filter: get('filter'),
+    filterStamp: get('filterStamp') ?? undefined,
+    ordering: get('ordering'),
+    format: get('format'),
+    agent: get('agent') ?? null,
+    maxAttempts: get('maxAttempts'),
+    scheduleMs: get('scheduleMs'),
+    jitterPercent: get('jitterPercent'),
+    giveUpOn: get('giveUpOn') ?? undefined,
+    disableAfterMs: disableAfterMs === webhookSettings.disableAfterMs.default ? undefined : disableAfterMs,
+    timeoutMs: get('timeoutMs'),
+    rateLimit: get('rateLimit'),
+    headers: get('headers') ?? {},
+    credentials: get('credentials') ?? undefined,
+    notes: get('notes') ?? undefined,
+    eventHeaders: get('eventHeaders'),
+    headerPrefix: get('headerPrefix'),
+    logAnswers: get('logAnswers'),
+    offset: get('offset'),
+    head: get('head'),
+    saturated: get('saturated'),
+    settled: get('settled'),
+    dueInMs: get('dueInMs'),
+    secrets: secrets.map(({ id, sealed }) => ({ id, sealed })),
+    signature: get('signature'),
+    signer: undefined,
+    secretsForMs: secrets.reduce((ms, secret) => earlier(ms, secret.expiresInMs), get('expiresInMs')),
+    version: get('version'),
+    recorded: trouble?.recorded ?? [],
+    units: trouble?.units ?? [],
+    unorderedRetries: trouble?.unorderedRetries ?? 0,
+    failures: trouble?.failures,
+    slowed: trouble?.slowed ?? undefined,
+    isTakeover: trouble?.isTakeover || undefined,
+    format1Through: get('format1Through'),
+  }
 }
 
 export interface ClaimRow {
