@@ -981,16 +981,14 @@ DECLARE
 BEGIN
   <<small>>
   BEGIN
-    -- 1. Prepare. Webhooks without a tenant need no claim while they are leased: their workers read the stream themselves.
+    -- 1. Prepare. Webhooks without a tenant need no claim while the caller holds them. Tokens of one worker begin alike.
     SELECT i.id, "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment) AS is_ours,
-        ARRAY(SELECT CASE WHEN w.lease_until > now() THEN w.id END FROM "millrace"."webhooks" w
+        ARRAY(SELECT w.lease_until > now() AND w.lease_token::text ^@ left(p_token::text, 18) FROM "millrace"."webhooks" w
           WHERE w.stream_id = p_stream_id AND w.tenant IS NULL AND w.state = 'active'
           ORDER BY "millrace"."format_key"(w.stream_id, w.format) LIMIT 16) AS shared
       INTO v_found FROM "millrace"."installation" i;
-    EXIT small WHEN v_found.is_ours IS NOT TRUE OR current_setting('transaction_isolation') <> 'read committed';
-    IF cardinality(v_found.shared) > 0 THEN
-      EXIT small WHEN cardinality(v_found.shared) = 16 OR array_position(v_found.shared, NULL) > 0;
-    END IF;
+    EXIT small WHEN (v_found.is_ours AND true = ALL (v_found.shared) AND cardinality(v_found.shared) < 16
+      AND current_setting('transaction_isolation') = 'read committed') IS NOT TRUE;
 
     -- 2. Compute the horizon. Events are only read after this, with a newer snapshot, so none below it is missed.
     v_horizon := "millrace"."claim_horizon"(p_stream_id);
@@ -1023,7 +1021,7 @@ BEGIN
         CONTINUE WHEN v_row.format_key <> ALL ("millrace"."known_formats"(p_format_keys));
       END IF;
       IF (v_row.lease_token IS NULL AND v_row.done < v_row."offset") IS NOT TRUE THEN
-        -- Tokens of one worker begin alike. Another worker may die, and leave its lease or its retries.
+        -- Another worker may die, and leave its lease or its retries.
         IF (v_row.lease_token::text ^@ left(p_token::text, 18)) IS NOT TRUE THEN
           v_look_at := least(v_look_at, coalesce(v_row.lease_until, v_row.due_at));
         END IF;
@@ -1071,7 +1069,7 @@ BEGIN
       v_more := "millrace"."trail_positions"(
         ARRAY[p_stream_id], ARRAY[p_position], ARRAY[v_horizon.o_horizon], ARRAY[v_horizon.o_horizon], '{}', false, 2048, interval '36 hours');
     END IF;
-    RETURN array_to_string(ARRAY[json_build_array(v_found.id, v_horizon.o_horizon, v_missed, v_held, v_more, v_busy, v_found.shared,
+    RETURN array_to_string(ARRAY[json_build_array(v_found.id, v_horizon.o_horizon, v_missed, v_held, v_more, v_busy,
       ceil(extract(epoch FROM v_look_at - clock_timestamp()) * 1000))::text, v_webhooks] || v_events, E'\x1E', '');
   END;
 

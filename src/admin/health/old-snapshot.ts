@@ -1,10 +1,11 @@
 import { sql } from 'drizzle-orm'
 import type { Overview } from '../../base/api/overview.ts'
+import type { MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 
 const remedies = {
-  session: 'Let a backup finish. End a forgotten session with `pg_terminate_backend`',
+  session: 'Let a backup finish. To end a forgotten session, call `pg_terminate_backend` as its role',
   standby: 'End the long query on that standby, or turn off its `hot_standby_feedback`',
   'replication slot': 'End the long query on its standby. If that is gone, use `pg_drop_replication_slot`',
   'prepared transaction': 'End it with `COMMIT PREPARED` or `ROLLBACK PREPARED`',
@@ -27,7 +28,8 @@ export async function readOldestSnapshot(db: Db): Promise<Holder | undefined> {
         union all select 'prepared transaction', p.transaction, true, p.prepared, format('"%s" (%s, %s)', p.gid, p.owner, p.database)
         from pg_catalog.pg_prepared_xacts p) h (kind, id, writes, since, name)
       where age(h.id) > 0 order by 3 desc, h.writes desc, h.since nulls first limit 1`,
-  )
+    // a host may have closed these views
+  ).catch((error: MillraceError) => (error.code === 'PERMISSION_DENIED' ? [] : Promise.reject(error)))
   return oldest
 }
 

@@ -37,6 +37,8 @@ const siblingsMs = 100
  * If all of a stream's webhooks are being worked on here, none is left to claim. This claim only makes sure.
  */
 const wholeMs = 1_000
+/** After this long, a claim is a full one again, which finds what other workers have left meanwhile. */
+const fullClaimMs = 1_000
 
 /**
  * Drives an engine until the waker ends. It claims at the start, on wakes (only for the streams concerned), when
@@ -57,6 +59,7 @@ export async function claimInLoop(options: LoopOptions): Promise<void> {
     if (wanted.laneEnded(again, hasRoom)) waker.wake()
   })
   let dueAt = Infinity
+  let fullClaimAt = 0
   const backoff = createBackoff(errorPauses)
   let told = false
   for (;;) {
@@ -66,6 +69,7 @@ export async function claimInLoop(options: LoopOptions): Promise<void> {
     const scope = wanted.take()
     if (scope !== null) {
       gathering.beforeClaim()
+      scope.isDue ||= ports.clock.now() >= fullClaimAt
       const report = await claimOrLog(engine, scope, ports)
       const now = ports.clock.now()
       if (typeof report === 'string' || report === noRoom) scope.webhooks.forEach(wanted.webhook)
@@ -83,6 +87,7 @@ export async function claimInLoop(options: LoopOptions): Promise<void> {
         noteSkipped(scope, report, wanted)
         dueAt = report.nextDueInMs === null ? Infinity : now + Math.max(report.nextDueInMs, 0)
         if (report.isSmall === true) dueAt = Math.min(dueAt, knownAt)
+        else fullClaimAt = now + fullClaimMs
         // a worker that polls has to be near if the one that does the work is lost
         if (report.started > 0 || report.elsewhere.length > 0) waker.active()
         told = tellForeign(report, told, ports)

@@ -95,6 +95,25 @@ it("N6: says when another worker's lease ends, or the retry is due that it has l
   expect((await claimFrom(world, 0)).nextDueInMs / 3_600_000).toBeCloseTo(1, 1)
 })
 
+it("N6: says when another worker's lease of a webhook without a tenant ends", async () => {
+  await world.webhook()
+  await world.publishFor([null])
+  await claimFrom(world, 0, { leaseMs: 60_000 })
+  expect((await claimFrom(world, 0)).nextDueInMs ?? Infinity).toBeLessThanOrEqual(60_000)
+})
+
+it('N6: a busy forwarder finds the retry that a lost worker has left', async () => {
+  await world.webhook({ tenant: 'other', path: '/other' })
+  await publish()
+  await claimFrom(world, 0)
+  world.start()
+  const trickle = () =>
+    publish({ tenant: 'other' }).then(() => world.receiver.requests.map(({ path }) => path))
+  await expect.poll(trickle).toContain('/other')
+  await world.sql(`${release}, due_at = now() where id = '${id}'`)
+  await expect.poll(trickle).toContain('/')
+})
+
 it('steps over the claims that an old snapshot keeps only once, and still finds ended leases', async () => {
   await world.transaction('set transaction isolation level repeatable read; select from millrace.streams')
   const add = (count, ago) => `insert into millrace.webhook_leases (token, webhook_ids, held, ends_at)

@@ -189,6 +189,7 @@ const needsOf: Record<string, Needs> = {
     },
   },
   '0087_recover_webhooks': { 'EXECUTE wake_webhook': { wake_stream: 'EXECUTE' } },
+  '0088_small_claim': { 'INSERT webhook_leases': { has_old_snapshot: 'EXECUTE' } },
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {

@@ -27,7 +27,6 @@ type Report = [
   more: boolean | null,
   /** With the tenant if the events are all that the webhook hasn't read. */
   busy: [id: string, offset: number, tenant: string | null][] | null,
-  shared: string[],
   nextDueInMs: number | null,
 ]
 type EventFields = [
@@ -81,7 +80,7 @@ async function claimSmall(db: Db, request: Request, streamId: number, position: 
   const report = JSON.parse(first!) as Report | ClaimRow
   if (!Array.isArray(report))
     return readClaim({ ...report, o_webhooks: described || null, o_pages: rest[0] || null, now: row!.now })
-  const [installationId, horizon, wasLocked, held, more, busy, shared, nextDueInMs] = report
+  const [installationId, horizon, wasLocked, held, more, busy, nextDueInMs] = report
   const webhooks = described ? readWebhooks(described) : []
   const events = readEvents(rest)
   const pages = new Map<string, EventPage>()
@@ -99,7 +98,7 @@ async function claimSmall(db: Db, request: Request, streamId: number, position: 
     pages,
     unreadable: [],
     busy: [...new Map(busy?.map(([id, offset]) => [id, offset]))],
-    elsewhere: shared,
+    elsewhere: [],
     routed: new Map([[streamId, wasLocked ? position : Math.max(position, horizon)]]),
     more: more === true,
     held: wasLocked ?? held === true,
