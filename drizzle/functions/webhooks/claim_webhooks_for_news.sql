@@ -44,6 +44,7 @@ DECLARE
   v_more boolean;
   v_until timestamptz;
   v_webhooks text;
+  v_pages text;
 BEGIN
   <<small>>
   BEGIN
@@ -58,6 +59,11 @@ BEGIN
 
     -- 2. Compute the horizon. Events are only read after this, with a newer snapshot, so none below it is missed.
     v_horizon := "millrace"."claim_horizon"(p_stream_id);
+    -- The loop fetches ahead, so it would only notice a burst after looking up 60 webhooks.
+    IF v_horizon.o_horizon - p_position > v_room THEN
+      PERFORM FROM "millrace"."events" e WHERE e.stream_id = p_stream_id AND e."offset" > p_position ORDER BY e."offset" OFFSET greatest(v_room, 0) LIMIT 1;
+      EXIT small WHEN FOUND;
+    END IF;
 
     -- 3. Read the events with their webhooks, and lock the free ones.
     FOR v_row IN
@@ -142,9 +148,10 @@ BEGIN
   v_full := "millrace"."claim_webhooks_and_events"(false, ARRAY[p_stream_id], ARRAY[p_position], '{}', p_token, p_lease_ms, p_limit, p_tenant_limit,
     p_environment, p_key_ids || p_format_keys || CASE WHEN p_has_grace THEN ARRAY['short lease'] END, p_page_events, p_page_bytes, p_positions);
   -- beside the rest, so that these large texts aren't escaped again
-  v_events := ARRAY[v_full.o_webhooks, v_full.o_pages];
+  v_webhooks := v_full.o_webhooks;
+  v_pages := v_full.o_pages;
   v_full.o_webhooks := NULL;
   v_full.o_pages := NULL;
-  RETURN array_to_string(row_to_json(v_full)::text || v_events, E'\x1E', '');
+  RETURN concat(row_to_json(v_full), E'\x1E', v_webhooks, E'\x1E') || coalesce(v_pages, '');
 END
 $$;
