@@ -589,6 +589,12 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('publish_event', 'sql', 'a', `[${'[],'.repeat(600)}1]`, 'k', null, '{"a":"b"}', 'once')
     await call('send_message', 'sql', '1')
     await call('consume_events', 'sql', 'c', 1, ['a*'])
+    await call('event_deliveries', 'sql', 1)
+    await call('logged_attempts', 'w', 1, 'now')
+    await call('selects_event', ['a*'], '{"data":[1]}', 'a', null, '1')
+    for (const name of ['matches_pattern', 'matches_alternatives']) await call(name, '[1]', '"a"')
+    await call('comparable_json', '"😀"')
+    await call('parse_number', '1e999')
     await call('lock_consumer', 1, '', 'c')
     await call('save_offset_from', 1, '', 'd', 0, 1)
     const consumer = { name: 'k', selection: 's', hasReset: true }

@@ -168,6 +168,7 @@ describe('a role with less', () => {
         'EXECUTE on routine database_identity',
         'EXECUTE on routine end_departure',
         'EXECUTE on routine erase_tenant',
+        'EXECUTE on routine event_deliveries',
         'EXECUTE on routine expire_events',
         'EXECUTE on routine guard_sequences',
         'EXECUTE on routine import_events',
