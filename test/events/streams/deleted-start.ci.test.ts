@@ -12,6 +12,7 @@ import { streamInfo } from '../../../src/events/streams/stream-info.ts'
 import { trimStream } from '../../../src/events/streams/trim-stream.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { extendGrants } from '../../../src/postgres/db/grants/extend-grants.ts'
+import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import type { Db, Executor } from '../../../src/postgres/db/port.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { holdTransaction, type Held } from '../../postgres/contract/support/held.ts'
@@ -154,11 +155,12 @@ it('S1: a sequence that was left behind continues above the start of an emptied 
 })
 
 it('a role with only some columns of streams still reads after the upgrade', async () => {
+  const files = await readMigrationFiles()
   const { url, drop } = await createRuntimeRole((role) => [
     `grant usage on schema millrace to ${role}`,
     `grant select on millrace.events, millrace.event_offset, millrace.installation to ${role}`,
     `grant select (id, name) on millrace.streams to ${role}`,
-    ...extendGrants([], 'millrace', ['advance_start']),
+    ...extendGrants({ grants: [], routines: [] }, 'millrace', files, files),
   ])
   const reader = createNodePostgresDb({ url })
   onTestFinished(() => reader.close().then(drop))

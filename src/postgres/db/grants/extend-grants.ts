@@ -75,7 +75,6 @@ export function extendGrants(
   applied: readonly MigrationFile[],
   files: readonly MigrationFile[],
 ): string[] {
-  if (grants.length === 0) return []
   const routines = objectsOf(applied).flatMap(({ kind, name }) =>
     kind === 'function' || kind === 'procedure' ? name : [],
   )
@@ -112,7 +111,7 @@ function grantsOfNew(
   schema: string,
   files: readonly MigrationFile[],
 ): string[] {
-  if (routines.length === 0) return []
+  if (routines.length === 0 || grants.length === 0) return []
   const closed = files.flatMap(({ sql }) => sql.match(/^ *REVOKE .*/gm) ?? []).join()
   const open = routines.filter((name) => !closed.includes(`"${name}"`))
   const ours = new Set(objectsOf(files).flatMap(({ kind, name }) => (kind === 'view' ? [] : name)))
