@@ -44,6 +44,7 @@ export interface PoolInternals {
   _remove(client: ClientInternals): void
   /** Serves the next caller who waits for a connection. */
   _pulseQueue(): void
+  prependListener(event: 'error', listener: () => void): unknown
   prependListener(event: 'acquire', listener: (client: ClientInternals) => void): unknown
 }
 

@@ -46,7 +46,7 @@ const originals = new WeakMap<object, Foreign>()
 function ofDrizzle(given: Foreign, scope: Scope): object {
   // a wrapper may pass a whole database, and Millrace's own COMMIT passes no gate
   const tx = scope.loan.owner !== undefined && isSingleUse(given as never) ? given : copyOf(given, {})
-  gateSession(tx, scope)
+  gateSession(tx, scope, tx.nestedIndex ?? 0)
   // a wrapper may lend a savepoint
   if (tx.nestedIndex > 0) scope.loan.lastStatement ??= `release savepoint sp${tx.nestedIndex}`
   tx._ = { ...tx._, session: tx.session }
@@ -54,29 +54,33 @@ function ofDrizzle(given: Foreign, scope: Scope): object {
 }
 
 /** The session is a copy, because a transaction shares it with its savepoints, and with a database on a single client. */
-function gateSession(tx: Foreign, scope: Scope): object {
+function gateSession(tx: Foreign, scope: Scope, lentDepth: number): object {
   const client: Foreign = originals.get(tx.session.client) ?? tx.session.client
   const session = copyOf(tx.session, { client: throughLoan(client, scope) })
   const query = { ...tx.query }
   for (const table in query) query[table] = copyOf(query[table], { session })
-  return gateSavepoints(Object.assign(tx, { session, query }), scope)
+  return gateSavepoints(Object.assign(tx, { session, query }), scope, lentDepth)
 }
 
-/** Lets the savepoints of a transaction of Drizzle take turns, unless its driver makes them. */
-export function gateSavepoints<Tx extends Foreign>(tx: Tx, scope: Scope): Tx {
+/**
+ * Lets the savepoints of a transaction of Drizzle take turns, unless its driver makes them.
+ *
+ * @param lentDepth how many savepoints a wrapper had open when it lent the transaction
+ */
+export function gateSavepoints<Tx extends Foreign>(tx: Tx, scope: Scope, lentDepth = 0): Tx {
   if (savepointMethods.some((name) => hasMethod(tx.session.client, name))) return tx
   const gate: Gate = (nested, inner) => {
     // Millrace's driver for postgres.js passes a whole transaction, whose COMMIT is never sent
-    if (nested.session !== tx.session) return gateSession(copyOf(nested, {}), inner)
+    if (nested.session !== tx.session) return gateSession(copyOf(nested, {}), inner, lentDepth)
     // the wakes of a transaction are collected by this
     nested._ = { ...nested._, session: tx._.session }
     scope.loan.gated.add(nested)
-    return gateSession(nested, inner)
+    return gateSession(nested, inner, lentDepth)
   }
   const { transaction } = tx
   // Drizzle names a savepoint by the depth of its `tx`. One of an outer `tx` would hide the open one, and take its rollback.
   function begin(this: unknown, ...given: unknown[]): unknown {
-    const depth = callerScopes().filter(({ loan }) => loan === scope.loan).length - 2
+    const depth = lentDepth + callerScopes().filter(({ loan }) => loan === scope.loan).length - 2
     return transaction.apply(depth > tx.nestedIndex ? copyOf(tx, { nestedIndex: depth }) : this, given)
   }
   return Object.assign(tx, { transaction: inTurn(begin, scope, gate) })
