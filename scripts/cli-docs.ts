@@ -29,7 +29,9 @@ Each command of \`npx millrace\`, with an example and its options. Add \`--help\
 
 Most commands call the server at \`MILLRACE_URL\`, with the API key in \`MILLRACE_KEY\`. Beside \`millrace dev\`, you need neither.
 The commands under [Database](#database) and [Deployments](#deployments) use \`DATABASE_URL\` instead.
-See [where commands find their settings](settings.md#where-commands-find-them).`
+See [where commands find their settings](settings.md#where-commands-find-them).
+
+Write a list as \`--types a,b\`. Spaces inside an entry, semicolons, brackets and quotes become part of a name, so they get a warning.`
 
 /** These commands keep the settings that you leave out. */
 const changing = new Set(['update', 'configure', 'retention'])

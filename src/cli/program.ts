@@ -23,6 +23,7 @@ import { addSources } from './sources/sources.ts'
 import { hasColors, createStyle } from './style.ts'
 import { addTail } from './tail.ts'
 import { addTypes } from './types/types.ts'
+import { warnOfUnclearLists } from './unclear-lists.ts'
 import { addVercelQueue } from './vercel-queue.ts'
 import { addWebhooks } from './webhooks.ts'
 import { addAgents } from './work/agents.ts'
@@ -59,6 +60,7 @@ export function createProgram(cli: Cli): Command {
     .version(packageVersion(), '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print help')
     .exitOverride()
+    .hook('preAction', (_, command) => warnOfUnclearLists(command, cli.io))
   dress(program, cli)
   program.commandsGroup('Run it:')
   addInit(program, cli)

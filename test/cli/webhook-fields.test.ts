@@ -77,6 +77,13 @@ describe('the fields of a webhook', () => {
     expect(await client.webhooks.get(id)).toMatchObject(shown)
   })
 
+  it.each(['a b', 'a;b', 'a|b', '["a","b"]', '{a,b}'])('keep the list %s, with a warning', async (types) => {
+    const args = ['webhooks', 'create', 'unclear', samples.url[1], '--types', types, '--json']
+    const { code, out, err } = await run(args, { env: envOf(server) })
+    expect([code, JSON.parse(out).types.toSorted()]).toEqual([0, types.split(',').toSorted()])
+    expect(err).toContain(`warning --types takes \`${types.split(',')[0]}\` as one name`)
+  })
+
   it('can be changed and reset by the command line', async () => {
     const client = createClient({ url: server.url, key: server.rootKey })
     const created = await client.webhooks.create({ stream: 'changed', url: samples.url[1] })

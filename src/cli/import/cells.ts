@@ -1,6 +1,7 @@
 // What the text of a cell means. No message repeats a cell, which may be a secret.
 import type { Schema } from '../../base/api/json-schema.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { isUnclearEntry } from '../unclear-lists.ts'
 
 /** Spreadsheets write booleans in their user's language. */
 const truths = new Map([
@@ -64,7 +65,7 @@ function readList(text: string, field: string): unknown[] {
   if (text.startsWith('{')) return readPostgresArray(text, field)
   const items = text.split(',').map((item) => item.trim())
   // otherwise, a list with other separators would become one entry that matches nothing
-  if (items.some((item) => /^#|[\s;|"'{}[\]]/.test(item)))
+  if (items.some(isUnclearEntry))
     throw invalidInput(field, 'is unclear: write it as a,b or {a,"b c"} or ["a","b c"]')
   return items
 }
