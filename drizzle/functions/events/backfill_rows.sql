@@ -13,6 +13,7 @@ DECLARE
   v_watch record;
   v_from text;
   v_code text;
+  v_key_columns text[];
   v_key text;
   v_key_texts text;
   v_values text;
@@ -32,9 +33,10 @@ BEGIN
     format('reading %s could run %s, with the rights of %s: run the backfill as that role', p_table, v_code, current_user));
   INSERT INTO "millrace"."backfills" AS b (trigger_id, name) VALUES (v_watch.o_trigger::bigint, v_watch.o_name)
     ON CONFLICT (trigger_id, name) DO UPDATE SET rows = b.rows RETURNING b.after, b.rows INTO v_after, o_rows;
+  v_key_columns := v_watch.o_columns[v_watch.o_listed + 1 : v_watch.o_listed + v_watch.o_keyed];
   SELECT string_agg(format('t.%I', u.name), ', ' ORDER BY u.place), string_agg(format('concat(t.%I) COLLATE "default"', u.name), ', ' ORDER BY u.place)
     INTO v_key, v_key_texts
-    FROM unnest(v_watch.o_columns[v_watch.o_listed + 1 : v_watch.o_listed + v_watch.o_keyed]) WITH ORDINALITY AS u (name, place);
+    FROM unnest(v_key_columns) WITH ORDINALITY AS u (name, place);
   SELECT string_agg("millrace"."column_json"(p_table, 't', u.name), ', ' ORDER BY u.place) INTO v_values
     FROM unnest(v_watch.o_columns) WITH ORDINALITY AS u (name, place);
 
@@ -42,11 +44,11 @@ BEGIN
   -- path is restored when the function returns.
   PERFORM set_config('search_path', concat_ws(', ', 'pg_catalog', string_agg(c.opcnamespace::regnamespace::text, ', '), 'pg_temp'), true)
     FROM pg_index i JOIN pg_opclass c ON c.oid = ANY (i.indclass) WHERE i.indrelid = p_table AND i.indisprimary;
-  v_range := coalesce((SELECT '(' || v_key || ') > (' || string_agg(quote_literal(u), ', ') || ')' FROM unnest(v_after) u), 'true');
+  v_range := coalesce("millrace"."key_comparison"(p_table, v_key_columns, '>', v_after), 'true');
   EXECUTE format('SELECT ARRAY[%s] FROM (SELECT %2$s FROM %3$s t WHERE %4$s ORDER BY %2$s OFFSET %5$s LIMIT 1) t',
     v_key_texts, v_key, v_from, v_range, p_limit - 1) INTO v_through;
   o_done := v_through IS NULL;
-  v_range := concat(v_range, (SELECT ' AND (' || v_key || ') <= (' || string_agg(quote_literal(u), ', ') || ')' FROM unnest(v_through) u));
+  v_range := v_range || coalesce(' AND ' || "millrace"."key_comparison"(p_table, v_key_columns, '<=', v_through), '');
   EXECUTE format('SELECT count(*)::integer AS count, array_agg((c.e).o_key) AS keys, array_agg((c.e).o_data) AS data,
         array_agg((c.e).o_tenant) AS tenants
       FROM (SELECT "millrace"."describe_change"($1, $2, $3, NULL, ARRAY[%s]) AS e FROM %s t WHERE %s ORDER BY %s FOR SHARE %s) c',

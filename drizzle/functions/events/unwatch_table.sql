@@ -4,6 +4,8 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET client_min_m
 DECLARE
   v_watch record;
 BEGIN
+  PERFORM "millrace"."lock_for_watch"(table_name, w.o_function) FROM "millrace"."watched_tables"() w WHERE w.o_table = table_name;
+  -- another call may have changed the watch meanwhile
   SELECT * INTO v_watch FROM "millrace"."watched_tables"() w WHERE w.o_table = table_name;
   IF NOT FOUND THEN
     RETURN false;

@@ -23,6 +23,7 @@ BEGIN
         AND (pg_get_userbyid(p.proowner) <> current_user OR EXISTS (SELECT FROM pg_trigger t WHERE t.tgfoid = p.oid AND t.tgdeferrable)));
     v_number := v_number + 1;
   END LOOP;
+  PERFORM "millrace"."lock_for_watch"(p_table, to_regprocedure(v_function || '()'));
   IF to_regprocedure(v_function || '()') IS NOT NULL THEN
     EXECUTE format('DROP FUNCTION %s() CASCADE', v_function);
   END IF;

@@ -46,6 +46,10 @@ BEGIN
 
   -- Here, because the first write that created it would make all others wait.
   PERFORM "millrace"."default_retention"(v_stream);
+  IF "millrace"."is_watched_as"(table_name, v_stream, v_name, v_columns, cardinality(columns), cardinality(v_keys)) THEN
+    PERFORM "millrace"."hurry_changes"(t.tgfoid) FROM pg_trigger t WHERE t.tgrelid = table_name AND t.tgname = v_trigger;
+    RETURN v_stream;
+  END IF;
   PERFORM "millrace"."unwatch_table"(table_name);
   v_function := "millrace"."watch_function"(table_name, v_stream, v_name, v_columns, cardinality(columns), cardinality(v_keys));
   EXECUTE format('CREATE CONSTRAINT TRIGGER %I AFTER INSERT OR UPDATE OR DELETE ON %s DEFERRABLE INITIALLY DEFERRED

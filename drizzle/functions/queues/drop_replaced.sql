@@ -14,6 +14,7 @@ BEGIN
       SELECT k.key FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_queue_id AND k.key = E'\n' || u.id OFFSET 0) k ON true;
   IF v_replaced IS NOT NULL THEN
     PERFORM "millrace"."cancel_replaced"(p_queue, v_replaced, false);
+    PERFORM "millrace"."put_off_uncancelled"(p_queue_id, v_replaced);
   END IF;
   RETURN v_kept;
 END

@@ -17,6 +17,7 @@ BEGIN
     RETURN p_ids;
   END IF;
   PERFORM "millrace"."cancel_late"(v_late, false);
+  PERFORM "millrace"."put_off_uncancelled"(p_queue_id, v_late);
   -- some of the others may have been called by them
   RETURN (
     SELECT array_agg(u.id) FROM unnest(p_ids) AS u (id)

@@ -2,6 +2,7 @@ import { sql } from 'drizzle-orm'
 import { toNumber } from '../../postgres/db/decode.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { translateSharedError } from '../../postgres/db/translate-error.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 
 /** Writers wait for a batch, and its events have to fit into one array of 1 GB. */
@@ -25,7 +26,7 @@ export async function* backfill(db: Db, table: string): AsyncGenerator<Batch> {
   for (;;) {
     const batch: Progress | void = await nextBatch(db, table, limit, trigger).catch((error: unknown) => {
       if (!isMillraceError(error) || error.code !== 'DATABASE_BUSY' || ++tries === maxTries)
-        throw explained(error)
+        throw explained(error, db.schema)
     })
     // a single row waits for the writer that was in the way
     if (batch === undefined) {
@@ -67,8 +68,11 @@ async function nextBatch(db: Db, table: string, limit: number, trigger: number |
   return { rows: o_rows === null ? null : toNumber(o_rows), done: o_done, trigger: toNumber(o_trigger) }
 }
 
-function explained(error: unknown): unknown {
-  if (!isMillraceError(error) || error.details.sqlState !== '42501') return error
+function explained(error: unknown, schema: string): unknown {
+  if (!isMillraceError(error)) return error
+  // what is missing may be the app's table
+  if (error.code === 'NOT_MIGRATED') return translateSharedError(error.cause ?? error, schema)
+  if (error.details.sqlState !== '42501') return error
   const words = (error.cause as Error).message
   return new MillraceError(
     'PERMISSION_DENIED',

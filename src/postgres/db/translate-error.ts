@@ -127,7 +127,7 @@ export function translateError(error: unknown): MillraceError {
   for (const cause of causes(error)) if (isMillraceError(cause)) return cause
   const fromPostgres = findPostgresError(error)
   if (fromPostgres === undefined) return connectionError(error)
-  const known = byState[fromPostgres.code] ?? byState[fromPostgres.code.slice(0, 2)]
+  const known = meaningOf(fromPostgres)
   const words = fromPostgres.message
   const own = known !== undefined && known.message === undefined
   const advice = /^(28|08|XX)/.test(fromPostgres.code) ? connectionAdvice(fromPostgres) : ''
@@ -136,6 +136,12 @@ export function translateError(error: unknown): MillraceError {
     details: own ? {} : { sqlState: fromPostgres.code, ...namesIn(fromPostgres) },
     cause: fromPostgres,
   })
+}
+
+function meaningOf({ code, message }: PostgresError): (typeof byState)[string] | undefined {
+  // Operators and Postgres's own functions have this state too. We call ours with their schema, which the error repeats in any language.
+  if (code === '42883' && !/(?<!pg_catalog)\.(?:"\w+"|\w+[("])/.test(message)) return undefined
+  return byState[code] ?? byState[code.slice(0, 2)]
 }
 
 /** What `byState` says about these is only true of our own statements. */

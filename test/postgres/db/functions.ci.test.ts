@@ -321,6 +321,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const name of ['check_deadline', 'may_block']) await call(name, 0)
     for (const name of ['called_runs', 'run_tree', 'cancel_late']) await call(name, [0], true)
     for (const name of ['try_locks', 'try_lock_keys']) await call(name, [0], 0)
+    await call('put_off_uncancelled', id, [0])
     await call('drop_late', id, [0], true)
     await call('late_reason')
     await call('open_failure', 0)
@@ -667,6 +668,14 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       ...['record_change', 'queue_change', 'publish_queued', 'hurry_changes', 'watch_source', 'write_watch'],
       ...['append_change', 'changed_setting', 'guess_stream_id', 'is_type'],
       ...['defer_truncation', 'publish_truncation', 'watch_function', 'watched_tables'],
+      ...[
+        'is_watched_as',
+        'table_parts',
+        'lock_for_watch',
+        'table_holders',
+        'try_lock_tables',
+        'key_comparison',
+      ],
     ])
       called.add(inner)
     await call('lock_limits', 1, true)

@@ -1,0 +1,67 @@
+import { sql } from 'drizzle-orm'
+import { beforeAll, expect, it } from 'vitest'
+import { backfill } from '../../../src/events/table-changes/backfill.ts'
+import { runQuery } from '../../../src/postgres/db/run.ts'
+import { useSql } from './support.ts'
+
+const world = useSql()
+const { run, read } = world
+
+beforeAll(async () => {
+  await run(`create extension hstore; create extension citext; create type size as enum ('s', 'm', 'l');
+    create domain sized as size; create type pair as (a int, b text); create domain paired as pair`)
+})
+
+it.each([
+  ['sized', ['s', 'm', 'l']],
+  ['pair', ['(2,b)', '(10,a)', '(10,)']],
+  ['paired', ['(1,a)', '(1,b)', '(2,a)']],
+  ['regtype', ['bool', 'int8', 'text']],
+  ['hstore', ['a=>1', 'b=>1', 'c=>1']],
+  ['citext', ['a', 'B', 'c']],
+  ['char(3)', ['aa', 'ab', 'ac']],
+  ['varchar(3)', ['%s', 'a', 'b']],
+  ['bit(2)', ['00', '01', '10']],
+  ['size[]', ['{s}', '{s,l}', '{m}']],
+])('a backfill publishes each row once if its key has the type %s (T5)', async (type, values) => {
+  for (const key of ['id', 'id, n']) {
+    const name = `by_${type}_${key}`.replace(/\W/g, '_')
+    await run(`create table ${name} (id ${type}, n int, primary key (${key}));
+      insert into ${name} values ${values.map((value, n) => `('${value}', ${n})`).join()};
+      select millrace.watch_table('${name}', '{n}')`)
+    for await (const _ of backfill(world.store.db, `public.${name}`));
+    expect((await read(name)).map(({ data }) => data.new.n)).toEqual([0, 1, 2])
+  }
+})
+
+it('a batch begins in the middle of the index', async () => {
+  await run('create table indexed (a sized, b varchar(9) collate "C", c int, primary key (a, b, c))')
+  const [{ range }] = await run(
+    `select millrace.key_comparison('indexed', '{a,b,c}', '>', '{m,x,1}') as range`,
+  )
+  const client = await world.connect()
+  await client.query('set enable_seqscan = off')
+  const plan = JSON.stringify(
+    (await client.query(`explain select from indexed t where ${range} order by a, b, c limit 1`)).rows,
+  )
+  expect(plan).toContain('Index Cond')
+  expect(plan).not.toContain('Filter')
+})
+
+it.each([
+  [`'s'::public.sized > 's'`, 'DATABASE_ERROR'],
+  ['pg_catalog.lower(1)', 'DATABASE_ERROR'],
+  ['millrace.absent(1)', 'NOT_MIGRATED'],
+  [`'"millrace"."absent"'::regproc`, 'NOT_MIGRATED'],
+])('%s fails with %s', async (text, code) => {
+  await expect(runQuery(world.store.db, sql.raw(`select ${text}`))).rejects.toMatchObject({
+    code,
+    details: { sqlState: '42883' },
+  })
+})
+
+it("a backfill doesn't blame a migration for a dropped table", async () => {
+  await expect(backfill(world.store.db, 'public.dropped').next()).rejects.toMatchObject({
+    code: 'DATABASE_ERROR',
+  })
+})
