@@ -69,7 +69,8 @@ export interface Settings {
    *   the endpoint isn't at fault, and the log has a warning, at most once a minute. A 502, 503 or 504 of the proxy is
    *   `connection`, and no answer is `timeout`.
    * - `millrace doctor` checks that the proxy takes connections. A test event checks its credentials and rules.
-   * - On Node, `HTTPS_PROXY` and `NO_PROXY` have no effect. If only `HTTPS_PROXY` is set, Millrace warns.
+   * - On Node, `HTTPS_PROXY` has no effect. If only that is set, Millrace warns.
+   * - `NO_PROXY`, in the environment of the process, only applies to the origins in `allowedTargets`.
    */
   egressProxy: string | null
   /** Port of the HTTP server. Default 8787. */

@@ -1,5 +1,5 @@
 import { Socket, type LookupFunction } from 'node:net'
-import { beforeEach, describe, expect, it, onTestFinished } from 'vitest'
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest'
 import { readSettings } from '../../../src/admin/settings/settings.ts'
 import { targetPolicyOf } from '../../../src/webhooks/sending/targets/allowed-targets.ts'
 import { createFetchSender } from '../../../src/webhooks/sending/fetch-sender.ts'
@@ -158,4 +158,57 @@ it("W6: a listed origin's redirect isn't followed, directly, through a proxy or 
   expect(results).toMatchObject([{ status: 307 }, { status: 307 }, { status: 307 }])
   expect(receiver.requests.map(({ path }) => path)).toEqual(['/', '/', '/'])
   expect(proxy.asked).toMatchObject([{ to: new URL(receiver.url).host }])
+})
+
+describe('NO_PROXY beside an egress proxy', () => {
+  beforeEach(stubNetwork)
+  const policy = {
+    ...policyOf(`${listed},http://10.0.0.7,10.0.0.0/8`),
+    egressProxy: 'http://proxy.test:3128',
+  }
+
+  function setNoProxy(list: string, name = 'NO_PROXY'): void {
+    vi.stubEnv('no_proxy', '').stubEnv('NO_PROXY', '').stubEnv(name, list)
+    onTestFinished(() => void vi.unstubAllEnvs())
+  }
+
+  it.each([
+    ['localhost, RECEIVER', 'http://receiver:5001', 5001],
+    ['receiver:5001', 'http://receiver:5001', 5001],
+    ['*', 'http://receiver:5001', 5001],
+    ['.internal', 'https://flows.shop.internal', 443],
+    ['*.shop.internal:443', 'https://flows.shop.internal', 443],
+    ['fd12:0::1', 'http://[fd12::1]:81', 81],
+    ['[fd12::1]:81', 'http://[fd12::1]:81', 81],
+    ['fd00::/8,10.0.0.0/8', 'http://10.0.0.7', 80],
+    ['', 'http://receiver:5001', 3128],
+    ['ceiver,receiver:5002,,.,a/b', 'http://receiver:5001', 3128],
+    ['0.7,10.1.0.0/16,10.0.0.0/99', 'http://10.0.0.7', 3128],
+    ['*', 'https://customer.example.com', 3128],
+    ['hooks.example.com', 'https://hooks.example.com', 3128],
+  ])('%j sends %s to port %i', async (list, url, port) => {
+    const ports: number[] = []
+    Socket.prototype.connect = function (this: Socket, given: unknown) {
+      ports.push(Number(([given].flat()[0] as { port: number }).port))
+      setImmediate(() => this.destroy(new Error('connections are stubbed')))
+      return this
+    }
+    for (const [name, allowInsecure] of [
+      ['NO_PROXY', false],
+      ['no_proxy', true],
+    ] as const) {
+      setNoProxy(list, name)
+      await post(
+        createNodeSender({ policy: { ...policy, allowInsecure }, resolve: resolvingTo('10.0.0.7') }),
+        url,
+      )
+    }
+    expect(ports).toEqual([port, port])
+  })
+
+  it('W6: opens no forbidden address', async () => {
+    setNoProxy('*')
+    const sender = createNodeSender({ policy, resolve: resolvingTo('fe80::1') })
+    expect(await post(sender, 'http://receiver:5001')).toMatchObject(forbidden)
+  })
 })

@@ -10,6 +10,7 @@ import {
   type ResolvedAddress,
   type ResolveName,
 } from '../connections/node-resolve.ts'
+import { isInNoProxy } from './no-proxy.ts'
 import {
   addressOfHost,
   isAddressForOrigin,
@@ -77,12 +78,17 @@ export function createGuardedConnector(options: ConnectorOptions): buildConnecto
   // only the system's resolver knows a cluster's search domains, and no customer chooses these names
   const { policy, resolve = resolveBySystem } = options
   const toOthers = connectorWith(onlyPublic, options)
-  if (policy.allowInsecure === true || !policy.allowedCidrs?.length) return toOthers
-  const toListed = connectorWith(forOrigins, { ...options, resolve })
+  if (!policy.allowedCidrs?.length) return toOthers
+  const rule = policy.allowInsecure === true ? onlyPublic : forOrigins
+  const toListed = connectorWith(rule, { ...options, resolve })
+  // only for listed origins: a broad NO_PROXY must not change the address that customers see
+  const noProxy = policy.egressProxy && (process.env.no_proxy || process.env.NO_PROXY)
+  const pastProxy = connectorWith(rule, { ...options, resolve, policy: { ...policy, egressProxy: null } })
   return (target, callback) => {
     const { protocol, hostname, port } = target
     const url = parseUrl(`${protocol}//${isIPv6(hostname) ? `[${hostname}]` : hostname}:${port}`)
-    const connect = url !== undefined && isListedOrigin(url, policy) ? toListed : toOthers
+    if (url === undefined || !isListedOrigin(url, policy)) return toOthers(target, callback)
+    const connect = noProxy && isInNoProxy(url, noProxy) ? pastProxy : toListed
     connect(target, callback)
   }
 }
