@@ -20,7 +20,7 @@ describe('deploy/production.sh', () => {
 
   it("gives a command the manual's settings, and none that the shell had", async () => {
     const env = parse(await run({ 'production.env': sample }, { MILLRACE_ALLOW_INSECURE_TARGETS: '1' }))
-    expect(env).toEqual({ ...parse(sample), DATABASE_URL: address, MILLRACE_SLEEP: '1' })
+    expect(env).toEqual({ ...parse(sample), DATABASE_URL: address })
   })
 
   it.each([

@@ -55,7 +55,10 @@ describe.runIf(isInstalled('micromamba'))('Docker Compose', () => {
   })
 
   it('uses only its own Postgres for the whole service, and keeps that forwarder awake', async () => {
-    const { migrate, api, forwarder } = await read('compose.all.yaml', `${sample}POSTGRES_PASSWORD=abc`)
+    const { migrate, api, forwarder } = await read(
+      'compose.all.yaml',
+      `${sample}MILLRACE_SLEEP=1\nPOSTGRES_PASSWORD=abc`,
+    )
     const own = 'postgres://millrace:abc@postgres:5432/millrace'
     const settings = { ...parse(sample), DATABASE_URL: own, DATABASE_URL_UNPOOLED: own, MILLRACE_SLEEP: '0' }
     for (const service of [migrate, api, forwarder]) expect(service!.environment).toMatchObject(settings)

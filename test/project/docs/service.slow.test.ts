@@ -1,9 +1,22 @@
 // Follows the two pages on the service word for word, with other ports, and with their database behind PgBouncer.
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs'
+import { X509Certificate } from 'node:crypto'
+import {
+  appendFileSync,
+  cpSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  writeFileSync,
+} from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
+import { rootCertificates } from 'node:tls'
+import { parse } from 'dotenv'
 import pg from 'pg'
 import { describe, expect, it, onTestFinished } from 'vitest'
+import { readSettings } from '../../../src/admin/settings/settings.ts'
 import { compiled } from '../../support/compiled.ts'
 import { createTestDatabase } from '../../support/database.ts'
 import { freePort } from '../../support/free-port.ts'
@@ -155,11 +168,24 @@ async function deploy({ cwd, block, run, start }: Page) {
   expect(JSON.parse(await run(block('order.placed')))).toEqual({ offset: 1 })
 }
 
+async function deployWithHyperdrive({ cwd, block, run }: Page): Promise<void> {
+  writeFileSync(join(cwd, 'ca.pem'), rootCertificates.slice(0, 2).join('\r\n'))
+  await run(block('ca.pem'))
+  const { databaseCa } = readSettings(parse(await run('deploy/production.sh env | grep ^MILLRACE_')))
+  expect(new X509Certificate(databaseCa!).raw).toEqual(new X509Certificate(rootCertificates[0]!).raw)
+  const binding = blocksOf('docs/deploy/database.md').find(({ code }) => code.includes('[[hyperdrive]]'))!
+  appendFileSync(join(cwd, 'wrangler.toml'), binding.code)
+  const uploaded = await run(`${block('worker.env')} --dry-run`)
+  for (const name of ['HYPERDRIVE', 'MILLRACE_ROOT_KEY']) expect(uploaded).toContain(`env.${name}`)
+  expect(uploaded).not.toMatch(/env\.\w*DATABASE/)
+}
+
 describe.runIf(hasPgBouncer && isInstalled('curl') && isInstalled('jq'))('the page on the service', () => {
   it('W1: leads to verified webhooks through the Worker and a forwarder that is killed, and to a named production', async () => {
     const page = await openPage()
     await runLocally(page)
     await deploy(page)
+    await deployWithHyperdrive(page)
     expect(Array.from(page.unused, ({ code }) => code)).toEqual([expect.stringContaining('docker compose')])
   }, 600_000)
 })

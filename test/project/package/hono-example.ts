@@ -158,7 +158,7 @@ async function endpoint(): Promise<Receiver> {
 async function startForwarder(cwd: string, settings: Settings, port: number): Promise<ChildProcess> {
   const unit = readFileSync(join(root, 'deploy/millrace-forwarder.service'), 'utf8')
   const [file = '', ...args] = /^ExecStart=(.*)/m.exec(unit)![1]!.split(' ')
-  const own = Object.entries(parse(block('MILLRACE_SLEEP=1'))).map(([name, value]) => [
+  const own = Object.entries(parse(block('# Once a forwarder runs'))).map(([name, value]) => [
     name,
     settings[name] ?? value,
   ])

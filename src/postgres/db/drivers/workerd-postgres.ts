@@ -96,7 +96,7 @@ function connectionsFor(
     if (ca && !isHyperdrive && withPrivateAuthority(url) !== undefined)
       refuseSetting(
         'MILLRACE_DATABASE_CA',
-        "can't be used in a Worker, which only trusts public authorities: use Hyperdrive",
+        "can't be used in a Worker, which only trusts public authorities: use Hyperdrive, and delete the Worker's DATABASE_URL, which overrides it",
       )
     const pool = new PgPool!({ ...poolSettings, connectionString, application_name: applicationName })
     pool.on('connect', onConnect)

@@ -1,6 +1,6 @@
 import { spawnSync } from 'node:child_process'
-import { tmpdir } from 'node:os'
 import { expect } from 'vitest'
+import { folderWith } from '../../../support/folder-with.ts'
 import type { CodeBlock } from './code-blocks.ts'
 
 /** The arguments of each call of a program in pieces of shell. One Bash takes them all apart, and finds no other program. */
@@ -9,7 +9,8 @@ export function callsIn(blocks: CodeBlock[], program: string, env: Record<string
   const note = String.raw`${program}() { printf -v call '%s\037' "$@"; printf '%s\036' "$call" >&3; }`
   const each = `PATH=\n${note}\nfor code; do (eval "$code"); done`
   const { output, stderr } = spawnSync('/bin/bash', ['-c', each, 'bash', ...blocks.map(({ code }) => code)], {
-    cwd: tmpdir(),
+    // redirections still write files
+    cwd: folderWith({}),
     encoding: 'utf8',
     env: { DATABASE_URL: 'postgres://', ...env },
     stdio: ['ignore', 'ignore', 'pipe', 'pipe'],
