@@ -6,7 +6,8 @@ const startedAt = performance.timeOrigin
 export const systemClock: Clock = {
   now: () => Math.floor(startedAt + performance.now()),
   date: () => new Date(),
-  setTimeout: (fn, ms) => setTimeout(fn, ms),
+  // a deadline may have passed already, and Node warns of a negative delay
+  setTimeout: (fn, ms) => setTimeout(fn, Math.max(0, ms)),
   clearTimeout: (handle) => clearTimeout(handle as ReturnType<typeof setTimeout>),
 }
 

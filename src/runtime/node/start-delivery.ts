@@ -32,6 +32,7 @@ import { Presence } from './presence.ts'
 import { relayWhilePolling } from './relay-while-polling.ts'
 import { serveApps } from './serve-apps.ts'
 import { startPush, type PushSetup } from './start-push.ts'
+import { watchUnannouncedEvents } from './unannounced-events.ts'
 import { workerName } from './worker-name.ts'
 
 /** The options of {@link startDelivery}. */
@@ -115,11 +116,13 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
   const setup = { ...given, db: { ...given.db, worker }, ports: completePorts(given.ports) }
   const { db, settings, ports } = setup
   const presence = new Presence({ ...setup, code: setup.deployment ?? { version: versionOf(process.env) } })
-  const notifier = openNotifier({ ...setup, onProven: presence.onProven })
+  const unannounced = settings.sleep ? watchUnannouncedEvents(ports.log) : undefined
+  const notifier = openNotifier({ ...setup, onProven: presence.onProven, onRing: unannounced?.onRing })
   const measured = { name: null, db, mode: () => notifier.mode }
   const { sender, bounds, metrics } = setup.shared ?? createSharedDelivery(setup, () => [measured])
   const onAttempt = (report: AttemptReport): void => {
     metrics.onAttempt(report)
+    if (report.attempt === 1) unannounced?.onAttempt(report.event)
     const { webhook } = report
     setup.onAttempt?.({
       ...report,
@@ -139,7 +142,10 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
     keyIds: sealer?.keyIds,
     formatKeys,
     bounds,
-    onTime: clock.learn,
+    onTime(databaseMs, askedAt) {
+      clock.learn(databaseMs, askedAt)
+      unannounced?.onLook(databaseMs)
+    },
     onTakeover: metrics.onTakeover,
   })
   const waker = createWaker({ ports, polls: settings.poll, modes: notifier, seat: seatOf(notifier, engine) })
@@ -161,6 +167,7 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
     onFormats: apps.startFormats,
   })
   presence.follow(notifier)
+  unannounced?.follow(notifier)
   relayWhilePolling(db, notifier, ports)
   notifier.start()
   return {

@@ -56,15 +56,18 @@ export function logFailure(log: Log, request: Request, error: MillraceError): vo
     // clients that can't send headers have their key in the URL
     path: new URL(request.url).pathname.replace(/mr_key_\w+/, 'mr_key_…'),
     code: error.code,
-    cause: describe(error.cause),
+    cause: describe(error),
   }
   if (error.retryable) log.warn(facts, error.message)
   else log.error(facts, error.message)
 }
 
-/** Only the name, message and stack, because the `detail` of a database error contains the row. */
-function describe(cause: unknown): object | string | undefined {
+/**
+ * Only the cause's name, message and stack, because the `detail` of a database error contains the row. An outage fails
+ * every request, and no line of code is at fault, so it gets no stack.
+ */
+function describe({ cause, retryable }: MillraceError): object | string | undefined {
   if (cause === undefined) return undefined
   if (!(cause instanceof Error)) return typeof cause
-  return { name: cause.name, message: cause.message, stack: cause.stack }
+  return { name: cause.name, message: cause.message, ...(!retryable && { stack: cause.stack }) }
 }

@@ -1,8 +1,11 @@
+import { parse } from 'dotenv'
 import { describe, expect, it } from 'vitest'
 import { readSettings } from '../../../src/admin/settings/settings.ts'
 import { shortLease } from '../../../src/webhooks/engine/limits/settings.ts'
+import { productionEnv } from '../../project/deploy/support/sample.ts'
 import { createWorld } from '../../webhooks/delivery/support/world.ts'
 import { asleep, publishElsewhere, ready } from './support/asleep.ts'
+import { startIdleProcess } from './support/idle-process.ts'
 
 const minute = 60_000
 
@@ -55,6 +58,39 @@ describe.concurrent('a forwarder that lets its database sleep', () => {
     expect([door.accepted(), delivery.notifier.mode]).toEqual([came, 'sleeping'])
     await pass(1)
     await until(() => world.receiver.requests.length === 2)
+  }, 180_000)
+
+  it.for([
+    ['warns once of events that nobody rang for', 'nobody', 1],
+    ["doesn't warn of events that were rung for, however late", 'rung', 0],
+    ["doesn't warn of events that were rung for during an outage", 'outage', 0],
+  ] as const)('%s', { timeout: 180_000 }, async ([, how, count], test) => {
+    const { world, door, delivery, clock, warnings, pass, until, quiet } = await asleep(test)
+    await world.publish(['b', 'c'])
+    // the database's clock says how long they have waited
+    await world.sql('select pg_sleep(5.1)')
+    if (how === 'outage') door.suspend()
+    if (how === 'nobody') await pass(clock.nextIn()!)
+    else delivery.notifier.ring('s1')
+    if (how === 'outage') {
+      await pass(1.5 * minute)
+      door.resume()
+      await pass(minute)
+    }
+    await until(() => world.receiver.requests.length === 3)
+    await quiet()
+    expect(warnings.filter((line) => /nobody rang.*Remove MILLRACE_SLEEP/.test(line))).toHaveLength(count)
+  })
+
+  it("N6: isn't what the deploy page sets up, so an event from SQL arrives within 2 s after ten quiet minutes", async (test) => {
+    const env = { ...parse(productionEnv('')), MILLRACE_ENVIRONMENT: '' }
+    const { world, delivery, pass, until, close } = await startIdleProcess(env)
+    test.onTestFinished(close, minute)
+    await world.webhook()
+    await until(() => delivery.notifier.mode === 'listening')
+    await pass(10 * minute)
+    await world.sql(`select millrace.publish_event('orders', 'order.placed', '{}')`)
+    expect(await until(() => world.receiver.requests.length === 1)).toBeLessThanOrEqual(2_000)
   }, 180_000)
 
   it('comes for a retry at its time', async (test) => {
@@ -153,3 +189,22 @@ describe.concurrent('a forwarder that lets its database sleep', () => {
     expect(notifier.mode).toBe('sleeping')
   }, 120_000)
 })
+
+it("a forwarder says only once a minute that it can't listen while the database is read-only", async (test) => {
+  const { world, door, delivery, warnings, pass, until, close } = await startIdleProcess()
+  test.onTestFinished(close, minute)
+  await until(() => delivery.notifier.mode === 'listening')
+  await world.sql(
+    `alter database ${new URL(world.url).pathname.slice(1)} set default_transaction_read_only = on`,
+  )
+  door.suspend()
+  door.resume()
+  const said = (): string[] => warnings.filter((line) => line.startsWith('Lost the LISTEN'))
+  await until(() => delivery.notifier.lastError?.message.includes('read-only'))
+  const [before, came] = [said().length, door.accepted()]
+  await pass(65_000)
+  expect(door.accepted()).toBeGreaterThan(came + 30)
+  expect(said().length).toBeGreaterThan(before)
+  // a session can also end for another reason, which has a warning of its own
+  expect(said().length).toBeLessThanOrEqual(before + 3)
+}, 180_000)

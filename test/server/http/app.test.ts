@@ -118,9 +118,11 @@ describe('without the database', () => {
     const readOnly = createNodePostgresDb({
       url: `${database.url}?options=${encodeURIComponent('-c default_transaction_read_only=on')}`,
     })
-    const { api } = appWith({ db: readOnly })
+    const { api, lines } = appWith({ db: readOnly })
     const answer = await api.call('POST', `/v1/streams/${freshName()}/events`, event)
     expect([answer.status, answer.headers.get('retry-after')]).toEqual([503, '1'])
+    expect(lines).toMatchObject([{ level: 'warn', facts: { code: 'DATABASE_UNAVAILABLE' } }])
+    expect(JSON.stringify(lines)).not.toContain('stack')
     await readOnly.close()
   })
 

@@ -29,7 +29,7 @@ export function createDeadlines(nowMs: () => number): Deadlines {
   const seriesOf = new Map<number, Series>()
 
   function arm(series: Series, ms: number, length: number): void {
-    setTimeout(() => look(series, length), ms).unref()
+    setTimeout(() => look(series, length), Math.max(0, ms)).unref()
   }
 
   function look(series: Series, length: number): void {

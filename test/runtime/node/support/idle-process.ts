@@ -3,7 +3,7 @@ import { createNodePostgresDb } from '../../../../src/postgres/db/drivers/node-p
 import { startDelivery, type RunningDelivery } from '../../../../src/runtime/node/start-delivery.ts'
 import { startSchedules } from '../../../../src/runtime/node/start-schedules.ts'
 import { readSettings } from '../../../../src/admin/settings/settings.ts'
-import { createSystemPorts } from '../../../../src/base/ports/system-ports.ts'
+import { createSystemPorts, silentLog } from '../../../../src/base/ports/system-ports.ts'
 import { createWorld, type World } from '../../../webhooks/delivery/support/world.ts'
 import { createDrivenClock, type DrivenClock } from '../../../support/clock.ts'
 import { startStatementProxy, type StatementProxy } from './statement-proxy.ts'
@@ -14,6 +14,8 @@ export interface IdleProcess {
   door: StatementProxy
   clock: DrivenClock
   delivery: RunningDelivery
+  /** What it has logged as warnings. */
+  warnings: string[]
   /** Moves the clock on by `ms`; whenever a timer rings, it stands still until the database has answered. */
   pass(ms: number): Promise<void>
   /** Drives the clock until the condition holds; resolves with the clock milliseconds that took. */
@@ -29,8 +31,10 @@ export async function startIdleProcess(env: Record<string, string> = {}): Promis
   const clock = createDrivenClock()
   const db = createNodePostgresDb({ url: door.through(world.url), applicationName: 'idle process' })
   const settings = readSettings({ MILLRACE_ALLOW_INSECURE_TARGETS: '1', ...env })
+  const warnings: string[] = []
+  const log = { ...silentLog, warn: (_facts: object, message: string) => void warnings.push(message) }
   // the largest, so that polls come early rather than late
-  const ports = { ...createSystemPorts(), clock, random: () => 0 }
+  const ports = { ...createSystemPorts(log), clock, random: () => 0 }
   const delivery = startDelivery({ db, settings, sealer: null, ports })
   const schedules = startSchedules({ db, notifier: delivery.notifier, ports, poll: settings.poll })
   return {
@@ -38,6 +42,7 @@ export async function startIdleProcess(env: Record<string, string> = {}): Promis
     door,
     clock,
     delivery,
+    warnings,
     async pass(ms) {
       const end = clock.now() + ms
       // what is under way may have no timer, and the clock would jump to the end
