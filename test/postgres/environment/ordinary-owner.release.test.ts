@@ -67,11 +67,11 @@ describe.runIf(isInstalled(`pg_dump, pg_restore and psql ${serverMajor}`, progra
       const twin = await createPlace('twin', 'original')
       await follow('npx millrace adopt --keep-identity', twin)
       expected = await goOn(twin)
-      expect(expected.waiting).not.toEqual([])
     }, 600_000)
     afterAll(() => Promise.all([server.close(), app.close()]))
 
     it('moves with a dump', async () => {
+      expect(expected.waiting).not.toEqual([])
       const place = await createPlace('moved')
       await follow(block('--keep-identity'), place)
       expect(await goOn(place)).toEqual(expected)
