@@ -2,6 +2,8 @@
 --
 -- The app's statements queue up behind a request for such a lock. So a try is short, and after it, this waits outside of the
 -- queue for the transactions that were in the way. Only the caller's own timeouts make it give up.
+--
+-- If long transactions always overlap, no try would ever succeed. So after five, this returns without the locks, and the caller queues.
 CREATE OR REPLACE FUNCTION "millrace"."lock_for_watch"(p_table regclass, p_dropped oid) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -13,6 +15,7 @@ DECLARE
   v_holders record;
   v_outlasting text[] := '{}';
   v_failed_at timestamptz;
+  v_tries integer := 0;
 BEGIN
   LOOP
     v_exclusive := ARRAY(SELECT DISTINCT t.tgrelid FROM pg_trigger t WHERE t.tgfoid = p_dropped);
@@ -20,13 +23,14 @@ BEGIN
     v_holders := "millrace"."table_holders"(v_tables, v_exclusive);
     IF v_failed_at IS NULL OR v_holders.o_transactions IS NULL OR v_holders.o_wait_for_us
       OR NOT v_holders.o_transactions && v_outlasting AND clock_timestamp() > v_failed_at + v_try THEN
+      v_tries := v_tries + 1;
+      EXIT WHEN v_tries > 5;
       -- Postgres only finds a deadlock among those who are in a queue
       EXIT WHEN "millrace"."try_lock_tables"(v_tables, v_exclusive, least(v_give_up_at, clock_timestamp()
         + greatest(v_try, CASE WHEN v_holders.o_wait_for_us THEN current_setting('deadlock_timeout')::interval * 1.5 END)));
       IF v_failed_at IS NULL THEN
         RAISE WARNING 'waiting for other transactions to release %', p_table
-          USING DETAIL = format('Their process ids: %s.', coalesce(v_holders.o_pids, 'unknown')),
-            HINT = 'If long transactions always overlap, run LOCK TABLE first. That blocks the table until they end.';
+          USING DETAIL = format('Their process ids: %s.', coalesce(v_holders.o_pids, 'unknown'));
       END IF;
       v_outlasting := coalesce(v_holders.o_transactions, '{}');
       v_failed_at := clock_timestamp();

@@ -97,3 +97,24 @@ it('a deadlock with a call that has left the queue is still found', async () => 
     { reason: { code: '40P01' } },
   ])
 })
+
+it('a change gets its turn although long transactions always overlap', { timeout: 120_000 }, async () => {
+  await run(`${create('busy')}; ${watch('busy')}`)
+  let report = await begin('select from busy')
+  const migration = await begin('select')
+  const changing = migration.query(watch('busy', 'n'))
+  const queued = `select from pg_locks where not granted and pid = ${Object(migration).processID}`
+  const watcher = await connect()
+  for (let tries = 1; tries <= 6; tries++) {
+    await expect.poll(async () => (await watcher.query(queued)).rowCount).toBe(1)
+    if (tries === 6) break
+    const next = await begin('select from busy')
+    await report.query('commit')
+    report = next
+  }
+  await expect(begin(`set local lock_timeout = '2s'; select from busy`)).rejects.toMatchObject({
+    code: '55P03',
+  })
+  await report.query('commit')
+  await changing
+})
