@@ -38,7 +38,7 @@ export function addAdopt(program: Command, cli: Cli): void {
     .addHelpText('after', notes)
     .action(async (flags: AdoptFlags) => {
       // the drivers take a while to load, and commands without a database don't need them
-      const { runAdopt } = await import('./run-adopt.ts')
+      const { runAdopt } = await import('./database-commands.ts')
       await runAdopt(cli.io, flags)
     })
 }

@@ -18,7 +18,7 @@ export function addBackfill(program: Command, cli: Cli): void {
     .option('--yes', "don't ask for confirmation; without a terminal, it never asks")
     .addHelpText('after', notes)
     .action(async (table: string, flags: { yes?: boolean }) => {
-      const { runBackfill } = await import('./run-backfill.ts')
+      const { runBackfill } = await import('./database-commands.ts')
       await runBackfill(cli, table, flags)
     })
 }

@@ -12,7 +12,7 @@ const idArgument = ['<id>', "the deployment's number in the list", wholeNumber(1
 
 /** `millrace deployments` */
 export function addDeployments(program: Command, { io }: Cli): void {
-  const load = () => import('./run-deployments.ts')
+  const load = () => import('./database-commands.ts')
   const deployments = program
     .command('deployments')
     .summary('list what apps have declared, and roll it back')

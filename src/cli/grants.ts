@@ -38,7 +38,7 @@ export function addGrants(program: Command, cli: Cli): void {
     .addHelpText('after', notes)
     .action(async (flags: GrantsFlags) => {
       // as in migrate: the list of tables takes a while to load
-      const { checkGrants, printGrants } = await import('./run-grants.ts')
+      const { checkGrants, printGrants } = await import('./database-commands.ts')
       await (flags.check === true ? checkGrants(cli, flags) : printGrants(cli.io, flags))
     })
 }

@@ -20,7 +20,7 @@ export function addMigrate(program: Command, cli: Cli): void {
     .addHelpText('after', notes)
     .action(async ({ dryRun = false, deploy = false, role }: Partial<MigrateFlags>) => {
       // the drivers take a while to load, and commands without a database don't need them
-      const { runMigrate } = await import('./run-migrate.ts')
+      const { runMigrate } = await import('./database-commands.ts')
       await runMigrate(cli.io, { dryRun, deploy, role })
     })
 }

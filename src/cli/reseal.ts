@@ -20,7 +20,7 @@ export function addReseal(program: Command, cli: Cli): void {
     .addHelpText('after', notes)
     .action(async () => {
       // the drivers take a while to load, and commands without a database don't need them
-      const { runReseal } = await import('./run-reseal.ts')
+      const { runReseal } = await import('./database-commands.ts')
       cli.exitCode = await runReseal(cli.io)
     })
 }

@@ -73,7 +73,7 @@ export function addTenants(program: Command, cli: Cli): void {
       "don't wait for consumers that read all customers' events: they can then miss events not yet read",
     )
     .action(async (tenant: string, flags: { to: string; wait: boolean }) => {
-      const { runMove } = await import('../run-move.ts')
+      const { runMove } = await import('../database-commands.ts')
       await runMove(cli.io, tenant, flags)
     })
   serverCommand(tenants, cli, 'erase <tenant>', erase)
