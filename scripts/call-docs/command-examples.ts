@@ -42,6 +42,7 @@ export const commandExamples: Record<string, string[]> = {
     `types set orders order.placed --schema '{"required":["id"]}'`,
     'types apply orders event-types.json',
     'types list orders',
+    'types check orders',
     'types generate orders',
     'types remove orders order.placed',
   ],

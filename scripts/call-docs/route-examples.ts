@@ -126,6 +126,7 @@ export const sections: Section[] = [
         body: { schema: { required: ['id'] }, example: { id: 'o_1' } },
       },
       'GET /v1/streams/:stream/types': {},
+      'GET /v1/streams/:stream/type-check': {},
       'DELETE /v1/streams/:stream/types/:type': {},
     },
   },

@@ -80,7 +80,7 @@ const streams: Page = {
       title: 'Event types',
       intro:
         '`app.stream` stores its `events` in the [catalogue](../events/schemas.md). These calls read the catalogue, and change it for streams that no app declares.',
-      entries: of('eventTypes', 'list set remove'),
+      entries: of('eventTypes', 'list set check remove'),
     },
   ],
 }

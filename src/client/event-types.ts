@@ -1,4 +1,4 @@
-import type { EventType, GivenEventType } from '../base/api/event-type.ts'
+import type { CheckedType, EventType, GivenEventType } from '../base/api/event-type.ts'
 import { withJsonSchema } from '../base/json/standard-schema.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
@@ -10,6 +10,8 @@ export type { EventType, EventTypeFields, JsonSchema } from '../base/api/event-t
 export interface EventTypesClient {
   /** All types of a stream, by name. Empty if there is no such stream. */
   list(stream: string, options?: CallOptions): Promise<EventType[]>
+  /** Checks the stream's recent events. Returns a result for each type that has a schema. */
+  check(stream: string, options?: CallOptions): Promise<CheckedType[]>
   /**
    * Creates or replaces a type. Events that are published from now on have to match its schema.
    *
@@ -25,6 +27,10 @@ export function createEventTypes(send: Send): EventTypesClient {
   return {
     async list(stream, { signal } = {}) {
       return jsonOf<{ types: EventType[] }>(await send({ path: collection(stream), signal })).types
+    },
+    async check(stream, { signal } = {}) {
+      const path = `/v1/streams/${segment('stream', stream)}/type-check`
+      return jsonOf<{ types: CheckedType[] }>(await send({ path, signal })).types
     },
     async set(stream, type, fields = {}, { signal } = {}) {
       const path = `${collection(stream)}/${segment('type', type)}`

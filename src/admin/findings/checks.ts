@@ -13,6 +13,7 @@ import { keyHolders } from './key-findings.ts'
 import { clockSkew, horizonHolders, offsets, sequences } from './order-findings.ts'
 import { postgresSettings } from './postgres-findings.ts'
 import { rightsOverTransactions } from './right-findings.ts'
+import { brokenSchemas } from './schema-findings.ts'
 import {
   declaredJobs,
   disk,
@@ -67,6 +68,7 @@ export const tableChecks: readonly Check[] = [
   ['jobs', ({ db }) => declaredJobs(db)],
   ['jobs', ({ db }) => forgottenWaits(db)],
   ['formats', ({ db }) => formats(db)],
+  ['schemas', ({ db }) => brokenSchemas(db)],
   ['progress', ({ db, isDeployed }) => stalls(db, isDeployed)],
   ['stuck', ({ db }) => stuck(db)],
   ['readers', ({ db }) => readers(db)],

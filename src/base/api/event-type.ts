@@ -3,6 +3,7 @@ import {
   anyObject,
   body,
   boolean,
+  integer,
   object,
   oneOf,
   orNull,
@@ -50,6 +51,17 @@ export interface EventType extends EventTypeFields {
   updatedAt: string
 }
 
+/** How the recent events of a type compare with its schema. */
+export interface CheckedType {
+  type: string
+  /** How many of its events were checked. */
+  checked: number
+  /** How many of those break the schema. */
+  invalid: number
+  /** The newest of those, with its first mistake. `path` is a JSON pointer into the data. */
+  lastInvalid: { offset: number; publishedAt: string; path: string; problem: string } | null
+}
+
 /**
  * The fields of an event type as data, for the input check, the OpenAPI document and the options of the command
  * line.
@@ -78,6 +90,14 @@ export const eventTypeBody = body({
   'deprecated?': deprecated,
   'onMismatch?': onMismatch,
 })
+
+/** A checked type as the server returns it. */
+export const shownCheckedType = object({
+  type: text,
+  checked: integer,
+  invalid: integer,
+  lastInvalid: orNull(object({ offset: integer, publishedAt: time, path: text, problem: text })),
+} satisfies Fields<CheckedType>)
 
 /** An event type as the server returns it. */
 export const shownEventType = object({

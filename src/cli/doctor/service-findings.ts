@@ -1,3 +1,4 @@
+import { schemaFindings, streamsLeftOut } from '../../admin/findings/schema-findings.ts'
 import {
   formatFindings,
   readerFindings,
@@ -6,6 +7,7 @@ import {
   stuckFindings,
 } from '../../admin/findings/state-findings.ts'
 import type { Finding } from '../../base/api/diagnosis.ts'
+import type { CheckedType } from '../../base/api/event-type.ts'
 import type { Health } from '../../base/api/health.ts'
 import type { Overview } from '../../base/api/overview.ts'
 import type { ListedWorker } from '../../base/api/worker.ts'
@@ -31,8 +33,22 @@ export async function serviceFindings(app: DeployedApp): Promise<Finding[]> {
     ...stuckFindings(overview.stuck ?? []),
     ...readerFindings(overview.readerProblems ?? []),
     ...snapshotFindings(overview.oldSnapshot),
+    ...(await checkSchemas(app)),
     { level: 'note', topic: 'database', text: notChecked },
   ]
+}
+
+/** Asks about the first page of streams. An earlier version lacks the route, which is no reason to fail. */
+async function checkSchemas(app: DeployedApp): Promise<Finding[]> {
+  const { body } = await app.call('GET', '/v1/streams')
+  const { streams = [], next } = body as { streams?: { name: string }[]; next?: string | null }
+  let isComplete = next === null
+  const findings = await schemaFindings(streams, async (name) => {
+    const answer = await app.call('GET', `/v1/streams/${encodeURIComponent(name)}/type-check`)
+    isComplete &&= answer.status === 200
+    return (answer.body as { types?: CheckedType[] }).types ?? []
+  })
+  return isComplete || findings.includes(streamsLeftOut) ? findings : [...findings, streamsLeftOut]
 }
 
 /** @throws if the response lacks the field */

@@ -8,8 +8,9 @@ import { openSource, type Source } from '../files/source.ts'
 import { fieldsOf, withFields } from '../field-options.ts'
 import { connect } from '../connection.ts'
 import type { Cli } from '../io.ts'
-import { cell, serverCommand, type Call } from '../server-command.ts'
+import { cell, count, serverCommand, type Call } from '../server-command.ts'
 import { counted } from '../../base/errors/text.ts'
+import { explainInvalid, summarizeCheck } from '../../events/event-types/explain-check.ts'
 import { typescriptOf } from './typescript-of.ts'
 
 const examples = `
@@ -20,12 +21,13 @@ Examples:
   $ millrace types set orders order.created --schema '{"required":["total"]}'
   $ millrace types apply orders event-types.json
   $ millrace types list orders --json > event-types.json
+  $ millrace types check orders
   $ millrace types generate orders > events.ts
 
 The file for \`types apply\` has one type, a JSON array of types, or one per line:
   {"type":"order.created","description":"…","schema":{…},"example":{…}}`
 
-/** `millrace types list | set | apply | remove | generate` */
+/** `millrace types list | set | apply | check | remove | generate` */
 export function addTypes(program: Command, cli: Cli): void {
   const types = program
     .command('types')
@@ -61,6 +63,9 @@ export function addTypes(program: Command, cli: Cli): void {
   serverCommand(types, cli, 'apply <stream> <file>', apply).description(
     'Create or update all types in a file.',
   )
+  serverCommand(types, cli, 'check <stream>', check).description(
+    'Check recent events, and exit with 1 if any breaks its schema.',
+  )
   serverCommand(
     types,
     cli,
@@ -79,6 +84,25 @@ export function addTypes(program: Command, cli: Cli): void {
       if (found.length === 0) throw new MillraceError('NOT_FOUND', 'the stream has no event types')
       io.stdout.write(typescriptOf(stream, found))
     })
+}
+
+async function check({ cli, client, options, list, style }: Call, stream: string): Promise<void> {
+  const types = await client.eventTypes.check(stream, options)
+  await list({
+    page: async () => ({ next: null }),
+    items: () => types,
+    head: ['type', 'checked', 'invalid', 'last mistake'],
+    row: ({ type, checked, invalid, lastInvalid }) => [
+      cell(type),
+      String(checked),
+      count(invalid, style.red),
+      cell(lastInvalid && explainInvalid(lastInvalid)),
+    ],
+    none: 'The stream has no type with a schema. To add one, see `millrace types --help`.',
+  })
+  cli.io.stderr.write(`${cell(stream)}: ${summarizeCheck(types)}\n`)
+  // a misspelled stream must not pass in CI
+  if (types.length === 0 || types.some(({ invalid }) => invalid > 0)) cli.exitCode = 1
 }
 
 async function apply({ cli, client, options, done }: Call, stream: string, file: string): Promise<void> {

@@ -3,7 +3,7 @@ import type { EventType, JsonSchema } from '../../base/api/event-type.ts'
 import type { Db, Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { budgetFor, type Budget, type Mistake } from '../../base/json/validation/check.ts'
-import { compileSchema } from '../../base/json/validation/compile-schema.ts'
+import { compileSchema, type Validate } from '../../base/json/validation/compile-schema.ts'
 import { findRepeatedName } from '../../base/json/validation/repeated-name.ts'
 
 /** The check for the data of an event type. */
@@ -67,16 +67,18 @@ export async function loadCatalogue(db: Db, stream: string, on: Executor = db): 
   for (const [type, schema, onMismatch] of types) {
     const validate = compileSchema(schema)
     size += validate.patternBytes
-    checks.set(type, {
-      mistakeIn: (dataText, budget) => findRepeatedName(dataText) ?? validate(JSON.parse(dataText), budget),
-      onMismatch,
-    })
+    checks.set(type, { mistakeIn: checkOfText(validate), onMismatch })
   }
   const catalogue = { version: row.version, checks, size }
   const sizeOfAll = Array.from(known.values()).reduce((sum, one) => sum + one.size, size)
   if (known.size >= maxKnown || sizeOfAll > maxKnownSize) known.clear()
   known.set(stream, catalogue)
   return catalogue
+}
+
+/** Applies a schema to data as it is stored, where an object can have a field twice. */
+export function checkOfText(validate: Validate): TypeCheck['mistakeIn'] {
+  return (dataText, budget) => findRepeatedName(dataText) ?? validate(JSON.parse(dataText), budget)
 }
 
 /** Finds events that don't match the schema of their type. Events of other types may have any data. */

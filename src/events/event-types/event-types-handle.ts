@@ -2,6 +2,7 @@ import type { Calls } from '../../postgres/db/calls.ts'
 import { sql } from 'drizzle-orm'
 import {
   eventTypeBody,
+  type CheckedType,
   type EventType,
   type EventTypeFields,
   type GivenEventType,
@@ -18,6 +19,7 @@ import { isLongerThan } from '../../base/errors/text.ts'
 import { compileSchema } from '../../base/json/validation/compile-schema.ts'
 import { assertLabel } from '../../base/names/labels.ts'
 import { assertReadableName, assertSharedName } from '../../base/names/names.ts'
+import { checkRecent } from './check-recent.ts'
 
 const maxJsonBytes = 64 * 1024
 /** Every process that publishes to the stream keeps all of them in memory. */
@@ -38,6 +40,16 @@ export interface EventTypes {
    * const types = await app.store.eventTypes.list('orders')
    */
   list(stream: string, options?: TxOption): Promise<EventType[]>
+  /**
+   * Checks a stream's recent events against today's schemas, including events from SQL. Returns a result for each type
+   * that has a schema, sorted by name. It looks at the newest 1,000 events, if they are at most seven days old.
+   *
+   * One statement.
+   *
+   * @example
+   * const checked = await app.store.eventTypes.check('orders')
+   */
+  check(stream: string, options?: TxOption): Promise<CheckedType[]>
   /**
    * Describes an event type, or replaces its description, and returns the type. From then on, every process checks new
    * events against its schema. Existing events stay as they are.
@@ -78,12 +90,14 @@ export const eventTypeCalls: Calls<EventTypes> = {
   set: { options: 3, wakes: 'nobody' },
   remove: { options: 2, wakes: 'nobody' },
   list: { options: 1 },
+  check: { options: 1 },
 }
 
 /** Runs no statement. */
 export function createEventTypes(db: Db): EventTypes {
   return {
     list: (stream, options) => listTypes(db, stream, options),
+    check: (stream, options) => checkTypes(db, stream, options),
     set: (stream, type, fields, options) => setType(db, { stream, type }, fields, options),
     remove: (stream, type, options) => removeType(db, { stream, type }, options),
   }
@@ -130,6 +144,11 @@ async function listTypes(db: Db, stream: string, options: TxOption = {}): Promis
       from ${eventTypes} t join ${streams} s on s.id = t.stream_id where s.name = ${stream}::text`,
   )
   return JSON.parse(row?.types ?? '[]') as EventType[]
+}
+
+async function checkTypes(db: Db, stream: string, options: TxOption = {}): Promise<CheckedType[]> {
+  assertReadableName('stream', stream)
+  return checkRecent(executorFor(db, options), stream)
 }
 
 interface TypeId {

@@ -14,5 +14,6 @@ export async function lackingFormat(
     stored?.isLive === true
       ? `only the app that declares the format "${format}" can send this request: use the app's own console or API${where}`
       : `no current deployment declares the format "${format}", so nobody can send this request: deploy an app that has it`,
+    { details: { field: 'format' } },
   )
 }

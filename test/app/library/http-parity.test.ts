@@ -49,6 +49,7 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'POST /v1/streams/:stream/erase': stream.erase,
   'GET /v1/streams/:stream/search': stream.search,
   'GET /v1/streams/:stream/types': eventTypes.list,
+  'GET /v1/streams/:stream/type-check': eventTypes.check,
   'PUT /v1/streams/:stream/types/:type': eventTypes.set,
   'DELETE /v1/streams/:stream/types/:type': eventTypes.remove,
   'GET /v1/streams/:stream/consumers/:consumer': consumer.offset,

@@ -12,6 +12,8 @@ import { missingGrants } from '../../../src/postgres/db/grants/check-grants.ts'
 import { assertMigrated } from '../../../src/postgres/db/migrate/check-migrations.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { declaredJobs, stuck } from '../../../src/admin/findings/state-findings.ts'
+import { brokenSchemas } from '../../../src/admin/findings/schema-findings.ts'
+import { checkRecent } from '../../../src/events/event-types/check-recent.ts'
 import { forgottenWaits } from '../../../src/admin/findings/wait-findings.ts'
 import { findDroppedJobs } from '../../../src/admin/health/dropped-jobs.ts'
 import { findUnattendedJobs } from '../../../src/admin/health/unattended-jobs.ts'
@@ -130,6 +132,8 @@ it('the jobs of an app run into no trap', async () => {
   expect(await declaredJobs(db)).toMatchObject([{ text: '0 jobs declared; nobody handles job any more' }])
   await stuck(db)
   expect(await forgottenWaits(db)).toEqual([])
+  expect(await checkRecent(db, 'none')).toEqual([])
+  expect(await brokenSchemas(db)).not.toContainEqual(expect.objectContaining({ level: 'warn' }))
   expect(warn.mock.calls).toEqual([])
   await db.close()
   await database.drop()

@@ -7,6 +7,7 @@ import { formValues } from '../../parts/form-values.ts'
 import { useProblems } from '../../parts/use-problems.ts'
 import { say } from '../../parts/toast.ts'
 import { useMay } from '../../shell/grant.ts'
+import { RecentCheck } from './recent-check.tsx'
 
 /** Describes a type of events, or changes what was said of one. Undefined: neither. */
 export function TypeForm(props: { stream: string; of: EventType | 'new' | undefined; close: () => void }) {
@@ -54,6 +55,7 @@ function Fields(props: { stream: string; of: EventType | undefined; close: () =>
     >
       <fieldset disabled={!may('manage')} style={{ display: 'contents' }}>
         <Stack gap="md">
+          {of?.schema != null && <RecentCheck stream={stream} type={of.type} />}
           {of === undefined && (
             <TextInput
               name="type"

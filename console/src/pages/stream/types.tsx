@@ -9,6 +9,7 @@ import { Answer, Empty } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
 import table from '../../parts/table.module.css'
 import { useMay } from '../../shell/grant.ts'
+import { RecentCheck } from './recent-check.tsx'
 import css from './types.module.css'
 import { TypeForm } from './type-form.tsx'
 
@@ -31,7 +32,7 @@ export function Types({ stream }: { stream: string }) {
         <Answer query={types}>
           {(found) =>
             found.length > 0 ? (
-              <List types={found} edit={edit} />
+              <List stream={stream} types={found} edit={edit} />
             ) : (
               <Empty icon={<IconTags size={20} />} title="No event types yet" actions={add}>
                 Describe your events for the customers who receive them. Add a schema, and Millrace rejects
@@ -46,7 +47,15 @@ export function Types({ stream }: { stream: string }) {
   )
 }
 
-function List({ types, edit }: { types: EventType[]; edit: (type: EventType) => void }) {
+function List({
+  stream,
+  types,
+  edit,
+}: {
+  stream: string
+  types: EventType[]
+  edit: (type: EventType) => void
+}) {
   return (
     <table className={table.table}>
       <thead>
@@ -67,6 +76,7 @@ function List({ types, edit }: { types: EventType[]; edit: (type: EventType) => 
                 {one.deprecated && 'Deprecated. '}
                 {one.description}
               </div>
+              {one.schema !== null && <RecentCheck stream={stream} type={one.type} />}
             </td>
             <td className={`${table.narrow} ${table.wide}`}>
               {one.schema === null ? (

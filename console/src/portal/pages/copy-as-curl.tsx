@@ -99,7 +99,7 @@ function Form(props: { endpoint: Endpoint; subject: { offset: number } | { type:
           <Button type="submit" isBusy={isPending}>
             {words.copy}
           </Button>
-          {isMillraceError(error) && error.code in reasons ? (
+          {isMillraceError(error) && error.code in reasons && error.details.field !== 'format' ? (
             <p className={fields.problem} role="alert">
               {reasons[error.code]}
             </p>

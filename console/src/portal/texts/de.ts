@@ -28,6 +28,8 @@ export const texts: Texts = {
   idle: 'Die Seite wird erst wieder aktualisiert, wenn Sie sie benutzen.',
   noAnswerHelp: 'Diese Seite versucht es von selbst noch einmal.',
   failed: 'Das hat nicht geklappt.',
+  formatElsewhere:
+    'Diese Seite kann keine Anfragen im Format dieses Endpunkts erstellen. Lösen Sie zum Testen ein echtes Ereignis aus.',
   gone: 'Dieser Endpunkt wurde gelöscht.',
   badUrl: 'Geben Sie eine öffentliche Adresse ein, die mit https:// beginnt',
 

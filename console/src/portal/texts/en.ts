@@ -34,6 +34,8 @@ export const en = {
   idle: 'Updates are paused until you use this page again.',
   noAnswerHelp: 'This page keeps trying.',
   failed: 'That did not work.',
+  formatElsewhere:
+    'This page can’t create requests in this endpoint’s format. To try the endpoint, trigger a real event.',
   gone: 'This endpoint was deleted.',
   badUrl: 'Enter a public address that begins with https://',
 

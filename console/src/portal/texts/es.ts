@@ -28,6 +28,8 @@ export const texts: Texts = {
   idle: 'Las actualizaciones están en pausa hasta que vuelvas a usar esta página.',
   noAnswerHelp: 'Esta página lo vuelve a intentar sola.',
   failed: 'No ha funcionado.',
+  formatElsewhere:
+    'Esta página no puede crear peticiones en el formato de este endpoint. Para probarlo, genera un evento real.',
   gone: 'Este endpoint se ha eliminado.',
   badUrl: 'Escribe una dirección pública que empiece por https://',
 

@@ -28,6 +28,8 @@ export const texts: Texts = {
   idle: 'Les mises à jour reprendront dès que vous utiliserez cette page.',
   noAnswerHelp: 'Cette page réessaie d’elle-même.',
   failed: 'Cela n’a pas fonctionné.',
+  formatElsewhere:
+    'Cette page ne peut pas créer de requêtes au format de ce point de terminaison. Pour le tester, déclenchez un événement réel.',
   gone: 'Ce point de terminaison a été supprimé.',
   badUrl: 'Saisissez une adresse publique qui commence par https://',
 

@@ -1,3 +1,4 @@
+import { shownCheckedType } from '../event-type.ts'
 import { list, named, object } from '../json-schema.ts'
 import { none, ok, type Routes } from './route.ts'
 
@@ -10,6 +11,14 @@ export const eventTypeRoutes = {
     database: 'tenant',
     wakes: 'nothing',
     answers: ok(object({ types: list(named('EventType')) })),
+  },
+  'GET /v1/streams/:stream/type-check': {
+    summary: 'Check recent events against their schemas',
+    scopes: ['read'],
+    callers: ['keys'],
+    database: 'home',
+    wakes: 'nothing',
+    answers: ok(object({ types: list(shownCheckedType) })),
   },
   'PUT /v1/streams/:stream/types/:type': {
     summary: 'Create or replace an event type',

@@ -6,7 +6,7 @@ import type { AppOptions } from '../context.ts'
 import type { Handlers } from '../resource.ts'
 import { viewOf } from '../tenant-view.ts'
 
-/** `GET /v1/streams/{stream}/types`, `PUT` and `DELETE /v1/streams/{stream}/types/{type}`. */
+/** `GET /v1/streams/{stream}/types` and `…/type-check`, `PUT` and `DELETE /v1/streams/{stream}/types/{type}`. */
 export function eventTypeHandlers({ db }: AppOptions): Handlers<typeof eventTypeRoutes> {
   const types = createEventTypes(db)
   return {
@@ -16,6 +16,9 @@ export function eventTypeHandlers({ db }: AppOptions): Handlers<typeof eventType
       // a portal shows them before the tenant has its first webhook there
       const isKnown = tenant === null || isPortal || (await usesStream(db, stream, tenant))
       return c.json({ types: isKnown ? await types.list(stream) : [] })
+    },
+    async 'GET /v1/streams/:stream/type-check'(c) {
+      return c.json({ types: await types.check(c.req.param('stream')) })
     },
     async 'PUT /v1/streams/:stream/types/:type'(c) {
       const { stream, type } = c.req.param()
