@@ -54,6 +54,11 @@ export const sidebar: Section[] = [
         'Send webhooks',
         "create, list, change, limit, test and delete your customers' endpoints",
       ),
+      page(
+        '/webhooks/any-language',
+        'Django, Rails or Go',
+        'publish in your transaction with SQL, test it, and join the deliveries',
+      ),
       page('/webhooks/portal', 'Customer portal', 'a page where customers manage their endpoints'),
       page(
         '/webhooks/retries',

@@ -82,6 +82,8 @@ export interface Settings {
    * `MILLRACE_LEASE_MS`, the webhooks of `millrace forward` and `millrace serve --deliver` are taken over after 5 seconds.
    */
   leaseMs: number
+  /** @internal `MILLRACE_LEASE_MS=auto`: a started app holds its webhooks with a forwarder's short leases. */
+  hasShortLease?: true
   /**
    * How often to poll if no wakes arrive: after `minMs`, then in doubling intervals up to `maxMs` while idle.
    */
@@ -173,7 +175,7 @@ export function readSettings(env: Environment): Settings {
     port: wholeNumber(env, 'PORT', { otherwise: 8787, min: 0, max: 65_535 }),
     listen: flag(env, 'MILLRACE_LISTEN', true),
     // below a second, a busy machine loses its leases; above ten minutes, a crash becomes an outage
-    leaseMs: wholeNumber(env, 'MILLRACE_LEASE_MS', { otherwise: 30_000, min: 1_000, max: 600_000 }),
+    ...readLease(env),
     poll: pollSettings(env),
     sleep: flag(env, 'MILLRACE_SLEEP', false) ? sleepSettings(env) : null,
     doorbell: doorbellSettings(env),
@@ -386,4 +388,10 @@ export function wholeNumber(
   if (!/^\d{1,15}$/.test(value) || number < min || number > max)
     refuse(name, `must be a number from ${min} to ${max}`)
   return number
+}
+
+function readLease(env: Environment): Pick<Settings, 'leaseMs' | 'hasShortLease'> {
+  const otherwise = 30_000
+  if (text(env, 'MILLRACE_LEASE_MS') === 'auto') return { leaseMs: otherwise, hasShortLease: true }
+  return { leaseMs: wholeNumber(env, 'MILLRACE_LEASE_MS', { otherwise, min: 1_000, max: 600_000 }) }
 }

@@ -16,7 +16,11 @@ import { targetPolicyOf } from '../../webhooks/sending/targets/allowed-targets.t
 import { createDelivery, type AttemptReport, type Delivery } from '../../webhooks/engine/attempt/attempt.ts'
 import type { ClaimReport } from '../../webhooks/engine/claim/claim-report.ts'
 import { Engine, type EngineBounds } from '../../webhooks/engine/engine.ts'
-import { defaultEngineSettings, type EngineSettings } from '../../webhooks/engine/limits/settings.ts'
+import {
+  defaultEngineSettings,
+  shortLease,
+  type EngineSettings,
+} from '../../webhooks/engine/limits/settings.ts'
 import { Memory, Places } from '../../webhooks/engine/limits/limits.ts'
 import { claimInLoop } from '../../webhooks/engine/loop.ts'
 import type { LocalFormats } from '../../webhooks/sending/formats/own-format.ts'
@@ -137,7 +141,12 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
     db,
     ports,
     delivery,
-    settings: { ...defaultEngineSettings, leaseMs: settings.leaseMs, ...setup.engine },
+    settings: {
+      ...defaultEngineSettings,
+      leaseMs: settings.leaseMs,
+      ...(settings.hasShortLease && shortLease),
+      ...setup.engine,
+    },
     environment: settings.environment,
     keyIds: sealer?.keyIds,
     formatKeys,
