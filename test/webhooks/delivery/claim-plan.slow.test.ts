@@ -1,5 +1,6 @@
 import pg from 'pg'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
+import { readWebhooks } from '../../../src/webhooks/engine/claim/claim.ts'
 import { rowsTouched } from '../../support/rows-touched.ts'
 import { createWorld, type World } from './support/world.ts'
 
@@ -37,7 +38,7 @@ describe('a claim', () => {
       ['webhooks', 'webhook_secrets', 'events', 'deliveries'],
       async () => {
         const { rows } = await client.query<{ o_webhooks: string }>(claim, [streams[0]!.id, 0])
-        ids = (JSON.parse(rows[0]!.o_webhooks) as { id: string }[]).map(({ id }) => id)
+        ids = readWebhooks(rows[0]!.o_webhooks).map(({ id }) => id)
       },
     )
     return { ids, touched }
