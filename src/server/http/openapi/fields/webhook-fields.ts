@@ -44,7 +44,8 @@ export function webhookFields(): RouteHelps {
     'POST /v1/webhooks/:id/resume': { skipWaiting: 'skip the events that have waited' },
     'POST /v1/webhooks/:id/test': { type: 'send the example of this event type' },
     'POST /v1/webhooks/:id/sign': {
-      offset: "the offset of one of the webhook's events",
+      offset:
+        "the offset of one of the webhook's events, as its list of deliveries shows it to this key or token",
       type: 'instead of `offset`: an event type that has an example',
     },
     'POST /v1/webhooks/:id/rotate-secret': {
