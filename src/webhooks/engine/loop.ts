@@ -39,6 +39,8 @@ const siblingsMs = 100
 const wholeMs = 1_000
 /** After this long, a claim is a full one again, which finds what other workers have left meanwhile. */
 const fullClaimMs = 1_000
+/** Due times reach us rounded up and a response late, so what seems this far away may be due already. */
+const dueSoonMs = 25
 
 /**
  * Drives an engine until the waker ends. It claims at the start, on wakes (only for the streams concerned), when
@@ -63,13 +65,11 @@ export async function claimInLoop(options: LoopOptions): Promise<void> {
   const backoff = createBackoff(errorPauses)
   let told = false
   for (;;) {
-    // with one wake after another, the waker never says that something is due
     const knownAt = Math.min(dueAt, wanted.retryAt)
-    if (knownAt <= ports.clock.now()) wanted.due()
     const scope = wanted.take()
     if (scope !== null) {
       gathering.beforeClaim()
-      scope.isDue ||= ports.clock.now() >= fullClaimAt
+      scope.isDue ||= ports.clock.now() >= Math.min(fullClaimAt, knownAt - dueSoonMs)
       const report = await claimOrLog(engine, scope, ports)
       const now = ports.clock.now()
       if (typeof report === 'string' || report === noRoom) scope.webhooks.forEach(wanted.webhook)
