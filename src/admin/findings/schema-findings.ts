@@ -27,23 +27,22 @@ export async function schemaFindings(
   check: (stream: string) => Promise<CheckedType[]>,
 ): Promise<Finding[]> {
   const findings: Finding[] = []
+  const checked: CheckedType[][] = []
   for (const { name } of streams) {
-    if (findings.length === maxStreams) return [...findings, streamsLeftOut]
+    if (checked.length === maxStreams) return [...findings, streamsLeftOut]
     const types = await check(name)
-    if (types.length > 0) findings.push(findingOf(name, types))
+    if (types.length > 0) checked.push(types)
+    findings.push(...warningsOf(name, types))
   }
-  return findings
+  if (findings.length > 0 || checked.length === 0) return findings
+  return [{ level: 'ok', topic, text: summarizeCheck(checked.flat()) }]
 }
 
-function findingOf(stream: string, types: CheckedType[]): Finding {
-  const summary = `${stream}: ${summarizeCheck(types)}`
+function warningsOf(stream: string, types: CheckedType[]): Finding[] {
   const broken = types.find(({ invalid }) => invalid > 0)
-  if (!broken?.lastInvalid) return { level: 'ok', topic, text: summary }
-  return {
-    level: 'warn',
-    topic,
-    text: `${summary}. In "${broken.type}", ${explainInvalid(broken.lastInvalid)}. Correct the publisher or the schema. To see all types: npx millrace types check ${stream}`,
-  }
+  if (!broken?.lastInvalid) return []
+  const text = `${stream}: ${summarizeCheck(types)}. In "${broken.type}", ${explainInvalid(broken.lastInvalid)}. Correct the publisher or the schema. To see all types: npx millrace types check ${stream}`
+  return [{ level: 'warn', topic, text }]
 }
 
 /** Streams with a schema and a recent event, the one with the newest event first. */

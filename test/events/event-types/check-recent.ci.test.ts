@@ -102,5 +102,5 @@ it('says when `doctor` leaves streams out', async () => {
     await publish(`many${index}`, index === 0 ? bad : good)
   }
   const levels = (await brokenSchemas(server.db)).map(({ level }) => level)
-  expect(levels).toEqual([...Array.from({ length: 10 }, () => 'ok'), 'note'])
+  expect(levels).toEqual(['note'])
 })
