@@ -1,5 +1,5 @@
 # Runs a forwarder for an existing database. compose.all.yaml also runs Postgres and the API.
-# docs/deploy/forwarder.md shows how to write deploy/.env, and how to start it.
+# docs/deploy/deploy-service.md shows how to write deploy/.env, and how to start it.
 services:
   forwarder:
     build:

@@ -16,7 +16,7 @@ export const namedTypes: Record<string, string> = {
   EventFilter: 'http.md#filters',
   EventSelection: 'streams.md#streamon',
   Format: 'webhooks.md#formats-in-code',
-  JobLog: '../operate/monitoring.md#log-from-a-job',
+  JobLog: '../jobs/troubleshooting.md#log-from-a-job',
   SharedLimit: 'jobs.md#applimit',
   StandardSchema: 'app.md#schemas',
   Step: 'jobs.md#steps',

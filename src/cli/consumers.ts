@@ -11,7 +11,7 @@ Examples:
   $ millrace consumers list orders
   $ millrace consumers rebuild invoices balances
   $ millrace consumers retry invoices balances
-  $ millrace consumers skip invoices balances 1042
+  $ millrace consumers skip invoices balances 5731
   $ millrace consumers delete orders old-billing`
 
 const repeats = `Whatever the handler sends or publishes goes out again, unless it checks \`isReplay\`.

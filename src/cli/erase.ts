@@ -11,7 +11,7 @@ export function addErase(program: Command, cli: Cli): void {
     .summary('delete events, with their deliveries and runs')
     .description('Deletes single events for good, with their deliveries and the runs that they have started.')
     .option('--yes', "don't ask for confirmation")
-    .addHelpText('after', '\nExample:\n  $ millrace erase orders 1042 1043')
+    .addHelpText('after', '\nExample:\n  $ millrace erase orders 5731 5732')
 }
 
 async function erase(

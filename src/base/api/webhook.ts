@@ -192,7 +192,7 @@ export interface WebhookStatus extends ReaderProgress {
   retrying: number
   /** Deliveries that wait for an earlier one with the same ordering key. */
   blocked: number
-  /** Deliveries that ran out of attempts, or were given up. */
+  /** Dead letters: deliveries that ran out of attempts, or were given up. */
   dead: number
   /**
    * There are more deliveries than `retrying`, `blocked` or `dead` show. Each counts up to 10,000, or less in long

@@ -51,19 +51,13 @@ it.runIf(await canDump())("the page's statements remove all that Millrace has ad
   const env = { DATABASE_URL: url }
   expect(await run(['migrate'], { env })).toMatchObject({ code: 0 })
 
-  const [found] = await query(
+  const [{ megabytes }] = await query(
     url,
-    `select count(*) as tables, sum(pg_total_relation_size(oid)) / 1e6 as "MB",
-      (select count(*) from pg_proc where pronamespace = 'millrace'::regnamespace) as functions
+    `select sum(pg_total_relation_size(oid)) / 1e6 as megabytes
     from pg_class where relnamespace = 'millrace'::regnamespace and relkind = 'r'`,
   )
-  const text = readFileSync(join(root, page), 'utf8')
-  for (const [what, amount] of Object.entries(found)) {
-    const said = Number(new RegExp(`(\\d[\\d.]*) ${what}`).exec(text)![1])
-    // the counts are exact, but the size depends on Postgres's version
-    const tolerance = what === 'MB' ? 0.2 : 0
-    expect.soft(Math.abs(Number(amount) / said - 1), `${amount} ${what}`).toBeLessThanOrEqual(tolerance)
-  }
+  const [, limit] = /under (\d+) MB/.exec(readFileSync(join(root, page), 'utf8'))!
+  expect(Number(megabytes)).toBeLessThan(Number(limit))
 
   await query(url, (await run(['grants', '--role', appRole], { env })).out)
   await query(

@@ -186,6 +186,10 @@ describe.runIf(hasPgBouncer && isInstalled('curl') && isInstalled('jq'))('the pa
     await runLocally(page)
     await deploy(page)
     await deployWithHyperdrive(page)
-    expect(Array.from(page.unused, ({ code }) => code)).toEqual([expect.stringContaining('docker compose')])
+    // these need a VM, a deployed app or Docker
+    const notRun = ['systemctl', 'compose.yaml', 'millrace workers', '8790/readyz', 'compose.all.yaml']
+    expect(Array.from(page.unused, ({ code }) => code)).toEqual(
+      notRun.map((text) => expect.stringContaining(text)),
+    )
   }, 600_000)
 })

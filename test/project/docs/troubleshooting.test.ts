@@ -3,13 +3,14 @@ import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { blocksOf, root } from './support/code-blocks.ts'
 
-it('the troubleshooting page quotes messages that the code has', () => {
+it('the troubleshooting pages quote messages that the code has', () => {
   const source = readdirSync(join(root, 'src'), { recursive: true, encoding: 'utf8' })
     .filter((name) => name.endsWith('.ts'))
     .map((name) => readFileSync(join(root, 'src', name), 'utf8'))
     .join('\n')
   // `…` stands for a name
-  const quoted = blocksOf('docs/operate/troubleshooting.md')
+  const quoted = ['docs/operate/troubleshooting.md', 'docs/jobs/troubleshooting.md']
+    .flatMap(blocksOf)
     .filter(({ language }) => language === 'text')
     .flatMap(({ code }) => code.split(/…\.?|\n/))
     .map((part) => part.trim())

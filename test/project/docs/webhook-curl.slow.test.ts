@@ -36,9 +36,9 @@ it("each webhook guide has curl samples, which work against the guide's forwarde
         url: `${receiver.url}/down`,
       })
       const { offset } = await publish('down')
-      if (code.includes('1042'))
+      if (code.includes('5731'))
         await expect.poll(() => client.webhooks.delivery(id, offset)).toMatchObject({ state: 'retrying' })
-      await runCurl(code.replaceAll('1042', String(offset)), { ...env, ID: id })
+      await runCurl(code.replaceAll('5731', String(offset)), { ...env, ID: id })
       if (!code.includes('DELETE')) await client.webhooks.delete(id)
     }
   }

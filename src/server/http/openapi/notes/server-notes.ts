@@ -17,7 +17,7 @@ export const serverNotes = {
       "the tenant's database.",
   ],
   'GET /v1/overview': [
-    'Has failing webhooks and queues, failed deliveries, dead letters, the age of the oldest waiting ' +
+    'Has failing webhooks and queues, retries, dead letters, the age of the oldest waiting ' +
       'event, and the next schedules. `runs` says how many of the messages and dead letters are runs of ' +
       "jobs. `stalled` has work that is due and doesn't move, `stuck` what only a person can move, `disk` has sizes and growth, and `formats` " +
       'lists your own formats that have a problem. `capped` lists the counts that have stopped at a limit.',
