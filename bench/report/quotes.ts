@@ -7,22 +7,20 @@ import type { Quote } from './copy-figures.ts'
 type Medians = (inCase: string, metric: string, ...contestants: string[]) => number[]
 
 const inMs = (microseconds: number[]): number[] => microseconds.map((value) => value / 1000)
+const rounded = (figures: number[]): number[] => figures.map((value) => Number(value.toPrecision(2)))
 const withPgBoss = ['Millrace', 'pg-boss']
 
 function readme(of: Medians): Quote[] {
   return [
-    ['An event takes **# ms**', ...of('webhooks-lone', 'p50')],
-    ['delivers **# webhooks a second**', ...of('internet', 'rate')],
-    ['endpoints, in # MB', ...of('internet', 'rss')],
-    ['**# ms of CPU time** from the request', ...inMs(of('webhooks-busy', 'cpu'))],
-    ['in **# seconds**', ...of('delays-down-20min', 'next')],
-    ['it installs # MB, and pg-boss # MB', ...of('size', 'disk', ...withPgBoss)],
+    ['An event takes about **# ms**', ...rounded(of('webhooks-lone', 'p50'))],
+    ['delivers about **# webhooks a second**', ...rounded(of('internet', 'rate'))],
   ]
 }
 
 function webhooks(of: Medians): Quote[] {
-  const cpu = (load: string): number[] => inMs(of(`webhooks-${load}`, 'cpu', ...withPgBoss))
-  const delay = (load: string): number[] => of(`webhooks-${load}`, 'p50', ...withPgBoss)
+  const all = [...withPgBoss, 'pg-boss, notify', 'graphile-worker']
+  const cpu = (load: string, names = all): number[] => inMs(of(`webhooks-${load}`, 'cpu', ...names))
+  const delay = (load: string): number[] => of(`webhooks-${load}`, 'p50', ...all)
   return [
     ['to a local endpoint | # ms', ...of('webhooks-lone', 'p50')],
     ['in one process | # ms; p99 # ms', ...of('latency', 'p50'), ...of('latency', 'p99')],
@@ -30,12 +28,12 @@ function webhooks(of: Medians): Quote[] {
     ['from a started app | # a second', ...of('formats', 'rate', 'standard format')],
     ['one local endpoint | # a second', ...of('deliver-1', 'rate')],
     ['10,000 local endpoints | # a second', ...of('customers', 'rate')],
-    ['16 busy publishers | # ms | # ms', ...cpu('busy')],
-    ['`Idempotency-Key` | # ms | # ms', ...cpu('keyed')],
-    ['CPU time at 300 events a second | # ms | # ms', ...cpu('300')],
-    ['CPU time at 20 events a second | # ms | # ms', ...cpu('20')],
-    ['delay at 300 events a second | # ms | # ms', ...delay('300')],
-    ['delay at 20 events a second | # ms | # ms', ...delay('20')],
+    ['16 busy publishers | # ms | # ms', ...cpu('busy', withPgBoss)],
+    ['`Idempotency-Key` | # ms | # ms', ...cpu('keyed', withPgBoss)],
+    ['CPU time at 300 events a second | # ms | # ms | # ms | # ms', ...cpu('300')],
+    ['CPU time at 20 events a second | # ms | # ms | # ms | # ms', ...cpu('20')],
+    ['delay at 300 events a second | # ms | # ms | # ms | # ms', ...delay('300')],
+    ['delay at 20 events a second | # ms | # ms | # ms | # ms', ...delay('20')],
     ['whose earlier events are waiting | # s', ...of('delays-down-20min', 'next')],
     ['that was tried just before | # s', ...of('delays-down-10s', 'next')],
     ['an event with another key | # s', ...of('delays-hang', 'other')],
