@@ -5,7 +5,6 @@ import { costReporter } from './test/support/cost-reporter.ts'
 import { sequencerFor } from './test/support/cost-sequencer.ts'
 import { isInstalled } from './test/support/installed.ts'
 import { findOldestPostgres } from './test/support/oldest-postgres.ts'
-import { anySeed } from './test/support/random.ts'
 import { summaryReporter } from './test/support/summary-reporter.ts'
 import { driversOf, runsOf, suites } from './test/suites.mjs'
 
@@ -89,16 +88,17 @@ export default defineConfig(async ({ mode }) => {
   const suite = mode === 'test' ? 'quick' : (mode as keyof typeof suites)
   if (!(suite in suites))
     throw new Error(`There is no suite ${mode}. Choose one of ${Object.keys(suites).join(', ')}.`)
-  if ('hasNewSeed' in suites[suite]) {
-    process.env.MILLRACE_TEST_SEED ??= anySeed()
-    process.stderr.write(
-      `To repeat this run's random tests, set MILLRACE_TEST_SEED=${process.env.MILLRACE_TEST_SEED}\n`,
-    )
-  }
+  const forScripts = process.env.MILLRACE_TEST_RESULTS ? ['./scripts/suites/results-reporter.mjs'] : []
   return {
     test: {
       projects: await projectsOf(suite),
-      reporters: ['default', summaryReporter, costReporter(suites[suite])],
+      reporters: ['default', summaryReporter, costReporter(suites[suite]), ...forScripts],
+      coverage: {
+        include: ['src/webhooks/engine/**'],
+        reporter: ['text'],
+        reportsDirectory: '.build/coverage',
+        reportOnFailure: true,
+      },
       sequence: { sequencer: sequencerFor(suites[suite].extent) },
       // Two cores are what CI has; more files run while others wait for time-outs and processes.
       maxWorkers: suite === 'platforms' ? 2 : 4,

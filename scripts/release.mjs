@@ -3,7 +3,8 @@
 // `--tag-only` only checks the tag, before the tests run.
 import { execFileSync, spawnSync } from 'node:child_process'
 import { readFileSync, writeFileSync } from 'node:fs'
-import { missingParts } from './suites/release-parts.mjs'
+import { keyOfPart, lastHunt, parts, source } from './suites/gate.mjs'
+import { hasPassed } from './suites/receipts.mjs'
 
 const { env } = process
 const dryRun = process.argv.includes('--dry-run')
@@ -25,7 +26,7 @@ function addresses() {
 const tag = `v${manifest.version}`
 const released = new RegExp(`^## ${manifest.version.replaceAll('.', '\\.')} \\(\\d{4}-\\d\\d-\\d\\d\\)$`, 'm')
 
-const untested = tagOnly ? [] : missingParts()
+const untested = tagOnly ? [] : parts.filter((part) => !hasPassed(keyOfPart(part)))
 
 const problems = [
   !env.GITHUB_REPOSITORY &&
@@ -40,6 +41,7 @@ const problems = [
     `CHANGELOG.md has no date for ${manifest.version}. Replace "(unreleased)" with "(YYYY-MM-DD)".`,
   execFileSync('git', ['status', '--porcelain']).length > 0 &&
     'There are uncommitted changes. Commit them first.',
+  lastHunt.source !== source && 'The source has changed since the last hunt. Run `.ci/run hunt`, and commit.',
   untested.length > 0 &&
     `Not every test has passed on this commit. Run \`.ci/run release ${untested.join(' ')}\`.`,
 ].filter(Boolean)

@@ -4,9 +4,6 @@
 /** The commit of 0.7.0. */
 export const lastRelease = '7dee4793cf6c1e952893f5e1b3ec9f05e7179d5d'
 
-/** Vitest's modes in that release, which together have all tests but the platforms'. */
-export const modes = ['slow']
-
 /**
  * A reason, and the tests that it explains, one by one: `FILE > DESCRIBE > TITLE`, as the run prints them. A file that can't
  * be imported has no titles, and is `FILE > (does not load)`.

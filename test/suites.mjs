@@ -14,25 +14,24 @@ const suiteOfKind = /** @type {const} */ ({ ci: 'ci', slow: 'ci', release: 'rele
  * By Vitest's `--mode`. A test reads its `extent` through test/support/extent.ts. Each run names the files that took more
  * CPU seconds than the `allowance`.
  *
- * @satisfies {Record<string, { extent: 'short' | 'full', allowance: number, hasNewSeed?: true }>}
+ * @satisfies {Record<string, { extent: 'short' | 'full', allowance: number }>}
  */
 export const suites = {
   /** `npm test` */
   quick: { extent: 'short', allowance: 3 },
   /** What `.ci/run` adds to that. */
   ci: { extent: 'short', allowance: 60 },
-  /** `.ci/run release`, with `platforms`. */
-  release: { extent: 'full', allowance: 600, hasNewSeed: true },
+  /** The gate chooses from these, in scripts/suites/gate.mjs. */
+  release: { extent: 'full', allowance: 600 },
+  hunt: { extent: 'full', allowance: 600 },
   platforms: { extent: 'full', allowance: 600 },
   /** `npm run test:slow -- PATH`: the release's files in their short form, to choose from while you work. */
   slow: { extent: 'short', allowance: 300 },
 }
 
-/**
- * The number of shards of each `npm run test:NAME`. Each shard is a part of `.ci/run release`, and has to fit into half
- * an hour.
- */
-export const releaseShards = { release: 6, platforms: 3, 'last-release': 2 }
+/** @type {(run: Run) => boolean} */
+const isHunted = ({ file }) =>
+  file.startsWith('test/system/silence/') || /testSeed\(|from 'fast-check'/.test(readFileSync(file, 'utf8'))
 
 const mainDrivers = ['node-postgres']
 const otherDrivers = ['neon-http', 'neon-ws', 'neon-fetch', 'pglite', 'postgres-js']
@@ -102,6 +101,7 @@ export const listed = [...onPostgres14, ...repeatedInCi]
  */
 export function runsOf(suite) {
   const all = allRuns()
+  if (suite === 'hunt') return all.filter(isHunted)
   if (suite === 'quick' || suite === 'ci') return all.filter((run) => firstSuiteOf(run) === suite)
   return all.filter(({ project }) => (project === 'platforms') === (suite === 'platforms'))
 }

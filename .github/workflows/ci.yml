@@ -28,6 +28,12 @@ jobs:
         with:
           init-shell: none
       - run: npm run check
+      # the release's workflow accepts these receipts
+      - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
+        with:
+          name: passed-ci
+          path: .build/passed
+          include-hidden-files: true
 
   containers:
     runs-on: ubuntu-latest

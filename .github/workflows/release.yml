@@ -24,7 +24,7 @@ jobs:
           package-manager-cache: false
       - run: npm run release -- --tag-only
       - id: parts
-        run: echo "names=$(node scripts/suites/main.mjs parts | jq -Rnc '[inputs]')" >> "$GITHUB_OUTPUT"
+        run: echo "names=$(node scripts/suites/main.mjs parts | jq -Rnc '[inputs] - ["checks", "ci"]')" >> "$GITHUB_OUTPUT"
     outputs:
       parts: ${{ steps.parts.outputs.names }}
 
@@ -35,7 +35,7 @@ jobs:
   tests:
     needs: tag
     runs-on: ubuntu-latest
-    timeout-minutes: 60
+    timeout-minutes: 120
     strategy:
       fail-fast: false
       matrix:

@@ -23,16 +23,33 @@ export function isHarness(file) {
  * @returns {string[]} the test files that have changed, use a file that has, or always run
  */
 export function testsToRun(released, readToday) {
+  const usedBy = usesOf(released)
   const files = [...released.keys()]
-  const uses = new Map([...released].map(([file, text]) => [file, filesNamedIn(file, text, files)]))
-  const affected = new Set(
-    [...released]
-      .filter(([file, text]) => !isHarness(file) && !isSame(text, readToday(file)))
-      .map(([file]) => file),
+  const changed = new Set(files.filter((file) => !isHarness(file) && released.get(file) !== readToday(file)))
+  return files
+    .filter((file) => isTest(file) && !(readToday(file) ?? released.get(file)).startsWith('// @internal'))
+    .filter((file) => alwaysRun.test(file) || [...usedBy(file)].some((used) => changed.has(used)))
+}
+
+/** @type {(released: string, today?: string) => string} Skips each test that either text marks as `@internal`. */
+export function withoutInternals(released, today = '') {
+  const marked = `${today}\n${released}`.matchAll(/^ *\/\/ @internal.*\n *((it|describe)\b([^]*?=>))/gm)
+  return [...marked].reduce(
+    (text, [, head, call, rest]) => text.split(head).join(`${call}.skip${rest}`),
+    released,
   )
-  // a set's loop also visits what is added meanwhile
-  for (const changed of affected) for (const [file, used] of uses) if (used.has(changed)) affected.add(file)
-  return files.filter((file) => isTest(file) && (affected.has(file) || alwaysRun.test(file)))
+}
+
+/** @type {(texts: Map<string, string>, follows?: RegExp) => (...files: string[]) => Set<string>} */
+export function usesOf(texts, follows = /./) {
+  const files = [...texts.keys()].filter((file) => follows.test(file))
+  const uses = new Map([...texts].map(([file, text]) => [file, filesNamedIn(file, text, files)]))
+  return (...first) => {
+    const used = new Set(first)
+    // a set's loop also visits what is added meanwhile
+    for (const file of used) for (const next of uses.get(file) ?? []) used.add(next)
+    return used
+  }
 }
 
 /**
@@ -52,7 +69,8 @@ export function isTest(file) {
  * @returns {Set<string>}
  */
 function filesNamedIn(file, text, files) {
-  if (!/\.(tsx?|m?js)$/.test(file)) return new Set()
+  // these two only list and order the tests
+  if (!/\.(tsx?|m?js)$/.test(file) || /\/(suites|costs)\.mjs$/.test(file)) return new Set()
   const code = text.replaceAll(/^ *(\/\/|\/?\*|import type .* from ).*/gm, '')
   const names = Array.from(code.matchAll(/['"`]([\w./-]+)(?=['"`$])/g), ([, name = '']) => name)
   const paths = [...new Set(names)]
@@ -63,27 +81,4 @@ function filesNamedIn(file, text, files) {
       files.filter((one) => one.startsWith(path) && (one === path || one[path.length] === '/')),
     ),
   )
-}
-
-/**
- * @param {string} before
- * @param {string | undefined} today
- * @returns {boolean}
- */
-function isSame(before, today) {
-  return today !== undefined && (before === today || withoutFolders(before) === withoutFolders(today))
-}
-
-/**
- * A move changes the folders of imports. Those imports may then also get another order, and other line breaks.
- *
- * @param {string} text
- * @returns {string}
- */
-function withoutFolders(text) {
-  const relativeImport = /^import ([^']+) from '\.[^']*\/([^'/]+)'\n/gm
-  const imports = Array.from(text.matchAll(relativeImport), ([, names = '', file]) =>
-    [file, ...(names.match(/[\w$*]+/g) ?? [])].join(' '),
-  )
-  return [...imports.toSorted(), text.replaceAll(relativeImport, '')].join('\n')
 }

@@ -1,5 +1,4 @@
-// The CPU seconds of each test file, as last recorded. They order the files, and share them out among the release's parts.
-// No test fails because of them.
+// The CPU seconds of each test file, as last recorded. They order the files, and no test fails because of them.
 import { readFileSync, writeFileSync } from 'node:fs'
 
 /** @typedef {import('../../test/suites.mjs').Run} Run */
@@ -39,23 +38,6 @@ export function costliestFirst(runs, extent) {
   return runs.toSorted(
     (a, b) => secondsOf(b, extent) - secondsOf(a, extent) || (nameOf(a) < nameOf(b) ? -1 : 1),
   )
-}
-
-/**
- * @template {Run} T
- * @param {T[]} runs
- * @param {Extent} extent
- * @param {number} count
- * @returns {{ runs: T[], seconds: number }[]} shards that cost about the same
- */
-export function shardsOf(runs, extent, count) {
-  const shards = Array.from({ length: count }, () => ({ runs: /** @type {T[]} */ ([]), seconds: 0 }))
-  for (const run of costliestFirst(runs, extent)) {
-    const cheapest = shards.reduce((least, shard) => (shard.seconds < least.seconds ? shard : least))
-    cheapest.runs.push(run)
-    cheapest.seconds += secondsOf(run, extent)
-  }
-  return shards
 }
 
 /**

@@ -1,15 +1,17 @@
-// Runs the last release's tests against today's code. Its arguments go to Vitest, such as a path or a shard.
-// It leaves out the files that today's tests have unchanged.
+// Runs the last release's tests against today's code. Its arguments go to Vitest, such as a path.
+// It leaves out the files that today's tests have unchanged, and the tests of internals.
 // It fails for each failure that test/last-release.mjs doesn't explain, and names the entries that are no longer needed.
-import { execFileSync, spawnSync } from 'node:child_process'
+import { execFileSync } from 'node:child_process'
 import { chmodSync, cpSync, existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join, normalize } from 'node:path'
 import { parseCLI } from 'vitest/node'
-import { explanations, lastRelease, modes } from '../../test/last-release.mjs'
-import { isHarness, isTest, testsToRun } from './changed-tests.mjs'
+import { explanations, lastRelease } from '../../test/last-release.mjs'
+import { isHarness, isTest, testsToRun, withoutInternals } from './changed-tests.mjs'
 import { explainResults } from './explain-results.mjs'
 import { git } from './git.mjs'
+import { product } from './receipts.mjs'
+import { runTests, withReceipts } from './run-tests.mjs'
 
 /** @typedef {import('./results-reporter.mjs').Result} Result */
 
@@ -52,23 +54,25 @@ function renamesIn(paths) {
     .filter(([, from]) => !existsSync(from))
 }
 
-/**
- * The release's files name others by their paths. This gives them the paths that those have today.
- *
- * @param {string} folder
- */
-function followRenames(folder) {
+const moves = renamesIn(releasePaths)
+
+/** @type {(file: string) => string | undefined} */
+function readToday(file) {
+  const path = moves.reduce((at, [, from, to]) => (at === from ? to : at), file)
+  return existsSync(path) ? readFileSync(path, 'utf8') : undefined
+}
+
+/** @type {(folder: string) => void} Skips the tests of internals, and updates the paths of files that have moved. */
+function adaptFiles(folder) {
   const renames = renamesIn(otherPaths)
     // also as it is written in a regular expression
     .flatMap((paths) => [paths, paths.map((path) => path.replaceAll(/[./]/g, '\\$&'))])
   for (const file of git('-C', folder, 'ls-files', ...releasePaths).filter((name) =>
     /\.(ts|mjs|md)$/.test(name),
   )) {
-    const path = join(folder, file)
-    writeFileSync(
-      path,
-      renames.reduce((text, [, from, to]) => text.replaceAll(from, to), readFileSync(path, 'utf8')),
-    )
+    let text = readFileSync(join(folder, file), 'utf8')
+    for (const [, from, to] of renames) text = text.replaceAll(from, to)
+    writeFileSync(join(folder, file), isTest(file) ? withoutInternals(text, readToday(file)) : text)
   }
 }
 
@@ -84,7 +88,7 @@ function makeProject(folder) {
   for (const file of git('ls-files', '--cached', '--others', '--exclude-standard', '--', ...otherPaths))
     if (existsSync(file)) cpSync(file, join(folder, file))
   git('-C', folder, 'checkout', lastRelease, '--', ...releasePaths)
-  followRenames(folder)
+  adaptFiles(folder)
   git('-C', folder, 'add', '--all')
   const author = ['-c', 'user.name=Test', '-c', 'user.email=test@example.com']
   git('-C', folder, ...author, 'commit', '--no-gpg-sign', '-m', 'Take the tests of the last release')
@@ -103,52 +107,28 @@ function chooseTests(folder) {
   const wanted = files.filter(isTest).filter(isWanted)
   if (wanted.length === 0) throw new Error(`The last release has no test in ${filters.join(', ')}.`)
 
-  const renames = renamesIn(releasePaths)
   const released = new Map(files.map((file) => [file, readFileSync(join(folder, file), 'utf8')]))
-  const chosen = testsToRun(released, (file) => {
-    const path = renames.reduce((at, [, from, to]) => (at === from ? to : at), file)
-    return existsSync(path) ? readFileSync(path, 'utf8') : undefined
-  }).filter(isWanted)
+  const chosen = testsToRun(released, readToday).filter(isWanted)
 
   const diff = git('diff', lastRelease, '--', ...files.filter(isHarness))
   if (diff.length > 0)
     console.log(`Check that these changes of the harness hide no break:\n${diff.join('\n')}`)
-  console.log(`Running ${chosen.length} of ${wanted.length} files. Today's tests have the others unchanged.`)
+  console.log(`${wanted.length - chosen.length} of ${wanted.length} files are unchanged, or test internals.`)
   return chosen
 }
 
-/** @param {string} folder */
-function buildProject(folder) {
+/** @type {(folder: string, tests: string[]) => Result[]} */
+function buildAndRun(folder, tests) {
   for (const path of installed.filter((path) => existsSync(path)))
     cpSync(path, join(folder, path), { recursive: true, verbatimSymlinks: true })
   execFileSync(process.execPath, ['scripts/build.mjs'], { cwd: folder, stdio: 'inherit' })
-}
-
-/**
- * @param {string} folder
- * @param {string} mode
- * @param {string[]} tests
- * @returns {Result[]}
- */
-function runTests(folder, mode, tests) {
   const options = args.filter((arg) => !filters.includes(arg))
-  const file = join(folder, '.git', `results-${mode}.json`)
   const reporters = ['--reporter=default', `--reporter=${join(import.meta.dirname, 'results-reporter.mjs')}`]
-  spawnSync('npm', ['test', '--', ...tests, '--mode', mode, '--passWithNoTests', ...reporters, ...options], {
-    cwd: folder,
-    stdio: 'inherit',
-    env: { ...process.env, MILLRACE_TEST_RESULTS: file },
-  })
-  if (existsSync(file)) return JSON.parse(readFileSync(file, 'utf8'))
-  return [{ name: `mode ${mode}`, state: 'broken', error: "Vitest didn't finish" }]
+  return runTests(folder, [...tests, '--mode', 'slow', ...reporters, ...options])
 }
 
-/**
- * @param {Result[]} results
- * @returns {boolean} whether tests passed, and each failure has a reason
- */
-function report(results) {
-  const isWhole = args.length === 0
+/** @type {(results: Result[], isWhole: boolean) => Result[]} In what it returns, only the breaks have failed. */
+function report(results, isWhole) {
   const { passed, skipped, explained, breaks, needless } = explainResults(results, explanations, isWhole)
   for (const name of skipped) console.log(`skipped: ${name}`)
   for (const { name, error, reason } of explained) console.log(`explained: ${name}\n  ${error}\n  ${reason}`)
@@ -161,18 +141,20 @@ function report(results) {
     ...breaks.map(({ name, error }) => `${name}: ${error}`),
   ]
   if (counts) writeFileSync(counts, `${lines.join('\n')}\n`)
-  return passed > 0 && breaks.length === 0
+  return results.map((result) => (breaks.includes(result) ? result : { ...result, state: 'passed' }))
 }
 
 const folder = mkdtempSync(join(tmpdir(), 'millrace-last-release-'))
 try {
   makeProject(folder)
   const tests = chooseTests(folder)
-  // without a file, Vitest would run them all
-  if (tests.length > 0) {
-    buildProject(folder)
-    if (!report(modes.flatMap((mode) => runTests(folder, mode, tests)))) process.exitCode = 1
-  }
+  const excuses = (/** @type {string} */ file) =>
+    explanations.flat().filter((name) => `test/${name}`.startsWith(file))
+  withReceipts(
+    tests,
+    (file) => [lastRelease, product, git('-C', folder, 'ls-tree', 'HEAD', file), excuses(file)].join(' '),
+    (left) => report(buildAndRun(folder, left), args.length === 0 && left.length === tests.length),
+  )
 } finally {
   rmSync(folder, { recursive: true })
 }

@@ -1,15 +1,22 @@
 // A reporter for Vitest, which writes the result of each test to the file MILLRACE_TEST_RESULTS, as JSON.
 import { writeFileSync } from 'node:fs'
+import { relative } from 'node:path'
 
 /**
- * `broken`: an error that belongs to no test, so nothing can explain it.
+ * `broken`: a test that didn't finish, or an error that belongs to no test. Nothing can explain those.
  *
- * @typedef {{ name: string, state: 'passed' | 'skipped' | 'failed' | 'broken', error?: string }} Result
+ * @typedef {{ name: string, file?: string, state: 'passed' | 'skipped' | 'failed' | 'broken', error?: string }} Result
  * @typedef {import('vitest/node').TestModule} TestModule
  * @typedef {import('vitest').SerializedError} Failure
  */
 
 export default class ResultsReporter {
+  /** @param {import('vitest/node').Vitest} vitest */
+  onInit(vitest) {
+    const minutes = Number(process.env.MILLRACE_TEST_MINUTES)
+    if (minutes) setTimeout(() => vitest.cancelCurrentRun('keyboard-input'), minutes * 60_000).unref()
+  }
+
   /**
    * @param {readonly TestModule[]} modules
    * @param {readonly Failure[]} errors
@@ -17,7 +24,7 @@ export default class ResultsReporter {
   onTestRunEnd(modules, errors) {
     const unhandled = errors
       .filter((error) => !isOfFailedTest(error, modules))
-      .map((error) => resultOf(`unhandled in ${error.VITEST_TEST_PATH}`, 'broken', error))
+      .map((error) => resultOf(error.VITEST_TEST_PATH, '(unhandled)', 'broken', error))
     writeFileSync(
       String(process.env.MILLRACE_TEST_RESULTS),
       JSON.stringify([...modules.flatMap(resultsOf), ...unhandled]),
@@ -44,16 +51,14 @@ function isOfFailedTest(error, modules) {
  * @returns {Result[]}
  */
 function resultsOf(module) {
-  const file = module.relativeModuleId.replace(/^test\//, '')
   const tests = [...module.children.allTests()]
   if (tests.length === 0 && !module.ok())
-    return [resultOf(`${file} > (does not load)`, 'failed', module.errors()[0])]
+    return [resultOf(module.moduleId, '(does not load)', 'failed', module.errors()[0])]
   return tests.map((test) => {
     const { state, errors } = test.result()
-    const name = `${file} > ${test.fullName}`
-    if (state === 'pending') return resultOf(name, 'broken', { message: "it didn't finish" })
     const ofHook = errorAround(test.parent)
-    return resultOf(name, ofHook === undefined ? state : 'failed', errors?.[0] ?? ofHook)
+    const own = state === 'pending' ? 'broken' : state
+    return resultOf(module.moduleId, test.fullName, ofHook ? 'failed' : own, errors?.[0] ?? ofHook)
   })
 }
 
@@ -67,16 +72,14 @@ function errorAround(suite) {
   return suite.errors()[0] ?? (suite.type === 'suite' ? errorAround(suite.parent) : undefined)
 }
 
-/**
- * @param {string} name
- * @param {Result['state']} state
- * @param {Failure | undefined} error
- * @returns {Result}
- */
-function resultOf(name, state, error) {
+/** @type {(path: string | undefined, title: string, state: Result['state'], error?: Failure) => Result} */
+function resultOf(path, title, state, error) {
+  const file = path && relative('.', path)
+  const name = `${file?.replace(/^test\//, '')} > ${title}`.replaceAll(/\s+/g, ' ')
   return {
-    name: name.replaceAll(/\s+/g, ' '),
+    file,
+    name,
     state,
-    error: (error?.message ?? '').replaceAll(/\s+/g, ' ').slice(0, 300),
+    error: error && `${error.name}: ${error.message}`.replaceAll(/\s+/g, ' ').slice(0, 300),
   }
 }

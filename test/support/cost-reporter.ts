@@ -12,10 +12,6 @@ interface Cost {
 export function costReporter({ extent, allowance }: { extent: Extent; allowance: number }): Reporter {
   const isRecording = process.env.MILLRACE_TEST_RECORD === '1'
   return {
-    onInit({ config }) {
-      if (isRecording && config.shard)
-        throw new Error('Record the costs without --shard. New costs would move files between the shards.')
-    },
     onTestRunEnd(modules) {
       process.stdout.write(reportCosts(modules.map(costOf), allowance))
       if (isRecording) recordCosts(extent, modules.filter((module) => module.ok()).map(costOf), allRuns())

@@ -1,6 +1,6 @@
 import { relative } from 'node:path'
 import { BaseSequencer, type TestSpecification } from 'vitest/node'
-import { costliestFirst, shardsOf } from '../../scripts/suites/costs.mjs'
+import { costliestFirst } from '../../scripts/suites/costs.mjs'
 import type { Extent } from './extent.ts'
 
 function withNames(specs: TestSpecification[]) {
@@ -10,11 +10,6 @@ function withNames(specs: TestSpecification[]) {
 /** Starts the costliest files first, so that none of them is left for the end, when the other processes have nothing to do. */
 export function sequencerFor(extent: Extent): typeof BaseSequencer {
   return class extends BaseSequencer {
-    override async shard(specs: TestSpecification[]): Promise<TestSpecification[]> {
-      const { index, count } = this.ctx.config.shard!
-      return shardsOf(withNames(specs), extent, count)[index - 1].runs.map(({ spec }) => spec)
-    }
-
     override async sort(specs: TestSpecification[]): Promise<TestSpecification[]> {
       // a process ends when the next file is of another project, and a new one has to load everything again
       const place = (spec: TestSpecification): number => this.ctx.projects.indexOf(spec.project)

@@ -41,7 +41,7 @@ export function anySeed(): string {
   return randomBytes(4).toString('hex')
 }
 
-/** The same in every run, so that a failure comes from a change. The release suite sets a new one, to look for new cases. */
+/** The same in every run, so that a failure comes from a change. The hunt sets a new one, to look for new cases. */
 export function testSeed(): string {
   return process.env.MILLRACE_TEST_SEED ?? '6d696c6c'
 }

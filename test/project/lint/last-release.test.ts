@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { testsToRun } from '../../../scripts/suites/changed-tests.mjs'
+import { testsToRun, withoutInternals } from '../../../scripts/suites/changed-tests.mjs'
 import { explainResults } from '../../../scripts/suites/explain-results.mjs'
 import type { Result } from '../../../scripts/suites/results-reporter.mjs'
 import { explanations } from '../../last-release.mjs'
@@ -84,11 +84,16 @@ describe('a test file of the last release', () => {
     expect(chosenAfter({ [path]: '1' })).toEqual([])
   })
 
-  it('is left out if its imports have only moved, and runs if one has another name', () => {
-    const moved =
-      "import {\n  a,\n  b,\n} from '../shop.ts'\nimport { db } from '../../support/database.ts'\n"
-    expect(chosenAfter({ [file]: moved + body })).toEqual([])
-    expect(chosenAfter({ [file]: moved.replace('b,', 'c as b,') + body })).toEqual([file])
+  it('is left out if it begins with the mark for internals', () => {
+    expect(chosenAfter({ [file]: `// @internal plans\n${own[file]}` })).toEqual([])
+    expect(chosenAfter({ [file]: `${own[file]}\n// @internal plans` })).toEqual([file])
+  })
+
+  it("skips only the tests that it, or today's file, marks as internal", () => {
+    const [plans, ships] = ['plans', 'ships'].map((title) => `it.each([\n  1,\n])('${title}', () => {})\n`)
+    const [mark, skipped] = ['// @internal plans\n', plans.replace('it', 'it.skip')]
+    expect(withoutInternals(plans + ships, mark + plans + ships)).toBe(skipped + ships)
+    expect(withoutInternals(mark + plans + ships)).toBe(mark + skipped + ships)
   })
 
   it.each(['project/docs', 'project/examples', 'project/package', 'upgrade'])(

@@ -1,8 +1,9 @@
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, it } from 'vitest'
-import { nameOf, shardsOf } from '../../../scripts/suites/costs.mjs'
-import { allRuns, firstSuiteOf, listed, releaseShards, runsOf } from '../../suites.mjs'
+import { nameOf } from '../../../scripts/suites/costs.mjs'
+import { testParts } from '../../../scripts/suites/gate.mjs'
+import { allRuns, firstSuiteOf, listed, runsOf } from '../../suites.mjs'
 import { reportCosts } from '../../support/cost-reporter.ts'
 
 const sources = readdirSync('test', { recursive: true, encoding: 'utf8' })
@@ -13,11 +14,18 @@ it('test/suites.mjs only lists files that exist', () => {
   expect(listed.filter((file) => !existsSync(file))).toEqual([])
 })
 
-it("the release's parts run every test file, and none twice", () => {
-  const inParts = ['release', 'platforms'].flatMap((suite) =>
-    shardsOf(runsOf(suite), 'full', releaseShards[suite]).flatMap(({ runs }) => runs),
-  )
-  expect(inParts.map(nameOf).toSorted()).toEqual(allRuns().map(nameOf).toSorted())
+it('the gate runs every test file in each of its projects, and only leaves full forms to the hunt', () => {
+  const inParts = Object.values(testParts)
+    .flatMap(({ mode, files }) => runsOf(mode).filter(({ file }) => files.includes(file)))
+    .concat(runsOf('quick'))
+  expect(new Set(inParts.map(nameOf))).toEqual(new Set(allRuns().map(nameOf)))
+  const inFull = new Set([
+    ...testParts.full.files,
+    ...testParts.platforms.files,
+    ...runsOf('hunt').map(({ file }) => file),
+  ])
+  const withExtent = inParts.filter(({ file }) => /^import \{ extent/m.test(readFileSync(file, 'utf8')))
+  expect(withExtent.filter(({ file }) => !inFull.has(file))).toEqual([])
   expect(new Set(inParts.map(({ file }) => file))).toEqual(
     new Set(sources.filter((file) => file.endsWith('.test.ts'))),
   )

@@ -1,0 +1,31 @@
+// Runs Vitest for the gate, the hunt and the last release.
+import { spawnSync } from 'node:child_process'
+import { readFileSync, rmSync } from 'node:fs'
+import { resolve } from 'node:path'
+import { hasPassed, isAsBuilt, note } from './receipts.mjs'
+
+/** @typedef {import('./results-reporter.mjs').Result} Result */
+
+/** @type {(cwd: string, args: string[], seed?: string) => Result[]} It throws if Vitest doesn't finish. */
+export function runTests(cwd, args, seed) {
+  const file = resolve(cwd, `node_modules/.results-${process.pid}.json`)
+  const env = { ...process.env, MILLRACE_TEST_RESULTS: file, MILLRACE_TEST_SEED: seed }
+  spawnSync('npm', ['test', '--', ...args], { cwd, stdio: 'inherit', env })
+  const results = JSON.parse(readFileSync(file, 'utf8'))
+  rmSync(file)
+  return results
+}
+
+/** @type {(files: string[], keyOf: (file: string) => string, run: (files: string[]) => Result[]) => void} */
+export function withReceipts(files, keyOf, run) {
+  const isGate = process.env.MILLRACE_SUITE === 'release' && isAsBuilt()
+  const left = files.filter((file) => !(isGate && hasPassed(keyOf(file))))
+  console.log(`Running ${left.length} files. ${files.length - left.length} more have passed already.`)
+  // without a file, Vitest would run them all
+  const results = left.length > 0 ? run(left) : []
+  const failures = results.filter(({ state }) => state === 'failed' || state === 'broken')
+  const isPass = (/** @type {string} */ test) =>
+    results.some(({ file }) => file === test) && !failures.some(({ file = test }) => file === test)
+  note(left.map((file) => [keyOf(file), isPass(file)]))
+  if (failures.length > 0 || !left.every(isPass)) process.exitCode = 1
+}
