@@ -1,7 +1,7 @@
 -- Writes deliveries in trouble, removes those that no longer are, and adds to the attempt log, for webhooks locked
 -- by hold_webhooks. p_rows has the new state of deliveries. p_promote names units whose head is gone: the next
 -- blocked delivery of each becomes the head and is due at once. Returns the operational events for deliveries that
--- have just become dead. It is planned for every call, because the sizes vary.
+-- have just become dead. One plan serves all sizes, because planning costs more than writing a few rows.
 --
 -- The worker may not know yet that a delivery was given up (W14). So it changes no dead letter, nor one that is being sent again,
 -- which has lost its unit.
@@ -26,7 +26,7 @@ CREATE OR REPLACE FUNCTION "millrace"."write_deliveries"(
   OUT o_data text[]
 )
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-PLANNER (no_jit) SET enable_seqscan = off SET enable_sort = on SET plan_cache_mode = force_custom_plan AS $$
+PLANNER (cached_plan, index_scans) SET enable_sort = on AS $$
 DECLARE
   -- with ten attempts, an event reaches the customer's code at most 40 times
   v_most_early_tries CONSTANT integer := 30;
@@ -56,7 +56,7 @@ BEGIN
       FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
   ), changed AS MATERIALIZED (
     SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
-        facts.*, tries.early_tries,
+        facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared,
         -- an early try doesn't make a webhook count as failing, so no success would end its lending
         facts.may_be_unreached AND (h.failing_since IS NOT NULL OR NOT facts.is_early) AS lends_in_doubt,
         h.took_refused_at > now() - interval '2 minutes' AS takes_refused,
@@ -67,7 +67,8 @@ BEGIN
         id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
         status integer, error text, answer text, refers boolean, "formatError" text, tenant text,
         "isEarly" boolean, "earlyInMs" integer, "isUnreached" boolean, "triesEarly" boolean)
-      JOIN held h ON h.id = r.id
+      -- A full join is never a nested loop, which would take quadratic time. The coalesce below keeps it a full join.
+      FULL JOIN held h ON h.id = r.id
       LEFT JOIN LATERAL (
         SELECT * FROM "millrace"."deliveries" d WHERE r.state = 'retrying' AND d.webhook_id = r.id AND d."offset" = r."offset" OFFSET 0
       ) was ON true
@@ -81,6 +82,7 @@ BEGIN
         SELECT CASE WHEN was.attempts > 0 THEN coalesce(was.early_tries, 0) ELSE 0 END
           + (facts.is_early AND (facts.may_be_unreached OR r."triesEarly" OR r."isUnreached" IS NOT TRUE) IS TRUE)::integer AS early_tries
       ) tries
+      WHERE coalesce(r.id = h.id, false)
   ), spared AS (
     -- an endpoint that was failing before gets its whole time again, because it had no chance meanwhile
     UPDATE "millrace"."webhooks" w SET disable_after = NULL
@@ -131,8 +133,8 @@ BEGIN
         first_failed_at = excluded.first_failed_at, early_tries = excluded.early_tries, lent_from = excluded.lent_from
         WHERE d.state <> 'dead' AND d.unit IS NOT DISTINCT FROM excluded.unit
   ), shared AS (
-    SELECT array_agg(h.stream_id) AS streams, array_agg(r."offset") AS offsets, array_agg(r.tenant) AS tenants
-      FROM changed r JOIN held h ON h.id = r.id WHERE h.tenant IS NULL
+    SELECT array_agg(r.stream_id) AS streams, array_agg(r."offset") AS offsets, array_agg(r.tenant) AS tenants
+      FROM changed r WHERE r.is_shared
   )
   -- No events for webhooks on the operational stream itself: each would be one more delivery that may fail.
   SELECT array_agg(r.id ORDER BY r.id, r."offset"),
@@ -141,17 +143,16 @@ BEGIN
       ARRAY(SELECT g.id FROM changed g WHERE g.state = 'gone'), ARRAY(SELECT g."offset" FROM changed g WHERE g.state = 'gone'),
       (SELECT a.streams FROM shared a), (SELECT a.offsets FROM shared a), (SELECT a.tenants FROM shared a)
     INTO o_keys, o_data, v_gone_ids, v_gone_offsets, v_shared_streams, v_shared_offsets, v_shared_tenants
-    FROM changed r JOIN held h ON h.id = r.id
-    JOIN "millrace"."streams" s ON s.id = h.stream_id AND s.name <> 'millrace.webhooks'
+    FROM changed r
+    JOIN LATERAL (SELECT s.name FROM "millrace"."streams" s WHERE s.id = r.stream_id OFFSET 0) s ON s.name <> 'millrace.webhooks'
     LEFT JOIN LATERAL (
-      SELECT e.type, e.key FROM "millrace"."events" e WHERE e.stream_id = h.stream_id AND e."offset" = r."offset" OFFSET 0) e ON true
+      SELECT e.type, e.key FROM "millrace"."events" e WHERE e.stream_id = r.stream_id AND e."offset" = r."offset" OFFSET 0) e ON true
     WHERE r.state = 'dead' AND 'dead' IS DISTINCT FROM (
       SELECT d.state FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset");
   IF v_shared_offsets IS NOT NULL THEN
     PERFORM "millrace"."note_failed_events"(v_shared_streams, v_shared_offsets, v_shared_tenants);
   END IF;
-  -- One by one, because a join reads the whole table if the statistics say that it is empty. The settings end with this call.
-  SET LOCAL plan_cache_mode = force_generic_plan;
+  -- One by one, because a join reads the whole table if the statistics say that it is empty. The setting ends with this call.
   SET LOCAL enable_sort = off;
   FOR v_step IN SELECT * FROM unnest(v_gone_ids, v_gone_offsets) AS g (id, "offset") LOOP
     DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset"

@@ -47,6 +47,38 @@ describe('a flush', () => {
     }
   })
 
+  it('writes many failures in linear time, with the plan that its session made for empty tables (W4)', async () => {
+    const { id } = await world.webhook({})
+    const write = `select cardinality(d.o_keys) as dead from (
+        select array_agg('wh_' || i) as ids, json_agg(json_build_object('id', 'wh_' || i, 'offset', 1, 'attempts', 1, 'delay', 5000,
+          'state', case when i % 2 = 0 then 'dead' else 'retrying' end)) as rows
+        from generate_series(1, $1::integer) i) f, millrace.write_deliveries(f.ids, f.rows, null, null) d`
+    const client = new pg.Client(world.url)
+    await client.connect()
+    try {
+      await client.query('vacuum analyze millrace.webhooks, millrace.deliveries, millrace.streams')
+      await client.query(write, [0])
+      await world.sql(
+        `insert into millrace.webhooks select copy.* from millrace.webhooks w, generate_series(1, 2000) i,
+          jsonb_populate_record(w, jsonb_build_object('id', 'wh_' || i, 'tenant', 't' || i)) copy where w.id = $1`,
+        [id],
+      )
+      let plans = ''
+      client.on('notice', ({ message }) => (plans += message))
+      await client.query(`load 'auto_explain'; set auto_explain.log_min_duration = 0; set auto_explain.log_level = notice;
+        set auto_explain.log_analyze = on; set auto_explain.log_nested_statements = on`)
+      const touched = await rowsTouched(client, ['webhooks', 'deliveries', 'streams', 'events'], async () => {
+        expect((await client.query(write, [100])).rows).toEqual([{ dead: 50 }])
+      })
+      expect(touched.scans).toBe(0)
+      expect(touched.rows).toBeLessThan(500)
+      expect(plans).toContain('Insert on deliveries')
+      expect(plans).not.toMatch(/Rows Removed by Join Filter: \d{4}/)
+    } finally {
+      await client.end()
+    }
+  })
+
   it('deletes old successes by index, though its session planned that while there were none', async () => {
     const { id } = await world.webhook({})
     const log = `select millrace.log_successes(array[$1::text], '{1000}', '{"[]"}', '{}')`
