@@ -31,7 +31,8 @@ export const suites = {
 
 /** @type {(run: Run) => boolean} */
 const isHunted = ({ file }) =>
-  file.startsWith('test/system/silence/') || /testSeed\(|from 'fast-check'/.test(readFileSync(file, 'utf8'))
+  /system\/silence\/|console\/buttons\./.test(file) ||
+  /testSeed\(|from 'fast-check'/.test(readFileSync(file, 'utf8'))
 
 const mainDrivers = ['node-postgres']
 const otherDrivers = ['neon-http', 'neon-ws', 'neon-fetch', 'pglite', 'postgres-js']

@@ -11,7 +11,7 @@ permissions:
 jobs:
   hunt:
     runs-on: ubuntu-latest
-    timeout-minutes: 90
+    timeout-minutes: 120
     # `npm run check` installs programs from Debian, as root
     container:
       image: node:20-bookworm

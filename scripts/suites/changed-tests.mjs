@@ -4,18 +4,12 @@ import { posix } from 'node:path'
 /** These test the manual, the examples, the package and upgrades, and read files that they don't name. */
 const alwaysRun = /^test\/(project\/(docs|examples|package)|upgrade)\//
 
-/**
- * Tests of all features use the harness, so a person reads its diff instead. Vectors and fixtures aren't part of it.
- *
- * @param {string} file
- * @returns {boolean}
- */
-export function isHarness(file) {
-  return (
-    /^test\/(support\/|runtime\/edge\/support\/driven-)[\w-]+\.(ts|mjs)$/.test(file) ||
-    ['test/suites.mjs', 'vitest.config.ts'].includes(file)
-  )
-}
+/** Tests of all features use the harness, so a person reads its diff instead. Vectors and fixtures aren't part of it. */
+export const harness =
+  /^(test\/(suites|(support\/|runtime\/edge\/support\/driven-)[\w-]+)|vitest\.config)\.(ts|mjs)$/
+
+/** The last release's platform tests are left out. */
+export const testFile = /^test\/.*(?<!\.platform)\.test\.ts$/
 
 /**
  * @param {Map<string, string>} released the text of each of the release's files, by its path
@@ -25,15 +19,19 @@ export function isHarness(file) {
 export function testsToRun(released, readToday) {
   const usedBy = usesOf(released)
   const files = [...released.keys()]
-  const changed = new Set(files.filter((file) => !isHarness(file) && released.get(file) !== readToday(file)))
+  const changed = new Set(
+    files.filter((file) => !harness.test(file) && released.get(file) !== readToday(file)),
+  )
   return files
-    .filter((file) => isTest(file) && !(readToday(file) ?? released.get(file)).startsWith('// @internal'))
+    .filter(
+      (file) => testFile.test(file) && !(readToday(file) ?? released.get(file)).startsWith('// @internal'),
+    )
     .filter((file) => alwaysRun.test(file) || [...usedBy(file)].some((used) => changed.has(used)))
 }
 
 /** @type {(released: string, today?: string) => string} Skips each test that either text marks as `@internal`. */
 export function withoutInternals(released, today = '') {
-  const marked = `${today}\n${released}`.matchAll(/^ *\/\/ @internal.*\n *((it|describe)\b([^]*?=>))/gm)
+  const marked = `${today}\n${released}`.matchAll(/^ *\/\/ @internal.*\n *((it|test|describe)\b([^]*?=>))/gm)
   return [...marked].reduce(
     (text, [, head, call, rest]) => text.split(head).join(`${call}.skip${rest}`),
     released,
@@ -50,14 +48,6 @@ export function usesOf(texts, follows = /./) {
     for (const file of used) for (const next of uses.get(file) ?? []) used.add(next)
     return used
   }
-}
-
-/**
- * @param {string} file
- * @returns {boolean}
- */
-export function isTest(file) {
-  return /^test\/.*\.test\.ts$/.test(file) && !file.endsWith('.platform.test.ts')
 }
 
 /**

@@ -18,26 +18,15 @@ export function nameOf({ file, project }) {
 }
 
 /**
- * @param {Run} run
- * @param {Extent} extent
- * @returns {number}
- */
-function secondsOf(run, extent) {
-  const name = nameOf(run)
-  const guess = run.project === 'main' ? 3 : 60
-  return recorded[extent][name] ?? recorded.short[name] ?? recorded.full[name] ?? guess
-}
-
-/**
  * @template {Run} T
  * @param {T[]} runs
  * @param {Extent} extent
  * @returns {T[]} in the same order on every machine
  */
 export function costliestFirst(runs, extent) {
-  return runs.toSorted(
-    (a, b) => secondsOf(b, extent) - secondsOf(a, extent) || (nameOf(a) < nameOf(b) ? -1 : 1),
-  )
+  const seconds = { ...recorded.full, ...recorded.short, ...recorded[extent] }
+  const costOf = (/** @type {Run} */ run) => seconds[nameOf(run)] ?? (run.project === 'main' ? 3 : 60)
+  return runs.toSorted((a, b) => costOf(b) - costOf(a) || (nameOf(a) < nameOf(b) ? -1 : 1))
 }
 
 /**

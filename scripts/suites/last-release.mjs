@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os'
 import { join, normalize } from 'node:path'
 import { parseCLI } from 'vitest/node'
 import { explanations, lastRelease } from '../../test/last-release.mjs'
-import { isHarness, isTest, testsToRun, withoutInternals } from './changed-tests.mjs'
+import { harness, testFile, testsToRun, withoutInternals } from './changed-tests.mjs'
 import { explainResults } from './explain-results.mjs'
 import { git } from './git.mjs'
 import { product } from './receipts.mjs'
@@ -21,6 +21,7 @@ const releasePaths = [
   'vitest.config.ts',
   'tsconfig.json',
   'scripts/suites',
+  'scripts/release.mjs',
   'bench',
   'examples',
   'docs',
@@ -72,7 +73,7 @@ function adaptFiles(folder) {
   )) {
     let text = readFileSync(join(folder, file), 'utf8')
     for (const [, from, to] of renames) text = text.replaceAll(from, to)
-    writeFileSync(join(folder, file), isTest(file) ? withoutInternals(text, readToday(file)) : text)
+    writeFileSync(join(folder, file), testFile.test(file) ? withoutInternals(text, readToday(file)) : text)
   }
 }
 
@@ -104,13 +105,13 @@ function chooseTests(folder) {
   const files = git('-C', folder, 'ls-files', ...releasePaths)
   const isWanted = (/** @type {string} */ file) =>
     filters.length === 0 || filters.some((filter) => file.includes(normalize(filter)))
-  const wanted = files.filter(isTest).filter(isWanted)
+  const wanted = files.filter((file) => testFile.test(file) && isWanted(file))
   if (wanted.length === 0) throw new Error(`The last release has no test in ${filters.join(', ')}.`)
 
   const released = new Map(files.map((file) => [file, readFileSync(join(folder, file), 'utf8')]))
   const chosen = testsToRun(released, readToday).filter(isWanted)
 
-  const diff = git('diff', lastRelease, '--', ...files.filter(isHarness))
+  const diff = git('diff', lastRelease, '--', ...files.filter((file) => harness.test(file)))
   if (diff.length > 0)
     console.log(`Check that these changes of the harness hide no break:\n${diff.join('\n')}`)
   console.log(`${wanted.length - chosen.length} of ${wanted.length} files are unchanged, or test internals.`)

@@ -15,19 +15,24 @@ const commands = {
   run(part) {
     const { mode, files, seed } = testParts[part]
     const run = (/** @type {string[]} */ left) => runTests('.', [...left, '--mode', mode], seed)
-    withReceipts(files, (file) => `${part} ${keyOf(file)}`, run)
+    withReceipts(files, (file) => `${part} ${mode} ${keyOf(file)}`, run)
   },
   hunt(minutes) {
+    if (!(Number(minutes) > 0 && isAsBuilt()))
+      throw new Error('A hunt needs its minutes, and a clean commit.')
     const seed = randomBytes(4).toString('hex')
     console.log(`To repeat a test: MILLRACE_TEST_SEED=${seed} npm run test:release -- PATH`)
     process.env.MILLRACE_TEST_MINUTES = minutes
     const results = runTests('.', ['--mode', 'hunt', '--coverage'], seed)
-    const passed = results.filter(({ state }) => state === 'passed').length
     const found = new Set(results.flatMap(({ error, file }) => (error && file ? [file] : [])))
-    if (passed === 0 || !isAsBuilt()) throw new Error('A hunt only counts if tests pass, on a clean commit.')
-    const failed = { ...lastHunt.failed, ...(found.size > 0 && { [seed]: [...found] }) }
-    writeFileSync('test/hunt.json', `${JSON.stringify({ source, seed, passed, failed }, null, 2)}\n`)
-    if (results.some(({ error }) => error)) process.exitCode = 1
+    const isCut = process.uptime() > minutes * 60 || results.some(({ file }) => !file) || !isAsBuilt()
+    if (found.size > 0) lastHunt.failed[seed] = [...found]
+    writeFileSync(
+      'test/hunt.json',
+      `${JSON.stringify(isCut ? lastHunt : { ...lastHunt, source }, null, 2)}\n`,
+    )
+    if (isCut) console.log("This hunt broke off, so it doesn't count for a release.")
+    if (isCut || found.size > 0) process.exitCode = 1
   },
 }
 

@@ -16,7 +16,7 @@ const named = usedBy('vitest.config.ts', ...files.filter((file) => file.endsWith
 
 /** @type {(isTested: (file: string) => boolean) => string} */
 export const hashOf = (isTested) => hash('sha256', tree.filter(([, file]) => isTested(file)).join())
-export const product = hashOf((file) => !besideProduct.test(file))
+export const product = process.version + hashOf((file) => !besideProduct.test(file))
 
 /** @type {(test: string) => string} Any test may use a support file that none of them names. */
 export function keyOf(test) {
@@ -28,7 +28,7 @@ export function keyOf(test) {
 
 /** @type {() => boolean} `.ci/run` has installed and built this very commit. */
 export const isAsBuilt = () =>
-  git('rev-parse', 'HEAD')[0] === process.env.MILLRACE_BUILT && git('status', '--porcelain').length === 0
+  git('rev-parse', 'HEAD')[0] === process.env.MILLRACE_TEST_BUILT && git('status', '--porcelain').length === 0
 
 /** @type {(key: string) => string} */
 const pathOf = (key) => `.build/passed/${hash('sha256', key)}`

@@ -30,7 +30,7 @@ function run({ suite = 'release', failures = [], built = git('rev-parse', 'HEAD'
       console.log(files.join('\\n'))
       return [...files.map((file) => ({ file, state: 'passed' })), ...${JSON.stringify(failures)}]
     })`
-  const env = { ...process.env, MILLRACE_SUITE: suite, MILLRACE_BUILT: built }
+  const env = { ...process.env, MILLRACE_TEST_SUITE: suite, MILLRACE_TEST_BUILT: built }
   const { stdout, status } = spawnSync('node', ['--input-type=module', '-e', script], {
     cwd,
     env,
