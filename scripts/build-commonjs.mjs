@@ -22,6 +22,8 @@ export async function buildCommonJs(outDir) {
     )
     // the command line is a program, so nobody requires it
     .filter((file) => /\.(js|d\.ts)$/.test(file) && !file.startsWith(join('src', 'cli', sep)))
+    // `exports` gives these only as ES modules
+    .filter((file) => !/(workerd|deno)-(app|edge)\./.test(file))
   await Promise.all(
     files.map(async (file) => {
       const code = readFileSync(join(outDir, file), 'utf8')

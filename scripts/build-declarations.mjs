@@ -9,6 +9,7 @@ import { build } from 'rolldown'
 import { dts } from 'rolldown-plugin-dts'
 import { inBuild, writeBundled } from './build-imports.mjs'
 import { entries } from './bundle-entries.mjs'
+import { withColumnAliases } from './shrink-declarations.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 
@@ -42,7 +43,11 @@ export async function buildDeclarations(outDir) {
     })
     for (const { fileName, code } of output)
       // before 5.7, TypeScript's `Uint8Array` had no type parameter for its buffer
-      writeBundled(outDir, join(outDir, fileName), code.replaceAll('Uint8Array<ArrayBuffer>', 'Uint8Array'))
+      writeBundled(
+        outDir,
+        join(outDir, fileName),
+        withColumnAliases(code).replaceAll('Uint8Array<ArrayBuffer>', 'Uint8Array'),
+      )
   } finally {
     rmSync(all, { recursive: true, force: true })
   }

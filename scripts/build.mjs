@@ -15,6 +15,7 @@ import { inlinePackages } from './bundle-package.mjs'
 import { bundleProcesses } from './bundle-processes.mjs'
 import { writePageFiles } from './page-files.mjs'
 import { shrinkCopies } from './shrink-copies.mjs'
+import { shareDeclarations } from './shrink-declarations.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const { values, positionals } = parseArgs({
@@ -43,6 +44,7 @@ async function build() {
   clear(outDir)
   await Promise.all([buildDeclarations(outDir), bundleEntries(outDir)])
   await buildCommonJs(outDir)
+  shareDeclarations(outDir)
   // without its comments, because a Worker reads all of its code at each start
   await inlinePackages(moduleWithPg, outDir, { ...forWorkerd, minifyWhitespace: true })
   await bundleProcesses(outDir)

@@ -1,6 +1,7 @@
 // Bundles the modules that package.json exports. Node takes about a millisecond to find, read and link a file, and an
 // app would load more than six hundred.
 import { build } from 'esbuild'
+import jsTokens from 'js-tokens'
 import { readFileSync, writeFileSync } from 'node:fs'
 import { basename, join } from 'node:path'
 import { fileURLToPath } from 'node:url'
@@ -50,10 +51,22 @@ export async function bundleEntries(outDir) {
     logLevel: 'warning',
   })
   const files = await mergeChunks(built, { root, outDir, entries: entryPoints })
-  for (const { path, text } of files) writeBundled(outDir, path, withAsciiComments(text))
+  for (const { path, text } of files) writeBundled(outDir, path, withAsciiComments(tightened(text)))
   // Node 22 and 24 parse the nearest package.json again for each import, and ours has many exports
   writeFileSync(join(outDir, 'chunks/package.json'), '{ "type": "module" }\n')
   await writeDrizzleModules(outDir)
+}
+
+/**
+ * Indents with tabs, and drops the doc comments that esbuild leaves on members. Editors read those of the declarations.
+ *
+ * @param {string} code
+ */
+function tightened(code) {
+  return Array.from(jsTokens(code), ({ type, value }) => {
+    if (type === 'MultiLineComment' && value.startsWith('/**')) return ''
+    return type === 'WhiteSpace' ? value.replaceAll('  ', '\t') : value
+  }).join('')
 }
 
 /**

@@ -2,6 +2,8 @@
 // apps can serve them without any files beside their code.
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { extname, join } from 'node:path'
+import { deflateRawSync } from 'node:zlib'
+import { inflate } from './inflate.mjs'
 
 const types = {
   '.css': 'text/css; charset=utf-8',
@@ -18,13 +20,35 @@ export function writePageFiles(outDir) {
     // the content is CommonJS, so that both kinds of modules can load the same file
     const content = `pages/${page}.cjs`
     const module = `src/runtime/edge/${page}-files.js`
-    writeFileSync(
-      join(outDir, content),
-      `exports.${page}Files = ${hideFromBundlers(JSON.stringify(files))}\n`,
-    )
+    writeFileSync(join(outDir, content), moduleOf(page, files))
     writeFileSync(join(outDir, module), `export { ${page}Files } from '../../../${content}'\n`)
     writeFileSync(join(outDir, 'commonjs', module), `module.exports = require('../../../../${content}')\n`)
   }
+}
+
+/**
+ * Scripts and styles are packed. Each is unpacked when it is first asked for. The module imports nothing.
+ *
+ * @param {string} page
+ * @param {import('../src/runtime/edge/portal-files.ts').PortalFiles} built
+ */
+function moduleOf(page, { headers, files }) {
+  const literal = (value) => hideFromBundlers(JSON.stringify(value))
+  const members = Object.entries(files).map(([name, [type, content]], place) => {
+    if (!/\.(js|css)$/.test(name)) return `${literal(name)}: ${literal([type, content])}`
+    const packed = deflateRawSync(content, { level: 9 }).toString('base64')
+    const size = Buffer.byteLength(content)
+    if (inflate(packed, size) !== content) throw new Error(`${name} can't be unpacked`)
+    return `get ${literal(name)}() { return once(${place}, "${type}", "${packed}", ${size}) }`
+  })
+  return `${readFileSync(new URL('inflate.mjs', import.meta.url), 'utf8').replace(/^export /m, '')}
+const unpacked = new Map()
+function once(place, type, packed, size) {
+  if (!unpacked.has(place)) unpacked.set(place, [type, inflate(packed, size)])
+  return unpacked.get(place)
+}
+exports.${page}Files = { headers: ${literal(headers)}, files: {\n${members.join(',\n')}\n} }
+`
 }
 
 /**

@@ -1,6 +1,8 @@
 import { existsSync, readdirSync, readFileSync, statSync } from 'node:fs'
+import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { describe, expect, it } from 'vitest'
+import { readPageFiles } from '../../../scripts/page-files.mjs'
 import { deadLinksIn, pagesIn } from '../docs/support/dead-links.ts'
 import { receiveFirstWebhook } from './support/first-webhook.ts'
 import { timeout, usePackedPackage } from './support/packed.ts'
@@ -16,18 +18,21 @@ describe('the packed package', { timeout }, () => {
 
   describe('with nothing beside it', () => {
     const project = installed('alone')
+    const load = (file: string): unknown =>
+      createRequire(import.meta.url)(project(`node_modules/millrace/${file}`))
 
     it('works with ES modules and the newest Drizzle', async () => {
       expect(await runIn(project('esm'), ['node', 'main.mjs'])).toBe('order.placed orders')
     })
 
-    it('has at most 15 MB', () => {
+    it('has less than 15 MB, as `du` counts on a disk with blocks of 4 KB', () => {
       const folder = project('node_modules/millrace')
+      const block = 4096
       const sizes = readdirSync(folder, { recursive: true, encoding: 'utf8' })
         .filter((name) => !name.startsWith('node_modules'))
         .map((name) => statSync(join(folder, name)))
-        .map((found) => (found.isFile() ? found.size : 0))
-      expect(sizes.reduce((sum, size) => sum + size)).toBeLessThanOrEqual(15e6)
+        .map((found) => (found.isFile() ? Math.ceil(found.size / block) * block : block))
+      expect(sizes.reduce((sum, size) => sum + size, block)).toBeLessThan(15 * 2 ** 20)
     })
 
     it('has the manual and llms.txt, with links that work there, and nothing else of the site', () => {
@@ -52,11 +57,21 @@ describe('the packed package', { timeout }, () => {
       const folder = project('node_modules/millrace')
       const scripts = readdirSync(folder, { recursive: true, encoding: 'utf8' })
         .filter((name) => /\.c?js$/.test(name))
-        .map((name) => ({ name, text: readFileSync(join(folder, name), 'utf8') }))
+        .map((name) => ({
+          name,
+          text: name.startsWith('dist/pages/')
+            ? JSON.stringify(load(name))
+            : readFileSync(join(folder, name), 'utf8'),
+        }))
       const having = (part: string): string[] =>
         scripts.filter(({ text }) => text.includes(part)).map(({ name }) => name)
       expect(having('__REACT_DEVTOOLS_GLOBAL_HOOK__')).toHaveLength(1)
       expect(having('mantine-color-scheme-value')).toHaveLength(1)
+    })
+
+    it.each(['portal', 'console'] as const)('unpacks each file of the %s as it was built', (page) => {
+      const built = readPageFiles(join(root, 'dist/console'))[page]
+      expect(load(`dist/pages/${page}.cjs`)).toEqual({ [`${page}Files`]: built })
     })
 
     it('works with CommonJS', async () => {
