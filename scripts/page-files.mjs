@@ -1,9 +1,9 @@
 // Writes the built portal and console into the modules `portal-files` and `console-files` of src/runtime/edge, so that
 // apps can serve them without any files beside their code.
+import { buildSync } from 'esbuild'
 import { mkdirSync, readFileSync, writeFileSync } from 'node:fs'
 import { extname, join } from 'node:path'
 import { deflateRawSync } from 'node:zlib'
-import { inflate } from './inflate.mjs'
 
 const types = {
   '.css': 'text/css; charset=utf-8',
@@ -38,17 +38,37 @@ function moduleOf(page, { headers, files }) {
     if (!/\.(js|css)$/.test(name)) return `${literal(name)}: ${literal([type, content])}`
     const packed = deflateRawSync(content, { level: 9 }).toString('base64')
     const size = Buffer.byteLength(content)
-    if (inflate(packed, size) !== content) throw new Error(`${name} can't be unpacked`)
     return `get ${literal(name)}() { return once(${place}, "${type}", "${packed}", ${size}) }`
   })
-  return `${readFileSync(new URL('inflate.mjs', import.meta.url), 'utf8').replace(/^export /m, '')}
+  return `${bundledFflate()}
 const unpacked = new Map()
 function once(place, type, packed, size) {
-  if (!unpacked.has(place)) unpacked.set(place, [type, inflate(packed, size)])
+  if (!unpacked.has(place)) {
+    const bytes = fflate().inflateSync(fflate().strToU8(atob(packed), true), { out: new Uint8Array(size) })
+    unpacked.set(place, [type, new TextDecoder().decode(bytes)])
+  }
   return unpacked.get(place)
 }
 exports.${page}Files = { headers: ${literal(headers)}, files: {\n${members.join(',\n')}\n} }
 `
+}
+
+/**
+ * Not every runtime has Node's zlib, and a getter can't wait for a DecompressionStream.
+ *
+ * @returns {string} code that declares `fflate`, and fills its tables only when it is called
+ */
+function bundledFflate() {
+  const licence = readFileSync(new URL('../node_modules/fflate/LICENSE', import.meta.url), 'utf8')
+  const stdin = { contents: "export { inflateSync, strToU8 } from 'fflate'", resolveDir: import.meta.dirname }
+  const [{ text }] = buildSync({
+    stdin,
+    bundle: true,
+    minify: true,
+    globalName: 'made',
+    write: false,
+  }).outputFiles
+  return `/*! fflate\n${licence}*/\nlet loaded\nconst fflate = () => (loaded ??= (() => { ${text} return made })())`
 }
 
 /**
