@@ -104,12 +104,12 @@ export class Exchange implements Dispatcher.DispatchHandler {
   onResponseEnd(): void {
     const connection = this.#connection
     if (connection === null) return
-    const { connections } = this.#shared
-    const ageMs = this.#startMs - connection.firstUsedAtMs
-    if (connection.wire.isReusable && !isWornOut(ageMs, this.#head!.status)) connections.giveBack(connection)
-    else connections.discard(connection)
+    const { framing } = connection.wire
+    const isOld = isWornOut(this.#startMs - connection.firstUsedAtMs, this.#head?.status ?? 0)
+    if (framing?.isReusable && !isOld) this.#shared.connections.giveBack(connection)
+    else this.#shared.connections.discard(connection)
     this.#connection = null
-    this.#conclude(connection.wire.isGuess ? notHttp() : null, null)
+    this.#conclude(framing?.isGuess ? notHttp() : null, null)
   }
 
   onResponseError(_controller: Dispatcher.DispatchController, error: Error): void {

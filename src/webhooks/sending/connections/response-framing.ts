@@ -20,7 +20,9 @@ export function framingOf(head: ResponseHead, bodyBytes: number): Framing {
   const { body, isSound } = bodyOf(head)
   const fits = body === 'chunked' || (body !== 'until-close' && bodyBytes <= body)
   const isGuess = !isSound && typeof body === 'number' && !hasNoBody(head)
-  return { body, isGuess, isReusable: isSound && fits && !head.isFlawed && staysOpen(head) }
+  const options = head.all('connection')?.toLowerCase() ?? ''
+  const staysOpen = !options.includes('close') && (head.version === '1.1' || options.includes('keep-alive'))
+  return { body, isGuess, isReusable: isSound && fits && !head.isFlawed && staysOpen }
 }
 
 /** Source: RFC 9112, section 6.3. */
@@ -38,9 +40,4 @@ function bodyOf(head: ResponseHead): { body: Framing['body']; isSound: boolean }
 
 function hasNoBody({ status }: ResponseHead): boolean {
   return status === 204 || status === 304
-}
-
-function staysOpen(head: ResponseHead): boolean {
-  const options = head.all('connection')?.toLowerCase() ?? ''
-  return !options.includes('close') && (head.version === '1.1' || options.includes('keep-alive'))
 }
