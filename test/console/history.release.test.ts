@@ -49,6 +49,7 @@ describe.skipIf(!hasBrowser)("an endpoint's history, in a browser", { timeout },
     expectClean(page)
   })
 
+  // @internal finds things by their words for people
   it.for([
     ['en', 'History', /Paused.*By the sender/],
     ['de', 'Änderungsverlauf', /Pausiert.*Vom Absender/],

@@ -20,6 +20,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     await site.client.stream('orders').publish({ type: 'order.created', data: 1 })
   })
 
+  // @internal finds things by their words for people
   it('publishes by hand, finds the event by its key, and shows its exact bytes', async () => {
     const page = await site.open('/streams')
     await button(page, 'Publish event').first().click()
@@ -102,6 +103,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     expectClean(page)
   })
 
+  // @internal finds things by their words for people
   it('opens a stream to AI agents, and shows who subscribed', async () => {
     await site.client.stream('parcels').publish({ type: 'sent', data: 1 })
     const page = await site.open('/streams/parcels/settings')

@@ -1,3 +1,4 @@
+// @internal finds things by their words for people
 import { describe, expect, it } from 'vitest'
 import { startOrderJobs } from '../server/http/support/order-jobs.ts'
 import {

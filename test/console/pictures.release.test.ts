@@ -1,3 +1,4 @@
+// @internal finds things by their words for people
 import { fileURLToPath } from 'node:url'
 import type { BrowserContextOptions, Page } from 'playwright-core'
 import { describe, it, onTestFinished } from 'vitest'

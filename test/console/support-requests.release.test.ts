@@ -61,6 +61,7 @@ async function expectWhole(text: Locator): Promise<void> {
 describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, () => {
   useConsole((started) => void (site = started))
 
+  // @internal finds things by their words for people
   it("shows a delivery's webhook-id and where it was redirected, to operator and customer", async () => {
     const location = `${site.world.receiver.url}/<b>new`
     site.world.receiver.answer({ status: 301, headers: { location } })
@@ -202,6 +203,7 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     expectClean(page)
   })
 
+  // @internal finds things by their words for people
   it.each(['console', 'portal'])(
     'ends the notice of a failure in the %s soon after a retry',
     async (tenant) => {

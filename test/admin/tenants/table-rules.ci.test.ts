@@ -1,3 +1,4 @@
+// @internal lists all tables
 import { getTableColumns, getTableName, sql } from 'drizzle-orm'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { moveTenant } from '../../../src/server/databases/move-tenant.ts'

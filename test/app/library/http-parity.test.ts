@@ -1,3 +1,4 @@
+// @internal lists all calls
 import { expect, it } from 'vitest'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { routes } from '../../../src/base/api/routes/routes.ts'

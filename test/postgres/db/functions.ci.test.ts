@@ -1,3 +1,4 @@
+// @internal lists all SQL functions
 import { sql } from 'drizzle-orm'
 import { fileURLToPath } from 'node:url'
 import pg from 'pg'

@@ -1,3 +1,4 @@
+// @internal compares the manual with the source
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { describe, expect, it } from 'vitest'

@@ -1,3 +1,4 @@
+// @internal tests the repository's own scripts
 import { describe, expect, it } from 'vitest'
 import { testsToRun, withoutInternals } from '../../../scripts/suites/changed-tests.mjs'
 import { explainResults } from '../../../scripts/suites/explain-results.mjs'

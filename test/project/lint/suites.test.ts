@@ -1,3 +1,4 @@
+// @internal tests the repository's own scripts
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, it } from 'vitest'

@@ -1,3 +1,4 @@
+// @internal lists all routes
 import { Hono } from 'hono'
 import { expect, it, onTestFinished } from 'vitest'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'

@@ -1,3 +1,4 @@
+// @internal lists all calls
 import { afterAll, beforeAll, describe } from 'vitest'
 import type { PlatformOptions } from '../../runtime/edge/support/driven-platform.ts'
 import { checkOut, runningFormats, type Release } from '../../upgrade/old-databases/support/releases.ts'

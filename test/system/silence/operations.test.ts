@@ -1,3 +1,4 @@
+// @internal lists all calls
 import { readdirSync, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { expect, it } from 'vitest'

@@ -1,3 +1,4 @@
+// @internal calls internal SQL functions
 import { sql } from 'drizzle-orm'
 import type pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
