@@ -1,3 +1,4 @@
+import { sql } from 'drizzle-orm'
 import { describe, expect, it } from 'vitest'
 import type { RunDetails, RunStep } from '../../../src/base/api/job.ts'
 import { readRunText, readStepsText } from '../../../src/server/http/job-lists/run-details.ts'
@@ -87,6 +88,15 @@ describe('R27: a retry from a step', () => {
       0,
       ['reserve', 'charge', 'ship', 'refund'],
     ])
+  })
+
+  it('lists a step after the one that it has awaited, even if its start was rounded to before that one', async () => {
+    const { id } = await order(['ship'])
+    await open().db.drizzle.execute(
+      sql`update millrace.steps set started_at = (select min(started_at) from millrace.steps where run_id = ${id}) - interval '1 ms'
+        where run_id = ${id} and name = 'charge'`,
+    )
+    expect(await stepsFrom(id, 'reserve')).toEqual(['reserve', 'charge', 'ship', 'refund'])
   })
 
   it('R3: waits again for later sleeps and signals, and keeps a signal that came early', async () => {

@@ -86,10 +86,12 @@ export async function readStepsText(db: Db, id: number, name?: string, fromStep?
     fromStep === undefined
       ? sql``
       : sql`and (s.name, s.kind) in (select f.o_name, f.o_kind from ${qualified(db, 'steps_from')}(${id}::bigint, ${fromStep}::text) f)`
+  // `started_at` is only exact to a millisecond, so a quick step could seem to begin before the step that it has awaited
+  const awaitedEnd = sql`(select a.ended_at from ${db.tables.steps} a where a.run_id = s.run_id and a.position = s.seen)`
   const [row] = await runQuery<{ steps: string }>(
     db,
     sql`select coalesce(json_agg(${withOptional({ children })}
-        order by s.started_at, s.position, s.name), '[]')::text as steps
+        order by greatest(s.started_at, ${awaitedEnd}), s.position, s.name), '[]')::text as steps
       from ${db.tables.steps} s, lateral (
         select s.name, s.kind, s.state, s.attempts, case when ${hasResult} and s.bytes <= ${size} then s.result end as result,
           left(s.error, ${size}) as error, greatest(case when ${hasResult} then s.bytes else 0 end, length(s.error)) > ${size} as shortened,
