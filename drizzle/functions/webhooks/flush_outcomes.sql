@@ -32,6 +32,8 @@ DECLARE
   v_ids text[] := p_ids;
   v_tokens uuid[] := p_tokens;
   v_held record;
+  -- the held webhooks with deliveries or attempts to write, so that one failure costs the others no look-up
+  v_written text[];
   v_dead record;
   v_now record;
   v_failing record;
@@ -73,15 +75,13 @@ BEGIN
   END IF;
   SELECT '{}'::text[] AS o_keys, '{}'::text[] AS o_data INTO v_dead;
   IF coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
-    SELECT * INTO v_dead
-      FROM "millrace"."write_deliveries"(
-        v_held.o_ids, p_rows, "millrace"."units_to_promote"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log);
+    v_written := ARRAY(SELECT unnest(v_held.o_ids)
+      INTERSECT SELECT r.id FROM unnest(ARRAY[p_rows, p_promote, p_log]) AS j (list), json_to_recordset(j.list) AS r (id text));
+    v_dead := "millrace"."write_deliveries"(v_written, p_rows, "millrace"."units_to_promote"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log);
   END IF;
   IF v_held.o_not_healthy IS NOT NULL OR p_rows IS NOT NULL THEN
-    PERFORM "millrace"."plan_tries"(v_held.o_ids, p_ids, p_flags, p_rows, p_log);
-  END IF;
-  IF p_rows IS NOT NULL THEN
-    PERFORM "millrace"."follow_recoveries"(v_held.o_ids, p_ids, p_flags, p_versions, p_rows);
+    PERFORM "millrace"."plan_tries"(v_written || v_held.o_not_healthy, p_ids, p_flags, p_rows, p_log);
+    PERFORM "millrace"."follow_recoveries"(v_written, p_ids, p_flags, p_versions, p_rows) WHERE p_rows IS NOT NULL;
   END IF;
   IF p_success_counts IS NOT NULL THEN
     PERFORM "millrace"."log_successes"(p_ids, p_success_counts, p_successes, coalesce(v_held.o_busy || v_held.o_lost, '{}'));

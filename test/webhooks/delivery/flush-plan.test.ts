@@ -79,6 +79,33 @@ describe('a flush', () => {
     }
   })
 
+  it("looks no healthy webhook up more often because of another's failure (W4)", async () => {
+    const { id } = await world.webhook({})
+    await world.sql(
+      `insert into millrace.webhooks select copy.* from millrace.webhooks w, generate_series(1, 200) i,
+        jsonb_populate_record(w, jsonb_build_object('id', 'wh_' || i, 'tenant', 't' || i)) copy where w.id = $1`,
+      [id],
+    )
+    const renewAll = `select f.o_lost from (
+        select array_agg(id) as ids, array_agg(lease_token) as tokens, array_agg(0::bigint) as zeros, array_agg(10) as flags
+        from millrace.webhooks) w, millrace.flush_outcomes(w.ids, w.tokens, w.zeros, w.flags, w.zeros, null, null, $1, null, null, null, null, 30000) f`
+    const failure = JSON.stringify([{ id, offset: 1, state: 'retrying', attempts: 1, delay: 5000 }])
+    const client = new pg.Client(world.url)
+    await client.connect()
+    try {
+      await client.query(lease, [token])
+      const rowsOf = async (failures: string | null) => {
+        const touched = await rowsTouched(client, ['webhooks'], async () => {
+          expect((await client.query(renewAll, [failures])).rows).toEqual([{ o_lost: '[]' }])
+        })
+        return touched.rows
+      }
+      expect((await rowsOf(failure)) - (await rowsOf(null))).toBeLessThan(20)
+    } finally {
+      await client.end()
+    }
+  })
+
   it('deletes old successes by index, though its session planned that while there were none', async () => {
     const { id } = await world.webhook({})
     const log = `select millrace.log_successes(array[$1::text], '{1000}', '{"[]"}', '{}')`
