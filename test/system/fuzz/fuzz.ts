@@ -5,7 +5,7 @@ import { startMillraceProcess, type MillraceProcess } from '../../support/millra
 import { createRandom } from '../../support/random.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { createFaultBook, curlOf, type Fault } from './fault-book.ts'
-import { makeOthers } from './make-others.ts'
+import { makeOthers, makeWebhooks } from './make-others.ts'
 import type { FuzzRequest } from './make-request.ts'
 import { operationsOf, runSession, sessionLength } from './run-sessions.ts'
 import { createSender, type Answer } from './send-request.ts'
@@ -99,7 +99,8 @@ async function attack(setup: Attack): Promise<FuzzReport> {
   const { server, url, receiverUrl, seed } = setup
   const start = performance.now()
   const document = (await (await fetch(`${url}/openapi.json`)).json()) as OpenApi
-  const others = await makeOthers({ url, key: rootKey, receiverUrl }, createRandom(`${seed} others`))
+  const asRoot = { url, key: rootKey, receiverUrl }
+  const others = await makeOthers(asRoot, createRandom(`${seed} others`))
   const sender = createSender(url, answerWithinMs)
   const book = createFaultBook(url)
   const unseen = new Set(operationsOf(document).map((one) => one.operationId))
@@ -134,8 +135,10 @@ async function attack(setup: Attack): Promise<FuzzReport> {
     let next = sessions;
     setup.session === undefined && unseen.size > 0 && next < 5 * sessions;
     next += width
-  )
+  ) {
+    await makeWebhooks(asRoot, others, `others-${next}`)
     await inParallel(next, next + width, run)
+  }
   await sender.close()
   return {
     ...{ seed, requests, heapGrowthBytes },

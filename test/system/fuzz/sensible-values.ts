@@ -10,7 +10,7 @@ export interface Surroundings {
   receiverUrl: string
 }
 
-const types = ['order.created', 'order.paid', 'a']
+export const types = ['order.created', 'order.paid', 'a']
 const keys = ['k1', 'k2', 'Ключ 🗝']
 
 /**
