@@ -155,6 +155,7 @@ export class Load {
     this.#underWay.delete(arrival)
     const seen = { sender, begun, ok: status === 200 }
     if (to === 'jobs') return void this.#history.jobs.push({ ...seen, message: data, ended })
+    const { now } = this.#platform
     const signed = {
       secret: this.#customers.get(to)!.secret,
       headers,
@@ -165,9 +166,10 @@ export class Load {
       () => true,
       () => false,
     )
+    const ageMs = signed.now.getTime() - Number(headers['webhook-timestamp']) * 1000
     this.#history.attempts.push({
       ...{ ...seen, webhook: to, event: data, id: headers['webhook-id']!, body, genuine },
-      ...{ signed: begun, ended: cutAt ?? ended },
+      ...{ signed: now - ageMs, ended: cutAt ?? ended },
     })
   }
 }
