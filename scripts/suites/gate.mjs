@@ -10,16 +10,16 @@ export const source = hashOf((file) => /^(src|drizzle|workers)\//.test(file))
 /** @type {(runs: { file: string }[]) => string[]} */
 const filesOf = (runs) => [...new Set(runs.map(({ file }) => file))]
 const hunted = filesOf(runsOf('hunt'))
-const notInCi = filesOf(runsOf('release').filter((run) => firstSuiteOf(run) === 'release'))
 const longer = runsOf('release').filter(
-  ({ file, project }) =>
-    notInCi.includes(file) || project === 'postgres-14' || usedBy(file).has('test/support/extent.ts'),
+  (run) =>
+    firstSuiteOf(run) === 'release' ||
+    run.project === 'postgres-14' ||
+    usedBy(run.file).has('test/support/extent.ts'),
 )
 
 /** @type {Record<string, { mode: string, files: string[], seed?: string }>} */
 export const testParts = {
   ci: { mode: 'ci', files: filesOf(runsOf('ci')) },
-  random: { mode: 'slow', files: notInCi.filter((file) => hunted.includes(file)) },
   full: { mode: 'release', files: filesOf(longer).filter((file) => !hunted.includes(file)) },
   platforms: { mode: 'platforms', files: filesOf(runsOf('platforms')) },
 }

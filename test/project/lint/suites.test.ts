@@ -15,10 +15,10 @@ it('test/suites.mjs only lists files that exist', () => {
   expect(listed.filter((file) => !existsSync(file))).toEqual([])
 })
 
-it('the gate runs every test file in each of its projects, and only leaves full forms to the hunt', () => {
+it('the gate or the hunt runs every test file in each of its projects, and in its full form', () => {
   const inParts = Object.values(testParts)
     .flatMap(({ mode, files }) => runsOf(mode).filter(({ file }) => files.includes(file)))
-    .concat(runsOf('quick'))
+    .concat(runsOf('quick'), runsOf('hunt'))
   expect(new Set(inParts.map(nameOf))).toEqual(new Set(allRuns().map(nameOf)))
   const inFull = new Set([
     ...testParts.full.files,
