@@ -68,7 +68,7 @@ export function useProject(dependencies: Versions, flags: string[], env: object 
     async compile(file) {
       await runProgram(root, ['node', 'scripts/build.mjs', '--if-changed'])
       // a copy, so that they import the Drizzle of this folder
-      cpSync(join(root, 'dist/src'), join(folder, 'types/src'), { recursive: true })
+      cpSync(join(root, 'dist'), join(folder, 'types'), { recursive: true })
       const options = '--ignoreConfig --noEmit --strict --skipLibCheck --module nodenext --types node'
       return runTool('tsc', [...options.split(' '), join(folder, file)], env)
     },
