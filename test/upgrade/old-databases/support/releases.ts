@@ -22,10 +22,11 @@ const commits = {
   8: '721b059db991eac0b0076a01f83c64239984524b',
   9: 'cd497e7bf5441ac89b67ac3d1a89f000cf6cb0de',
   10: '7dee4793cf6c1e952893f5e1b3ec9f05e7179d5d',
+  11: 'e5eaf20c84ba5f17a1bde292f5632d95c40542b3',
 }
 
 export type Format = keyof typeof commits
-export const formats: Format[] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10]
+export const formats: Format[] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]
 /** Those whose processes can run on this version's schema. */
 export const runningFormats: Format[] = formats.filter((format) => format >= 9)
 /** Those whose fixture has the jobs, sources and watched table of the shop. */
