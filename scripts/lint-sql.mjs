@@ -1,8 +1,9 @@
-// Checks the layers and the texts of the SQL sources, for `npm run lint`.
+// Checks the layers, the rights and the texts of the SQL sources, for `npm run lint`.
 import { existsSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { layerProblems } from './sql-layers.mjs'
+import { rightsProblems } from './sql-rights.mjs'
 import { readFunctions, readSources } from './sql-sources.mjs'
 import { textProblems } from './sql-texts.mjs'
 
@@ -13,7 +14,9 @@ const ofTexts = ['planner-sets.sql', ...readSources(folder).keys()].flatMap((fil
     existsSync(join(root, path)),
   ),
 )
-for (const problem of [...layerProblems(readFunctions(folder)), ...ofTexts]) {
+const functions = readFunctions(folder)
+const ofRights = [...functions].flatMap(([name, { text }]) => rightsProblems(name, text))
+for (const problem of [...layerProblems(functions), ...ofRights, ...ofTexts]) {
   console.error(problem)
   process.exitCode = 1
 }

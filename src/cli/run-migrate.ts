@@ -1,3 +1,5 @@
+import { rightsFindings } from '../admin/findings/table-findings.ts'
+import { listWatchedTables } from '../events/table-changes/watched-tables.ts'
 import { joinDatabases } from '../server/databases/join-databases.ts'
 import { isTakenByPreview, readOwner } from '../postgres/db/environment.ts'
 import type { GrantedRole } from '../postgres/db/grants/extend-grants.ts'
@@ -90,6 +92,7 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
     if (done.refusal !== undefined) warn(printable(done.refusal))
     warn(await lossOf(db, done, dryRun))
     warn(await findCitusProblem(db))
+    if (!dryRun) (await watchesLeft(db)).forEach(warn)
     if (deploy && !dryRun) await checkOwner(io, db)
   })
   if (!dryRun && settingsIn(io).databases.length > 1) await join(io)
@@ -110,6 +113,13 @@ async function lossOf(db: Db, { applied, already }: Migrated, dryRun: boolean): 
   // a role with custom grants may not read all that this needs
   if (!dryRun || applied.length === 0) return findLostData(db).catch(() => null)
   return already.length === 0 ? findLostSchema(db) : null
+}
+
+/** The watched tables whose triggers `migrate` could not bring up to date, or hand to their owners. */
+async function watchesLeft(db: Db): Promise<string[]> {
+  // a role with custom grants may not read all that this needs
+  const all = await listWatchedTables(db).catch(() => [])
+  return all.flatMap((watched) => rightsFindings(watched, db.schema)).map(({ text }) => printable(text))
 }
 
 /** A deploy that will run nothing says so. If that is production because of a preview, it fails. */

@@ -4,57 +4,59 @@
 -- a row whose key changes under the lock would otherwise move it. Only a batch of one waits for its lock, so a writer
 -- never gets into a deadlock with it: others raise 55P03. Row-level security raises an error instead of hiding rows.
 --
--- It runs with the caller's rights, so it casts no value, and refuses a table that would make it run another role's code.
+-- It runs with the caller's rights, so it only handles the texts that read_table returns.
 CREATE OR REPLACE FUNCTION "millrace"."backfill_rows"(p_table regclass, p_limit integer, OUT o_rows bigint, OUT o_done boolean)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp SET TimeZone = 'UTC' SET DateStyle = 'ISO'
-SET IntervalStyle = 'postgres' SET extra_float_digits = 1 SET bytea_output = 'hex' SET row_security = off
+SET IntervalStyle = 'postgres' SET extra_float_digits = 1 SET bytea_output = 'hex'
 PLANNER (no_jit) SET enable_seqscan = off AS $$
 DECLARE
   v_watch record;
-  v_from text;
-  v_code text;
   v_key_columns text[];
   v_key text;
   v_key_texts text;
-  v_values text;
+  v_columns text;
   v_after text[];
+  v_later text[];
   v_through text[];
-  v_range text;
   v_rows record;
 BEGIN
   SELECT * INTO v_watch FROM "millrace"."watched_tables"() w WHERE w.o_table = p_table;
   PERFORM "millrace"."assert_argument"(FOUND, format('%s is not watched: call watch_table first', p_table)),
     "millrace"."assert_argument"(v_watch.o_outdated = '{}', format('columns of %s have changed: call watch_table again', p_table));
-  -- The rows of tables that inherit from it aren't watched. The lock keeps indexes and checks as they are.
-  SELECT CASE c.relkind WHEN 'r' THEN 'ONLY ' ELSE '' END || p_table::text INTO v_from FROM pg_class c WHERE c.oid = p_table;
-  EXECUTE format('LOCK TABLE %s IN ROW EXCLUSIVE MODE', v_from);
-  v_code := "millrace"."foreign_code"(p_table);
-  PERFORM "millrace"."assert_argument"(v_code IS NULL,
-    format('reading %s could run %s, with the rights of %s: run the backfill as that role', p_table, v_code, current_user));
+  -- otherwise the table's owner could choose the stream, with a trigger of its own
+  PERFORM "millrace"."assert_argument"("millrace"."may_publish_changes"(p.proowner)
+        OR has_function_privilege(p.proowner, '"millrace"."append"'::regproc, 'EXECUTE'),
+      format('the trigger of %s runs as %s, which may not publish: call watch_table again', p_table, p.proowner::regrole))
+    FROM pg_proc p WHERE p.oid = v_watch.o_function;
+  -- before the backfill's row, as in unwatch_table
+  EXECUTE format('LOCK TABLE ONLY %s IN ROW EXCLUSIVE MODE', p_table);
   INSERT INTO "millrace"."backfills" AS b (trigger_id, name) VALUES (v_watch.o_trigger::bigint, v_watch.o_name)
     ON CONFLICT (trigger_id, name) DO UPDATE SET rows = b.rows RETURNING b.after, b.rows INTO v_after, o_rows;
   v_key_columns := v_watch.o_columns[v_watch.o_listed + 1 : v_watch.o_listed + v_watch.o_keyed];
-  SELECT string_agg(format('t.%I', u.name), ', ' ORDER BY u.place), string_agg(format('concat(t.%I) COLLATE "default"', u.name), ', ' ORDER BY u.place)
-    INTO v_key, v_key_texts
+  SELECT string_agg('t.k' || u.place, ', ' ORDER BY u.place), string_agg(format('concat(t.k%s) COLLATE "default"', u.place), ', ' ORDER BY u.place),
+      string_agg(format('t.%I AS k%s', u.name, u.place), ', ' ORDER BY u.place)
+    INTO v_key, v_key_texts, v_columns
     FROM unnest(v_key_columns) WITH ORDINALITY AS u (name, place);
-  SELECT string_agg("millrace"."column_json"(p_table, 't', u.name), ', ' ORDER BY u.place) INTO v_values
-    FROM unnest(v_watch.o_columns) WITH ORDINALITY AS u (name, place);
 
-  -- A key of an extension's type, such as citext, has to be compared as its index sorts it. The search
-  -- path is restored when the function returns.
-  PERFORM set_config('search_path', concat_ws(', ', 'pg_catalog', string_agg(c.opcnamespace::regnamespace::text, ', '), 'pg_temp'), true)
-    FROM pg_index i JOIN pg_opclass c ON c.oid = ANY (i.indclass) WHERE i.indrelid = p_table AND i.indisprimary;
-  v_range := coalesce("millrace"."key_comparison"(p_table, v_key_columns, '>', v_after), 'true');
-  EXECUTE format('SELECT ARRAY[%s] FROM (SELECT %2$s FROM %3$s t WHERE %4$s ORDER BY %2$s OFFSET %5$s LIMIT 1) t',
-    v_key_texts, v_key, v_from, v_range, p_limit - 1) INTO v_through;
+  -- read_table formats the queries again, so a % in a key is doubled
+  v_later := "millrace"."key_ranges"(p_table, v_key_columns, v_after, true);
+  v_through := (SELECT * FROM "millrace"."read_table"(p_table, v_columns, (
+    SELECT format('SELECT ARRAY[%s] FROM (%s) t ORDER BY %s OFFSET %s LIMIT 1', v_key_texts,
+        string_agg(format('(SELECT * FROM %%1$s t WHERE %s ORDER BY %s LIMIT %s)', replace(l.range, '%', '%%'), v_key, p_limit), ' UNION ALL '),
+        v_key, p_limit - 1)
+      FROM unnest(v_later) AS l (range))));
   o_done := v_through IS NULL;
-  v_range := v_range || coalesce(' AND ' || "millrace"."key_comparison"(p_table, v_key_columns, '<=', v_through), '');
-  EXECUTE format('SELECT count(*)::integer AS count, array_agg((c.e).o_key) AS keys, array_agg((c.e).o_data) AS data,
-        array_agg((c.e).o_tenant) AS tenants
-      FROM (SELECT "millrace"."describe_change"($1, $2, $3, NULL, ARRAY[%s]) AS e FROM %s t WHERE %s ORDER BY %s FOR SHARE %s) c',
-      v_values, v_from, v_range, v_key,
-      CASE WHEN p_limit > 1 THEN 'NOWAIT' END)
-    INTO v_rows USING v_watch.o_columns, v_watch.o_listed, v_watch.o_keyed;
+  SELECT count(*)::integer AS count, array_agg(e.o_key) AS keys, array_agg(e.o_data) AS data, array_agg(e.o_tenant) AS tenants
+    INTO v_rows
+    FROM "millrace"."read_table"(p_table,
+      (SELECT format('%s, ARRAY[%s] AS texts', v_columns, string_agg("millrace"."column_json"(p_table, 't', u.name), ', ' ORDER BY u.place))
+        FROM unnest(v_watch.o_columns) WITH ORDINALITY AS u (name, place)),
+      (SELECT string_agg(format('SELECT * FROM (SELECT t.texts FROM %%1$s t WHERE %s ORDER BY %s FOR SHARE %s) t',
+            replace(l.range || ' AND ' || e.range, '%', '%%'), v_key, CASE WHEN p_limit > 1 THEN 'NOWAIT' END),
+          ' UNION ALL ' ORDER BY l.place, e.place)
+        FROM unnest(v_later) WITH ORDINALITY AS l (range, place),
+          unnest("millrace"."key_ranges"(p_table, v_key_columns, v_through, false)) WITH ORDINALITY AS e (range, place))) AS r (texts)
+    CROSS JOIN LATERAL "millrace"."describe_change"(v_watch.o_columns, v_watch.o_listed, v_watch.o_keyed, NULL, r.texts) e;
   IF v_rows.count > 0 THEN
     PERFORM "millrace"."wake_stream"(a.o_stream_id)
       FROM "millrace"."append"(v_watch.o_stream, array_fill(v_watch.o_name || '.backfilled', ARRAY[v_rows.count]),

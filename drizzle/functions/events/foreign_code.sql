@@ -1,7 +1,8 @@
 -- Names code that reading a table could run, and whose owner would gain rights if the current role ran it; null if there is
 -- none. Postgres evaluates parts of indexes, checks, statistics and partition keys when it plans a query. Comparing the
--- primary key can reach operators, casts, and the checks of domains inside its values. Millrace's owner is trusted: this is
--- its code too.
+-- primary key can reach casts, and the checks of domains inside its values. Millrace's owner is trusted: this is its code too.
+--
+-- The table's owner can add code after this check, so it is only for roles that can't read as that owner: see read_table.
 CREATE OR REPLACE FUNCTION "millrace"."foreign_code"(p_table regclass) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan) AS $$
@@ -11,7 +12,7 @@ BEGIN
       SELECT p_table::oid UNION SELECT p.relid::oid FROM pg_partition_tree(p_table) p
       UNION SELECT a.relid::oid FROM pg_partition_ancestors(p_table) a
     ), primary_key AS (
-      SELECT i.indkey, i.indclass FROM pg_index i WHERE i.indrelid = p_table AND i.indisprimary
+      SELECT i.indkey FROM pg_index i WHERE i.indrelid = p_table AND i.indisprimary
     ), key_types (oid, is_inside) AS (
       SELECT a.atttypid, false FROM primary_key k JOIN pg_attribute a ON a.attrelid = p_table AND a.attnum = ANY (k.indkey)
       UNION
@@ -26,9 +27,6 @@ BEGIN
       UNION SELECT 'pg_statistic_ext'::regclass, s.oid FROM pg_statistic_ext s JOIN tables t ON t.oid = s.stxrelid
       UNION SELECT 'pg_type'::regclass, k.oid FROM key_types k
       UNION SELECT 'pg_cast'::regclass, c.oid FROM pg_cast c JOIN key_types k ON k.oid = c.castsource WHERE c.castcontext = 'i'
-      -- those that backfill_rows can find
-      UNION SELECT 'pg_operator'::regclass, o.oid FROM primary_key k JOIN pg_opclass c ON c.oid = ANY (k.indclass)
-        JOIN pg_operator o ON o.oprnamespace = c.opcnamespace AND o.oprname IN ('>', '<=') AND o.oid >= 16384
       UNION
       SELECT d.refclassid, d.refobjid FROM reached r JOIN pg_depend d ON d.classid = r.class AND d.objid = r.oid
         WHERE d.refclassid IN ('pg_proc'::regclass, 'pg_operator'::regclass)

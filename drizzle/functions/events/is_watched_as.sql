@@ -18,7 +18,7 @@ BEGIN
       WHERE w.o_table = p_table AND p.prosrc = "millrace"."watch_source"(p_table, p_stream, p_name, p_columns, p_listed, p_keyed)
         AND p.pronamespace = c.relnamespace
         AND p.proname = concat(v_prefix, substring(substr(p.proname, length(v_prefix) + 1), '^[0-9]*'), '_', c.relname)::name
-        AND p.prosecdef AND pg_get_userbyid(p.proowner) = current_user
+        AND p.prosecdef AND (pg_get_userbyid(p.proowner) = current_user OR p.proowner = c.relowner AND "millrace"."may_publish_changes"(p.proowner))
         AND has_function_privilege(c.relowner, p.oid, 'EXECUTE') AND NOT has_function_privilege('public', p.oid, 'EXECUTE')
         -- each part has one trigger for rows, one for their order, and one for TRUNCATE
         AND (SELECT count(*) = 3 * cardinality(v_parts) AND bool_and(t.tgenabled = 'O' AND t.tgrelid = ANY (v_parts))

@@ -1,6 +1,9 @@
 -- Public: see docs/reference/sql.md. Publishes an event in the caller's transaction, and returns its offset.
 --
 -- `anycompatible` takes text, json and jsonb without overloads, and reads a literal or an untyped parameter as text.
+--
+-- It also takes the caller's own types, whose code would run here with the owner's rights: PL/pgSQL checks a domain again as
+-- soon as it gets the argument, and a cast can be any function. So this is plain SQL, and only passes on the value's text.
 CREATE OR REPLACE FUNCTION "millrace"."publish_event"(
   stream text,
   type text,
@@ -10,28 +13,9 @@ CREATE OR REPLACE FUNCTION "millrace"."publish_event"(
   headers jsonb DEFAULT NULL,
   idempotency_key text DEFAULT NULL
 ) RETURNS bigint
-LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-DECLARE
-  v_data text := "millrace"."storable_json"(data);
-  v_headers text := "millrace"."storable_headers"(headers);
-  v_hash text;
-  v_appended record;
-  v_ignored boolean;
-BEGIN
-  -- assignments, because PERFORM would start the executor
-  v_ignored := "millrace"."assert_name"('stream', stream) IS NULL;
-  v_ignored := "millrace"."assert_labels"(coalesce(type, ''), key, tenant) IS NULL;
-  IF idempotency_key IS NOT NULL THEN
-    PERFORM "millrace"."assert_argument"(length(idempotency_key) BETWEEN 1 AND 256, 'idempotency_key must be 1 to 256 characters');
-    -- the same as `contentHash` in src/events/streams/append-events.ts, so that a repeat can come from the library or over HTTP
-    v_hash := encode(sha256(convert_to(to_json(ARRAY[[to_json(type), to_json(key), to_json(v_data),
-      "millrace"."storable_headers"(headers - 'traceparent')::json, to_json(tenant)]])::text, 'UTF8')), 'hex');
-  END IF;
-  v_appended := "millrace"."append"(stream COLLATE "default", ARRAY[type], ARRAY[key], ARRAY[v_data], ARRAY[v_headers],
-    idempotency_key, v_hash, ARRAY[tenant]);
-  v_ignored := "millrace"."wake_stream"(v_appended.o_stream_id) IS NULL;
-  RETURN v_appended.o_offsets[1];
-END
+LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+  SELECT "millrace"."publish_text"(stream, type, CASE WHEN num_nulls(data) = 0 THEN concat(data) END, pg_typeof(data),
+    key, tenant, headers, idempotency_key)
 $$;
 
 REVOKE ALL ON FUNCTION "millrace"."publish_event" FROM PUBLIC;

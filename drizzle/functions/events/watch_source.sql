@@ -5,6 +5,9 @@
 -- ordinary change itself, as describe_change would, for append_change. All other changes go to record_change, which also
 -- explains `v_is_next`.
 --
+-- The table's owner can also put it on a view, whose `xmin` and `ctid` are ordinary columns, of any type. So they are guarded as
+-- value_json guards the others, which costs nothing once they are planned.
+--
 -- The functions that it calls can never be dropped, because `migrate` may lack the rights to replace it.
 CREATE OR REPLACE FUNCTION "millrace"."watch_source"(
   p_table regclass,
@@ -20,6 +23,7 @@ DECLARE
   v_insert text;
   v_update text;
   v_delete text;
+  v_guard CONSTANT text := $sql$CASE WHEN "millrace"."is_type"(CASE WHEN false THEN %1$s END, '{%2$s}') THEN %1$s::%2$s END$sql$;
 BEGIN
   -- a column's values are in the variables oN and nN, where N is its first place
   SELECT
@@ -67,7 +71,7 @@ BEGIN
             %9$s
             %10$s
           ELSIF TG_OP <> 'TRUNCATE' THEN
-            v_is_next := age(OLD.xmin) > 0;
+            v_is_next := age(%17$s) > 0;
             %8$s
             IF TG_OP = 'UPDATE' THEN
               %9$s
@@ -97,11 +101,12 @@ BEGIN
           IF TG_OP <> 'INSERT' THEN v_old := "millrace"."read_columns"(TG_RELID, OLD, %3$L); END IF;
           IF TG_OP <> 'DELETE' THEN v_new := "millrace"."read_columns"(TG_RELID, NEW, %3$L); END IF;
         END IF;
-        v_is_next := "millrace"."record_change"(%1$L, %2$L, %3$L, %4$s, %5$s, v_old, v_new, v_is_next, TG_RELID, OLD.ctid, NEW.ctid);
+        v_is_next := "millrace"."record_change"(%1$L, %2$L, %3$L, %4$s, %5$s, v_old, v_new, v_is_next, TG_RELID, %18$s, %19$s);
         RETURN NULL;
       END$sql$, p_stream, p_name, p_columns, p_listed, p_keyed, v_parts.variables, "millrace"."changed_setting"(p_stream, p_name),
     v_parts.read_old, v_parts.read_new, v_insert, v_update, v_delete,
     format(CASE p_keyed WHEN 1 THEN $sql$btrim(%s, '"')$sql$ ELSE $sql$'[' || %s || ']'$sql$ END, v_parts.key),
-    coalesce(v_parts.tenant, 'NULL'), v_parts.old, v_parts.new);
+    coalesce(v_parts.tenant, 'NULL'), v_parts.old, v_parts.new,
+    format(v_guard, 'OLD.xmin', 'xid'), format(v_guard, 'OLD.ctid', 'tid'), format(v_guard, 'NEW.ctid', 'tid'));
 END
 $$;

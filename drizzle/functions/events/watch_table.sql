@@ -22,9 +22,7 @@ DECLARE
   v_function text;
   v_part regclass;
 BEGIN
-  -- without it, every write would fail
-  IF NOT (has_function_privilege('"millrace"."record_change"'::regproc, 'EXECUTE')
-      AND has_function_privilege('"millrace"."append_change"'::regproc, 'EXECUTE')) THEN
+  IF NOT "millrace"."may_publish_changes"(to_regrole(quote_ident(current_user))) THEN
     RAISE EXCEPTION 'the role % may not publish: run `millrace grants` for it', current_user USING ERRCODE = '42501';
   END IF;
   PERFORM "millrace"."assert_argument"(v_name IS NOT NULL,
@@ -42,26 +40,26 @@ BEGIN
   PERFORM "millrace"."assert_argument"(false, format(
       '%s already publishes %s.* to the stream %s, and subscribers could not tell the two apart: pass another stream, or call unwatch_table for it first',
       w.o_table, v_name, v_stream))
-    FROM "millrace"."watched_tables"() w WHERE w.o_table <> table_name AND w.o_stream = v_stream AND w.o_name = v_name;
+    FROM "millrace"."watched_tables"() w JOIN pg_proc p ON p.oid = w.o_function
+    WHERE w.o_table <> table_name AND w.o_stream = v_stream AND w.o_name = v_name AND "millrace"."may_publish_changes"(p.proowner);
 
   -- Here, because the first write that created it would make all others wait.
   PERFORM "millrace"."default_retention"(v_stream);
-  IF "millrace"."is_watched_as"(table_name, v_stream, v_name, v_columns, cardinality(columns), cardinality(v_keys)) THEN
-    PERFORM "millrace"."hurry_changes"(t.tgfoid) FROM pg_trigger t WHERE t.tgrelid = table_name AND t.tgname = v_trigger;
-    RETURN v_stream;
+  IF NOT "millrace"."is_watched_as"(table_name, v_stream, v_name, v_columns, cardinality(columns), cardinality(v_keys)) THEN
+    PERFORM "millrace"."unwatch_table"(table_name);
+    v_function := "millrace"."watch_function"(table_name, v_stream, v_name, v_columns, cardinality(columns), cardinality(v_keys));
+    EXECUTE format('CREATE CONSTRAINT TRIGGER %I AFTER INSERT OR UPDATE OR DELETE ON %s DEFERRABLE INITIALLY DEFERRED
+        FOR EACH ROW WHEN (%s) EXECUTE FUNCTION %s(%L)', v_trigger, table_name, v_is_on, v_function,
+      json_build_object('stream', v_stream, 'name', v_name, 'columns', v_columns,
+        'listed', cardinality(columns), 'keyed', cardinality(v_keys)));
+    FOR v_part IN SELECT table_name UNION SELECT p.relid FROM pg_partition_tree(table_name) p LOOP
+      EXECUTE format('CREATE OR REPLACE TRIGGER %I AFTER TRUNCATE ON %s WHEN (%s) EXECUTE FUNCTION %s(%s)',
+        v_trigger || '_truncate', v_part, v_is_on, v_function, CASE WHEN v_part <> table_name THEN '''partition''' END);
+    END LOOP;
   END IF;
-  PERFORM "millrace"."unwatch_table"(table_name);
-  v_function := "millrace"."watch_function"(table_name, v_stream, v_name, v_columns, cardinality(columns), cardinality(v_keys));
-  EXECUTE format('CREATE CONSTRAINT TRIGGER %I AFTER INSERT OR UPDATE OR DELETE ON %s DEFERRABLE INITIALLY DEFERRED
-      FOR EACH ROW WHEN (%s) EXECUTE FUNCTION %s(%L)', v_trigger, table_name, v_is_on, v_function,
-    json_build_object('stream', v_stream, 'name', v_name, 'columns', v_columns,
-      'listed', cardinality(columns), 'keyed', cardinality(v_keys)));
-  FOR v_part IN SELECT table_name UNION SELECT p.relid FROM pg_partition_tree(table_name) p LOOP
-    EXECUTE format('CREATE OR REPLACE TRIGGER %I AFTER TRUNCATE ON %s WHEN (%s) EXECUTE FUNCTION %s(%s)',
-      v_trigger || '_truncate', v_part, v_is_on, v_function, CASE WHEN v_part <> table_name THEN '''partition''' END);
-  END LOOP;
   -- Drizzle runs all migrations in one transaction
-  PERFORM "millrace"."hurry_changes"(t.tgfoid) FROM pg_trigger t WHERE t.tgrelid = table_name AND t.tgname = v_trigger;
+  PERFORM "millrace"."hurry_changes"(t.tgfoid), "millrace"."hand_over_watch"(table_name, t.tgfoid)
+    FROM pg_trigger t WHERE t.tgrelid = table_name AND t.tgname = v_trigger;
   RETURN v_stream;
 END
 $$;

@@ -1,5 +1,5 @@
--- Writes the trigger function of a watched table, or brings it up to date. It runs as the role that first wrote it, so that
--- writers need no grant. The arguments are as watch_source takes them.
+-- Writes the trigger function of a watched table, or brings it up to date. It runs as its owner, so that
+-- writers need no grant: see hand_over_watch. The arguments are as watch_source takes them.
 --
 -- @param p_function its name, with the schema and quoted for SQL
 CREATE OR REPLACE FUNCTION "millrace"."write_watch"(

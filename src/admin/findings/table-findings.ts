@@ -51,11 +51,7 @@ function findingsOf(watched: WatchedTable, all: readonly WatchedTable[], schema:
       'fail',
       `writes fail, because its trigger runs as ${watched.role}, which lacks grants. Give that role those of \`millrace grants\``,
     )
-  if (watched.trigger === 'unsafe')
-    add(
-      'fail',
-      `its trigger is from an earlier release or open to every role, so others can act with the rights of ${watched.role}. Run \`millrace migrate\` as that role. Or: ${callOf(watched, schema)}`,
-    )
+  findings.push(...rightsFindings(watched, schema))
   for (const problem of identityProblems(watched, all, schema)) add('fail', problem)
   if (outdatedColumns.length > 0)
     add(
@@ -79,11 +75,34 @@ function findingsOf(watched: WatchedTable, all: readonly WatchedTable[], schema:
   return findings
 }
 
+/** What `migrate` would have repaired about a trigger, if it had the rights (T6). */
+export function rightsFindings(watched: WatchedTable, schema: string): Finding[] {
+  const { table, trigger, role, lendsTo } = watched
+  const found = (level: Finding['level'], text: string): Finding[] => [
+    { level, topic, text: `${table}: ${text}` },
+  ]
+  const call = callOf(watched, schema)
+  const renew = `Run \`millrace migrate\` as that role. Or: ${call}`
+  if (trigger === 'unsafe')
+    return found(
+      'fail',
+      `its trigger is from an earlier release or open to every role, so others can act with the rights of ${role}. ${renew}`,
+    )
+  if (trigger === 'earlier')
+    return found('note', `its trigger is from an earlier release, and runs as ${role}. ${renew}`)
+  if (lendsTo === null) return []
+  return found(
+    'warn',
+    `its trigger runs as ${role}, so the table's owner ${lendsTo} may be able to use that role's rights. Give the table to ${role}. Or give ${lendsTo} the grants of \`millrace grants\`, which cover all of Millrace's data, and CREATE on the table's schema, and run this with the rights of both roles: ${call}`,
+  )
+}
+
 /** Why subscribers may not get the changes of the table that they mean, or get those of another. */
 function identityProblems(watched: WatchedTable, all: readonly WatchedTable[], schema: string): string[] {
   const { table, stream, eventName, replacement, children, waitingJobs } = watched
   const twins = all.filter(
-    (other) => other !== watched && other.stream === stream && other.eventName === eventName,
+    (other) =>
+      other !== watched && !other.lacksGrants && other.stream === stream && other.eventName === eventName,
   )
   const problems = twins.map(
     (twin) =>

@@ -17,12 +17,14 @@ export interface WatchedTable {
   rows: number | null
   enabled: boolean
   /**
-   * `unsafe`: an earlier release has written it, or every role may use it. `slow`: a column has got another type, which it
-   * looks up for each row.
+   * `unsafe`: every role may use it, or an earlier release has written it in a way that lends its rights. `earlier`: an earlier
+   * release has written it, and that does no harm. `slow`: a column has got another type, which it looks up for each row.
    */
-  trigger: 'current' | 'slow' | 'unsafe'
+  trigger: 'current' | 'slow' | 'earlier' | 'unsafe'
   /** The role that the trigger runs as. */
   role: string
+  /** The table's owner, if it lacks the rights of that role. */
+  lendsTo: string | null
   /** That role lacks grants that the trigger needs, so writes fail. */
   lacksGrants: boolean
   /** Columns that were renamed or dropped, and virtual ones with another expression. */
@@ -43,6 +45,7 @@ export interface WatchedTable {
 /** Lists the watched tables, with whatever keeps their events from being complete. One statement. */
 export async function listWatchedTables(on: Executor): Promise<WatchedTable[]> {
   const { events, jobTriggers, queues, streams } = on.tables
+  const lends = sql`not pg_has_role(c.relowner, f.proowner, 'MEMBER'::text)`
   const rows = await runQuery<{ watched: string }>(
     on,
     sql`select json_build_object(
@@ -50,9 +53,11 @@ export async function listWatchedTables(on: Executor): Promise<WatchedTable[]> {
         'eventName', w.o_name, 'stream', w.o_stream, 'outdatedColumns', w.o_outdated, 'role', f.proowner::regrole,
         'trigger', case
           when strpos(f.prosrc, '"record_change"') = 0 or has_function_privilege('public', f.oid, 'EXECUTE') then 'unsafe'
+          when strpos(f.prosrc, 'OLD.xmin::xid') = 0 then case when ${lends} then 'unsafe' else 'earlier' end
+          when not ${qualified(on, 'may_publish_changes')}(f.proowner) then 'current'
           when f.prosrc = ${qualified(on, 'watch_source')}(w.o_table, w.o_stream, w.o_name, w.o_columns, w.o_listed, w.o_keyed)
             then 'current' else 'slow' end,
-        'lacksGrants', (${lacksGrants(on)}),
+        'lacksGrants', (${lacksGrants(on)}), 'lendsTo', case when ${lends} then c.relowner::regrole end,
         'replacement', (${namesakeOf(on)}),
         'children', array(select i.inhrelid::regclass::text from pg_catalog.pg_inherits i
           where i.inhparent = c.oid and c.relkind = 'r' and ${isUnwatched(on, sql`i.inhrelid`)} order by 1),
@@ -121,6 +126,7 @@ export async function listLostWatches(on: Executor): Promise<LostWatch[]> {
         (${namesakeOf(on)}) as replacement, has_function_privilege('public', f.oid, 'EXECUTE') as open
       from pg_catalog.pg_proc f
       where starts_with(f.proname::text, ${`${on.schema}_watch`}::text) and strpos(f.prosrc, '"defer_truncation"') > 0
+        and not pg_is_other_temp_schema(f.pronamespace)
         and not exists (select from pg_catalog.pg_trigger t where t.tgfoid = f.oid and t.tgdeferrable)
       order by 1`,
   )

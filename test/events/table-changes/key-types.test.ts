@@ -34,19 +34,25 @@ it.each([
   }
 })
 
-it('a batch begins in the middle of the index', async () => {
-  await run('create table indexed (a sized, b varchar(9) collate "C", c int, primary key (a, b, c))')
-  const [{ range }] = await run(
-    `select millrace.key_comparison('indexed', '{a,b,c}', '>', '{m,x,1}') as range`,
-  )
-  const client = await world.connect()
-  await client.query('set enable_seqscan = off')
-  const plan = JSON.stringify(
-    (await client.query(`explain select from indexed t where ${range} order by a, b, c limit 1`)).rows,
-  )
-  expect(plan).toContain('Index Cond')
-  expect(plan).not.toContain('Filter')
-})
+it.each(['k1 sized, k2 varchar(9) collate "C", k3 int', 'k1 citext, k2 hstore, k3 int'])(
+  'a batch begins in the middle of the index of (%s)',
+  async (columns) => {
+    const client = await world.connect()
+    await client.query(`create temporary table indexed (${columns}, primary key (k1, k2, k3));
+      set enable_seqscan = off; set search_path = pg_catalog`)
+    const { rows } = await client.query(
+      `select unnest(millrace.key_ranges('indexed', '{k1,k2,k3}', '{m,x=>1,1}', true)) as range`,
+    )
+    expect(rows).toHaveLength(3)
+    for (const { range } of rows) {
+      const plan = JSON.stringify(
+        (await client.query(`explain select from indexed t where ${range} order by k1, k2, k3 limit 1`)).rows,
+      )
+      expect(plan).toContain('Index Cond')
+      expect(plan).not.toContain('Filter')
+    }
+  },
+)
 
 it.each([
   [`'s'::public.sized > 's'`, 'DATABASE_ERROR'],

@@ -64,7 +64,7 @@ describe('tables that an earlier release has watched', () => {
       ['users.updated', { id: 3, mood: null }],
     ])
     expect(await doctor('users')).toMatch(
-      /^(fail [^\n]*users also publishes users\.\* to users[^\n]*\n?){2}$/,
+      /^warn shop.users: its trigger runs as [^\n]*\n(fail [^\n]*users also publishes users\.\* to users[^\n]*\n?){2}$/,
     )
 
     // its role lacks the grants that the new trigger needs, so the old one stays

@@ -661,22 +661,34 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('publish_change', 'sql', 't', ['id', 'id'], 1, 1, null, ['1', '1'])
     await call('order_versions', ['a', null], [null, 'a'])
     await call('has_native_cast', 'text')
+    await call('storable_json', '1')
+    await call('key_comparison', 'mine.t', ['id'], '>', ['1'])
+    await call('should_hand_over', 'mine.t', 10)
+    await expect(call('owners_rows')).rejects.toThrow('pg_temp')
     await call('is_large_filter', '{}')
     await call('unwatch_table', 'mine.t')
     for (const inner of [
-      ...['assert_argument', 'assert_labels', 'assert_name', 'is_label', 'storable_headers', 'storable_json'],
+      ...[
+        'assert_argument',
+        'assert_labels',
+        'assert_name',
+        'is_label',
+        'storable_headers',
+        'storable_json_2',
+      ],
+      ...[
+        'publish_text',
+        'send_text',
+        'read_table',
+        'lend_rows_to_owner',
+        'hand_over_watch',
+        'may_publish_changes',
+      ],
       ...['column_json', 'describe_change', 'primary_key_of', 'read_columns', 'value_json', 'foreign_code'],
       ...['record_change', 'queue_change', 'publish_queued', 'hurry_changes', 'watch_source', 'write_watch'],
       ...['append_change', 'changed_setting', 'guess_stream_id', 'is_type'],
       ...['defer_truncation', 'publish_truncation', 'watch_function', 'watched_tables'],
-      ...[
-        'is_watched_as',
-        'table_parts',
-        'lock_for_watch',
-        'table_holders',
-        'try_lock_tables',
-        'key_comparison',
-      ],
+      ...['is_watched_as', 'table_parts', 'lock_for_watch', 'table_holders', 'try_lock_tables', 'key_ranges'],
     ])
       called.add(inner)
     await call('lock_limits', 1, true)

@@ -1,8 +1,4 @@
--- The SQL that compares the key of the row `t` with some values, as the primary key's index sorts them; null without values.
---
--- CASE gives both sides the column's base type, without a cast, and the planner removes it. Otherwise, a domain over an enum has
--- no operator, and the text of a composite value can't be read. If backfill_rows can't find a type's operator, as with hstore,
--- the values are compared in arrays. That gives the same order, but can't start in the middle of the index.
+-- For a call of `backfill_rows` that began before 0.9.0 replaced it.
 CREATE OR REPLACE FUNCTION "millrace"."key_comparison"(p_table regclass, p_columns text[], p_operator text, p_values text[]) RETURNS text
 LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
 BEGIN

@@ -1,17 +1,18 @@
 -- Checks data as src/base/json/storable-json.ts does, and returns the text to store. The insert checks its syntax.
-CREATE OR REPLACE FUNCTION "millrace"."storable_json"(p_data anycompatible) RETURNS text
+--
+-- @param p_type the type of the value that the caller has passed
+CREATE OR REPLACE FUNCTION "millrace"."storable_json_2"(p_data text, p_type regtype) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_text text COLLATE "C";
   v_brackets text COLLATE "C";
 BEGIN
-  -- A cast from any other type could be the caller's own code, and would run with the owner's privileges.
-  IF pg_typeof(p_data) <> ALL ('{text,varchar,json,jsonb}'::regtype[]) THEN
+  IF p_type <> ALL ('{text,varchar,json,jsonb}'::regtype[]) THEN
     RAISE EXCEPTION 'data must be text, json or jsonb: convert other values with to_jsonb()' USING ERRCODE = '22023';
   ELSIF p_data IS NULL THEN
     RAISE EXCEPTION 'data must not be NULL: for no data, pass ''null'' or ''{}''' USING ERRCODE = '22023';
   END IF;
-  v_text := btrim(p_data::text, E' \t\r\n');
+  v_text := btrim(p_data, E' \t\r\n');
   IF octet_length(v_text) > 4194304 THEN
     RAISE EXCEPTION 'data is larger than 4 MiB' USING ERRCODE = '22023';
   END IF;

@@ -1,0 +1,34 @@
+-- Checks the arguments of publish_event, and appends the event. `data_type` is the type that `data` had there.
+CREATE OR REPLACE FUNCTION "millrace"."publish_text"(
+  stream text,
+  type text,
+  data text,
+  data_type regtype,
+  key text,
+  tenant text,
+  headers jsonb,
+  idempotency_key text
+) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_data text := "millrace"."storable_json_2"(data, data_type);
+  v_headers text := "millrace"."storable_headers"(headers);
+  v_hash text;
+  v_appended record;
+  v_ignored boolean;
+BEGIN
+  -- assignments, because PERFORM would start the executor
+  v_ignored := "millrace"."assert_name"('stream', stream) IS NULL;
+  v_ignored := "millrace"."assert_labels"(coalesce(type, ''), key, tenant) IS NULL;
+  IF idempotency_key IS NOT NULL THEN
+    PERFORM "millrace"."assert_argument"(length(idempotency_key) BETWEEN 1 AND 256, 'idempotency_key must be 1 to 256 characters');
+    -- the same as `contentHash` in src/events/streams/append-events.ts, so that a repeat can come from the library or over HTTP
+    v_hash := encode(sha256(convert_to(to_json(ARRAY[[to_json(type), to_json(key), to_json(v_data),
+      "millrace"."storable_headers"(headers - 'traceparent')::json, to_json(tenant)]])::text, 'UTF8')), 'hex');
+  END IF;
+  v_appended := "millrace"."append"(stream COLLATE "default", ARRAY[type], ARRAY[key], ARRAY[v_data], ARRAY[v_headers],
+    idempotency_key, v_hash, ARRAY[tenant]);
+  v_ignored := "millrace"."wake_stream"(v_appended.o_stream_id) IS NULL;
+  RETURN v_appended.o_offsets[1];
+END
+$$;
