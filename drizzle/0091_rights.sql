@@ -1,4 +1,11 @@
 -- Compatible with processes that know 0080_log_answers.
+-- From drizzle/functions/base/is_label.sql
+-- The rule of `assertLabel` in src/base/names/labels.ts. Null for null.
+CREATE OR REPLACE FUNCTION "millrace"."is_label"(p_text text, p_max_length integer) RETURNS boolean
+LANGUAGE sql IMMUTABLE
+RETURN pg_catalog.length(p_text) OPERATOR(pg_catalog.<=) p_max_length
+  AND p_text COLLATE pg_catalog."C" OPERATOR(pg_catalog.!~) E'^$|[\\x01-\\x1f\\x7f]';
+--> statement-breakpoint
 -- From drizzle/functions/events/may_publish_changes.sql
 -- Whether a role has the grants that the trigger function of a watched table needs. Without them, every write would fail.
 CREATE OR REPLACE FUNCTION "millrace"."may_publish_changes"(p_role oid) RETURNS boolean
@@ -546,12 +553,13 @@ END
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/events/publish_text.sql
--- Checks the arguments of publish_event, and appends the event. `data_type` is the type that `data` had there.
+-- Checks the arguments of publish_event, and appends the event. `data` is the text of the value that it got.
 CREATE OR REPLACE FUNCTION "millrace"."publish_text"(
   stream text,
   type text,
   data text,
   data_type regtype,
+  data_is_null boolean,
   key text,
   tenant text,
   headers jsonb,
@@ -559,15 +567,14 @@ CREATE OR REPLACE FUNCTION "millrace"."publish_text"(
 ) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  v_data text := "millrace"."storable_json_2"(data, data_type);
+  v_data text := "millrace"."storable_json_2"(CASE WHEN NOT data_is_null THEN data END, data_type);
   v_headers text := "millrace"."storable_headers"(headers);
   v_hash text;
   v_appended record;
   v_ignored boolean;
 BEGIN
   -- assignments, because PERFORM would start the executor
-  v_ignored := "millrace"."assert_name"('stream', stream) IS NULL;
-  v_ignored := "millrace"."assert_labels"(coalesce(type, ''), key, tenant) IS NULL;
+  v_ignored := "millrace"."assert_name"('stream', stream) IS NULL OR "millrace"."assert_labels"(coalesce(type, ''), key, tenant) IS NULL;
   IF idempotency_key IS NOT NULL THEN
     PERFORM "millrace"."assert_argument"(length(idempotency_key) BETWEEN 1 AND 256, 'idempotency_key must be 1 to 256 characters');
     -- the same as `contentHash` in src/events/streams/append-events.ts, so that a repeat can come from the library or over HTTP
@@ -598,7 +605,7 @@ CREATE OR REPLACE FUNCTION "millrace"."publish_event"(
   idempotency_key text DEFAULT NULL
 ) RETURNS bigint
 LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-  SELECT "millrace"."publish_text"(stream, type, CASE WHEN num_nulls(data) = 0 THEN concat(data) END, pg_typeof(data),
+  SELECT "millrace"."publish_text"(stream, type, concat(data), pg_typeof(data), data IS NULL,
     key, tenant, headers, idempotency_key)
 $$;
 
@@ -642,12 +649,13 @@ END
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/queues/send_text.sql
--- Checks the arguments of send_message, and sends the message. `data_type` is the type that `data` had there. Limits and
+-- Checks the arguments of send_message, and sends the message. `data` is the text of the value that it got. Limits and
 -- defaults are those of src/work/queues/validate-message.ts, or those that the queue's job declares.
 CREATE OR REPLACE FUNCTION "millrace"."send_text"(
   queue text,
   data text,
   data_type regtype,
+  data_is_null boolean,
   type text,
   key text,
   tenant text,
@@ -663,7 +671,7 @@ CREATE OR REPLACE FUNCTION "millrace"."send_text"(
 ) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  v_data text := "millrace"."storable_json_2"(data, data_type);
+  v_data text := "millrace"."storable_json_2"(CASE WHEN NOT data_is_null THEN data END, data_type);
   -- only Millrace sets these (I4): see steeringHeaders in src/work/queues/run-headers.ts
   v_steering text[] := ARRAY['millrace-stream', 'millrace-offset', 'millrace-published-at', 'millrace-event-key',
     'millrace-undecided', 'millrace-steps', 'millrace-output', 'millrace-time-left-ms', 'millrace-reached',
@@ -726,7 +734,7 @@ CREATE OR REPLACE FUNCTION "millrace"."send_message"(
   dedupe_mode text DEFAULT NULL
 ) RETURNS bigint
 LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-  SELECT "millrace"."send_text"(queue, CASE WHEN num_nulls(data) = 0 THEN concat(data) END, pg_typeof(data), type, key, tenant,
+  SELECT "millrace"."send_text"(queue, concat(data), pg_typeof(data), data IS NULL, type, key, tenant,
     headers, priority, delay_ms, at, max_attempts, lease_ms, dedupe_key, dedupe_window_ms, dedupe_mode)
 $$;
 

@@ -4,13 +4,13 @@
 const polymorphic = /(\w+) any(?:element|array|nonarray|enum|compatible\w*|(?:multi)?range)\b/g
 
 /** They take a value of any type without running its type's code. */
-const harmless = ['concat', 'num_nulls', 'pg_typeof']
+const harmless = ['concat', 'pg_typeof']
 
 const fixedPath =
   /(SET|SET LOCAL) search_path (=|TO) pg_catalog, pg_temp(?!,)|set_config\('search_path', 'pg_catalog, pg_temp'/g
 
 /** The only functions that may build a query. T6's tests cover the first three, and the last only reads our own sequences. */
-const withDynamicQueries = ['lend_rows_to_owner', 'read_columns', 'read_table', 'sequence_states']
+const withDynamicQueries = new Set(['lend_rows_to_owner', 'read_columns', 'read_table', 'sequence_states'])
 
 /**
  * @param {string} name
@@ -24,12 +24,15 @@ export function rightsProblems(name, source) {
   const problems = []
   if (text.replaceAll(fixedPath, '').includes('search_path'))
     problems.push('sets a search path other than pg_catalog, pg_temp')
-  if (/\bEXECUTE (format\()?'(SELECT|WITH)\b.*(%|\|\|)/i.test(body) && !withDynamicQueries.includes(name))
+  if (/\bEXECUTE (format\()?'(SELECT|WITH)\b.*(%|\|\|)/i.test(body) && !withDynamicQueries.has(name))
     problems.push("builds a query: read a user's table with read_table")
   if (options.includes('SECURITY DEFINER')) {
     if (!options.includes('search_path')) problems.push('runs as its owner without a fixed search path')
     for (const [, argument] of signature.matchAll(polymorphic)) {
-      const rest = body.replaceAll(new RegExp(`\\b(${harmless.join('|')})\\(${argument}\\)`, 'g'), '')
+      const rest = body.replaceAll(
+        new RegExp(`\\b(${harmless.join('|')})\\(${argument}\\)|${argument} IS NULL`, 'g'),
+        '',
+      )
       if (!options.startsWith('LANGUAGE sql') || new RegExp(`\\b${argument}\\b|\\$\\d`).test(rest))
         problems.push(
           `runs as its owner, and takes any type as ${argument}: write it in LANGUAGE sql, and only pass that to ${harmless.join(', ')}`,

@@ -14,7 +14,7 @@ CREATE OR REPLACE FUNCTION "millrace"."publish_event"(
   idempotency_key text DEFAULT NULL
 ) RETURNS bigint
 LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-  SELECT "millrace"."publish_text"(stream, type, CASE WHEN num_nulls(data) = 0 THEN concat(data) END, pg_typeof(data),
+  SELECT "millrace"."publish_text"(stream, type, concat(data), pg_typeof(data), data IS NULL,
     key, tenant, headers, idempotency_key)
 $$;
 

@@ -1,9 +1,10 @@
--- Checks the arguments of publish_event, and appends the event. `data_type` is the type that `data` had there.
+-- Checks the arguments of publish_event, and appends the event. `data` is the text of the value that it got.
 CREATE OR REPLACE FUNCTION "millrace"."publish_text"(
   stream text,
   type text,
   data text,
   data_type regtype,
+  data_is_null boolean,
   key text,
   tenant text,
   headers jsonb,
@@ -11,15 +12,14 @@ CREATE OR REPLACE FUNCTION "millrace"."publish_text"(
 ) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  v_data text := "millrace"."storable_json_2"(data, data_type);
+  v_data text := "millrace"."storable_json_2"(CASE WHEN NOT data_is_null THEN data END, data_type);
   v_headers text := "millrace"."storable_headers"(headers);
   v_hash text;
   v_appended record;
   v_ignored boolean;
 BEGIN
   -- assignments, because PERFORM would start the executor
-  v_ignored := "millrace"."assert_name"('stream', stream) IS NULL;
-  v_ignored := "millrace"."assert_labels"(coalesce(type, ''), key, tenant) IS NULL;
+  v_ignored := "millrace"."assert_name"('stream', stream) IS NULL OR "millrace"."assert_labels"(coalesce(type, ''), key, tenant) IS NULL;
   IF idempotency_key IS NOT NULL THEN
     PERFORM "millrace"."assert_argument"(length(idempotency_key) BETWEEN 1 AND 256, 'idempotency_key must be 1 to 256 characters');
     -- the same as `contentHash` in src/events/streams/append-events.ts, so that a repeat can come from the library or over HTTP

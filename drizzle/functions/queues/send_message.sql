@@ -17,7 +17,7 @@ CREATE OR REPLACE FUNCTION "millrace"."send_message"(
   dedupe_mode text DEFAULT NULL
 ) RETURNS bigint
 LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
-  SELECT "millrace"."send_text"(queue, CASE WHEN num_nulls(data) = 0 THEN concat(data) END, pg_typeof(data), type, key, tenant,
+  SELECT "millrace"."send_text"(queue, concat(data), pg_typeof(data), data IS NULL, type, key, tenant,
     headers, priority, delay_ms, at, max_attempts, lease_ms, dedupe_key, dedupe_window_ms, dedupe_mode)
 $$;
 

@@ -1,9 +1,10 @@
--- Checks the arguments of send_message, and sends the message. `data_type` is the type that `data` had there. Limits and
+-- Checks the arguments of send_message, and sends the message. `data` is the text of the value that it got. Limits and
 -- defaults are those of src/work/queues/validate-message.ts, or those that the queue's job declares.
 CREATE OR REPLACE FUNCTION "millrace"."send_text"(
   queue text,
   data text,
   data_type regtype,
+  data_is_null boolean,
   type text,
   key text,
   tenant text,
@@ -19,7 +20,7 @@ CREATE OR REPLACE FUNCTION "millrace"."send_text"(
 ) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  v_data text := "millrace"."storable_json_2"(data, data_type);
+  v_data text := "millrace"."storable_json_2"(CASE WHEN NOT data_is_null THEN data END, data_type);
   -- only Millrace sets these (I4): see steeringHeaders in src/work/queues/run-headers.ts
   v_steering text[] := ARRAY['millrace-stream', 'millrace-offset', 'millrace-published-at', 'millrace-event-key',
     'millrace-undecided', 'millrace-steps', 'millrace-output', 'millrace-time-left-ms', 'millrace-reached',

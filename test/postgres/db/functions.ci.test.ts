@@ -75,6 +75,7 @@ const withoutSearchPath: Record<string, string> = {
   first_event: 'is inlined',
   format_key: 'is inlined',
   has_started: 'is inlined',
+  is_label: 'is inlined',
   key_places: 'is inlined',
   publish: 'commits, which Postgres forbids where there are settings',
   publish_each: 'commits',
