@@ -3,6 +3,7 @@ import { execFileSync, spawnSync } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { config } from 'dotenv'
+import pg from 'pg'
 import { withEnvFiles } from '../src/runtime/node/env-files.ts'
 import type { Target } from './drizzle-kit-target.ts'
 
@@ -48,7 +49,21 @@ function prepareMigrate(): string {
     if (code === 0) process.exitCode = migrate('to finish the installation')
     else console.error('\ndrizzle-kit has failed. Run `npm run db:migrate`, which explains its errors.')
   })
+  fixSearchPath()
   return target.url
+}
+
+/**
+ * Gives Drizzle's transaction, and the table for its record, the search path of `millrace migrate`. Otherwise a migration could run
+ * another role's function in `public`, or stay bound to it. A pooler would refuse or lose a setting of the session.
+ */
+function fixSearchPath(): void {
+  const { query } = pg.Client.prototype
+  pg.Client.prototype.query = function (this: pg.Client, given: pg.QueryConfig, ...rest: unknown[]) {
+    const text = `set local search_path = pg_catalog, pg_temp; ${given.text}`
+    const starts = /^\s*(?:begin$|CREATE TABLE IF NOT EXISTS "\w+"\."__drizzle_migrations")/.test(given.text)
+    return Reflect.apply(query, this, [starts ? { ...given, text } : given, ...rest])
+  } as typeof query
 }
 
 function migrate(why: string): number {
