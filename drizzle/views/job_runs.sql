@@ -8,7 +8,8 @@
 -- - `due_at` is a constant for runs that have ended, so a condition on it leaves their part out.
 -- - Subqueries are inside the union, where Postgres counts their cost once for each lookup. Outside, they would set off JIT.
 --
--- It calls none of our functions, because they would run with the reader's privileges.
+-- It calls none of our functions, because they would run with the reader's privileges. Postgres's own have their schema,
+-- or the view could be bound to another role's function that fits the arguments better.
 CREATE OR REPLACE VIEW "millrace"."job_runs" AS
 SELECT u.id, q.name AS job, u.state, u.key, r.tenant, r.dedupe_key,
     -- a reader's condition may run before the joins, and its errors must not quote the message of a plain queue
@@ -19,7 +20,7 @@ SELECT u.id, q.name AS job, u.state, u.key, r.tenant, r.dedupe_key,
   FROM (
     SELECT r.id, r.queue_id, r.state, r.key,
         -- a stand-in: see data_of
-        coalesce(CASE WHEN pg_column_size(r.data) < 48 AND r.data::text ~ '^"Stored with its event: [0-9]{1,9} bytes"$' THEN (
+        coalesce(CASE WHEN pg_catalog.pg_column_size(r.data) < 48 AND r.data::text ~ '^"Stored with its event: [0-9]{1,9} bytes"$' THEN (
           SELECT coalesce(n.data, (SELECT e.data FROM "millrace"."events" e WHERE e.stream_id = n.stream_id AND e."offset" = n."offset"))
             FROM "millrace"."run_events" n WHERE n.run_id = r.id) END, r.data) AS data,
         r.error, r.attempts, r.sent_at, r.ended_at, NULL::timestamptz AS due_at, r.ended_at IS NOT NULL AS shown
@@ -29,11 +30,11 @@ SELECT u.id, q.name AS job, u.state, u.key, r.tenant, r.dedupe_key,
         CASE WHEN m.state = 'leased' THEN 'running'
           WHEN m.state = 'delayed' AND (SELECT r.parked FROM "millrace"."runs" r WHERE r.id = m.id) THEN 'waiting' ELSE 'queued' END,
         m.key,
-        coalesce(CASE WHEN pg_column_size(m.data) < 48 AND m.data::text ~ '^"Stored with its event: [0-9]{1,9} bytes"$' THEN (
+        coalesce(CASE WHEN pg_catalog.pg_column_size(m.data) < 48 AND m.data::text ~ '^"Stored with its event: [0-9]{1,9} bytes"$' THEN (
           SELECT coalesce(n.data, (SELECT e.data FROM "millrace"."events" e WHERE e.stream_id = n.stream_id AND e."offset" = n."offset"))
             FROM "millrace"."run_events" n WHERE n.run_id = m.id) END, m.data),
         coalesce((
-          SELECT concat('step "', s.name, '": ', s.error) FROM "millrace"."steps" s
+          SELECT pg_catalog.concat('step "', s.name, '": ', s.error) FROM "millrace"."steps" s
             WHERE s.run_id = m.id AND s.position IS NULL AND s.error IS NOT NULL ORDER BY s.due_at LIMIT 1), m.last_error),
         m.attempts, m.sent_at, NULL::timestamptz,
         -- a message forgets its time when it becomes ready
@@ -44,6 +45,6 @@ SELECT u.id, q.name AS job, u.state, u.key, r.tenant, r.dedupe_key,
   LEFT JOIN "millrace"."runs" r ON r.id = u.id AND r.queue_id = u.queue_id
   -- A union has no statistics, so Postgres takes a job for a 200th of all runs, and would rather read them all than look 50 up.
   -- It expects 33 rows here, and gets one. With many more, a LIMIT would make it walk through the primary key.
-  JOIN json_array_elements_text('[1]') AS once (n) ON once.n > ''
+  JOIN pg_catalog.json_array_elements_text('[1]') AS once (n) ON once.n > ''
   -- IS NULL would make it expect too few rows until `runs` is analyzed
-  WHERE u.shown AND q.is_job AND num_nonnulls(r.hook_of) <> 1;
+  WHERE u.shown AND q.is_job AND pg_catalog.num_nonnulls(r.hook_of) <> 1;

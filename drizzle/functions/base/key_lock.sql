@@ -12,4 +12,5 @@
 -- admit_beside_others has another rule.
 CREATE OR REPLACE FUNCTION "millrace"."key_lock"(p_queue_id integer, p_key text) RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
-RETURN hashtextextended('"millrace"' || p_queue_id::text || ':' || p_key, 0);
+RETURN pg_catalog.hashtextextended(
+  '"millrace"' OPERATOR(pg_catalog.||) p_queue_id::text OPERATOR(pg_catalog.||) ':' OPERATOR(pg_catalog.||) p_key, 0);

@@ -2,4 +2,4 @@
 -- its database.
 CREATE OR REPLACE FUNCTION "millrace"."server_run"() RETURNS text
 LANGUAGE sql STABLE
-RETURN concat(date_part('epoch', pg_postmaster_start_time())::bigint, current_database());
+RETURN pg_catalog.concat(pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time())::bigint, pg_catalog.current_database());

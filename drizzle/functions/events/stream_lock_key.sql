@@ -2,4 +2,4 @@
 -- hash separates schemas, and other programs that use advisory locks with two keys.
 CREATE OR REPLACE FUNCTION "millrace"."stream_lock_key"(p_stream_id integer) RETURNS integer
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
-RETURN hashtext('"millrace"') # p_stream_id;
+RETURN pg_catalog.hashtext('"millrace"') OPERATOR(pg_catalog.#) p_stream_id;

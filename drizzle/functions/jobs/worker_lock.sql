@@ -2,4 +2,4 @@
 -- is gone. A drain holds it while it writes the row.
 CREATE OR REPLACE FUNCTION "millrace"."worker_lock"(p_name text) RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
-RETURN hashtextextended('"millrace"' || 'worker:' || p_name, 0);
+RETURN pg_catalog.hashtextextended('"millrace"' OPERATOR(pg_catalog.||) 'worker:' OPERATOR(pg_catalog.||) p_name, 0);

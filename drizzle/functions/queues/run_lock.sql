@@ -6,4 +6,4 @@
 -- lease has ended, or the step commits first. Parking and acknowledging need no lock: they follow the step's outcome.
 CREATE OR REPLACE FUNCTION "millrace"."run_lock"(p_id bigint) RETURNS bigint
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
-RETURN hashtextextended('"millrace"' || 'run:' || p_id::text, 0);
+RETURN pg_catalog.hashtextextended('"millrace"' OPERATOR(pg_catalog.||) 'run:' OPERATOR(pg_catalog.||) p_id::text, 0);

@@ -2,4 +2,4 @@
 -- thousands of them doesn't delay tenants. A row with the bare format key is valid for every webhook.
 CREATE OR REPLACE FUNCTION "millrace"."backlog_line"(p_format_key text, p_tenant text) RETURNS text
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
-RETURN CASE WHEN (p_tenant IS NULL) THEN p_format_key || '*' ELSE p_format_key END;
+RETURN CASE WHEN (p_tenant IS NULL) THEN p_format_key OPERATOR(pg_catalog.||) '*' ELSE p_format_key END;

@@ -3,5 +3,5 @@
 -- webhooks that wait for other code. src/postgres/schema/webhook-tables.ts has the same expression.
 CREATE OR REPLACE FUNCTION "millrace"."format_key"(p_stream_id integer, p_format text) RETURNS text
 LANGUAGE sql IMMUTABLE PARALLEL SAFE
-RETURN CASE WHEN (p_format = ANY (ARRAY['standard', 'raw', 'cloudevents', 'cloudevents-binary', 'mcp'])) THEN ''
-  ELSE p_stream_id::text || ' ' || p_format END;
+RETURN CASE WHEN (p_format OPERATOR(pg_catalog.=) ANY (ARRAY['standard', 'raw', 'cloudevents', 'cloudevents-binary', 'mcp'])) THEN ''
+  ELSE p_stream_id::text OPERATOR(pg_catalog.||) ' ' OPERATOR(pg_catalog.||) p_format END;

@@ -5,6 +5,7 @@ import type { Clock } from '../../base/ports/ports.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Sealer } from '../../webhooks/sealing/seal.ts'
 import { explainSnapshot, readOldestSnapshot } from '../health/old-snapshot.ts'
+import { foreignBindings } from './binding-findings.ts'
 import { citusCommits } from './citus-findings.ts'
 import { missingCleanUp } from './clean-up-findings.ts'
 import { queuedCommits } from './commit-findings.ts'
@@ -53,6 +54,7 @@ export const lossChecks: readonly Check[] = [['data', ({ db }) => lostData(db)]]
 /** These need Millrace's tables. */
 export const tableChecks: readonly Check[] = [
   ['installation', ({ db }) => namedElsewhere(db)],
+  ['installation', ({ db }) => foreignBindings(db)],
   ['offsets', ({ db }) => offsets(db)],
   ['sequences', ({ db }) => sequences(db)],
   ['restores', ({ db }) => restores(db)],

@@ -58,6 +58,7 @@ function canonical(definition: string): string {
     .replaceAll(/\b(SET \w+) (?:=|TO)/g, '$1')
     .replaceAll('timestamp with time zone', 'timestamptz')
     // what Postgres leaves out or adds
+    .replaceAll(/OPERATOR\(pg_catalog\.([^)]+)\)|pg_catalog\./g, '$1')
     .replaceAll(/\bVOLATILE\b|\bRETURNS record\b|\bIN\b|::\w+(\[\])?/g, '')
     .replaceAll(/[\s'();]/g, '')
   return `${words} ${body}`
