@@ -118,7 +118,7 @@ export interface LostWatch {
   open: boolean
 }
 
-/** One statement. */
+/** One statement. Any role can write such a function, so it only counts if its owner has grants. */
 export async function listLostWatches(on: Executor): Promise<LostWatch[]> {
   return runQuery<{ [Key in keyof LostWatch]: LostWatch[Key] }>(
     on,
@@ -128,13 +128,14 @@ export async function listLostWatches(on: Executor): Promise<LostWatch[]> {
       where starts_with(f.proname::text, ${`${on.schema}_watch`}::text) and strpos(f.prosrc, '"defer_truncation"') > 0
         and not pg_is_other_temp_schema(f.pronamespace)
         and not exists (select from pg_catalog.pg_trigger t where t.tgfoid = f.oid and t.tgdeferrable)
+        and ${hasGrants(on, sql`f.proowner`)}
       order by 1`,
   )
 }
 
 /**
  * The unwatched table that the function `f` is named after: see `watch_function.sql`. Postgres cuts long names, so none counts
- * while the function's own table fits.
+ * while the function's own table fits. Nor does the table of a role that has nothing to do with the watch.
  */
 function namesakeOf(on: Executor): SQL {
   const prefix = `${on.schema}_watch`
@@ -142,7 +143,12 @@ function namesakeOf(on: Executor): SQL {
   return sql`select min(concat(n.relnamespace::regnamespace, '.', quote_ident(n.relname::text))) from pg_catalog.pg_class n
     where n.relnamespace = f.pronamespace and n.relkind in ('r', 'p', 'v') and not n.relispartition
       and f.proname = concat(${prefix}::text, ${number}, '_', n.relname)::name
+      and (has_function_privilege(n.relowner, f.oid, 'EXECUTE'::text) or ${hasGrants(on, sql`n.relowner`)})
     having bool_and(${isUnwatched(on, sql`n.oid`)})`
+}
+
+function hasGrants(on: Executor, role: SQL): SQL {
+  return sql`has_schema_privilege(${role}, ${on.schema}::text, 'USAGE'::text)`
 }
 
 function isUnwatched(on: Executor, table: SQL): SQL {

@@ -8,6 +8,7 @@ import { breakpoint, sqlFor, type MigrationFile } from './migration-file.ts'
  * For tables without a recorded migration: the migrations that Drizzle's migrator has applied, by the hashes in its own
  * table. That is in Millrace's schema, or with Drizzle's defaults in `drizzle`. There it falls behind with Millrace's first
  * upgrade, so it says nothing about a copy without the stream that the migrations create, or about a schema with an installation.
+ * Its owner must have the rights of Millrace's owner, because reading it could run that role's code.
  */
 export async function appliedByDrizzle(
   connection: DirectConnection,
@@ -19,6 +20,8 @@ export async function appliedByDrizzle(
     `select n.nspname::text as schema from pg_catalog.pg_class c join pg_catalog.pg_namespace n on n.oid = c.relnamespace
       where n.nspname in ('${schema}'::name, 'drizzle'::name) and c.relname = '__drizzle_migrations'::name
         and pg_catalog.has_schema_privilege(n.oid, 'usage'::text) and pg_catalog.has_table_privilege(c.oid, 'select'::text)
+        and exists (select from pg_catalog.pg_class s where s.oid = pg_catalog.to_regclass('"${schema}"."streams"'::text)::oid
+          and pg_catalog.pg_has_role(c.relowner, s.relowner, 'MEMBER'::text))
       order by n.nspname = 'drizzle'::name`,
   )
   if (record === undefined) return []

@@ -8,17 +8,21 @@ import { misplacement, readCitus } from './citus-state.ts'
 
 /**
  * Whether a watched table has rows. Its trigger is outside of Millrace's schema, and comes along without it. Empty ones are
- * just a copy without data, or a reset. A table whose rows this role can't see goes by its size.
+ * just a copy without data, or a reset. A table whose rows this role can't see goes by its size. So does one whose owner has
+ * fewer rights than this role, because a query could run the owner's code, such as a function in an index.
  */
 async function hasWatchedRows(on: Executor): Promise<boolean> {
   const tables = await runQuery<{ schema: string; name: string; isReadable: boolean }>(
     on,
     sql`select n.nspname::text as schema, c.relname::text as name,
         pg_catalog.has_schema_privilege(n.oid, 'usage'::text) and pg_catalog.has_table_privilege(c.oid, 'select'::text)
-          and not pg_catalog.row_security_active(c.oid) as "isReadable"
+          and not pg_catalog.row_security_active(c.oid) and pg_catalog.pg_has_role(c.relowner, current_user, 'MEMBER'::text) as "isReadable"
       from pg_catalog.pg_trigger t
       join pg_catalog.pg_class c on c.oid = t.tgrelid join pg_catalog.pg_namespace n on n.oid = c.relnamespace
-      where case when t.tgname = ${`${on.schema}_watch`}::name then pg_catalog.pg_relation_size(t.tgrelid::regclass) > 0::bigint end`,
+      join pg_catalog.pg_proc f on f.oid = t.tgfoid
+      where case when t.tgname = ${`${on.schema}_watch`}::name and c.relpersistence <> 't'::"char"
+          and f.prosecdef and pg_catalog.strpos(f.prosrc, '"defer_truncation"'::text) > 0
+        then pg_catalog.pg_relation_size(t.tgrelid::regclass) > 0::bigint end`,
   )
   for (const { schema, name, isReadable } of tables) {
     const firstRow = sql`select 1 as one from ${sql.raw(`${quotedName(schema)}.${quotedName(name)}`)} limit 1`
