@@ -68,7 +68,9 @@ function describePlan(watched: WatchedTable, rows: number, readers: BackfillPlan
 function choose(watched: readonly WatchedTable[], given: string): WatchedTable {
   const unquoted = (text: string): string => text.replaceAll('"', '')
   const found = watched.filter(({ table, name }) => [table, name].map(unquoted).includes(unquoted(given)))
-  if (found.length === 1) return found[0]!
+  // a role without grants can give its own table that name, and a trigger like ours
+  const working = found.length > 1 ? found.filter(({ lacksGrants }) => !lacksGrants) : found
+  if (working.length === 1) return working[0]!
   const names = (found.length > 1 ? found : watched).map(({ table }) => table).join(', ')
   if (found.length > 1) throw usageError(`several watched tables have that name: choose one of ${names}`)
   throw usageError(

@@ -46,6 +46,8 @@ export interface WatchedTable {
 export async function listWatchedTables(on: Executor): Promise<WatchedTable[]> {
   const { events, jobTriggers, queues, streams } = on.tables
   const lends = sql`not pg_has_role(c.relowner, f.proowner, 'MEMBER'::text)`
+  // listing partitions waits for their locks, which a role without grants could hold on a look-alike
+  const trustedTable = sql`case when ${hasGrants(on, sql`f.proowner`)} then w.o_table end`
   const rows = await runQuery<{ watched: string }>(
     on,
     sql`select json_build_object(
@@ -74,7 +76,7 @@ export async function listWatchedTables(on: Executor): Promise<WatchedTable[]> {
           where t.tgfoid = w.o_function::oid),
         'keyChanged', ${qualified(on, 'primary_key_of')}(w.o_table)::text
           is distinct from (w.o_columns[w.o_listed + 1 : w.o_listed + w.o_keyed])::text,
-        'newPartitions', (select count(*) from pg_partition_tree(w.o_table) p where not exists (
+        'newPartitions', (select count(*) from pg_partition_tree(${trustedTable}) p where not exists (
           select from pg_catalog.pg_trigger t
             where t.tgrelid = p.relid::oid and t.tgfoid = w.o_function::oid and t.tgtype::integer & ${onTruncate}::integer > 0)),
         'missingColumns', array(

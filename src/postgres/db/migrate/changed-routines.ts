@@ -28,7 +28,7 @@ export function routinesOf(files: readonly MigrationFile[]): Map<string, string>
 export async function changedRoutines(on: Executor, files: readonly MigrationFile[]): Promise<string[]> {
   const rows = await runQuery<{ routine: string; definition: string }>(
     on,
-    sql`select case p.prokind when 'p' then 'procedure ' else 'function ' end || p.proname as routine,
+    sql`select case p.prokind when 'p' then 'procedure ' else 'function ' end || p.proname::text as routine,
         pg_catalog.pg_get_functiondef(p.oid) as definition
       from pg_catalog.pg_proc p join pg_catalog.pg_namespace n on n.oid = p.pronamespace
       where n.nspname = ${on.schema}::text and p.prokind in ('f', 'p')
