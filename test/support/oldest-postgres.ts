@@ -16,8 +16,12 @@ export async function findOldestPostgres(): Promise<string | undefined> {
   return findInstalledPostgres('14', await postgresIdentity())
 }
 
-/** A global setup that gives the tests Postgres 14, and a role like that of a managed service: it is no superuser. */
-export default async function setup(project: TestProject): Promise<() => Promise<void>> {
+/** Starts a Postgres 14 whose data is worth nothing. `url` is the address of its superuser. */
+export async function startOldestPostgres(): Promise<{
+  url: string
+  clusterDir: string
+  close(): Promise<void>
+}> {
   const folder = await makeServerFolder()
   const password = randomBytes(12).toString('hex')
   const options: ServerOptions = {
@@ -32,16 +36,27 @@ export default async function setup(project: TestProject): Promise<() => Promise
   await createCluster(folder, options, password)
   const server = await startServer(options)
   if (server === 'port-taken') throw new Error(`Postgres 14 cannot use port ${options.port}.`)
-  const urlAs = (role: string): string => `postgres://${role}:${password}@127.0.0.1:${options.port}/postgres`
-  const superuser = new pg.Client(urlAs('postgres'))
-  await superuser.connect()
-  await superuser.query(`create role app login nosuperuser createdb createrole password '${password}'`)
-  await superuser.end()
-  provideServer(project, urlAs('app'))
-  return async () => {
-    await server.stop()
-    await rm(folder, { recursive: true, force: true })
+  return {
+    url: `postgres://postgres:${password}@127.0.0.1:${options.port}/postgres`,
+    clusterDir: options.clusterDir,
+    async close() {
+      await server.stop()
+      await rm(folder, { recursive: true, force: true })
+    },
   }
+}
+
+/** A global setup that gives the tests Postgres 14, and a role like that of a managed service: it is no superuser. */
+export default async function setup(project: TestProject): Promise<() => Promise<void>> {
+  const server = await startOldestPostgres()
+  const url = new URL(server.url)
+  const superuser = new pg.Client(server.url)
+  await superuser.connect()
+  await superuser.query(`create role app login nosuperuser createdb createrole password '${url.password}'`)
+  await superuser.end()
+  url.username = 'app'
+  provideServer(project, url.href)
+  return server.close
 }
 
 async function createCluster(folder: string, options: ServerOptions, password: string): Promise<void> {

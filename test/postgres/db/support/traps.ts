@@ -93,3 +93,13 @@ export async function plantTraps(url: string): Promise<void> {
   await owner.query(`alter database ${new URL(url).pathname.slice(1)} set search_path = evil`)
   await owner.end()
 }
+
+/** A script that makes the same traps in `public`, with no other right than to create there. Each first calls `marker`. */
+export function trapsInPublic(marker: string): string {
+  const migrations = readdirSync('drizzle').filter((name) => name.endsWith('.sql'))
+  const text = statements + migrations.map((name) => readFileSync(join('drizzle', name), 'utf8')).join('\n')
+  return `set local search_path = pg_catalog; ${trapsFor(text, 'public')} ${trapsForConversions}`
+    .replace(/create schema evil;\s+grant .*/, '')
+    .replaceAll('evil.', 'public.')
+    .replaceAll('begin raise', `begin perform ${marker}; raise`)
+}
