@@ -42,6 +42,7 @@ const migrators = {
     )
     expect(said).toContain('that drizzle-kit has applied')
     expect(said).not.toContain('warning')
+    return said
   },
 }
 type Migrator = keyof typeof migrators
@@ -89,7 +90,10 @@ describe.each(servers)('on Postgres $major', { timeout: 300_000 }, ({ major, sta
     logged = log.length
     return [...new Set(marks.filter(([, owner, runner]) => owner !== runner).map(([line]) => line))]
   }
-  afterEach(() => expect(borrowed()).toEqual([]))
+  afterEach(() => {
+    const marks = borrowed()
+    if (marks.length > 0) throw new Error(marks.join('\n'))
+  })
 
   /** A database in which every role has a schema, and may create in `public`, as was the default before Postgres 15. */
   async function createDatabase(name: string) {
@@ -149,7 +153,7 @@ describe.each(servers)('on Postgres $major', { timeout: 300_000 }, ({ major, sta
       })
 
       it('in the migrations', async () => {
-        await migrators[way](url)
+        expect(await migrators[way](url)).toContain('schema millrace')
       })
 
       it('in the grants', async () => {
@@ -158,6 +162,7 @@ describe.each(servers)('on Postgres $major', { timeout: 300_000 }, ({ major, sta
         grant select on millrace.job_runs to publisher;
         grant execute on function millrace.publish_event, millrace.send_message, millrace.consume_events, millrace.event_deliveries to publisher`)
         for (const role of roles) await as[role].query(temporaryTypesOf(role))
+        expect(borrowed()).toEqual([])
       })
 
       it.each(['publish_event', 'send_message'])('in %s', async (name) => {
@@ -180,6 +185,7 @@ describe.each(servers)('on Postgres $major', { timeout: 300_000 }, ({ major, sta
             for (const text of [call(data), call(`array[${data}]`), call(`'1'`, `, key => ${data}`)])
               await attempt(role, text)
         }
+        expect(borrowed()).toEqual([])
       })
 
       it('in consume_events, event_deliveries and job_runs', async () => {
@@ -259,6 +265,7 @@ describe.each(servers)('on Postgres $major', { timeout: 300_000 }, ({ major, sta
               ])
                 await attempt(role, write)
             await as[role].query(`drop view ${role}.shown; drop table ${role}.other`)
+            expect(borrowed()).toEqual([])
           })
 
           it('in unwatch_table, and in a new watch whose trigger a stranger has copied', async () => {
