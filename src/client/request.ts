@@ -1,5 +1,6 @@
 import { isDots } from '../base/errors/text.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../base/errors/millrace-error.ts'
+import { uncached } from '../base/ports/uncached.ts'
 import { errorOfAnswer, type Answer } from './answer-error.ts'
 import { ownProblem } from './own-problem.ts'
 import type { ClientOptions } from './types.ts'
@@ -107,7 +108,7 @@ export function jsonOf<T>(answer: Answer): T {
 }
 
 async function exchange(fetch: typeof globalThis.fetch, url: string, init: RequestInit): Promise<Answer> {
-  const response = await fetch(url, init)
+  const response = await uncached(() => fetch(url, init))
   const { status, headers } = response
   const text = await response.text()
   const origin =

@@ -1,5 +1,6 @@
 import type { LiveRun } from '../base/api/job.ts'
 import type { OutputPage } from '../base/api/output.ts'
+import { uncached } from '../base/ports/uncached.ts'
 
 /** Over HTTP/1.1, a browser has six connections to a server, and the page needs some for itself. Further runs are polled. */
 const maxStreams = 2
@@ -33,10 +34,12 @@ export function createRunConnection(url: string): RunConnection {
     if (after !== next) open?.controller.abort()
     if (open !== undefined) return nextEvent(signal)
     const request = (accept: string, until: AbortSignal): Promise<Response> =>
-      fetch(`${url}/v1/run${after === undefined ? '' : `?after=${after}`}`, {
-        headers: { authorization: `Bearer ${token}`, accept },
-        signal: until,
-      })
+      uncached(() =>
+        fetch(`${url}/v1/run${after === undefined ? '' : `?after=${after}`}`, {
+          headers: { authorization: `Bearer ${token}`, accept },
+          signal: until,
+        }),
+      )
     if (next === undefined || isBuffered || streams >= maxStreams)
       return replyOf(await request('application/json', signal))
 

@@ -1,4 +1,5 @@
 import type { Clock, Log, Ports } from './ports.ts'
+import { uncached } from './uncached.ts'
 
 const startedAt = performance.timeOrigin
 
@@ -25,6 +26,6 @@ export function createSystemPorts(log: Log = silentLog): Ports {
     random: Math.random,
     log,
     // Called directly, fetch would lose its `this` on workerd ("Illegal invocation").
-    fetch: (input, init) => globalThis.fetch(input, init),
+    fetch: (input, init) => uncached(() => globalThis.fetch(input, init)),
   }
 }

@@ -1,6 +1,7 @@
 // Drizzle's `batch` asks each item for its statement without waiting, but ours are only ready after schemas, hashes and
 // declarations. So we wrap the `batch` of its session class. A list without a call of ours passes through as it is.
 import { invalidInput, type MillraceError } from '../../base/errors/millrace-error.ts'
+import { uncached } from '../../base/ports/uncached.ts'
 import { asDrizzle } from './adapters/as-drizzle.ts'
 import { hasMethod, senderOf, type Transaction } from './adapters/clients.ts'
 import { isHttpDatabase, type BatchDatabase, type BatchSession } from './adapters/http-database.ts'
@@ -112,7 +113,7 @@ function commit(items: readonly unknown[], calls: Calls, send: BatchSession['bat
     try {
       // if a call is rejected before it has its statement, nothing is sent
       const parts = (await Promise.all(started.map(({ part }) => part))).filter((part) => part !== undefined)
-      if (parts.length > 0) answers = await send(parts.map(({ query }) => query))
+      if (parts.length > 0) answers = await uncached(() => send(parts.map(({ query }) => query)))
       parts.forEach(({ resolve }, at) => resolve(answers[at]))
     } catch (error) {
       await Promise.allSettled(started.map(async ({ part }) => (await part)?.reject(error)))

@@ -1,4 +1,5 @@
 import { sql, SQL, type Query } from 'drizzle-orm'
+import { uncached } from '../../base/ports/uncached.ts'
 import { forRawRows } from './adapters/as-drizzle.ts'
 import { TextStatement } from './fixed-statement.ts'
 import type { DrizzlePg, Executor } from './port.ts'
@@ -59,7 +60,8 @@ export function limitOwnStatements(database: DrizzlePg, limit: Limit): DrizzlePg
 /** Awaits a query of Drizzle's builder, and translates errors to a MillraceError. */
 export async function translated<T>(query: PromiseLike<T>): Promise<T> {
   try {
-    return await (limitsBySession.get(Object(query).session)?.(query) ?? query)
+    // the caller's `tx` may be a client over HTTP
+    return await uncached(() => limitsBySession.get(Object(query).session)?.(query) ?? query)
   } catch (error) {
     throw translateError(error)
   }

@@ -1,4 +1,5 @@
 import type { Clock } from '../../base/ports/ports.ts'
+import { uncached } from '../../base/ports/uncached.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
 
 /** The part of a platform's queue that Millrace needs. Cloudflare's binding has this interface. */
@@ -63,8 +64,15 @@ export function callForHelp(clock: Clock): Wake {
 
 /** The queue in MILLRACE_QUEUE; undefined: there is none. */
 export function wakeQueueOf(env: Environment): WakeQueue | undefined {
-  const binding = env.MILLRACE_QUEUE as Partial<WakeQueue> | undefined
-  return typeof binding?.send === 'function' ? (binding as WakeQueue) : undefined
+  const binding = env.MILLRACE_QUEUE as WakeQueue | undefined
+  if (typeof binding?.send !== 'function') return undefined
+  const { maxDelaySeconds, scalesAtOnce } = binding
+  return {
+    ...(maxDelaySeconds !== undefined && { maxDelaySeconds }),
+    ...(scalesAtOnce && { scalesAtOnce }),
+    // the client of Vercel Queues uses the global `fetch`
+    send: (...message) => uncached(() => binding.send(...message)),
+  }
 }
 
 /** The combined contents of some messages. */

@@ -1,6 +1,7 @@
 import { neon, neonConfig } from '@neondatabase/serverless'
 import { drizzle } from 'drizzle-orm/neon-serverless'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
+import { uncached } from '../../../base/ports/uncached.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
 import type { Db, DrizzlePg } from '../port.ts'
 import { createSettingsGuard } from '../settings-guard.ts'
@@ -43,7 +44,11 @@ export function createNeonFetchDb(options: NeonFetchOptions): Db {
     transaction: refuseTransaction,
     batch: (work) =>
       sendBatch(
-        { schema, query, transaction: (queries, config) => open().transaction(queries as never, config) },
+        {
+          schema,
+          query,
+          transaction: (queries, config) => uncached(() => open().transaction(queries as never, config)),
+        },
         (recorder) => drizzleOver(async (text, values) => (await recorder.query(text, values, {})) as Answer),
         work,
       ),

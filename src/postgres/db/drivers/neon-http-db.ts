@@ -1,6 +1,7 @@
 import type { types } from '@neondatabase/serverless'
 import type { drizzle } from 'drizzle-orm/neon-http'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
+import { uncached } from '../../../base/ports/uncached.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
 import { inStyleOf, type BatchDatabase } from '../adapters/http-database.ts'
 import type { Db, DrizzlePg } from '../port.ts'
@@ -100,7 +101,7 @@ function guard(
     query: (text: string, values: unknown[] = [], config?: object) =>
       guardedQuery(open(), settings, { text, values, options: { ...config, types: types as never } }),
     transaction: (queries: never, config?: object) =>
-      open().transaction(queries, { ...config, types } as never),
+      uncached(() => open().transaction(queries, { ...config, types } as never)),
   } as unknown as NeonClient
 }
 

@@ -1,6 +1,7 @@
 import type { HTTPQueryOptions } from '@neondatabase/serverless'
 import { within } from '../../../base/ports/deadline.ts'
 import { systemClock } from '../../../base/ports/system-ports.ts'
+import { uncached } from '../../../base/ports/uncached.ts'
 import type { DrizzlePg } from '../port.ts'
 import { limitOwnStatements } from '../run.ts'
 import { setUsualSettings, type SettingsGuard } from '../settings-guard.ts'
@@ -25,13 +26,15 @@ export function guardedQuery(
 ): Promise<unknown> {
   const query = client.query(text, values, options)
   query.execute = () =>
-    guard(text, {
-      alone: (sent) => client.query(sent, values, options),
-      async inTransaction(sent) {
-        const queries = [client.query(setUsualSettings), client.query(sent, values, options)]
-        const answers = await client.transaction(queries, { ...options, isolationLevel: 'ReadCommitted' })
-        return answers[1]!
-      },
-    })
+    uncached(() =>
+      guard(text, {
+        alone: (sent) => client.query(sent, values, options),
+        async inTransaction(sent) {
+          const queries = [client.query(setUsualSettings), client.query(sent, values, options)]
+          const answers = await client.transaction(queries, { ...options, isolationLevel: 'ReadCommitted' })
+          return answers[1]!
+        },
+      }),
+    )
   return query
 }
