@@ -1,0 +1,4 @@
+import { publishAndRead } from '../../lib/ways.js'
+
+export const dynamic = 'force-dynamic'
+export const GET = () => publishAndRead('force-dynamic')

@@ -1,0 +1,3 @@
+import config from '../next.config.mjs'
+
+export default { ...config, cacheComponents: true }

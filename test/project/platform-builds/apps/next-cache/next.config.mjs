@@ -1,0 +1,2 @@
+// without `agentUpgrade`, Next.js may ask the internet about upgrades
+export default { experimental: { agentUpgrade: false, cpus: 1 } }

@@ -1,0 +1,96 @@
+import { once } from 'node:events'
+import { existsSync, readdirSync, rmSync } from 'node:fs'
+import { createServer } from 'node:http'
+import type { AddressInfo } from 'node:net'
+import { join } from 'node:path'
+import { beforeAll, describe, expect, it, onTestFinished } from 'vitest'
+import { createMillrace } from '../../../src/millrace.ts'
+import { runProgram, startProgram } from '../package/support/programs.ts'
+import { startApiServer } from '../../support/api-server.ts'
+import { overNeon } from '../../support/database-routes.ts'
+import { freePort } from '../../support/free-port.ts'
+import { freshProject } from './support/fresh-project.ts'
+
+/** Each has settings with which Next.js 14 or 16 caches `fetch`. */
+const routes = {
+  'force-dynamic': 'GET',
+  'default-cache-get': 'GET',
+  'default-cache-post': 'POST',
+  'force-cache': 'POST',
+}
+
+/** Starts a server that answers with the number of requests so far, and returns its address. */
+async function startCounter(): Promise<string> {
+  let count = 0
+  const server = createServer((_request, response) => response.end(String(++count)))
+  await once(server.listen(0, '127.0.0.1'), 'listening')
+  onTestFinished(() => void server.close())
+  return `http://127.0.0.1:${(server.address() as AddressInfo).port}`
+}
+
+/** Builds the app in `folder` while the stream `orders` has one event, publishes a second one, and starts the app. */
+async function buildAndStart(cwd: string, folder = '.') {
+  const api = await startApiServer()
+  onTestFinished(() => api.close())
+  const store = createMillrace({ db: api.db })
+  const env = {
+    ...(await overNeon(api.databaseUrl)),
+    API_URL: api.url,
+    API_KEY: api.rootKey,
+    COUNTER_URL: await startCounter(),
+    PORT: String(await freePort()),
+  }
+  await store.stream('orders').publish({ type: 'placed', data: 1 })
+  await runProgram(cwd, ['npx', 'next', 'build', folder], env)
+  await store.stream('orders').publish({ type: 'placed', data: 2 })
+  await startProgram(cwd, ['npx', 'next', 'start', folder, '-H', '127.0.0.1'], env, 'Ready')
+  const ask = async (path: string, method = 'GET'): Promise<string> =>
+    (await fetch(`http://127.0.0.1:${env.PORT}/${path}`, { method })).text()
+  const ordersOn = async (path: string) => /orders: [\d, ]+/.exec(await ask(path))?.[0]
+  return { store, ask, ordersOn }
+}
+
+const packagesOf14 = ['next@14.2.35', 'react@18.3.1', 'react-dom@18.3.1']
+
+describe.each([14, 16])('the data cache of Next.js %i', (major) => {
+  let cwd: string
+  beforeAll(async () => {
+    cwd = await freshProject('next-cache', {}, `next-cache-${major}`)
+    if (major === 14) await runProgram(cwd, ['npm', 'install', '--ignore-scripts', ...packagesOf14])
+    // Next.js 16 makes this page dynamic by throwing an error, which it doesn't recognize once the driver has wrapped it
+    else rmSync(join(cwd, 'app/no-store'), { recursive: true })
+  })
+
+  it("answers and keeps none of Millrace's requests, and each page stays static or dynamic", async () => {
+    const { store, ask, ordersOn } = await buildAndStart(cwd)
+
+    for (const [route, method] of Object.entries(routes)) {
+      const reads: Record<string, number>[] = []
+      for (let sent = 0; sent < 3; sent++) reads.push(JSON.parse(await ask(route, method)))
+      const found: Record<string, string> = {}
+      for (const way of Object.keys(reads[0]!)) {
+        const { events } = await store.stream(`${route}.${way}`).read()
+        found[way] = `stored ${events.length}, read ${reads.map((read) => read[way]).join(' ')}`
+      }
+      const wanted = Object.fromEntries(Object.keys(found).map((way) => [way, 'stored 3, read 1 2 3']))
+      expect.soft(found, route).toEqual(wanted)
+      expect.soft((await store.queue(route).stats()).ready, `messages of ${route}`).toBe(3)
+    }
+
+    expect.soft(await ordersOn('static')).toBe('orders: 1, 1')
+    if (major === 14) expect.soft(await ordersOn('no-store')).toBe('orders: 2, 2')
+
+    const folder = join(cwd, '.next/cache/fetch-cache')
+    const countFiles = (): number => (existsSync(folder) ? readdirSync(folder).length : 0)
+    expect.soft(countFiles(), 'cached responses').toBe(0)
+    // the app's own `fetch` keeps its cache
+    expect(await ask('own-fetch', 'POST')).toBe('1')
+    await expect.poll(countFiles).toBeGreaterThan(0)
+    expect(await ask('own-fetch', 'POST')).toBe('1')
+  })
+
+  it.runIf(major >= 16)('with `cacheComponents`, a read in `Suspense` runs for each request', async () => {
+    const { ordersOn } = await buildAndStart(cwd, 'cache-components')
+    expect(await ordersOn('')).toBe('orders: 2, 2')
+  })
+})
