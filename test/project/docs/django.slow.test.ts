@@ -183,11 +183,10 @@ it.runIf(hasDjango)(
       await expect.poll(() => client.webhooks.get(id)).toMatchObject({ state: 'disabled' })
       return id
     }
-    await loseEndpoint('small')
     const webhookId = await loseEndpoint('org_123')
     await expect
       .poll(() => bodiesAt('/ops.example/alerts'))
-      .toMatchObject([{ type: 'webhook.disabled', data: { webhookId } }])
+      .toMatchObject([{ type: 'webhook.disabled', tenant: 'org_123', data: { webhookId } }])
 
     await db.query(plainSql.replace('4200', '"42.00"'))
     await expect(run(['bash', '-c', shell('types check')], env)).rejects.toMatchObject({

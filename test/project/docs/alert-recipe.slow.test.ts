@@ -1,0 +1,51 @@
+import { expect, it, onTestFinished } from 'vitest'
+import { createClient } from '../../../src/client/client.ts'
+import { rootKey, useApps } from '../../app/support/apps.ts'
+import { startReceiver } from '../../support/receiver.ts'
+import { recipeOf } from './support/run-recipe.ts'
+import { guide, runCurl, startForwarderFile } from './support/webhook-guides.ts'
+
+const apps = useApps()
+
+it("the guide's alerts reach the operator, and a customer can't read, change or delete their webhook", async () => {
+  const receiver = await startReceiver()
+  onTestFinished(() => receiver.close())
+  receiver.answer(({ path }) => ({ status: path === '/customer.example/hooks' ? 410 : 200 }))
+  const { url } = await startForwarderFile({
+    DATABASE_URL: apps.url(),
+    MILLRACE_ROOT_KEY: rootKey,
+    MILLRACE_ENCRYPTION_KEY: `e${rootKey}`,
+  })
+  const samples = [
+    recipeOf(guide, '/v1/keys').replace('http://127.0.0.1:8787', url),
+    recipeOf(guide, 'ops.example'),
+    recipeOf('webhooks/portal.md', '/v1/keys'),
+  ]
+  const printed = await runCurl(samples.join('\n'), { MILLRACE_ROOT_KEY: rootKey, RECEIVER: receiver.url })
+  const [endpoint, alerts, customerKey] = printed
+    .trim()
+    .split('\n')
+    .map((line) => JSON.parse(line))
+  const operator = createClient({ url, key: rootKey })
+  const link = await operator.createPortalLink({ stream: 'events', tenant: 'org_123' })
+
+  for (const key of [customerKey.key, link.url.split('#token=')[1]]) {
+    const { webhooks } = createClient({ url, key })
+    expect((await webhooks.list()).webhooks.map(({ id }) => id)).toEqual([endpoint.id])
+    for (const request of [
+      () => webhooks.get(alerts.id),
+      () => webhooks.update(alerts.id, { url: `${receiver.url}/elsewhere` }),
+      () => webhooks.delete(alerts.id),
+    ])
+      await expect(request()).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  }
+
+  await operator.stream('events').publish({ type: 'invoice.paid', tenant: 'org_123', data: { id: 7 } })
+  const [, alert] = await receiver.waitFor(2)
+  expect(alert!.path).toBe('/ops.example/alerts')
+  expect(JSON.parse(String(alert!.body))).toMatchObject({
+    type: 'webhook.disabled',
+    tenant: 'org_123',
+    data: { webhookId: endpoint.id },
+  })
+})
