@@ -57,8 +57,9 @@ function assertToken({ stream, portal }: TokenClaims, isOpen: boolean, { req }: 
     throw new MillraceError('FORBIDDEN', `this token only gives access to the stream "${stream}"`)
 }
 
-/** @param reached the stream of the request, or what the names of its streams begin with */
-function assertScopes(grant: Grant, { scopes }: Route, reached: string | null | undefined): void {
+/** @param reached the stream of the request, or what the names of its streams begin with; undefined: the route has neither */
+function assertScopes(grant: Grant, route: Route, reached: string | null | undefined): void {
+  const { scopes } = route
   const scope = scopes.find((one) => !grant.scopes.includes(one))
   if (scope !== undefined) {
     const caller = grant.isAppLogin ? 'your login' : 'the API key'
@@ -66,13 +67,16 @@ function assertScopes(grant: Grant, { scopes }: Route, reached: string | null | 
   }
   const { streamPrefix } = grant
   if (streamPrefix === null || scopes.length === 0) return
-  if (reached?.startsWith(streamPrefix) !== true) {
-    throw new MillraceError(
-      'FORBIDDEN',
-      `the API key can only use streams that begin with "${streamPrefix}"`,
-      {
-        details: { streamPrefix },
-      },
-    )
-  }
+  if (reached?.startsWith(streamPrefix) === true) return
+  throw new MillraceError('FORBIDDEN', explainPrefix(streamPrefix, route, reached), {
+    details: { streamPrefix },
+  })
+}
+
+/** Why a key's `streamPrefix` refuses a request. The stream's name is only one of three causes. */
+function explainPrefix(streamPrefix: string, { shows }: Route, reached: string | null | undefined): string {
+  if (reached === undefined)
+    return "an API key with a streamPrefix can't use this endpoint, for any stream: use a key without a streamPrefix"
+  const limit = `the API key can only use streams that begin with "${streamPrefix}"`
+  return shows === 'streams by prefix' ? `${limit}: pass that, or a longer prefix, as ?prefix=` : limit
 }

@@ -141,6 +141,26 @@ export function keySuite(api: Api): void {
       }
     })
 
+    it('with a stream prefix is told why it is refused, and what works', async () => {
+      const stream = freshName()
+      const key = await create({ scopes: ['read', 'manage'], streamPrefix: stream })
+      const limit = `the API key can only use streams that begin with "${stream}"`
+      const noWebhooks = /^an API key with a streamPrefix can't use this endpoint.*use a key without/
+      for (const [method, path, detail] of [
+        ['GET', '/v1/streams/other/events', new RegExp(`^${limit}$`)],
+        ['GET', '/v1/streams', /pass that, or a longer prefix, as \?prefix=$/],
+        ['GET', `/v1/webhooks?stream=${stream}`, noWebhooks],
+        ['POST', '/v1/webhooks', noWebhooks],
+      ] as const) {
+        const answer = await as(key, method, path, method === 'POST' ? { stream } : undefined)
+        expect(answer.status).toBe(403)
+        expect(await expectProblem(answer, 'FORBIDDEN')).toMatchObject({
+          detail: expect.stringMatching(detail),
+          streamPrefix: stream,
+        })
+      }
+    })
+
     it("that is bound to a tenant reads and publishes what is the tenant's, by numbers of its own", async () => {
       const [stream, tenant] = [freshName(), freshName('tenant')]
       const key = await create({ scopes: ['publish', 'read', 'manage'], tenant })
