@@ -17,6 +17,7 @@ import { withDatabase, type NamedDatabase } from '../with-database.ts'
 import { addressFindings } from './address-findings.ts'
 import { createMemberCheck, installation, migrations, moves, serverVersion } from './database-findings.ts'
 import { checkDeployed, type Target } from './deployed-findings.ts'
+import { oldDrizzle } from './drizzle-findings.ts'
 import { findingLine } from './finding.ts'
 import { privileges } from './privilege-findings.ts'
 import { egressProxy } from './proxy-findings.ts'
@@ -38,6 +39,7 @@ export async function runDoctor(cli: Cli, json: boolean, target?: Target): Promi
   const text = `Millrace ${packageVersion()} on Node ${process.versions.node}, ${process.platform}`
   report([{ level: 'ok', topic: 'version', text }])
   if (target !== undefined) return checkDeployed(io, target, report)
+  report(oldDrizzle())
   report(await httpServer(io))
   report(await attempt('proxy', () => egressProxy(io.env)))
   report(await attempt('database', () => database(io, report)))
