@@ -39,7 +39,7 @@ async function withDrizzle(pool: pg.Pool): Promise<Business['place']> {
   const { drizzle } = await import('drizzle-orm/node-postgres')
   const { json, pgTable } = await import('drizzle-orm/pg-core')
   const [orders, outbox] = ['orders', 'outbox'].map((name) => pgTable(name, { data: json('data') }))
-  const db = drizzle(pool)
+  const db = drizzle({ client: pool })
   return (data, write) =>
     db.transaction(async (tx) => {
       await tx.insert(orders!).values({ data })

@@ -53,7 +53,7 @@ async function open(kind: Kind) {
   const write = declare(apps.create({ db: { ...db, connectDirect } }), name, kind)
   const pool = poolOn(apps.url())
   const rolledBack = (): Promise<unknown> =>
-    drizzle(pool)
+    drizzle({ client: pool })
       .transaction(async (tx) => {
         await write('rolled back', tx as never)
         tx.rollback()
@@ -130,7 +130,8 @@ it('a transaction on another database notifies there, also in a burst', async ()
 
 it('transactions that come one after the other, or have many writes, notify by themselves', async () => {
   const { done, sessions, pool, write } = await open('send')
-  for (let n = 0; n < 15; n++) await drizzle(pool).transaction((tx) => write('alone', tx as never))
+  for (let n = 0; n < 15; n++)
+    await drizzle({ client: pool }).transaction((tx) => write('alone', tx as never))
   const client = await pool.connect()
   await client.query('begin')
   await Promise.all(Array.from({ length: 15 }, () => write('many', client as never)))

@@ -58,7 +58,7 @@ it('R21: calls onEnd after a success, a failure, a cancellation and a missed dea
   await test.runUntilIdle()
   await render.cancel(sent[2]!.id)
   await test.advance(hourMs + 1_000)
-  const rows = await drizzle(test.pglite).select().from(videos).orderBy(videos.id)
+  const rows = await drizzle({ client: test.pglite }).select().from(videos).orderBy(videos.id)
   expect(rows.map(({ status }) => status)).toEqual(['succeeded', 'failed', 'cancelled', 'cancelled'])
   const runs = await test.runs(render)
   expect(runs).toHaveLength(4)
@@ -77,7 +77,7 @@ it("captures signed webhooks and their retries, and lists events from the app's 
   const test = await openTestApp(app, { env: { SENDER: 'shop' }, respond: () => statuses.shift()! })
   const webhook = { stream: 'orders', tenant: 'acme', url: 'https://acme.example/hooks' }
   const { secret } = await app.store.webhooks.create({ ...webhook, scheduleMs: [0, 500, hourMs] })
-  await drizzle(test.pglite).transaction((tx) =>
+  await drizzle({ client: test.pglite }).transaction((tx) =>
     orders.publish({ type: 'placed', tenant: 'acme', data: 1 }, { tx }),
   )
   expect((await call(app, '/v1/streams/orders/events', { type: 'placed', data: 'x' }, test.key)).status).toBe(

@@ -12,7 +12,7 @@ import { sales } from '../src/schema.ts'
 it('tells a customer of their own orders', { timeout: 120_000 }, async () => {
   const test = await testApp(app)
   onTestFinished(test.close)
-  const db = drizzle(test.pglite)
+  const db = drizzle({ client: test.pglite })
   await migrate(db, { migrationsFolder: 'drizzle' })
 
   // lets Neon's driver reach the test's database

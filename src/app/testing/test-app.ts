@@ -40,7 +40,7 @@ export interface TestOptions {
 
 /** An app in a test. Nothing runs, and no time passes, until you say so. */
 export interface TestApp {
-  /** The database, for your own tables: `drizzle(test.pglite)`. */
+  /** The database, for your own tables: `drizzle({ client: test.pglite })`. */
   readonly pglite: PGlite
   /**
    * Returns an address at which any client or ORM can reach the database. They share its one session.

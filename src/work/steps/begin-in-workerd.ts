@@ -14,7 +14,7 @@ const beginMs = 15_000
 function notBegun(how: string, cause?: unknown): MillraceError {
   return new MillraceError(
     'DATABASE_UNAVAILABLE',
-    `db could not begin a transaction${how}. If it is a pool, a Worker can't use its connections from an earlier request: leave \`db\` out to get Millrace's own Drizzle, or pass \`drizzle(neon(url))\``,
+    `db could not begin a transaction${how}. If it is a pool, a Worker can't use its connections from an earlier request: leave \`db\` out to get Millrace's own Drizzle, or pass \`drizzle({ client: neon(url) })\``,
     { cause },
   )
 }

@@ -78,7 +78,7 @@ describe('what is committed', () => {
   })
 
   it("is on disk with its wake in a transaction that the caller's own database began", async () => {
-    const own = drizzle(client)
+    const own = drizzle({ client })
     await own.transaction((tx) => millrace.stream('s').publish({ type: 't', data: 1 }, { tx }))
     await expect.poll(() => seen).toEqual(['events on', 'wake on'])
   })

@@ -124,10 +124,10 @@ describe('a pool of the caller', () => {
   })
 
   it('below a Drizzle database gives transactions with its own settings', async () => {
-    const own = drizzle(
-      new pg.Pool({ connectionString: database.url }).on('error', () => {}),
-      { casing: 'snake_case' },
-    )
+    const own = drizzle({
+      client: new pg.Pool({ connectionString: database.url }).on('error', () => {}),
+      casing: 'snake_case',
+    })
     await own.execute(sql`create schema shop`)
     await own.execute(sql`create table shop.orders (order_id text primary key)`)
     const store = createMillrace({ db: createNodePostgresDb({ drizzle: own }) })
@@ -151,7 +151,7 @@ describe('a pool of the caller', () => {
   it('has to be one: a single connection is refused', () => {
     const client = new pg.Client({ connectionString: database.url })
     const refused = { code: 'INVALID_INPUT', details: { field: 'drizzle' } }
-    expect(() => createNodePostgresDb({ drizzle: drizzle(client) as never })).toThrow(
+    expect(() => createNodePostgresDb({ drizzle: drizzle({ client }) as never })).toThrow(
       expect.objectContaining(refused),
     )
   })

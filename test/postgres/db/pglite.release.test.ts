@@ -24,7 +24,9 @@ describe('PGlite', () => {
   it(
     'refuses what would wait for ever for the transaction that it is in',
     async () => {
-      const store = createMillrace({ db: createPgliteDb({ drizzle: drizzlePglite(await emptyPglite()) }) })
+      const store = createMillrace({
+        db: createPgliteDb({ drizzle: drizzlePglite({ client: await emptyPglite() }) }),
+      })
       await migrate(store.db, { files: await readMigrationFiles() })
       const refused = { code: 'TRANSACTION_UNSUPPORTED' }
       await store.transaction(async (tx) => {

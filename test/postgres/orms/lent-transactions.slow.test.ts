@@ -587,10 +587,12 @@ it('keeps the order of statements of `pg` that take a callback', async () => {
 
 it('refuses `neon(url)` where it is given', async () => {
   const [app, db] = [shop.create(), neon('postgres://nobody@127.0.0.1:1/none') as never]
-  expect(() => app.consumer('a', { on: app.stream('a').on(), db }, ignore)).toThrow('`drizzle(neon(url))`')
+  expect(() => app.consumer('a', { on: app.stream('a').on(), db }, ignore)).toThrow(
+    '`drizzle({ client: neon(url) })`',
+  )
   const job = app.job(uniqueName(), {}, ({ step }) => step.transaction('a', db, ignore))
   await app.start()
-  expect((await ended(job, (await job.send()).id)).error).toContain('`drizzle(neon(url))`')
+  expect((await ended(job, (await job.send()).id)).error).toContain('`drizzle({ client: neon(url) })`')
 })
 
 it.each(Object.keys(ways))(

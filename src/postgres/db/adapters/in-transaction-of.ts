@@ -116,7 +116,7 @@ export function assertTransactionSource(source: TransactionSource): void {
   )
     throw invalidInput(
       'db',
-      "is Neon's `neon(url)`, which can't keep a transaction open: leave `db` out to get Millrace's own Drizzle, or pass `drizzle(neon(url))`",
+      "is Neon's `neon(url)`, which can't keep a transaction open: leave `db` out to get Millrace's own Drizzle, or pass `drizzle({ client: neon(url) })`",
     )
   const isPool = hasMethod(source, 'connect') && 'totalCount' in source
   if (isPool || beginners.some((name) => hasMethod(source, name))) return

@@ -7,7 +7,7 @@ import { withMillrace } from '../../../../src/app/adapters/cloudflare.ts'
 import { defineApp } from '../../../../src/app/entries/workerd-app.ts'
 
 const { DATABASE_URL: url } = env as { DATABASE_URL: string }
-const db = drizzle(neon(url))
+const db = drizzle({ client: neon(url) })
 const app = defineApp()
 const { publish } = app.stream('orders')
 const { webhooks, db: ofStore } = app.store
