@@ -1,10 +1,70 @@
 -- Compatible with processes that know 0080_log_answers.
+-- From drizzle/functions/base/key_lock.sql
+-- The advisory lock of a key in a queue. It keeps messages with the same key in order.
+--
+-- These messages are processed one after the other, by id. If a claim finds one that has to wait, it marks it as
+-- `blocked`, which removes it from the index that claims use (admit_in_key_order). When a message is settled,
+-- buried or returned, the next one with its key is released (release_keys).
+--
+-- Both happen with the key's lock, which is held until commit. A claim only tries to get the lock, and skips a key
+-- that somebody else is working on. Settling waits for it, but only a short claim, or another call that settles the
+-- same message, can hold it.
+--
+-- This is always true: while no message of a key is leased, the first one isn't blocked. With a key_concurrency above 1,
+-- admit_beside_others has another rule.
+CREATE OR REPLACE FUNCTION "millrace"."key_lock"(p_queue_id integer, p_key text) RETURNS bigint
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+RETURN pg_catalog.hashtextextended(
+  '"millrace"' OPERATOR(pg_catalog.||) p_queue_id::text OPERATOR(pg_catalog.||) ':' OPERATOR(pg_catalog.||) p_key, 0);
+--> statement-breakpoint
+-- From drizzle/functions/queues/run_lock.sql
+-- The advisory lock that keeps a run's lease from ending while a step commits at REPEATABLE READ or SERIALIZABLE (R2, R5).
+-- Such a transaction can't lock the message, which has changed since its snapshot.
+--
+-- It shares this lock instead (commit_step). Only then does its worker check the lease, from outside (confirm_lease).
+-- Whoever ends a lease holds this lock alone, until commit (await_commits, release_due). So either the check sees that the
+-- lease has ended, or the step commits first. Parking and acknowledging need no lock: they follow the step's outcome.
+CREATE OR REPLACE FUNCTION "millrace"."run_lock"(p_id bigint) RETURNS bigint
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+RETURN pg_catalog.hashtextextended('"millrace"' OPERATOR(pg_catalog.||) 'run:' OPERATOR(pg_catalog.||) p_id::text, 0);
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/backlog_line.sql
+-- The value of `backlog.format` for a webhook. Webhooks without a tenant wait in a line of their own, so that an event for
+-- thousands of them doesn't delay tenants. A row with the bare format key is valid for every webhook.
+CREATE OR REPLACE FUNCTION "millrace"."backlog_line"(p_format_key text, p_tenant text) RETURNS text
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+RETURN CASE WHEN (p_tenant IS NULL) THEN p_format_key OPERATOR(pg_catalog.||) '*' ELSE p_format_key END;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/format_key.sql
+-- Says which processes can deliver to a webhook (W11). '': all of them, because its format is built in. Otherwise, those
+-- whose code has this format of this stream. The indexes that claims read begin with it, so a claim never walks past
+-- webhooks that wait for other code. src/postgres/schema/webhook-tables.ts has the same expression.
+CREATE OR REPLACE FUNCTION "millrace"."format_key"(p_stream_id integer, p_format text) RETURNS text
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+RETURN CASE WHEN (p_format OPERATOR(pg_catalog.=) ANY (ARRAY['standard', 'raw', 'cloudevents', 'cloudevents-binary', 'mcp'])) THEN ''
+  ELSE p_stream_id::text OPERATOR(pg_catalog.||) ' ' OPERATOR(pg_catalog.||) p_format END;
+--> statement-breakpoint
+-- From drizzle/functions/events/stream_lock_key.sql
+-- The first key of a stream's advisory locks. XOR guarantees that the streams of a schema have different keys. The
+-- hash separates schemas, and other programs that use advisory locks with two keys.
+CREATE OR REPLACE FUNCTION "millrace"."stream_lock_key"(p_stream_id integer) RETURNS integer
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+RETURN pg_catalog.hashtext('"millrace"') OPERATOR(pg_catalog.#) p_stream_id;
+--> statement-breakpoint
+-- From drizzle/functions/base/server_run.sql
+-- Names this run of this server, and the database. A transaction's id means nothing to another run, and a notification stays in
+-- its database.
+CREATE OR REPLACE FUNCTION "millrace"."server_run"() RETURNS text
+LANGUAGE sql STABLE
+RETURN pg_catalog.concat(pg_catalog.date_part('epoch', pg_catalog.pg_postmaster_start_time())::bigint, pg_catalog.current_database());
+--> statement-breakpoint
 -- From drizzle/functions/base/is_label.sql
 -- The rule of `assertLabel` in src/base/names/labels.ts. Null for null.
 CREATE OR REPLACE FUNCTION "millrace"."is_label"(p_text text, p_max_length integer) RETURNS boolean
-LANGUAGE sql IMMUTABLE
-RETURN pg_catalog.length(p_text) OPERATOR(pg_catalog.<=) p_max_length
-  AND p_text COLLATE pg_catalog."C" OPERATOR(pg_catalog.!~) E'^$|[\\x01-\\x1f\\x7f]';
+LANGUAGE sql IMMUTABLE AS $$
+  SELECT pg_catalog.length(p_text) OPERATOR(pg_catalog.<=) p_max_length
+    AND p_text COLLATE pg_catalog."C" OPERATOR(pg_catalog.!~) E'^$|[\\x01-\\x1f\\x7f]'
+$$;
 --> statement-breakpoint
 -- From drizzle/functions/events/may_publish_changes.sql
 -- Whether a role has the grants that the trigger function of a watched table needs. Without them, every write would fail.
@@ -71,6 +131,8 @@ $$;
 -- From drizzle/functions/events/key_ranges.sql
 -- Conditions on a row `t`, whose columns k1, k2, … are a table's primary key. Together they select the keys after p_values, or
 -- with p_after = false those up to and including them. They come in the order of the key. Without values, there is one: `true`.
+-- o_columns continues the select list that makes `t` of the table. It has the comparisons that need an extension's schema, which
+-- the table's owner may not be allowed to use: see read_table.
 --
 -- Each is one range of the index: (a, b) > (1, 2) becomes `a = 1 AND b > 2`, and then `a > 1`. A comparison of whole rows would
 -- have to find the operators of all columns by one name, so an extension's schema would have to be in the search path.
@@ -79,7 +141,8 @@ $$;
 -- no operator, and the text of a composite value can't be read. An extension's operator is only named if it has exactly that
 -- type, because then no other can take its place. If it doesn't, or its schema is closed, the values are compared in arrays. That
 -- gives the same order, but can't start in the middle of the index.
-CREATE OR REPLACE FUNCTION "millrace"."key_ranges"(p_table regclass, p_columns text[], p_values text[], p_after boolean) RETURNS text[]
+CREATE OR REPLACE FUNCTION "millrace"."key_ranges"(p_table regclass, p_columns text[], p_values text[], p_after boolean,
+  OUT o_ranges text[], OUT o_columns text)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_type oid;
@@ -87,12 +150,13 @@ DECLARE
   -- by the strategies of a B-tree: <, <=, =, >=, >
   v_operators text[];
   v_form text;
+  v_is_listed boolean;
   v_column text;
-  v_value text;
+  v_strategy integer;
+  v_comparison text;
   v_equal text := '';
-  v_range text;
-  v_ranges text[];
 BEGIN
+  o_columns := '';
   FOR i IN 1..coalesce(cardinality(p_values), 0) LOOP
     WITH RECURSIVE types AS (
       SELECT t.* FROM pg_attribute a JOIN pg_type t ON t.oid = a.atttypid
@@ -106,24 +170,32 @@ BEGIN
       JOIN pg_amop m ON m.amopfamily = c.opcfamily AND m.amoplefttype = v_type AND m.amoprighttype = v_type
       JOIN pg_operator o ON o.oid = m.amopopr
       WHERE a.amname = 'btree' AND c.opcdefault AND c.opcintype = v_type AND has_schema_privilege(o.oprnamespace, 'USAGE')
-        AND has_schema_privilege((SELECT r.relowner FROM pg_class r WHERE r.oid = p_table), o.oprnamespace, 'USAGE')
       HAVING count(*) = 5;
     v_form := CASE WHEN v_is_builtin OR v_operators IS NOT NULL THEN '%s' ELSE 'ARRAY[%s]' END;
-    v_operators := coalesce(v_operators, '{<,<=,=,>=,>}');
-    v_column := format(v_form, format('CASE WHEN true THEN t.k%s END', i));
-    v_value := format(v_form, format('CASE WHEN false THEN t.k%s ELSE %L END', i, p_values[i]));
-    v_range := v_equal || concat_ws(' ', v_column,
-      v_operators[CASE WHEN p_after THEN 5 WHEN i = cardinality(p_values) THEN 2 ELSE 1 END], v_value);
-    v_ranges := CASE WHEN p_after THEN v_range || v_ranges ELSE v_ranges || v_range END;
-    v_equal := v_equal || concat_ws(' ', v_column, v_operators[3], v_value, 'AND ');
+    v_is_listed := NOT v_is_builtin AND v_operators IS NOT NULL;
+    v_column := CASE WHEN v_is_listed THEN format('t.%I', p_columns[i]) ELSE 't.k' || i END;
+    FOREACH v_strategy IN ARRAY ARRAY[CASE WHEN p_after THEN 5 WHEN i = cardinality(p_values) THEN 2 ELSE 1 END, 3] LOOP
+      v_comparison := concat_ws(' ', format(v_form, format('CASE WHEN true THEN %s END', v_column)),
+        (coalesce(v_operators, '{<,<=,=,>=,>}'))[v_strategy], format(v_form, format('CASE WHEN false THEN %s ELSE %L END', v_column, p_values[i])));
+      IF v_is_listed THEN
+        o_columns := o_columns || format(', %s AS %s_%s_%s', v_comparison, p_after, i, v_strategy);
+        v_comparison := format('t.%s_%s_%s', p_after, i, v_strategy);
+      END IF;
+      IF v_strategy = 3 THEN
+        v_equal := v_equal || v_comparison || ' AND ';
+      ELSE
+        o_ranges := CASE WHEN p_after THEN (v_equal || v_comparison) || o_ranges ELSE o_ranges || (v_equal || v_comparison) END;
+      END IF;
+    END LOOP;
   END LOOP;
-  RETURN coalesce(v_ranges, '{true}');
+  o_ranges := coalesce(o_ranges, '{true}');
 END
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/events/lend_rows_to_owner.sql
 -- Creates the function that runs a query of read_table as the table's owner, and returns true. Returns false if the current role
--- has no more rights than that owner, or isn't an administrator who may act as it.
+-- has no more rights than that owner, or isn't an administrator who may act as it. No error makes it return false,
+-- because the owner can cause errors.
 --
 -- The function reads through a view of the current role. So the owner needs no grant of Millrace's, and row-level security
 -- applies as it does to the current role. Nobody else ever sees either, because read_table drops them before it returns.
@@ -133,7 +205,10 @@ DECLARE
   v_owner CONSTANT regrole := (SELECT c.relowner FROM pg_class c WHERE c.oid = p_table);
 BEGIN
   IF pg_has_role(v_owner::oid, current_user, 'MEMBER') OR NOT (pg_has_role(v_owner::oid, 'USAGE')
+      AND pg_has_role(v_owner::oid, CASE WHEN current_setting('server_version_num')::integer < 160000 THEN 'MEMBER' ELSE 'SET' END)
       AND has_schema_privilege('"millrace"'::regnamespace::oid, 'CREATE')
+      AND (has_database_privilege(v_owner::oid, current_database(), 'TEMPORARY')
+        OR (SELECT r.rolsuper FROM pg_roles r WHERE r.rolname = current_user))
       AND has_function_privilege(v_owner::oid, '"millrace"."is_type"'::regproc::oid, 'EXECUTE')
       AND has_function_privilege(v_owner::oid, '"millrace"."has_native_cast"'::regproc::oid, 'EXECUTE')) THEN
     RETURN false;
@@ -145,8 +220,6 @@ BEGIN
     ALTER FUNCTION pg_temp.millrace_read() OWNER TO %1$s$sql$,
     v_owner, p_rows, format('BEGIN RETURN QUERY EXECUTE %L; END', format(p_query, 'pg_temp.millrace_rows')));
   RETURN true;
-EXCEPTION WHEN insufficient_privilege THEN
-  RETURN false;
 END
 $$;
 --> statement-breakpoint
@@ -221,6 +294,8 @@ DECLARE
   v_from CONSTANT text := (SELECT CASE c.relkind WHEN 'r' THEN 'ONLY ' ELSE '' END || p_table::text FROM pg_class c WHERE c.oid = p_table);
   v_rows CONSTANT text := format('SELECT %s FROM %s t', p_columns, v_from);
   v_result CONSTANT text := format('"millrace".%I', 'owners_rows_' || pg_backend_pid());
+  v_temporary CONSTANT oid[] := ARRAY(SELECT d.objid FROM pg_depend d
+    WHERE d.refclassid = 'pg_namespace'::regclass AND d.refobjid = pg_my_temp_schema());
   v_code text;
 BEGIN
   -- it keeps the owner, indexes and checks as they are
@@ -231,6 +306,11 @@ BEGIN
     EXECUTE format('CREATE MATERIALIZED VIEW %s AS SELECT * FROM "millrace"."owners_rows"() WITH ORDINALITY AS r (texts, place)', v_result);
     RETURN QUERY EXECUTE format('SELECT r.texts FROM %s r ORDER BY r.place', v_result);
     EXECUTE format('DROP MATERIALIZED VIEW %s; DROP FUNCTION pg_temp.millrace_read(); DROP VIEW pg_temp.millrace_rows', v_result);
+    -- It can still create a temporary type, which would hide Postgres's own from this session's later statements.
+    IF EXISTS (SELECT FROM pg_depend d
+        WHERE d.refclassid = 'pg_namespace'::regclass AND d.refobjid = pg_my_temp_schema() AND d.objid <> ALL (v_temporary)) THEN
+      RAISE EXCEPTION 'the code of % has created a temporary object within a security-restricted operation', p_table USING ERRCODE = '42501';
+    END IF;
     RETURN;
   END IF;
   v_code := "millrace"."foreign_code"(p_table);
@@ -259,7 +339,8 @@ DECLARE
   v_key_texts text;
   v_columns text;
   v_after text[];
-  v_later text[];
+  v_later record;
+  v_earlier record;
   v_through text[];
   v_rows record;
 BEGIN
@@ -283,12 +364,14 @@ BEGIN
 
   -- read_table formats the queries again, so a % in a key is doubled
   v_later := "millrace"."key_ranges"(p_table, v_key_columns, v_after, true);
-  v_through := (SELECT * FROM "millrace"."read_table"(p_table, v_columns, (
+  v_through := (SELECT * FROM "millrace"."read_table"(p_table, v_columns || v_later.o_columns, (
     SELECT format('SELECT ARRAY[%s] FROM (%s) t ORDER BY %s OFFSET %s LIMIT 1', v_key_texts,
         string_agg(format('(SELECT * FROM %%1$s t WHERE %s ORDER BY %s LIMIT %s)', replace(l.range, '%', '%%'), v_key, p_limit), ' UNION ALL '),
         v_key, p_limit - 1)
-      FROM unnest(v_later) AS l (range))));
+      FROM unnest(v_later.o_ranges) AS l (range))));
   o_done := v_through IS NULL;
+  v_earlier := "millrace"."key_ranges"(p_table, v_key_columns, v_through, false);
+  v_columns := v_columns || v_later.o_columns || v_earlier.o_columns;
   SELECT count(*)::integer AS count, array_agg(e.o_key) AS keys, array_agg(e.o_data) AS data, array_agg(e.o_tenant) AS tenants
     INTO v_rows
     FROM "millrace"."read_table"(p_table,
@@ -297,8 +380,8 @@ BEGIN
       (SELECT string_agg(format('SELECT * FROM (SELECT t.texts FROM %%1$s t WHERE %s ORDER BY %s FOR SHARE %s) t',
             replace(l.range || ' AND ' || e.range, '%', '%%'), v_key, CASE WHEN p_limit > 1 THEN 'NOWAIT' END),
           ' UNION ALL ' ORDER BY l.place, e.place)
-        FROM unnest(v_later) WITH ORDINALITY AS l (range, place),
-          unnest("millrace"."key_ranges"(p_table, v_key_columns, v_through, false)) WITH ORDINALITY AS e (range, place))) AS r (texts)
+        FROM unnest(v_later.o_ranges) WITH ORDINALITY AS l (range, place),
+          unnest(v_earlier.o_ranges) WITH ORDINALITY AS e (range, place))) AS r (texts)
     CROSS JOIN LATERAL "millrace"."describe_change"(v_watch.o_columns, v_watch.o_listed, v_watch.o_keyed, NULL, r.texts) e;
   IF v_rows.count > 0 THEN
     PERFORM "millrace"."wake_stream"(a.o_stream_id)
@@ -315,9 +398,16 @@ BEGIN
 END
 $$;
 --> statement-breakpoint
+-- From drizzle/functions/webhooks/tenant_secret.sql
+-- The key for hiding offsets from a tenant: 64 hexadecimal digits, the same for all its keys and subscriptions.
+CREATE OR REPLACE FUNCTION "millrace"."tenant_secret"(p_installation_id uuid, p_tenant text) RETURNS text
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+RETURN pg_catalog.encode(pg_catalog.sha256(pg_catalog.convert_to(
+  p_installation_id::text OPERATOR(pg_catalog.||) ' ' OPERATOR(pg_catalog.||) p_tenant, 'UTF8')), 'hex');
+--> statement-breakpoint
 -- From drizzle/functions/events/count_backfill.sql
 -- Returns how many rows of a watched table a backfill has left. It stops counting at p_limit, and then returns that. Null: it can't
--- read the table without running another role's code, so backfill_rows refuses it.
+-- read the table without running another role's code, so backfill_rows refuses it, or read_table would have to write.
 CREATE OR REPLACE FUNCTION "millrace"."count_backfill"(p_table regclass, p_limit integer) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET jit = off AS $$
@@ -328,19 +418,40 @@ BEGIN
     JOIN "millrace"."backfills" b ON b.trigger_id = w.o_trigger::bigint AND b.name = w.o_name WHERE w.o_table = p_table;
   RETURN (SELECT r.texts[1]::bigint FROM "millrace"."read_table"(p_table, 'true AS is_row',
     format('SELECT ARRAY[count(*)::text] FROM (SELECT FROM %%1$s t OFFSET %s LIMIT %s) t', v_published, p_limit)) AS r (texts));
-EXCEPTION WHEN invalid_parameter_value THEN
+EXCEPTION WHEN invalid_parameter_value OR read_only_sql_transaction THEN
   RETURN NULL;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/jobs/worker_lock.sql
+-- The advisory lock of a row in `workers`. A process holds it on its LISTEN session, so Postgres releases it when the process
+-- is gone. A drain holds it while it writes the row.
+CREATE OR REPLACE FUNCTION "millrace"."worker_lock"(p_name text) RETURNS bigint
+LANGUAGE sql IMMUTABLE PARALLEL SAFE
+RETURN pg_catalog.hashtextextended('"millrace"' OPERATOR(pg_catalog.||) 'worker:' OPERATOR(pg_catalog.||) p_name, 0);
+--> statement-breakpoint
+-- From drizzle/functions/events/other_watch_roles.sql
+-- The roles that own the trigger function of a watched table, or may put it on a table of their own, although they have no rights
+-- over this table: its former owner, or one that default privileges name.
+CREATE OR REPLACE FUNCTION "millrace"."other_watch_roles"(p_table regclass, p_function oid) RETURNS regrole[]
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN ARRAY(
+    SELECT DISTINCT a.grantee::regrole FROM pg_proc p CROSS JOIN LATERAL (SELECT p.proowner UNION SELECT g.grantee FROM aclexplode(p.proacl) g) a (grantee)
+      WHERE p.oid = p_function AND a.grantee <> 0 AND NOT EXISTS (
+        SELECT FROM unnest("millrace"."table_parts"(p_table)) AS t (id) WHERE has_table_privilege(a.grantee, t.id, 'TRIGGER')));
 END
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/events/should_hand_over.sql
 -- Whether the trigger function of a table should go from the role p_from to the table's owner, and the current role may hand it over.
--- Not if that owner has those rights anyway, and never if it lacks grants.
+-- It should if either role could otherwise use the other's rights, but never if that owner lacks grants.
 CREATE OR REPLACE FUNCTION "millrace"."should_hand_over"(p_table regclass, p_from oid) RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   RETURN (
-    SELECT NOT pg_has_role(c.relowner, p_from, 'MEMBER') AND pg_has_role(c.relowner, 'USAGE') AND "millrace"."may_publish_changes"(c.relowner)
+    SELECT NOT (pg_has_role(c.relowner, p_from, 'MEMBER') AND has_table_privilege(p_from, c.oid, 'TRIGGER'))
+        AND pg_has_role(c.relowner, 'USAGE') AND "millrace"."may_publish_changes"(c.relowner)
         AND (SELECT bool_and(has_table_privilege(c.relowner, '"millrace"."truncations"'::regclass::oid, p))
           FROM unnest('{SELECT,INSERT,DELETE}'::text[]) p)
       FROM pg_class c WHERE c.oid = p_table);
@@ -349,13 +460,17 @@ $$;
 --> statement-breakpoint
 -- From drizzle/functions/events/hand_over_watch.sql
 -- Gives the trigger function of a watched table to the table's owner, if should_hand_over says so, because it reads values of
--- that role's types. If it still has rights that this owner lacks, it warns (T6).
+-- that role's types. If it still has rights that this owner lacks, it warns (T6). Other roles lose their grants on it.
 CREATE OR REPLACE FUNCTION "millrace"."hand_over_watch"(p_table regclass, p_function regprocedure) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_owner CONSTANT regrole := (SELECT c.relowner FROM pg_class c WHERE c.oid = p_table);
   v_role CONSTANT regrole := (SELECT p.proowner FROM pg_proc p WHERE p.oid = p_function);
+  v_other regrole;
 BEGIN
+  FOREACH v_other IN ARRAY array_remove("millrace"."other_watch_roles"(p_table, p_function), v_role) LOOP
+    EXECUTE format('REVOKE ALL ON FUNCTION %s FROM %s CASCADE', p_function, v_other);
+  END LOOP;
   IF "millrace"."should_hand_over"(p_table, v_role) THEN
     BEGIN
       EXECUTE format('ALTER FUNCTION %s OWNER TO %s', p_function, v_owner);
@@ -367,8 +482,8 @@ BEGIN
   END IF;
   IF NOT pg_has_role(v_owner::oid, v_role::oid, 'MEMBER') THEN
     RAISE WARNING 'the trigger of % runs as %, so the table''s owner % may be able to use that role''s rights', p_table, v_role, v_owner
-      USING HINT = format('Give the table to %s. Or give %s the grants of `millrace grants`, which cover all of Millrace''s data, '
-        'and CREATE on the table''s schema, and call watch_table again with the rights of both roles.', v_role, v_owner);
+      USING HINT = format('Give the table to %s. Or give %s CREATE on the table''s schema and the grants of `millrace grants`, '
+        'which cover all of Millrace''s data. Then call watch_table again with the rights of both roles.', v_role, v_owner);
   END IF;
 END
 $$;
@@ -634,7 +749,8 @@ BEGIN
       FROM "millrace"."watched_tables"() w JOIN pg_proc p ON p.oid = w.o_function JOIN pg_class c ON c.oid = w.o_table
       WHERE CASE WHEN "millrace"."may_publish_changes"(p.proowner) THEN
         p.prosrc <> "millrace"."watch_source"(w.o_table, w.o_stream, w.o_name, w.o_columns, w.o_listed, w.o_keyed)
-          OR NOT has_function_privilege(c.relowner, p.oid, 'EXECUTE') OR "millrace"."should_hand_over"(w.o_table, p.proowner) END
+          OR NOT has_function_privilege(c.relowner, p.oid, 'EXECUTE') OR "millrace"."should_hand_over"(w.o_table, p.proowner)
+          OR "millrace"."other_watch_roles"(w.o_table, p.oid) <> '{}' END
       ORDER BY w.o_table
   LOOP
     BEGIN

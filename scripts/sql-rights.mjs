@@ -9,7 +9,7 @@ const harmless = ['concat', 'pg_typeof']
 const fixedPath =
   /(SET|SET LOCAL) search_path (=|TO) pg_catalog, pg_temp(?!,)|set_config\('search_path', 'pg_catalog, pg_temp'/g
 
-/** The only functions that may build a query. T6's tests cover the first three, and the last only reads our own sequences. */
+/** The only functions that may put a name into the first line of a dynamic query. T6's tests cover the first three, and the last only reads our own sequences. */
 const withDynamicQueries = new Set(['lend_rows_to_owner', 'read_columns', 'read_table', 'sequence_states'])
 
 /**

@@ -117,8 +117,11 @@ async function lossOf(db: Db, { applied, already }: Migrated, dryRun: boolean): 
 
 /** The watched tables whose triggers `migrate` could not bring up to date, or hand to their owners. */
 async function watchesLeft(db: Db): Promise<string[]> {
-  // a role with custom grants may not read all that this needs
-  const all = await listWatchedTables(db).catch(() => [])
+  const all = await listWatchedTables(db).catch((error: unknown) => {
+    // a role with custom grants may not read all that this needs
+    if (isMillraceError(error) && error.details.sqlState === '42501') return []
+    throw error
+  })
   return all.flatMap((watched) => rightsFindings(watched, db.schema)).map(({ text }) => printable(text))
 }
 

@@ -16,7 +16,8 @@ DECLARE
   v_key_texts text;
   v_columns text;
   v_after text[];
-  v_later text[];
+  v_later record;
+  v_earlier record;
   v_through text[];
   v_rows record;
 BEGIN
@@ -40,12 +41,14 @@ BEGIN
 
   -- read_table formats the queries again, so a % in a key is doubled
   v_later := "millrace"."key_ranges"(p_table, v_key_columns, v_after, true);
-  v_through := (SELECT * FROM "millrace"."read_table"(p_table, v_columns, (
+  v_through := (SELECT * FROM "millrace"."read_table"(p_table, v_columns || v_later.o_columns, (
     SELECT format('SELECT ARRAY[%s] FROM (%s) t ORDER BY %s OFFSET %s LIMIT 1', v_key_texts,
         string_agg(format('(SELECT * FROM %%1$s t WHERE %s ORDER BY %s LIMIT %s)', replace(l.range, '%', '%%'), v_key, p_limit), ' UNION ALL '),
         v_key, p_limit - 1)
-      FROM unnest(v_later) AS l (range))));
+      FROM unnest(v_later.o_ranges) AS l (range))));
   o_done := v_through IS NULL;
+  v_earlier := "millrace"."key_ranges"(p_table, v_key_columns, v_through, false);
+  v_columns := v_columns || v_later.o_columns || v_earlier.o_columns;
   SELECT count(*)::integer AS count, array_agg(e.o_key) AS keys, array_agg(e.o_data) AS data, array_agg(e.o_tenant) AS tenants
     INTO v_rows
     FROM "millrace"."read_table"(p_table,
@@ -54,8 +57,8 @@ BEGIN
       (SELECT string_agg(format('SELECT * FROM (SELECT t.texts FROM %%1$s t WHERE %s ORDER BY %s FOR SHARE %s) t',
             replace(l.range || ' AND ' || e.range, '%', '%%'), v_key, CASE WHEN p_limit > 1 THEN 'NOWAIT' END),
           ' UNION ALL ' ORDER BY l.place, e.place)
-        FROM unnest(v_later) WITH ORDINALITY AS l (range, place),
-          unnest("millrace"."key_ranges"(p_table, v_key_columns, v_through, false)) WITH ORDINALITY AS e (range, place))) AS r (texts)
+        FROM unnest(v_later.o_ranges) WITH ORDINALITY AS l (range, place),
+          unnest(v_earlier.o_ranges) WITH ORDINALITY AS e (range, place))) AS r (texts)
     CROSS JOIN LATERAL "millrace"."describe_change"(v_watch.o_columns, v_watch.o_listed, v_watch.o_keyed, NULL, r.texts) e;
   IF v_rows.count > 0 THEN
     PERFORM "millrace"."wake_stream"(a.o_stream_id)

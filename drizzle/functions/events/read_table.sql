@@ -11,6 +11,8 @@ DECLARE
   v_from CONSTANT text := (SELECT CASE c.relkind WHEN 'r' THEN 'ONLY ' ELSE '' END || p_table::text FROM pg_class c WHERE c.oid = p_table);
   v_rows CONSTANT text := format('SELECT %s FROM %s t', p_columns, v_from);
   v_result CONSTANT text := format('"millrace".%I', 'owners_rows_' || pg_backend_pid());
+  v_temporary CONSTANT oid[] := ARRAY(SELECT d.objid FROM pg_depend d
+    WHERE d.refclassid = 'pg_namespace'::regclass AND d.refobjid = pg_my_temp_schema());
   v_code text;
 BEGIN
   -- it keeps the owner, indexes and checks as they are
@@ -21,6 +23,11 @@ BEGIN
     EXECUTE format('CREATE MATERIALIZED VIEW %s AS SELECT * FROM "millrace"."owners_rows"() WITH ORDINALITY AS r (texts, place)', v_result);
     RETURN QUERY EXECUTE format('SELECT r.texts FROM %s r ORDER BY r.place', v_result);
     EXECUTE format('DROP MATERIALIZED VIEW %s; DROP FUNCTION pg_temp.millrace_read(); DROP VIEW pg_temp.millrace_rows', v_result);
+    -- It can still create a temporary type, which would hide Postgres's own from this session's later statements.
+    IF EXISTS (SELECT FROM pg_depend d
+        WHERE d.refclassid = 'pg_namespace'::regclass AND d.refobjid = pg_my_temp_schema() AND d.objid <> ALL (v_temporary)) THEN
+      RAISE EXCEPTION 'the code of % has created a temporary object within a security-restricted operation', p_table USING ERRCODE = '42501';
+    END IF;
     RETURN;
   END IF;
   v_code := "millrace"."foreign_code"(p_table);

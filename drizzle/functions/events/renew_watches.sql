@@ -20,7 +20,8 @@ BEGIN
       FROM "millrace"."watched_tables"() w JOIN pg_proc p ON p.oid = w.o_function JOIN pg_class c ON c.oid = w.o_table
       WHERE CASE WHEN "millrace"."may_publish_changes"(p.proowner) THEN
         p.prosrc <> "millrace"."watch_source"(w.o_table, w.o_stream, w.o_name, w.o_columns, w.o_listed, w.o_keyed)
-          OR NOT has_function_privilege(c.relowner, p.oid, 'EXECUTE') OR "millrace"."should_hand_over"(w.o_table, p.proowner) END
+          OR NOT has_function_privilege(c.relowner, p.oid, 'EXECUTE') OR "millrace"."should_hand_over"(w.o_table, p.proowner)
+          OR "millrace"."other_watch_roles"(w.o_table, p.oid) <> '{}' END
       ORDER BY w.o_table
   LOOP
     BEGIN

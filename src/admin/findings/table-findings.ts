@@ -49,7 +49,7 @@ function findingsOf(watched: WatchedTable, all: readonly WatchedTable[], schema:
   if (watched.lacksGrants)
     add(
       'fail',
-      `writes fail, because its trigger runs as ${watched.role}, which lacks grants. Give that role those of \`millrace grants\``,
+      `writes fail, because its trigger runs as ${watched.role}, which lacks grants. If you have watched this table, give that role those of \`millrace grants\`. If you haven't, drop the trigger`,
     )
   findings.push(...rightsFindings(watched, schema))
   for (const problem of identityProblems(watched, all, schema)) add('fail', problem)
@@ -77,7 +77,7 @@ function findingsOf(watched: WatchedTable, all: readonly WatchedTable[], schema:
 
 /** What `migrate` would have repaired about a trigger, if it had the rights (T6). */
 export function rightsFindings(watched: WatchedTable, schema: string): Finding[] {
-  const { table, trigger, role, lendsTo } = watched
+  const { table, trigger, role, lendsTo, otherRoles } = watched
   const found = (level: Finding['level'], text: string): Finding[] => [
     { level, topic, text: `${table}: ${text}` },
   ]
@@ -88,12 +88,17 @@ export function rightsFindings(watched: WatchedTable, schema: string): Finding[]
       'fail',
       `its trigger is from an earlier release or open to every role, so others can act with the rights of ${role}. ${renew}`,
     )
+  if (otherRoles.length > 0)
+    return found(
+      'warn',
+      `its trigger's function can be changed or used by roles that have no rights over the table: ${otherRoles.join(', ')}. Run this with the rights of ${role} and of the table's owner: ${call}`,
+    )
   if (trigger === 'earlier')
     return found('note', `its trigger is from an earlier release, and runs as ${role}. ${renew}`)
   if (lendsTo === null) return []
   return found(
     'warn',
-    `its trigger runs as ${role}, so the table's owner ${lendsTo} may be able to use that role's rights. Give the table to ${role}. Or give ${lendsTo} the grants of \`millrace grants\`, which cover all of Millrace's data, and CREATE on the table's schema, and run this with the rights of both roles: ${call}`,
+    `its trigger runs as ${role}, so the table's owner ${lendsTo} may be able to use that role's rights. Give the table to ${role}. Or give ${lendsTo} CREATE on the table's schema and the grants of \`millrace grants\`, which cover all of Millrace's data. Then run this with the rights of both roles: ${call}`,
   )
 }
 

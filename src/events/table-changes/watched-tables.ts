@@ -25,6 +25,8 @@ export interface WatchedTable {
   role: string
   /** The table's owner, if it lacks the rights of that role. */
   lendsTo: string | null
+  /** Roles without rights over the table that can change the trigger's function, or use it on a table of their own. */
+  otherRoles: string[]
   /** That role lacks grants that the trigger needs, so writes fail. */
   lacksGrants: boolean
   /** Columns that were renamed or dropped, and virtual ones with another expression. */
@@ -60,6 +62,7 @@ export async function listWatchedTables(on: Executor): Promise<WatchedTable[]> {
           when f.prosrc = ${qualified(on, 'watch_source')}(w.o_table, w.o_stream, w.o_name, w.o_columns, w.o_listed, w.o_keyed)
             then 'current' else 'slow' end,
         'lacksGrants', (${lacksGrants(on)}), 'lendsTo', case when ${lends} then c.relowner::regrole end,
+        'otherRoles', ${qualified(on, 'other_watch_roles')}(w.o_table, f.oid),
         'replacement', (${namesakeOf(on)}),
         'children', array(select i.inhrelid::regclass::text from pg_catalog.pg_inherits i
           where i.inhparent = c.oid and c.relkind = 'r' and ${isUnwatched(on, sql`i.inhrelid`)} order by 1),

@@ -41,12 +41,16 @@ it.each(['k1 sized, k2 varchar(9) collate "C", k3 int', 'k1 citext, k2 hstore, k
     await client.query(`create temporary table indexed (${columns}, primary key (k1, k2, k3));
       set enable_seqscan = off; set search_path = pg_catalog`)
     const { rows } = await client.query(
-      `select unnest(millrace.key_ranges('indexed', '{k1,k2,k3}', '{m,x=>1,1}', true)) as range`,
+      `select unnest(o_ranges) as range, o_columns as listed from millrace.key_ranges('indexed', '{k1,k2,k3}', '{m,x=>1,1}', true)`,
     )
     expect(rows).toHaveLength(3)
-    for (const { range } of rows) {
+    for (const { range, listed } of rows) {
       const plan = JSON.stringify(
-        (await client.query(`explain select from indexed t where ${range} order by k1, k2, k3 limit 1`)).rows,
+        (
+          await client.query(
+            `explain select from (select *${listed} from indexed t) t where ${range} order by k1, k2, k3 limit 1`,
+          )
+        ).rows,
       )
       expect(plan).toContain('Index Cond')
       expect(plan).not.toContain('Filter')

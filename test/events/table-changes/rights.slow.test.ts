@@ -115,6 +115,10 @@ describe("if a superuser watches another role's table, that role's code doesn't 
     ['a prepared statement', 'prepare p as select report()'],
     ['a deferred trigger', 'insert into later values (1)'],
     ['another role', 'reset role'],
+    [
+      'a temporary type',
+      'drop domain if exists pg_temp.regclass; create domain pg_temp.regclass as int check (report())',
+    ],
   ])('through %s, which its code leaves behind in a backfill', async (_, statement) => {
     const { role, client, admin, others } = await createOwner()
     await client.query(`create table t (id int primary key); insert into t values (1); create table later (id int);
@@ -214,6 +218,22 @@ describe("an administrator who watches another role's table", () => {
     await client.query('drop table t; create table t (id int primary key)')
     await admin.query(watch)
     expect(await doctor('t')).toMatch(/^ok [^\n]*$/)
+  })
+
+  it("takes the trigger from the table's former owner (T6)", async () => {
+    const { role, client, admin } = await createOwner()
+    const watch = `select millrace.watch_table('t', '{id}', '${role}')`
+    const mayUse = `select has_function_privilege('${role}', '${role}.millrace_watch_t'::regproc, 'execute') as may`
+    await client.query('create table t (id int primary key)')
+    for (const grants of ['', grantStatements(role).join(';')]) {
+      await admin.query(
+        `alter table t owner to ${role}; ${grants}; ${watch}; alter table t owner to current_user`,
+      )
+      expect(await doctor('t')).toContain(`roles that have no rights over the table: ${role}.`)
+      await run('select millrace.renew_watches()')
+      expect(await run(mayUse)).toEqual([{ may: false }])
+      expect(await doctor('t')).toMatch(/^ok/)
+    }
   })
 
   it('backfills the rows that row-level security hides from the owner, and leaves nothing behind (T5)', async () => {

@@ -664,7 +664,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('has_native_cast', 'text')
     await call('storable_json', '1')
     await call('key_comparison', 'mine.t', ['id'], '>', ['1'])
-    await call('should_hand_over', 'mine.t', 10)
+    for (const name of ['should_hand_over', 'other_watch_roles']) await call(name, 'mine.t', 10)
     await expect(call('owners_rows')).rejects.toThrow('pg_temp')
     await call('is_large_filter', '{}')
     await call('unwatch_table', 'mine.t')
