@@ -9,6 +9,7 @@ import { messageScenes } from './support/message-scenes.ts'
 const excused: Record<string, string> = {
   send: 'send_messages in a transaction of its own',
   send_message: 'send_messages with checks',
+  send_text: 'the body of send_message',
   send_to_topic: 'send_messages for each bound queue',
   publish_to_topic: 'send_to_topic in a transaction of its own',
   route_to_job: 'send_messages for events, which have pairs of their own',
