@@ -7,7 +7,8 @@ BEGIN
     SELECT string_agg(quote_ident(a.attname), ', ' ORDER BY a.attnum) FROM pg_attribute a
       WHERE a.attrelid = '"millrace"."webhooks"'::regclass AND a.attnum > 0 AND NOT a.attisdropped
         AND a.attname <> ALL ('{id,stream_id,offset,due_at,saturated,settled,failing_since,disable_after,
-          is_in_outage,slowed_until,slowed_rate,is_slowed_for_backlog,backlog_resumes_at,futile_rounds,took_refused_at,
+          is_in_outage,slowed_until,slowed_rate,slowdown_ends_at,slowed_since,
+          is_slowed_for_backlog,backlog_resumes_at,futile_rounds,took_refused_at,
           seen_through,newest_seen_at,is_reported,audit_offsets,recovery_version,recovered_through,recovering_until,
           lease_token,lease_until,lease_version,takeover_version,takeovers,owner,subscription,expires_at,lost_through}'));
 END

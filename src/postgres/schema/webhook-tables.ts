@@ -91,17 +91,19 @@ export function webhookTables(schema: PgSchema) {
       isReported: boolean('is_reported'),
       /** Without a tenant: its latest events on `millrace.audit`, newest first. The index of tenants finds those of other webhooks. */
       auditOffsets: bigint('audit_offsets', { mode: 'number' }).array(),
-      /** The end of the last pause that the endpoint has asked for; null: it never has. */
+      /** The end of its last pause, in which it sends nothing: in a slowdown, at the endpoint's request, or in a recovery. */
       slowedUntil: timestamptz('slowed_until'),
-      /** The requests per second that it goes on with then; null: no limit. */
+      /** The requests per second that it goes on with then, until `slowdown_ends_at`. */
       slowedRate: real('slowed_rate'),
-      /** That rate only holds retries and the events behind them; null: it holds all. */
+      /** The end of its last slowdown, which follows a run of refusals and takes a minute; null: it never had one. */
+      slowdownEndsAt: timestamptz('slowdown_ends_at'),
+      /** Since when its slowdowns, and the pauses that its endpoint has asked for, have followed each other within a minute. */
+      slowedSince: timestamptz('slowed_since'),
+      /** Unused, like the next two. The queries of 0.8.0 name them. */
       isSlowedForBacklog: boolean('is_slowed_for_backlog'),
-      /** When the last refused events may be sent again. A backlog's rate grows from then on. */
       backlogResumesAt: timestamptz('backlog_resumes_at'),
-      /** How many times in a row a lower rate hasn't helped. */
       futileRounds: integer('futile_rounds'),
-      /** When the endpoint last took an event that it had refused with a 429 or 503; null: it never has. */
+      /** When the endpoint last took an event that it had refused with a 429, 502, 503 or 52x; null: it never has. */
       tookRefusedAt: timestamptz('took_refused_at'),
       /** While it is saturated: events up to here have lent their first try to a retry; null: no retry takes such tries. */
       seenThrough: bigint('seen_through', { mode: 'number' }),
@@ -277,8 +279,12 @@ export function webhookTables(schema: PgSchema) {
       firstFailedAt: timestamptz('first_failed_at'),
       /** How many early tries have failed that may have reached the customer's code; null: none. */
       earlyTries: integer('early_tries'),
-      /** After a 502 or 503: no waiting event lends it a try before this, and a success of another event ends the lending. */
+      /** After a 502, 503, 520 or 524: the next step of its ladder, which a success of another event cancels. No try is lent before it. */
       lentFrom: timestamptz('lent_from'),
+      /** It became a dead letter before its last attempt; null: an earlier release has written the row. */
+      isGivenUp: boolean('is_given_up'),
+      /** `recover` has queued it although it was given up, so its next failure makes it a dead letter again. */
+      hasOneTry: boolean('has_one_try'),
     },
     (t) => [
       primaryKey({ columns: [t.webhookId, t.offset] }),
