@@ -7,6 +7,114 @@ ALTER TABLE "millrace"."webhooks" ADD COLUMN "slowdown_ends_at" timestamp with t
 --> statement-breakpoint
 ALTER TABLE "millrace"."webhooks" ADD COLUMN "slowed_since" timestamp with time zone;
 --> statement-breakpoint
+-- From drizzle/functions/webhooks/describe_webhooks.sql
+-- Returns everything that is needed to deliver to some webhooks, as a JSON object that has a list for each field: Postgres
+-- writes that in a third of the time that a list of objects takes. The three arrays are parallel: p_offsets has the offset
+-- to continue after (null: the webhook's own), and p_heads has the offset of its last event, if known. Secrets are in lists of
+-- their own, with the position of their webhook. Deliveries in trouble are only looked up for webhooks that have any.
+-- A large filter is left out, and has a stamp instead: see src/webhooks/engine/claim/large-filters.ts.
+CREATE OR REPLACE FUNCTION "millrace"."describe_webhooks"(p_ids text[], p_offsets bigint[], p_heads bigint[])
+RETURNS text
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off AS $$
+DECLARE
+  v_usual text;
+  v_has_rare boolean;
+  v_agents json[] := array_fill(NULL::json, ARRAY[cardinality(p_ids)]);
+  v_troubles json[] := v_agents;
+  -- left out unless one of them logs answers
+  v_logging text;
+BEGIN
+  SELECT json_build_object(
+      'id', array_agg(t.id), 'streamId', array_agg(t.stream_id), 'stream', array_agg((SELECT s.name FROM "millrace"."streams" s WHERE s.id = t.stream_id)),
+      'tenant', array_agg(t.tenant), 'url', array_agg(t.url), 'types', array_agg(to_json(t.types)),
+      'filter', array_agg(CASE WHEN NOT t.has_large_filter THEN t.filter END),
+      'filterStamps', json_object_agg(t.id, extract(epoch FROM t.updated_at)::text) FILTER (WHERE t.has_large_filter),
+      'ordering', array_agg(t.ordering), 'format', array_agg(t.format),
+      'maxAttempts', array_agg(t.max_attempts), 'signature', array_agg(t.signature),
+      'scheduleMs', array_agg(to_json(t.schedule_ms)), 'jitterPercent', array_agg(t.jitter_percent),
+      'giveUpOn', json_object_agg(t.id, t.give_up_on) FILTER (WHERE t.give_up_on IS NOT NULL),
+      'disableAfterMs', json_object_agg(t.id, t.disable_after_ms) FILTER (WHERE t.disable_after_ms IS DISTINCT FROM 432000000),
+      'timeoutMs', array_agg(t.timeout_ms), 'rateLimit', array_agg(t.rate_limit), 'headers', array_agg(t.headers),
+      'eventHeaders', array_agg(t.event_headers), 'headerPrefix', array_agg(t.header_prefix),
+      'credentials', json_object_agg(t.id, json_build_object('auth', t.sealed_auth, 'headers', t.sealed_headers))
+        FILTER (WHERE t.credentials_origin IS NOT NULL),
+      'notes', json_object_agg(t.id, json_build_object('description', t.description, 'metadata', t.metadata))
+        FILTER (WHERE t.format NOT IN ('standard', 'raw', 'cloudevents', 'cloudevents-binary', 'mcp')),
+      'offset', array_agg(coalesce(c."offset", t."offset")), 'head', array_agg(c.head), 'saturated', array_agg(t.saturated),
+      'settled', array_agg(t.settled), 'dueInMs', array_agg(ceil(extract(epoch FROM t.due_at - now()) * 1000)),
+      'expiresInMs', array_agg(ceil(extract(epoch FROM t.expires_at - now()) * 1000)),
+      'format1Through', (SELECT i.format_1_through FROM "millrace"."installation" i WHERE i.singleton = 1),
+      'version', array_agg(t.lease_version), 'secrets', (
+        SELECT json_build_object('of', array_agg(k.position - 1), 'id', array_agg(k.id), 'sealed', array_agg(k.sealed),
+            'expiresInMs', array_agg(ceil(extract(epoch FROM k.expires_at - now()) * 1000)))
+          FROM (
+            SELECT c.position, k.* FROM unnest(p_ids) WITH ORDINALITY AS c (id, position)
+              CROSS JOIN LATERAL (
+                SELECT k.id, k.sealed, k.expires_at, k.created_at FROM "millrace"."webhook_secrets" k
+                  WHERE k.webhook_id = c.id AND (k.expires_at IS NULL OR k.expires_at > now()) OFFSET 0) k
+              ORDER BY c.position, k.expires_at DESC NULLS FIRST, k.created_at DESC
+          ) k)),
+      -- old dead letters are nothing that a worker has to know
+      bool_or(t.format = 'mcp' OR t.log_answers OR greatest(t.slowed_until, t.failing_since) > now() - interval '2 minutes'
+        OR t.takeover_version = t.lease_version OR coalesce(
+        (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d."offset" > t."offset" ORDER BY d."offset" LIMIT 1),
+        (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)
+      ) IS NOT NULL)
+    INTO v_usual, v_has_rare
+    FROM unnest(p_ids, p_offsets, p_heads) AS c (id, "offset", head)
+    -- OFFSET 0 makes Postgres use the index for each webhook, even if it misjudges the size of the table
+    CROSS JOIN LATERAL (
+      SELECT w.*, "millrace"."is_large_filter"(w.filter) AS has_large_filter FROM "millrace"."webhooks" w WHERE w.id = c.id OFFSET 0) t;
+  IF v_has_rare THEN
+    SELECT array_agg(CASE WHEN w.format = 'mcp' THEN json_build_object('event', w.subscription ->> 'event',
+          'lost', coalesce(w.lost_through > w."offset", false), 'numbers', CASE WHEN w.tenant IS NOT NULL THEN (
+            SELECT left("millrace"."tenant_secret"(i.id, w.tenant), 24) FROM "millrace"."installation" i) END) END),
+        array_agg(CASE WHEN (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id LIMIT 1) IS NOT NULL
+            OR w.takeover_version = w.lease_version
+            OR w.slowed_until > now() - interval '2 minutes'
+          THEN json_build_object(
+            'isTakeover', w.takeover_version = w.lease_version,
+            'failures', CASE WHEN w.failing_since IS NULL THEN 0 WHEN w.is_in_outage THEN 2 ELSE 1 END,
+            'takesRefusedMs', ceil(1000 * extract(epoch FROM w.took_refused_at + interval '2 minutes' - now())),
+            'slowed', CASE WHEN greatest(w.slowdown_ends_at, w.slowed_until) > now() OR w.failing_since IS NOT NULL THEN json_build_object(
+              'pauseMs', coalesce(ceil(1000 * extract(epoch FROM w.slowed_until - now())), -60000),
+              'rate', CASE WHEN w.slowdown_ends_at > now() THEN w.slowed_rate END,
+              'endsInMs', ceil(1000 * extract(epoch FROM w.slowdown_ends_at - now())), 'futileRounds', 0,
+              'failing', CASE WHEN w.failing_since IS NOT NULL THEN json_build_object(
+                'ms', ceil(extract(epoch FROM now() - w.failing_since) * 1000),
+                'refused', (SELECT count(*) FROM (
+                  SELECT d.first_failed_at, d.last_status FROM "millrace"."deliveries" d
+                    WHERE d.webhook_id = w.id ORDER BY d."offset" DESC LIMIT 32) d
+                  WHERE d.first_failed_at >= w.failing_since AND d.last_status IN (429, 503))) END) END,
+            'units', (SELECT json_agg(DISTINCT d.unit) FROM "millrace"."deliveries" d
+              WHERE NOT p.has_many_units AND d.webhook_id = w.id AND d.state <> 'dead' AND d.unit IS NOT NULL),
+            'recorded', (SELECT json_agg(d."offset") FROM "millrace"."deliveries" d
+              WHERE d.webhook_id = w.id AND d."offset" > w."offset"),
+            'unorderedRetries', CASE WHEN p.has_many_units THEN 2147483647 ELSE (SELECT count(*) FROM (
+              SELECT FROM "millrace"."deliveries" d
+                WHERE d.webhook_id = w.id AND d.state = 'retrying' AND d.unit IS NULL LIMIT 1000) t) END) END),
+        '"logAnswers" : ' || (json_object_agg(w.id, true) FILTER (WHERE w.log_answers))::text || ', '
+      INTO v_agents, v_troubles, v_logging
+      FROM unnest(p_ids) AS c (id)
+      LEFT JOIN LATERAL (SELECT * FROM "millrace"."webhooks" w WHERE w.id = c.id OFFSET 0) w ON true
+      CROSS JOIN LATERAL (
+        SELECT
+          -- A recovery can queue any number of keys, too many to list in each claim. Without the list, the worker must take no
+          -- new events, so it gets a count that keeps it saturated. follow_recoveries ends that.
+          w.recovery_version IS NOT NULL AND w.ordering = 'key' AND (
+            SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state = 'retrying' ORDER BY d.due_at OFFSET 999 LIMIT 1
+          ) IS NOT NULL AND (
+            SELECT d.unit FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1
+          ) IS NOT NULL AS has_many_units OFFSET 0) p;
+  END IF;
+  RETURN format('{"agent" : %s, "trouble" : %s, %s', to_json(v_agents), to_json(v_troubles), v_logging) || substr(v_usual, 2);
+END
+$$;
+--> statement-breakpoint
 -- From drizzle/functions/tenants/shared_columns.sql
 -- The columns with the settings of a webhook, but not its progress. In an installation with several databases, a
 -- webhook for all customers has the same settings in each of them.
@@ -21,5 +129,504 @@ BEGIN
           is_slowed_for_backlog,backlog_resumes_at,futile_rounds,took_refused_at,
           seen_through,newest_seen_at,is_reported,audit_offsets,recovery_version,recovered_through,recovering_until,
           lease_token,lease_until,lease_version,takeover_version,takeovers,owner,subscription,expires_at,lost_through}'));
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/note_taken_refusal.sql
+-- Notes that a webhook's endpoint has taken an event that it had refused. So its refusals aren't the events' fault, and those
+-- that were left off the ladder for that reason are due again (W18). It relies on its caller's planner settings.
+CREATE OR REPLACE FUNCTION "millrace"."note_taken_refusal"(p_id text, p_most_steps integer) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM FROM "millrace"."webhooks" w WHERE w.id = p_id AND w.took_refused_at > now() - interval '2 minutes';
+  IF NOT FOUND THEN
+    UPDATE "millrace"."deliveries" d SET planned_at = d.due_at, due_at = greatest(d.early_from, now())
+      WHERE d.ctid = ANY (ARRAY(
+        SELECT r.row FROM (
+          -- import_tenant postpones deliveries beyond 1200 hours, while another database may still send them
+          SELECT r.ctid AS row, r.due_at, r.planned_at, r.early_from, r.early_tries, r.last_status FROM "millrace"."deliveries" r
+            WHERE r.webhook_id = p_id AND r.state = 'retrying' AND r.due_at > now() AND r.due_at < now() + interval '1200 hours'
+            ORDER BY r.due_at LIMIT 5000) r
+          WHERE r.planned_at IS NULL AND r.early_from < r.due_at AND r.early_tries < p_most_steps
+            AND (r.last_status IN (429, 502, 503) OR r.last_status BETWEEN 520 AND 529)));
+  END IF;
+  UPDATE "millrace"."webhooks" w SET took_refused_at = now() WHERE w.id = p_id;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/write_deliveries.sql
+-- Writes deliveries in trouble, removes those that no longer are, and adds to the attempt log, for webhooks locked
+-- by hold_webhooks. p_rows has the new state of deliveries. p_promote names units whose head is gone: the next
+-- blocked delivery of each becomes the head and is due at once. Returns the operational events for deliveries that
+-- have just become dead. One plan serves all sizes, because planning costs more than writing a few rows.
+--
+-- The worker may not know yet that a delivery was given up (W14). So it changes no dead letter, nor one that is being sent again,
+-- which has lost its unit.
+--
+-- A row with `refers` points to its answer in the log instead of repeating it. Versions that only read last_answer
+-- don't set that.
+--
+-- A row with `formatError` waits at least as long as its format has failed already, up to 15 minutes, so the delay doubles
+-- whichever process tries next.
+--
+-- An early try that has failed leaves the attempts and the planned time as they were (W18). A row says so with `isEarly`. Those of
+-- earlier releases, and those without a request, don't say, and are early if the planned time hasn't come. `earlyInMs` is the
+-- time until the next try may be early, and `isUnreached` says that the request can't have reached the customer's code. 0.7.0
+-- says that after a 502 or 503 too.
+--
+-- After a 429, 502, 503 or 52x, the next try is a step of the ladder: within half the time for which the event has been failing.
+-- With `isSpared`, the last attempt itself becomes that step, until the ladder ends.
+CREATE OR REPLACE FUNCTION "millrace"."write_deliveries"(
+  p_ids text[],
+  p_rows json,
+  p_promote json,
+  p_log json,
+  OUT o_keys text[],
+  OUT o_data text[]
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off SET enable_sort = on AS $$
+DECLARE
+  -- with ten attempts, an event reaches the customer's code at most 40 times
+  v_most_early_tries CONSTANT integer := 30;
+  -- the others are for coming forward when a long outage ends
+  v_most_steps CONSTANT integer := 28;
+  v_gone_ids text[];
+  v_gone_offsets bigint[];
+  v_step record;
+  v_is_time_stopped boolean;
+  v_status integer;
+  v_taking_ids text[] := '{}';
+  v_shared_streams integer[];
+  v_shared_offsets bigint[];
+  v_shared_tenants text[];
+BEGIN
+  WITH logged AS (
+    INSERT INTO "millrace"."attempts" (webhook_id, "offset", attempt, at, duration_ms, outcome, status, error, answer, early, worker)
+      SELECT a.id, a."offset", a.attempt, clock_timestamp(), a."durationMs", a.outcome, a.status, a.error, a.answer, a.early,
+          nullif(current_setting('millrace.worker', true), '')
+        FROM json_to_recordset(coalesce(p_log, '[]')) AS a (
+          id text, "offset" bigint, attempt integer, "durationMs" integer, outcome text,
+          status integer, error text, answer text, early boolean)
+        JOIN unnest(p_ids) AS h (id) ON h.id = a.id
+      RETURNING id, webhook_id, "offset", answer
+  ), answered AS MATERIALIZED (
+    SELECT DISTINCT ON (l.webhook_id, l."offset") l.* FROM logged l WHERE l.answer <> ''
+      ORDER BY l.webhook_id, l."offset", l.id DESC
+  ), held AS MATERIALIZED (
+    SELECT w.id, w.stream_id, w.tenant, w.max_attempts, w.failing_since, w.schedule_ms IS NULL AS has_default_schedule,
+        w.took_refused_at > now() - interval '2 minutes' AS takes_refused
+      FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
+  ), changed AS MATERIALIZED (
+    SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
+        facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared, r.attempts < h.max_attempts AS has_attempts_left,
+        CASE WHEN (facts.is_flexible OR r.status = 429) AND tries.early_tries < v_most_early_tries THEN facts.asked_at END AS early_from,
+        -- by then, the schedule's own gaps are about as long
+        tries.early_tries < v_most_steps AND facts.first_failed_at > now() - interval '18 hours' AND CASE
+          -- a try by hand that is refused is repeated, whatever the schedule (W22)
+          WHEN r.status = 429 THEN facts.is_flexible OR h.takes_refused OR r."isSpared" OR facts.is_early AND was.early_tries IS NULL
+          -- an event that fails alone may be crashing the customer's code
+          WHEN r.status IN (502, 503) OR r.status BETWEEN 520 AND 529 THEN facts.is_flexible
+            AND (facts.is_unreached OR h.takes_refused OR coalesce(was.attempts, 0) = 0 OR h.failing_since <= facts.first_failed_at)
+          END AS is_on_ladder
+      FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
+        id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
+        status integer, error text, answer text, refers boolean, "formatError" text, tenant text,
+        "isEarly" boolean, "earlyInMs" integer, "isUnreached" boolean, "isSpared" boolean, "isTimeStopped" boolean)
+      -- A full join is never a nested loop, which would take quadratic time. The coalesce below keeps it a full join.
+      FULL JOIN held h ON h.id = r.id
+      LEFT JOIN LATERAL (
+        SELECT * FROM "millrace"."deliveries" d WHERE r.state = 'retrying' AND d.webhook_id = r.id AND d."offset" = r."offset" OFFSET 0
+      ) was ON true
+      CROSS JOIN LATERAL (
+        SELECT was.attempts IS NOT NULL AND coalesce(r."isEarly", was.planned_at > now(), false) AS is_early,
+          h.has_default_schedule AND r.attempts + 1 < h.max_attempts AS is_flexible,
+          (r."isUnreached" AND coalesce(r.status, 0) NOT IN (502, 503)) IS TRUE AS is_unreached,
+          now() + r."earlyInMs" * interval '1 millisecond' AS asked_at,
+          -- a redrive begins anew
+          CASE WHEN was.attempts > 0 THEN coalesce(was.first_failed_at, was.created_at) ELSE now() END AS first_failed_at
+      ) facts
+      CROSS JOIN LATERAL (
+        SELECT CASE WHEN was.attempts > 0 THEN coalesce(was.early_tries, 0) ELSE 0 END
+          + (facts.is_early AND NOT facts.is_unreached)::integer AS early_tries
+      ) tries
+      WHERE coalesce(r.id = h.id, false)
+  ), spared AS (
+    -- an endpoint that was failing before gets its whole time again, because it had no chance meanwhile
+    UPDATE "millrace"."webhooks" w SET disable_after = NULL
+      WHERE w.id = ANY (ARRAY(SELECT r.id FROM changed r WHERE r."formatError" IS NOT NULL)) AND w.disable_after IS NOT NULL
+  ), written AS (
+    INSERT INTO "millrace"."deliveries" AS d (
+        webhook_id, "offset", unit, state, attempts, due_at, last_status, last_error, last_answer, answer_attempt_id,
+        format_error, format_failing_since, updated_at, early_from, lent_through, is_brought_forward,
+        planned_at, first_failed_at, early_tries, lent_from, is_given_up)
+      SELECT r.id, r."offset", r.unit, r.state,
+          CASE WHEN r."isSpared" AND ladder.step_at IS NULL THEN r.attempts + 1 WHEN r.is_early THEN r.was_attempts ELSE r.attempts END,
+          least(next.attempt_at, next.try_at), r.status, r.error, CASE WHEN a.id IS NULL THEN r.answer END, a.id,
+          r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
+          CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
+          -- The request began after it was due, so an event that has come since then still has its first try to lend.
+          CASE WHEN r.early_from IS NOT NULL AND (r.is_unreached OR r."isTimeStopped" AND r.is_on_ladder AND r.status IN (502, 503))
+            THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
+          CASE WHEN r.is_early THEN r.is_brought_forward END,
+          CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
+          CASE WHEN r.status <> 429 AND NOT r.is_unreached THEN ladder.step_at END, CASE WHEN r.state = 'dead' THEN r.has_attempts_left END
+        FROM changed r
+        -- Without jitter, events that were refused together would return together. After two minutes they are spread out.
+        CROSS JOIN LATERAL (
+          SELECT CASE WHEN r.is_on_ladder AND r.early_from IS NOT NULL THEN greatest(r.early_from, now() + (now() - r.first_failed_at)
+            * (0.5 - (hashint8(r."offset" * 64 + r.early_tries) & 255) / 255.0
+              * CASE WHEN r.first_failed_at > now() - interval '2 minutes' THEN 0.25 ELSE 0.1 END)::double precision) END AS step_at
+          OFFSET 0
+        ) ladder
+        CROSS JOIN LATERAL (
+          SELECT CASE WHEN r."isSpared" THEN coalesce(ladder.step_at, r.asked_at)
+              -- without planned_at, somebody has asked for a retry meanwhile
+              WHEN r.is_early THEN greatest(coalesce(r.planned_at, r.was_due_at), r.asked_at)
+              WHEN r.state = 'retrying' THEN clock_timestamp() + r.delay * interval '1 millisecond' END AS attempt_at,
+            CASE WHEN r."isTimeStopped" IS NOT TRUE THEN ladder.step_at END AS try_at
+          OFFSET 0
+        ) next
+        -- a full join is never a nested loop, which would take quadratic time here
+        FULL JOIN answered a ON a.webhook_id = r.id AND a."offset" = r."offset" AND r.refers AND a.answer = r.answer
+        WHERE coalesce(r.state, 'gone') <> 'gone'
+      ON CONFLICT (webhook_id, "offset") DO UPDATE SET
+        state = excluded.state, attempts = excluded.attempts,
+        due_at = CASE WHEN excluded.format_error IS NULL OR d.format_failing_since IS NULL THEN excluded.due_at
+          ELSE greatest(excluded.due_at,
+            clock_timestamp() + least(clock_timestamp() - d.format_failing_since, interval '15 minutes')) END,
+        format_error = excluded.format_error,
+        format_failing_since = CASE WHEN excluded.format_error IS NOT NULL
+          THEN coalesce(d.format_failing_since, excluded.format_failing_since) END,
+        last_status = excluded.last_status, last_error = excluded.last_error,
+        last_answer = excluded.last_answer, answer_attempt_id = excluded.answer_attempt_id,
+        updated_at = excluded.updated_at, planned_at = excluded.planned_at, early_from = excluded.early_from,
+        lent_through = excluded.lent_through, is_brought_forward = excluded.is_brought_forward,
+        first_failed_at = excluded.first_failed_at, early_tries = excluded.early_tries, lent_from = excluded.lent_from,
+        is_given_up = excluded.is_given_up, has_one_try = CASE WHEN excluded.state <> 'dead' THEN d.has_one_try END
+        WHERE d.state <> 'dead' AND d.unit IS NOT DISTINCT FROM excluded.unit
+  ), shared AS (
+    SELECT array_agg(r.stream_id) AS streams, array_agg(r."offset") AS offsets, array_agg(r.tenant) AS tenants
+      FROM changed r WHERE r.is_shared
+  )
+  -- No events for webhooks on the operational stream itself: each would be one more delivery that may fail.
+  SELECT array_agg(r.id ORDER BY r.id, r."offset"),
+      array_agg(json_build_object('webhookId', r.id, 'stream', s.name, 'offset', r."offset", 'type', e.type,
+        'key', e.key, 'attempts', r.attempts, 'status', r.status, 'error', r.error)::text ORDER BY r.id, r."offset"),
+      ARRAY(SELECT g.id FROM changed g WHERE g.state = 'gone'), ARRAY(SELECT g."offset" FROM changed g WHERE g.state = 'gone'),
+      EXISTS (SELECT FROM changed g WHERE g."isTimeStopped"),
+      (SELECT a.streams FROM shared a), (SELECT a.offsets FROM shared a), (SELECT a.tenants FROM shared a)
+    INTO o_keys, o_data, v_gone_ids, v_gone_offsets, v_is_time_stopped, v_shared_streams, v_shared_offsets, v_shared_tenants
+    FROM changed r
+    JOIN LATERAL (SELECT s.name FROM "millrace"."streams" s WHERE s.id = r.stream_id OFFSET 0) s ON s.name <> 'millrace.webhooks'
+    LEFT JOIN LATERAL (
+      SELECT e.type, e.key FROM "millrace"."events" e WHERE e.stream_id = r.stream_id AND e."offset" = r."offset" OFFSET 0) e ON true
+    WHERE r.state = 'dead' AND 'dead' IS DISTINCT FROM (
+      SELECT d.state FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset");
+  IF v_shared_offsets IS NOT NULL THEN
+    PERFORM "millrace"."note_failed_events"(v_shared_streams, v_shared_offsets, v_shared_tenants);
+  END IF;
+  -- One by one, because a join reads the whole table if the statistics say that it is empty. The setting ends with this call.
+  SET LOCAL enable_sort = off;
+  FOR v_step IN SELECT * FROM unnest(v_gone_ids, v_gone_offsets) AS g (id, "offset") LOOP
+    DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset"
+      RETURNING d.last_status INTO v_status;
+    IF (v_status IN (429, 502, 503) OR v_status BETWEEN 520 AND 529) AND v_step.id <> ALL (v_taking_ids) THEN
+      v_taking_ids := v_taking_ids || v_step.id;
+    END IF;
+  END LOOP;
+  PERFORM "millrace"."note_taken_refusal"(u.id, v_most_steps) FROM unnest(v_taking_ids) AS u (id) WHERE NOT v_is_time_stopped;
+  -- If the first delivery left in a unit isn't blocked, the unit has a head already.
+  FOR v_step IN
+    SELECT p.id, head."offset" FROM json_to_recordset(p_promote) AS p (id text, unit text)
+      CROSS JOIN LATERAL (
+        SELECT d."offset", d.state FROM "millrace"."deliveries" d
+          WHERE d.webhook_id = p.id AND d.unit BETWEEN p.unit AND p.unit AND d.state <> 'dead'
+          ORDER BY d.unit, d."offset" LIMIT 1) head
+      WHERE p.id = ANY (p_ids) AND head.state = 'blocked'
+  LOOP
+    UPDATE "millrace"."deliveries" d SET state = 'retrying', due_at = clock_timestamp(), updated_at = clock_timestamp()
+      WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset";
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/plan_tries.sql
+-- The step of flush_outcomes that moves the next tries of webhooks in trouble: later if the worker has slowed down (W19),
+-- and earlier after a recovery or for events that wait (W18). p_held_ids are locked, and their deliveries are written. The other
+-- arguments are those of flush_outcomes.
+--
+-- An early try moves a retry's `due_at`, and keeps its time by the schedule in `planned_at`. write_deliveries moves it back if
+-- the try fails. The database does both, so that a worker of an earlier release uses up no attempt either.
+CREATE OR REPLACE FUNCTION "millrace"."plan_tries"(p_held_ids text[], p_ids text[], p_flags integer[], p_rows json, p_log json)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_saturated CONSTANT integer := 4;
+  v_succeeded CONSTANT integer := 8;
+  v_failed CONSTANT integer := 16;
+  v_recovered CONSTANT integer := 256;
+  -- so that a recovery doesn't use up the early tries of an event that always fails
+  v_most_in_crowds CONSTANT integer := 6;
+  v_now CONSTANT timestamptz := clock_timestamp();
+  -- import_tenant postpones deliveries beyond this, while another database may still send them
+  v_postponed CONSTANT timestamptz := v_now + interval '1200 hours';
+  v_lately CONSTANT timestamptz := v_now - interval '5 seconds';
+  -- the webhooks of which a request has failed in this flush, and those of which a retry has succeeded
+  v_with_failures text[];
+  v_with_retried text[];
+  v_was_crowded boolean;
+  v_step record;
+  v_unit text;
+  v_head record;
+BEGIN
+  FOR v_step IN
+    SELECT DISTINCT ON (a.id) a.*, max(a."pauseMs") OVER (PARTITION BY a.id) AS pause_ms
+      FROM ROWS FROM (json_to_recordset(p_log) AS (id text, "pauseMs" integer, rate real, "endsInMs" integer, "isForBacklog" boolean))
+        WITH ORDINALITY AS a (id, "pauseMs", rate, ends_in_ms, is_for_backlog, place)
+      -- 0.8.0 has a rate that only holds retries, and gives its rates no end
+      WHERE a."pauseMs" IS NOT NULL AND a.is_for_backlog IS NOT TRUE AND a.id = ANY (p_held_ids) ORDER BY a.id, a.place DESC
+  LOOP
+    UPDATE "millrace"."webhooks" w
+      SET slowed_until = greatest(w.slowed_until, v_now + v_step.pause_ms * interval '1 millisecond'), slowed_rate = v_step.rate,
+        -- a flush is late, which must not prolong the slowdown each time
+        slowdown_ends_at = CASE WHEN v_step.rate IS NULL OR w.slowdown_ends_at > v_now + interval '2 seconds' THEN w.slowdown_ends_at
+          ELSE v_now + coalesce(v_step.ends_in_ms, 60000) * interval '1 millisecond' END,
+        slowed_since = coalesce(CASE WHEN greatest(w.slowdown_ends_at, w.slowed_until) > v_now - interval '1 minute' THEN w.slowed_since END, v_now)
+      WHERE w.id = v_step.id;
+  END LOOP;
+
+  SELECT array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'retry'), array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'delivered')
+    INTO v_with_failures, v_with_retried FROM json_to_recordset(p_log) AS a (id text, outcome text);
+  FOR v_step IN
+    SELECT l.id, l.flags, w.* FROM unnest(p_ids, p_flags) AS l (id, flags)
+      CROSS JOIN LATERAL (
+        SELECT w.failing_since, w.took_refused_at, CASE WHEN w.schedule_ms IS NULL THEN w.max_attempts END AS default_attempts
+          FROM "millrace"."webhooks" w WHERE w.id = l.id OFFSET 0) w
+      WHERE l.flags & (v_saturated | v_succeeded | v_recovered) <> 0 AND l.id = ANY (p_held_ids)
+  LOOP
+    -- The endpoint works, and takes no event that it has refused, so a 502 or 503 may be the event's own fault: its ladder ends.
+    -- A try before `lent_from` is no step of the ladder.
+    IF v_step.flags & (v_succeeded | v_failed) = v_succeeded AND (v_step.id = ANY (v_with_failures) OR v_step.failing_since IS NOT NULL)
+        AND (v_step.took_refused_at > v_now - interval '2 minutes') IS NOT TRUE THEN
+      UPDATE "millrace"."deliveries" d
+        SET lent_through = NULL, lent_from = NULL,
+          due_at = CASE WHEN d.is_brought_forward OR d.due_at < d.lent_from THEN d.due_at ELSE coalesce(d.planned_at, d.due_at) END,
+          planned_at = CASE WHEN d.is_brought_forward OR d.due_at < d.lent_from THEN d.planned_at END
+        WHERE d.ctid = ANY (ARRAY(
+          SELECT r.row FROM (
+            SELECT r.ctid AS row, r.lent_from FROM "millrace"."deliveries" r
+              WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
+              ORDER BY r.due_at LIMIT 5000) r
+            WHERE r.lent_from IS NOT NULL));
+    END IF;
+    -- A retry has succeeded while several early tries failed, so those may only have been too many at once.
+    v_was_crowded := v_step.id = ANY (v_with_retried) AND (
+      SELECT count(*) > 2 FROM (
+        SELECT a.early, a.at FROM "millrace"."attempts" a WHERE a.webhook_id BETWEEN v_step.id AND v_step.id
+          ORDER BY a.webhook_id DESC, a.id DESC LIMIT 64) a
+        WHERE a.early AND a.at > v_lately);
+    IF v_step.flags & v_recovered <> 0 OR v_was_crowded THEN
+      -- the limit keeps a flush short during a redrive
+      UPDATE "millrace"."deliveries" d
+        SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(d.early_from, v_now), is_brought_forward = true
+        WHERE d.ctid = ANY (ARRAY(
+          SELECT r.row FROM (
+            SELECT r.ctid AS row, r.due_at, r.early_from, r.is_brought_forward, r.early_tries, r.attempts FROM "millrace"."deliveries" r
+              WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
+              ORDER BY r.due_at LIMIT 5000) r
+            WHERE r.early_from < r.due_at AND r.attempts + 1 < v_step.default_attempts AND CASE WHEN r.is_brought_forward IS NULL THEN v_step.flags & v_recovered <> 0
+              ELSE v_was_crowded AND r.early_from > v_lately AND r.early_tries < v_most_in_crowds END));
+    END IF;
+    IF v_step.flags & v_saturated <> 0 THEN
+      PERFORM "millrace"."lend_from_stream"(v_step.id, v_postponed);
+    END IF;
+  END LOOP;
+
+  FOR v_step IN
+    SELECT r.id, array_agg(DISTINCT r.unit) AS units FROM json_to_recordset(p_rows) AS r (id text, unit text, state text)
+      WHERE r.state IN ('retrying', 'blocked') AND r.unit IS NOT NULL AND r.id = ANY (p_held_ids) GROUP BY r.id
+  LOOP
+    -- without order, so many failures would saturate the webhook, and all its keys would share their early tries
+    PERFORM FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id AND d.state <> 'dead' ORDER BY d.unit OFFSET 999 LIMIT 1;
+    IF FOUND THEN
+      PERFORM "millrace"."lend_to_next"(v_step.id, d.created_at, v_postponed)
+        FROM (SELECT d.state, d.created_at FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id ORDER BY d."offset" DESC LIMIT 1) d
+        WHERE d.state = 'blocked';
+      CONTINUE;
+    END IF;
+    FOREACH v_unit IN ARRAY v_step.units LOOP
+      SELECT d."offset", d.state, d.due_at, d.lent_through INTO v_head FROM "millrace"."deliveries" d
+        WHERE d.webhook_id = v_step.id AND d.unit BETWEEN v_unit AND v_unit AND d.state <> 'dead'
+        ORDER BY d.unit, d."offset" LIMIT 1;
+      CONTINUE WHEN (v_head.state = 'retrying' AND v_head.lent_through IS NOT NULL AND v_head.due_at < v_postponed) IS NOT TRUE;
+      PERFORM "millrace"."lend_try"(v_step.id, v_head."offset", d.created_at, v_head.lent_through) FROM (
+          SELECT d.state, d.created_at FROM "millrace"."deliveries" d
+            WHERE d.webhook_id = v_step.id AND d.unit BETWEEN v_unit AND v_unit AND d.state <> 'dead'
+            ORDER BY d.unit DESC, d."offset" DESC LIMIT 1) d
+        WHERE d.state = 'blocked';
+    END LOOP;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/write_webhooks.sql
+-- Writes the state of webhooks locked by hold_webhooks: their offset, whether they work, and whether the lease is
+-- kept.
+--
+-- Each of p_flags is a sum of the flags that are declared below; plan_tries has one more. p_disable has the reasons for webhooks
+-- to disable, by id, and p_settled what is done beyond the offset.
+--
+-- During a pause, keep_pause replaces the `due_at` that is set here.
+--
+-- A webhook is also disabled when an event fails its last attempt, and all attempts have failed for disable_after_ms.
+--
+-- After a change, the next worker has to look at all events after the offset again, because it may want some that this
+-- one has skipped. So the offset stays. The lease is only released if the caller knows about the change, because only
+-- then does p_settled list what must not be sent again.
+--
+-- o_news has, as JSON, the state of webhooks for which it is news to the caller: those that are no longer active
+-- (or whose tenant is suspended, which counts as paused), have a retry, or have another version than in p_versions.
+-- o_kept has the webhooks that were to be released, but weren't because of such a change. The other results are the
+-- operational events: a webhook works again, or was disabled.
+CREATE OR REPLACE FUNCTION "millrace"."write_webhooks"(
+  p_held_ids text[],
+  p_not_healthy text[],
+  p_states text[],
+  p_failing_since timestamptz[],
+  p_disable_after timestamptz[],
+  p_ids text[],
+  p_offsets bigint[],
+  p_flags integer[],
+  p_versions bigint[],
+  p_disable json,
+  p_settled json,
+  p_lease_ms integer,
+  OUT o_news text,
+  OUT o_kept text[],
+  OUT o_types text[],
+  OUT o_keys text[],
+  OUT o_data text[]
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_nestloop = off SET enable_mergejoin = off AS $$
+DECLARE
+  -- what to do with the lease
+  v_release CONSTANT integer := 1;
+  v_renew CONSTANT integer := 2;
+  -- as many deliveries are in trouble as allowed
+  v_saturated CONSTANT integer := 4;
+  -- any attempt has succeeded; the last one has failed
+  v_succeeded CONSTANT integer := 8;
+  v_failed CONSTANT integer := 16;
+  -- deliveries in trouble were written
+  v_troubled CONSTANT integer := 32;
+  -- the caller knows that the webhook was changed
+  v_changed CONSTANT integer := 64;
+  -- an event has failed its last attempt
+  v_exhausted CONSTANT integer := 128;
+  -- the last failure was part of an outage
+  v_in_outage CONSTANT integer := 512;
+  v_lease CONSTANT interval := p_lease_ms * interval '1 millisecond';
+  v_now CONSTANT timestamptz := clock_timestamp();
+BEGIN
+  IF p_held_ids IS NULL THEN
+    o_news := '[]';
+    RETURN;
+  END IF;
+  WITH lane AS MATERIALIZED (
+    SELECT l.id, l."offset", l.version, l.flags & v_release <> 0 AS release, l.flags & v_renew <> 0 AS renew,
+        l.flags & v_saturated <> 0 AS saturated, l.flags & v_succeeded <> 0 AS succeeded, l.flags & v_failed <> 0 AS failed,
+        l.flags & v_troubled <> 0 AS troubled, l.flags & v_changed <> 0 AS changed, l.flags & v_in_outage <> 0 AS is_in_outage,
+        p_disable ->> l.id AS disable, coalesce(h.state, 'active') AS was, h.failing_since AS failed_since,
+        p_disable ->> l.id IS NOT NULL OR (l.flags & v_exhausted <> 0 AND l.flags & v_succeeded = 0
+          AND h.disable_after - "millrace"."disable_after_lead"() + (
+          SELECT w.disable_after_ms * interval '1 millisecond' FROM "millrace"."webhooks" w WHERE w.id = l.id
+        ) < clock_timestamp()) AS over
+      FROM unnest(p_ids, p_offsets, p_flags, p_versions) AS l (id, "offset", flags, version)
+      LEFT JOIN unnest(p_not_healthy, p_states, p_failing_since, p_disable_after)
+        AS h (id, state, failing_since, disable_after) ON h.id = l.id
+  ), flushed AS (
+    UPDATE "millrace"."webhooks" w SET
+        "offset" = CASE WHEN w.lease_version = l.version THEN greatest(w."offset", l."offset") ELSE w."offset" END,
+        -- the change may have made room
+        saturated = l.saturated AND w.lease_version = l.version,
+        -- during a pause, a new event can bring no try forward
+        seen_through = CASE WHEN l.saturated AND (w.slowed_until > v_now) IS NOT TRUE THEN w.seen_through END,
+        is_in_outage = CASE WHEN l.failed THEN l.is_in_outage ELSE w.is_in_outage END,
+        settled = CASE
+          WHEN w.lease_version <> l.version AND NOT l.changed THEN w.settled
+          WHEN w.lease_version <> l.version OR greatest((coalesce(p_settled -> l.id, w.settled) ->> 'to')::bigint,
+            (coalesce(p_settled -> l.id, w.settled) -> 'done' ->> -1)::bigint) > l."offset"
+          THEN coalesce(p_settled -> l.id, w.settled) END,
+        lease_token = CASE WHEN l.release AND (l.changed OR w.lease_version = l.version) THEN NULL
+          ELSE w.lease_token END,
+        -- Keeping the old end saves index updates. An end that is near is always replaced: a claim that saw it pass
+        -- has older data than what is written here, and must find the row changed.
+        lease_until = CASE WHEN l.release AND (l.changed OR w.lease_version = l.version) THEN NULL
+          WHEN l.renew OR w.lease_until < clock_timestamp() + v_lease / 2
+          -- a flush that arrives late must not shorten a lease that has grown since
+          THEN greatest(clock_timestamp() + v_lease, w.lease_until + interval '1 microsecond')
+          ELSE w.lease_until END,
+        -- a webhook without a retry only gets one when rows are written
+        due_at = CASE WHEN w.due_at IS NOT NULL OR l.troubled THEN (
+          SELECT d.due_at FROM "millrace"."deliveries" d
+            WHERE d.webhook_id = w.id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1) END,
+        failing_since = CASE
+          WHEN l.succeeded AND NOT l.failed THEN NULL
+          -- not later than the first_failed_at of this flush's deliveries
+          WHEN l.succeeded THEN now()
+          WHEN l.failed THEN coalesce(w.failing_since, now())
+          ELSE w.failing_since END,
+        disable_after = CASE
+          -- once it is enabled again, its time starts anew
+          WHEN l.over OR (l.succeeded AND NOT l.failed) THEN NULL
+          WHEN l.succeeded THEN clock_timestamp() + "millrace"."disable_after_lead"()
+          WHEN l.failed THEN coalesce(w.disable_after, clock_timestamp() + "millrace"."disable_after_lead"())
+          ELSE w.disable_after END,
+        state = CASE WHEN w.state = 'active' AND l.over THEN 'disabled' ELSE w.state END,
+        state_reason = CASE WHEN w.state <> 'active' THEN w.state_reason ELSE coalesce(l.disable,
+          CASE WHEN l.over THEN (
+            SELECT format('every attempt has failed for %s %s%s', w.disable_after_ms / u.ms, u.name,
+                CASE WHEN w.disable_after_ms > u.ms THEN 's' END)
+              FROM (VALUES (86400000, 'day'), (3600000, 'hour'), (60000, 'minute'), (1000, 'second'), (1, 'millisecond')) AS u (ms, name)
+              WHERE w.disable_after_ms % u.ms = 0 ORDER BY u.ms DESC LIMIT 1) END, w.state_reason) END,
+        updated_at = CASE WHEN w.state = 'active' AND l.over THEN clock_timestamp() ELSE w.updated_at END
+      FROM lane l
+      WHERE w.id = ANY (p_held_ids) AND w.id = l.id
+      RETURNING w.id, w.stream_id, w.state, w.suspended, w.state_reason, w.due_at, w.lease_version, l.version,
+        l.release AND w.lease_token IS NOT NULL AS kept, l.failed_since, w.is_reported,
+        CASE WHEN l.was = 'active' AND w.state = 'disabled' THEN 'webhook.disabled'
+          WHEN l.failed_since IS NOT NULL AND l.succeeded AND NOT l.failed AND NOT l.over
+          THEN 'webhook.recovered' END AS news
+  ), told AS (
+    -- for webhooks on the operational stream itself, only report that they were disabled, which happens once
+    SELECT f.id, f.news, CASE f.news
+        WHEN 'webhook.disabled' THEN json_build_object('webhookId', f.id, 'stream', s.name, 'reason', f.state_reason)
+        ELSE json_build_object('webhookId', f.id, 'stream', s.name, 'failingSince',
+          to_char(f.failed_since AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'), 'wasReported', f.is_reported IS NOT NULL) END AS data
+      FROM flushed f JOIN "millrace"."streams" s ON s.id = f.stream_id
+      WHERE f.news = 'webhook.disabled' OR (f.news IS NOT NULL AND s.name <> 'millrace.webhooks')
+  )
+  SELECT
+      (SELECT coalesce(json_agg(json_build_object('webhookId', f.id, 'state',
+        CASE WHEN f.suspended AND f.state = 'active' THEN 'paused' ELSE f.state END, 'version', f.lease_version,
+        'dueInMs', ceil(extract(epoch FROM f.due_at - clock_timestamp()) * 1000))), '[]')
+        FROM flushed f
+        WHERE f.state <> 'active' OR f.suspended OR f.due_at IS NOT NULL OR f.lease_version <> f.version)::text,
+      (SELECT array_agg(f.id) FROM flushed f WHERE f.kept),
+      (SELECT array_agg(t.news) FROM told t),
+      (SELECT array_agg(t.id) FROM told t),
+      (SELECT array_agg(t.data::text) FROM told t)
+    INTO o_news, o_kept, o_types, o_keys, o_data;
 END
 $$;

@@ -66,12 +66,11 @@ BEGIN
           THEN json_build_object(
             'isTakeover', w.takeover_version = w.lease_version,
             'failures', CASE WHEN w.failing_since IS NULL THEN 0 WHEN w.is_in_outage THEN 2 ELSE 1 END,
-            'slowed', CASE WHEN p.rate IS NOT NULL OR w.slowed_until > now() OR w.failing_since IS NOT NULL THEN json_build_object(
-              'pauseMs', ceil(1000 * extract(epoch FROM CASE WHEN w.slowed_until > now() THEN w.slowed_until - now()
-                WHEN p.rate IS NULL THEN interval '-1 minute'
-                WHEN p.is_for_backlog THEN least(w.backlog_resumes_at - now(), interval '0') ELSE w.slowed_until - now() END)),
-              'rate', p.rate, 'isForBacklog', p.rate IS NOT NULL AND p.is_for_backlog,
-              'futileRounds', CASE WHEN p.rate IS NULL THEN 0 ELSE coalesce(w.futile_rounds, 0) END,
+            'takesRefusedMs', ceil(1000 * extract(epoch FROM w.took_refused_at + interval '2 minutes' - now())),
+            'slowed', CASE WHEN greatest(w.slowdown_ends_at, w.slowed_until) > now() OR w.failing_since IS NOT NULL THEN json_build_object(
+              'pauseMs', coalesce(ceil(1000 * extract(epoch FROM w.slowed_until - now())), -60000),
+              'rate', CASE WHEN w.slowdown_ends_at > now() THEN w.slowed_rate END,
+              'endsInMs', ceil(1000 * extract(epoch FROM w.slowdown_ends_at - now())), 'futileRounds', 0,
               'failing', CASE WHEN w.failing_since IS NOT NULL THEN json_build_object(
                 'ms', ceil(extract(epoch FROM now() - w.failing_since) * 1000),
                 'refused', (SELECT count(*) FROM (
@@ -89,10 +88,8 @@ BEGIN
       INTO v_agents, v_troubles, v_logging
       FROM unnest(p_ids) AS c (id)
       LEFT JOIN LATERAL (SELECT * FROM "millrace"."webhooks" w WHERE w.id = c.id OFFSET 0) w ON true
-      -- New events soon outgrow a rate. Retries may wait a minute for their `Retry-After`, and still need it then.
       CROSS JOIN LATERAL (
-        SELECT CASE WHEN w.slowed_until > now() - interval '2 minutes' THEN w.slowed_rate END AS rate,
-          w.is_slowed_for_backlog IS TRUE OR w.slowed_until < now() - interval '30 seconds' AS is_for_backlog,
+        SELECT
           -- A recovery can queue any number of keys, too many to list in each claim. Without the list, the worker must take no
           -- new events, so it gets a count that keeps it saturated. follow_recoveries ends that.
           w.recovery_version IS NOT NULL AND w.ordering = 'key' AND (

@@ -29,27 +29,33 @@ DECLARE
 BEGIN
   FOR v_step IN
     SELECT DISTINCT ON (a.id) a.*, max(a."pauseMs") OVER (PARTITION BY a.id) AS pause_ms
-      FROM ROWS FROM (json_to_recordset(p_log) AS (id text, "pauseMs" integer, rate real, "isForBacklog" boolean, "futileRounds" integer))
-        WITH ORDINALITY AS a (id, "pauseMs", rate, is_for_backlog, futile_rounds, place)
-      WHERE a."pauseMs" IS NOT NULL AND a.id = ANY (p_held_ids) ORDER BY a.id, a.place DESC
+      FROM ROWS FROM (json_to_recordset(p_log) AS (id text, "pauseMs" integer, rate real, "endsInMs" integer, "isForBacklog" boolean))
+        WITH ORDINALITY AS a (id, "pauseMs", rate, ends_in_ms, is_for_backlog, place)
+      -- 0.8.0 has a rate that only holds retries, and gives its rates no end
+      WHERE a."pauseMs" IS NOT NULL AND a.is_for_backlog IS NOT TRUE AND a.id = ANY (p_held_ids) ORDER BY a.id, a.place DESC
   LOOP
     UPDATE "millrace"."webhooks" w
       SET slowed_until = greatest(w.slowed_until, v_now + v_step.pause_ms * interval '1 millisecond'), slowed_rate = v_step.rate,
-        is_slowed_for_backlog = v_step.is_for_backlog, futile_rounds = v_step.futile_rounds,
-        backlog_resumes_at = v_now + interval '1 millisecond' * (
-          SELECT least(coalesce(max(r."earlyInMs"), 0), 60000) FROM json_to_recordset(p_rows) AS r (id text, "earlyInMs" integer) WHERE r.id = w.id)
+        -- a flush is late, which must not prolong the slowdown each time
+        slowdown_ends_at = CASE WHEN v_step.rate IS NULL OR w.slowdown_ends_at > v_now + interval '2 seconds' THEN w.slowdown_ends_at
+          ELSE v_now + coalesce(v_step.ends_in_ms, 60000) * interval '1 millisecond' END,
+        slowed_since = coalesce(CASE WHEN greatest(w.slowdown_ends_at, w.slowed_until) > v_now - interval '1 minute' THEN w.slowed_since END, v_now)
       WHERE w.id = v_step.id;
   END LOOP;
 
   SELECT array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'retry'), array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'delivered')
     INTO v_with_failures, v_with_retried FROM json_to_recordset(p_log) AS a (id text, outcome text);
   FOR v_step IN
-    SELECT l.id, l.flags FROM unnest(p_ids, p_flags) AS l (id, flags)
+    SELECT l.id, l.flags, w.* FROM unnest(p_ids, p_flags) AS l (id, flags)
+      CROSS JOIN LATERAL (
+        SELECT w.failing_since, w.took_refused_at, CASE WHEN w.schedule_ms IS NULL THEN w.max_attempts END AS default_attempts
+          FROM "millrace"."webhooks" w WHERE w.id = l.id OFFSET 0) w
       WHERE l.flags & (v_saturated | v_succeeded | v_recovered) <> 0 AND l.id = ANY (p_held_ids)
   LOOP
-    -- The endpoint works, so a 502 or 503 may be the event's own fault: its lending ends. Tries before `lent_from` weren't lent.
-    IF v_step.flags & (v_succeeded | v_failed) = v_succeeded AND (v_step.id = ANY (v_with_failures)
-        OR (SELECT w.failing_since FROM "millrace"."webhooks" w WHERE w.id = v_step.id) IS NOT NULL) THEN
+    -- The endpoint works, and takes no event that it has refused, so a 502 or 503 may be the event's own fault: its ladder ends.
+    -- A try before `lent_from` is no step of the ladder.
+    IF v_step.flags & (v_succeeded | v_failed) = v_succeeded AND (v_step.id = ANY (v_with_failures) OR v_step.failing_since IS NOT NULL)
+        AND (v_step.took_refused_at > v_now - interval '2 minutes') IS NOT TRUE THEN
       UPDATE "millrace"."deliveries" d
         SET lent_through = NULL, lent_from = NULL,
           due_at = CASE WHEN d.is_brought_forward OR d.due_at < d.lent_from THEN d.due_at ELSE coalesce(d.planned_at, d.due_at) END,
@@ -73,10 +79,10 @@ BEGIN
         SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(d.early_from, v_now), is_brought_forward = true
         WHERE d.ctid = ANY (ARRAY(
           SELECT r.row FROM (
-            SELECT r.ctid AS row, r.due_at, r.early_from, r.is_brought_forward, r.early_tries FROM "millrace"."deliveries" r
+            SELECT r.ctid AS row, r.due_at, r.early_from, r.is_brought_forward, r.early_tries, r.attempts FROM "millrace"."deliveries" r
               WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
               ORDER BY r.due_at LIMIT 5000) r
-            WHERE r.early_from < r.due_at AND CASE WHEN r.is_brought_forward IS NULL THEN v_step.flags & v_recovered <> 0
+            WHERE r.early_from < r.due_at AND r.attempts + 1 < v_step.default_attempts AND CASE WHEN r.is_brought_forward IS NULL THEN v_step.flags & v_recovered <> 0
               ELSE v_was_crowded AND r.early_from > v_lately AND r.early_tries < v_most_in_crowds END));
     END IF;
     IF v_step.flags & v_saturated <> 0 THEN

@@ -15,8 +15,10 @@
 -- An early try that has failed leaves the attempts and the planned time as they were (W18). A row says so with `isEarly`. Those of
 -- earlier releases, and those without a request, don't say, and are early if the planned time hasn't come. `earlyInMs` is the
 -- time until the next try may be early, and `isUnreached` says that the request can't have reached the customer's code. 0.7.0
--- says that after a 502 or 503 too. With `triesEarly`, the next try is early: after about 1, 4, 16 … seconds, or after 1, 1.5, 2.25 …
--- while the endpoint takes other events that it has refused.
+-- says that after a 502 or 503 too.
+--
+-- After a 429, 502, 503 or 52x, the next try is a step of the ladder: within half the time for which the event has been failing.
+-- With `isSpared`, the last attempt itself becomes that step, until the ladder ends.
 CREATE OR REPLACE FUNCTION "millrace"."write_deliveries"(
   p_ids text[],
   p_rows json,
@@ -30,11 +32,14 @@ PLANNER (cached_plan, index_scans) SET enable_sort = on AS $$
 DECLARE
   -- with ten attempts, an event reaches the customer's code at most 40 times
   v_most_early_tries CONSTANT integer := 30;
-  v_most_after_refusals CONSTANT integer := 5;
+  -- the others are for coming forward when a long outage ends
+  v_most_steps CONSTANT integer := 28;
   v_gone_ids text[];
   v_gone_offsets bigint[];
   v_step record;
+  v_is_time_stopped boolean;
   v_status integer;
+  v_taking_ids text[] := '{}';
   v_shared_streams integer[];
   v_shared_offsets bigint[];
   v_shared_tenants text[];
@@ -52,21 +57,25 @@ BEGIN
     SELECT DISTINCT ON (l.webhook_id, l."offset") l.* FROM logged l WHERE l.answer <> ''
       ORDER BY l.webhook_id, l."offset", l.id DESC
   ), held AS MATERIALIZED (
-    SELECT w.id, w.stream_id, w.tenant, w.max_attempts, w.took_refused_at, w.failing_since, w.schedule_ms IS NULL AS has_default_schedule
+    SELECT w.id, w.stream_id, w.tenant, w.max_attempts, w.failing_since, w.schedule_ms IS NULL AS has_default_schedule,
+        w.took_refused_at > now() - interval '2 minutes' AS takes_refused
       FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
   ), changed AS MATERIALIZED (
     SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
-        facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared,
-        -- an early try doesn't make a webhook count as failing, so no success would end its lending
-        facts.may_be_unreached AND (h.failing_since IS NOT NULL OR NOT facts.is_early) AS lends_in_doubt,
-        h.took_refused_at > now() - interval '2 minutes' AS takes_refused,
-        -- a refused try by hand is repeated whatever the schedule (W22)
-        CASE WHEN (h.has_default_schedule AND r.attempts + 1 < h.max_attempts OR facts.is_early AND r."triesEarly") AND tries.early_tries < v_most_early_tries
-          THEN facts.asked_at END AS early_from
+        facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared, r.attempts < h.max_attempts AS has_attempts_left,
+        CASE WHEN (facts.is_flexible OR r.status = 429) AND tries.early_tries < v_most_early_tries THEN facts.asked_at END AS early_from,
+        -- by then, the schedule's own gaps are about as long
+        tries.early_tries < v_most_steps AND facts.first_failed_at > now() - interval '18 hours' AND CASE
+          -- a try by hand that is refused is repeated, whatever the schedule (W22)
+          WHEN r.status = 429 THEN facts.is_flexible OR h.takes_refused OR r."isSpared" OR facts.is_early AND was.early_tries IS NULL
+          -- an event that fails alone may be crashing the customer's code
+          WHEN r.status IN (502, 503) OR r.status BETWEEN 520 AND 529 THEN facts.is_flexible
+            AND (facts.is_unreached OR h.takes_refused OR coalesce(was.attempts, 0) = 0 OR h.failing_since <= facts.first_failed_at)
+          END AS is_on_ladder
       FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
         id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
         status integer, error text, answer text, refers boolean, "formatError" text, tenant text,
-        "isEarly" boolean, "earlyInMs" integer, "isUnreached" boolean, "triesEarly" boolean)
+        "isEarly" boolean, "earlyInMs" integer, "isUnreached" boolean, "isSpared" boolean, "isTimeStopped" boolean)
       -- A full join is never a nested loop, which would take quadratic time. The coalesce below keeps it a full join.
       FULL JOIN held h ON h.id = r.id
       LEFT JOIN LATERAL (
@@ -74,13 +83,15 @@ BEGIN
       ) was ON true
       CROSS JOIN LATERAL (
         SELECT was.attempts IS NOT NULL AND coalesce(r."isEarly", was.planned_at > now(), false) AS is_early,
-          r.status IN (502, 503) AS may_be_unreached, now() + r."earlyInMs" * interval '1 millisecond' AS asked_at,
+          h.has_default_schedule AND r.attempts + 1 < h.max_attempts AS is_flexible,
+          (r."isUnreached" AND coalesce(r.status, 0) NOT IN (502, 503)) IS TRUE AS is_unreached,
+          now() + r."earlyInMs" * interval '1 millisecond' AS asked_at,
           -- a redrive begins anew
           CASE WHEN was.attempts > 0 THEN coalesce(was.first_failed_at, was.created_at) ELSE now() END AS first_failed_at
       ) facts
       CROSS JOIN LATERAL (
         SELECT CASE WHEN was.attempts > 0 THEN coalesce(was.early_tries, 0) ELSE 0 END
-          + (facts.is_early AND (facts.may_be_unreached OR r."triesEarly" OR r."isUnreached" IS NOT TRUE) IS TRUE)::integer AS early_tries
+          + (facts.is_early AND NOT facts.is_unreached)::integer AS early_tries
       ) tries
       WHERE coalesce(r.id = h.id, false)
   ), spared AS (
@@ -91,28 +102,32 @@ BEGIN
     INSERT INTO "millrace"."deliveries" AS d (
         webhook_id, "offset", unit, state, attempts, due_at, last_status, last_error, last_answer, answer_attempt_id,
         format_error, format_failing_since, updated_at, early_from, lent_through, is_brought_forward,
-        planned_at, first_failed_at, early_tries, lent_from)
-      SELECT r.id, r."offset", r.unit, r.state, CASE WHEN r.is_early THEN r.was_attempts ELSE r.attempts END,
+        planned_at, first_failed_at, early_tries, lent_from, is_given_up)
+      SELECT r.id, r."offset", r.unit, r.state,
+          CASE WHEN r."isSpared" AND ladder.step_at IS NULL THEN r.attempts + 1 WHEN r.is_early THEN r.was_attempts ELSE r.attempts END,
           least(next.attempt_at, next.try_at), r.status, r.error, CASE WHEN a.id IS NULL THEN r.answer END, a.id,
           r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
           CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
           -- The request began after it was due, so an event that has come since then still has its first try to lend.
-          CASE WHEN CASE WHEN r.may_be_unreached THEN r.lends_in_doubt ELSE r."isUnreached" END AND r.early_from IS NOT NULL
+          CASE WHEN r.early_from IS NOT NULL AND (r.is_unreached OR r."isTimeStopped" AND r.is_on_ladder AND r.status IN (502, 503))
             THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
           CASE WHEN r.is_early THEN r.is_brought_forward END,
           CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
-          CASE WHEN r.lends_in_doubt THEN now() + (now() - r.first_failed_at) / 2::double precision END
+          CASE WHEN r.status <> 429 AND NOT r.is_unreached THEN ladder.step_at END, CASE WHEN r.state = 'dead' THEN r.has_attempts_left END
         FROM changed r
+        -- Without jitter, events that were refused together would return together. After two minutes they are spread out.
         CROSS JOIN LATERAL (
-          -- without planned_at, somebody has asked for a retry meanwhile
-          SELECT CASE WHEN r.is_early THEN greatest(coalesce(r.planned_at, r.was_due_at), r.asked_at)
+          SELECT CASE WHEN r.is_on_ladder AND r.early_from IS NOT NULL THEN greatest(r.early_from, now() + (now() - r.first_failed_at)
+            * (0.5 - (hashint8(r."offset" * 64 + r.early_tries) & 255) / 255.0
+              * CASE WHEN r.first_failed_at > now() - interval '2 minutes' THEN 0.25 ELSE 0.1 END)::double precision) END AS step_at
+          OFFSET 0
+        ) ladder
+        CROSS JOIN LATERAL (
+          SELECT CASE WHEN r."isSpared" THEN coalesce(ladder.step_at, r.asked_at)
+              -- without planned_at, somebody has asked for a retry meanwhile
+              WHEN r.is_early THEN greatest(coalesce(r.planned_at, r.was_due_at), r.asked_at)
               WHEN r.state = 'retrying' THEN clock_timestamp() + r.delay * interval '1 millisecond' END AS attempt_at,
-            CASE WHEN r."triesEarly" IS NOT TRUE OR r.early_from IS NULL THEN NULL
-              WHEN r.takes_refused THEN greatest(r.early_from, now() + 1.5::double precision ^ (r.early_tries - 1)::double precision * interval '1 second')
-              -- with jitter, so that events which were refused together find out at different times whether the endpoint is back
-              WHEN r.early_tries < v_most_after_refusals THEN greatest(r.early_from,
-                now() + 4::double precision ^ (r.early_tries - (hashint8(r."offset") & 255) / 512::double precision) * interval '1 second')
-              END AS try_at
+            CASE WHEN r."isTimeStopped" IS NOT TRUE THEN ladder.step_at END AS try_at
           OFFSET 0
         ) next
         -- a full join is never a nested loop, which would take quadratic time here
@@ -130,7 +145,8 @@ BEGIN
         last_answer = excluded.last_answer, answer_attempt_id = excluded.answer_attempt_id,
         updated_at = excluded.updated_at, planned_at = excluded.planned_at, early_from = excluded.early_from,
         lent_through = excluded.lent_through, is_brought_forward = excluded.is_brought_forward,
-        first_failed_at = excluded.first_failed_at, early_tries = excluded.early_tries, lent_from = excluded.lent_from
+        first_failed_at = excluded.first_failed_at, early_tries = excluded.early_tries, lent_from = excluded.lent_from,
+        is_given_up = excluded.is_given_up, has_one_try = CASE WHEN excluded.state <> 'dead' THEN d.has_one_try END
         WHERE d.state <> 'dead' AND d.unit IS NOT DISTINCT FROM excluded.unit
   ), shared AS (
     SELECT array_agg(r.stream_id) AS streams, array_agg(r."offset") AS offsets, array_agg(r.tenant) AS tenants
@@ -141,8 +157,9 @@ BEGIN
       array_agg(json_build_object('webhookId', r.id, 'stream', s.name, 'offset', r."offset", 'type', e.type,
         'key', e.key, 'attempts', r.attempts, 'status', r.status, 'error', r.error)::text ORDER BY r.id, r."offset"),
       ARRAY(SELECT g.id FROM changed g WHERE g.state = 'gone'), ARRAY(SELECT g."offset" FROM changed g WHERE g.state = 'gone'),
+      EXISTS (SELECT FROM changed g WHERE g."isTimeStopped"),
       (SELECT a.streams FROM shared a), (SELECT a.offsets FROM shared a), (SELECT a.tenants FROM shared a)
-    INTO o_keys, o_data, v_gone_ids, v_gone_offsets, v_shared_streams, v_shared_offsets, v_shared_tenants
+    INTO o_keys, o_data, v_gone_ids, v_gone_offsets, v_is_time_stopped, v_shared_streams, v_shared_offsets, v_shared_tenants
     FROM changed r
     JOIN LATERAL (SELECT s.name FROM "millrace"."streams" s WHERE s.id = r.stream_id OFFSET 0) s ON s.name <> 'millrace.webhooks'
     LEFT JOIN LATERAL (
@@ -157,10 +174,11 @@ BEGIN
   FOR v_step IN SELECT * FROM unnest(v_gone_ids, v_gone_offsets) AS g (id, "offset") LOOP
     DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset"
       RETURNING d.last_status INTO v_status;
-    IF v_status IN (429, 503) THEN
-      UPDATE "millrace"."webhooks" w SET took_refused_at = now() WHERE w.id = v_step.id AND w.took_refused_at IS DISTINCT FROM now();
+    IF (v_status IN (429, 502, 503) OR v_status BETWEEN 520 AND 529) AND v_step.id <> ALL (v_taking_ids) THEN
+      v_taking_ids := v_taking_ids || v_step.id;
     END IF;
   END LOOP;
+  PERFORM "millrace"."note_taken_refusal"(u.id, v_most_steps) FROM unnest(v_taking_ids) AS u (id) WHERE NOT v_is_time_stopped;
   -- If the first delivery left in a unit isn't blocked, the unit has a head already.
   FOR v_step IN
     SELECT p.id, head."offset" FROM json_to_recordset(p_promote) AS p (id text, unit text)

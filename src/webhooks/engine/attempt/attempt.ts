@@ -54,6 +54,8 @@ export interface OutgoingEvent extends StoredEvent {
   request?: OwnRequest
   /** @internal Above 0 after an early try: the time until its attempt is planned. */
   plannedInMs?: number
+  /** @internal The endpoint has lately taken a retry. */
+  takesRefused?: boolean
 }
 
 /** The recipient of a request. */
@@ -206,6 +208,7 @@ export function createDelivery(options: DeliveryOptions): (installationId: strin
           chat: chatOf(options.formats, webhook),
           attempt,
           plannedInMs: event.plannedInMs,
+          takesRefused: event.takesRefused,
           maxAttempts: webhook.maxAttempts,
           scheduleMs: webhook.scheduleMs ?? undefined,
           jitterPercent: webhook.jitterPercent,

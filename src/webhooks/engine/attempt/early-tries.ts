@@ -5,6 +5,8 @@ import { retryAfterMs, type Outcome } from './retry-policy.ts'
 export interface EarlyFacts {
   /** This request was an early try, and so no attempt. */
   isEarly: boolean
+  /** It only became one because it was refused. */
+  isSpared: true | undefined
   /** The time until the next try may be early; null: it may not. */
   earlyInMs: number | null
   /** The request can't have reached the customer's code. */
@@ -29,6 +31,7 @@ export function earlyFactsOf(outcome: Outcome, result: SendResult, now: () => Da
   const followsSchedule = isEarly || (outcome.kind === 'retry' && outcome.isFree !== true)
   return {
     isEarly,
+    isSpared: outcome.kind === 'retry' ? outcome.isSpared : undefined,
     earlyInMs: followsSchedule
       ? Math.max(Math.ceil(gapMs - result.durationMs), retryAfterMs(result, now))
       : null,

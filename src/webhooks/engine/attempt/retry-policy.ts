@@ -14,6 +14,8 @@ export type Outcome =
       isFree?: true
       /** @internal It was an early try, which is free too. */
       isEarly?: true
+      /** @internal It would have been the last attempt, and counts as an early try instead. */
+      isSpared?: true
     }
   /** The last attempt failed, or another one would be of no use. */
   | { kind: 'dead'; why: string }
@@ -30,6 +32,8 @@ export interface AttemptFacts {
   attempt: number
   /** Above 0, this is an early try, and the attempt is planned in so many milliseconds. Default: 0. */
   plannedInMs?: number | undefined
+  /** @internal The endpoint has lately taken a retry, so a 429 doesn't end the last attempt (W18). Default: false. */
+  takesRefused?: boolean | undefined
   /** The maximum number of attempts, at least 1. */
   maxAttempts: number
   /**
@@ -90,7 +94,7 @@ export function decideOutcome(facts: AttemptFacts): Outcome {
 }
 
 /** Cloudflare answers with these statuses itself, so their `Retry-After` is a fixed value, and not the endpoint's. */
-export const ofCloudflare: ReadonlySet<number> = new Set([520, 521, 522, 523, 524, 525, 526])
+const ofCloudflare: ReadonlySet<number> = new Set([520, 521, 522, 523, 524, 525, 526])
 
 /** The delay that the endpoint asks for; 0: none. */
 export function retryAfterMs(result: SendResult, now: () => Date): number {
@@ -113,7 +117,11 @@ function outcomeOfAttempt(facts: AttemptFacts): Outcome {
   if (facts.giveUpOn?.some((listed) => covers(listed, result.status)))
     return { kind: 'dead', why: describeAnswer(result) }
   if (result.status === 410 && mayDisable) return { kind: 'disable', why: 'answered 410 Gone' }
-  return failed(facts, describeAnswer(result), retryAfterMs(result, facts.now))
+  const [why, delayMs] = [describeAnswer(result), retryAfterMs(result, facts.now)]
+  const isLastRetry = facts.attempt > 1 && facts.attempt === facts.maxAttempts
+  if (result.status === 429 && facts.takesRefused === true && isLastRetry)
+    return { kind: 'retry', delayMs, why, isFree: true, isEarly: true, isSpared: true }
+  return failed(facts, why, delayMs)
 }
 
 /** 408 and 429 ask for another attempt, and 410 is about the whole endpoint. */

@@ -143,8 +143,10 @@ export interface ClaimedWebhook {
   unorderedRetries: number
   /** @internal How many attempts in a row have failed, counted up to 2. Default: 0. */
   failures?: number | undefined
-  /** @internal Undefined: it isn't failing, and wasn't slowed down in the last two minutes. */
+  /** @internal Undefined: it isn't failing, slowed down or in a pause. */
   slowed?: Slowed | undefined
+  /** @internal For how much longer its endpoint counts as one that takes events which it has refused. */
+  takesRefusedMs?: number | undefined
   /** @internal The lease of its last worker had run out. Default: false. */
   isTakeover?: boolean | undefined
   /** Events up to this offset were published in format 1, and keep the ids they had. Default: 0. */
@@ -273,7 +275,7 @@ interface Described extends Omit<ClaimedWebhook, 'secrets'> {
   /** Null: it has no delivery in trouble, isn't slowed down, and wasn't taken over. */
   trouble: Pick<
     ClaimedWebhook,
-    'recorded' | 'units' | 'unorderedRetries' | 'failures' | 'slowed' | 'isTakeover'
+    'recorded' | 'units' | 'unorderedRetries' | 'failures' | 'slowed' | 'takesRefusedMs' | 'isTakeover'
   > | null
 }
 
@@ -352,6 +354,7 @@ function toWebhook(get: GetField): ClaimedWebhook {
     unorderedRetries: trouble?.unorderedRetries ?? 0,
     failures: trouble?.failures,
     slowed: trouble?.slowed ?? undefined,
+    takesRefusedMs: trouble?.takesRefusedMs ?? undefined,
     isTakeover: trouble?.isTakeover || undefined,
     format1Through: get('format1Through'),
   }

@@ -210,7 +210,7 @@ export class Intake {
   #makeRoom(): void {
     const { services, progress, order, outbox } = this.#options
     const { maxWindow } = services.settings
-    const enough = progress.isWorthStoring(maxWindow, order.hasReady)
+    const enough = progress.isWorthStoring(maxWindow, order.hasReady(false))
     if ((enough || outbox.size >= maxWindow) && !outbox.flying) services.requestFlush(0)
   }
 }

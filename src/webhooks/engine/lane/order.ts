@@ -48,7 +48,9 @@ export class Order {
   readonly #units = new Map<string, Unit>()
   /** Units whose rest has to be loaded. Null: there never were any, as for most of the thousands of webhooks. */
   #reloads: { wanted: Set<string>; afterFlush: Set<string> } | null = null
+  /** The first attempts and the retries that may be sent. Null: there never were any. */
   readonly #ready = createLinkedList<Item>()
+  #retries: LinkedList<Item> | null = null
   /** The number of units in trouble. Kept up to date, because it is needed for every request. */
   troubledCount = 0
 
@@ -63,7 +65,7 @@ export class Order {
    */
   place(item: Item): 'accepted' | 'blocked' {
     if (item.unit === null) {
-      this.#ready.add(item)
+      this.#listOf(item).add(item)
       return 'accepted'
     }
     let unit = this.#units.get(item.unit)
@@ -75,14 +77,14 @@ export class Order {
     if (unit.active) (unit.queue ??= createLinkedList()).add(item)
     else {
       unit.active = true
-      this.#ready.add(item)
+      this.#listOf(item).add(item)
     }
     return 'accepted'
   }
 
-  /** Takes the next item that may be sent. From now on, it counts as being sent. */
-  next(): Item | undefined {
-    return this.#ready.take()
+  /** Takes the next retry or first attempt that may be sent. From now on, it counts as being sent. */
+  next(isRetry: boolean): Item | undefined {
+    return (isRetry ? this.#retries : this.#ready)?.take()
   }
 
   /** Like `next`, but only items that were read from the stream before this offset. */
@@ -98,12 +100,12 @@ export class Order {
 
   /** The item could not be sent. It is ready again, and still the first of its unit. */
   putBack(item: Item): void {
-    this.#ready.add(item)
+    this.#listOf(item).add(item)
   }
 
   /** Undoes `next`: the item is the next one again. */
   putFirst(item: Item): void {
-    this.#ready.addFirst(item)
+    this.#listOf(item).addFirst(item)
   }
 
   /** The item is done: delivered or dead. */
@@ -208,12 +210,16 @@ export class Order {
     this.#schedule(unit)
   }
 
-  get hasReady(): boolean {
-    return this.#ready.size > 0
+  hasReady(isRetry: boolean): boolean {
+    return ((isRetry ? this.#retries : this.#ready)?.size ?? 0) > 0
   }
 
   get reloadsWanted(): boolean {
     return this.#reloads !== null && this.#reloads.wanted.size + this.#reloads.afterFlush.size > 0
+  }
+
+  #listOf({ attempts }: Item): LinkedList<Item> {
+    return attempts === 0 ? this.#ready : (this.#retries ??= createLinkedList())
   }
 
   #trouble(unit: Unit): void {
@@ -225,7 +231,7 @@ export class Order {
     const item = unit.active ? undefined : unit.queue?.take()
     if (item === undefined) return
     unit.active = true
-    this.#ready.add(item)
+    this.#listOf(item).add(item)
   }
 
   #setReload(name: string, reload: Unit['reload']): void {

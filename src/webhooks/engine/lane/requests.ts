@@ -7,15 +7,15 @@ import { brokenAttempt } from '../../sending/send-error.ts'
 import type { SendResult } from '../../sending/sender.ts'
 import type { AnswerLimit } from '../limits/answer-limit.ts'
 import type { Delivery } from '../attempt/attempt.ts'
-import { failedEarly } from '../attempt/early-tries.ts'
-import { ofCloudflare, retryAfterMs, type Outcome } from '../attempt/retry-policy.ts'
+import { retryAfterMs, type Outcome } from '../attempt/retry-policy.ts'
 import type { DrainTerms } from '../limits/drain-terms.ts'
 import { FormatRunner, type FormatRunnerOptions } from './format-runner.ts'
 import { Pace, slowMs, type Host, type Place, type Places } from '../limits/limits.ts'
 import type { Item } from './order.ts'
 import type { OwnRequest } from '../attempt/run-format.ts'
 import type { EngineSettings } from '../limits/settings.ts'
-import { Slowdown, type Refusal } from '../limits/slowdown.ts'
+import { OpenRetries } from '../limits/open-retries.ts'
+import { Slowdown, type Slowed } from '../limits/slowdown.ts'
 
 /** What {@link Requests} need from the engine. */
 export interface RequestsServices {
@@ -29,11 +29,11 @@ export interface RequestsServices {
 }
 
 /** The options of {@link Requests}. */
-export interface RequestsOptions extends FormatRunnerOptions {
+export interface RequestsOptions extends Omit<FormatRunnerOptions, 'next'> {
   services: RequestsServices
-  hasNext: () => boolean
-  /** An event that never had to wait is ready. */
-  hasNew: () => boolean
+  /** A retry is an event that has had an attempt. All others are first attempts. */
+  hasNext: (isRetry: boolean) => boolean
+  next: (isRetry: boolean) => Item | undefined
   /** A place became free that it had been waiting for. */
   onPlace: () => void
   /** @param request what a format of the app had made */
@@ -47,8 +47,14 @@ type Flight = Link<{
   since: number
   /** How many answers the endpoint had given before. */
   answers: number
+  /** See {@link Slowdown.sent}. */
   number: number
 }>
+
+/** First attempts pass retries, but only so many in a row. */
+const mostPassing = 7
+/** An endpoint that has taken a retry counts for so long as one that limits its pace. write_deliveries.sql has the same time. */
+const takesRefusedMs = 120_000
 
 /** Sends events to one webhook: as many at once, and as fast, as the limits allow. */
 export class Requests {
@@ -60,6 +66,7 @@ export class Requests {
   /** Requests per second; null: no limit. */
   readonly #rateLimit: number | null
   readonly #pace: Pace
+  readonly #retries = new OpenRetries()
   readonly #host: Host
   /** Undefined: the webhook has a built-in format. */
   readonly #formats: FormatRunner | undefined
@@ -67,8 +74,14 @@ export class Requests {
   /** Oldest first. */
   readonly #underway = createLinkedList<Flight['value']>()
   #answers = 0
-  /** The number of the request that has just ended. */
-  #lastEnded = 0
+  #lastEnded: Flight['value'] | undefined
+  /** Local time. */
+  #takesRefusedUntil: number
+  /** How many first attempts have started since the last retry. */
+  #passed = 0
+  /** What `#maySend` has found may start. */
+  #mayFirst = false
+  #mayRetry = false
   #awaitsPlace = false
   /** Its turn to send while `onAnswer` is behind. */
   #turn: 'none' | 'awaited' | 'given' = 'none'
@@ -78,10 +91,12 @@ export class Requests {
     this.#options = options
     this.#rateLimit = chatOf(services.delivery.formatsOf, webhook)?.rateLimit ?? webhook.rateLimit
     const isPaced = services.drain?.isTimeStopped !== true
-    this.#pace = new Pace(services.clock, isPaced ? this.#rateLimit : null)
     if (isPaced) this.slowdown = new Slowdown(services.clock, webhook.slowed)
+    this.#pace = new Pace(services.clock, isPaced ? this.#rateLimit : null, this.slowdown?.keepsRefusing)
+    this.#takesRefusedUntil = webhook.takesRefusedMs ? services.clock.now() + webhook.takesRefusedMs : 0
     this.#host = services.places.hold(new URL(webhook.url).host)
-    if (isOwnFormat(webhook.format)) this.#formats = new FormatRunner(options)
+    if (isOwnFormat(webhook.format))
+      this.#formats = new FormatRunner({ ...options, next: () => this.#next() })
   }
 
   /** The number of requests on their way. */
@@ -126,23 +141,30 @@ export class Requests {
     }
   }
 
-  /** Says how the endpoint reacted, which decides how fast it gets more. Returns what follows from a failure. */
-  judged(item: Item, outcome: Outcome, result: SendResult): Refusal | undefined {
+  /** The endpoint has lately taken a retry, so a 429 is about the pace, and not about its event. */
+  get takesRefused(): boolean {
+    return this.slowdown !== undefined && this.#takesRefusedUntil > this.#options.services.clock.now()
+  }
+
+  /** Says how the endpoint reacted, which decides how fast it gets more. Returns undefined unless a pause begins. */
+  judged(item: Item, outcome: Outcome, result: SendResult): Slowed | undefined {
+    const { clock } = this.#options.services
     const delivered = outcome.kind === 'delivered'
     const timedOut = result.kind === 'error' && result.reason === 'timeout'
     if (!timedOut) this.#answers++
     this.#pace.outcome(delivered, timedOut)
-    this.slowdown?.ended(item, delivered)
-    if (delivered || this.slowdown === undefined) return undefined
-    const askedMs = retryAfterMs(result, this.#options.services.clock.date)
-    const { status, retryAfter } = result.kind === 'answer' ? result : { status: 0, retryAfter: null }
-    const isRefused = status === 429 || (status === 503 && askedMs > 0)
-    let slowed: Refusal['slowed']
-    // an early try counts whatever its failure, so that a recovery finds the endpoint's pace too (W18)
-    if (isRefused || failedEarly(outcome))
-      slowed = this.slowdown.refused(this.#lastEnded, item, outcome, isRefused ? askedMs : null)
-    const isInvited = status === 429 || (ofCloudflare.has(status) && retryAfter !== null)
-    return { slowed, triesEarly: isInvited || typeof slowed?.rate === 'number' }
+    this.slowdown?.ended(delivered)
+    if (item.attempts > 0) this.#retries.judged(delivered)
+    if (item.attempts > 0 && delivered) this.#takesRefusedUntil = clock.now() + takesRefusedMs
+    if (delivered || this.slowdown === undefined || result.kind !== 'answer') return undefined
+    const askedMs = retryAfterMs(result, clock.date)
+    // a chat service has said that it means the whole webhook
+    if (outcome.kind === 'retry' && outcome.isFree === true && outcome.isEarly !== true)
+      return this.slowdown.pause(askedMs)
+    if (result.status !== 429 && (result.status !== 503 || askedMs === 0)) return undefined
+    const slowed = this.slowdown.refused(this.#lastEnded!.number, this.#lastEnded!.since, askedMs)
+    const isBelieved = outcome.kind === 'dead' && askedMs > 0 && this.slowdown.keepsRefusing
+    return isBelieved ? this.slowdown.pause(askedMs) : slowed
   }
 
   /** Sends nothing for a while. */
@@ -180,7 +202,7 @@ export class Requests {
   }
 
   get #waitMs(): number {
-    return this.#pace.waitMs(this.slowdown?.nextAt(this.#options.hasNew))
+    return this.#pace.waitMs(this.slowdown?.nextAt)
   }
 
   /** How many requests may run at once. One that is slow may only be its key's fault, so there is always a second (W4). */
@@ -197,27 +219,39 @@ export class Requests {
   }
 
   #maySend(): boolean {
-    if (!this.#options.hasNext()) return false
+    const { hasNext, services } = this.#options
+    const [hasFirst, hasRetry] = [hasNext(false), hasNext(true)]
+    if (!hasFirst && !hasRetry) return false
+    const { size } = this.#underway
     const concurrency = this.#concurrency()
-    if (this.#underway.size >= concurrency) return false
-    const most = Math.min(
-      concurrency,
-      this.#options.services.drain?.concurrency(this.#answers > 0) ?? Infinity,
+    const places = Math.min(
+      services.settings.maxConcurrency,
+      services.drain?.concurrency(this.#answers > 0) ?? Infinity,
     )
-    if (this.#underway.size >= most) return false
+    // retries that hang or fail don't use up the places of first attempts
+    const roomForFirsts = Math.min(places - size, concurrency - size + this.#retries.open)
+    this.#mayFirst = hasFirst && roomForFirsts > 0
+    this.#mayRetry = hasRetry && size < Math.min(places, concurrency) && this.#retries.hasRoom(places)
+    if (!this.#mayFirst && !this.#mayRetry) return false
     const waitMs = this.#waitMs
     if (waitMs > 0) this.#options.alarm.ring(waitMs)
     if (waitMs > 0 || this.#formats === undefined) return waitMs <= 0
-    const room = Math.min(most - this.#underway.size, this.#rateLimit ?? Infinity)
+    const room = Math.min(roomForFirsts, this.#rateLimit ?? Infinity)
     return this.#formats.prepareNext(room) && this.#hasTurn()
+  }
+
+  #next(): Item | undefined {
+    const { next } = this.#options
+    const retry = this.#mayRetry && this.#passed >= mostPassing ? next(true) : undefined
+    return retry ?? (this.#mayFirst ? next(false) : undefined) ?? (this.#mayRetry ? next(true) : undefined)
   }
 
   /** While the calls of `onAnswer` are behind, the requests that would add one take turns (W16). */
   #hasTurn(): boolean {
-    const { webhook, services, next, giveBack, onReady } = this.#options
+    const { webhook, services, giveBack, onReady } = this.#options
     const limit = services.answerLimit(webhook.format)
     if (this.#turn !== 'none' || !limit.isFull) return this.#turn !== 'awaited'
-    const item = next()
+    const item = this.#next()
     if (item === undefined) return false
     giveBack(item)
     if (item.prepared?.request.onAnswer === undefined) return true
@@ -251,7 +285,7 @@ export class Requests {
   }
 
   #sendNext(place: Place): void {
-    const item = this.#options.next()
+    const item = this.#next()
     if (item === undefined) this.#options.services.places.leave(place)
     else this.#send(item, place)
   }
@@ -259,7 +293,9 @@ export class Requests {
   #send(item: Item, place: Place): void {
     const { webhook, services } = this.#options
     this.#pace.sent()
-    const number = this.slowdown?.sent(place.since, item.entry !== null && webhook.ordering !== 'stream') ?? 0
+    const number = this.slowdown?.sent(place.since, item.attempts === 0) ?? 0
+    this.#passed = item.attempts === 0 ? this.#passed + 1 : 0
+    if (item.attempts > 0) this.#retries.open++
     this.#turn = 'none'
     this.any = true
     const flight = this.#underway.add({ item, since: place.since, answers: this.#answers, number })
@@ -272,8 +308,9 @@ export class Requests {
   }
 
   #ended(flight: Flight, place: Place, result: SendResult, request: OwnRequest | undefined): void {
-    this.#lastEnded = flight.value.number
+    this.#lastEnded = flight.value
     this.#underway.remove(flight)
+    if (flight.value.item.attempts > 0) this.#retries.open--
     this.#options.services.places.leave(place)
     this.#options.onResult(flight.value.item, result, request)
   }

@@ -95,9 +95,8 @@ export class Retries {
     if (!wantsDue && !wantsUnits) return
     const now = services.clock.now()
     if (now < this.#pausedUntil) return alarm.ring(this.#pausedUntil - now)
-    if (!this.#makeRoom()) return
-    if (wantsUnits) this.#reloadUnits()
-    if (wantsDue) this.#loadDue(now)
+    if (wantsUnits && this.#makeRoom(true)) this.#reloadUnits()
+    if (wantsDue && this.#makeRoom(false)) this.#loadDue(now)
   }
 
   /** These rows were written, so a load that started earlier may show outdated values for them. */
@@ -163,11 +162,11 @@ export class Retries {
    * Returns whether more may be loaded. If not, an answer or a flush will change that. A crash repeats what isn't written,
    * so that has a limit too.
    */
-  #makeRoom(): boolean {
+  #makeRoom(forFirsts: boolean): boolean {
     if (this.#usedWindow === null) return true
     const { services, outbox } = this.#options
     const { maxWindow } = services.settings
-    const { runsLow, unwritten } = this.#usedWindow
+    const [runsLow, { unwritten }] = [this.#usedWindow.runsLow(forFirsts), this.#usedWindow]
     if (runsLow && unwritten.size >= maxWindow / 2 && !outbox.flying) services.requestFlush(0)
     return runsLow && unwritten.size < 2 * maxWindow
   }

@@ -21,6 +21,8 @@ export class RetryWindow {
   /** How many are held of each unit. */
   readonly #units = new Map<string, number>()
   #unordered = 0
+  /** How many have had an attempt. */
+  #retries = 0
   #bytes = 0
 
   constructor({ settings, memory }: { settings: EngineSettings; memory: Memory }) {
@@ -38,12 +40,16 @@ export class RetryWindow {
     return [...this.#held, ...this.unwritten]
   }
 
-  /** It is time to load more. Deliveries that wait behind a slow one of their key don't keep others out (W4). */
-  get runsLow(): boolean {
+  /**
+   * Whether it is time to load more. Deliveries that wait behind a slow one of their key don't keep others out (W4).
+   *
+   * @param forFirsts retries don't keep them out either (W18)
+   */
+  runsLow(forFirsts: boolean): boolean {
     const { maxWindowBytes, maxConcurrency } = this.#settings
     if (this.#bytes >= maxWindowBytes || this.#memory.roomFor(this.#bytes) === 0) return false
-    const half = this.loadRows / 2
-    return this.#held.size <= half || this.#sendable < Math.min(maxConcurrency, half)
+    const [half, ignored] = [this.loadRows / 2, forFirsts ? this.#retries : 0]
+    return this.#held.size - ignored <= half || this.#sendable - ignored < Math.min(maxConcurrency, half)
   }
 
   /** How many deliveries to load for each of so many units. */
@@ -81,7 +87,8 @@ export class RetryWindow {
     return this.#unordered + this.#units.size
   }
 
-  #count({ unit, event }: Item, by: 1 | -1): void {
+  #count({ unit, event, attempts }: Item, by: 1 | -1): void {
+    if (attempts > 0) this.#retries += by
     this.#bytes += by * event.dataText.length
     if (unit === null) return void (this.#unordered += by)
     const count = (this.#units.get(unit) ?? 0) + by

@@ -311,10 +311,11 @@ export class Pace {
   readonly #gapMs: number
   #nextAt = 0
   #pausedUntil = 0
-  #failures = 0
+  #failures: number
 
   /** @param rateLimit requests per second; null: no limit */
-  constructor(clock: Clock, rateLimit: number | null) {
+  constructor(clock: Clock, rateLimit: number | null, isProbing = false) {
+    this.#failures = isProbing ? probeAfterFailures : 0
     this.#clock = clock
     this.#gapMs = rateLimit === null ? 0 : 1000 / rateLimit
   }

@@ -4,7 +4,7 @@ import type { SendResult } from '../../sending/sender.ts'
 import type { ClaimedWebhook } from '../claim/claim.ts'
 import { notPrepared, type FormatFailure } from '../attempt/format-failure.ts'
 import { earlyFactsOf } from '../attempt/early-tries.ts'
-import type { Refusal } from '../limits/slowdown.ts'
+import type { Slowed } from '../limits/slowdown.ts'
 import { FormatLog } from './format-log.ts'
 import type { Item } from '../lane/order.ts'
 import type { Progress, Settled } from '../read/progress.ts'
@@ -53,6 +53,7 @@ export class Outbox {
   readonly #logsRequests: boolean
   readonly #logsAnswers: boolean
   readonly #clock: Pick<Clock, 'now' | 'date'>
+  readonly #isTimeStopped: boolean | undefined
   #flying: { changes: Changes | null; health: Health } | null = null
   /** The offset in the database; -1: unknown. */
   #offset: number
@@ -79,7 +80,9 @@ export class Outbox {
     }: ClaimedWebhook,
     token: string,
     clock: Pick<Clock, 'now' | 'date'>,
+    isTimeStopped?: boolean,
   ) {
+    this.#isTimeStopped = isTimeStopped
     this.#outages = new Outages(failures)
     this.#clock = clock
     this.#logsRequests = isOwnFormat(format)
@@ -111,7 +114,7 @@ export class Outbox {
    * Records the outcome of an attempt. Events that succeed right away are logged together and get no row in
    * `deliveries`.
    */
-  attempted(item: Item, attempt: number, outcome: Judgement, result: SendResult, refusal?: Refusal): void {
+  attempted(item: Item, attempt: number, outcome: Judgement, result: SendResult, slowed?: Slowed): void {
     const delivered = outcome.kind === 'delivered'
     const facts = delivered ? undefined : earlyFactsOf(outcome, result, this.#clock.date)
     if (this.#noteHealth(delivered, facts?.isEarly === true, result)) this.#edit().recovered = true
@@ -136,7 +139,7 @@ export class Outbox {
         error,
         answer,
         ...facts,
-        triesEarly: refusal?.triesEarly,
+        isTimeStopped: this.#isTimeStopped,
       })
     if (outcome.kind === 'disable') this.#edit().disable ??= outcome.why
     if (atOnce) return
@@ -149,7 +152,7 @@ export class Outbox {
       error,
       answer,
       early: facts?.isEarly === true || undefined,
-      ...refusal?.slowed,
+      ...slowed,
     })
   }
 

@@ -70,7 +70,8 @@ export interface DeliveryRow extends Partial<EarlyFacts> {
   answer: string | null
   /** Why the app's format has failed. */
   formatError?: string
-  triesEarly?: boolean | undefined
+  /** It is from `millrace/testing`, whose users count requests by the schedule. */
+  isTimeStopped?: boolean | undefined
 }
 
 /** An entry in the attempt log, and how it has changed the pace. */
@@ -211,7 +212,8 @@ function byIdJson(
 function rowJson(all: readonly WebhookOutcomes[]): string | null {
   return jsonOf(all, ({ webhookId, rows }) =>
     rows.map((row) => {
-      if (row.state === 'gone') return { id: webhookId, offset: row.offset, state: row.state }
+      if (row.state === 'gone')
+        return { id: webhookId, offset: row.offset, state: row.state, isTimeStopped: row.isTimeStopped }
       const { delayMs, ...rest } = row
       if (rest.formatError !== undefined) rest.formatError = clean(rest.formatError)!
       return { id: webhookId, delay: Math.round(delayMs), ...rest, ...cleanTexts(row), refers: true }
