@@ -216,7 +216,8 @@ BEGIN
       ORDER BY l.webhook_id, l."offset", l.id DESC
   ), held AS MATERIALIZED (
     SELECT w.id, w.stream_id, w.tenant, w.max_attempts, w.failing_since, w.schedule_ms IS NULL AS has_default_schedule,
-        w.took_refused_at > now() - interval '2 minutes' AS takes_refused
+        w.took_refused_at > now() - interval '2 minutes' AS takes_refused,
+        (SELECT s.at FROM "millrace"."successes" s WHERE s.webhook_id = w.id ORDER BY s.id DESC LIMIT 1) > now() - interval '5 seconds' AS has_just_worked
       FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
   ), changed AS MATERIALIZED (
     SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
@@ -226,10 +227,14 @@ BEGIN
         tries.early_tries < v_most_steps AND facts.first_failed_at > now() - interval '18 hours' AND CASE
           -- a try by hand that is refused is repeated, whatever the schedule (W22)
           WHEN r.status = 429 THEN facts.is_flexible OR h.takes_refused OR r."isSpared" OR facts.is_early AND was.early_tries IS NULL
-          -- an event that fails alone may be crashing the customer's code
+          -- If another event has succeeded since its first flush, it may be crashing the customer's code.
           WHEN r.status IN (502, 503) OR r.status BETWEEN 520 AND 529 THEN facts.is_flexible
-            AND (facts.is_unreached OR h.takes_refused OR coalesce(was.attempts, 0) = 0 OR h.failing_since <= facts.first_failed_at)
-          END AS is_on_ladder
+            AND (facts.is_unreached OR h.takes_refused OR coalesce(was.attempts, 0) = 0
+              OR h.failing_since < facts.first_failed_at + interval '1 second')
+          END AS is_on_ladder,
+        -- Just after a success, it may fail alone too. So its first step is only taken for an event that waits behind it.
+        r."isTimeStopped" OR h.has_just_worked AND h.takes_refused IS NOT TRUE AND coalesce(was.attempts, 0) = 0
+          AND r.status <> 429 AND NOT facts.is_unreached AS needs_lender
       FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
         id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
         status integer, error text, answer text, refers boolean, "formatError" text, tenant text,
@@ -267,7 +272,7 @@ BEGIN
           r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
           CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
           -- The request began after it was due, so an event that has come since then still has its first try to lend.
-          CASE WHEN r.early_from IS NOT NULL AND (r.is_unreached OR r."isTimeStopped" AND r.is_on_ladder AND r.status IN (502, 503))
+          CASE WHEN r.early_from IS NOT NULL AND (r.is_unreached OR r.needs_lender AND r.is_on_ladder AND r.status IN (502, 503))
             THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
           CASE WHEN r.is_early THEN r.is_brought_forward END,
           CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
@@ -285,7 +290,7 @@ BEGIN
               -- without planned_at, somebody has asked for a retry meanwhile
               WHEN r.is_early THEN greatest(coalesce(r.planned_at, r.was_due_at), r.asked_at)
               WHEN r.state = 'retrying' THEN clock_timestamp() + r.delay * interval '1 millisecond' END AS attempt_at,
-            CASE WHEN r."isTimeStopped" IS NOT TRUE THEN ladder.step_at END AS try_at
+            CASE WHEN r.needs_lender IS NOT TRUE THEN ladder.step_at END AS try_at
           OFFSET 0
         ) next
         -- a full join is never a nested loop, which would take quadratic time here
@@ -473,160 +478,5 @@ BEGIN
         WHERE d.state = 'blocked';
     END LOOP;
   END LOOP;
-END
-$$;
---> statement-breakpoint
--- From drizzle/functions/webhooks/write_webhooks.sql
--- Writes the state of webhooks locked by hold_webhooks: their offset, whether they work, and whether the lease is
--- kept.
---
--- Each of p_flags is a sum of the flags that are declared below; plan_tries has one more. p_disable has the reasons for webhooks
--- to disable, by id, and p_settled what is done beyond the offset.
---
--- During a pause, keep_pause replaces the `due_at` that is set here.
---
--- A webhook is also disabled when an event fails its last attempt, and all attempts have failed for disable_after_ms.
---
--- After a change, the next worker has to look at all events after the offset again, because it may want some that this
--- one has skipped. So the offset stays. The lease is only released if the caller knows about the change, because only
--- then does p_settled list what must not be sent again.
---
--- o_news has, as JSON, the state of webhooks for which it is news to the caller: those that are no longer active
--- (or whose tenant is suspended, which counts as paused), have a retry, or have another version than in p_versions.
--- o_kept has the webhooks that were to be released, but weren't because of such a change. The other results are the
--- operational events: a webhook works again, or was disabled.
-CREATE OR REPLACE FUNCTION "millrace"."write_webhooks"(
-  p_held_ids text[],
-  p_not_healthy text[],
-  p_states text[],
-  p_failing_since timestamptz[],
-  p_disable_after timestamptz[],
-  p_ids text[],
-  p_offsets bigint[],
-  p_flags integer[],
-  p_versions bigint[],
-  p_disable json,
-  p_settled json,
-  p_lease_ms integer,
-  OUT o_news text,
-  OUT o_kept text[],
-  OUT o_types text[],
-  OUT o_keys text[],
-  OUT o_data text[]
-)
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-SET jit = off SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off SET enable_bitmapscan = off
-SET enable_sort = off
-SET enable_nestloop = off SET enable_mergejoin = off AS $$
-DECLARE
-  -- what to do with the lease
-  v_release CONSTANT integer := 1;
-  v_renew CONSTANT integer := 2;
-  -- as many deliveries are in trouble as allowed
-  v_saturated CONSTANT integer := 4;
-  -- any attempt has succeeded; the last one has failed
-  v_succeeded CONSTANT integer := 8;
-  v_failed CONSTANT integer := 16;
-  -- deliveries in trouble were written
-  v_troubled CONSTANT integer := 32;
-  -- the caller knows that the webhook was changed
-  v_changed CONSTANT integer := 64;
-  -- an event has failed its last attempt
-  v_exhausted CONSTANT integer := 128;
-  -- the last failure was part of an outage
-  v_in_outage CONSTANT integer := 512;
-  v_lease CONSTANT interval := p_lease_ms * interval '1 millisecond';
-  v_now CONSTANT timestamptz := clock_timestamp();
-BEGIN
-  IF p_held_ids IS NULL THEN
-    o_news := '[]';
-    RETURN;
-  END IF;
-  WITH lane AS MATERIALIZED (
-    SELECT l.id, l."offset", l.version, l.flags & v_release <> 0 AS release, l.flags & v_renew <> 0 AS renew,
-        l.flags & v_saturated <> 0 AS saturated, l.flags & v_succeeded <> 0 AS succeeded, l.flags & v_failed <> 0 AS failed,
-        l.flags & v_troubled <> 0 AS troubled, l.flags & v_changed <> 0 AS changed, l.flags & v_in_outage <> 0 AS is_in_outage,
-        p_disable ->> l.id AS disable, coalesce(h.state, 'active') AS was, h.failing_since AS failed_since,
-        p_disable ->> l.id IS NOT NULL OR (l.flags & v_exhausted <> 0 AND l.flags & v_succeeded = 0
-          AND h.disable_after - "millrace"."disable_after_lead"() + (
-          SELECT w.disable_after_ms * interval '1 millisecond' FROM "millrace"."webhooks" w WHERE w.id = l.id
-        ) < clock_timestamp()) AS over
-      FROM unnest(p_ids, p_offsets, p_flags, p_versions) AS l (id, "offset", flags, version)
-      LEFT JOIN unnest(p_not_healthy, p_states, p_failing_since, p_disable_after)
-        AS h (id, state, failing_since, disable_after) ON h.id = l.id
-  ), flushed AS (
-    UPDATE "millrace"."webhooks" w SET
-        "offset" = CASE WHEN w.lease_version = l.version THEN greatest(w."offset", l."offset") ELSE w."offset" END,
-        -- the change may have made room
-        saturated = l.saturated AND w.lease_version = l.version,
-        -- during a pause, a new event can bring no try forward
-        seen_through = CASE WHEN l.saturated AND (w.slowed_until > v_now) IS NOT TRUE THEN w.seen_through END,
-        is_in_outage = CASE WHEN l.failed THEN l.is_in_outage ELSE w.is_in_outage END,
-        settled = CASE
-          WHEN w.lease_version <> l.version AND NOT l.changed THEN w.settled
-          WHEN w.lease_version <> l.version OR greatest((coalesce(p_settled -> l.id, w.settled) ->> 'to')::bigint,
-            (coalesce(p_settled -> l.id, w.settled) -> 'done' ->> -1)::bigint) > l."offset"
-          THEN coalesce(p_settled -> l.id, w.settled) END,
-        lease_token = CASE WHEN l.release AND (l.changed OR w.lease_version = l.version) THEN NULL
-          ELSE w.lease_token END,
-        -- Keeping the old end saves index updates. An end that is near is always replaced: a claim that saw it pass
-        -- has older data than what is written here, and must find the row changed.
-        lease_until = CASE WHEN l.release AND (l.changed OR w.lease_version = l.version) THEN NULL
-          WHEN l.renew OR w.lease_until < clock_timestamp() + v_lease / 2
-          -- a flush that arrives late must not shorten a lease that has grown since
-          THEN greatest(clock_timestamp() + v_lease, w.lease_until + interval '1 microsecond')
-          ELSE w.lease_until END,
-        -- a webhook without a retry only gets one when rows are written
-        due_at = CASE WHEN w.due_at IS NOT NULL OR l.troubled THEN (
-          SELECT d.due_at FROM "millrace"."deliveries" d
-            WHERE d.webhook_id = w.id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1) END,
-        failing_since = CASE
-          WHEN l.succeeded AND NOT l.failed THEN NULL
-          -- not later than the first_failed_at of this flush's deliveries
-          WHEN l.succeeded THEN now()
-          WHEN l.failed THEN coalesce(w.failing_since, now())
-          ELSE w.failing_since END,
-        disable_after = CASE
-          -- once it is enabled again, its time starts anew
-          WHEN l.over OR (l.succeeded AND NOT l.failed) THEN NULL
-          WHEN l.succeeded THEN clock_timestamp() + "millrace"."disable_after_lead"()
-          WHEN l.failed THEN coalesce(w.disable_after, clock_timestamp() + "millrace"."disable_after_lead"())
-          ELSE w.disable_after END,
-        state = CASE WHEN w.state = 'active' AND l.over THEN 'disabled' ELSE w.state END,
-        state_reason = CASE WHEN w.state <> 'active' THEN w.state_reason ELSE coalesce(l.disable,
-          CASE WHEN l.over THEN (
-            SELECT format('every attempt has failed for %s %s%s', w.disable_after_ms / u.ms, u.name,
-                CASE WHEN w.disable_after_ms > u.ms THEN 's' END)
-              FROM (VALUES (86400000, 'day'), (3600000, 'hour'), (60000, 'minute'), (1000, 'second'), (1, 'millisecond')) AS u (ms, name)
-              WHERE w.disable_after_ms % u.ms = 0 ORDER BY u.ms DESC LIMIT 1) END, w.state_reason) END,
-        updated_at = CASE WHEN w.state = 'active' AND l.over THEN clock_timestamp() ELSE w.updated_at END
-      FROM lane l
-      WHERE w.id = ANY (p_held_ids) AND w.id = l.id
-      RETURNING w.id, w.stream_id, w.state, w.suspended, w.state_reason, w.due_at, w.lease_version, l.version,
-        l.release AND w.lease_token IS NOT NULL AS kept, l.failed_since, w.is_reported,
-        CASE WHEN l.was = 'active' AND w.state = 'disabled' THEN 'webhook.disabled'
-          WHEN l.failed_since IS NOT NULL AND l.succeeded AND NOT l.failed AND NOT l.over
-          THEN 'webhook.recovered' END AS news
-  ), told AS (
-    -- for webhooks on the operational stream itself, only report that they were disabled, which happens once
-    SELECT f.id, f.news, CASE f.news
-        WHEN 'webhook.disabled' THEN json_build_object('webhookId', f.id, 'stream', s.name, 'reason', f.state_reason)
-        ELSE json_build_object('webhookId', f.id, 'stream', s.name, 'failingSince',
-          to_char(f.failed_since AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'), 'wasReported', f.is_reported IS NOT NULL) END AS data
-      FROM flushed f JOIN "millrace"."streams" s ON s.id = f.stream_id
-      WHERE f.news = 'webhook.disabled' OR (f.news IS NOT NULL AND s.name <> 'millrace.webhooks')
-  )
-  SELECT
-      (SELECT coalesce(json_agg(json_build_object('webhookId', f.id, 'state',
-        CASE WHEN f.suspended AND f.state = 'active' THEN 'paused' ELSE f.state END, 'version', f.lease_version,
-        'dueInMs', ceil(extract(epoch FROM f.due_at - clock_timestamp()) * 1000))), '[]')
-        FROM flushed f
-        WHERE f.state <> 'active' OR f.suspended OR f.due_at IS NOT NULL OR f.lease_version <> f.version)::text,
-      (SELECT array_agg(f.id) FROM flushed f WHERE f.kept),
-      (SELECT array_agg(t.news) FROM told t),
-      (SELECT array_agg(t.id) FROM told t),
-      (SELECT array_agg(t.data::text) FROM told t)
-    INTO o_news, o_kept, o_types, o_keys, o_data;
 END
 $$;

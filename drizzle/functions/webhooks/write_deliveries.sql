@@ -58,7 +58,8 @@ BEGIN
       ORDER BY l.webhook_id, l."offset", l.id DESC
   ), held AS MATERIALIZED (
     SELECT w.id, w.stream_id, w.tenant, w.max_attempts, w.failing_since, w.schedule_ms IS NULL AS has_default_schedule,
-        w.took_refused_at > now() - interval '2 minutes' AS takes_refused
+        w.took_refused_at > now() - interval '2 minutes' AS takes_refused,
+        (SELECT s.at FROM "millrace"."successes" s WHERE s.webhook_id = w.id ORDER BY s.id DESC LIMIT 1) > now() - interval '5 seconds' AS has_just_worked
       FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
   ), changed AS MATERIALIZED (
     SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
@@ -68,10 +69,14 @@ BEGIN
         tries.early_tries < v_most_steps AND facts.first_failed_at > now() - interval '18 hours' AND CASE
           -- a try by hand that is refused is repeated, whatever the schedule (W22)
           WHEN r.status = 429 THEN facts.is_flexible OR h.takes_refused OR r."isSpared" OR facts.is_early AND was.early_tries IS NULL
-          -- an event that fails alone may be crashing the customer's code
+          -- If another event has succeeded since its first flush, it may be crashing the customer's code.
           WHEN r.status IN (502, 503) OR r.status BETWEEN 520 AND 529 THEN facts.is_flexible
-            AND (facts.is_unreached OR h.takes_refused OR coalesce(was.attempts, 0) = 0 OR h.failing_since <= facts.first_failed_at)
-          END AS is_on_ladder
+            AND (facts.is_unreached OR h.takes_refused OR coalesce(was.attempts, 0) = 0
+              OR h.failing_since < facts.first_failed_at + interval '1 second')
+          END AS is_on_ladder,
+        -- Just after a success, it may fail alone too. So its first step is only taken for an event that waits behind it.
+        r."isTimeStopped" OR h.has_just_worked AND h.takes_refused IS NOT TRUE AND coalesce(was.attempts, 0) = 0
+          AND r.status <> 429 AND NOT facts.is_unreached AS needs_lender
       FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
         id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
         status integer, error text, answer text, refers boolean, "formatError" text, tenant text,
@@ -109,7 +114,7 @@ BEGIN
           r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
           CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
           -- The request began after it was due, so an event that has come since then still has its first try to lend.
-          CASE WHEN r.early_from IS NOT NULL AND (r.is_unreached OR r."isTimeStopped" AND r.is_on_ladder AND r.status IN (502, 503))
+          CASE WHEN r.early_from IS NOT NULL AND (r.is_unreached OR r.needs_lender AND r.is_on_ladder AND r.status IN (502, 503))
             THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
           CASE WHEN r.is_early THEN r.is_brought_forward END,
           CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
@@ -127,7 +132,7 @@ BEGIN
               -- without planned_at, somebody has asked for a retry meanwhile
               WHEN r.is_early THEN greatest(coalesce(r.planned_at, r.was_due_at), r.asked_at)
               WHEN r.state = 'retrying' THEN clock_timestamp() + r.delay * interval '1 millisecond' END AS attempt_at,
-            CASE WHEN r."isTimeStopped" IS NOT TRUE THEN ladder.step_at END AS try_at
+            CASE WHEN r.needs_lender IS NOT TRUE THEN ladder.step_at END AS try_at
           OFFSET 0
         ) next
         -- a full join is never a nested loop, which would take quadratic time here

@@ -101,9 +101,8 @@ BEGIN
             WHERE d.webhook_id = w.id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1) END,
         failing_since = CASE
           WHEN l.succeeded AND NOT l.failed THEN NULL
-          -- not later than the first_failed_at of this flush's deliveries
-          WHEN l.succeeded THEN now()
-          WHEN l.failed THEN coalesce(w.failing_since, now())
+          WHEN l.succeeded THEN clock_timestamp()
+          WHEN l.failed THEN coalesce(w.failing_since, clock_timestamp())
           ELSE w.failing_since END,
         disable_after = CASE
           -- once it is enabled again, its time starts anew
