@@ -216,8 +216,7 @@ BEGIN
       ORDER BY l.webhook_id, l."offset", l.id DESC
   ), held AS MATERIALIZED (
     SELECT w.id, w.stream_id, w.tenant, w.max_attempts, w.failing_since, w.schedule_ms IS NULL AS has_default_schedule,
-        w.took_refused_at > now() - interval '2 minutes' AS takes_refused,
-        (SELECT s.at FROM "millrace"."successes" s WHERE s.webhook_id = w.id ORDER BY s.id DESC LIMIT 1) > now() - interval '5 seconds' AS has_just_worked
+        w.took_refused_at > now() - interval '2 minutes' AS takes_refused
       FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
   ), changed AS MATERIALIZED (
     SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
@@ -232,9 +231,15 @@ BEGIN
             AND (facts.is_unreached OR h.takes_refused OR coalesce(was.attempts, 0) = 0
               OR h.failing_since < facts.first_failed_at + interval '1 second')
           END AS is_on_ladder,
-        -- Just after a success, it may fail alone too. So its first step is only taken for an event that waits behind it.
-        r."isTimeStopped" OR h.has_just_worked AND h.takes_refused IS NOT TRUE AND coalesce(was.attempts, 0) = 0
-          AND r.status <> 429 AND NOT facts.is_unreached AS needs_lender
+        -- Such a step is only taken for an event that waits behind it.
+        CASE WHEN r."isTimeStopped" THEN true WHEN h.takes_refused OR r."isSpared" THEN false
+          -- just after a success, it may fail alone too
+          WHEN coalesce(was.attempts, 0) = 0 THEN r.status <> 429 AND NOT facts.is_unreached AND now() - interval '5 seconds' < (
+            SELECT s.at FROM "millrace"."successes" s WHERE s.webhook_id = r.id ORDER BY s.id DESC LIMIT 1)
+          -- a webhook's only waiting event isn't worth waking a database, or starting a drain, 28 times
+          WHEN facts.first_failed_at < now() - interval '45 seconds' THEN (
+            SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d.state <> 'dead' ORDER BY d.unit OFFSET 1 LIMIT 1) IS NULL
+          END AS needs_lender
       FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
         id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
         status integer, error text, answer text, refers boolean, "formatError" text, tenant text,
@@ -272,7 +277,7 @@ BEGIN
           r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
           CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
           -- The request began after it was due, so an event that has come since then still has its first try to lend.
-          CASE WHEN r.early_from IS NOT NULL AND (r.is_unreached OR r.needs_lender AND r.is_on_ladder AND r.status IN (502, 503))
+          CASE WHEN r.early_from IS NOT NULL AND (r.is_unreached OR r.needs_lender AND r.is_on_ladder AND r.status <> 429)
             THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
           CASE WHEN r.is_early THEN r.is_brought_forward END,
           CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
