@@ -1,32 +1,50 @@
-import { exceptions } from './exceptions.ts'
-import type { Endpoint } from './generate.ts'
-import type { Figures } from './play.ts'
-import type { Way } from './ways.ts'
+// The limits that hold at every endpoint (W4, W18, W19).
+import { isSerial } from './generate.ts'
+import { figuresOf, type History } from './history.ts'
+import { mustGetAll } from './play.ts'
+import { hour, minute, second } from './troubles.ts'
+import { waitsOf } from './waits.ts'
+import { ways, type Way } from './ways.ts'
 
-/** What is wrong at an endpoint. */
-export interface Verdict {
-  /** Its figures, after those of the earlier releases. */
-  line: string
-  isLate: boolean
-  /** Why it may be late; undefined: it may not. */
-  reason: string | undefined
-  isFaulty: boolean
+const defaults = { maxAttempts: 10, scheduleMs: [0, 5 * second, 5 * minute, 30 * minute, 2 * hour] }
+const mostEarlyTries = 30
+
+/** The limits that were broken at an endpoint, in words. */
+export function faultsOf(way: Way, history: History): string[] {
+  const { endpoint } = history
+  const { runs, dead, missing } = figuresOf(history)
+  const { maxAttempts } = { ...defaults, ...endpoint.settings }
+  return [
+    ...longWaits(way, history),
+    ...(mustGetAll(endpoint) && dead + missing > 0 ? [`undelivered: ${dead} dead, ${missing} missing`] : []),
+    ...(runs > maxAttempts + mostEarlyTries ? [`too many runs: an event ran ${runs} times`] : []),
+    ...earlyTriesAlone(history),
+  ]
 }
 
-/** The default of `maxAttempts`. */
-const attempts = 10
+function longWaits(way: Way, history: History): string[] {
+  const long = waitsOf(history, ways[way].places)
+    .filter(({ unexplainedMs }) => unexplainedMs >= 2 * second)
+    .toSorted((a, b) => b.unexplainedMs - a.unexplainedMs)
+  if (long.length === 0) return []
+  const { event, from, until, unexplainedMs, followsSlowdown } = long[0]!
+  const worst = `event ${event} from ${from / second} to ${until / second} s, ${unexplainedMs / second} s without a reason`
+  return [
+    `${followsSlowdown ? 'long slowdown' : 'long wait'}: ${long.length} first attempts waited, ${worst}`,
+  ]
+}
 
-/** No endpoint may wait much longer than with the better of the earlier releases, or run one event too often (W18, W19). */
-export function judge(way: Way, endpoint: Endpoint, today: Figures, earlier: Figures[]): Verdict {
-  const isLate = earlier.some(
-    ({ median, p99 }) => today.median > 1.2 * median + 2 || today.p99 > 1.2 * p99 + 2,
+/** While other events succeed at least once a second, an event that fails alone keeps to its schedule. */
+function earlyTriesAlone({ endpoint, exchanges }: History): string[] {
+  const { troubles, keys, traffic, events, settings } = endpoint
+  const isAlone = troubles.length === 1 && troubles[0]!.kind === 'one event always fails'
+  if (!isAlone || isSerial(keys) || (traffic.perSecond ?? 0) < 1) return []
+  const { scheduleMs } = { ...defaults, ...settings }
+  const tries = exchanges.filter(
+    ({ event, begun }) => troubles[0]!.rejects!(event) && begun < events.at(-1)!.at,
   )
-  const reason = exceptions.find((exception) => exception[way].includes(endpoint.number))?.reason
-  const othersSucceed = endpoint.troubles.every(({ kind }) => kind === 'one event always fails')
-  const isAlone = endpoint.keys === 'one key' || endpoint.keys === 'stream order'
-  const isRunTooOften =
-    today.reached > (othersSucceed && !isAlone && endpoint.traffic !== 'trickle' ? attempts : 40)
-  const figures = [...earlier, today].map((one) => Object.values(one).join(' / ')).join(' | ')
-  const line = `${way} ${endpoint.number}: ${endpoint.title}: ${figures}`
-  return { line, isLate, reason, isFaulty: isRunTooOften || (isLate && reason === undefined) }
+  const early = tries.filter(
+    ({ begun }, n) => n > 0 && begun - tries[n - 1]!.begun < (scheduleMs[n] ?? scheduleMs.at(-1)!),
+  )
+  return early.length > 0 ? [`early tries: an event that fails alone ran ${tries.length} times`] : []
 }

@@ -1,0 +1,275 @@
+// Endpoints that the rules have once served badly, or that show what the rules cost. Each has figures that it must reach.
+import {
+  bursts,
+  endpointOf,
+  ownSchedule,
+  steady,
+  type Endpoint,
+  type Keys,
+  type Plan,
+  type Traffic,
+} from './generate.ts'
+import { acceptableOf, figuresOf, isSuccess, totalsOf, type Figures, type History, type Total } from './history.ts'
+import {
+  badEventOf,
+  concurrencyLimitOf,
+  failsOnceOf,
+  hopelessOf,
+  hour,
+  limitOf,
+  minute,
+  outageOf,
+  randomFailuresOf,
+  refusalOf,
+  rollingDeployOf,
+  second,
+  type Failure,
+  type Trouble,
+} from './troubles.ts'
+import { groupsOf } from './ways.ts'
+
+export interface Scene {
+  /** The endpoints of each play. */
+  groups(): Endpoint[][]
+  goals: Goal[]
+  /** Only the full extent has time for it. */
+  isCostly?: true
+}
+
+/** A figure, and the most that it may be. */
+export interface Goal {
+  name: string
+  most: number
+  measure(histories: History[]): number
+}
+
+function playOf(...plans: Plan[]): Endpoint[][] {
+  return [plans.map((plan, n) => endpointOf(`${n}`, plan))]
+}
+
+/** The figure of the scene's worst endpoint. */
+function worst(name: keyof Figures, most: number): Goal {
+  return { name, most, measure: (histories) => Math.max(...histories.map((one) => figuresOf(one)[name])) }
+}
+
+function total(name: Total, most: number): Goal {
+  return { name, most, measure: (histories) => totalsOf(histories)[name] }
+}
+
+/** The longest time from publishing an acceptable event to its first request, in seconds. */
+function latestFirstAttempt(histories: History[]): number {
+  const delays = histories.flatMap(({ endpoint, exchanges, endedAt }) =>
+    acceptableOf(endpoint).map(
+      (event) => (exchanges.find((one) => one.event === event)?.begun ?? endedAt) - endpoint.events[event]!.at,
+    ),
+  )
+  return Math.max(...delays) / second
+}
+
+function hopelessAt(at: number, status: number): Trouble {
+  return hopelessOf(Array<number>(100).fill(at), refusalOf(status))
+}
+
+/** Events that keep the customer's code busy for three seconds, and then fail. */
+function crashes(): Trouble {
+  const response = { status: 500, afterMs: 3 * second, isHandled: true } as const
+  return {
+    ...hopelessAt(0, 500),
+    title: '500 after 3 s for 100 more events',
+    adds: { times: bursts(100).times, response },
+  }
+}
+
+function behindWindow(settings: Plan['settings'] & object): Endpoint[][] {
+  const troubles = [limitOf('window', [10, second], refusalOf(429, 'true'))]
+  return playOf({ troubles, traffic: bursts(180), keys: 'no keys', answerMs: 50, settings })
+}
+
+const shortScenes: Record<string, Scene> = {
+  'hopeless-before-outage': {
+    groups: () =>
+      playOf(
+        ...(['no connection', 502] as const).flatMap((failure) =>
+          [20, 100, 200].map((answerMs): Plan => ({
+            troubles: [hopelessAt(2 * second, 400), outageOf(4 * second, 30 * second, refusalOf(failure))],
+            traffic: steady(4, minute),
+            keys: 'ten keys',
+            answerMs,
+          })),
+        ),
+      ),
+    goals: [worst('p99', 60)],
+  },
+  'refused-account': {
+    groups: () =>
+      playOf(
+        ...(['none', 1, 5] as const).flatMap((retryAfter) =>
+          [1, 2].map((perSecond): Plan => ({
+            troubles: [
+              hopelessOf(steady(perSecond, 40 * second).times, refusalOf(429, retryAfter)),
+              failsOnceOf(perSecond, 0.05, refusalOf(500)),
+            ],
+            traffic: steady(2, minute),
+            keys: 'no keys',
+          })),
+        ),
+      ),
+    // an event that fails once waits five to six seconds for its second attempt
+    goals: [{ name: 'latest first attempt', most: 2, measure: latestFirstAttempt }, worst('latest', 15)],
+  },
+  'rolling-deploy': {
+    groups: () =>
+      playOf(
+        ...(['five keys', 'ten keys'] as const).map((keys): Plan => ({
+          troubles: [rollingDeployOf(5 * second)],
+          traffic: steady(4, 30 * second),
+          keys,
+          answerMs: 50,
+        })),
+      ),
+    goals: [worst('latest', 60)],
+  },
+  'own-schedule': { groups: () => behindWindow(ownSchedule), goals: [worst('latest', 60), worst('dead', 0)] },
+  'two-attempts': { groups: () => behindWindow({ maxAttempts: 2 }), goals: [worst('dead', 0)] },
+  'bare-503': {
+    groups: () =>
+      playOf({
+        troubles: [limitOf('bucket', [10, second], refusalOf(503))],
+        traffic: bursts(200),
+        keys: 'no keys',
+      }),
+    goals: [worst('p99', 60)],
+  },
+  'minute-of-502': {
+    groups: () =>
+      playOf({ troubles: [outageOf(0, minute, refusalOf(502))], traffic: bursts(500), keys: 'no keys' }),
+    goals: [worst('p99', 90)],
+  },
+  'burst-at-limit': {
+    groups: () =>
+      playOf({
+        troubles: [limitOf('window', [10, second], refusalOf(429, 'true'))],
+        traffic: bursts(1_500),
+        keys: 'no keys',
+      }),
+    goals: [worst('p99', 190), worst('refusals', 150)],
+  },
+  gateway: {
+    groups: () =>
+      playOf({ troubles: [concurrencyLimitOf(10, refusalOf(500))], traffic: bursts(500), keys: 'no keys' }),
+    goals: [worst('p99', 90)],
+  },
+  maintenance: {
+    groups: () =>
+      playOf({
+        troubles: [outageOf(0, 50 * second, refusalOf(503, 'true'))],
+        traffic: steady(1, 30 * second),
+        keys: 'no keys',
+        settings: { maxAttempts: 1 },
+      }),
+    goals: [worst('dead', 9)],
+  },
+  'random-refusals': {
+    groups: () =>
+      playOf({
+        troubles: [randomFailuresOf(0, 0.7, refusalOf(429))],
+        traffic: steady(5, minute),
+        keys: 'no keys',
+      }),
+    goals: [worst('p99', 7)],
+  },
+  'slow-limit': {
+    groups: () =>
+      playOf({
+        troubles: [limitOf('log', [1, 2 * second], refusalOf(429))],
+        traffic: bursts(14),
+        keys: 'no keys',
+      }),
+    goals: [worst('p99', 64)],
+  },
+  'counted-refusals': {
+    groups: () =>
+      playOf({
+        troubles: [limitOf('counts refusals', [20, 10 * second], refusalOf(429))],
+        traffic: bursts(300),
+        keys: 'no keys',
+      }),
+    goals: [worst('p99', 600), worst('missing', 0), worst('dead', 0)],
+  },
+  'retries-behind-crashes': {
+    groups: () =>
+      playOf({
+        troubles: [crashes(), outageOf(0, 30 * second, refusalOf(502))],
+        traffic: steady(2, 30 * second),
+        keys: 'no keys',
+      }),
+    goals: [worst('p99', 225)],
+  },
+  'lone-crash': {
+    groups: () =>
+      playOf({ troubles: [badEventOf(3, refusalOf(502))], traffic: steady(2, minute), keys: 'ten keys' }),
+    goals: [
+      {
+        name: 'runs in a minute',
+        most: 2,
+        measure: ([history]) =>
+          history!.exchanges.filter(({ event, begun }) => event === 3 && begun < minute).length,
+      },
+    ],
+  },
+}
+
+/** The traffic of a long outage, which goes on for an hour after it. */
+const outageTraffics: Record<string, (lastsMs: number) => [Traffic, Keys]> = {
+  'busy-key': (lastsMs) => [steady(1 / 300, lastsMs + hour), 'one key'],
+  'many-keys': (lastsMs) => [steady(1 / 600, lastsMs + hour), 'many keys'],
+  'lone-event': () => [bursts(1), 'one key'],
+}
+
+/** The seconds from the end of a long outage until events flow again, by scene. */
+const secondsUntilFlow: Record<string, number> = {}
+
+function longOutage(hours: number, failure: Failure, traffic: string): [string, Scene] {
+  const name = `outage-${hours}h-${failure === 502 ? 502 : 'refused'}-${traffic}`
+  // it ends between two events
+  const lastsMs = hours * hour + 2 * minute
+  const groups = (): Endpoint[][] => {
+    const [sent, keys] = outageTraffics[traffic]!(lastsMs)
+    return playOf({
+      troubles: [outageOf(0, lastsMs, refusalOf(failure))],
+      traffic: sent,
+      keys,
+      leastMs: lastsMs,
+    })
+  }
+  const measure = ([history]: History[]): number =>
+    Math.round(((history!.exchanges.find(isSuccess)?.begun ?? Infinity) - lastsMs) / second)
+  return [
+    name,
+    {
+      groups,
+      goals: [{ name: 'seconds until events flow', most: secondsUntilFlow[name] ?? 0, measure }],
+      isCostly: true,
+    },
+  ]
+}
+
+const longOutages = [8, 30].flatMap((hours) =>
+  ([502, 'no connection'] as const).flatMap((failure) =>
+    Object.keys(outageTraffics).map((traffic) => longOutage(hours, failure, traffic)),
+  ),
+)
+
+export const scenes: Record<string, Scene> = {
+  ...shortScenes,
+  ...Object.fromEntries(longOutages),
+  totals: {
+    groups: () => groupsOf('forwarder', 'totals', 200),
+    goals: [
+      total('endpoints with events 1 minute late', 33),
+      total('endpoints with events 10 minutes late', 11),
+      total('429s and 503s for each delivery', 0.6),
+    ],
+    isCostly: true,
+  },
+}
