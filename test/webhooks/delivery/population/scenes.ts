@@ -7,6 +7,7 @@ import {
   type Endpoint,
   type Keys,
   type Plan,
+  type Settings,
   type Traffic,
 } from './generate.ts'
 import { acceptableOf, figuresOf, isSuccess, totalsOf, type Figures, type History, type Total } from './history.ts'
@@ -19,7 +20,7 @@ import {
   limitOf,
   minute,
   outageOf,
-  randomFailuresOf,
+  luckOf,
   refusalOf,
   rollingDeployOf,
   second,
@@ -66,6 +67,17 @@ function latestFirstAttempt(histories: History[]): number {
   return Math.max(...delays) / second
 }
 
+/** Events that are chosen at random always get a 429. */
+function refusedShare(share: number): Trouble {
+  const rejects = (event: number): boolean => luckOf('share', event) < share
+  return {
+    kind: 'limit for one account',
+    title: `429 for ${100 * share}% of the events`,
+    respond: ({ event }) => (rejects(event) ? refusalOf(429)[1]() : undefined),
+    rejects,
+  }
+}
+
 function hopelessAt(at: number, status: number): Trouble {
   return hopelessOf(Array<number>(100).fill(at), refusalOf(status))
 }
@@ -80,9 +92,15 @@ function crashes(): Trouble {
   }
 }
 
-function behindWindow(settings: Plan['settings'] & object): Endpoint[][] {
-  const troubles = [limitOf('window', [10, second], refusalOf(429, 'true'))]
-  return playOf({ troubles, traffic: bursts(180), keys: 'no keys', answerMs: 50, settings })
+/** Behind limiters like express-rate-limit. */
+function behindWindows(settings: Settings): Endpoint[][] {
+  const plans = [5, 10].flatMap((seconds) =>
+    [bursts(180), steady(9, 20 * second)].map((traffic): Plan => {
+      const limit = limitOf('window', [5 * seconds, seconds * second], refusalOf(429, 'true'))
+      return { troubles: [limit], traffic, keys: 'no keys', answerMs: 50, settings }
+    }),
+  )
+  return playOf(...plans)
 }
 
 const shortScenes: Record<string, Scene> = {
@@ -104,12 +122,12 @@ const shortScenes: Record<string, Scene> = {
     groups: () =>
       playOf(
         ...(['none', 1, 5] as const).flatMap((retryAfter) =>
-          [1, 2].map((perSecond): Plan => ({
+          [2, 4].map((perSecond): Plan => ({
             troubles: [
-              hopelessOf(steady(perSecond, 40 * second).times, refusalOf(429, retryAfter)),
+              hopelessOf(steady(perSecond, minute).times, refusalOf(429, retryAfter)),
               failsOnceOf(perSecond, 0.05, refusalOf(500)),
             ],
-            traffic: steady(2, minute),
+            traffic: steady(4, minute),
             keys: 'no keys',
           })),
         ),
@@ -129,13 +147,13 @@ const shortScenes: Record<string, Scene> = {
       ),
     goals: [worst('latest', 60)],
   },
-  'own-schedule': { groups: () => behindWindow(ownSchedule), goals: [worst('latest', 60), worst('dead', 0)] },
-  'two-attempts': { groups: () => behindWindow({ maxAttempts: 2 }), goals: [worst('dead', 0)] },
+  'own-schedule': { groups: () => behindWindows(ownSchedule), goals: [worst('latest', 120), worst('dead', 0)] },
+  'two-attempts': { groups: () => behindWindows({ maxAttempts: 2 }), goals: [worst('dead', 0)] },
   'bare-503': {
     groups: () =>
       playOf({
-        troubles: [limitOf('bucket', [10, second], refusalOf(503))],
-        traffic: bursts(200),
+        troubles: [limitOf('window', [10, second], refusalOf(503))],
+        traffic: bursts(500),
         keys: 'no keys',
       }),
     goals: [worst('p99', 60)],
@@ -156,7 +174,7 @@ const shortScenes: Record<string, Scene> = {
   },
   gateway: {
     groups: () =>
-      playOf({ troubles: [concurrencyLimitOf(10, refusalOf(500))], traffic: bursts(500), keys: 'no keys' }),
+      playOf({ troubles: [concurrencyLimitOf(10, refusalOf(500))], traffic: bursts(1_500), keys: 'no keys' }),
     goals: [worst('p99', 90)],
   },
   maintenance: {
@@ -172,7 +190,7 @@ const shortScenes: Record<string, Scene> = {
   'random-refusals': {
     groups: () =>
       playOf({
-        troubles: [randomFailuresOf(0, 0.7, refusalOf(429))],
+        troubles: [refusedShare(0.7)],
         traffic: steady(5, minute),
         keys: 'no keys',
       }),

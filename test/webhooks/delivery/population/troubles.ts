@@ -182,7 +182,7 @@ export function hopelessOf(times: number[], [name, refuse]: Refusal): Trouble {
 
 function spread(random: Random, trafficMs: number): number[] {
   return Array.from(
-    { length: random.pick([10, 30, 100]) },
+    { length: random.pick([10, 100, 100]) },
     () => second * random.whole(0, trafficMs / second),
   )
 }
@@ -202,7 +202,7 @@ function hopelessBeforeOutage(random: Random, trafficMs: number): Trouble[] {
 
 function refusedAccountAmidFailures(random: Random, trafficMs: number): Trouble[] {
   return [
-    hopelessOf(spread(random, trafficMs), refusal(random, [429])),
+    hopelessOf(spread(random, Math.min(trafficMs, 30 * second)), refusal(random, [429])),
     failsOnceOf(random.next(), random.pick([0.02, 0.05]), refusal(random, [500, 502, 'reset'])),
   ]
 }
@@ -263,11 +263,8 @@ function accountLimit(random: Random): Trouble {
 }
 
 function randomFailures(random: Random): Trouble {
-  const failure = refusal(random, ['reset', 'no connection', 429, 429, 500, 502, 503])
-  return randomFailuresOf(random.next(), random.pick([0.02, 0.1, 0.3]), failure)
-}
-
-export function randomFailuresOf(seed: number, share: number, [name, refuse]: Refusal): Trouble {
+  const [seed, share] = [random.next(), random.pick([0.02, 0.1, 0.3])]
+  const [name, refuse] = refusal(random, ['reset', 'no connection', 429, 429, 500, 502, 503])
   return {
     kind: 'random failures',
     isByChance: true,
