@@ -2,7 +2,7 @@ import type { Arrival } from '../../../runtime/edge/support/driven-endpoints.ts'
 import type { DrivenPlatform } from '../../../runtime/edge/support/driven-platform.ts'
 import { tickMs, type Endpoint } from './generate.ts'
 import { acceptableOf, type Exchange, type History } from './history.ts'
-import { hour, luckOf, minute, second, type Response } from './troubles.ts'
+import { hour, luckOf, second, type Response } from './troubles.ts'
 
 /** The default of `timeoutMs`. */
 export const timeoutMs = 15 * second

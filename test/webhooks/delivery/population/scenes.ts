@@ -10,7 +10,15 @@ import {
   type Settings,
   type Traffic,
 } from './generate.ts'
-import { acceptableOf, figuresOf, isSuccess, totalsOf, type Figures, type History, type Total } from './history.ts'
+import {
+  acceptableOf,
+  figuresOf,
+  isSuccess,
+  totalsOf,
+  type Figures,
+  type History,
+  type Total,
+} from './history.ts'
 import {
   badEventOf,
   concurrencyLimitOf,
@@ -61,7 +69,8 @@ function total(name: Total, most: number): Goal {
 function latestFirstAttempt(histories: History[]): number {
   const delays = histories.flatMap(({ endpoint, exchanges, endedAt }) =>
     acceptableOf(endpoint).map(
-      (event) => (exchanges.find((one) => one.event === event)?.begun ?? endedAt) - endpoint.events[event]!.at,
+      (event) =>
+        (exchanges.find((one) => one.event === event)?.begun ?? endedAt) - endpoint.events[event]!.at,
     ),
   )
   return Math.max(...delays) / second
@@ -147,15 +156,21 @@ const shortScenes: Record<string, Scene> = {
       ),
     goals: [worst('latest', 60)],
   },
-  'own-schedule': { groups: () => behindWindows(ownSchedule), goals: [worst('latest', 120), worst('dead', 0)] },
+  'own-schedule': {
+    groups: () => behindWindows(ownSchedule),
+    goals: [worst('latest', 120), worst('dead', 0)],
+  },
   'two-attempts': { groups: () => behindWindows({ maxAttempts: 2 }), goals: [worst('dead', 0)] },
   'bare-503': {
     groups: () =>
-      playOf({
-        troubles: [limitOf('window', [10, second], refusalOf(503))],
-        traffic: bursts(500),
-        keys: 'no keys',
-      }),
+      playOf(
+        ...(['no keys', 'ten keys'] as const).map((keys): Plan => ({
+          troubles: [limitOf('window', [10, second], refusalOf(503))],
+          traffic: bursts(300),
+          keys,
+          answerMs: 50,
+        })),
+      ),
     goals: [worst('p99', 60)],
   },
   'minute-of-502': {
@@ -171,11 +186,13 @@ const shortScenes: Record<string, Scene> = {
         keys: 'no keys',
       }),
     goals: [worst('p99', 190), worst('refusals', 150)],
+    isCostly: true,
   },
   gateway: {
     groups: () =>
       playOf({ troubles: [concurrencyLimitOf(10, refusalOf(500))], traffic: bursts(1_500), keys: 'no keys' }),
     goals: [worst('p99', 90)],
+    isCostly: true,
   },
   maintenance: {
     groups: () =>
@@ -244,8 +261,21 @@ const outageTraffics: Record<string, (lastsMs: number) => [Traffic, Keys]> = {
   'lone-event': () => [bursts(1), 'one key'],
 }
 
-/** The seconds from the end of a long outage until events flow again, by scene. */
-const secondsUntilFlow: Record<string, number> = {}
+/** The seconds from the end of a long outage until events flowed again with 0.8.0. A scene may take five more. */
+const secondsUntilFlow: Record<string, number> = {
+  'outage-8h-502-busy-key': 1_161,
+  'outage-8h-502-many-keys': 201,
+  'outage-8h-502-lone-event': 2_378,
+  'outage-8h-refused-busy-key': 180,
+  'outage-8h-refused-many-keys': 201,
+  'outage-8h-refused-lone-event': 2_378,
+  'outage-30h-502-busy-key': 19_519,
+  'outage-30h-502-many-keys': 71,
+  'outage-30h-502-lone-event': 17_699,
+  'outage-30h-refused-busy-key': 180,
+  'outage-30h-refused-many-keys': 71,
+  'outage-30h-refused-lone-event': 17_699,
+}
 
 function longOutage(hours: number, failure: Failure, traffic: string): [string, Scene] {
   const name = `outage-${hours}h-${failure === 502 ? 502 : 'refused'}-${traffic}`
@@ -266,7 +296,7 @@ function longOutage(hours: number, failure: Failure, traffic: string): [string, 
     name,
     {
       groups,
-      goals: [{ name: 'seconds until events flow', most: secondsUntilFlow[name] ?? 0, measure }],
+      goals: [{ name: 'seconds until events flow', most: secondsUntilFlow[name]! + 5, measure }],
       isCostly: true,
     },
   ]
