@@ -2,7 +2,8 @@
 -- disabled webhook on. Returns no row if there is no such webhook.
 --
 -- Between steps, the webhook pauses, or a key's newer events would pass the dead letters of a later step. If no step follows, the
--- pause ends by itself, and the next call begins anew.
+-- pause ends by itself, and the next call begins anew. For five seconds after the last of several steps, a call queues nothing: it
+-- comes from a second caller, who was told that there is more, and would count every event again.
 --
 -- The lease stays, so that its worker can save what it has sent. That worker notices the version, which grows by p_version_step.
 CREATE OR REPLACE FUNCTION "millrace"."recover_webhook"(p_id text, p_limit integer, p_version_step integer)
@@ -18,13 +19,15 @@ DECLARE
   v_pause_until timestamptz;
 BEGIN
   SELECT w.stream_id, w.tenant, w.ordering, w."offset", w.state = 'disabled' AS is_disabled,
+      w.recovered_through IS NULL AND w.recovering_until > clock_timestamp() AND w.state <> 'disabled' AS has_just_ended,
       -- while nothing was sent, the earlier steps still hold
       CASE WHEN w.recovering_until > CASE w.state WHEN 'active' THEN clock_timestamp() ELSE w.updated_at END THEN w.recovered_through END AS through
     INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id FOR UPDATE;
   IF NOT FOUND THEN
     RETURN;
   END IF;
-  v_through := coalesce(v_webhook.through, -1);
+  -- null selects no delivery
+  v_through := CASE WHEN v_webhook.has_just_ended THEN NULL ELSE coalesce(v_webhook.through, -1) END;
   o_resent := 0;
   FOR v_row IN
     SELECT d.*, e.key, e."offset" IS NOT NULL AS is_stored FROM (
@@ -55,11 +58,10 @@ BEGIN
   IF v_through >= 0 THEN
     UPDATE "millrace"."webhooks" w
       SET lease_version = w.lease_version + p_version_step, recovery_version = w.lease_version + p_version_step,
-        recovered_through = v_through, recovering_until = v_pause_until,
+        recovered_through = CASE WHEN o_has_more THEN v_through END,
+        recovering_until = coalesce(v_pause_until, CASE WHEN v_webhook.through IS NOT NULL THEN clock_timestamp() + interval '5 seconds' END),
         slowed_until = greatest(nullif(w.slowed_until, w.recovering_until),
           CASE WHEN o_resent > 0 OR w.slowed_until = w.recovering_until THEN v_pause_until END),
-        -- our pause must not bring back the rate of one that the endpoint asked for long ago
-        slowed_rate = CASE WHEN w.slowed_until > now() - interval '2 minutes' THEN w.slowed_rate END,
         due_at = (SELECT d.due_at FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1)
       WHERE w.id = p_id;
   END IF;

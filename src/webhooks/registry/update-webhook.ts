@@ -45,8 +45,10 @@ export async function updateWebhook(
   if (metadata !== undefined) assignments.push(sql`metadata = ${withImportedFrom(on, metadata ?? {})}`)
   assignments.push(...(await credentialAssignments(on, rules.sealer ?? null, id, checked)))
   const reschedules = checked.scheduleMs !== undefined
-  // the endpoint that has asked us to slow down may be another one now
-  if (checked.url !== undefined) assignments.push(sql`slowed_until = null`)
+  // The endpoint that has asked us to slow down may be another one now. The pause between a recovery's steps keeps the order.
+  if (checked.url !== undefined)
+    assignments.push(sql`slowdown_ends_at = null, slowed_until = case
+      when recovered_through is not null and recovering_until > now() and slowed_until >= recovering_until then recovering_until end`)
   // a worker then finds out when the next retry is
   if (reschedules || checked.url !== undefined)
     assignments.push(
