@@ -42,6 +42,8 @@ DECLARE
   -- the failing webhooks of which an event has had its last attempt
   v_exhausted text[];
   v_trimmed json;
+  -- the attempts that can raise an alert or disable their webhook
+  v_counted json;
   -- the claims whose webhooks were released, and how many webhooks of each
   v_claims uuid[];
   v_counts integer[];
@@ -53,28 +55,29 @@ BEGIN
       FROM unnest(p_ids, p_tokens) AS l (id, token) WHERE cardinality(v_released) < cardinality(p_ids) AND l.id <> ALL (v_released);
   END IF;
   v_held := "millrace"."hold_webhooks"(v_ids, v_tokens);
-  -- The log says which events have used their last attempt, whichever release the worker has. A dead letter that isn't in the log
-  -- has lost its event, so its previous attempt was its last. That only counts if it was late enough: while no worker ran, the
-  -- endpoint may have recovered.
-  IF v_held.o_not_healthy IS NOT NULL AND coalesce(p_rows, p_log) IS NOT NULL THEN
-    v_exhausted := ARRAY(SELECT a.id FROM json_to_recordset(p_log) AS a (id text, outcome text) WHERE a.outcome = 'dead');
-    SELECT json_agg(r) INTO v_trimmed FROM json_to_recordset(p_rows) AS r (id text, "offset" bigint, state text, attempts integer)
-      WHERE r.state = 'dead' AND r.attempts > 0 AND r.id NOT IN (SELECT unnest(v_exhausted));
-    IF v_trimmed IS NOT NULL THEN
-      -- this is rare, and a plan that was kept from small tables would scan them
-      EXECUTE $sql$SELECT $1 || ARRAY(
-        SELECT r.id FROM json_to_recordset($2) AS r (id text, "offset" bigint)
-          WHERE (SELECT d.updated_at FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset") > (
-            SELECT w.disable_after - "millrace"."disable_after_lead"() + w.disable_after_ms * interval '1 millisecond'
-              FROM "millrace"."webhooks" w WHERE w.id = r.id))$sql$
-        INTO v_exhausted USING v_exhausted, v_trimmed;
-    END IF;
-    p_flags := ARRAY(
-      SELECT l.flags | CASE WHEN l.id IN (SELECT unnest(v_exhausted)) THEN 128 ELSE 0 END
-        FROM unnest(p_ids, p_flags) WITH ORDINALITY AS l (id, flags, place) ORDER BY l.place);
-  END IF;
   SELECT '{}'::text[] AS o_keys, '{}'::text[] AS o_data INTO v_dead;
   IF coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
+    SELECT * INTO p_flags, p_disable, p_log, v_counted FROM "millrace"."end_single_tries"(v_held.o_ids, p_ids, p_rows, p_flags, p_disable, p_log);
+    -- The log says which events have used their last attempt, whichever release the worker has. A dead letter that isn't in the log
+    -- has lost its event, so its previous attempt was its last. That only counts if it was late enough: while no worker ran, the
+    -- endpoint may have recovered.
+    IF v_held.o_not_healthy IS NOT NULL THEN
+      v_exhausted := ARRAY(SELECT a.id FROM json_to_recordset(v_counted) AS a (id text, outcome text) WHERE a.outcome = 'dead');
+      SELECT json_agg(r) INTO v_trimmed FROM json_to_recordset(p_rows) AS r (id text, "offset" bigint, state text, attempts integer)
+        WHERE r.state = 'dead' AND r.attempts > 0 AND r.id NOT IN (SELECT a.id FROM json_to_recordset(p_log) AS a (id text, outcome text) WHERE a.outcome = 'dead');
+      IF v_trimmed IS NOT NULL THEN
+        -- this is rare, and a plan that was kept from small tables would scan them
+        EXECUTE $sql$SELECT $1 || ARRAY(
+          SELECT r.id FROM json_to_recordset($2) AS r (id text, "offset" bigint)
+            WHERE (SELECT d.updated_at FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset") > (
+              SELECT w.disable_after - "millrace"."disable_after_lead"() + w.disable_after_ms * interval '1 millisecond'
+                FROM "millrace"."webhooks" w WHERE w.id = r.id))$sql$
+          INTO v_exhausted USING v_exhausted, v_trimmed;
+      END IF;
+      p_flags := ARRAY(
+        SELECT l.flags | CASE WHEN l.id IN (SELECT unnest(v_exhausted)) THEN 128 ELSE 0 END
+          FROM unnest(p_ids, p_flags) WITH ORDINALITY AS l (id, flags, place) ORDER BY l.place);
+    END IF;
     v_written := ARRAY(SELECT unnest(v_held.o_ids)
       INTERSECT SELECT r.id FROM unnest(ARRAY[p_rows, p_promote, p_log]) AS j (list), json_to_recordset(j.list) AS r (id text));
     v_dead := "millrace"."write_deliveries"(v_written, p_rows, "millrace"."units_to_promote"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log);
@@ -90,7 +93,7 @@ BEGIN
     v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,
     p_ids, p_offsets, p_flags, p_versions, p_disable, p_settled, p_lease_ms);
   IF v_held.o_not_healthy IS NOT NULL THEN
-    v_failing := "millrace"."report_failing"(v_held.o_not_healthy, p_log);
+    v_failing := "millrace"."report_failing"(v_held.o_not_healthy, v_counted);
     IF v_failing.o_keys IS NOT NULL THEN
       v_now.o_types := v_now.o_types || array_fill('webhook.failing'::text, ARRAY[cardinality(v_failing.o_keys)]);
       v_now.o_keys := v_now.o_keys || v_failing.o_keys;

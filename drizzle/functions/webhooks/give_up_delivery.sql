@@ -23,10 +23,10 @@ BEGIN
       OR (p_offset <= (v_webhook.settled ->> 'to')::bigint AND NOT v_webhook.settled -> 'open' @> to_jsonb(p_offset))) THEN
     RETURN false;
   END IF;
-  INSERT INTO "millrace"."deliveries" AS d (webhook_id, "offset", state, last_error) VALUES (p_id, p_offset, 'dead', 'given up')
+  INSERT INTO "millrace"."deliveries" AS d (webhook_id, "offset", state, last_error, is_given_up) VALUES (p_id, p_offset, 'dead', 'given up', true)
     ON CONFLICT (webhook_id, "offset") DO UPDATE SET
       state = 'dead', due_at = NULL, format_error = NULL, format_failing_since = NULL, updated_at = clock_timestamp(),
-      last_error = excluded.last_error || coalesce('; last error: ' || d.last_error, '');
+      is_given_up = true, has_one_try = NULL, last_error = excluded.last_error || coalesce('; last error: ' || d.last_error, '');
   UPDATE "millrace"."deliveries" d SET state = 'retrying', due_at = clock_timestamp(), updated_at = clock_timestamp()
     WHERE d.webhook_id = p_id AND d.state = 'blocked' AND d."offset" = (
       SELECT h."offset" FROM "millrace"."deliveries" h

@@ -4,6 +4,8 @@
 --
 -- The count of early tries begins anew. Otherwise, tries by hand would use up those that bring the event when the endpoint is back.
 --
+-- A dead letter that was given up gets one try. Earlier releases didn't store that fact, but such a dead letter has attempts left.
+--
 -- It relies on its callers' planner settings.
 CREATE OR REPLACE FUNCTION "millrace"."recover_delivery"(p_id text, p_offset bigint, p_unit text, p_attempts integer)
 RETURNS void
@@ -19,7 +21,9 @@ BEGIN
   UPDATE "millrace"."deliveries" d
     SET unit = p_unit, attempts = p_attempts, state = CASE WHEN v_is_head THEN 'retrying' ELSE 'blocked' END,
       due_at = CASE WHEN v_is_head THEN least(d.due_at, v_now) END,
-      planned_at = CASE WHEN d.state <> 'dead' THEN coalesce(d.planned_at, d.due_at) END,
+      planned_at = CASE WHEN d.state <> 'dead' THEN coalesce(d.planned_at, d.due_at) END, is_given_up = NULL,
+      has_one_try = CASE WHEN d.state <> 'dead' THEN d.has_one_try
+        ELSE coalesce(d.is_given_up, d.attempts < (SELECT w.max_attempts FROM "millrace"."webhooks" w WHERE w.id = p_id)) END,
       updated_at = CASE WHEN d.state = 'dead' THEN v_now ELSE d.updated_at END, early_tries = NULL, is_brought_forward = NULL
     WHERE d.webhook_id = p_id AND d."offset" = p_offset;
   IF v_first_other > p_offset THEN

@@ -204,7 +204,7 @@ async function revive(
         update ${deliveries} d set
           unit = case when d.state = 'dead' then null else d.unit end,
           attempts = case when d.state = 'dead' then 0 else d.attempts end,
-          state = 'retrying', due_at = clock_timestamp(), ${plan}
+          state = 'retrying', due_at = clock_timestamp(), is_given_up = null, has_one_try = null, ${plan}
         where ${wanted} and d."offset" between (select c.first from chosen c) and (select c.last from chosen c)
           and ${isThere} returning 1
       ), due as (

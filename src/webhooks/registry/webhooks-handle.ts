@@ -221,8 +221,8 @@ export interface Webhooks {
    * Sends retries, dead letters and the events behind them, and turns a disabled webhook on. A key's events
    * go out oldest first. Returns `{ resent, hasMore }`, where `resent` counts the events that it has queued.
    *
-   * A waiting retry that fails again keeps its attempts and its time. A dead letter gets a new set of attempts. A paused
-   * webhook stays paused.
+   * A waiting retry that fails again keeps its attempts and its time. A dead letter gets a new set of attempts, or one
+   * try if it was given up. A paused webhook stays paused.
    *
    * One call takes 10,000 events. While `hasMore` is true, call it again within 30 seconds: the webhook waits for that.
    *

@@ -528,6 +528,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('recover_webhook', 'w', 10, 0)
     await call('recover_delivery', 'w', 0, 'k', 0)
     await call('follow_recoveries', ['w'], ['w'], [4], [0], rows)
+    await call('end_single_tries', ['w'], ['w'], rows, [16], null, null)
     await call('give_up_delivery', 'none', 0, true, 1)
     await call('write_webhooks', ['w'], null, null, null, null, ...lane, 1000)
     await call(

@@ -9,7 +9,7 @@ const startPlatform = usePlatform()
 const stepOf = (id) => `select * from millrace.recover_webhook('${id}', 1, 65536)`
 
 describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
-  /** An endpoint that answers 500. `fail` leaves retries, and `kill` dead letters. */
+  /** An endpoint that answers 500. `fail` leaves retries, `refuse` given-up events, and `kill` events without attempts left. */
   async function outage(input = {}) {
     const platform = await startPlatform(way)
     const { id } = await platform.webhook('shop', { tenant, giveUpOn: [422], ...input })
@@ -32,8 +32,27 @@ describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
       return endpoints.arrivals.filter(({ status }) => status === 200).map(({ data }) => data)
     }
     const deliveries = async () => (await webhooks.deliveries(id)).deliveries.toReversed()
-    const [fail, kill] = [publishTo(500), publishTo(422)]
-    return { platform, endpoints, webhooks, id, answer, publish, fail, kill, accepted, deliveries }
+    const [fail, refuse] = [publishTo(500), publishTo(422)]
+    async function kill(...keys) {
+      await refuse(...keys)
+      await platform.sql(`update millrace.deliveries set is_given_up = false where state = 'dead'`)
+    }
+    const alerts = () =>
+      platform.sql(`select type from millrace.events where type ~ '^webhook.(exh|dis|fail|rec)'`)
+    return {
+      platform,
+      endpoints,
+      webhooks,
+      id,
+      answer,
+      publish,
+      fail,
+      refuse,
+      kill,
+      accepted,
+      deliveries,
+      alerts,
+    }
   }
 
   it.for(['key', 'stream'])('W22: in %s order, dead letters go before later events', async (ordering) => {
@@ -45,6 +64,144 @@ describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
     expect(await webhooks.recover(id)).toEqual({ resent: ordering === 'key' ? 4 : 3, hasMore: false })
     expect(await accepted()).toEqual([0, 1, 2, 3])
     expect(await webhooks.recover(id)).toEqual({ resent: 0, hasMore: false })
+  })
+
+  /** Event 0, with the key `a`, is hopeless and given up. */
+  async function givenUp(how, input = {}) {
+    const scene = await outage(input)
+    const { platform, webhooks, id, fail, refuse, deliveries } = scene
+    await (how === 'giveUpOn' ? refuse('a') : fail('a'))
+    const [{ offset }] = await deliveries()
+    if (how === 'a skip') await platform.time.finish(webhooks.seek(id, { offset, skipRetries: true }))
+    else await platform.time.finish(webhooks.giveUp(id, offset))
+    if (how === 'an earlier release') await platform.sql('update millrace.deliveries set is_given_up = null')
+    const refuseWith = (status) =>
+      (scene.endpoints.answer = ({ data }) => (data === 0 ? { status, body: 'never' } : {}))
+    const tries = () => scene.endpoints.arrivals.filter(({ data }) => data === 0).length
+    return { ...scene, offset, refuseWith, tries }
+  }
+
+  it.for([
+    ['giveUp', 'stream', 500],
+    ['giveUp', 'key', 410],
+    ['giveUpOn', 'key', 422],
+    ['giveUpOn', 'stream', 503],
+    ['a skip', 'key', 429],
+    ['a skip', 'stream', 410],
+    ['an earlier release', 'key', 500],
+  ])('W22: an event given up by %s gets one try, in %s order, at a %i', async ([how, ordering, status]) => {
+    const scene = await givenUp(how, { ordering })
+    const { endpoints, webhooks, id, offset, fail, publish, accepted, deliveries, alerts, tries } = scene
+    await fail('a', 'a')
+    const [triesBefore, sentBefore] = [tries(), endpoints.arrivals.length]
+    scene.refuseWith(status)
+    await webhooks.recover(id)
+    expect(await accepted()).toEqual([1, 2])
+    expect(endpoints.arrivals.slice(sentBefore).map(({ data }) => data)).toEqual([0, 1, 2])
+    expect((await deliveries())[0]).toMatchObject({ state: 'dead', trouble: { attempts: 1 } })
+    expect(await webhooks.attempts(id, { offset })).toMatchObject({
+      attempts: { 0: { attempt: 1, outcome: 'dead', status, answer: 'never' } },
+    })
+
+    // alone, and with the endpoint healthy
+    const alertsBefore = await alerts()
+    expect(await webhooks.recover(id)).toEqual({ resent: 1, hasMore: false })
+    await accepted()
+    expect(await webhooks.get(id)).toMatchObject({ state: 'active', failingSince: null })
+    await publish('a')
+    expect(await accepted(10 * minute)).toEqual([1, 2, 3])
+    expect(tries()).toBe(triesBefore + 2)
+    expect(await alerts()).toEqual(alertsBefore)
+  })
+
+  it.for([500, 422])(
+    'W22: the one try raises no alert and disables nothing after a long outage, at a %i',
+    async (status) => {
+      const { platform, webhooks, id, refuseWith, accepted, alerts } = await givenUp('giveUp')
+      await platform.sql(`update millrace.webhooks
+      set failing_since = now() - interval '1000 hours', disable_after = now() - interval '800 hours'`)
+      refuseWith(status)
+      await webhooks.recover(id)
+      await accepted()
+      expect(await webhooks.get(id)).toMatchObject({ state: 'active' })
+      expect(await alerts()).toEqual([])
+    },
+  )
+
+  it('W22: the tries of many given-up events hold a stream up for less than a second each', async () => {
+    const { endpoints, webhooks, id, publish, refuse, accepted } = await outage({ ordering: 'stream' })
+    await refuse(...Array.from({ length: 20 }, () => 'a'))
+    endpoints.answer = ({ data }) => ({ status: data < 20 ? 500 : 200 })
+    await webhooks.recover(id)
+    await publish('a')
+    expect(await accepted(20 * second)).toEqual([20])
+    expect(endpoints.arrivals).toHaveLength(41)
+  })
+
+  it("W22: another event's 410 beside the one try disables the webhook", async () => {
+    const { webhooks, id, answer, publish, accepted, platform } = await givenUp('giveUp')
+    await platform.time.finish(webhooks.pause(id))
+    await publish('b')
+    answer(410)
+    await webhooks.recover(id)
+    await webhooks.resume(id)
+    await accepted()
+    expect(await webhooks.get(id)).toMatchObject({ state: 'disabled' })
+  })
+
+  it.for(['retry', 'redrive'])('W22: %s gives a given-up event all its attempts', async (call) => {
+    const { webhooks, id, offset, accepted, deliveries } = await givenUp('giveUp')
+    await webhooks.recover(id)
+    await accepted()
+    await (call === 'retry' ? webhooks.retry(id, offset) : webhooks.redrive(id))
+    await accepted(10 * second)
+    expect((await deliveries())[0]).toMatchObject({ state: 'retrying', trouble: { attempts: 2 } })
+  })
+
+  it.for(['this', 'an earlier'])(
+    'W22: an event that has died under %s release holds its key if it fails once more',
+    async (release) => {
+      const { platform, endpoints, webhooks, id, fail, accepted } = await outage({
+        scheduleMs: [0, 4 * second],
+        maxAttempts: 2,
+      })
+      await fail('a')
+      await fail('a')
+      if (release !== 'this') await platform.sql('update millrace.deliveries set is_given_up = null')
+      let failures = 1
+      endpoints.answer = () => ({ status: failures-- > 0 ? 500 : 200 })
+      expect(await webhooks.recover(id)).toMatchObject({ resent: 2 })
+      expect(await accepted(2 * second)).toEqual([])
+      expect(await accepted()).toEqual([0, 1])
+    },
+  )
+
+  it('W22: two callers at once count each event once', async () => {
+    const { platform, webhooks, id, kill } = await outage()
+    await kill('a', 'a', 'b')
+    expect(await platform.sql(stepOf(id))).toMatchObject([{ o_resent: 1, o_has_more: true }])
+    expect(await webhooks.recover(id)).toEqual({ resent: 2, hasMore: false })
+    // the first caller goes on, as it was told to
+    expect(await webhooks.recover(id)).toEqual({ resent: 0, hasMore: false })
+    await platform.advance(6 * second)
+    expect(await webhooks.recover(id)).toEqual({ resent: 3, hasMore: false })
+  })
+
+  it("W22: a new URL ends a slowdown, but not the pause between a recovery's steps", async () => {
+    const { platform, webhooks, id, answer, publish, kill, accepted } = await outage()
+    await kill('a', 'a')
+    await platform.sql(`update millrace.webhooks
+      set slowed_until = now() + interval '1 hour', slowdown_ends_at = now() + interval '1 hour'`)
+    answer(200)
+    await platform.sql(stepOf(id))
+    await webhooks.update(id, { url: `${(await webhooks.get(id)).url}?new` })
+    await publish('a')
+    expect(await accepted()).toEqual([])
+    expect(await platform.sql('select slowdown_ends_at from millrace.webhooks')).toEqual([
+      { slowdown_ends_at: null },
+    ])
+    await webhooks.recover(id)
+    expect(await accepted()).toEqual([0, 1, 2])
   })
 
   it('W22: puts events that a redrive has queued back in order', async () => {

@@ -1,4 +1,4 @@
-// A recovery of 100,000 events, with real processes.
+// Large recoveries, with real processes.
 import { setTimeout } from 'node:timers/promises'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { publishEvents } from '../../../src/events/streams/publish-events.ts'
@@ -29,8 +29,8 @@ async function startForwarder(script?: string) {
   return started
 }
 
-function startLastRelease() {
-  const release = checkOut(10)
+function startRelease(format) {
+  const release = checkOut(format)
   world.onClose(release.remove)
   return startForwarder(release.script)
 }
@@ -49,7 +49,7 @@ it.for([
   ['a forwarder', 50_000, 200, startForwarder],
   ['a forwarder', 100, 200, startForwarder],
   ['a forwarder', count, 500, startForwarder],
-  ['a forwarder of 0.7.0', 50_000, 200, startLastRelease],
+  ['a forwarder of 0.7.0', 50_000, 200, () => startRelease(10)],
   ['drains', 50_000, 200, startDrains],
 ])(
   'W22 W4: with %s, the events of %i keys reach an endpoint that answers %i',
@@ -98,5 +98,42 @@ it.for([
       byKey.filter((offset, n) => offset % keys === byKey[n - 1] % keys && offset < byKey[n - 1]),
     ).toEqual([])
     if (forwarder) expect(Math.max(...heaps) - heaps[0]).toBeLessThan(14 * megabyte)
+  },
+)
+
+it.for([
+  ['a forwarder', startForwarder],
+  ['a forwarder of 0.7.0', () => startRelease(10)],
+  ['a forwarder of 0.8.0', () => startRelease(11)],
+  ['drains', startDrains],
+])(
+  'W22: with %s, given-up events get one try each, and hold up no key',
+  { timeout: 400_000 },
+  async ([, start]) => {
+    const [events, keys] = [700, 30]
+    const { id } = await world.webhook({ tenant: 'large', giveUpOn: [422] })
+    await addDeadLetters(world.db, id, events)
+    await world.sql(
+      `update millrace.events set key = "offset" % ${keys}, data = to_json("offset") where tenant = 'large'`,
+    )
+    await world.sql(`update millrace.deliveries set attempts = 1 where "offset" % 7 < 3`)
+    const offsetOf = ({ body }) => JSON.parse(String(body)).data
+    world.receiver.answer((request) => ({ status: [500, 410, 422][offsetOf(request) % 7] ?? 200 }))
+    await start()
+    await recoverWebhook(world.db, id)
+
+    await expect
+      .poll(
+        () => world.sql('select state, attempts, count(*)::integer from millrace.deliveries group by 1, 2'),
+        { timeout: 100_000 },
+      )
+      .toEqual([{ state: 'dead', attempts: 1, count: 300 }])
+    const offsets = world.receiver.requests.map(offsetOf)
+    const byKey = (a, b) => (a % keys) - (b % keys)
+    expect(offsets).toHaveLength(events)
+    expect(offsets.toSorted(byKey)).toEqual(offsets.toSorted((a, b) => byKey(a, b) || a - b))
+    expect(
+      await world.sql(`select type from millrace.events where type ~ '^webhook.(exh|dis|fail|rec)'`),
+    ).toEqual([])
   },
 )

@@ -37,6 +37,24 @@ describe.for([
   // that leaves five places
   ['drains on Durable Objects', { ...withObjects, subrequests: 38 }],
 ] as const)('in %s', ([, way]) => {
+  it('W22: a format that throws ends the one try of a given-up event', async () => {
+    const platform = await open(way, (input) => {
+      if (input.event.data === 0) throw new Error('cannot format')
+      return works(input)
+    })
+    const { webhooks } = platform.store
+    const { id } = await create(platform, 'shop')
+    await platform.publish([{ data: 0, key: 'k' }])
+    await platform.advance(2_000)
+    await platform.time.finish(webhooks.giveUp(id, (await webhooks.deliveries(id)).deliveries[0].offset))
+    await platform.call('POST', `/v1/webhooks/${id}/recover`)
+    await platform.publish([{ data: 1, key: 'k' }])
+    await platform.advance(10_000)
+
+    expect(calls.map(({ event }) => event.data)).toEqual([0, 0, 1])
+    expect(await platform.sql('select state from millrace.deliveries')).toEqual([{ state: 'dead' }])
+  })
+
   it('W10: a format that throws costs no attempt, keeps the order, backs off, and goes on once it is fixed', async () => {
     const platform = await open(way, (input) => {
       if (input.event.data === 0) throw new Error(`cannot sign with ${input.secret}`)
