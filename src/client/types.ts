@@ -206,8 +206,8 @@ export interface WebhookListOptions extends CallOptions {
    */
   failing?: boolean | undefined
   /**
-   * Only those that are `late` by over a minute, `paused` while events wait, or `flaky`, or that have `retrying` or `dead`
-   * deliveries. `any` lists all of these, and the failing ones. Default: all.
+   * Only those that are `slowed` for five minutes, `late` by over a minute, `paused` while events wait, or `flaky`, or
+   * that have `retrying` or `dead` deliveries. `any` lists all of these, and the failing ones. Default: all.
    */
   problem?: ProblemFilter | undefined
 }

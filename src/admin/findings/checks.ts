@@ -15,6 +15,7 @@ import { clockSkew, horizonHolders, offsets, sequences } from './order-findings.
 import { postgresSettings } from './postgres-findings.ts'
 import { rightsOverTransactions } from './right-findings.ts'
 import { brokenSchemas } from './schema-findings.ts'
+import { slowdowns } from './slowdown-findings.ts'
 import {
   declaredJobs,
   disk,
@@ -72,6 +73,7 @@ export const tableChecks: readonly Check[] = [
   ['formats', ({ db }) => formats(db)],
   ['schemas', ({ db }) => brokenSchemas(db)],
   ['progress', ({ db, isDeployed }) => stalls(db, isDeployed)],
+  ['progress', ({ db }) => slowdowns(db)],
   ['stuck', ({ db }) => stuck(db)],
   ['readers', ({ db }) => readers(db)],
   ['disk', ({ db }) => disk(db)],

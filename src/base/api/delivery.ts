@@ -74,6 +74,11 @@ export interface DeliveryTrouble {
   attempts: number
   /** When the next attempt is due, ISO 8601; null unless it is retrying. */
   dueAt: string | null
+  /**
+   * When the next request is due, ISO 8601; null unless it is retrying. An early try makes it sooner than `dueAt`, and
+   * a slowdown can make it later.
+   */
+  nextRequestAt: string | null
   /** The status of the last attempt; null: there was no response. */
   status: number | null
   error: string | null
@@ -197,6 +202,7 @@ export const webhookDelivery = {
     object({
       attempts: integer,
       dueAt: orNull(time),
+      nextRequestAt: orNull(time),
       status: orNull(integer),
       error: orNull(text),
       answer: orNull(text),

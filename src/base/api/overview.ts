@@ -58,7 +58,7 @@ export interface Overview {
   warning?: string
 }
 
-export const webhookProblems = ['late', 'paused', 'flaky', 'retrying', 'dead'] as const
+export const webhookProblems = ['slowed', 'late', 'paused', 'flaky', 'retrying', 'dead'] as const
 
 /** A problem to list webhooks by. `late` means more than a minute, and `any` includes failing webhooks. */
 export type ProblemFilter = TroubledWebhook['problem'] | 'any'
@@ -69,13 +69,14 @@ export interface TroubledWebhook {
   url: string
   tenant: string | null
   /**
+   * - `slowed`: it has been slowed down for five minutes, and an event has waited that long for its first attempt.
    * - `late`: it has an event that it hasn't tried. The first one has the overview's `oldestWaitingAt`.
    * - `paused`: it is paused, and events wait.
    * - `flaky`: at least three attempts have failed in the last hour, but not all.
    * - `retrying`, `dead`: it has such deliveries.
    */
   problem: (typeof webhookProblems)[number]
-  /** The time of the oldest of those events or failures. For `dead`, that of the latest. */
+  /** The time of the oldest of those events or failures. For `dead`, that of the latest. For `slowed`, its `slowdown.since`. */
   since: string
 }
 

@@ -6,6 +6,7 @@ import {
   boolean,
   integer,
   list,
+  number,
   object,
   oneOf,
   orNull,
@@ -167,6 +168,13 @@ export interface WebhookStatus extends ReaderProgress {
    * or there was none yet.
    */
   failingSince: string | null
+  /**
+   * The current slowdown, as `{ cause, since, until, rate }`; null: there is none, or the webhook is stopped. With the
+   * cause `refused`, the endpoint has refused 24 first attempts in a row, and gets about `rate` requests per second. With
+   * `requested`, it has asked for a wait and gets nothing, and `rate` is null. The slowdown ends at `until`, within a
+   * minute, but another can follow. `since` is when the first of such a series began. Times are ISO 8601.
+   */
+  slowdown: { cause: 'refused' | 'requested'; since: string; until: string; rate: number | null } | null
   /** The subscription of an AI agent, or null for an ordinary webhook. */
   agent: AgentSubscription | null
   /**
@@ -390,6 +398,9 @@ export const webhookStatus = {
   stateReason: orNull(text),
   suspended: boolean,
   failingSince: orNull(time),
+  slowdown: orNull(
+    object({ cause: oneOf('refused', 'requested'), since: time, until: time, rate: orNull(number) }),
+  ),
   agent: orNull(
     object({ id: text, owner: text, event: text, arguments: anyObject, expiresAt: orNull(time) }),
   ),

@@ -1,4 +1,5 @@
 import { schemaFindings, streamsLeftOut } from '../../admin/findings/schema-findings.ts'
+import { slowdownFindings } from '../../admin/findings/slowdown-findings.ts'
 import {
   formatFindings,
   readerFindings,
@@ -29,6 +30,7 @@ export async function serviceFindings(app: DeployedApp): Promise<Finding[]> {
     ...(overview.warning ? [{ level: 'warn' as const, topic: 'targets', text: overview.warning }] : []),
     ...stallFindings(overview.stalled),
     // early versions lack these
+    ...slowdownFindings(overview.troubled ?? []),
     ...formatFindings(overview.formats ?? []),
     ...stuckFindings(overview.stuck ?? []),
     ...readerFindings(overview.readerProblems ?? []),

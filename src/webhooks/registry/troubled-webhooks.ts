@@ -2,9 +2,10 @@ import { sql, type SQL } from 'drizzle-orm'
 import { webhookProblems, type ProblemFilter, type TroubledWebhook } from '../../base/api/overview.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Db } from '../../postgres/db/port.ts'
-import { qualified } from '../../postgres/db/run.ts'
+import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 import { isFailing } from './is-failing.ts'
+import { isLongSlowed, slowedBefore } from './is-slowed.ts'
 import { maxIds } from './log/delivery-backlog.ts'
 
 type Problem = TroubledWebhook['problem']
@@ -15,6 +16,8 @@ const maxNamed = 5
 const maxAttempts = 100_000
 /** The most that `webhooks_behind` lists. */
 const maxLate = 5_000
+/** How many of a slowed webhook's deliveries are searched for an untried one. `unread_events` reads as many. */
+const maxStored = 1_000
 /** A failure or two is no pattern. */
 const leastFailures = 3
 /** A shorter wait is no news. Also in the console's is-late.ts. */
@@ -43,6 +46,8 @@ export function troubledJson(db: Db, backlog: SQL): SQL {
     where ${checked} and ${since} is not null`
   const isAnyLate = sql`(select (${backlog} ->> 'oldestWaitingAt'::text)::timestamptz < ${lateBefore})`
   const problems: Record<Problem, SQL> = {
+    slowed: sql`select w.id, w.slowed_since, i.place
+      from ${ids('slowedIds')} cross join lateral ${webhook(db, sql`i.id`)} where ${waitsForSlowdown(db)}`,
     late: waiting('lateIds', sql`u.o_untried_since`, sql`(i.place <= ${maxNamed}::bigint or ${isAnyLate})`),
     paused: waiting('pausedIds', sql`u.o_since`, sql`true`),
     flaky: sql`select f.id, f.first, -f.count from (${flaky(db, sql`failures`)}) f`,
@@ -53,7 +58,7 @@ export function troubledJson(db: Db, backlog: SQL): SQL {
   const found = webhookProblems.map((name) => sql`select ${name}::text, f.* from (${problems[name]}) f`)
   const lists = webhookProblems.map(
     (name) => sql`array(
-      select json_build_object('id', w.id, 'url', w.url, 'tenant', w.tenant, 'problem', f.problem, 'since', ${isoText(sql`f.since`)})
+      select ${troubledWebhook(sql`f.problem`, sql`f.since`)}
       from found f cross join lateral ${webhook(db, sql`f.id`)} where f.problem = ${name}::text
       order by row_number() over (partition by w.tenant order by f.place, f.id), f.place, f.id limit ${maxNamed}::integer)`,
   )
@@ -65,7 +70,8 @@ export function troubledJson(db: Db, backlog: SQL): SQL {
       'capped', exists (select from found f group by f.problem having count(*) >= ${maxIds}::bigint)
         or exists (select from failures f having sum(f.logged)::bigint = ${maxAttempts}::bigint)
         or (${isAnyLate} and (${backlog} -> 'capped'::text ->> 'behind'::text)::boolean) is true
-        or ${maxIds}::integer in (json_array_length(${backlog} -> 'failingIds'::text), json_array_length(${backlog} -> 'pausedIds'::text))))`
+        or ${maxIds}::integer in (json_array_length(${backlog} -> 'failingIds'::text),
+          json_array_length(${backlog} -> 'slowedIds'::text), json_array_length(${backlog} -> 'pausedIds'::text))))`
 }
 
 /**
@@ -85,6 +91,7 @@ export function hasProblem(db: Db, problem: ProblemFilter, areFew: boolean): SQL
   const attempts = sql`(select * from ${db.tables.attempts} a ${areFew ? sql`where a.webhook_id = w.id offset 0` : sql``})`
   const mayBeLate = areFew ? sql`w.state = 'active' and not w.suspended` : isAmong(behind)
   const conditions: Record<Problem, SQL> = {
+    slowed: waitsForSlowdown(db),
     retrying: has(sql`'retrying'`, sql`d.due_at`),
     dead: has(sql`'dead'`, sql`d."offset"`),
     flaky: isAmong(sql`select f.id from (${flaky(db, sql`(${failures(attempts, null)})`)}) f`),
@@ -95,6 +102,32 @@ export function hasProblem(db: Db, problem: ProblemFilter, areFew: boolean): SQL
   if (!webhookProblems.includes(problem))
     throw invalidInput('problem', `must be one of any, ${webhookProblems.join(', ')}`)
   return conditions[problem]
+}
+
+/** The first webhooks with the problem `slowed`, for `doctor`. One statement, which reads all webhooks once. */
+export async function readSlowedWebhooks(db: Db): Promise<TroubledWebhook[]> {
+  const rows = await runQuery<{ found: string }>(
+    db,
+    sql`select ${troubledWebhook(sql`'slowed'`, sql`w.slowed_since`)}::text as found
+      from (select * from ${db.tables.webhooks} w where ${isLongSlowed} order by w.slowed_since, w.id limit ${maxIds}::integer) w
+      where ${waitsForSlowdown(db)} order by w.slowed_since, w.id limit ${maxNamed}::integer`,
+  )
+  return rows.map(({ found }) => JSON.parse(found) as TroubledWebhook)
+}
+
+function troubledWebhook(problem: SQL, since: SQL): SQL {
+  return sql`json_build_object('id', w.id, 'url', w.url, 'tenant', w.tenant, 'problem', ${problem}, 'since', ${isoText(since)})`
+}
+
+/** An untried event waits in the stream, or is stored behind an earlier one of its key. The order chooses an index. */
+function waitsForSlowdown(db: Db): SQL {
+  const firstStored = sql`select min(d."offset") from (
+      select d."offset", d.attempts from ${db.tables.deliveries} d where d.webhook_id = w.id and d.state <> 'dead'
+      order by d.unit, d."offset" limit (select ${maxStored}::integer)) d
+    where d.attempts = 0`
+  return sql`case when ${isLongSlowed} then (select u.o_untried_since < ${slowedBefore} from ${unread(db)})
+    or (select e.published_at < ${slowedBefore} from ${db.tables.events} e
+      where e.stream_id = w.stream_id and e."offset" = (${firstStored})) end`
 }
 
 function webhook(db: Db, id: SQL): SQL {

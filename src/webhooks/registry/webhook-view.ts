@@ -7,6 +7,7 @@ import { qualified } from '../../postgres/db/run.ts'
 import { isAhead } from '../../events/streams/continue-offsets.ts'
 import { expiryOf, lagMs, missedBy, readerOfWebhook } from '../../events/streams/unread.ts'
 import { failingSince } from './is-failing.ts'
+import { slowdownJson } from './is-slowed.ts'
 import { columnOf, storedFields } from './stored-fields.ts'
 
 /**
@@ -38,7 +39,7 @@ export function viewSelect(on: Executor, countTo: number = countLimit(1)): SQL {
       'id', p.id, 'stream', p.stream_name, ${sql.join(stored, sql`, `)},
       'auth', p.auth, 'secretHeaderNames', coalesce(p.secret_header_names, '[]'::json),
       'state', p.state, 'stateReason', p.state_reason, 'suspended', p.suspended,
-      'failingSince', ${isoText(failingSince(sql`p`))},
+      'failingSince', ${isoText(failingSince(sql`p`))}, 'slowdown', ${slowdownJson(sql`p`)},
       'agent', case when p.owner is not null then json_build_object('id', p.subscription -> 'id', 'owner', p.owner,
         'event', p.subscription -> 'event', 'arguments', p.subscription -> 'arguments',
         'expiresAt', ${isoText(sql`p.expires_at`)}) end,

@@ -3,6 +3,7 @@ import type { Db } from '../../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../../postgres/db/run.ts'
 import { isoText } from '../../../postgres/db/sql-text.ts'
 import { isFailing } from '../is-failing.ts'
+import { isLongSlowed } from '../is-slowed.ts'
 
 /** How far delivery is behind, in the whole database. */
 export interface DeliveryBacklog {
@@ -34,18 +35,19 @@ export async function deliveryBacklog(db: Db): Promise<DeliveryBacklog> {
 
 /** The result of {@link backlogJson} without its lists, which only SQL reads. */
 export function withoutIds(backlog: SQL): SQL {
-  return sql`(${backlog}::jsonb - '{failingIds,lateIds,pausedIds}'::text[])`
+  return sql`(${backlog}::jsonb - '{failingIds,lateIds,slowedIds,pausedIds}'::text[])`
 }
 
 /**
- * An SQL expression: a {@link DeliveryBacklog}, with up to `maxDeliveries` of each state. It also has `failingIds` and `lateIds`,
- * the oldest trouble first, and `pausedIds`, the last changed first.
+ * An SQL expression: a {@link DeliveryBacklog}, with up to `maxDeliveries` of each state. It also has `failingIds`, `lateIds` and
+ * `slowedIds`, the oldest trouble first, and `pausedIds`, the last changed first.
  */
 export function backlogJson(db: Db, maxDeliveries: number = maxCounted): SQL {
   const most = sql`${maxDeliveries}::bigint`
   return sql`(select json_build_object(
       'webhooks', json_build_object('active', w.active, 'paused', w.paused, 'disabled', w.disabled),
       'failingIds', coalesce(w.failing[1:${maxIds}::integer], '{}'::text[]),
+      'slowedIds', coalesce(w.slowed[1:${maxIds}::integer], '{}'::text[]),
       'lateIds', b.o_ids, 'pausedIds', coalesce(w.paused_ids[1:${maxIds}::integer], '{}'::text[]),
       'deliveries', json_build_object('retrying', least(d.retrying, ${most}), 'blocked', least(d.blocked, ${most}), 'dead', d.dead),
       'behind', cardinality(b.o_ids), 'oldestWaitingAt', ${isoText(sql`b.o_since`)},
@@ -61,6 +63,7 @@ function webhookCounts(db: Db): SQL {
   return sql`select count(*) filter (where w.state = 'active') as active, count(*) filter (where w.state = 'paused') as paused,
       count(*) filter (where w.state = 'disabled') as disabled, count(*) = ${maxCounted}::integer as capped,
       array_agg(w.id order by w.failing_since nulls last, w.id) filter (where ${isFailing}) as failing,
+      array_agg(w.id order by w.slowed_since, w.id) filter (where ${isLongSlowed}) as slowed,
       array_agg(w.id order by w.updated_at desc) filter (where w.state = 'paused' and not w.suspended) as paused_ids
     from (select * from ${db.tables.webhooks} limit ${maxCounted}::integer) w`
 }

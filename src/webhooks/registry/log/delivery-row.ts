@@ -17,6 +17,8 @@ export function deliveryRow(db: Db): SQL {
   return sql`case when d.state is not null then json_build_object(
     'state', d.state, 'unit', d.unit, 'attempts', d.attempts,
     'dueAt', ${isoText(sql`case when d.state = 'retrying' then coalesce(d.planned_at, d.due_at) end`)},
+    'nextRequestAt', case when d.state = 'retrying' then (
+      select ${isoText(sql`greatest(d.due_at, w.slowed_until)`)} from ${db.tables.webhooks} w where w.id = d.webhook_id) end,
     'status', d.last_status, 'error', d.last_error, 'formatError', d.format_error,
     'answer', coalesce(d.last_answer, (select a.answer from ${db.tables.attempts} a where a.id = d.answer_attempt_id)),
     'updatedAt', ${isoText(sql`d.updated_at`)}) end`

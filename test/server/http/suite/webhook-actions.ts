@@ -260,6 +260,7 @@ export function webhookActionSuite(api: Api): void {
         trouble: {
           attempts: 3,
           dueAt: expect.stringMatching(/Z$/),
+          nextRequestAt: expect.stringMatching(/Z$/),
           status: 500,
           error: 'answered 500',
           answer: 'oops',

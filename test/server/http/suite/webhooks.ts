@@ -56,6 +56,7 @@ export function webhookSuite(api: Api): void {
         stateReason: null,
         suspended: false,
         failingSince: null,
+        slowdown: null,
         agent: null,
         maxAttempts: 10,
         scheduleMs: null,

@@ -21,7 +21,7 @@ export const serverNotes = {
       'event, and the next schedules. `runs` says how many of the messages and dead letters are runs of ' +
       "jobs. `stalled` has work that is due and doesn't move, `stuck` what only a person can move, `disk` has sizes and growth, and `formats` " +
       'lists your own formats that have a problem. `capped` lists the counts that have stopped at a limit.',
-    '`troubled` names up to 5 webhooks for each `problem`: `late`, `paused`, `flaky`, `retrying` and `dead`. `troubledCount` counts all that fail or have a problem. `uses` says whether there are jobs and queues. `oldSnapshot` names who blocks vacuum, or is null.',
+    '`troubled` names up to 5 webhooks for each `problem`: `slowed`, `late`, `paused`, `flaky`, `retrying` and `dead`. `troubledCount` counts all that fail or have a problem. `uses` says whether there are jobs and queues. `oldSnapshot` names who blocks vacuum, or is null.',
   ],
   'GET /v1/activity': [
     '`span` is `hour` (60 minutes) or `day` (48 half hours). Events and runs only count while they are ' +

@@ -71,7 +71,7 @@ export const webhookNotes = {
   ],
   'GET /v1/webhooks/:id/deliveries': [
     'An event is `delivered` after a 2xx. It is `retrying` after a failure, and `trouble` has the last ' +
-      'response and the time of the next attempt. It is `waiting` if it is next in line, or waits for an earlier one with ' +
+      'response, the time of the next attempt (`dueAt`), and that of the next request, which can be an early try (`nextRequestAt`). It is `waiting` if it is next in line, or waits for an earlier one with ' +
       'its ordering key. It is `dead`, a dead letter, if it ran out of attempts or was given up, and `trouble` says why. It is `skipped` if it ' +
       "doesn't match the webhook, is older than it, or was skipped by a `seek` or by its format.",
     "`messageId` is the `webhook-id` header of a delivery's requests, or null if the event was deleted. " +
