@@ -34,10 +34,28 @@ export const recoveryWords = {
   held: 'Nothing is sent until deliveries are resumed.',
 }
 
+/** A slowdown is never called a pause, which is what a person does. */
+export const slowdownWords = {
+  title: 'Slowed down',
+  refused: 'The endpoint has refused many events in a row, so deliveries slow down for a minute at a time.',
+  requested: 'The endpoint has asked for a wait, so nothing is sent for up to a minute.',
+  rate: (rate: string): string => `Requests per second: about ${rate}.`,
+  lasted: (time: string): string => `This has gone on for ${time}.`,
+  advice: 'If events arrive too late, raise the endpoint’s rate limit.',
+  chatAdvice:
+    'Slack and Discord limit how fast messages arrive. If they come too late, choose fewer event types.',
+}
+
 export interface Wording {
   language: string
   health: typeof healthWords
   recovery: typeof recoveryWords
+  slowdown: typeof slowdownWords
 }
 
-export const english: Wording = { language: 'en-GB', health: healthWords, recovery: recoveryWords }
+export const english: Wording = {
+  language: 'en-GB',
+  health: healthWords,
+  recovery: recoveryWords,
+  slowdown: slowdownWords,
+}

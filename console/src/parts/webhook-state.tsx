@@ -2,14 +2,18 @@ import type { Webhook } from '../api.ts'
 import { atLeast, span } from './format.ts'
 import { isLate } from './is-late.ts'
 import { Status } from './status.tsx'
-import { Since } from './when.tsx'
+import { Since, useNow } from './when.tsx'
 
 /** How a webhook does, in a few words. */
 export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?: boolean }) {
-  const { state, suspended, failingSince, retrying, dead, lag, lagMs } = webhook
+  const { state, suspended, failingSince, slowdown, retrying, dead, lag, lagMs } = webhook
+  const isDown = isLate(useNow() - Date.parse(failingSince ?? ''))
   if (state === 'disabled') return <Status tone="bad">Disabled</Status>
   if (state === 'paused') return <Status tone="off">Paused</Status>
   if (suspended) return <Status tone="off">Tenant suspended</Status>
+  // in a slowdown, the last attempt has often failed
+  if (slowdown && !isDown)
+    return <Status tone="warn">Slowed {slowdown.cause === 'refused' ? 'by refusals' : 'on request'}</Status>
   if (failingSince !== null)
     return (
       <Status tone="bad">

@@ -4,6 +4,7 @@ import type { Overview } from '../../api.ts'
 import { causes } from '../../parts/causes.ts'
 import { chatCause } from '../../parts/chat-cause.ts'
 import { splitUrl } from '../../parts/format.ts'
+import { slowdownAdvice } from '../../parts/slowdown-advice.ts'
 import { Status } from '../../parts/status.tsx'
 import { TenantName } from '../../parts/tenant-link.tsx'
 import { isChat } from '../../parts/webhook-formats.ts'
@@ -12,6 +13,14 @@ import { Since, When } from '../../parts/when.tsx'
 type Troubled = Overview['troubled'][number]
 
 const problems: Record<Troubled['problem'], (since: string) => { state: ReactNode; detail: ReactNode }> = {
+  slowed: (since) => ({
+    state: 'Slowed down',
+    detail: (
+      <>
+        The endpoint’s limit has slowed deliveries for <Since at={since} />
+      </>
+    ),
+  }),
   late: (since) => ({
     state: (
       <>
@@ -79,6 +88,7 @@ export function WebhookRows({ failing, troubled }: Pick<Overview, 'failing' | 't
                 {detail}
               </Fragment>
             ))}
+            {own.some(({ problem }) => problem === 'slowed') && `. ${slowdownAdvice({ url })}`}
           </small>
         </div>
         {failure ? <Failing {...failure} /> : <Status tone="warn">{own[0]!.state}</Status>}

@@ -4,10 +4,12 @@ import { client, type Webhook } from '../../api.ts'
 import { causes } from '../../parts/causes.ts'
 import { chatCause } from '../../parts/chat-cause.ts'
 import { FailureNotice } from '../../parts/failure-notice.tsx'
-import { recoveryWords } from '../../parts/health-words.ts'
+import { english, recoveryWords, slowdownWords } from '../../parts/health-words.ts'
 import { LastAnswer } from '../../parts/last-answer.tsx'
 import { Notice } from '../../parts/notice.tsx'
 import { useFailure } from '../../parts/recovery.ts'
+import { SlowdownReason } from '../../parts/slowdown.tsx'
+import { slowdownAdvice } from '../../parts/slowdown-advice.ts'
 import { usePause } from '../../parts/use-pause.ts'
 import { isChat } from '../../parts/webhook-formats.ts'
 import { deliveryCount } from '../../parts/webhook-state.tsx'
@@ -54,6 +56,17 @@ export function Banner({ webhook }: { webhook: Webhook }): ReactNode {
           keep their time.
         </p>
       )}
+    </Notice>
+  )
+}
+
+/** It stands beside the banner, because the refusals that start a slowdown are failures too. */
+export function Slowdown({ webhook }: { webhook: Webhook }): ReactNode {
+  if (!webhook.slowdown) return null
+  return (
+    <Notice title={slowdownWords.title} tone="warn">
+      <SlowdownReason slowdown={webhook.slowdown} words={english} />
+      <p>{slowdownAdvice(webhook)}</p>
     </Notice>
   )
 }

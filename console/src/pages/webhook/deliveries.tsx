@@ -223,7 +223,7 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
               </td>
               <td className={`${table.number} ${table.wide}`}>{attempts > 0 && attempts}</td>
               <td className={table.narrow}>
-                {isSending && trouble?.dueAt && <When at={trouble.dueAt} expected />}
+                {isSending && trouble?.nextRequestAt && <When at={trouble.nextRequestAt} expected />}
               </td>
             </tr>
           ))}

@@ -71,9 +71,9 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
           <p className={css.facts}>
             <strong>{type ?? 'The event was deleted'}</strong>
             <DeliveryState state={state} />
-            {trouble?.dueAt && standstill === null && (
+            {trouble?.nextRequestAt && standstill === null && (
               <span>
-                next attempt <When at={trouble.dueAt} expected />
+                next attempt <When at={trouble.nextRequestAt} expected />
               </span>
             )}
             {key !== null && (
@@ -198,9 +198,9 @@ function WaitsFor(props: { webhook: Webhook; delivery: Pick<Delivery, 'offset' |
         {type !== null && ` (${type})`}
       </Link>
       , which {ordering === 'key' && 'has the same key and '}is being retried.{' '}
-      {isSending && trouble?.dueAt && (
+      {isSending && trouble?.nextRequestAt && (
         <>
-          Its next attempt is <When at={trouble.dueAt} expected />.
+          Its next attempt is <When at={trouble.nextRequestAt} expected />.
         </>
       )}
     </p>

@@ -13,7 +13,7 @@ import { WebhookState } from '../../parts/webhook-state.tsx'
 import { useOwnTenant } from '../../shell/grant.ts'
 import { WebhookActions } from './actions.tsx'
 import { Attempts } from './attempts.tsx'
-import { Banner } from './banner.tsx'
+import { Banner, Slowdown } from './banner.tsx'
 import { Deliveries } from './deliveries.tsx'
 import { FormatTrouble } from './format-trouble.tsx'
 import { History } from './history.tsx'
@@ -65,6 +65,7 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
             </p>
             <FormatTrouble webhook={data} />
             <Banner webhook={data} />
+            <Slowdown webhook={data} />
             <EndpointHealth client={client} webhook={data} />
             <Losses webhook={data} />
             <Views label="Views of the webhook">

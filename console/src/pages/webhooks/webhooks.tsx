@@ -22,6 +22,7 @@ const route = getRouteApi('/webhooks')
 
 const problems = [
   { value: 'any', label: 'Needs attention' },
+  { value: 'slowed', label: 'Slowed down, events wait' },
   { value: 'late', label: 'Over a minute late' },
   { value: 'paused', label: 'Paused, events wait' },
   { value: 'flaky', label: 'Fails on and off' },
@@ -175,9 +176,11 @@ function Filter() {
 
 /** Those that somebody has to look after come first. */
 function List({ webhooks }: { webhooks: Webhook[] }) {
-  const trouble = ({ state, suspended, failingSince, retrying, dead, lagMs }: Webhook): number => {
+  const trouble = ({ state, suspended, failingSince, slowdown, retrying, dead, lagMs }: Webhook): number => {
     if (suspended || state === 'paused') return 0
-    return state === 'disabled' || failingSince !== null ? 2 : Number(retrying + dead > 0 || isLate(lagMs))
+    return state === 'disabled' || failingSince !== null
+      ? 2
+      : Number(slowdown !== null || retrying + dead > 0 || isLate(lagMs))
   }
   return (
     <table className={table.table}>

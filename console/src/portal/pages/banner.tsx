@@ -1,6 +1,7 @@
 import { useState, type ReactNode } from 'react'
 import { LastAnswer } from '../../parts/last-answer.tsx'
 import { isHeldUp, useFailure } from '../../parts/recovery.ts'
+import { SlowdownReason } from '../../parts/slowdown.tsx'
 import { usePause } from '../../parts/use-pause.ts'
 import { isChat } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
@@ -32,6 +33,12 @@ export function Banner({ endpoint, notice, tell }: Props): ReactNode {
   return (
     <>
       {!isOffering && <Reason endpoint={endpoint} action={action} />}
+      {endpoint.slowdown && (
+        <Notice tone="warn" title={t.slowdown.title}>
+          <SlowdownReason slowdown={endpoint.slowdown} words={t} />
+          <p>{isChat(endpoint) ? t.slowdown.chatAdvice : t.slowdown.advice}</p>
+        </Notice>
+      )}
       <Outcome notice={isOffering ? { ...notice, action } : notice} />
     </>
   )

@@ -119,9 +119,9 @@ export function DeliveryDetails(props: {
         </ul>
         {data.isLogCut && <p className={list.quiet}>{t.onlyLatest(data.log.length)}</p>}
       </section>
-      {isSending && trouble?.dueAt && (
+      {isSending && trouble?.nextRequestAt && (
         <p className={list.quiet}>
-          {t.nextAttempt}: <Ago at={trouble.dueAt} expected />
+          {t.nextAttempt}: <Ago at={trouble.nextRequestAt} expected />
         </p>
       )}
       {!readOnly && canSend && mayPassDead(endpoint) && <p>{t.recovery.unordered}</p>}

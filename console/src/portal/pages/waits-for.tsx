@@ -22,9 +22,9 @@ export function WaitsFor({ endpoint, delivery }: { endpoint: Endpoint; delivery:
         <code>{earlier.type}</code> {earlier.publishedAt !== null && <Ago at={earlier.publishedAt} />}
       </p>
       {earlier.trouble?.formatError !== undefined && <p>{t.notPrepared}</p>}
-      {earlier.trouble?.dueAt && (
+      {earlier.trouble?.nextRequestAt && (
         <p>
-          {t.nextAttempt}: <Ago at={earlier.trouble.dueAt} expected />
+          {t.nextAttempt}: <Ago at={earlier.trouble.nextRequestAt} expected />
         </p>
       )}
     </Notice>

@@ -26,6 +26,7 @@ export function EndpointState({ endpoint }: { endpoint: Endpoint }) {
   if (state === 'disabled') return <Status tone="bad">{t.disabled}</Status>
   if (state === 'paused') return <Status tone="off">{t.paused}</Status>
   if (isFailing) return <Status tone="bad">{t.failing}</Status>
+  if (endpoint.slowdown) return <Status tone="warn">{t.slowdown.title}</Status>
   if (failingSince !== null && retrying + dead > 0) return <Status tone="warn">{t.lastFailed}</Status>
   if (retrying > 0) return <Status tone="warn">{t.retrying}</Status>
   if (isLate(lagMs)) return <Status tone="warn">{t.health.behind(localSpan(lagMs, t.language))}</Status>

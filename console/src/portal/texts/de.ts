@@ -151,6 +151,18 @@ export const texts: Texts = {
   disabledRefused: (answer) => `Der Dienst hat diese URL abgelehnt, mit der Antwort ${answer}`,
   disabledHelp:
     'Ereignisse warten hier, solange wir sie speichern. Prüfen Sie Ihren Server und schalten Sie den Endpunkt wieder ein.',
+  slowdown: {
+    title: 'Verlangsamt',
+    refused:
+      'Der Endpunkt hat viele Ereignisse in Folge abgelehnt. Deshalb senden wir jeweils eine Minute lang langsamer.',
+    requested:
+      'Der Endpunkt hat um eine Wartezeit gebeten. Deshalb senden wir bis zu eine Minute lang nichts.',
+    rate: (rate) => `Anfragen pro Sekunde: etwa ${rate}.`,
+    lasted: (time) => `Das dauert schon ${time}.`,
+    advice: 'Wenn Ereignisse zu spät ankommen, erhöhen Sie das Anfragelimit des Endpunkts.',
+    chatAdvice:
+      'Slack und Discord begrenzen, wie schnell Nachrichten ankommen. Wenn sie zu spät kommen, wählen Sie weniger Ereignistypen.',
+  },
   health: {
     title: 'Zustand',
     behind: (time) => `${time} im Rückstand`,

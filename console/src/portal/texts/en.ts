@@ -1,6 +1,6 @@
 import { causes } from '../../parts/causes.ts'
 import { credentialWords } from '../../parts/credential-words.ts'
-import { healthWords, recoveryWords } from '../../parts/health-words.ts'
+import { healthWords, recoveryWords, slowdownWords } from '../../parts/health-words.ts'
 import { requestWords } from '../../parts/request-words.ts'
 import { formatWords } from '../../parts/webhook-formats.ts'
 import { historyWords } from '../../parts/history-words.ts'
@@ -125,6 +125,7 @@ export const en = {
   disabledHelp:
     'Events wait here for as long as we store them. Check your server, then turn the endpoint on again.',
   health: healthWords,
+  slowdown: slowdownWords,
   causes,
   recovery: recoveryWords,
   deadCount: (count: string) => `Events that were given up: ${count}.`,

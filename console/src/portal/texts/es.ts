@@ -149,6 +149,17 @@ export const texts: Texts = {
   disabledRefused: (answer) => `El servicio rechazó esta URL con la respuesta ${answer}`,
   disabledHelp:
     'Los eventos esperan aquí mientras los conservemos. Revisa tu servidor y vuelve a activar el endpoint.',
+  slowdown: {
+    title: 'Ralentizado',
+    refused:
+      'El endpoint ha rechazado muchos eventos seguidos, así que enviamos más despacio, un minuto cada vez.',
+    requested: 'El endpoint ha pedido una espera, así que no enviamos nada durante un minuto como máximo.',
+    rate: (rate) => `Peticiones por segundo: aproximadamente ${rate}.`,
+    lasted: (time) => `Esto ya dura ${time}.`,
+    advice: 'Si los eventos llegan demasiado tarde, aumenta el límite de peticiones del endpoint.',
+    chatAdvice:
+      'Slack y Discord limitan el ritmo de los mensajes. Si llegan demasiado tarde, elige menos tipos de evento.',
+  },
   health: {
     title: 'Estado',
     behind: (time) => `${time} de retraso`,

@@ -149,6 +149,18 @@ export const texts: Texts = {
   disabledRefused: (answer) => `Le service a refusé cette URL, avec la réponse ${answer}`,
   disabledHelp:
     'Les événements attendent ici tant que nous les conservons. Vérifiez votre serveur, puis réactivez le point de terminaison.',
+  slowdown: {
+    title: 'Ralenti',
+    refused:
+      'Le point de terminaison a refusé de nombreux événements d’affilée. Nous envoyons donc plus lentement, une minute à la fois.',
+    requested:
+      'Le point de terminaison a demandé d’attendre. Nous n’envoyons donc rien pendant une minute au plus.',
+    rate: (rate) => `Requêtes par seconde : environ ${rate}.`,
+    lasted: (time) => `Cela dure depuis ${time}.`,
+    advice: 'Si les événements arrivent trop tard, augmentez la limite de requêtes du point de terminaison.',
+    chatAdvice:
+      'Slack et Discord limitent le rythme des messages. S’ils arrivent trop tard, choisissez moins de types d’événements.',
+  },
   health: {
     title: 'État',
     behind: (time) => `${time} de retard`,
