@@ -115,6 +115,97 @@ BEGIN
 END
 $$;
 --> statement-breakpoint
+-- From drizzle/functions/webhooks/give_up_delivery.sql
+-- Makes one delivery a dead letter, and the next one in its unit due (W14). p_waits: the webhook selects the event, and hadn't
+-- passed it when the caller looked. Returns false if there is nothing to give up; null if there is no such webhook.
+--
+-- The lease stays, so that its worker can still save its other outcomes. It notices the version, which grows by p_step, and
+-- write_deliveries keeps it from reviving the delivery until then. Like a seek, this publishes no `webhook.exhausted`.
+CREATE OR REPLACE FUNCTION "millrace"."give_up_delivery"(p_id text, p_offset bigint, p_waits boolean, p_step integer)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET enable_seqscan = off SET plan_cache_mode = force_custom_plan AS $$
+DECLARE
+  v_webhook record;
+  v_row record;
+BEGIN
+  SELECT w.stream_id, w."offset", w.settled::jsonb AS settled INTO v_webhook
+    FROM "millrace"."webhooks" w WHERE w.id = p_id FOR UPDATE;
+  IF NOT FOUND THEN
+    RETURN NULL;
+  END IF;
+  SELECT d.state, d.unit INTO v_row FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" = p_offset;
+  IF v_row.state = 'dead' THEN
+    RETURN true;
+  ELSIF v_row.state IS NULL AND (NOT p_waits OR p_offset <= v_webhook."offset" OR v_webhook.settled -> 'done' @> to_jsonb(p_offset)
+      OR (p_offset <= (v_webhook.settled ->> 'to')::bigint AND NOT v_webhook.settled -> 'open' @> to_jsonb(p_offset))) THEN
+    RETURN false;
+  END IF;
+  INSERT INTO "millrace"."deliveries" AS d (webhook_id, "offset", state, last_error, is_given_up) VALUES (p_id, p_offset, 'dead', 'given up', true)
+    ON CONFLICT (webhook_id, "offset") DO UPDATE SET
+      state = 'dead', due_at = NULL, format_error = NULL, format_failing_since = NULL, updated_at = clock_timestamp(),
+      is_given_up = true, has_one_try = NULL, last_error = excluded.last_error || coalesce('; last error: ' || d.last_error, '');
+  UPDATE "millrace"."deliveries" d SET state = 'retrying', due_at = clock_timestamp(), updated_at = clock_timestamp()
+    WHERE d.webhook_id = p_id AND d.state = 'blocked' AND d."offset" = (
+      SELECT h."offset" FROM "millrace"."deliveries" h
+        WHERE h.webhook_id = p_id AND h.unit BETWEEN v_row.unit AND v_row.unit AND h.state <> 'dead'
+        ORDER BY h.unit, h."offset" LIMIT 1);
+  UPDATE "millrace"."webhooks" w SET lease_version = w.lease_version + p_step, saturated = false, due_at = (
+      SELECT d.due_at FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1)
+    WHERE w.id = p_id;
+  PERFORM "millrace"."wake_webhook"(p_id), "millrace"."wake_stream"(v_webhook.stream_id);
+  RETURN true;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/end_single_tries.sql
+-- The step of flush_outcomes that gives an event up again if its one try in a recovery has failed (W22). Workers don't know of that
+-- rule, so this corrects what they report: the log says `dead`, and the failure neither disables the webhook nor makes it count as
+-- failing. o_counted is the log without those tries. p_held_ids are locked, and the other arguments are those of flush_outcomes.
+CREATE OR REPLACE FUNCTION "millrace"."end_single_tries"(
+  p_held_ids text[], p_ids text[], p_rows json, INOUT p_flags integer[], INOUT p_disable json, INOUT p_log json, OUT o_counted json)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_failed CONSTANT integer := 16;
+  v_harmless_step CONSTANT integer := 65536;
+  v_row record;
+  v_ended text[];
+BEGIN
+  o_counted := p_log;
+  FOR v_row IN
+    SELECT r.* FROM json_to_recordset(p_rows) AS r (id text, "offset" bigint, state text, attempts integer, status integer, error text, answer text)
+      WHERE r.error IS NOT NULL AND r.id = ANY (p_held_ids)
+        AND (SELECT d.has_one_try FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset")
+  LOOP
+    UPDATE "millrace"."deliveries" d
+      SET attempts = v_row.attempts, last_status = v_row.status, last_error = v_row.error, last_answer = v_row.answer, answer_attempt_id = NULL
+      WHERE d.webhook_id = v_row.id AND d."offset" = v_row."offset";
+    -- A worker that expects a retry holds the unit's later events back, until the version tells it of a change.
+    PERFORM "millrace"."give_up_delivery"(v_row.id, v_row."offset", false, CASE v_row.state WHEN 'dead' THEN 0 ELSE v_harmless_step END);
+    v_ended := v_ended || format('%s %s', v_row.id, v_row."offset");
+  END LOOP;
+  IF v_ended IS NULL THEN
+    RETURN;
+  END IF;
+  SELECT json_agg(a.entry || CASE WHEN a.has_ended THEN '{"outcome": "dead"}'::jsonb ELSE '{}' END), json_agg(a.entry) FILTER (WHERE NOT a.has_ended)
+    INTO p_log, o_counted FROM (
+      SELECT e.entry, format('%s %s', e.entry ->> 'id', e.entry ->> 'offset') IN (SELECT unnest(v_ended)) AS has_ended
+        FROM jsonb_array_elements(p_log::jsonb) AS e (entry)) a;
+  SELECT json_object_agg(d.key, d.value) INTO p_disable FROM json_each(p_disable) d
+    WHERE d.key IN (SELECT a.id FROM json_to_recordset(o_counted) AS a (id text, outcome text) WHERE a.outcome = 'disabled');
+  p_flags := ARRAY(
+    SELECT CASE WHEN l.id IN (
+        SELECT a.id FROM json_to_recordset(o_counted) AS a (id text, outcome text, early boolean) WHERE a.outcome <> 'delivered' AND a.early IS NOT TRUE
+      ) THEN l.flags ELSE l.flags & ~v_failed END
+      FROM unnest(p_ids, p_flags) WITH ORDINALITY AS l (id, flags, place) ORDER BY l.place);
+END
+$$;
+--> statement-breakpoint
 -- From drizzle/functions/tenants/shared_columns.sql
 -- The columns with the settings of a webhook, but not its progress. In an installation with several databases, a
 -- webhook for all customers has the same settings in each of them.
@@ -221,13 +312,13 @@ BEGIN
   ), changed AS MATERIALIZED (
     SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
         facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared, r.attempts < h.max_attempts AS has_attempts_left,
-        CASE WHEN (facts.is_flexible OR r.status = 429) AND tries.early_tries < v_most_early_tries THEN facts.asked_at END AS early_from,
+        CASE WHEN (h.has_default_schedule OR r.status = 429) AND tries.early_tries < v_most_early_tries THEN facts.asked_at END AS early_from,
         -- by then, the schedule's own gaps are about as long
         tries.early_tries < v_most_steps AND facts.first_failed_at > now() - interval '18 hours' AND CASE
           -- a try by hand that is refused is repeated, whatever the schedule (W22)
-          WHEN r.status = 429 THEN facts.is_flexible OR h.takes_refused OR r."isSpared" OR facts.is_early AND was.early_tries IS NULL
+          WHEN r.status = 429 THEN h.has_default_schedule OR h.takes_refused OR r."isSpared" OR facts.is_early AND was.early_tries IS NULL
           -- If another event has succeeded since its first flush, it may be crashing the customer's code.
-          WHEN r.status IN (502, 503) OR r.status BETWEEN 520 AND 529 THEN facts.is_flexible
+          WHEN r.status IN (502, 503) OR r.status BETWEEN 520 AND 529 THEN h.has_default_schedule
             AND (facts.is_unreached OR h.takes_refused OR coalesce(was.attempts, 0) = 0
               OR h.failing_since < facts.first_failed_at + interval '1 second')
           END AS is_on_ladder,
@@ -251,7 +342,7 @@ BEGIN
       ) was ON true
       CROSS JOIN LATERAL (
         SELECT was.attempts IS NOT NULL AND coalesce(r."isEarly", was.planned_at > now(), false) AS is_early,
-          h.has_default_schedule AND r.attempts + 1 < h.max_attempts AS is_flexible,
+          h.has_default_schedule AND r.attempts + 1 < h.max_attempts AS may_borrow,
           (r."isUnreached" AND coalesce(r.status, 0) NOT IN (502, 503)) IS TRUE AS is_unreached,
           now() + r."earlyInMs" * interval '1 millisecond' AS asked_at,
           -- a redrive begins anew
@@ -277,7 +368,7 @@ BEGIN
           r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
           CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
           -- The request began after it was due, so an event that has come since then still has its first try to lend.
-          CASE WHEN r.early_from IS NOT NULL AND (r.is_unreached OR r.needs_lender AND r.is_on_ladder AND r.status <> 429)
+          CASE WHEN r.may_borrow AND r.early_from IS NOT NULL AND (r.is_unreached OR r.needs_lender AND r.is_on_ladder AND r.status <> 429)
             THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
           CASE WHEN r.is_early THEN r.is_brought_forward END,
           CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
@@ -388,10 +479,9 @@ DECLARE
   -- import_tenant postpones deliveries beyond this, while another database may still send them
   v_postponed CONSTANT timestamptz := v_now + interval '1200 hours';
   v_lately CONSTANT timestamptz := v_now - interval '5 seconds';
-  -- the webhooks of which a request has failed in this flush, and those of which a retry has succeeded
+  -- the webhooks of which a request has failed in this flush, and those that had several retries, of which one has succeeded
   v_with_failures text[];
-  v_with_retried text[];
-  v_was_crowded boolean;
+  v_crowded text[];
   v_step record;
   v_unit text;
   v_head record;
@@ -412,8 +502,9 @@ BEGIN
       WHERE w.id = v_step.id;
   END LOOP;
 
-  SELECT array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'retry'), array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'delivered')
-    INTO v_with_failures, v_with_retried FROM json_to_recordset(p_log) AS a (id text, outcome text);
+  SELECT array_agg(a.id) FILTER (WHERE a.has_failed), array_agg(a.id) FILTER (WHERE a.is_crowded) INTO v_with_failures, v_crowded FROM (
+    SELECT a.id, bool_or(a.outcome = 'retry') AS has_failed, bool_or(a.outcome = 'delivered') AND count(*) FILTER (WHERE a.attempt > 1) > 2 AS is_crowded
+      FROM json_to_recordset(p_log) AS a (id text, attempt integer, outcome text) GROUP BY a.id) a;
   FOR v_step IN
     SELECT l.id, l.flags, w.* FROM unnest(p_ids, p_flags) AS l (id, flags)
       CROSS JOIN LATERAL (
@@ -436,23 +527,19 @@ BEGIN
               ORDER BY r.due_at LIMIT 5000) r
             WHERE r.lent_from IS NOT NULL));
     END IF;
-    -- A retry has succeeded while several early tries failed, so those may only have been too many at once.
-    v_was_crowded := v_step.id = ANY (v_with_retried) AND (
-      SELECT count(*) > 2 FROM (
-        SELECT a.early, a.at FROM "millrace"."attempts" a WHERE a.webhook_id BETWEEN v_step.id AND v_step.id
-          ORDER BY a.webhook_id DESC, a.id DESC LIMIT 64) a
-        WHERE a.early AND a.at > v_lately);
-    IF v_step.flags & v_recovered <> 0 OR v_was_crowded THEN
+    -- An outage is over, or the retries that have just failed may only have been too many at once.
+    IF v_step.flags & v_recovered <> 0 OR v_step.id = ANY (v_crowded) THEN
       -- the limit keeps a flush short during a redrive
       UPDATE "millrace"."deliveries" d
         SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(d.early_from, v_now), is_brought_forward = true
         WHERE d.ctid = ANY (ARRAY(
           SELECT r.row FROM (
-            SELECT r.ctid AS row, r.due_at, r.early_from, r.is_brought_forward, r.early_tries, r.attempts FROM "millrace"."deliveries" r
+            SELECT r.ctid AS row, r.due_at, r.planned_at, r.early_from, r.is_brought_forward, r.early_tries, r.attempts FROM "millrace"."deliveries" r
               WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
               ORDER BY r.due_at LIMIT 5000) r
-            WHERE r.early_from < r.due_at AND r.attempts + 1 < v_step.default_attempts AND CASE WHEN r.is_brought_forward IS NULL THEN v_step.flags & v_recovered <> 0
-              ELSE v_was_crowded AND r.early_from > v_lately AND r.early_tries < v_most_in_crowds END));
+            WHERE r.early_from < r.due_at AND r.attempts + 1 < v_step.default_attempts
+              AND (r.is_brought_forward IS NULL AND v_step.flags & v_recovered <> 0
+                OR v_step.id = ANY (v_crowded) AND r.planned_at IS NULL AND r.early_from > v_lately AND r.early_tries < v_most_in_crowds)));
     END IF;
     IF v_step.flags & v_saturated <> 0 THEN
       PERFORM "millrace"."lend_from_stream"(v_step.id, v_postponed);
@@ -483,5 +570,275 @@ BEGIN
         WHERE d.state = 'blocked';
     END LOOP;
   END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/recover_delivery.sql
+-- Puts one delivery of a locked webhook into the unit p_unit, at the place of its offset (W22). If it is the first there, or has no unit,
+-- it is due now, and the unit's former head waits behind it. Both keep the time of their next attempt in `planned_at`, so a request
+-- before that time is an early try.
+--
+-- The count of early tries begins anew. Otherwise, tries by hand would use up those that bring the event when the endpoint is back.
+--
+-- A dead letter that was given up gets one try. Earlier releases didn't store that fact, but such a dead letter has attempts left.
+--
+-- It relies on its callers' planner settings.
+CREATE OR REPLACE FUNCTION "millrace"."recover_delivery"(p_id text, p_offset bigint, p_unit text, p_attempts integer)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_now CONSTANT timestamptz := clock_timestamp();
+  v_first_other CONSTANT bigint := (
+    SELECT d."offset" FROM "millrace"."deliveries" d
+      WHERE d.webhook_id = p_id AND d.unit BETWEEN p_unit AND p_unit AND d.state <> 'dead' AND d."offset" <> p_offset
+      ORDER BY d.unit, d."offset" LIMIT 1);
+  v_is_head CONSTANT boolean := (v_first_other < p_offset) IS NOT TRUE;
+BEGIN
+  UPDATE "millrace"."deliveries" d
+    SET unit = p_unit, attempts = p_attempts, state = CASE WHEN v_is_head THEN 'retrying' ELSE 'blocked' END,
+      due_at = CASE WHEN v_is_head THEN least(d.due_at, v_now) END,
+      planned_at = CASE WHEN d.state <> 'dead' THEN coalesce(d.planned_at, d.due_at) END, is_given_up = NULL,
+      has_one_try = CASE WHEN d.state <> 'dead' THEN d.has_one_try
+        ELSE coalesce(d.is_given_up, d.attempts < (SELECT w.max_attempts FROM "millrace"."webhooks" w WHERE w.id = p_id)) END,
+      updated_at = CASE WHEN d.state = 'dead' THEN v_now ELSE d.updated_at END, early_tries = NULL, is_brought_forward = NULL
+    WHERE d.webhook_id = p_id AND d."offset" = p_offset;
+  IF v_first_other > p_offset THEN
+    -- `|| ''` keeps Postgres from searching an index of all the webhook's retries
+    UPDATE "millrace"."deliveries" d
+      SET state = 'blocked', due_at = NULL, planned_at = coalesce(d.planned_at, d.due_at), early_tries = NULL, is_brought_forward = NULL
+      WHERE d.webhook_id = p_id AND d."offset" = v_first_other AND d.state || '' = 'retrying';
+  END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/flush_outcomes.sql
+-- Writes the outcomes of many webhooks: offsets, deliveries in trouble, the attempt log and leases. Publishes
+-- operational events, such as a disabled webhook. The arrays p_ids to p_versions, p_success_counts and p_successes
+-- have an entry for each webhook; write_webhooks and log_successes explain them. The lease token guards each
+-- webhook's part, so a worker that lost its lease changes nothing. The results are JSON: nothing was written for
+-- webhooks in o_lost, which lost their lease, and in o_busy, which someone else is changing right now. For all
+-- others, o_news has their state if it is news to the caller.
+--
+-- This is a function because sessions cache the plans of functions: as a plain statement, it took 2 ms to parse and
+-- plan, and 0.3 ms to run.
+CREATE OR REPLACE FUNCTION "millrace"."flush_outcomes"(
+  p_ids text[],
+  p_tokens uuid[],
+  p_offsets bigint[],
+  p_flags integer[],
+  p_versions bigint[],
+  p_disable json,
+  p_settled json,
+  p_rows json,
+  p_promote json,
+  p_log json,
+  p_success_counts integer[],
+  p_successes text[],
+  p_lease_ms integer,
+  OUT o_news text,
+  OUT o_busy text,
+  OUT o_lost text
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_released text[];
+  -- all other webhooks
+  v_ids text[] := p_ids;
+  v_tokens uuid[] := p_tokens;
+  v_held record;
+  -- the held webhooks with deliveries or attempts to write, so that one failure costs the others no look-up
+  v_written text[];
+  v_dead record;
+  v_now record;
+  v_failing record;
+  v_types text[];
+  v_told integer;
+  -- the failing webhooks of which an event has had its last attempt
+  v_exhausted text[];
+  v_trimmed json;
+  -- the attempts that can raise an alert or disable their webhook
+  v_counted json;
+  -- the claims whose webhooks were released, and how many webhooks of each
+  v_claims uuid[];
+  v_counts integer[];
+BEGIN
+  -- Usually all went well, and the webhooks are given back: flag 1, with or without 8.
+  IF p_flags <@ '{1,9}' AND coalesce(p_disable, p_settled, p_rows, p_promote, p_log) IS NULL THEN
+    v_released := "millrace"."release_webhooks"(p_ids, p_tokens, p_offsets, p_versions);
+    SELECT coalesce(array_agg(l.id), '{}'), array_agg(l.token) INTO v_ids, v_tokens
+      FROM unnest(p_ids, p_tokens) AS l (id, token) WHERE cardinality(v_released) < cardinality(p_ids) AND l.id <> ALL (v_released);
+  END IF;
+  v_held := "millrace"."hold_webhooks"(v_ids, v_tokens);
+  SELECT '{}'::text[] AS o_keys, '{}'::text[] AS o_data INTO v_dead;
+  IF coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
+    SELECT * INTO p_flags, p_disable, p_log, v_counted FROM "millrace"."end_single_tries"(v_held.o_ids, p_ids, p_rows, p_flags, p_disable, p_log);
+    -- The log says which events have used their last attempt, whichever release the worker has. A dead letter that isn't in the log
+    -- has lost its event, so its previous attempt was its last. That only counts if it was late enough: while no worker ran, the
+    -- endpoint may have recovered.
+    IF v_held.o_not_healthy IS NOT NULL THEN
+      v_exhausted := ARRAY(SELECT a.id FROM json_to_recordset(v_counted) AS a (id text, outcome text) WHERE a.outcome = 'dead');
+      SELECT json_agg(r) INTO v_trimmed FROM json_to_recordset(p_rows) AS r (id text, "offset" bigint, state text, attempts integer)
+        WHERE r.state = 'dead' AND r.attempts > 0 AND r.id NOT IN (SELECT a.id FROM json_to_recordset(p_log) AS a (id text, outcome text) WHERE a.outcome = 'dead');
+      IF v_trimmed IS NOT NULL THEN
+        -- this is rare, and a plan that was kept from small tables would scan them
+        EXECUTE $sql$SELECT $1 || ARRAY(
+          SELECT r.id FROM json_to_recordset($2) AS r (id text, "offset" bigint)
+            WHERE (SELECT d.updated_at FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset") > (
+              SELECT w.disable_after - "millrace"."disable_after_lead"() + w.disable_after_ms * interval '1 millisecond'
+                FROM "millrace"."webhooks" w WHERE w.id = r.id))$sql$
+          INTO v_exhausted USING v_exhausted, v_trimmed;
+      END IF;
+      p_flags := ARRAY(
+        SELECT l.flags | CASE WHEN l.id IN (SELECT unnest(v_exhausted)) THEN 128 ELSE 0 END
+          FROM unnest(p_ids, p_flags) WITH ORDINALITY AS l (id, flags, place) ORDER BY l.place);
+    END IF;
+    v_written := ARRAY(SELECT unnest(v_held.o_ids)
+      INTERSECT SELECT r.id FROM unnest(ARRAY[p_rows, p_promote, p_log]) AS j (list), json_to_recordset(j.list) AS r (id text));
+    v_dead := "millrace"."write_deliveries"(v_written, p_rows, "millrace"."units_to_promote"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log);
+  END IF;
+  IF v_held.o_not_healthy IS NOT NULL OR p_rows IS NOT NULL THEN
+    PERFORM "millrace"."plan_tries"(v_written || v_held.o_not_healthy, p_ids, p_flags, p_rows, p_log);
+    PERFORM "millrace"."follow_recoveries"(v_written, p_ids, p_flags, p_versions, p_rows) WHERE p_rows IS NOT NULL;
+  END IF;
+  IF p_success_counts IS NOT NULL THEN
+    PERFORM "millrace"."log_successes"(p_ids, p_success_counts, p_successes, coalesce(v_held.o_busy || v_held.o_lost, '{}'));
+  END IF;
+  v_now := "millrace"."write_webhooks"(
+    v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,
+    p_ids, p_offsets, p_flags, p_versions, p_disable, p_settled, p_lease_ms);
+  IF v_held.o_not_healthy IS NOT NULL THEN
+    v_failing := "millrace"."report_failing"(v_held.o_not_healthy, v_counted);
+    IF v_failing.o_keys IS NOT NULL THEN
+      v_now.o_types := v_now.o_types || array_fill('webhook.failing'::text, ARRAY[cardinality(v_failing.o_keys)]);
+      v_now.o_keys := v_now.o_keys || v_failing.o_keys;
+      v_now.o_data := v_now.o_data || v_failing.o_data;
+    END IF;
+  END IF;
+  SELECT array_agg(c.token), array_agg(c.count) INTO v_claims, v_counts
+    FROM (
+      SELECT l.token, count(*) FROM unnest(p_ids, p_tokens, p_flags) AS l (id, token, flags)
+        WHERE l.flags & 1 <> 0 AND l.id <> ALL (coalesce(v_held.o_busy || v_held.o_lost || v_now.o_kept, '{}'))
+        GROUP BY l.token
+    ) c;
+  IF v_claims IS NOT NULL THEN
+    PERFORM "millrace"."end_leases"(v_claims, v_counts);
+  END IF;
+  v_types := array_fill('webhook.exhausted'::text, ARRAY[coalesce(cardinality(v_dead.o_keys), 0)]) || v_now.o_types;
+  IF cardinality(v_types) > 0 THEN
+    SELECT a.o_stream_id INTO v_told FROM "millrace"."append"(
+      'millrace.webhooks', v_types, v_dead.o_keys || v_now.o_keys, v_dead.o_data || v_now.o_data,
+      array_fill(NULL::text, ARRAY[cardinality(v_types)]), NULL, NULL) a;
+    PERFORM "millrace"."wake_stream"(v_told);
+  END IF;
+  o_news := v_now.o_news;
+  o_busy := array_to_json(coalesce(v_held.o_busy, '{}'));
+  o_lost := array_to_json(coalesce(v_held.o_lost, '{}'));
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/recover_webhook.sql
+-- One step of `webhooks.recover` (W22): queues the next p_limit of a webhook's stored deliveries, oldest first. The last step turns a
+-- disabled webhook on. Returns no row if there is no such webhook.
+--
+-- Between steps, the webhook pauses, or a key's newer events would pass the dead letters of a later step. If no step follows, the
+-- pause ends by itself, and the next call begins anew. For five seconds after the last of several steps, a call queues nothing: it
+-- comes from a second caller, who was told that there is more, and would count every event again.
+--
+-- The lease stays, so that its worker can save what it has sent. That worker notices the version, which grows by p_version_step.
+CREATE OR REPLACE FUNCTION "millrace"."recover_webhook"(p_id text, p_limit integer, p_version_step integer)
+RETURNS TABLE (o_resent integer, o_has_more boolean, o_turned_on boolean, o_stream_id integer, o_tenant text)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  -- import_tenant postpones deliveries beyond this, while another database may still send them
+  v_postponed CONSTANT timestamptz := clock_timestamp() + interval '1200 hours';
+  v_webhook record;
+  v_row record;
+  v_through bigint;
+  v_pause_until timestamptz;
+BEGIN
+  SELECT w.stream_id, w.tenant, w.ordering, w."offset", w.state = 'disabled' AS is_disabled,
+      w.recovered_through IS NULL AND w.recovering_until > clock_timestamp() AND w.state <> 'disabled' AS has_just_ended,
+      -- while nothing was sent, the earlier steps still hold
+      CASE WHEN w.recovering_until > CASE w.state WHEN 'active' THEN clock_timestamp() ELSE w.updated_at END THEN w.recovered_through END AS through
+    INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id FOR UPDATE;
+  IF NOT FOUND THEN
+    RETURN;
+  END IF;
+  -- null selects no delivery
+  v_through := CASE WHEN v_webhook.has_just_ended THEN NULL ELSE coalesce(v_webhook.through, -1) END;
+  o_resent := 0;
+  FOR v_row IN
+    SELECT d.*, e.key, e."offset" IS NOT NULL AS is_stored FROM (
+        SELECT d."offset", d.state, d.unit, d.attempts, greatest(d.planned_at, d.due_at) AS attempt_at FROM "millrace"."deliveries" d
+          WHERE d.webhook_id = p_id AND d."offset" > v_through ORDER BY d."offset" LIMIT p_limit) d
+      LEFT JOIN LATERAL (
+        SELECT e."offset", e.key FROM "millrace"."events" e WHERE e.stream_id = v_webhook.stream_id AND e."offset" = d."offset" OFFSET 0) e ON true
+  LOOP
+    v_through := v_row."offset";
+    -- An event that was given up before its turn would pass the earlier ones of its key, which are still in the stream.
+    CONTINUE WHEN v_row.state = 'dead' AND (NOT v_row.is_stored
+      OR (v_row."offset" > v_webhook."offset" AND v_row.attempts = 0 AND v_row.unit IS NULL));
+    CONTINUE WHEN v_row.attempt_at > v_postponed;
+    o_resent := o_resent + v_row.is_stored::integer;
+    CONTINUE WHEN v_row.state = 'blocked';
+    PERFORM "millrace"."recover_delivery"(p_id, v_row."offset",
+      -- a redrive takes a delivery out of its unit
+      coalesce(v_row.unit, CASE v_webhook.ordering WHEN 'stream' THEN '' WHEN 'key' THEN v_row.key END),
+      CASE WHEN v_row.state = 'dead' THEN 0
+        -- Its time has passed, so it can't be early. It repeats its last attempt instead, or each call would cost one after a 410.
+        WHEN v_webhook.is_disabled AND v_row.attempt_at <= clock_timestamp() THEN greatest(v_row.attempts - 1, 0)
+        ELSE v_row.attempts END);
+  END LOOP;
+
+  PERFORM FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" > v_through ORDER BY d."offset" LIMIT 1;
+  o_has_more := FOUND;
+  v_pause_until := CASE WHEN o_has_more THEN clock_timestamp() + interval '30 seconds' END;
+  IF v_through >= 0 THEN
+    UPDATE "millrace"."webhooks" w
+      SET lease_version = w.lease_version + p_version_step, recovery_version = w.lease_version + p_version_step,
+        recovered_through = CASE WHEN o_has_more THEN v_through END,
+        recovering_until = coalesce(v_pause_until, CASE WHEN v_webhook.through IS NOT NULL THEN clock_timestamp() + interval '5 seconds' END),
+        slowed_until = greatest(nullif(w.slowed_until, w.recovering_until),
+          CASE WHEN o_resent > 0 OR w.slowed_until = w.recovering_until THEN v_pause_until END),
+        due_at = (SELECT d.due_at FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1)
+      WHERE w.id = p_id;
+  END IF;
+  o_turned_on := v_webhook.is_disabled AND NOT o_has_more;
+  IF o_turned_on THEN
+    UPDATE "millrace"."webhooks" w SET state = 'active', state_reason = NULL, disable_after = NULL, updated_at = clock_timestamp()
+      WHERE w.id = p_id;
+  END IF;
+  PERFORM "millrace"."wake_webhook"(p_id), "millrace"."wake_stream"(v_webhook.stream_id);
+  o_stream_id := v_webhook.stream_id;
+  o_tenant := v_webhook.tenant;
+  RETURN NEXT;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/seek_deliveries.sql
+-- The part of a seek that changes the stored deliveries of a webhook, which the caller has locked. It deletes those after
+-- p_offset. With p_skip, the earlier ones become dead letters (W13). Returns how many still wait.
+--
+-- This is a function for its new snapshot: that of the seek lacks what a flush wrote while it waited for the lock. It publishes
+-- no `webhook.exhausted`, because somebody has asked for these dead letters, and there can be millions.
+CREATE OR REPLACE FUNCTION "millrace"."seek_deliveries"(p_id text, p_offset bigint, p_skip boolean) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET enable_seqscan = off SET plan_cache_mode = force_custom_plan AS $$
+BEGIN
+  DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" > p_offset;
+  IF NOT p_skip THEN
+    RETURN (SELECT count(*) FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d.state <> 'dead');
+  END IF;
+  UPDATE "millrace"."deliveries" d
+    SET state = 'dead', due_at = NULL, format_error = NULL, format_failing_since = NULL, updated_at = clock_timestamp(),
+        is_given_up = true, has_one_try = NULL, last_error = 'skipped by a seek' || coalesce('; last error: ' || d.last_error, '')
+    WHERE d.webhook_id = p_id AND d.state <> 'dead';
+  UPDATE "millrace"."webhooks" w SET due_at = NULL WHERE w.id = p_id;
+  RETURN 0;
 END
 $$;

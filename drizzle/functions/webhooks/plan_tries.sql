@@ -19,10 +19,9 @@ DECLARE
   -- import_tenant postpones deliveries beyond this, while another database may still send them
   v_postponed CONSTANT timestamptz := v_now + interval '1200 hours';
   v_lately CONSTANT timestamptz := v_now - interval '5 seconds';
-  -- the webhooks of which a request has failed in this flush, and those of which a retry has succeeded
+  -- the webhooks of which a request has failed in this flush, and those that had several retries, of which one has succeeded
   v_with_failures text[];
-  v_with_retried text[];
-  v_was_crowded boolean;
+  v_crowded text[];
   v_step record;
   v_unit text;
   v_head record;
@@ -43,8 +42,9 @@ BEGIN
       WHERE w.id = v_step.id;
   END LOOP;
 
-  SELECT array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'retry'), array_agg(DISTINCT a.id) FILTER (WHERE a.outcome = 'delivered')
-    INTO v_with_failures, v_with_retried FROM json_to_recordset(p_log) AS a (id text, outcome text);
+  SELECT array_agg(a.id) FILTER (WHERE a.has_failed), array_agg(a.id) FILTER (WHERE a.is_crowded) INTO v_with_failures, v_crowded FROM (
+    SELECT a.id, bool_or(a.outcome = 'retry') AS has_failed, bool_or(a.outcome = 'delivered') AND count(*) FILTER (WHERE a.attempt > 1) > 2 AS is_crowded
+      FROM json_to_recordset(p_log) AS a (id text, attempt integer, outcome text) GROUP BY a.id) a;
   FOR v_step IN
     SELECT l.id, l.flags, w.* FROM unnest(p_ids, p_flags) AS l (id, flags)
       CROSS JOIN LATERAL (
@@ -67,23 +67,19 @@ BEGIN
               ORDER BY r.due_at LIMIT 5000) r
             WHERE r.lent_from IS NOT NULL));
     END IF;
-    -- A retry has succeeded while several early tries failed, so those may only have been too many at once.
-    v_was_crowded := v_step.id = ANY (v_with_retried) AND (
-      SELECT count(*) > 2 FROM (
-        SELECT a.early, a.at FROM "millrace"."attempts" a WHERE a.webhook_id BETWEEN v_step.id AND v_step.id
-          ORDER BY a.webhook_id DESC, a.id DESC LIMIT 64) a
-        WHERE a.early AND a.at > v_lately);
-    IF v_step.flags & v_recovered <> 0 OR v_was_crowded THEN
+    -- An outage is over, or the retries that have just failed may only have been too many at once.
+    IF v_step.flags & v_recovered <> 0 OR v_step.id = ANY (v_crowded) THEN
       -- the limit keeps a flush short during a redrive
       UPDATE "millrace"."deliveries" d
         SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(d.early_from, v_now), is_brought_forward = true
         WHERE d.ctid = ANY (ARRAY(
           SELECT r.row FROM (
-            SELECT r.ctid AS row, r.due_at, r.early_from, r.is_brought_forward, r.early_tries, r.attempts FROM "millrace"."deliveries" r
+            SELECT r.ctid AS row, r.due_at, r.planned_at, r.early_from, r.is_brought_forward, r.early_tries, r.attempts FROM "millrace"."deliveries" r
               WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
               ORDER BY r.due_at LIMIT 5000) r
-            WHERE r.early_from < r.due_at AND r.attempts + 1 < v_step.default_attempts AND CASE WHEN r.is_brought_forward IS NULL THEN v_step.flags & v_recovered <> 0
-              ELSE v_was_crowded AND r.early_from > v_lately AND r.early_tries < v_most_in_crowds END));
+            WHERE r.early_from < r.due_at AND r.attempts + 1 < v_step.default_attempts
+              AND (r.is_brought_forward IS NULL AND v_step.flags & v_recovered <> 0
+                OR v_step.id = ANY (v_crowded) AND r.planned_at IS NULL AND r.early_from > v_lately AND r.early_tries < v_most_in_crowds)));
     END IF;
     IF v_step.flags & v_saturated <> 0 THEN
       PERFORM "millrace"."lend_from_stream"(v_step.id, v_postponed);

@@ -63,13 +63,13 @@ BEGIN
   ), changed AS MATERIALIZED (
     SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
         facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared, r.attempts < h.max_attempts AS has_attempts_left,
-        CASE WHEN (facts.is_flexible OR r.status = 429) AND tries.early_tries < v_most_early_tries THEN facts.asked_at END AS early_from,
+        CASE WHEN (h.has_default_schedule OR r.status = 429) AND tries.early_tries < v_most_early_tries THEN facts.asked_at END AS early_from,
         -- by then, the schedule's own gaps are about as long
         tries.early_tries < v_most_steps AND facts.first_failed_at > now() - interval '18 hours' AND CASE
           -- a try by hand that is refused is repeated, whatever the schedule (W22)
-          WHEN r.status = 429 THEN facts.is_flexible OR h.takes_refused OR r."isSpared" OR facts.is_early AND was.early_tries IS NULL
+          WHEN r.status = 429 THEN h.has_default_schedule OR h.takes_refused OR r."isSpared" OR facts.is_early AND was.early_tries IS NULL
           -- If another event has succeeded since its first flush, it may be crashing the customer's code.
-          WHEN r.status IN (502, 503) OR r.status BETWEEN 520 AND 529 THEN facts.is_flexible
+          WHEN r.status IN (502, 503) OR r.status BETWEEN 520 AND 529 THEN h.has_default_schedule
             AND (facts.is_unreached OR h.takes_refused OR coalesce(was.attempts, 0) = 0
               OR h.failing_since < facts.first_failed_at + interval '1 second')
           END AS is_on_ladder,
@@ -93,7 +93,7 @@ BEGIN
       ) was ON true
       CROSS JOIN LATERAL (
         SELECT was.attempts IS NOT NULL AND coalesce(r."isEarly", was.planned_at > now(), false) AS is_early,
-          h.has_default_schedule AND r.attempts + 1 < h.max_attempts AS is_flexible,
+          h.has_default_schedule AND r.attempts + 1 < h.max_attempts AS may_borrow,
           (r."isUnreached" AND coalesce(r.status, 0) NOT IN (502, 503)) IS TRUE AS is_unreached,
           now() + r."earlyInMs" * interval '1 millisecond' AS asked_at,
           -- a redrive begins anew
@@ -119,7 +119,7 @@ BEGIN
           r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
           CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
           -- The request began after it was due, so an event that has come since then still has its first try to lend.
-          CASE WHEN r.early_from IS NOT NULL AND (r.is_unreached OR r.needs_lender AND r.is_on_ladder AND r.status <> 429)
+          CASE WHEN r.may_borrow AND r.early_from IS NOT NULL AND (r.is_unreached OR r.needs_lender AND r.is_on_ladder AND r.status <> 429)
             THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
           CASE WHEN r.is_early THEN r.is_brought_forward END,
           CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,

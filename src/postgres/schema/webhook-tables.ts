@@ -130,9 +130,9 @@ export function webhookTables(schema: PgSchema) {
       takeovers: jsonb('takeovers').$type<{ at: string; offsets: string }[]>(),
       /** The `lease_version` that `recover` has set; null: a later worker has left fewer than 1,000 retries. */
       recoveryVersion: bigint('recovery_version', { mode: 'number' }),
-      /** The offset of the last delivery that `recover` has looked at. */
+      /** The offset of the last delivery that `recover` has looked at; null: its last step is done. */
       recoveredThrough: bigint('recovered_through', { mode: 'number' }),
-      /** Until then, the webhook pauses, and `recover` goes on after `recovered_through`; null: its last step is done. */
+      /** Until then, the webhook pauses, and `recover` goes on after `recovered_through`. If that is null, it queues nothing until then. */
       recoveringUntil: timestamptz('recovering_until'),
       createdAt: timestamptz('created_at')
         .notNull()
