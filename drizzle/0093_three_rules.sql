@@ -1,4 +1,6 @@
 -- Compatible with processes that know 0080_log_answers.
+ALTER TABLE "millrace"."deliveries" ADD COLUMN "first_status" integer;
+--> statement-breakpoint
 ALTER TABLE "millrace"."deliveries" ADD COLUMN "is_given_up" boolean;
 --> statement-breakpoint
 ALTER TABLE "millrace"."deliveries" ADD COLUMN "has_one_try" boolean;
@@ -87,9 +89,9 @@ BEGIN
               'failing', CASE WHEN w.failing_since IS NOT NULL THEN json_build_object(
                 'ms', ceil(extract(epoch FROM now() - w.failing_since) * 1000),
                 'refused', (SELECT count(*) FROM (
-                  SELECT d.first_failed_at, d.last_status FROM "millrace"."deliveries" d
+                  SELECT d.first_failed_at, d.first_status FROM "millrace"."deliveries" d
                     WHERE d.webhook_id = w.id ORDER BY d."offset" DESC LIMIT 32) d
-                  WHERE d.first_failed_at >= w.failing_since AND d.last_status IN (429, 503))) END) END,
+                  WHERE d.first_failed_at > w.failing_since - interval '100 milliseconds' AND d.first_status IN (429, 503))) END) END,
             'units', (SELECT json_agg(DISTINCT d.unit) FROM "millrace"."deliveries" d
               WHERE NOT p.has_many_units AND d.webhook_id = w.id AND d.state <> 'dead' AND d.unit IS NOT NULL),
             'recorded', (SELECT json_agg(d."offset") FROM "millrace"."deliveries" d
@@ -314,7 +316,7 @@ BEGIN
         facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared, r.attempts < h.max_attempts AS has_attempts_left,
         CASE WHEN (h.has_default_schedule OR r.status = 429) AND tries.early_tries < v_most_early_tries THEN facts.asked_at END AS early_from,
         -- by then, the schedule's own gaps are about as long
-        tries.early_tries < v_most_steps AND facts.first_failed_at > now() - interval '18 hours' AND CASE
+        tries.early_tries < v_most_steps AND facts.first_failed_at > now() - interval '36 hours' AND CASE
           -- a try by hand that is refused is repeated, whatever the schedule (W22)
           WHEN r.status = 429 THEN h.has_default_schedule OR h.takes_refused OR r."isSpared" OR facts.is_early AND was.early_tries IS NULL
           -- If another event has succeeded since its first flush, it may be crashing the customer's code.
@@ -361,7 +363,7 @@ BEGIN
     INSERT INTO "millrace"."deliveries" AS d (
         webhook_id, "offset", unit, state, attempts, due_at, last_status, last_error, last_answer, answer_attempt_id,
         format_error, format_failing_since, updated_at, early_from, lent_through, is_brought_forward,
-        planned_at, first_failed_at, early_tries, lent_from, is_given_up)
+        planned_at, first_failed_at, early_tries, lent_from, is_given_up, first_status)
       SELECT r.id, r."offset", r.unit, r.state,
           CASE WHEN r."isSpared" AND ladder.step_at IS NULL THEN r.attempts + 1 WHEN r.is_early THEN r.was_attempts ELSE r.attempts END,
           least(next.attempt_at, next.try_at), r.status, r.error, CASE WHEN a.id IS NULL THEN r.answer END, a.id,
@@ -372,13 +374,14 @@ BEGIN
             THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
           CASE WHEN r.is_early THEN r.is_brought_forward END,
           CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
-          CASE WHEN r.status <> 429 AND NOT r.is_unreached THEN ladder.step_at END, CASE WHEN r.state = 'dead' THEN r.has_attempts_left END
+          CASE WHEN r.status <> 429 AND NOT r.is_unreached THEN ladder.step_at END, CASE WHEN r.state = 'dead' THEN r.has_attempts_left END,
+          r.status
         FROM changed r
         -- Without jitter, events that were refused together would return together. After two minutes they are spread out.
         CROSS JOIN LATERAL (
           SELECT CASE WHEN r.is_on_ladder AND r.early_from IS NOT NULL THEN greatest(r.early_from, now() + (now() - r.first_failed_at)
             * (0.5 - (hashint8(r."offset" * 64 + r.early_tries) & 255) / 255.0
-              * CASE WHEN r.first_failed_at > now() - interval '2 minutes' THEN 0.25 ELSE 0.1 END)::double precision) END AS step_at
+              * CASE WHEN r.first_failed_at > now() - interval '2 minutes' THEN 0.25 ELSE 0.05 END)::double precision) END AS step_at
           OFFSET 0
         ) ladder
         CROSS JOIN LATERAL (
@@ -405,6 +408,7 @@ BEGIN
         updated_at = excluded.updated_at, planned_at = excluded.planned_at, early_from = excluded.early_from,
         lent_through = excluded.lent_through, is_brought_forward = excluded.is_brought_forward,
         first_failed_at = excluded.first_failed_at, early_tries = excluded.early_tries, lent_from = excluded.lent_from,
+        first_status = CASE WHEN d.attempts > 0 THEN d.first_status ELSE excluded.first_status END,
         is_given_up = excluded.is_given_up, has_one_try = CASE WHEN excluded.state <> 'dead' THEN d.has_one_try END
         WHERE d.state <> 'dead' AND d.unit IS NOT DISTINCT FROM excluded.unit
   ), shared AS (

@@ -74,9 +74,9 @@ BEGIN
               'failing', CASE WHEN w.failing_since IS NOT NULL THEN json_build_object(
                 'ms', ceil(extract(epoch FROM now() - w.failing_since) * 1000),
                 'refused', (SELECT count(*) FROM (
-                  SELECT d.first_failed_at, d.last_status FROM "millrace"."deliveries" d
+                  SELECT d.first_failed_at, d.first_status FROM "millrace"."deliveries" d
                     WHERE d.webhook_id = w.id ORDER BY d."offset" DESC LIMIT 32) d
-                  WHERE d.first_failed_at >= w.failing_since AND d.last_status IN (429, 503))) END) END,
+                  WHERE d.first_failed_at > w.failing_since - interval '100 milliseconds' AND d.first_status IN (429, 503))) END) END,
             'units', (SELECT json_agg(DISTINCT d.unit) FROM "millrace"."deliveries" d
               WHERE NOT p.has_many_units AND d.webhook_id = w.id AND d.state <> 'dead' AND d.unit IS NOT NULL),
             'recorded', (SELECT json_agg(d."offset") FROM "millrace"."deliveries" d

@@ -19,7 +19,7 @@ const refusalsBeforeTrust = 8
 const longestMs = 60_000
 /** The rate has doubled this long after a pause. It grows slowly before that, and quickly afterwards. */
 const doublingMs = 10_000
-/** The rate until the endpoint has accepted something. */
+/** The rate until the endpoint has shown one. */
 const firstRate = 8
 /** Most limits count seconds. */
 const secondMs = 1_000
@@ -31,6 +31,8 @@ export class Slowdown {
   readonly #clock: Clock
   #pausedUntil: number
   #rate: number
+  /** The last round had no success, so the rate says little: each success raises it by one. */
+  #isGuess: boolean
   #endsAt: number
   #nextAt = 0
   #failingSince: number | null
@@ -47,6 +49,7 @@ export class Slowdown {
     this.#clock = clock
     this.#pausedUntil = now + (slowed?.pauseMs ?? 0)
     this.#rate = slowed?.rate ?? firstRate
+    this.#isGuess = (slowed?.failing?.ms ?? 0) > 2 * secondMs
     this.#endsAt = now + (slowed?.endsInMs ?? -Infinity)
     this.#failingSince = slowed?.failing ? now - slowed.failing.ms : null
     this.#firsts = this.#refusedSinceSuccess = slowed?.failing?.refused ?? 0
@@ -85,6 +88,7 @@ export class Slowdown {
   /** Call this for each request that has an outcome. */
   ended(isDelivered: boolean): void {
     if (isDelivered) this.#refusedSinceSuccess = 0
+    if (isDelivered && this.#isGuess && this.#clock.now() < this.#endsAt) this.#rate++
     this.#failingSince = isDelivered ? null : (this.#failingSince ?? this.#clock.now())
   }
 
@@ -105,7 +109,8 @@ export class Slowdown {
       this.#refused = null
     } else if (sentAt < this.#round.since || (number === 0 && failingMs < secondMs)) return undefined
     const { since, accepted } = this.#round
-    if (accepted > 0)
+    this.#isGuess = accepted <= 0 || failingMs >= secondMs
+    if (!this.#isGuess)
       this.#rate = Math.max(1, (secondMs * accepted) / (Math.max(now - since, secondMs) + 100))
     // The gaps grow while nothing succeeds, because some limiters count refusals too. A long `Retry-After` is often a fixed value.
     const gapMs = Math.max(Math.min(failingMs / 2, askedMs || Infinity), secondMs)
