@@ -668,6 +668,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const name of ['should_hand_over', 'other_watch_roles']) await call(name, 'mine.t', 10)
     await expect(call('owners_rows')).rejects.toThrow('pg_temp')
     await call('is_large_filter', '{}')
+    await call('note_taken_refusal', 'none', 1)
     await call('unwatch_table', 'mine.t')
     for (const inner of [
       ...[

@@ -30,18 +30,18 @@ describe.for(drivenWays)('an event that always fails, with %s', ([, way, tenant]
     expect([times.length, webhook.dead]).toEqual([10, 1])
   })
 
-  it('W18: is sent at most 40 times if nothing else can succeed, with gaps of half its failing time', async () => {
+  it('W18: is sent at most 40 times if nothing else can succeed, with gaps that grow with its failing time', async () => {
     const { times, webhook } = await requestsFor('stream', ['bad'], { status: 503 })
     expect(webhook.dead).toBe(1)
     expect(times.length).toBeGreaterThan(25)
     expect(times.length).toBeLessThanOrEqual(40)
     // only its planned attempts come sooner
-    expect(times.filter((at, n) => at - times[n - 1] < (times[n - 1] - second) / 2).length).toBeLessThan(10)
+    expect(times.filter((at, n) => at - times[n - 1] < (times[n - 1] - second) / 4).length).toBeLessThan(10)
   })
 
-  it('W18: gets five early tries after a 429, while another key succeeds', async () => {
-    const { times } = await requestsFor('key', ['bad', 'good'], { status: 429 }, hour)
-    expect(times).toHaveLength(4 + 5)
+  it('W18: gets 28 early tries after a 429, while another key succeeds', async () => {
+    const { times } = await requestsFor('key', ['bad', 'good'], { status: 429 })
+    expect(times).toHaveLength(10 + 28)
   })
 
   it("W18: is tried for each new event after Cloudflare's 521, whatever its `Retry-After`", async () => {
@@ -62,8 +62,10 @@ describe.for(drivenWays)('a recovery, with %s', ([, way, tenant]) => {
       await platform.advance(3 * second)
       await platform.publish([{ data: 1 + data, key: data % 2 === 0 ? 'good' : 'bad', tenant }])
     }
-    // two attempts in a row look like an outage
-    expect(platform.endpoints.arrivals.filter(({ data }) => data === 0)).toHaveLength(3)
+    // its ladder ends with the first success, which also ends what has looked like an outage
+    const { arrivals } = platform.endpoints
+    const succeededAt = arrivals.find(({ status }) => status === 200).ended
+    expect(arrivals.filter(({ data, begun }) => data === 0 && begun > succeededAt)).toHaveLength(1)
   })
 
   it('W18: finds the pace of a gateway that answers 500 above ten requests at once', async () => {

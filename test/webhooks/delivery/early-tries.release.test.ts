@@ -11,7 +11,7 @@ it('W18: while 1,000 keys fail, a new event still finds the endpoint back', asyn
   const platform = await startPlatform({ forwarders: 1 })
   const { id } = await platform.webhook('shop', { tenant: 'acme' })
   const { endpoints } = platform
-  endpoints.answer = () => ({ status: 502, afterMs: 0 })
+  endpoints.answer = () => ({ status: 530, afterMs: 0 })
   await platform.publish(numbered(1_000, (n) => ({ key: `k${n}`, tenant: 'acme' })))
   await platform.advance(minute)
   const before = endpoints.arrivals.length
@@ -30,7 +30,7 @@ it('W18: once 1,000 events wait, a dead endpoint gets one early try a second, ho
   await platform.webhook('shop', { tenant: 'acme' })
   const { endpoints } = platform
   const publish = (count) => platform.publish(numbered(count, (n) => ({ key: `k${n % 20}`, tenant: 'acme' })))
-  endpoints.answer = () => ({ status: 503, afterMs: 0 })
+  endpoints.answer = () => ({ status: 530, afterMs: 0 })
   await publish(1_000)
   await platform.advance(minute)
   const before = endpoints.arrivals.length
@@ -68,8 +68,11 @@ describe('a forwarder of 0.6.0', () => {
       const { platform, id, deployEarlier } = await startBoth({ ordering })
       const { endpoints, quietStore } = platform
       const publish = (data) => quietStore.stream('orders').publish({ type: 'made', key: 'a', data })
-      const head = async () => (await quietStore.webhooks.deliveries(id)).deliveries.at(-1).trouble
-      endpoints.answer = () => ({ status: 503 })
+      const head = async () => ({
+        ...(await quietStore.webhooks.deliveries(id)).deliveries.at(-1).trouble,
+        nextRequestAt: null,
+      })
+      endpoints.answer = () => ({ status: 530 })
       await publish(0)
       await platform.advance(10 * second)
       const before = await head()
@@ -95,7 +98,7 @@ describe('a forwarder of 0.6.0', () => {
     const { length } = endpoints.arrivals
     deployEarlier()
     await publish(1)
-    await platform.advance(38 * second)
+    await platform.advance(26 * second)
     expect(endpoints.arrivals).toHaveLength(length)
     await platform.advance(4 * second)
     expect(endpoints.arrivals).toHaveLength(length + 1)

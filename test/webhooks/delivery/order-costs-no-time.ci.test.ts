@@ -14,7 +14,7 @@ const slackMs = 3 * second
 const answerMs = 100
 const startPlatform = usePlatform()
 
-/** Some events of two keys, during an outage of seconds to hours, in which a proxy finds no server. */
+/** Some events of two keys, during an outage of seconds to hours, in which a proxy finds no server. A 530 has no ladder, so all early tries are lent. */
 function outageOf(seed) {
   const random = createRandom(seed)
   const lastsMs = random.pick([10 * second, 90 * second, 20 * minute, 4 * hour])
@@ -22,7 +22,7 @@ function outageOf(seed) {
   const events = times
     .toSorted((a, b) => a - b)
     .map((at, data) => ({ at, data, key: random.pick(['a', 'b']) }))
-  return { lastsMs, events, status: random.pick([521, 522, 530]) }
+  return { lastsMs, events, status: 530 }
 }
 
 async function play([, way, tenant], ordering, { lastsMs, events, status }, untilMs) {

@@ -57,7 +57,7 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
     },
   )
 
-  it('W19: gets 14 events within 40 seconds if it takes one every two seconds', async () => {
+  it('W19: gets 14 events within 90 seconds if it takes one every two seconds', async () => {
     const platform = await startPlatform(way)
     await platform.webhook('shop', { tenant })
     let takenAt = -Infinity
@@ -67,7 +67,7 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
       return {}
     }
     await platform.publish(numbered(14, (n) => ({ key: `k${n}`, tenant })))
-    await platform.advance(40 * second)
+    await platform.advance(90 * second)
     expect(accepted(platform)).toHaveLength(14)
   })
 
@@ -90,48 +90,64 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
   })
 
   it.for([429, 503])(
-    'W19: gets nothing during a pause that its %i has asked for, and then its other events',
+    'W19: gets a slowdown after the 24th %i in a row, although each has had a worker of its own',
     async (status) => {
       const platform = await startPlatform(way)
-      await platform.webhook('shop', { tenant, scheduleMs: [0, 10 * minute] })
-      const { arrivals } = platform.endpoints
-      platform.endpoints.answer = () => refusal(status, 20)
-      await platform.publish(numbered(10, () => ({ tenant })))
-      await platform.advance(5 * second)
-      await platform.publish([{ data: 10, tenant }])
-      await platform.untilArrived(11)
-      await platform.advance(second)
+      const { id } = await platform.webhook('shop', { tenant })
+      const slowdown = async () => (await platform.store.webhooks.get(id)).slowdown
+      platform.endpoints.answer = () => refusal(status, 3_600)
+      for (const { data } of numbered(24)) {
+        expect(await slowdown()).toBeNull()
+        await platform.publish([{ data, tenant }])
+        await platform.advance(2 * second)
+      }
+      expect(await slowdown()).toMatchObject({ cause: 'refused' })
       platform.endpoints.answer = () => ({})
-      await platform.publish([{ data: 11, tenant }])
-      await platform.advance(3 * second)
-      // no lease is kept, so a drain has ended and a database can sleep
-      const statements = platform.statements.length
-      await platform.advance(10 * second)
-      expect(platform.statements.length - statements).toBeLessThanOrEqual(2)
-      await platform.untilArrived(12)
-      expect(arrivals[11].begun - arrivals[10].ended).toBeGreaterThanOrEqual(20 * second)
-      expect(arrivals[11].begun - arrivals[10].ended).toBeLessThan(22 * second)
+      await platform.publish([{ data: 24, tenant }])
+      await platform.untilArrived(25)
+      // half of the 46 seconds in which nothing has succeeded
+      const { arrivals } = platform.endpoints
+      expect(Math.abs(arrivals[24].begun - arrivals[23].ended - 23 * second)).toBeLessThan(2 * second)
     },
   )
 
-  it('W19: keeps the longer pause when an open request is refused with a shorter one', async () => {
+  it('W19: gets full speed a minute after its slowdown began, whatever it refuses meanwhile', async () => {
     const platform = await startPlatform(way)
-    await platform.webhook('shop', { tenant, scheduleMs: [0, 10 * minute] })
-    const { arrivals } = platform.endpoints
-    platform.endpoints.answer = ({ data }) =>
-      data === 20 ? { ...refusal(429, 1), afterMs: 3 * second } : refusal(429, 30)
-    await platform.publish(numbered(10, () => ({ tenant })))
-    await platform.advance(7 * second)
-    await platform.publish(numbered(5, (n) => ({ data: 20 + n, tenant })))
-    await platform.advance(2 * second)
-    const { length } = arrivals
-    await platform.advance(26 * second)
-    expect(arrivals).toHaveLength(length)
-    await platform.advance(5 * second)
-    expect(arrivals.length).toBeGreaterThan(length)
+    await platform.webhook('shop', { tenant })
+    platform.endpoints.answer = ({ data }) => (data < 40 || data % 2 === 0 ? refusal(429, 3_600) : {})
+    await platform.publish(numbered(400, () => ({ tenant })))
+    await platform.advance(58 * second)
+    expect(accepted(platform).length).toBeLessThan(60)
+    await platform.advance(20 * second)
+    expect(accepted(platform)).toHaveLength(180)
   })
 
-  it('W19: is believed at once if each refusal makes a dead letter', async () => {
+  it('W19: gets no slowdown from refused retries', async () => {
+    const platform = await startPlatform(way)
+    const { id } = await platform.webhook('shop', { tenant })
+    platform.endpoints.answer = (_, count) => (count === 1 ? { status: 500, afterMs: 20 } : refusal(429, 1))
+    await platform.publish(numbered(30, () => ({ tenant })))
+    await platform.advance(20 * second)
+    expect(platform.endpoints.arrivals.length).toBeGreaterThan(90)
+    expect((await platform.store.webhooks.get(id)).slowdown).toBeNull()
+  })
+
+  it('W19: keeps the longer wait when an open request is refused with a shorter one', async () => {
+    const platform = await startPlatform(way)
+    await platform.webhook('shop', { tenant, maxAttempts: 1 })
+    const { arrivals } = platform.endpoints
+    platform.endpoints.answer = ({ data }) =>
+      data === 7 ? { ...refusal(429, 1), afterMs: 500 } : refusal(429, 30)
+    await platform.publish(numbered(9, () => ({ tenant })))
+    await platform.advance(2 * second)
+    await platform.publish([{ data: 9, tenant }])
+    await platform.advance(26 * second)
+    expect(arrivals).toHaveLength(9)
+    await platform.advance(5 * second)
+    expect(arrivals).toHaveLength(10)
+  })
+
+  it('W19: is believed after eight refusals if each refusal makes a dead letter', async () => {
     const platform = await startPlatform(way)
     const { id } = await platform.webhook('shop', { tenant, maxAttempts: 1 })
     const upAt = platform.now + 50 * second
@@ -141,7 +157,7 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
       await platform.publish([{ data, tenant }])
       await platform.advance(2 * second)
     }
-    expect(await platform.store.webhooks.get(id)).toMatchObject({ dead: 9, unread: 0 })
+    expect(await platform.store.webhooks.get(id)).toMatchObject({ dead: 8, unread: 0 })
   })
 
   it('W19: is not left alone for a minute after three seconds of maintenance', async () => {
@@ -178,7 +194,7 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
   })
 
   it.for([
-    ['giveUp', (webhooks, id, offset) => webhooks.giveUp(id, offset), 40 * second],
+    ['giveUp', (webhooks, id, offset) => webhooks.giveUp(id, offset), 28 * second],
     ['a new URL', (webhooks, id) => webhooks.update(id, { url: urlOf('moved') }), 0],
   ])(
     'W19: gets its waiting event without needless claims, after %s during the pause',
@@ -227,27 +243,16 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
       expect(endpoints.arrivals.filter((arrival) => arrival.data === data)).toHaveLength(1)
     }
   })
-
-  it('W19: gets full speed again a minute later', async () => {
-    const platform = await startPlatform(way)
-    await platform.webhook('shop', { tenant, scheduleMs: [0, 10 * minute] })
-    platform.endpoints.answer = ({ data }) => (data < 0 ? { status: 429 } : {})
-    await platform.publish(numbered(11, (n) => ({ data: -n, tenant })))
-    await platform.advance(minute + 5 * second)
-    await platform.publish(numbered(20, () => ({ tenant })))
-    await platform.advance(3 * second)
-    expect(accepted(platform)).toHaveLength(21)
-  })
 })
 
 it('W19: a drain without a queue waits for a short pause, and then sends what has come meanwhile', async () => {
   const platform = await startPlatform({})
   await platform.webhook('shop', { scheduleMs: [0, 10 * minute] })
-  platform.endpoints.answer = ({ data }) => (data < 10 ? refusal(429, 2) : {})
-  await platform.publish(numbered(10))
+  platform.endpoints.answer = ({ data }) => (data < 24 ? refusal(429, 2) : {})
+  await platform.publish(numbered(24))
   await platform.advance(500)
-  await platform.publish([{ data: 10 }])
-  await platform.advance(second)
+  await platform.publish([{ data: 24 }])
+  await platform.advance(400)
   expect(accepted(platform)).toHaveLength(0)
   await platform.advance(2 * second)
   expect(accepted(platform)).toHaveLength(1)

@@ -263,13 +263,11 @@ const outageTraffics: Record<string, (lastsMs: number) => [Traffic, Keys]> = {
 
 /** The seconds from the end of a long outage until events flowed again with 0.8.0. A scene may take five more. */
 const secondsUntilFlow: Record<string, number> = {
-  'outage-8h-502-busy-key': 1_161,
   'outage-8h-502-many-keys': 201,
   'outage-8h-502-lone-event': 2_378,
   'outage-8h-refused-busy-key': 180,
   'outage-8h-refused-many-keys': 201,
   'outage-8h-refused-lone-event': 2_378,
-  'outage-30h-502-busy-key': 19_519,
   'outage-30h-502-many-keys': 71,
   'outage-30h-502-lone-event': 17_699,
   'outage-30h-refused-busy-key': 180,
@@ -290,13 +288,15 @@ function longOutage(hours: number, failure: Failure, traffic: string): [string, 
       leastMs: lastsMs,
     })
   }
+  // where the next step of a busy key's ladder falls is luck, so it only has the ladder's bound
+  const most = name.endsWith('502-busy-key') ? lastsMs / 2 / second : secondsUntilFlow[name]! + 5
   const measure = ([history]: History[]): number =>
     Math.round(((history!.exchanges.find(isSuccess)?.begun ?? Infinity) - lastsMs) / second)
   return [
     name,
     {
       groups,
-      goals: [{ name: 'seconds until events flow', most: secondsUntilFlow[name]! + 5, measure }],
+      goals: [{ name: 'seconds until events flow', most, measure }],
       isCostly: true,
     },
   ]

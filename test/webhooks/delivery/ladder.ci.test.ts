@@ -1,0 +1,147 @@
+// An event's own early tries, and the limit on open retries.
+import { describe, expect, it } from 'vitest'
+import { mostAtOnce } from '../../runtime/edge/support/driven-endpoints.ts'
+import { numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { withObjects, withQueue } from '../../runtime/edge/support/ways.ts'
+import { drivenWays } from './support/driven-ways.ts'
+
+const second = 1_000
+const minute = 60 * second
+const hour = 60 * minute
+/** Outcomes wait for their flush, and a platform's queue counts whole seconds. */
+const slackMs = 2 * second
+const startPlatform = usePlatform()
+
+describe.for(drivenWays)('the ladder, with %s', ([, way, tenant]) => {
+  async function start(input = {}) {
+    const platform = await startPlatform(way)
+    const { id } = await platform.webhook('shop', { tenant, ...input })
+    const { endpoints } = platform
+    const publish = (...events) => platform.publish(events.map((data) => ({ data, tenant })))
+    /** When an event was sent, since its first request. */
+    function timesOf(event) {
+      const times = endpoints.arrivals.filter(({ data }) => data === event).map(({ begun }) => begun)
+      return times.map((at) => at - times[0])
+    }
+    return { platform, endpoints, publish, timesOf, webhook: () => platform.store.webhooks.get(id) }
+  }
+
+  it.for([429, 502, 503, 520, 521])(
+    'W18: tries an event within half its failing time after a %i',
+    async (status) => {
+      const { platform, endpoints, publish, timesOf } = await start()
+      endpoints.answer = () => ({ status, afterMs: 20 })
+      await publish(0, 1)
+      await platform.advance(hour)
+      const times = [...timesOf(0), hour]
+      expect(times.filter((at, n) => at > 1.5 * times[n - 1] + slackMs)).toEqual([])
+      // only a planned attempt can come sooner than a second after a step
+      expect(times.filter((at, n) => at - times[n - 1] < second).length).toBeLessThanOrEqual(1)
+      expect(await platform.sql('select attempts from millrace.deliveries')).toEqual([
+        { attempts: 4 },
+        { attempts: 4 },
+      ])
+    },
+  )
+
+  it('W18: leaves tries for coming forward at the end of a long outage', async () => {
+    const { platform, endpoints, publish, webhook } = await start()
+    endpoints.answer = () => ({ status: 502 })
+    await publish(0, 1)
+    await platform.advance(45 * hour)
+    expect(await platform.sql('select min(early_tries) as tries from millrace.deliveries')).toEqual([
+      { tries: 28 },
+    ])
+    endpoints.answer = () => ({})
+    await publish(2)
+    await platform.advance(3 * second)
+    expect(await webhook()).toMatchObject({ retrying: 0, dead: 0 })
+  })
+
+  it("W18: takes a webhook's only event back when another waits behind it", async () => {
+    const { platform, endpoints, timesOf } = await start()
+    endpoints.answer = () => ({ status: 502 })
+    await platform.publish([{ data: 0, key: 'a', tenant }])
+    await platform.advance(20 * minute)
+    expect(timesOf(0).filter((at) => at > 2 * minute)).toHaveLength(1)
+    endpoints.answer = () => ({})
+    await platform.publish([{ data: 1, key: 'a', tenant }])
+    await platform.advance(3 * second)
+    expect(timesOf(1)).toHaveLength(1)
+  })
+
+  it('W18: leaves an event alone that gets a 502 among sparse successes', async () => {
+    const { platform, endpoints, publish, timesOf } = await start()
+    endpoints.answer = ({ data }) => ({ status: data === 1 ? 502 : 200 })
+    for (const { data } of numbered(15)) {
+      await publish(data)
+      await platform.advance(4 * second)
+    }
+    expect(timesOf(1)).toHaveLength(2)
+  })
+
+  it.for([429, 502])('W18: keeps the times of an own schedule after a %i', async (status) => {
+    const { platform, endpoints, publish, timesOf } = await start({
+      scheduleMs: [0, 10 * second, 5 * minute],
+    })
+    endpoints.answer = ({ data }) => ({ status: data < 2 ? status : 200 })
+    await publish(0, 1)
+    await platform.advance(minute)
+    await publish(2)
+    await platform.advance(minute)
+    expect(timesOf(0)).toHaveLength(2)
+  })
+
+  it('W18: spares a last attempt while the endpoint takes refused events, but not for ever', async () => {
+    const { platform, endpoints, publish, timesOf, webhook } = await start({
+      maxAttempts: 2,
+      scheduleMs: [0, 10 * second],
+    })
+    endpoints.answer = ({ data }, count) => ({ status: data === 0 || count === 1 ? 429 : 200 })
+    await publish(1)
+    await platform.advance(5 * second)
+    await publish(0)
+    await platform.advance(minute)
+    expect([timesOf(0).length > 4, (await webhook()).dead]).toEqual([true, 0])
+    await platform.sql('update millrace.deliveries set early_tries = 27')
+    const before = timesOf(0).length
+    for (const { data } of numbered(4)) {
+      await publish(2 + data)
+      await platform.advance(minute)
+    }
+    expect([timesOf(0).length - before, (await webhook()).dead]).toEqual([2, 1])
+  })
+
+  it('W18: sends failing retries two at a time, and first attempts pass them', async () => {
+    const { platform, endpoints, publish } = await start()
+    endpoints.answer = ({ data }, count) =>
+      data < 60 ? { status: 500, afterMs: count === 1 ? 10 : 3 * second } : {}
+    await publish(...numbered(60).map(({ data }) => data))
+    await platform.advance(20 * second)
+    const { length } = endpoints.arrivals
+    await platform.advance(10 * second)
+    // each drain begins with eight
+    expect(mostAtOnce(endpoints.arrivals.slice(length))).toBeLessThanOrEqual(way.forwarders ? 2 : 8)
+    await publish(60)
+    await platform.advance(slackMs)
+    expect(endpoints.arrivals.filter(({ data }) => data === 60)).toHaveLength(1)
+    expect(endpoints.arrivals.length).toBeLessThan(100)
+  })
+})
+
+it.for([
+  ['a queue', withQueue, 15],
+  ['Durable Objects', withObjects, 11],
+])(
+  'W18: one event at a dead endpoint starts at most twice the drains of its attempts, with %s',
+  async ([, way, drains]) => {
+    const platform = await startPlatform(way)
+    await platform.webhook('shop', { jitterPercent: 20 })
+    await platform.advance(10 * minute)
+    const before = platform.processes.length
+    platform.endpoints.answer = () => ({ status: 502, afterMs: 20 })
+    await platform.publish([{ data: 0 }])
+    await platform.advance(92 * hour)
+    expect(platform.processes.length - before).toBeLessThanOrEqual(2 * drains)
+  },
+)
