@@ -9,6 +9,50 @@ ALTER TABLE "millrace"."webhooks" ADD COLUMN "slowdown_ends_at" timestamp with t
 --> statement-breakpoint
 ALTER TABLE "millrace"."webhooks" ADD COLUMN "slowed_since" timestamp with time zone;
 --> statement-breakpoint
+-- From drizzle/functions/webhooks/describe_few_webhooks.sql
+-- Like describe_webhooks, but returns a JSON list of objects. That needs no aggregates, which cost most for a few webhooks.
+-- Returns null if one of them is an agent's, logs answers, is slowed down, has begun to fail, was just taken over, or has deliveries in trouble.
+--
+-- It relies on its callers' planner settings, because setting them again would cost every event.
+CREATE OR REPLACE FUNCTION "millrace"."describe_few_webhooks"(p_ids text[], p_offsets bigint[], p_heads bigint[])
+RETURNS text
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_rows text[];
+BEGIN
+  SELECT ARRAY(SELECT (SELECT row_to_json(t)::text FROM (
+      SELECT w.id, w.stream_id AS "streamId", (SELECT s.name FROM "millrace"."streams" s WHERE s.id = w.stream_id) AS stream,
+          w.tenant, w.url, w.types, w.ordering, w.format, w.signature, w.max_attempts AS "maxAttempts",
+          w.schedule_ms AS "scheduleMs", w.jitter_percent AS "jitterPercent", w.give_up_on AS "giveUpOn",
+          w.disable_after_ms AS "disableAfterMs", w.timeout_ms AS "timeoutMs", w.rate_limit AS "rateLimit", w.headers,
+          w.event_headers AS "eventHeaders", w.header_prefix AS "headerPrefix", w.saturated, w.settled, w.lease_version AS version,
+          CASE WHEN NOT "millrace"."is_large_filter"(w.filter) THEN w.filter END AS filter,
+          CASE WHEN "millrace"."is_large_filter"(w.filter) THEN extract(epoch FROM w.updated_at)::text END AS "filterStamp",
+          CASE WHEN w.credentials_origin IS NOT NULL
+            THEN json_build_object('auth', w.sealed_auth, 'headers', w.sealed_headers) END AS credentials,
+          CASE WHEN "millrace"."format_key"(w.stream_id, w.format) <> ''
+            THEN json_build_object('description', w.description, 'metadata', w.metadata) END AS notes,
+          coalesce(p_offsets[n], w."offset") AS "offset", p_heads[n] AS head,
+          ceil(extract(epoch FROM w.due_at - now()) * 1000) AS "dueInMs",
+          ceil(extract(epoch FROM w.expires_at - now()) * 1000) AS "expiresInMs",
+          (SELECT i.format_1_through FROM "millrace"."installation" i WHERE i.singleton = 1) AS "format1Through",
+          ARRAY(
+            SELECT json_build_object('id', k.id, 'sealed', k.sealed, 'expiresInMs', ceil(extract(epoch FROM k.expires_at - now()) * 1000))
+              FROM "millrace"."webhook_secrets" k WHERE k.webhook_id = w.id AND (k.expires_at IS NULL OR k.expires_at > now())
+              ORDER BY k.expires_at DESC NULLS FIRST, k.created_at DESC) AS secrets
+        FROM "millrace"."webhooks" w
+        WHERE w.id BETWEEN p_ids[n] AND p_ids[n] AND w.format <> 'mcp' AND NOT w.log_answers AND (greatest(w.slowed_until, w.failing_since, w.took_refused_at) > now() - interval '2 minutes') IS NOT TRUE
+          AND w.takeover_version IS DISTINCT FROM w.lease_version AND coalesce(
+          (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" > w."offset" ORDER BY d."offset" LIMIT 1),
+          (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)
+        ) IS NULL
+        -- backwards, as in release_webhooks
+        ORDER BY w.id DESC LIMIT 1) t)
+    FROM generate_subscripts(p_ids, 1) n) INTO v_rows;
+  RETURN CASE WHEN array_position(v_rows, NULL) IS NULL THEN '[' || array_to_string(v_rows, ',') || ']' END;
+END
+$$;
+--> statement-breakpoint
 -- From drizzle/functions/webhooks/describe_webhooks.sql
 -- Returns everything that is needed to deliver to some webhooks, as a JSON object that has a list for each field: Postgres
 -- writes that in a third of the time that a list of objects takes. The three arrays are parallel: p_offsets has the offset
@@ -61,7 +105,7 @@ BEGIN
               ORDER BY c.position, k.expires_at DESC NULLS FIRST, k.created_at DESC
           ) k)),
       -- old dead letters are nothing that a worker has to know
-      bool_or(t.format = 'mcp' OR t.log_answers OR greatest(t.slowed_until, t.failing_since) > now() - interval '2 minutes'
+      bool_or(t.format = 'mcp' OR t.log_answers OR greatest(t.slowed_until, t.failing_since, t.took_refused_at) > now() - interval '2 minutes'
         OR t.takeover_version = t.lease_version OR coalesce(
         (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d."offset" > t."offset" ORDER BY d."offset" LIMIT 1),
         (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)
@@ -77,7 +121,7 @@ BEGIN
             SELECT left("millrace"."tenant_secret"(i.id, w.tenant), 24) FROM "millrace"."installation" i) END) END),
         array_agg(CASE WHEN (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id LIMIT 1) IS NOT NULL
             OR w.takeover_version = w.lease_version
-            OR w.slowed_until > now() - interval '2 minutes'
+            OR greatest(w.slowed_until, w.took_refused_at) > now() - interval '2 minutes'
           THEN json_build_object(
             'isTakeover', w.takeover_version = w.lease_version,
             'failures', CASE WHEN w.failing_since IS NULL THEN 0 WHEN w.is_in_outage THEN 2 ELSE 1 END,
@@ -332,6 +376,7 @@ BEGIN
           -- a webhook's only waiting event isn't worth waking a database, or starting a drain, 28 times
           WHEN facts.first_failed_at < now() - interval '45 seconds' THEN (
             SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d.state <> 'dead' ORDER BY d.unit OFFSET 1 LIMIT 1) IS NULL
+            AND (r.unit = '' AND EXISTS (SELECT FROM "millrace"."first_event"(h.stream_id, h.tenant, r."offset"))) IS NOT TRUE
           END AS needs_lender
       FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
         id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
@@ -370,7 +415,8 @@ BEGIN
           r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
           CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
           -- The request began after it was due, so an event that has come since then still has its first try to lend.
-          CASE WHEN r.may_borrow AND r.early_from IS NOT NULL AND (r.is_unreached OR r.needs_lender AND r.is_on_ladder AND r.status <> 429)
+          CASE WHEN r.may_borrow AND r.early_from IS NOT NULL
+              AND (r.is_unreached OR CASE WHEN r."isTimeStopped" THEN r.status IN (502, 503) ELSE r.needs_lender AND r.is_on_ladder END)
             THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
           CASE WHEN r.is_early THEN r.is_brought_forward END,
           CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
@@ -451,7 +497,10 @@ BEGIN
           ORDER BY d.unit, d."offset" LIMIT 1) head
       WHERE p.id = ANY (p_ids) AND head.state = 'blocked'
   LOOP
-    UPDATE "millrace"."deliveries" d SET state = 'retrying', due_at = clock_timestamp(), updated_at = clock_timestamp()
+    -- It is a first attempt, so the next worker has to load it before the retries that are due.
+    UPDATE "millrace"."deliveries" d SET state = 'retrying', updated_at = clock_timestamp(), due_at = least(clock_timestamp(), (
+        SELECT r.due_at - interval '1 microsecond' FROM "millrace"."deliveries" r
+          WHERE r.webhook_id = v_step.id AND r.state = 'retrying' ORDER BY r.due_at LIMIT 1))
       WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset";
   END LOOP;
 END

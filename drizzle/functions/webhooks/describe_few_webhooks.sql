@@ -29,7 +29,7 @@ BEGIN
               FROM "millrace"."webhook_secrets" k WHERE k.webhook_id = w.id AND (k.expires_at IS NULL OR k.expires_at > now())
               ORDER BY k.expires_at DESC NULLS FIRST, k.created_at DESC) AS secrets
         FROM "millrace"."webhooks" w
-        WHERE w.id BETWEEN p_ids[n] AND p_ids[n] AND w.format <> 'mcp' AND NOT w.log_answers AND (greatest(w.slowed_until, w.failing_since) > now() - interval '2 minutes') IS NOT TRUE
+        WHERE w.id BETWEEN p_ids[n] AND p_ids[n] AND w.format <> 'mcp' AND NOT w.log_answers AND (greatest(w.slowed_until, w.failing_since, w.took_refused_at) > now() - interval '2 minutes') IS NOT TRUE
           AND w.takeover_version IS DISTINCT FROM w.lease_version AND coalesce(
           (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" > w."offset" ORDER BY d."offset" LIMIT 1),
           (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)

@@ -46,7 +46,7 @@ BEGIN
               ORDER BY c.position, k.expires_at DESC NULLS FIRST, k.created_at DESC
           ) k)),
       -- old dead letters are nothing that a worker has to know
-      bool_or(t.format = 'mcp' OR t.log_answers OR greatest(t.slowed_until, t.failing_since) > now() - interval '2 minutes'
+      bool_or(t.format = 'mcp' OR t.log_answers OR greatest(t.slowed_until, t.failing_since, t.took_refused_at) > now() - interval '2 minutes'
         OR t.takeover_version = t.lease_version OR coalesce(
         (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d."offset" > t."offset" ORDER BY d."offset" LIMIT 1),
         (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = t.id AND d.state <> 'dead' ORDER BY d.unit LIMIT 1)
@@ -62,7 +62,7 @@ BEGIN
             SELECT left("millrace"."tenant_secret"(i.id, w.tenant), 24) FROM "millrace"."installation" i) END) END),
         array_agg(CASE WHEN (SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id LIMIT 1) IS NOT NULL
             OR w.takeover_version = w.lease_version
-            OR w.slowed_until > now() - interval '2 minutes'
+            OR greatest(w.slowed_until, w.took_refused_at) > now() - interval '2 minutes'
           THEN json_build_object(
             'isTakeover', w.takeover_version = w.lease_version,
             'failures', CASE WHEN w.failing_since IS NULL THEN 0 WHEN w.is_in_outage THEN 2 ELSE 1 END,

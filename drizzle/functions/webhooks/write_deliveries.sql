@@ -81,6 +81,7 @@ BEGIN
           -- a webhook's only waiting event isn't worth waking a database, or starting a drain, 28 times
           WHEN facts.first_failed_at < now() - interval '45 seconds' THEN (
             SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d.state <> 'dead' ORDER BY d.unit OFFSET 1 LIMIT 1) IS NULL
+            AND (r.unit = '' AND EXISTS (SELECT FROM "millrace"."first_event"(h.stream_id, h.tenant, r."offset"))) IS NOT TRUE
           END AS needs_lender
       FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
         id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
@@ -119,7 +120,8 @@ BEGIN
           r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
           CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
           -- The request began after it was due, so an event that has come since then still has its first try to lend.
-          CASE WHEN r.may_borrow AND r.early_from IS NOT NULL AND (r.is_unreached OR r.needs_lender AND r.is_on_ladder AND r.status <> 429)
+          CASE WHEN r.may_borrow AND r.early_from IS NOT NULL
+              AND (r.is_unreached OR CASE WHEN r."isTimeStopped" THEN r.status IN (502, 503) ELSE r.needs_lender AND r.is_on_ladder END)
             THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
           CASE WHEN r.is_early THEN r.is_brought_forward END,
           CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
@@ -200,7 +202,10 @@ BEGIN
           ORDER BY d.unit, d."offset" LIMIT 1) head
       WHERE p.id = ANY (p_ids) AND head.state = 'blocked'
   LOOP
-    UPDATE "millrace"."deliveries" d SET state = 'retrying', due_at = clock_timestamp(), updated_at = clock_timestamp()
+    -- It is a first attempt, so the next worker has to load it before the retries that are due.
+    UPDATE "millrace"."deliveries" d SET state = 'retrying', updated_at = clock_timestamp(), due_at = least(clock_timestamp(), (
+        SELECT r.due_at - interval '1 microsecond' FROM "millrace"."deliveries" r
+          WHERE r.webhook_id = v_step.id AND r.state = 'retrying' ORDER BY r.due_at LIMIT 1))
       WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset";
   END LOOP;
 END

@@ -4,7 +4,7 @@ import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { publishEvents } from '../../../src/events/streams/publish-events.ts'
 import { createAllowance } from '../../../src/webhooks/engine/limits/allowance.ts'
 import { Engine } from '../../../src/webhooks/engine/engine.ts'
-import { loadUnits } from '../../../src/webhooks/engine/read/load-deliveries.ts'
+import { loadDeliveries } from '../../../src/webhooks/engine/read/load-deliveries.ts'
 import { defaultEngineSettings, type EngineSettings } from '../../../src/webhooks/engine/limits/settings.ts'
 import { createGate } from '../../support/receiver.ts'
 import { stoppedClock } from '../../support/stopped-clock.ts'
@@ -191,7 +191,10 @@ describe('a backlog of stored deliveries', () => {
 
   it('of large events is loaded a megabyte at a time, however many keys it has', async () => {
     const { id, offsets } = await backlog(keysOf(6, 3), { dataText: JSON.stringify('x'.repeat(600_000)) })
-    expect((await loadUnits(world.db, id, ['k0', 'k1', 'k2'])).map(({ cut }) => cut)).toEqual([false, true])
+    expect((await loadDeliveries(world.db, [id], ['k0', 'k1', 'k2'])).map(({ cut }) => cut)).toEqual([
+      false,
+      true,
+    ])
     const endpoint = createScriptedEndpoint(ports.clock, () => [])
     start(endpoint, { maxWindowBytes: 1 })
     await untilLeft(0)

@@ -172,11 +172,6 @@ export class Requests {
     this.#pace.pause(ms)
   }
 
-  /** What is being sent, oldest first. */
-  forEach(visit: (item: Item) => void): void {
-    this.#underway.forEach(({ item }) => visit(item))
-  }
-
   /** What has been on its way since this time or longer, oldest first. */
   begunBy(time: number): Item[] {
     const items: Item[] = []

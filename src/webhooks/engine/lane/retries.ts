@@ -13,14 +13,8 @@ export interface RetriesServices {
   clock: Clock
   memory: Memory
   settings: EngineSettings
-  /** Returns null if there is no memory for them right now. */
-  loadDue(webhook: ClaimedWebhook, limits: LoadLimits): Promise<LoadedDelivery[] | null>
-  /** Returns null if there is no memory for them right now. */
-  loadUnits(
-    webhook: ClaimedWebhook,
-    units: readonly string[],
-    limits: LoadLimits,
-  ): Promise<LoadedDelivery[] | null>
+  /** Loads some units, or else the due retries. Returns null if there is no memory for them right now. */
+  load(webhook: ClaimedWebhook, units: string[] | null, limits: LoadLimits): Promise<LoadedDelivery[] | null>
   /** Requests a flush within this many milliseconds. */
   requestFlush(withinMs: number): void
   /** A database call failed. Returns how many milliseconds the lane pauses. */
@@ -202,7 +196,7 @@ export class Retries {
     const { services, webhook } = this.#options
     const { loadRows: rows, offsets: skip } = this.#window
     try {
-      const due = await services.loadDue(webhook, { each: rows, rows, skip })
+      const due = await services.load(webhook, null, { each: rows, rows, skip })
       if (due === null) return void (this.#dueAt = this.#pause())
       this.#window.loaded(due.length)
       this.#takeDue(due)
@@ -276,14 +270,14 @@ export class Retries {
     void this.#fetch(() => this.#fetchUnits(names))
   }
 
-  async #fetchUnits(names: readonly string[]): Promise<void> {
+  async #fetchUnits(names: string[]): Promise<void> {
     const { services, webhook, order } = this.#options
     const window = this.#window
     const limits = { each: window.shareOf(names.length), rows: window.loadRows, skip: [...window.unwritten] }
     let reached = 0
     this.#loadsUnits = true
     try {
-      const found = await services.loadUnits(webhook, names, limits)
+      const found = await services.load(webhook, names, limits)
       if (found === null) return void this.#pause()
       const last = found.at(-1)
       reached = last?.cut === true ? names.indexOf(last.unit!) + 1 : names.length

@@ -3,7 +3,8 @@ import { toNumber } from '../../../postgres/db/decode.ts'
 import { fixedStatement } from '../../../postgres/db/fixed-statement.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import { runQuery } from '../../../postgres/db/run.ts'
-import { publishTime, type StoredEvent } from '../../../events/streams/event.ts'
+import type { StoredEvent } from '../../../events/streams/event.ts'
+import { toEvent, type EventRow } from '../../../events/streams/read-events.ts'
 
 /** A failed or waiting delivery, with its event. */
 export interface LoadedDelivery {
@@ -38,82 +39,43 @@ const firstLoad: LoadLimits = { each: firstLoadRows, rows: null, skip: [] }
 /** Loading stops after the delivery at which their total size reaches this limit. */
 const loadBytes = 1024 * 1024
 
-/** Loads the due retries of some webhooks, the oldest first, in one statement. */
-export function loadDueDeliveries(
-  db: Db,
-  webhookIds: readonly string[],
-  limits: LoadLimits = firstLoad,
-): Promise<LoadedDelivery[]> {
-  return load(db, webhookIds, null, limits)
-}
-
-/** Loads the deliveries in some ordering units of a webhook, unit by unit and in order, in one statement. */
-export function loadUnits(
-  db: Db,
-  webhookId: string,
-  units: readonly string[],
-  limits: LoadLimits = firstLoad,
-): Promise<LoadedDelivery[]> {
-  return load(db, [webhookId], units, limits)
-}
-
 /** See drizzle/functions/webhooks/load_deliveries.sql. */
 const loadStatement = fixedStatement(
-  (
-    named,
-  ) => `select webhook_id, "offset"::text, unit, attempts, due_in_ms::text, type, key, tenant, data, headers, published, cut
-    from ${named('load_deliveries')}($1::text::text[], $2::text::text[], $3::text::bigint[], $4::integer, $5::integer, $6::integer)
-      as d (webhook_id, "offset", unit, attempts, due_in_ms, type, key, tenant, data, headers, published, cut)`,
+  (named) => `select o_webhook_id, o_offset::text, o_unit, o_attempts, o_due_in_ms::text, o_type, o_key,
+      o_tenant, o_data, o_headers, o_published, o_cut
+    from ${named('load_deliveries')}($1::text::text[], $2::text::text[], $3::text::bigint[], $4::integer, $5::integer, $6::integer)`,
 )
 
-async function load(
+/** Loads the due retries of some webhooks, the oldest first. With `units`, it loads their deliveries instead, unit by unit and in order. */
+export async function loadDeliveries(
   db: Db,
   webhookIds: readonly string[],
-  units: readonly string[] | null,
-  { each, rows, skip }: LoadLimits,
+  units: readonly string[] | null = null,
+  { each, rows, skip }: LoadLimits = firstLoad,
 ): Promise<LoadedDelivery[]> {
   const lists = [arrayLiteral(webhookIds), units && arrayLiteral(units), numbersLiteral(skip)]
   return (await runQuery<LoadedRow>(db, loadStatement(db, [...lists, each, rows, loadBytes]))).map(toDelivery)
 }
 
-interface LoadedRow {
-  webhook_id: string
-  offset: string
-  unit: string | null
-  attempts: number
-  due_in_ms: string
-  type: string | null
-  key: string | null
-  tenant: string | null
-  data: string
-  headers: string | null
-  published: string
-  cut: boolean
+/** `o_type` is null if the event was trimmed. */
+interface LoadedRow extends EventRow {
+  o_webhook_id: string
+  o_unit: string | null
+  o_attempts: number
+  o_due_in_ms: string
+  o_cut: boolean
 }
 
 function toDelivery(row: LoadedRow): LoadedDelivery {
-  const offset = toNumber(row.offset)
-  const inMs = toNumber(row.due_in_ms)
-  const event =
-    row.type === null
-      ? null
-      : {
-          offset,
-          type: row.type,
-          key: row.key,
-          tenant: row.tenant,
-          dataText: row.data,
-          headers: row.headers === null ? null : (JSON.parse(row.headers) as Record<string, string>),
-          ...publishTime(row.published),
-        }
+  const inMs = toNumber(row.o_due_in_ms)
   return {
-    webhookId: row.webhook_id,
-    offset,
-    unit: row.unit,
-    attempts: row.attempts,
+    webhookId: row.o_webhook_id,
+    offset: toNumber(row.o_offset),
+    unit: row.o_unit,
+    attempts: row.o_attempts,
     dueInMs: Math.max(inMs, 0),
     plannedInMs: Math.max(-inMs, 0),
-    event,
-    cut: row.cut,
+    event: row.o_type === null ? null : toEvent(row),
+    cut: row.o_cut,
   }
 }

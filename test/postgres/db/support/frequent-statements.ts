@@ -29,7 +29,7 @@ import { readTails } from '../../../../src/events/streams/live/read-tails.ts'
 import { publishEvents } from '../../../../src/events/streams/publish-events.ts'
 import { readEvents } from '../../../../src/events/streams/read-events.ts'
 import { claimWebhooks } from '../../../../src/webhooks/engine/claim/claim.ts'
-import { loadDueDeliveries, loadUnits } from '../../../../src/webhooks/engine/read/load-deliveries.ts'
+import { loadDeliveries } from '../../../../src/webhooks/engine/read/load-deliveries.ts'
 import { readTenantPages } from '../../../../src/webhooks/engine/claim/tenant-pages.ts'
 import { fanOuts } from './fan-out-statements.ts'
 import { appRouting } from './routing-statements.ts'
@@ -220,8 +220,8 @@ async function webhooks(db: Db, step: Step): Promise<void> {
   )
   await runQuery(db, sql`delete from millrace.sent_requests where webhook_id = 'wh_zulu'`)
   await step('save failures', (on) => flush(on, last, ['retrying', 'blocked']))
-  expect(await step('load retries', (on) => loadDueDeliveries(on, ['wh_zulu']))).toHaveLength(1)
-  expect(await step('load a key', (on) => loadUnits(on, 'wh_zulu', ['k']))).toHaveLength(2)
+  expect(await step('load retries', (on) => loadDeliveries(on, ['wh_zulu']))).toHaveLength(1)
+  expect(await step('load a key', (on) => loadDeliveries(on, ['wh_zulu'], ['k']))).toHaveLength(2)
 
   const job = { name: 'on-orders', on: [{ stream: 'orders' }], handler() {} }
   const deployment = await createDeployment({ jobs: [job], streams: [], ports: createSystemPorts(), env: {} })
