@@ -20,7 +20,7 @@ export interface Pool<Client extends PooledClient> {
   readonly totalCount?: number
   end(): Promise<void>
   on(event: 'error', listener: (error: Error) => void): unknown
-  on(event: 'connect' | 'remove', listener: (client: Client) => void): unknown
+  on(event: 'connect', listener: (client: Client) => void): unknown
 }
 
 /** A pool that closes within a limited time. */
@@ -140,13 +140,12 @@ function trackSessions<Client extends PooledClient>(pool: Pool<Client>) {
   pool.on('error', ignore)
   pool.on('connect', (client) => {
     open.add(client)
-    // Neon's pool never reports the removal of a client whose socket had already closed
+    // Neon's pool reports a removal before the socket has closed, or never
     client.on('end', () => forget(client))
     // the pool doesn't listen for errors while a client is in use, and an unhandled error would end the process;
     // the caller of the query gets it anyway
     client.on('error', ignore)
   })
-  pool.on('remove', forget)
   return {
     open,
     gone: (): Promise<void> =>
