@@ -196,7 +196,7 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       'relay_tick',
       ...(had('workers') ? ['relay_state', 'check_relay'] : []),
       ...(had('webhook_leases') ? ['has_old_snapshot'] : []),
-      ...(had('wake_webhook') ? ['wake_stream'] : []),
+      ...(had('wake_webhook') && format < 11 ? ['wake_stream'] : []),
       ...(had('lease_webhooks') ? ['fill_backlog_2', 'move_in_backlog'] : []),
     ].filter((name) => !had(name))
     // from format 7 on, a role has had these from the start

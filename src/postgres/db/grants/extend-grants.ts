@@ -189,6 +189,10 @@ const needsOf: Record<string, Needs> = {
   },
   '0087_recover_webhooks': { 'EXECUTE wake_webhook': { wake_stream: 'EXECUTE' } },
   '0088_small_claim': { 'INSERT webhook_leases': { has_old_snapshot: 'EXECUTE' } },
+  '0093_three_rules': {
+    'EXECUTE flush_outcomes': { give_up_delivery: 'EXECUTE', first_event: 'EXECUTE' },
+    'INSERT successes': { successes: 'SELECT' },
+  },
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {
