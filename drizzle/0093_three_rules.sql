@@ -357,7 +357,7 @@ BEGIN
       FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
   ), changed AS MATERIALIZED (
     SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
-        facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared, r.attempts < h.max_attempts AS has_attempts_left,
+        was.lent_through AS was_lent_through, facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared, r.attempts < h.max_attempts AS has_attempts_left,
         CASE WHEN (h.has_default_schedule OR r.status = 429) AND tries.early_tries < v_most_early_tries THEN facts.asked_at END AS early_from,
         -- by then, the schedule's own gaps are about as long
         tries.early_tries < v_most_steps AND facts.first_failed_at > now() - interval '36 hours' AND CASE
@@ -416,11 +416,15 @@ BEGIN
           CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
           -- The request began after it was due, so an event that has come since then still has its first try to lend.
           CASE WHEN r.may_borrow AND r.early_from IS NOT NULL
-              AND (r.is_unreached OR CASE WHEN r."isTimeStopped" THEN r.status IN (502, 503) ELSE r.needs_lender AND r.is_on_ladder END)
+              AND (r.is_unreached OR CASE WHEN r."isTimeStopped" THEN r.status IN (502, 503)
+                ELSE r.is_on_ladder AND (r.needs_lender OR r.status <> 429) END)
             THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
           CASE WHEN r.is_early THEN r.is_brought_forward END,
           CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
-          CASE WHEN r.status <> 429 AND NOT r.is_unreached THEN ladder.step_at END, CASE WHEN r.state = 'dead' THEN r.has_attempts_left END,
+          -- After a gap without a new event, the next one need not wait for the step: see lend_try.
+          CASE WHEN r.status <> 429 AND NOT r.is_unreached AND ladder.step_at IS NOT NULL
+            THEN CASE WHEN r.was_lent_through IS NULL OR r.needs_lender THEN ladder.step_at ELSE r.early_from END END,
+          CASE WHEN r.state = 'dead' THEN r.has_attempts_left END,
           r.status
         FROM changed r
         -- Without jitter, events that were refused together would return together. After two minutes they are spread out.
@@ -503,6 +507,44 @@ BEGIN
           WHERE r.webhook_id = v_step.id AND r.state = 'retrying' ORDER BY r.due_at LIMIT 1))
       WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset";
   END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/lend_try.sql
+-- Makes a retry due at the next time at which a waiting event would have been tried without order (W18), unless it is due
+-- before. That event has waited since p_since, and its tries up to p_lent_through are used. A retry that is on the ladder has tries of its
+-- own, so it only takes a new event's first try, and then none until its next request.
+--
+-- It relies on its callers' planner settings.
+CREATE OR REPLACE FUNCTION "millrace"."lend_try"(p_id text, p_offset bigint, p_since timestamptz, p_lent_through timestamptz)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  -- the same as defaultScheduleMs, in seconds
+  v_delays CONSTANT double precision[] := '{0,5,300,1800,7200,18000,36000,50400,72000,86400}';
+  -- a delay only begins when the request before it has failed, and that is saved
+  v_request_seconds CONSTANT double precision := 0.5;
+  -- from 0 up to 1, and the same in each call for this event
+  v_chance CONSTANT double precision := extract(microseconds FROM p_since)::integer % 1000 / 1000.0;
+  v_webhook record;
+  v_at timestamptz := p_since;
+BEGIN
+  SELECT w.max_attempts, w.jitter_percent INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id;
+  FOR attempt IN 2 .. v_webhook.max_attempts LOOP
+    EXIT WHEN v_at > p_lent_through;
+    v_at := v_at + interval '1 second' * (
+      v_request_seconds + v_delays[least(attempt, cardinality(v_delays))] * (1 + v_chance * v_webhook.jitter_percent / 100));
+  END LOOP;
+  IF v_at <= p_lent_through THEN
+    RETURN;
+  END IF;
+  -- the last of these tries may have gone to another retry
+  v_at := greatest(v_at, p_lent_through + interval '1 second');
+  UPDATE "millrace"."deliveries" d
+    SET planned_at = coalesce(d.planned_at, d.due_at), due_at = least(d.due_at, greatest(v_at, d.early_from, d.lent_from)),
+      lent_through = CASE WHEN d.lent_from IS NULL OR d.planned_at IS NULL THEN d.lent_through END
+    WHERE d.webhook_id = p_id AND d."offset" = p_offset AND CASE WHEN d.lent_from IS NOT NULL AND d.planned_at IS NOT NULL
+      THEN p_since > p_lent_through ELSE d.due_at > greatest(v_at, d.early_from, d.lent_from) END;
 END
 $$;
 --> statement-breakpoint

@@ -1,5 +1,6 @@
 -- Makes a retry due at the next time at which a waiting event would have been tried without order (W18), unless it is due
--- before. That event has waited since p_since, and its tries up to p_lent_through are used.
+-- before. That event has waited since p_since, and its tries up to p_lent_through are used. A retry that is on the ladder has tries of its
+-- own, so it only takes a new event's first try, and then none until its next request.
 --
 -- It relies on its callers' planner settings.
 CREATE OR REPLACE FUNCTION "millrace"."lend_try"(p_id text, p_offset bigint, p_since timestamptz, p_lent_through timestamptz)
@@ -26,7 +27,10 @@ BEGIN
   END IF;
   -- the last of these tries may have gone to another retry
   v_at := greatest(v_at, p_lent_through + interval '1 second');
-  UPDATE "millrace"."deliveries" d SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(v_at, d.early_from, d.lent_from)
-    WHERE d.webhook_id = p_id AND d."offset" = p_offset AND d.due_at > greatest(v_at, d.early_from, d.lent_from);
+  UPDATE "millrace"."deliveries" d
+    SET planned_at = coalesce(d.planned_at, d.due_at), due_at = least(d.due_at, greatest(v_at, d.early_from, d.lent_from)),
+      lent_through = CASE WHEN d.lent_from IS NULL OR d.planned_at IS NULL THEN d.lent_through END
+    WHERE d.webhook_id = p_id AND d."offset" = p_offset AND CASE WHEN d.lent_from IS NOT NULL AND d.planned_at IS NOT NULL
+      THEN p_since > p_lent_through ELSE d.due_at > greatest(v_at, d.early_from, d.lent_from) END;
 END
 $$;

@@ -62,7 +62,7 @@ BEGIN
       FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
   ), changed AS MATERIALIZED (
     SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
-        facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared, r.attempts < h.max_attempts AS has_attempts_left,
+        was.lent_through AS was_lent_through, facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared, r.attempts < h.max_attempts AS has_attempts_left,
         CASE WHEN (h.has_default_schedule OR r.status = 429) AND tries.early_tries < v_most_early_tries THEN facts.asked_at END AS early_from,
         -- by then, the schedule's own gaps are about as long
         tries.early_tries < v_most_steps AND facts.first_failed_at > now() - interval '36 hours' AND CASE
@@ -121,11 +121,15 @@ BEGIN
           CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
           -- The request began after it was due, so an event that has come since then still has its first try to lend.
           CASE WHEN r.may_borrow AND r.early_from IS NOT NULL
-              AND (r.is_unreached OR CASE WHEN r."isTimeStopped" THEN r.status IN (502, 503) ELSE r.needs_lender AND r.is_on_ladder END)
+              AND (r.is_unreached OR CASE WHEN r."isTimeStopped" THEN r.status IN (502, 503)
+                ELSE r.is_on_ladder AND (r.needs_lender OR r.status <> 429) END)
             THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
           CASE WHEN r.is_early THEN r.is_brought_forward END,
           CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
-          CASE WHEN r.status <> 429 AND NOT r.is_unreached THEN ladder.step_at END, CASE WHEN r.state = 'dead' THEN r.has_attempts_left END,
+          -- After a gap without a new event, the next one need not wait for the step: see lend_try.
+          CASE WHEN r.status <> 429 AND NOT r.is_unreached AND ladder.step_at IS NOT NULL
+            THEN CASE WHEN r.was_lent_through IS NULL OR r.needs_lender THEN ladder.step_at ELSE r.early_from END END,
+          CASE WHEN r.state = 'dead' THEN r.has_attempts_left END,
           r.status
         FROM changed r
         -- Without jitter, events that were refused together would return together. After two minutes they are spread out.

@@ -281,7 +281,7 @@ export function webhookTables(schema: PgSchema) {
       firstStatus: integer('first_status'),
       /** How many early tries have failed that may have reached the customer's code; null: none. */
       earlyTries: integer('early_tries'),
-      /** After a 502, 503, 520 or 524: the next step of its ladder, which a success of another event cancels. No try is lent before it. */
+      /** After a 502, 503, 520 or 524: no try is lent before this, and a success of another event ends its ladder. */
       lentFrom: timestamptz('lent_from'),
       /** It became a dead letter before its last attempt; null: an earlier release has written the row. */
       isGivenUp: boolean('is_given_up'),

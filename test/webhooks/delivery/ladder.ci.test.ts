@@ -72,6 +72,33 @@ describe.for(drivenWays)('the ladder, with %s', ([, way, tenant]) => {
     },
   )
 
+  it.for(['key', 'stream'])(
+    'W18: in %s order, takes its next step at once for a new event after a quiet gap',
+    async (ordering) => {
+      const { platform, endpoints, timesOf } = await start({ ordering })
+      endpoints.answer = () => ({ status: 503 })
+      await platform.publish([0, 1].map((data) => ({ data, key: 'a', tenant })))
+      await platform.advance(20 * minute)
+      endpoints.answer = () => ({})
+      await platform.publish([{ data: 2, key: 'a', tenant }])
+      await platform.advance(3 * second)
+      expect(timesOf(2)).toHaveLength(1)
+    },
+  )
+
+  it.for(['key', 'stream'])(
+    'W18: in %s order, gives a busy key no more steps than a quiet one',
+    async (ordering) => {
+      const { platform, endpoints, timesOf } = await start({ ordering })
+      endpoints.answer = () => ({ status: 503, afterMs: 20 })
+      for (const { data } of numbered(150)) {
+        await platform.publish([{ data, key: 'a', tenant }])
+        await platform.advance(2 * second)
+      }
+      expect(timesOf(0).length).toBeLessThanOrEqual(20)
+    },
+  )
+
   it('W18: keeps an event that others wait for in the stream', async () => {
     const { platform, endpoints, publish, timesOf } = await start({ ordering: 'stream' })
     endpoints.answer = () => ({ status: 429 })
