@@ -23,7 +23,7 @@ async function shrink(file) {
   const [text, exported = ''] = readFileSync(file, 'utf8').split(/^(?=0 && \(module\.exports = )/m)
   // esbuild can only keep names with a call that runs for each closure
   const { code, errors } = await minify(file, text, {
-    compress: false,
+    compress: { target: 'es2023', keepNames: { function: true, class: true } },
     mangle: { toplevel: true, keepNames: true },
   })
   if (errors.length > 0) throw new Error(`${file}: ${errors[0].message}`)
