@@ -138,13 +138,26 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
     const { arrivals } = platform.endpoints
     platform.endpoints.answer = ({ data }) =>
       data === 7 ? { ...refusal(429, 1), afterMs: 500 } : refusal(429, 30)
-    await platform.publish(numbered(9, () => ({ tenant })))
+    await platform.publish(numbered(7, () => ({ tenant })))
+    await platform.advance(2 * second)
+    await platform.publish([7, 8].map((data) => ({ data, tenant })))
     await platform.advance(2 * second)
     await platform.publish([{ data: 9, tenant }])
     await platform.advance(26 * second)
     expect(arrivals).toHaveLength(9)
     await platform.advance(5 * second)
     expect(arrivals).toHaveLength(10)
+  })
+
+  it('W19: keeps its pace after dead letters at a limit by the second, although it asks for a minute', async () => {
+    const platform = await startPlatform(way)
+    const { id } = await platform.webhook('shop', { tenant, maxAttempts: 1 })
+    const takes = fixedWindow()
+    platform.endpoints.answer = ({ begun }) => (takes(begun) ? { afterMs: 50 } : refusal(429, 60))
+    await platform.publish(numbered(200, (n) => ({ key: `k${n % 5}`, tenant })))
+    await platform.advance(50 * second)
+    const { unread, dead } = await platform.store.webhooks.get(id)
+    expect([unread, dead < 60]).toEqual([0, true])
   })
 
   it('W19: is believed after eight refusals if each refusal makes a dead letter', async () => {

@@ -66,9 +66,11 @@ export class Slowdown {
     return this.#pausedUntil === -Infinity ? 0 : this.#pausedUntil - this.#clock.now()
   }
 
-  /** Several first attempts were refused, and nothing has succeeded since. */
+  /** Several first attempts were refused, and nothing has succeeded for longer than a limit by the second explains. */
   get keepsRefusing(): boolean {
-    return this.#refusedSinceSuccess >= refusalsBeforeTrust
+    return (
+      this.#refusedSinceSuccess >= refusalsBeforeTrust && this.#clock.now() - this.#failingSince! >= secondMs
+    )
   }
 
   /** Returns the number of a first attempt, or 0 for a retry. */

@@ -18,6 +18,7 @@ export interface Wait {
 }
 
 const refusalsInRun = 24
+const eventsInWindow = 1_024
 /** A worker needs a few round trips to use a place that has become free. */
 const reactionMs = 300
 
@@ -31,9 +32,18 @@ export function waitsOf(history: History, places: number): Wait[] {
   const explained = merge([...slowdowns, ...pauses, ...timesAtLimit(exchanges, deaths, places)])
   const firstAt = new Map(exchanges.filter(isFirst).map(({ event, begun }) => [event, begun]))
   const freeAt = new Map<string | null, number>()
+  // a worker only reads so far ahead of the events that it has sent
+  const sentAt = [...firstAt.values()]
+  const published = [...endpoint.events.keys()].toSorted(
+    (a, b) => endpoint.events[a]!.at - endpoint.events[b]!.at,
+  )
+  const readAt = new Map(published.map((event, place) => [event, sentAt[place - eventsInWindow] ?? 0]))
   return endpoint.events.flatMap(({ at }, event) => {
     const unit = unitOf(endpoint, event)
-    const [from, until] = [Math.max(at, freeAt.get(unit) ?? 0), firstAt.get(event) ?? endedAt]
+    const [from, until] = [
+      Math.max(at, freeAt.get(unit) ?? 0, readAt.get(event)!),
+      firstAt.get(event) ?? endedAt,
+    ]
     const final = last.get(event)
     const isDone = final !== undefined && (isSuccess(final) || deaths.has(final))
     if (unit !== null) freeAt.set(unit, isDone ? final.ended : Infinity)
