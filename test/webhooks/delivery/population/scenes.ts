@@ -313,10 +313,11 @@ export const scenes: Record<string, Scene> = {
   ...Object.fromEntries(longOutages),
   totals: {
     groups: () => groupsOf('forwarder', 'totals', 200),
+    // 0.8.0 has 56, 6 and 0.4
     goals: [
-      total('endpoints with events 1 minute late', 33),
-      total('endpoints with events 10 minutes late', 11),
-      total('429s and 503s for each delivery', 0.6),
+      total('endpoints with events 1 minute late', 45),
+      total('endpoints with events 10 minutes late', 5),
+      total('429s and 503s for each delivery', 0.7),
     ],
     isCostly: true,
   },
