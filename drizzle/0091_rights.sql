@@ -214,11 +214,11 @@ BEGIN
     RETURN false;
   END IF;
   -- Postgres would plan a body in SQL as the current role, to check it. Locking rows takes UPDATE.
-  EXECUTE format($sql$CREATE TEMPORARY VIEW millrace_rows AS %2$s;
-    GRANT SELECT, UPDATE ON pg_temp.millrace_rows TO %1$s;
-    CREATE FUNCTION pg_temp.millrace_read() RETURNS SETOF text[] LANGUAGE plpgsql SECURITY DEFINER AS %3$L;
-    ALTER FUNCTION pg_temp.millrace_read() OWNER TO %1$s$sql$,
-    v_owner, p_rows, format('BEGIN RETURN QUERY EXECUTE %L; END', format(p_query, 'pg_temp.millrace_rows')));
+  EXECUTE format($sql$CREATE TEMPORARY VIEW watched_rows AS %2$s;
+    GRANT SELECT, UPDATE ON pg_temp.watched_rows TO %1$s;
+    CREATE FUNCTION pg_temp.read_watched_rows() RETURNS SETOF text[] LANGUAGE plpgsql SECURITY DEFINER AS %3$L;
+    ALTER FUNCTION pg_temp.read_watched_rows() OWNER TO %1$s$sql$,
+    v_owner, p_rows, format('BEGIN RETURN QUERY EXECUTE %L; END', format(p_query, 'pg_temp.watched_rows')));
   RETURN true;
 END
 $$;
@@ -228,7 +228,7 @@ $$;
 CREATE OR REPLACE FUNCTION "millrace"."owners_rows"() RETURNS SETOF text[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  RETURN QUERY EXECUTE 'SELECT * FROM pg_temp.millrace_read()';
+  RETURN QUERY EXECUTE 'SELECT * FROM pg_temp.read_watched_rows()';
 END
 $$;
 --> statement-breakpoint
@@ -305,7 +305,7 @@ BEGIN
     -- deferred trigger, a prepared statement or a setting behind, which would later run with this session's rights.
     EXECUTE format('CREATE MATERIALIZED VIEW %s AS SELECT * FROM "millrace"."owners_rows"() WITH ORDINALITY AS r (texts, place)', v_result);
     RETURN QUERY EXECUTE format('SELECT r.texts FROM %s r ORDER BY r.place', v_result);
-    EXECUTE format('DROP MATERIALIZED VIEW %s; DROP FUNCTION pg_temp.millrace_read(); DROP VIEW pg_temp.millrace_rows', v_result);
+    EXECUTE format('DROP MATERIALIZED VIEW %s; DROP FUNCTION pg_temp.read_watched_rows(); DROP VIEW pg_temp.watched_rows', v_result);
     -- It can still create a temporary type, which would hide Postgres's own from this session's later statements.
     IF EXISTS (SELECT FROM pg_depend d
         WHERE d.refclassid = 'pg_namespace'::regclass AND d.refobjid = pg_my_temp_schema() AND d.objid <> ALL (v_temporary)) THEN

@@ -66,7 +66,8 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
       await page.getByText('Events queued').waitFor()
       await page.getByText('answered 410 Gone').first().waitFor()
       await page.getByText('Events queued').waitFor({ state: 'detached' })
-      expect(await button(page, 'Turn on and send').count()).toBe(1)
+      // a 410 for an event that was given up disables nothing, so that may take until the next event
+      await expect.poll(() => button(page, 'Turn on and send').count()).toBe(1)
     })
 
     it('says that it shows only the latest attempts', async () => {

@@ -19,11 +19,11 @@ BEGIN
     RETURN false;
   END IF;
   -- Postgres would plan a body in SQL as the current role, to check it. Locking rows takes UPDATE.
-  EXECUTE format($sql$CREATE TEMPORARY VIEW millrace_rows AS %2$s;
-    GRANT SELECT, UPDATE ON pg_temp.millrace_rows TO %1$s;
-    CREATE FUNCTION pg_temp.millrace_read() RETURNS SETOF text[] LANGUAGE plpgsql SECURITY DEFINER AS %3$L;
-    ALTER FUNCTION pg_temp.millrace_read() OWNER TO %1$s$sql$,
-    v_owner, p_rows, format('BEGIN RETURN QUERY EXECUTE %L; END', format(p_query, 'pg_temp.millrace_rows')));
+  EXECUTE format($sql$CREATE TEMPORARY VIEW watched_rows AS %2$s;
+    GRANT SELECT, UPDATE ON pg_temp.watched_rows TO %1$s;
+    CREATE FUNCTION pg_temp.read_watched_rows() RETURNS SETOF text[] LANGUAGE plpgsql SECURITY DEFINER AS %3$L;
+    ALTER FUNCTION pg_temp.read_watched_rows() OWNER TO %1$s$sql$,
+    v_owner, p_rows, format('BEGIN RETURN QUERY EXECUTE %L; END', format(p_query, 'pg_temp.watched_rows')));
   RETURN true;
 END
 $$;

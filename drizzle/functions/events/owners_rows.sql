@@ -2,6 +2,6 @@
 CREATE OR REPLACE FUNCTION "millrace"."owners_rows"() RETURNS SETOF text[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  RETURN QUERY EXECUTE 'SELECT * FROM pg_temp.millrace_read()';
+  RETURN QUERY EXECUTE 'SELECT * FROM pg_temp.read_watched_rows()';
 END
 $$;

@@ -22,7 +22,7 @@ BEGIN
     -- deferred trigger, a prepared statement or a setting behind, which would later run with this session's rights.
     EXECUTE format('CREATE MATERIALIZED VIEW %s AS SELECT * FROM "millrace"."owners_rows"() WITH ORDINALITY AS r (texts, place)', v_result);
     RETURN QUERY EXECUTE format('SELECT r.texts FROM %s r ORDER BY r.place', v_result);
-    EXECUTE format('DROP MATERIALIZED VIEW %s; DROP FUNCTION pg_temp.millrace_read(); DROP VIEW pg_temp.millrace_rows', v_result);
+    EXECUTE format('DROP MATERIALIZED VIEW %s; DROP FUNCTION pg_temp.read_watched_rows(); DROP VIEW pg_temp.watched_rows', v_result);
     -- It can still create a temporary type, which would hide Postgres's own from this session's later statements.
     IF EXISTS (SELECT FROM pg_depend d
         WHERE d.refclassid = 'pg_namespace'::regclass AND d.refobjid = pg_my_temp_schema() AND d.objid <> ALL (v_temporary)) THEN

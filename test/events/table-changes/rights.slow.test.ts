@@ -246,7 +246,7 @@ describe("an administrator who watches another role's table", () => {
     expect((await read(role)).map(({ key }) => JSON.parse(key!))).toEqual(
       (await run(`select a, b from ${role}.t order by a, b`)).map(({ a, b }) => [a, b]),
     )
-    expect(await run(`select from pg_class where relname ~ '^(owners|millrace)_rows'`)).toEqual([])
+    expect(await run(`select from pg_class where relname ~ '^(owners|watched)_rows'`)).toEqual([])
   })
 })
 

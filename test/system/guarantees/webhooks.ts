@@ -120,7 +120,11 @@ export function testWebhooks(start: () => Promise<DrivenPlatform>): void {
       platform.senderOf(arrived - 1).kill()
     }
     await platform.advance(3 * minute)
-    expect(dataOf(platform.endpoints.arrivals).toSorted((a, b) => a - b)).toEqual([0, 1, 1, 1, 2, 2])
+    // a drain with one place sends the first attempt before the retry, so it has saved event 1 too
+    expect([
+      [0, 1, 1, 1, 2, 2],
+      [0, 1, 1, 2, 2],
+    ]).toContainEqual(dataOf(platform.endpoints.arrivals).toSorted((a, b) => a - b))
   })
 
   it.for<[string, Record<number, number>]>([

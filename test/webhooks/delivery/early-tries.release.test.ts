@@ -71,6 +71,8 @@ describe('a forwarder of 0.6.0', () => {
       const head = async () => ({
         ...(await quietStore.webhooks.deliveries(id)).deliveries.at(-1).trouble,
         nextRequestAt: null,
+        // 0.6.0 has other words for a 530
+        error: null,
       })
       endpoints.answer = () => ({ status: 530 })
       await publish(0)
