@@ -98,6 +98,15 @@ const correctedResults = [
     'webhooks/delivery/early-tries.release.test.ts > a forwarder of 0.6.0 > W18: makes an early try in stream order, and uses up no attempt',
   ],
   [
+    'These expect a given-up event to disable its webhook with a 410 in a recovery.',
+    'console/buttons.release.test.ts > the buttons that change deliveries > in the console > takes back its confirmation after another 410',
+    'console/buttons.release.test.ts > the buttons that change deliveries > in the portal > takes back its confirmation after another 410',
+  ],
+  [
+    'This expects a retry to go before a first attempt, which let failing retries starve other events.',
+    'system/guarantees/guarantees.release.test.ts > drains with the fewest subrequests > W1: a retry whose success is saved is not repeated, though the offset is still before it',
+  ],
+  [
     'These expect a given-up event to hold its key again after a recovery.',
     'webhooks/delivery/recover.ci.test.ts > a recovery with two forwarders, for a tenant > W22: a request that is under way and fails neither undoes it nor passes a dead letter',
     'webhooks/delivery/recover.ci.test.ts > a recovery with drains with a platform queue > W22: a request that is under way and fails neither undoes it nor passes a dead letter',

@@ -59,6 +59,10 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
 
     it('takes back its confirmation after another 410', async () => {
       const scene = await arrange(site, 'disabled', createRandom(testSeed()))
+      // a 410 for an event that was given up would disable nothing
+      await site.world.sql('update millrace.deliveries set is_given_up = false where webhook_id = $1', [
+        scene.id,
+      ])
       site.world.receiver.answer({ status: 410 })
       const page = await openEndpoint(site, place, scene)
       await button(page, 'Turn on and send').click()
@@ -66,8 +70,7 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
       await page.getByText('Events queued').waitFor()
       await page.getByText('answered 410 Gone').first().waitFor()
       await page.getByText('Events queued').waitFor({ state: 'detached' })
-      // a 410 for an event that was given up disables nothing, so that may take until the next event
-      await expect.poll(() => button(page, 'Turn on and send').count()).toBe(1)
+      expect(await button(page, 'Turn on and send').count()).toBe(1)
     })
 
     it('says that it shows only the latest attempts', async () => {
