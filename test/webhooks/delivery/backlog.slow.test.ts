@@ -110,7 +110,7 @@ describe('a backlog of stored deliveries', () => {
     })
     expect(sorted(delivered(endpoint))).toEqual(offsets)
     const rows = answers.flatMap((answer) => (answer as { rows: object[] }).rows)
-    expect(rows.filter((row) => 'cut' in row)).toHaveLength(400)
+    expect(rows.filter((row) => 'o_due_in_ms' in row)).toHaveLength(400)
   })
 
   it('behind a request that hangs does not delay other keys (W4)', async () => {
