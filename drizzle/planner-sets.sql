@@ -34,3 +34,6 @@ SET enable_nestloop = on SET enable_incremental_sort = off;
 -- On a large table, such as with many delayed messages, Postgres would start parallel workers. That takes far longer than
 -- the query.
 no_parallel: SET max_parallel_workers_per_gather = 0;
+
+-- Gives up on a lock that an open transaction holds, so that the caller can go on without the item that needs it (D6).
+short_waits: SET lock_timeout = 100;

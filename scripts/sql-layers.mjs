@@ -17,7 +17,7 @@ const upwardCalls = {
   redrive_dead_letters: ['failed_callers', 'lock_callers', 'reopen_runs', 'resume_callers'],
   release_due: ['note_crashes'],
   replace_messages: ['remove_runs'],
-  sweep_queues: ['counted_runs', 'expired_runs', 'remove_runs'],
+  sweep_queue: ['counted_runs', 'expired_runs', 'remove_runs'],
 }
 
 /**

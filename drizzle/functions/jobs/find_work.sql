@@ -24,6 +24,7 @@ DECLARE
   v_erasure_at timestamptz;
   v_now timestamptz;
   v_commit text := current_setting('synchronous_commit');
+  v_lock_timeout text := current_setting('lock_timeout');
   v_state text;
   v_alerts integer := 0;
   v_routed record;
@@ -39,7 +40,7 @@ BEGIN
     environment text, "keyIds" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
     "cronTimeoutMs" integer, token uuid, "leaseMs" integer, "limit" integer, "timeoutMs" integer, "pageEvents" integer,
     "tenantEvents" integer, "pageBytes" integer, "webhookIds" text[], "readyCount" integer, deployment jsonb,
-    "countsConnections" boolean, "wakesApps" boolean, worker json);
+    "countsConnections" boolean, "wakesApps" boolean, worker json, "lockTimeoutMs" text);
   SELECT i.id AS "installationId", i.environment,
       "millrace"."belongs_to_environment"(i.environment, i.database_identity, v_ask.environment) AS ours
     INTO v_owner FROM "millrace"."installation" i;
@@ -54,13 +55,14 @@ BEGIN
   IF v_ask.deployment IS NOT NULL THEN
     v_state := "millrace"."note_deployment"(v_ask.deployment ->> 'hash');
   END IF;
+  PERFORM set_config('lock_timeout', v_ask."lockTimeoutMs", true) WHERE v_ask."lockTimeoutMs" IS NOT NULL;
   IF (SELECT f.at FROM "millrace"."unreported_failures" f ORDER BY f.queue_id, f.at LIMIT 1) IS NOT NULL THEN
     v_alerts := "millrace"."publish_alerts"(false);
   END IF;
   v_routed := "millrace"."route_to_jobs_2"();
   v_deadline := ("millrace"."cancel_overdue"()).o_next_at;
   -- if Postgres crashes and forgets this call, the next one finds the same work
-  PERFORM set_config('synchronous_commit', 'off', true);
+  PERFORM set_config('synchronous_commit', 'off', true), set_config('lock_timeout', v_lock_timeout, true);
 
   IF NOT EXISTS (SELECT FROM "millrace"."drain_slots" d WHERE d.slot = v_ask."maxDrains") THEN
     INSERT INTO "millrace"."drain_slots" (slot) SELECT generate_series(0, v_ask."maxDrains") ON CONFLICT DO NOTHING;
@@ -157,6 +159,7 @@ BEGIN
       "millrace"."next_retry_at"(v_formats, v_now),
       v_apps_at,
       v_deadline,
+      (SELECT min(a.retry_at) FROM "millrace"."set_aside" a WHERE a.retry_at > now() AND a.kind IN ('webhook', 'events')),
       -- A forwarder renews its short leases, so a drain at the end of each would be in vain. A grace period ends within seconds, and a
       -- drain waits for what is due in under one: see grant_grace.
       (SELECT min(CASE WHEN l.graced_ids IS NULL THEN l.ends_at WHEN l.graced_ids = '{}' THEN l.ends_at + interval '25 seconds'

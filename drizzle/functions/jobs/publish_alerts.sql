@@ -15,7 +15,8 @@ BEGIN
   SELECT array_agg(e.type) AS types, array_agg(e.data) AS data INTO v_events
     FROM (
       SELECT 'job.failed', "millrace"."report_failures"(f.o_queue_id) FROM "millrace"."failure_alerts"() f
-        WHERE f.o_due_at <= clock_timestamp()
+        WHERE CASE WHEN f.o_due_at <= clock_timestamp() THEN NOT "millrace"."has_refusals"() OR "millrace"."passes_alone"('alerts', f.o_queue_id::text,
+          $sql$SELECT "millrace"."append_alerts"('{job.failed}', ARRAY["millrace"."report_failures"($1::integer)])$sql$, NULL) END
       UNION ALL
       SELECT 'job.stalled', s.data FROM "millrace"."report_stalls"() AS s (data) WHERE v_stalls
     ) e (type, data);

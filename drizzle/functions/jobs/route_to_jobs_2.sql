@@ -10,6 +10,7 @@ DECLARE
   v_page record;
   v_stream_id integer;
   v_horizon bigint;
+  v_has_refusals boolean;
 BEGIN
   IF current_setting('transaction_isolation') NOT IN ('read committed', 'read uncommitted') THEN
     RAISE EXCEPTION 'events are routed at READ COMMITTED only' USING ERRCODE = 'MR001';
@@ -31,6 +32,10 @@ BEGIN
       v_horizon := ("millrace"."horizon"(v_stream_id)).o_horizon;
       o_horizons := o_horizons || jsonb_build_object(v_stream_id, v_horizon);
     END IF;
+    v_has_refusals := coalesce(v_has_refusals, "millrace"."has_refusals"());
+    CONTINUE WHEN v_has_refusals AND NOT "millrace"."passes_alone"('events', v_trigger.queue_id || ' ' || v_stream_id, CASE
+      WHEN v_trigger.consumer IS NOT NULL THEN 'SELECT "millrace"."route_to_consumer"($2[1]::integer, $2[2]::integer, $2[3])'
+      ELSE 'SELECT "millrace"."route_to_job"($2[1]::integer, $2[2]::integer, $2[3])' END, ARRAY[v_stream_id, v_trigger.queue_id, v_horizon]);
     IF v_trigger.consumer IS NOT NULL THEN
       SELECT * INTO v_page FROM "millrace"."route_to_consumer"(v_stream_id, v_trigger.queue_id, v_horizon);
     ELSIF v_trigger.routing IS NULL THEN

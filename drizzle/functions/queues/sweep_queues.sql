@@ -15,10 +15,8 @@ PLANNER (index_walk) AS $$
 DECLARE
   v_now timestamptz := clock_timestamp();
   v_queue_id integer;
-  v_released bigint;
-  v_died bigint;
   v_count bigint;
-  v_ids bigint[];
+  v_has_refusals CONSTANT boolean := "millrace"."has_refusals"();
 BEGIN
   o_released := 0;
   o_died := 0;
@@ -33,33 +31,10 @@ BEGIN
   END IF;
   PERFORM "millrace"."end_lost_transactions"(NULL);
   FOR v_queue_id IN SELECT q.id FROM "millrace"."queues" q ORDER BY q.id LOOP
-    SELECT d.o_released, d.o_died INTO v_released, v_died FROM "millrace"."release_due"(v_queue_id, p_limit) d;
-    IF v_released + v_died > 0 THEN
-      PERFORM "millrace"."wake_queue"(v_queue_id);
-    END IF;
-    DELETE FROM "millrace"."messages" m
-      WHERE m.id = ANY (ARRAY(
-        SELECT f.id FROM "millrace"."messages" f
-          WHERE f.queue_id = v_queue_id AND f.state = 'done' AND f.due_at <= v_now
-          ORDER BY f.due_at
-          LIMIT p_limit
-          FOR UPDATE SKIP LOCKED
-      ));
-    GET DIAGNOSTICS v_count = ROW_COUNT;
-    o_released := o_released + v_released;
-    o_died := o_died + v_died;
-    o_removed := o_removed + v_count;
-    o_more := o_more OR v_released + v_died >= p_limit OR v_count >= p_limit;
-  END LOOP;
-  FOR v_queue_id, v_ids IN
-    SELECT q.id, "millrace"."expired_runs"(q.id, q.retain_finished_ms, p_limit) FROM "millrace"."queues" q WHERE q.is_job ORDER BY q.id
-  LOOP
-    CONTINUE WHEN v_ids = '{}';
-    v_ids := "millrace"."counted_runs"(v_queue_id, v_ids, p_limit);
-    v_count := "millrace"."remove_runs"(v_ids);
-    o_removed := o_removed + v_count;
-    -- large fan-outs go one by one
-    o_more := o_more OR v_count >= p_limit OR v_count BETWEEN 1 AND cardinality(v_ids) - 1;
+    CONTINUE WHEN v_has_refusals AND NOT "millrace"."passes_alone"(
+      'sweep', v_queue_id::text, 'SELECT "millrace"."sweep_queue"($1::integer, $2[1]::integer)', ARRAY[p_limit]);
+    SELECT o_released + s.o_released, o_died + s.o_died, o_removed + s.o_removed, o_more OR s.o_more INTO o_released, o_died, o_removed, o_more
+      FROM "millrace"."sweep_queue"(v_queue_id, p_limit) s;
   END LOOP;
   -- claims do this too, but a queue may have gone quiet. The front of a shared limit stays, because its line is found by it.
   PERFORM "millrace"."move_front"(f.queue_id) FROM "millrace"."queue_fronts" f

@@ -11,6 +11,7 @@ BEGIN
   IF o_next_at <= v_now THEN
     o_cancelled := "millrace"."cancel_late"(ARRAY(
       SELECT m.id FROM "millrace"."messages" m WHERE coalesce(m.finish_by, m.start_by) BETWEEN o_next_at AND v_now
+          AND (NOT (SELECT "millrace"."has_refusals"()) OR "millrace"."passes_alone"('deadline', m.id::text, 'SELECT "millrace"."cancel_late"($2, false)', ARRAY[m.id]))
         ORDER BY coalesce(m.finish_by, m.start_by) LIMIT 500), false);
     o_next_at := "millrace"."next_deadline"();
   END IF;

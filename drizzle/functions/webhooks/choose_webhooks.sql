@@ -72,6 +72,7 @@ DECLARE
   v_has_lock boolean;
   -- how many pages there are; null: none
   v_pages integer;
+  v_has_refusals CONSTANT boolean := "millrace"."has_refusals"();
 BEGIN
   FOR v_webhook IN
     SELECT w.ctid AS row, w.id, w.stream_id, w.tenant, w.format, w."offset", w.lease_token, w.lease_until > now() AS busy,
@@ -122,6 +123,9 @@ BEGIN
       CONTINUE;
     ELSIF v_webhook.readable IS NOT TRUE THEN
       o_unreadable := o_unreadable || v_webhook.id;
+      CONTINUE;
+    ELSIF v_has_refusals AND NOT "millrace"."may_lease"(v_webhook.id) THEN
+      o_elsewhere := o_elsewhere || v_webhook.id;
       CONTINUE;
     ELSE
       v_has_lock := false;

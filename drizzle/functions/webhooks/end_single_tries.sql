@@ -4,7 +4,7 @@
 CREATE OR REPLACE FUNCTION "millrace"."end_single_tries"(
   p_held_ids text[], p_ids text[], p_rows json, INOUT p_flags integer[], INOUT p_disable json, INOUT p_log json, OUT o_counted json)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-PLANNER (index_walk) AS $$
+PLANNER (index_walk, short_waits) AS $$
 DECLARE
   v_failed CONSTANT integer := 16;
   v_harmless_step CONSTANT integer := 65536;

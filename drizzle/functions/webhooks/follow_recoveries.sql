@@ -3,7 +3,7 @@
 CREATE OR REPLACE FUNCTION "millrace"."follow_recoveries"(p_held_ids text[], p_ids text[], p_flags integer[], p_versions bigint[], p_rows json)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-PLANNER (index_walk) AS $$
+PLANNER (index_walk, short_waits) AS $$
 DECLARE
   v_saturated CONSTANT integer := 4;
   -- harmlessStep of src/webhooks/engine/claim/versions.ts

@@ -29,7 +29,8 @@ BEGIN
     IF FOUND THEN
       v_granted := ARRAY(
         SELECT w.id FROM "millrace"."webhooks" w
-          WHERE w.id = ANY (v_found.ended) AND w.lease_token = v_claim.token AND w.lease_until <= now() FOR UPDATE SKIP LOCKED);
+          WHERE w.id = ANY (v_found.ended) AND w.lease_token = v_claim.token AND w.lease_until <= now()
+            AND (NOT "millrace"."has_refusals"() OR "millrace"."may_lease"(w.id)) FOR UPDATE SKIP LOCKED);
       UPDATE "millrace"."webhooks" w SET lease_until = v_until WHERE w.id = ANY (v_granted);
       UPDATE "millrace"."webhook_leases" l SET graced_ids = v_found.graced || v_granted WHERE l.token = v_claim.token;
     END IF;

@@ -18,7 +18,7 @@ CREATE OR REPLACE FUNCTION "millrace"."keep_requests_2"(
   p_skipped_offsets bigint[]
 ) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-PLANNER (cached_plan, index_scans, nested_loops) AS $$
+PLANNER (cached_plan, index_scans, nested_loops, short_waits) AS $$
 DECLARE
   v_except CONSTANT text[] := ARRAY(SELECT jsonb_array_elements_text(p_busy::jsonb || p_lost::jsonb));
   v_step record;

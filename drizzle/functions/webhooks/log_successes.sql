@@ -13,7 +13,7 @@ CREATE OR REPLACE FUNCTION "millrace"."log_successes"(
   p_except text[]
 ) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-PLANNER (cached_plan, index_scans, nested_loops) AS $$
+PLANNER (cached_plan, index_scans, nested_loops, short_waits) AS $$
 DECLARE
   v_kept CONSTANT integer := 1000;
   v_full text[];

@@ -7,7 +7,7 @@
 CREATE OR REPLACE FUNCTION "millrace"."plan_tries"(p_held_ids text[], p_ids text[], p_flags integer[], p_rows json, p_log json)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-PLANNER (index_walk) AS $$
+PLANNER (index_walk, short_waits) AS $$
 DECLARE
   v_saturated CONSTANT integer := 4;
   v_succeeded CONSTANT integer := 8;

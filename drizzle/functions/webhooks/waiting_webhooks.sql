@@ -7,7 +7,7 @@
 --
 -- - o_ids, o_rows: the locked webhooks, and their ctids
 -- - o_stale: give these to move_in_backlog after the lease. They have had their turn, or have nothing to do.
--- - o_busy: webhooks in the backlog that somebody holds
+-- - o_busy: webhooks that somebody holds, or that are set aside
 -- - o_unreadable: some with work, but with a secret that none of p_key_ids can decrypt
 -- - o_waiting: how many are left for other drains, counted up to 20
 -- - o_more: it has stopped at the end of a forwarder's room, or after 2,000 stale rows
@@ -56,6 +56,7 @@ DECLARE
   v_is_locked boolean;
   -- locked webhooks whose rows this transaction has added
   v_new text[];
+  v_has_refusals CONSTANT boolean := "millrace"."has_refusals"();
 BEGIN
   o_ids := '{}';
   o_stale := '{}';
@@ -176,6 +177,8 @@ BEGIN
           AND k.sealed ^@ 'v1.' AND split_part(k.sealed, '.', 2) <> ALL (p_key_ids)
     ) THEN
       o_unreadable := (o_unreadable || v_id)[1:20];
+    ELSIF v_has_refusals AND NOT "millrace"."may_lease"(v_id) THEN
+      o_busy := o_busy || v_id;
     ELSIF cardinality(o_ids) >= p_limit OR v_webhook.timeout_ms > p_timeout_ms THEN
       v_waiting := v_waiting || v_id;
       -- a line with many long timeouts must not stop the others

@@ -28,7 +28,7 @@ CREATE OR REPLACE FUNCTION "millrace"."write_deliveries"(
   OUT o_data text[]
 )
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-PLANNER (cached_plan, index_scans) SET enable_sort = on AS $$
+PLANNER (cached_plan, index_scans, short_waits) SET enable_sort = on AS $$
 DECLARE
   -- with ten attempts, an event reaches the customer's code at most 40 times
   v_most_early_tries CONSTANT integer := 30;

@@ -25,7 +25,7 @@ interface Place {
 }
 
 /** By stream and version of its event types. No place: the types that the event was checked against are outdated. */
-const share = keyedShares<NewEvent, Place | null>({ maxItems: maxOfStatement, isOnesFault })
+const share = keyedShares<NewEvent, Place | null>({ maxItems: maxOfStatement })
 
 /**
  * Like appendEvents, for at least one event, but shares statements with concurrent publishes to the same stream.
@@ -82,13 +82,4 @@ export async function appendSharedOnce(
     if (!isMillraceError(error) || ['DATABASE_UNAVAILABLE', 'CONFLICT'].includes(error.code)) throw error
     return appendEvents(db, stream, events, catalogue, { idempotencyKey: key })
   }
-}
-
-/**
- * Errors that Postgres reports for a single value before it stores anything: it is invalid, breaks a constraint or
- * is nested too deeply, or its tenant belongs to another database.
- */
-export function isOnesFault(error: unknown): boolean {
-  if (!isMillraceError(error)) return false
-  return error.code.startsWith('TENANT_') || /^(22|23|54001)/.test(String(error.details.sqlState))
 }

@@ -1,4 +1,5 @@
 import type { Db } from './port.ts'
+import { splitRefused } from './split-refused.ts'
 
 /** One caller's part of a statement. */
 interface Call<Item, Result> {
@@ -19,12 +20,6 @@ export function canShare({ capabilities }: Db): boolean {
 export interface ShareOptions {
   /** The maximum number of items that share a statement. A single call can have more. */
   maxItems: number
-  /**
-   * Whether an error means that the statement did nothing, and that the items of a single call may be the cause.
-   * Then each call is repeated separately, so that it doesn't fail because of another one. Default: never, so all
-   * calls that share a failed statement fail.
-   */
-  isOnesFault?(error: unknown): boolean
   /** Even the first call waits for those that follow in the same turn of the event loop. Default: false. */
   gathers?: boolean
   /** Called when no calls are left. */
@@ -62,7 +57,7 @@ function realImmediate(): ((run: () => void) => void) | undefined {
  */
 export function shareStatement<Item, Result>(
   run: (items: readonly Item[]) => Promise<readonly Result[]>,
-  { maxItems, gathers = false, isOnesFault = () => false, onIdle = () => {} }: ShareOptions,
+  { maxItems, gathers = false, onIdle = () => {} }: ShareOptions,
 ): (items: readonly Item[]) => Promise<Result[]> {
   const waiting: Call<Item, Result>[] = []
   let underWay = 0
@@ -82,7 +77,7 @@ export function shareStatement<Item, Result>(
     }, patienceMs)
     young = true
     underWay++
-    void settle(run, takeShare(waiting, maxItems), isOnesFault).then(() => {
+    void settle(run, takeShare(waiting, maxItems)).then(() => {
       clearTimeout(patience)
       soon(() => {
         age()
@@ -109,21 +104,15 @@ function takeShare<Item, Result>(waiting: Call<Item, Result>[], maxItems: number
   return waiting.splice(0, fitting)
 }
 
-/**
- * Runs calls together. If one of them may be the cause of a failure, runs each again separately. Never rejects.
- */
-async function settle<Item, Result>(
+/** Runs calls together, so that none fails because Postgres refuses another. Never rejects. */
+function settle<Item, Result>(
   run: (items: readonly Item[]) => Promise<readonly Result[]>,
-  calls: Call<Item, Result>[],
-  isOnesFault: (error: unknown) => boolean,
+  all: Call<Item, Result>[],
 ): Promise<void> {
-  try {
+  async function together(calls: Call<Item, Result>[]): Promise<void> {
     const results = await run(calls.length === 1 ? calls[0]!.items : calls.flatMap(({ items }) => items))
     let next = 0
     for (const { items, resolve } of calls) resolve(results.slice(next, (next += items.length)))
-  } catch (error) {
-    if (calls.length > 1 && isOnesFault(error)) {
-      for (const call of calls) await settle(run, [call], isOnesFault)
-    } else for (const { reject } of calls) reject(error)
   }
+  return splitRefused(all, together, (calls, error) => calls.forEach(({ reject }) => reject(error)))
 }

@@ -50,5 +50,21 @@ export function cleanUpTables(schema: PgSchema) {
     dueAt: timestamptz('due_at').notNull(),
   })
 
-  return { failedEvents, dedupeTenants, scans }
+  /** Work that Postgres has refused: see `note_refusal.sql`. Postgres's message isn't kept, because it can quote users' data. */
+  const setAside = schema.table(
+    'set_aside',
+    {
+      since: timestamptz('since').notNull(),
+      refusedAt: timestamptz('refused_at').notNull(),
+      retryAt: timestamptz('retry_at').notNull(),
+      kind: text('kind').notNull(),
+      name: text('name').notNull(),
+      sqlState: text('sql_state'),
+      tableName: text('table_name'),
+      constraintName: text('constraint_name'),
+    },
+    (t) => [primaryKey({ columns: [t.kind, t.name] }), index('set_aside_retry').on(t.retryAt)],
+  )
+
+  return { failedEvents, dedupeTenants, scans, setAside }
 }

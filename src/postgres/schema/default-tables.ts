@@ -39,6 +39,7 @@ export const {
   failedEvents,
   dedupeTenants,
   scans,
+  setAside,
   placements,
   placementChange,
   offsetRange,

@@ -93,6 +93,7 @@ export const tableRules: Record<TableKey, TableRule> = {
   // the old database deletes them, and the new one notes the failed deliveries that arrive
   failedEvents: { adopt: 'keep', erase: 'delete', move: 'track' },
   dedupeTenants: { adopt: 'keep', erase: 'delete', move: 'stay' },
+  setAside: { adopt: 'clear', erase: 'none', move: 'stay' },
   scans: { adopt: 'keep', erase: 'none', move: 'stay' },
   // events that are published during or after an erasure stay, and this says in which database
   placements: { adopt: 'keep', erase: 'keep', move: 'track' },

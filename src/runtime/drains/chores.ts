@@ -92,7 +92,7 @@ export class Chores {
   }
 
   async #cleanUp(task: CleanUpTask, db: Db): Promise<void> {
-    const bounds = { db, clock: this.#ports.clock, mayGoOn: () => this.#mayGoOn() }
+    const bounds = { ...this.#ports, db, mayGoOn: () => this.#mayGoOn() }
     const { removed, swept = 0 } = await task.run(bounds)
     this.counts.removed += removed
     this.counts.swept += swept

@@ -1,8 +1,9 @@
 import type { SQL } from 'drizzle-orm'
 import type { Db } from '../../postgres/db/port.ts'
+import { passingRefused } from '../../postgres/db/set-aside.ts'
 import { alertsAreDue, publishAlerts, readersAreStalled, reportReaders } from '../../admin/health/alerts.ts'
 import { locksAreForgotten, maxPurged, purgeLocks } from '../../work/locks/purge-locks.ts'
-import type { Clock } from '../../base/ports/ports.ts'
+import type { Clock, Ports } from '../../base/ports/ports.ts'
 import { sweepIsDue } from '../../work/queues/next-sweep.ts'
 import { sweepQueues } from '../../work/queues/sweep-queues.ts'
 import { retentionIsDue, runRetention } from '../../events/streams/retention.ts'
@@ -14,6 +15,7 @@ import { continueScans, scansAreDue } from '../../webhooks/registry/daily-scans.
 export interface CleanUpBounds {
   db: Db
   clock: Clock
+  log: Ports['log']
   /** Asked before each statement but the first. */
   mayGoOn(): boolean
 }
@@ -42,7 +44,7 @@ export const cleanUpTasks = {
   alerts: {
     after: null,
     isDue: alertsAreDue,
-    run: ({ db }) => publishAlerts(db).then(() => ({ removed: 0 })),
+    run: ({ db, log }) => passingRefused(db, { log }, () => publishAlerts(db)).then(() => ({ removed: 0 })),
   },
   retention: {
     after: 'streams',
@@ -85,10 +87,10 @@ export const cleanUpTasks = {
   },
 } satisfies Record<string, CleanUpTask>
 
-async function sweep({ db, mayGoOn }: CleanUpBounds): Promise<CleanedUp> {
+async function sweep({ db, log, mayGoOn }: CleanUpBounds): Promise<CleanedUp> {
   const done = { removed: 0, swept: 0 }
   for (;;) {
-    const { released, died, removed, more } = await sweepQueues(db)
+    const { released, died, removed, more } = await passingRefused(db, { log }, () => sweepQueues(db))
     done.removed += removed
     done.swept += released + died
     if (!more || !mayGoOn()) return done

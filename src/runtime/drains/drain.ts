@@ -1,4 +1,5 @@
 import { workerNote } from '../../admin/health/workers.ts'
+import { passingRefused } from '../../postgres/db/set-aside.ts'
 import type { Deployment } from '../../work/jobs/deployment.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { createPatience, within, type Patience } from '../../base/ports/deadline.ts'
@@ -342,7 +343,12 @@ class Drain {
     this.#isStale = false
     const bounds = { ms: this.#capacity.time.leftMs, what: 'the search for work' }
     const chores = isFirst && (cause === 'cron' || cause === 'chores') ? dueChores(db) : null
-    const work = await within(ports.clock, bounds, this.#patience(findWork(db, request, chores)))
+    const look = passingRefused(db, ports, (lockTimeoutMs) => {
+      // the repeat, and the statements before and after it
+      if (lockTimeoutMs === null) this.#capacity.allowance.spend(3)
+      return this.#patience(findWork(db, { ...request, lockTimeoutMs }, chores))
+    })
+    const work = await within(ports.clock, bounds, look)
     if (!work.ours) return void (this.#foreign = { environment: work.environment })
     if (isFirst) work.chores ??= { erasures: work.erases }
     this.#options.onTime?.(work.timers.now, leasedAt)

@@ -45,6 +45,8 @@ export interface WorkRequest {
   deployment?: DeploymentRequest | undefined
   /** The drain wakes the apps in `appUrls`. Default: false. */
   wakesApps?: boolean
+  /** How long the work for jobs may wait for a lock. Default: no limit. */
+  lockTimeoutMs?: number | null
   /** In the first call: who the drain is (O1). */
   worker?: WorkerNote | undefined
 }

@@ -2,7 +2,12 @@ import type { Db } from '../../postgres/db/port.ts'
 import { chooseTimeoutMs } from '../../work/jobs/choose.ts'
 import type { Deployment } from '../../work/jobs/deployment.ts'
 import { offerEvents, type Offer } from '../../work/jobs/offer-events.ts'
-import { routeChosen, routingConcurrency, type RoutingParts } from '../../work/jobs/route-chosen.ts'
+import {
+  routeChosen,
+  routingConcurrency,
+  routingPauseMs,
+  type RoutingParts,
+} from '../../work/jobs/route-chosen.ts'
 import { createPatience } from '../../base/ports/deadline.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { spendOn } from '../../webhooks/engine/limits/allowance.ts'
@@ -108,13 +113,13 @@ export class JobRouting {
       this.saves++
       this.#end([name], 0)
     } catch (error) {
-      this.#fail([name], error)
+      this.#fail([name], error, await routingPauseMs(this.#parts.db, name, error, afterErrorMs))
     }
   }
 
-  #fail(jobs: readonly string[], error: unknown): void {
+  #fail(jobs: readonly string[], error: unknown, pauseMs = afterErrorMs): void {
     this.#options.ports.log.warn({ jobs, err: error }, 'Could not route events to jobs; retrying later')
-    this.#end(jobs, afterErrorMs)
+    this.#end(jobs, pauseMs)
   }
 
   /** @param restMs undefined: they haven't had their turn */

@@ -3,6 +3,7 @@ import { toNumberOrNull } from '../../postgres/db/decode.ts'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { passingRefused } from '../../postgres/db/set-aside.ts'
 import { anyQueue } from '../../base/ports/waker.ts'
 import type { Notifier } from '../../postgres/wakes/notifier.ts'
 import { recur, type RecurringTask, type TaskReport } from './recurring.ts'
@@ -20,11 +21,13 @@ export function cancelOverdue(
 ): Promise<void> {
   const { notifier } = task
   async function run(isInDoubt: boolean): Promise<TaskReport> {
-    const [row] = await runQuery<{ cancelled: number; inMs: string | null }>(
-      db,
-      sql`select c.o_cancelled as cancelled,
+    const [row] = await passingRefused(db, task.ports, () =>
+      runQuery<{ cancelled: number; inMs: string | null }>(
+        db,
+        sql`select c.o_cancelled as cancelled,
           ceil(extract(epoch from c.o_next_at - clock_timestamp()) * 1000.0)::bigint::text as "inMs"
         from ${qualified(db, 'cancel_overdue')}() c where ${belongsToEnvironment(db)}`,
+      ),
     )
     const active = (row?.cancelled ?? 0) > 0
     // their callers go on, and so do the next runs of their keys

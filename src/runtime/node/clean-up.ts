@@ -37,7 +37,7 @@ export async function cleanUp(
   await statementsInTurns(db, tasks, async ([name, task], shared) => {
     if (signal.aborted) return
     try {
-      const { removed, swept = 0, nextDueInMs = null } = await task.run({ db: shared, clock, mayGoOn })
+      const { removed, swept = 0, nextDueInMs = null } = await task.run({ db: shared, clock, log, mayGoOn })
       report.active ||= removed + swept > 0
       if (removed > 0 && !mayGoOn()) report.isBehind = true
       report.nextDueInMs = earlier(report.nextDueInMs, mayGoOn() ? nextDueInMs : 0)

@@ -2,7 +2,12 @@ import type { Db } from '../../postgres/db/port.ts'
 import { chooseTimeoutMs } from '../../work/jobs/choose.ts'
 import type { Deployment } from '../../work/jobs/deployment.ts'
 import { offerEvents, type Offer } from '../../work/jobs/offer-events.ts'
-import { routeChosen, routingConcurrency, type RoutingParts } from '../../work/jobs/route-chosen.ts'
+import {
+  routeChosen,
+  routingConcurrency,
+  routingPauseMs,
+  type RoutingParts,
+} from '../../work/jobs/route-chosen.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { sleep } from '../../base/ports/sleep.ts'
@@ -53,7 +58,7 @@ export function routeInApp(setup: AppRoutingSetup): AppRouting {
       if (notifier.mode !== 'listening') notifier.ring(anyQueue)
     } catch (error) {
       ports.log.warn({ job: name, err: error }, 'Could not route events to a job; retrying later')
-      await sleep(ports.clock, afterErrorMs, signal)
+      await sleep(ports.clock, await routingPauseMs(db, name, error, afterErrorMs), signal)
       if (mayHaveCommitted(error) && notifier.mode !== 'listening') notifier.ring(anyQueue)
     }
     busy.delete(name)

@@ -3,6 +3,8 @@ import { sql } from 'drizzle-orm'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { passingRefused } from '../../postgres/db/set-aside.ts'
+import { earlier } from '../../base/ports/earlier.ts'
 import { ringApp } from '../doorbell/ring-app.ts'
 import { routeEvents } from '../../work/jobs/route-events.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
@@ -65,7 +67,8 @@ function routeInLoop(setup: AppsSetup): Promise<void> {
       alerts = 0,
       forApps = false,
       triggers = [],
-    } = (await routeEvents(db)) ?? {}
+      retryInMs = null,
+    } = (await passingRefused(db, setup.ports, (timeoutMs) => routeEvents(db, timeoutMs))) ?? {}
     if (!held || routed > 0) whileHeld.reset()
     if ((routed > 0 || forApps) && notifier.mode !== 'listening') notifier.ring(anyQueue)
     if (routed > 0 || isInDoubt) setup.onRouted?.()
@@ -74,7 +77,11 @@ function routeInLoop(setup: AppsSetup): Promise<void> {
       isBusy && notifier.mode === 'listening' ? `q${queueId}` : `s${streamId}`,
     )
     const restMs = subjects.some((subject) => subject.startsWith('q')) ? whileBusyMs : null
-    return { nextDueInMs: more ? 0 : held ? whileHeld.next() : restMs, active: routed > 0, subjects }
+    return {
+      nextDueInMs: more ? 0 : earlier(held ? whileHeld.next() : restMs, retryInMs),
+      active: routed > 0,
+      subjects,
+    }
   })
 }
 

@@ -4,7 +4,7 @@ import { jsonList, splitJsonList } from '../../postgres/db/json-list.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { shareStatement } from '../../postgres/db/share-statement.ts'
-import { isOnesFault, mayShare } from '../../events/streams/share-publishes.ts'
+import { mayShare } from '../../events/streams/share-publishes.ts'
 import type { ReceivedEvent } from './open-source.ts'
 
 /**
@@ -44,6 +44,6 @@ export function createStoreEvent(
     if (row === undefined) throw new Error('receive returned no row')
     return events.map(() => row.o_stream_id)
   }
-  const shared = shareStatement(store, { maxItems: 200, isOnesFault })
+  const shared = shareStatement(store, { maxItems: 200 })
   return async (event) => (await (mayShare(db, [event]) ? shared : store)([event]))[0] ?? null
 }

@@ -1,6 +1,8 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { setAside } from '../../postgres/db/set-aside.ts'
+import { isRefusal } from '../../base/errors/is-refusal.ts'
 import { endsWithin } from '../../base/ports/deadline.ts'
 import { tenantHeader } from '../queues/run-headers.ts'
 import { sharedKeyQueue, warnOfSharedDedupeKey } from '../queues/shared-dedupe-keys.ts'
@@ -73,6 +75,11 @@ export async function routeChosen(
     : runQuery<Routed>(db, sql`select ${route}`))
   warnOfSharedDedupeKey(parts.ports.log, row?.shared_key)
   return hasMoved
+}
+
+/** The pause after `routeChosen` has failed. It grows while Postgres refuses the job's runs (D6). */
+export async function routingPauseMs(db: Db, job: string, error: unknown, leastMs: number): Promise<number> {
+  return Math.max(leastMs, isRefusal(error) ? await setAside(db, 'choices', job, error).catch(() => 0) : 0)
 }
 
 /** Shows `around` the runs that have failed here (R22). Later events wait for it as long as for a call of `runOptions`. */

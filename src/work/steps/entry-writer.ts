@@ -2,7 +2,6 @@ import { batchTimeoutOf, retryAlone } from '../../postgres/db/lock-retry.ts'
 import { noneIfLocked } from '../../postgres/db/lock-timeout.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { shareStatement } from '../../postgres/db/share-statement.ts'
-import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import { appendEntries, sizeOfEntry, type AppendAnswer, type AppendRequest } from './append-entries.ts'
 import type { RunHost } from './job-code.ts'
@@ -37,7 +36,6 @@ export class EntryWriter {
     this.#shared = shareStatement((all) => appendEntries(db, all, clock.now(), batchTimeoutOf(db)), {
       maxItems: 200,
       gathers: true,
-      isOnesFault: (error) => isMillraceError(error) && !error.retryable,
     })
   }
 

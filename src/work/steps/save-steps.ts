@@ -6,7 +6,6 @@ import { noneIfLocked, timedStatement, type LockTimeout } from '../../postgres/d
 import type { Db, Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { canShare, shareStatement } from '../../postgres/db/share-statement.ts'
-import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Backoff, Held } from '../queues/message.ts'
 import type { ReadyMessage } from '../queues/validate-message.ts'
 
@@ -95,10 +94,7 @@ export function createSave(db: Db): Save {
   if (!canShare(db)) return alone
   const shared = shareStatement<SaveRequest, SaveAnswer>(
     (requests) => saveSteps(db, requests, false, batchTimeoutOf(db)),
-    {
-      maxItems: 200,
-      isOnesFault: (error) => isMillraceError(error) && !error.retryable,
-    },
+    { maxItems: 200 },
   )
   return async (request) => {
     if (request.steps.reduce((sum, step) => sum + sizeOf(step), 0) > maxSharedSize) return alone(request)

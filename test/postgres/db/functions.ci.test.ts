@@ -408,6 +408,11 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('erase_runs', 'x', 1)
     await call('release_due', id, 10)
     await call('sweep_queues', 10, null)
+    await call('sweep_queue', 1, 10)
+    await call('note_refusal', 'all', '', '23514', null, null)
+    await call('has_refusals')
+    await call('passes_alone', 'sweep', '1', 'select 1', null)
+    await call('may_lease', 'w')
 
     const [token] = ['00000000-0000-4000-8000-000000000000']
     await client.query(

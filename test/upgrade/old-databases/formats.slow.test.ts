@@ -188,6 +188,7 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       expire_events: ['EXECUTE'],
       failed_events: all,
       scans: ['SELECT', 'UPDATE'],
+      set_aside: all,
       dedupe_tenants: hasRuns ? all : [],
       run_events: hasRuns && format < 4 ? ['SELECT', 'INSERT'] : [],
     }

@@ -193,6 +193,7 @@ const needsOf: Record<string, Needs> = {
     'EXECUTE flush_outcomes': { give_up_delivery: 'EXECUTE', first_event: 'EXECUTE' },
     'INSERT successes': { successes: 'SELECT' },
   },
+  '0094_set_aside': { 'UPDATE webhooks': { set_aside: all }, 'UPDATE messages': { set_aside: all } },
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {

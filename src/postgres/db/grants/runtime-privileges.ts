@@ -60,6 +60,7 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   erasedEvents: ['SELECT'],
   failedEvents: all,
   dedupeTenants: all,
+  setAside: all,
   scans: ['SELECT', 'UPDATE'],
   placements: all,
   queues: ['SELECT', 'INSERT', 'UPDATE'],

@@ -1,14 +1,18 @@
 import { Alarm } from '../../../base/ports/alarm.ts'
 import { isMillraceError } from '../../../base/errors/millrace-error.ts'
 import type { Clock } from '../../../base/ports/ports.ts'
+import { isOnesTrouble } from '../../../postgres/db/set-aside.ts'
+import { splitRefused } from '../../../postgres/db/split-refused.ts'
 import type { Lease } from '../lane/lease.ts'
 import type { EngineSettings } from '../limits/settings.ts'
+import { Apart } from './apart.ts'
 import { ShortLeases } from './short-leases.ts'
 import type { Flushed, FlushedWebhook, WebhookOutcomes } from './write-outcomes.ts'
 
 /** Something that works on a leased webhook and has outcomes to write. */
 export interface Writer {
   readonly lease: Lease
+  readonly webhook: { tenant: string | null }
   /** Returns what to write now; null if there is nothing and no renewal is due. */
   takeOutcomes(): WebhookOutcomes | null
   /** Returns outcomes that only renew the lease. */
@@ -23,6 +27,14 @@ export interface Writer {
   lose(): void
 }
 
+/** A writer's part of a statement. */
+export interface Flying {
+  writer: Writer
+  outcomes: WebhookOutcomes
+  /** Its real outcomes are saved by another statement. */
+  isRenewal?: true
+}
+
 /** The options of a {@link Flusher}. */
 export interface FlusherOptions {
   clock: Clock
@@ -32,6 +44,8 @@ export interface FlusherOptions {
   /** The same beside a flush that is under way. It is never repeated. */
   writeBeside: FlusherOptions['write']
   onError(error: unknown): void
+  /** Notes that Postgres has refused a webhook's outcomes, or only their texts. Returns when to try again, in milliseconds. */
+  setAside(kind: 'webhook' | 'texts', webhookId: string, error: unknown): Promise<number>
   /** A lease has run out, and the webhook's outcomes can't be saved any more. */
   onLost(webhookId: string): void
   /** Whether overdue writers wait for a database that is away. A drain, or an engine that stops, has no time for that. */
@@ -54,6 +68,7 @@ export class Flusher {
   readonly #alarm: Alarm
   /** Undefined: leases have a fixed length. */
   readonly #short: ShortLeases | undefined
+  readonly #apart: Apart
   #answeredAt = -Infinity
   #hasHeldClaims = false
   #running = false
@@ -64,6 +79,11 @@ export class Flusher {
   constructor(options: FlusherOptions) {
     this.#options = options
     this.#alarm = new Alarm(options.clock, () => void this.#run())
+    this.#apart = new Apart({
+      ...options,
+      save: (flying) => this.#save(flying),
+      onFailure: (flying, error) => this.#fail(flying, error),
+    })
     const { longestLeaseMs } = options.settings
     if (longestLeaseMs !== undefined) this.#short = new ShortLeases(options, longestLeaseMs)
   }
@@ -91,8 +111,8 @@ export class Flusher {
     const { clock, writers } = this.#options
     // flushes get through, so an overdue webhook is locked, and must not delay the others
     if (clock.now() - this.#answeredAt < 2 * retryMs) return false
-    for (const { lease } of writers()) {
-      if (!lease.isOverdue) continue
+    for (const writer of writers()) {
+      if (!writer.lease.isOverdue || this.#apart.writers.has(writer)) continue
       if (!this.#hasHeldClaims) this.request(0)
       this.#hasHeldClaims = true
       return true
@@ -104,6 +124,7 @@ export class Flusher {
   close(): void {
     this.#closed = true
     this.#alarm.cancel()
+    this.#apart.close()
     this.#short?.ended()
   }
 
@@ -119,49 +140,68 @@ export class Flusher {
 
   /** Returns after how many milliseconds to flush again; null: no need. */
   async #flush(): Promise<number | null> {
-    const { clock, write, onError, settings } = this.#options
+    const { clock, settings } = this.#options
     const { flying, open, full } = this.#take()
     // a webhook with nothing to write still needs its lease renewed in time
     let next = full ? 0 : open === 0 ? null : settings.leaseMs / 4
     if (open === 0) this.#short?.answered()
-    if (flying.size === 0) return next
+    if (flying.length === 0) return next
     const sentAt = clock.now()
-    const { leaseMs } = this
     this.#short?.sent()
-    try {
-      const { held, busy } = await write(
-        [...flying.values()].map(({ outcomes }) => outcomes),
-        leaseMs,
-      )
-      this.#answered()
-      for (const answer of held) {
-        const { writer, outcomes } = flying.get(answer.webhookId)!
-        flying.delete(answer.webhookId)
-        if (outcomes.renew) writer.lease.lengthMs = leaseMs
+    // by customer, so that others don't wait until each of a customer's webhooks has been tried
+    await splitRefused(
+      byCustomer(flying),
+      (customers) => this.#save(customers.flat()),
+      (customers, error) => {
+        const failed = customers.flat().filter(({ isRenewal }) => !isRenewal)
+        if (isOnesTrouble(error) && failed.length > 0) return this.#apart.add(failed)
+        // not even their leases can be renewed
+        if (isOnesTrouble(error)) return customers.flat().forEach(({ writer }) => writer.lose())
+        this.#fail(failed, error)
+        next = retryMs
+      },
+      isOnesTrouble,
+    )
+    this.took(clock.now() - sentAt)
+    this.#short?.ended()
+    return next
+  }
+
+  async #save(all: Flying[]): Promise<void> {
+    const { leaseMs } = this
+    const sentAt = this.#options.clock.now()
+    const { held, busy } = await this.#options.write(
+      all.map(({ outcomes }) => outcomes),
+      leaseMs,
+    )
+    this.#answered()
+    const answers = new Map(held.map((answer) => [answer.webhookId, answer]))
+    for (const { writer, outcomes, isRenewal } of all) {
+      const answer = answers.get(outcomes.webhookId)
+      if (answer !== undefined && outcomes.renew) writer.lease.lengthMs = leaseMs
+      if (isRenewal) {
+        if (answer !== undefined) writer.renewed(answer, sentAt)
+      } else if (answer !== undefined) {
         writer.written(outcomes, answer, sentAt)
         if (outcomes.release || !writer.lease.isOverdue) continue
         // the answer took so long that it is no proof any more
         writer.lease.ask()
-        next = 0
-      }
-      for (const id of busy) {
-        flying.get(id)!.writer.notWritten()
-        flying.delete(id)
-      }
-      for (const [id, { writer }] of flying) {
+        this.request(0)
+      } else if (busy.includes(outcomes.webhookId)) {
+        writer.notWritten()
+        this.request(retryMs)
+      } else {
         // otherwise, a seek or a deletion has ended the lease
-        if (writer.lease.isOverdue) this.#options.onLost(id)
+        if (writer.lease.isOverdue) this.#options.onLost(outcomes.webhookId)
         writer.lose()
       }
-      return busy.length > 0 ? Math.min(retryMs, next ?? retryMs) : next
-    } catch (error) {
-      onError(error)
-      for (const { writer } of flying.values()) this.#takeBack(writer, error)
-      return retryMs
-    } finally {
-      this.took(clock.now() - sentAt)
-      this.#short?.ended()
     }
+  }
+
+  #fail(flying: Flying[], error: unknown): void {
+    this.#options.onError(error)
+    for (const { writer } of flying) this.#takeBack(writer, error)
+    this.request(retryMs)
   }
 
   #answered(): void {
@@ -171,27 +211,40 @@ export class Flusher {
     this.#hasHeldClaims = false
   }
 
-  /** Takes as many outcomes as fit into one statement. The rest waits for the next one. */
+  /** Takes as many outcomes as fit into one statement, the smallest first. The rest waits for the next one. */
   #take() {
-    const flying = new Map<string, { writer: Writer; outcomes: WebhookOutcomes }>()
+    const taken: [size: number, one: Flying][] = []
+    const flying: Flying[] = []
+    const renew = (writer: Writer): void => {
+      if (writer.lease.isToRenew) flying.push({ writer, outcomes: writer.renewal(), isRenewal: true })
+    }
     let open = 0
-    let size = 0
     for (const writer of this.#options.writers()) {
       open++
       if (writer.lease.ageMs > oldestMs) writer.lose()
-      if (size >= fullFlush) continue
-      const outcomes = writer.takeOutcomes()
+      if (this.#apart.writers.has(writer)) {
+        renew(writer)
+        continue
+      }
+      const one = this.#apart.take(writer)
+      if (one !== null) taken.push([sizeOf(one.outcomes), one])
       // it has nothing to save, and has waited too long for a read to renew its lease
-      if (outcomes === null && writer.lease.isOverdue) writer.lose()
-      if (outcomes === null) continue
-      flying.set(outcomes.webhookId, { writer, outcomes })
-      size += sizeOf(outcomes)
+      else if (writer.lease.isOverdue) writer.lose()
     }
-    return { flying, open, full: size >= fullFlush }
+    let total = 0
+    for (const [size, one] of taken.sort(([a], [b]) => a - b)) {
+      if (size > fullFlush) this.#apart.add([one])
+      else if ((total += size) <= fullFlush) flying.push(one)
+      else {
+        one.writer.notWritten()
+        renew(one.writer)
+      }
+    }
+    return { flying, open, full: total > fullFlush }
   }
 
   /**
-   * An overdue writer outwaits an outage. But outcomes that the database refuses would fail every later flush too, so they only get as
+   * An overdue writer outwaits an outage. But a missing grant or migration may last, so then it only gets as
    * long as the longest lease.
    */
   #takeBack(writer: Writer, error: unknown): void {
@@ -202,6 +255,15 @@ export class Flusher {
     if (outwaits || writer.lease.ageMs < (settings.longestLeaseMs ?? 0)) writer.lease.ask()
     else writer.lose()
   }
+}
+
+function byCustomer(flying: Flying[]): Flying[][] {
+  const groups = new Map<unknown, Flying[]>()
+  for (const one of flying) {
+    const customer = one.writer.webhook.tenant ?? one
+    if (groups.get(customer)?.push(one) === undefined) groups.set(customer, [one])
+  }
+  return [...groups.values()]
 }
 
 function sizeOf({ rows, log, formatRows }: WebhookOutcomes): number {

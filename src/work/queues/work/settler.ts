@@ -1,6 +1,8 @@
 import { batchTimeoutOf, retryAlone } from '../../../postgres/db/lock-retry.ts'
 import { isLocked, type LockTimeout } from '../../../postgres/db/lock-timeout.ts'
 import type { Db } from '../../../postgres/db/port.ts'
+import { refusedText, splitRefused } from '../../../postgres/db/split-refused.ts'
+import { isRefusal } from '../../../base/errors/is-refusal.ts'
 import type { Ports, TimerHandle } from '../../../base/ports/ports.ts'
 import type { ClaimedMessage } from '../message.ts'
 import {
@@ -16,7 +18,7 @@ import type { OfRuns, RunResult } from '../run-result.ts'
 import { shortLived } from '../short-lived.ts'
 import { createBackoff } from '../../../base/ports/backoff.ts'
 import { afterError } from './options.ts'
-import type { Settlement } from './outcome.ts'
+import { problemOf, type Settlement } from './outcome.ts'
 import { sleep } from '../../../base/ports/sleep.ts'
 
 /** The maximum number of results that are saved together, whatever started the flush. */
@@ -84,6 +86,7 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
       const failed: Item[] = []
       await settleBatch(to, batch, (items, error) => {
         if (isLocked(error) && to.lockTimeoutMs !== null) return items.forEach(settleApart)
+        if (isRefusal(error)) return giveUp(items[0]!, error)
         log.warn({ queue, messages: batch.length, err: error }, warning)
         failed.push(...items)
       })
@@ -102,6 +105,7 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
       .then(
         ([held]) => item.done(held ?? false),
         (err: unknown) => {
+          if (isRefusal(err)) return giveUp(item, err)
           log.warn({ queue, messages: 1, err }, warning)
           if (!worthAnother(item)) return item.done('unknown')
           pending.push(item)
@@ -110,6 +114,15 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
       )
       .then(() => void apart.delete(task))
     apart.add(task)
+  }
+  /** A refused failure is saved without its texts. Any other message is left until its lease ends (D6). */
+  function giveUp(item: Item, err: unknown): void {
+    log.error({ queue, id: item.message.id, err }, warning)
+    const { how } = item
+    if ((problemOf(how) ?? refusedText) === refusedText) return item.done('unknown')
+    const text = how.outcome === 'fail' ? { reason: refusedText } : { error: refusedText }
+    pending.push({ ...item, how: { ...how, ...text, cause: undefined } as Settlement })
+    void start()
   }
   function worthAnother(item: Item): boolean {
     return item.until! > clock.now() && !hurrying.signal.aborted
@@ -146,12 +159,11 @@ async function settleBatch(
   for (const kind of ['ack', 'retry', 'snooze', 'fail', 'return'] as const) {
     const items = batch.filter((item) => item.how.outcome === kind)
     if (items.length === 0) continue
-    try {
-      const held = await settleKind(to, kind, items)
-      items.forEach((item, index) => item.done(held[index] ?? false))
-    } catch (error) {
-      onError(items, error)
+    const together = async (some: Item[]): Promise<void> => {
+      const held = await settleKind(to, kind, some)
+      some.forEach((item, index) => item.done(held[index] ?? false))
     }
+    await splitRefused(items, together, onError)
   }
 }
 

@@ -107,6 +107,7 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
     sql`${db.tables.fanOutChildren} (fan_out_id, index, data) select max(id), 0, '1' from ${db.tables.fanOuts}`,
     sql`${db.tables.failedEvents} (stream_id, "offset", tenant) values (0, ${offset}, ${tenant})`,
     sql`${db.tables.dedupeTenants} values (0, 'infinity', 0, ${tenant}, 'key')`,
+    sql`${db.tables.setAside} values ('epoch', 'epoch', 'epoch', 'sweep', ${offset}::text)`,
     sql`${db.tables.cancellations} values (1, 0, ${tenant}, 'key', 'removed')`,
     sql`${db.tables.receipts} values (${tenant}, '{}', '', ${tenant}, true, 'infinity')`,
     sql`${db.tables.sourceRejections} values (${tenant}, 'no_match', 'wrong', 1, now())`,

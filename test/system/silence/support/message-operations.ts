@@ -71,7 +71,7 @@ export const operations = {
   claim: operation('claim and crash', ['lease_messages'], ({ queue }, { db }) =>
     leaseMessages(db, queue, { limit: 1, canStart: false }),
   ),
-  sweep: followed('sweep', ['sweep_queues'], (_, { db }) => sweepQueues(db)),
+  sweep: followed('sweep', ['sweep_queues', 'sweep_queue'], (_, { db }) => sweepQueues(db)),
   send: operation('send another', ['send_one'], ({ key }, { tx }, queue) =>
     queue.send({ data: 0, key, leaseMs }, { tx }),
   ),

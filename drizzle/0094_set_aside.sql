@@ -1,0 +1,1532 @@
+-- Compatible with processes that know 0080_log_answers.
+CREATE TABLE "millrace"."set_aside" (
+	"since" timestamp with time zone NOT NULL,
+	"refused_at" timestamp with time zone NOT NULL,
+	"retry_at" timestamp with time zone NOT NULL,
+	"kind" text NOT NULL,
+	"name" text NOT NULL,
+	"sql_state" text,
+	"table_name" text,
+	"constraint_name" text,
+	CONSTRAINT "set_aside_kind_name_pk" PRIMARY KEY("kind","name")
+);
+--> statement-breakpoint
+CREATE INDEX "set_aside_retry" ON "millrace"."set_aside" USING btree ("retry_at");
+--> statement-breakpoint
+-- From drizzle/functions/base/has_refusals.sql
+-- Whether Postgres has refused anything lately. Only then do statements that many items share call passes_alone.
+CREATE OR REPLACE FUNCTION "millrace"."has_refusals"() RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN coalesce((SELECT max(a.retry_at) FROM "millrace"."set_aside" a) > now() - interval '2 minutes', false);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/base/note_refusal.sql
+-- Sets an item aside that Postgres has refused (D6), and returns for how many milliseconds: as long as its trouble has lasted, up
+-- to an hour. After two minutes in which it was due and wasn't refused, a refusal counts as new trouble.
+CREATE OR REPLACE FUNCTION "millrace"."note_refusal"(p_kind text, p_name text, p_state text, p_table text, p_constraint text) RETURNS integer
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_now CONSTANT timestamptz := clock_timestamp();
+  v_since CONSTANT timestamptz := coalesce((
+    SELECT a.since FROM "millrace"."set_aside" a WHERE a.kind = p_kind AND a.name = p_name AND a.retry_at > v_now - interval '2 minutes'), v_now);
+  v_gap CONSTANT interval := least(greatest(v_now - v_since, interval '0.25 seconds'), interval '1 hour');
+BEGIN
+  DELETE FROM "millrace"."set_aside" a WHERE (a.kind, a.name) IN (
+    SELECT o.kind, o.name FROM "millrace"."set_aside" o WHERE o.retry_at < v_now - interval '24 hours' FOR UPDATE SKIP LOCKED);
+  INSERT INTO "millrace"."set_aside" (kind, name, since, refused_at, retry_at, sql_state, table_name, constraint_name)
+    VALUES (p_kind, p_name, v_since, v_now, v_now + v_gap, p_state, nullif(p_table, ''), nullif(p_constraint, ''))
+    ON CONFLICT (kind, name) DO UPDATE SET since = v_since, refused_at = v_now, retry_at = excluded.retry_at,
+      sql_state = p_state, table_name = excluded.table_name, constraint_name = excluded.constraint_name;
+  RETURN ceil(extract(epoch FROM v_gap) * 1000);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/base/passes_alone.sql
+-- Whether a statement that many items share may work on this one (D6). If the item is set aside and due again, or any shared
+-- statement has just been refused, it rehearses p_work and rolls that back. An item that is refused or locked is set aside.
+--
+-- @param p_work a constant statement that does the item's work. It gets p_name as $1, and p_numbers as $2.
+CREATE OR REPLACE FUNCTION "millrace"."passes_alone"(p_kind text, p_name text, p_work text, p_numbers bigint[]) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET lock_timeout = 100 AS $$
+DECLARE
+  v_retry_at CONSTANT timestamptz := (SELECT a.retry_at FROM "millrace"."set_aside" a WHERE a.kind = p_kind AND a.name = p_name);
+  v_table text;
+  v_constraint text;
+BEGIN
+  IF v_retry_at > clock_timestamp() THEN
+    RETURN false;
+  ELSIF v_retry_at IS NULL AND NOT EXISTS (
+    SELECT FROM "millrace"."set_aside" a WHERE a.kind = 'all' AND a.name = '' AND a.refused_at > now() - interval '2 seconds'
+  ) THEN
+    RETURN true;
+  END IF;
+  EXECUTE p_work USING p_name, p_numbers;
+  RAISE SQLSTATE 'MR000';
+EXCEPTION
+  WHEN SQLSTATE 'MR000' THEN
+    -- whether a webhook's outcomes can be saved only shows later
+    DELETE FROM "millrace"."set_aside" a WHERE a.kind = p_kind AND a.name = p_name AND p_kind <> 'webhook';
+    RETURN true;
+  WHEN OTHERS THEN
+    -- an outage, a conflict, a full disk, and a missing grant or migration aren't the item's fault
+    IF SQLSTATE ~ '^(08|0A|25|40|42(?!P10)|5[378]|XX|MR00[134])' THEN
+      RAISE;
+    END IF;
+    GET STACKED DIAGNOSTICS v_table = TABLE_NAME, v_constraint = CONSTRAINT_NAME;
+    PERFORM "millrace"."note_refusal"(p_kind, p_name, SQLSTATE, v_table, v_constraint);
+    RETURN false;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/jobs/route_to_jobs_2.sql
+-- Creates the messages for new events, one page for each trigger. Calls don't wait for each other. It leaves the events
+-- of a trigger with a `routing` to the app: see offer_events.
+--
+-- o_more: call again. o_held: an open transaction or another call holds back some events, and may wake nobody. o_horizons: see fill_backlog_2.
+CREATE OR REPLACE FUNCTION "millrace"."route_to_jobs_2"(OUT o_routed integer, OUT o_more boolean, OUT o_held boolean, OUT o_horizons jsonb)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off AS $$
+DECLARE
+  v_trigger record;
+  v_page record;
+  v_stream_id integer;
+  v_horizon bigint;
+  v_has_refusals boolean;
+BEGIN
+  IF current_setting('transaction_isolation') NOT IN ('read committed', 'read uncommitted') THEN
+    RAISE EXCEPTION 'events are routed at READ COMMITTED only' USING ERRCODE = 'MR001';
+  END IF;
+  o_routed := 0;
+  o_more := false;
+  o_held := false;
+  o_horizons := '{}';
+  FOR v_trigger IN
+    SELECT t.stream_id, t.queue_id, t.routing, t.consumer, t AS whole, h.head FROM "millrace"."job_triggers" t
+      CROSS JOIN LATERAL (
+        SELECT e."offset" AS head FROM "millrace"."events" e WHERE e.stream_id = t.stream_id AND e."offset" > t."offset" ORDER BY e."offset" DESC LIMIT 1) h
+      WHERE t.retired_at IS NULL
+      ORDER BY t.stream_id, t.queue_id
+  LOOP
+    -- First the horizon, then newer snapshots for the events: so none up to the horizon is missed.
+    IF v_stream_id IS DISTINCT FROM v_trigger.stream_id THEN
+      v_stream_id := v_trigger.stream_id;
+      v_horizon := ("millrace"."horizon"(v_stream_id)).o_horizon;
+      o_horizons := o_horizons || jsonb_build_object(v_stream_id, v_horizon);
+    END IF;
+    v_has_refusals := coalesce(v_has_refusals, "millrace"."has_refusals"());
+    CONTINUE WHEN v_has_refusals AND NOT "millrace"."passes_alone"('events', v_trigger.queue_id || ' ' || v_stream_id, CASE
+      WHEN v_trigger.consumer IS NOT NULL THEN 'SELECT "millrace"."route_to_consumer"($2[1]::integer, $2[2]::integer, $2[3])'
+      ELSE 'SELECT "millrace"."route_to_job"($2[1]::integer, $2[2]::integer, $2[3])' END, ARRAY[v_stream_id, v_trigger.queue_id, v_horizon]);
+    IF v_trigger.consumer IS NOT NULL THEN
+      SELECT * INTO v_page FROM "millrace"."route_to_consumer"(v_stream_id, v_trigger.queue_id, v_horizon);
+    ELSIF v_trigger.routing IS NULL THEN
+      SELECT * INTO v_page FROM "millrace"."route_to_job"(v_stream_id, v_trigger.queue_id, v_horizon);
+    ELSE
+      SELECT 0 AS o_routed, "millrace"."skip_unwanted"(v_trigger.whole, v_horizon) AS o_more INTO v_page;
+      -- for a forwarder, which wakes the app
+      PERFORM "millrace"."wake_queue"(j.queue_id) FROM "millrace"."jobs" j
+        WHERE j.queue_id = v_trigger.queue_id AND (SELECT d.url FROM "millrace"."deployments" d WHERE d.id = j.deployment_id) IS NOT NULL;
+    END IF;
+    o_routed := o_routed + v_page.o_routed;
+    o_more := o_more OR coalesce(v_page.o_more, false);
+    o_held := o_held OR v_page.o_more IS NULL OR v_trigger.head > v_horizon;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/runs/cancel_overdue.sql
+-- Cancels runs of all jobs that are past their deadline (R16), and says when to call it again; null: no run has a deadline.
+-- It doesn't depend on claims, because a job may be paused, or all its workers busy. It never waits for a lock.
+CREATE OR REPLACE FUNCTION "millrace"."cancel_overdue"(OUT o_cancelled integer, OUT o_next_at timestamptz)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_now timestamptz := clock_timestamp();
+BEGIN
+  o_cancelled := 0;
+  o_next_at := "millrace"."next_deadline"();
+  IF o_next_at <= v_now THEN
+    o_cancelled := "millrace"."cancel_late"(ARRAY(
+      SELECT m.id FROM "millrace"."messages" m WHERE coalesce(m.finish_by, m.start_by) BETWEEN o_next_at AND v_now
+          AND (NOT (SELECT "millrace"."has_refusals"()) OR "millrace"."passes_alone"('deadline', m.id::text, 'SELECT "millrace"."cancel_late"($2, false)', ARRAY[m.id]))
+        ORDER BY coalesce(m.finish_by, m.start_by) LIMIT 500), false);
+    o_next_at := "millrace"."next_deadline"();
+  END IF;
+  -- another transaction has it, and may end without a wake (N6)
+  IF o_next_at <= v_now AND o_cancelled = 0 THEN
+    o_next_at := clock_timestamp() + interval '1 second';
+  END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/may_lease.sql
+-- False while a webhook is set aside, because Postgres refuses its outcomes or any change of its row (D6).
+CREATE OR REPLACE FUNCTION "millrace"."may_lease"(p_id text) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN "millrace"."passes_alone"('webhook', p_id, $sql$UPDATE "millrace"."webhooks" w SET lease_until = now(), lease_version = w.lease_version + 1
+    WHERE w.ctid = (SELECT l.ctid FROM "millrace"."webhooks" l WHERE l.id = $1 FOR UPDATE SKIP LOCKED)$sql$, NULL);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/choose_webhooks.sql
+-- The phase of claim_webhooks_and_events that decides about each webhook in p_wanted, and locks those to lease.
+-- It changes no row. An empty list and false may be null in its results, because each assignment costs every event.
+--
+-- A free webhook with work that isn't taken must be found again, or its event would be lost. So either p_ends comes back below
+-- that event, or the webhook is in o_deferred, or o_missed has the claim repeated.
+--
+-- A webhook is only leased if its row is unchanged when it is locked: another worker may have held it since the
+-- snapshot, and using the older state would break the order of its events (W3).
+--
+-- - p_waited: those that waiting_webhooks has locked. They come first. p_spared count as locked by others: see grant_grace.
+-- - p_streams, p_from, p_ends, p_horizons: the streams with tenants' webhooks, and for each the position before and after this
+--   claim, and the horizon. p_other_horizons has those of other streams, by id.
+-- - p_reserve: the part of p_tenant_room that only new events and p_waited may use
+-- - p_is_crowd: too many webhooks have new events to hold a position back for them. p_lag: how far a locked one may hold it back.
+-- - o_ids, o_rows, o_offsets, o_heads: the webhooks to lease, with the ctid, the offset to read after and the last event of each
+-- - o_page_*: which events to read for them, as tenant_pages takes it. Returning the events would copy them several times.
+-- - o_left: free webhooks with work that weren't taken. o_missed: one of them had room, but was locked or has changed.
+-- - o_deferred, o_deferred_lines: those of o_left that have to go into the backlog. o_overflowed: one of them had no room.
+-- - o_unfinished: the streams of the deferred webhooks that have no tenant
+--
+-- The other arguments and results are as in the claim.
+--
+-- It relies on its caller's planner settings, because setting them again would cost every event.
+CREATE OR REPLACE FUNCTION "millrace"."choose_webhooks"(
+  p_wanted text[],
+  p_waited text[],
+  p_spared text[],
+  p_streams integer[],
+  p_from bigint[],
+  INOUT p_ends bigint[],
+  p_horizons bigint[],
+  p_other_horizons jsonb,
+  p_shared_room integer,
+  p_tenant_room integer,
+  p_reserve integer,
+  p_is_crowd boolean,
+  p_lag bigint,
+  p_token uuid,
+  p_key_ids text[],
+  p_formats text[],
+  p_positions jsonb,
+  OUT o_ids text[],
+  OUT o_rows tid[],
+  OUT o_offsets bigint[],
+  OUT o_heads bigint[],
+  OUT o_page_streams integer[],
+  OUT o_page_tenants text[],
+  OUT o_page_starts bigint[],
+  OUT o_page_horizons bigint[],
+  OUT o_busy json[],
+  OUT o_elsewhere text[],
+  OUT o_unreadable text[],
+  OUT o_left text[],
+  OUT o_missed boolean,
+  OUT o_deferred text[],
+  OUT o_deferred_lines text[],
+  OUT o_overflowed boolean,
+  OUT o_unfinished integer[]
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_webhook record;
+  -- the offset of the webhook's last unread event; null: it has none
+  v_head bigint;
+  -- of the webhook's stream; null: this claim hasn't computed it
+  v_horizon bigint;
+  -- the offset after which its worker reads on
+  v_page_start bigint;
+  -- its tenant's first unread event is after the position
+  v_is_new boolean;
+  v_has_room boolean;
+  v_has_lock boolean;
+  -- how many pages there are; null: none
+  v_pages integer;
+  v_has_refusals CONSTANT boolean := "millrace"."has_refusals"();
+BEGIN
+  FOR v_webhook IN
+    SELECT w.ctid AS row, w.id, w.stream_id, w.tenant, w.format, w."offset", w.lease_token, w.lease_until > now() AS busy,
+        w.id = ANY (p_waited) AS has_waited, array_position(p_streams, w.stream_id) AS place,
+        w.due_at <= now() AS due, w.due_at, w.seen_through,
+        -- it takes no new events before it is due: see keep_pause
+        (w.saturated AND w.due_at IS NOT NULL) OR (w.due_at = w.slowed_until) IS TRUE AS is_full,
+        -- the first new events of its tenant, which are usually all
+        ARRAY(SELECT e."offset" FROM "millrace"."events" e
+          WHERE e.stream_id = w.stream_id AND e.tenant = ANY (ARRAY[w.tenant]) AND e."offset" > w."offset"
+          ORDER BY e.tenant, e."offset" LIMIT 8) AS news,
+        CASE WHEN w.tenant IS NULL THEN (
+          SELECT e."offset" FROM "millrace"."events" e
+            WHERE e.stream_id = w.stream_id AND e."offset" > w."offset" ORDER BY e."offset" DESC LIMIT 1) END AS head,
+        (w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY[
+          substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL)) AND (
+            -- not EXISTS, for which Postgres would read the secrets of all webhooks
+            SELECT k.id FROM "millrace"."webhook_secrets" k
+              WHERE k.webhook_id = w.id AND (k.expires_at IS NULL OR k.expires_at > now())
+                AND k.sealed ^@ 'v1.' AND split_part(k.sealed, '.', 2) <> ALL (p_key_ids) LIMIT 1) IS NULL AS readable
+      FROM "millrace"."webhooks" w
+      WHERE w.id = ANY (p_wanted)
+        AND w.state = 'active' AND NOT w.suspended AND (w.expires_at IS NULL OR w.expires_at > now())
+        AND "millrace"."format_key"(w.stream_id, w.format) = ANY (p_formats)
+      -- tenants' webhooks in the order of their first new events, so that the position moves on
+      ORDER BY has_waited DESC, place, news, w.lease_version, w.id
+  LOOP
+    v_head := coalesce(v_webhook.head, v_webhook.news[cardinality(v_webhook.news)]);
+    IF cardinality(v_webhook.news) = 8 AND (v_webhook.busy OR p_tenant_room > 0) THEN
+      v_head := greatest(v_head, ("millrace"."events_after"(v_webhook.stream_id, v_webhook.tenant, v_head)).o_last);
+    END IF;
+    v_horizon := p_horizons[v_webhook.place];
+    IF v_horizon IS NULL THEN
+      v_horizon := p_other_horizons ->> v_webhook.stream_id::text;
+    END IF;
+    IF v_webhook.busy THEN
+      CONTINUE WHEN v_head IS NULL;
+      IF v_webhook.tenant IS NOT NULL THEN
+        o_busy := o_busy || json_build_array(v_webhook.id, v_head);
+      -- Its worker may give it back, and die before it looks for new events. Tokens of one worker begin alike.
+      ELSIF left(v_webhook.lease_token::text, 18) <> left(p_token::text, 18) THEN
+        o_elsewhere := o_elsewhere || v_webhook.id;
+      END IF;
+      v_page_start := (p_positions ->> v_webhook.id)::bigint;
+    -- a new event of a full webhook is work too, if its try would be sooner than the next one: see lend_from_stream
+    ELSIF v_webhook.due IS NOT TRUE AND (v_head IS NULL
+        OR (v_webhook.is_full AND (v_head > v_webhook.seen_through AND v_webhook.due_at > now() + interval '1 second') IS NOT TRUE)) THEN
+      CONTINUE;
+    ELSIF v_webhook.readable IS NOT TRUE THEN
+      o_unreadable := o_unreadable || v_webhook.id;
+      CONTINUE;
+    ELSIF v_has_refusals AND NOT "millrace"."may_lease"(v_webhook.id) THEN
+      o_elsewhere := o_elsewhere || v_webhook.id;
+      CONTINUE;
+    ELSE
+      v_has_lock := false;
+      v_is_new := v_webhook.news[1] > p_from[v_webhook.place];
+      -- If others are just claiming or changing a webhook, the next one takes its place. Otherwise, workers that claim at the
+      -- same time would all want the same ones.
+      v_has_room := CASE WHEN v_webhook.tenant IS NULL THEN p_shared_room
+        WHEN v_is_new OR v_webhook.has_waited THEN p_tenant_room ELSE p_tenant_room - p_reserve END > 0;
+      IF v_has_room AND (v_webhook.id = ANY (p_spared)) IS NOT TRUE THEN
+        -- a row that has changed since has another ctid
+        SELECT w.ctid = v_webhook.row INTO v_has_lock FROM "millrace"."webhooks" w WHERE w.ctid = v_webhook.row FOR UPDATE SKIP LOCKED;
+      END IF;
+      IF v_has_lock IS NOT TRUE THEN
+        o_missed := o_missed OR v_has_room;
+        o_left := o_left || v_webhook.id;
+        -- The position stops before a tenant's new event, so the next claim meets it again. But each claim would then sort a crowd
+        -- again, or read more and more events behind a webhook that stays locked.
+        IF v_is_new AND NOT p_is_crowd AND NOT (v_has_room AND p_ends[v_webhook.place] - v_webhook.news[1] > p_lag) THEN
+          p_ends[v_webhook.place] := least(p_ends[v_webhook.place], v_webhook.news[1] - 1);
+        -- No position leads back to this event, so the backlog has to. Two cases need no row: a retry stays due, and a locked
+        -- webhook without a tenant is found by its own offset when the claim is repeated.
+        ELSIF v_head IS NOT NULL AND NOT (v_has_room AND v_webhook.tenant IS NULL) THEN
+          o_deferred := o_deferred || v_webhook.id;
+          o_deferred_lines := o_deferred_lines || "millrace"."backlog_line"("millrace"."format_key"(v_webhook.stream_id, v_webhook.format), v_webhook.tenant);
+          o_overflowed := o_overflowed OR NOT v_has_room;
+          CONTINUE WHEN v_webhook.tenant IS NOT NULL;
+          o_unfinished := o_unfinished || v_webhook.stream_id;
+        END IF;
+        CONTINUE;
+      ELSIF v_webhook.tenant IS NULL THEN
+        p_shared_room := p_shared_room - 1;
+      ELSE
+        p_tenant_room := p_tenant_room - CASE WHEN cardinality(v_webhook.news) > 1 THEN 4 ELSE 3 END;
+      END IF;
+      -- above the horizon, an earlier event may still be uncommitted
+      v_page_start := CASE WHEN v_webhook.news[1] > 0 AND v_horizon > 0
+        THEN greatest(v_webhook."offset", least(v_webhook.news[1] - 1, v_horizon)) END;
+      o_rows := o_rows || v_webhook.row;
+      o_ids := o_ids || v_webhook.id;
+      o_offsets := o_offsets || v_page_start;
+      o_heads := o_heads || v_head;
+    END IF;
+    -- The webhooks of a tenant that are equally far come one after the other, and share a page.
+    IF v_page_start < v_head AND v_horizon IS NOT NULL AND v_webhook.tenant IS NOT NULL AND NOT v_webhook.is_full
+        AND (v_page_start = o_page_starts[v_pages] AND v_webhook.tenant = o_page_tenants[v_pages]
+          AND v_webhook.stream_id = o_page_streams[v_pages]) IS NOT TRUE THEN
+      v_pages := coalesce(v_pages + 1, 1);
+      o_page_streams := o_page_streams || v_webhook.stream_id;
+      o_page_tenants := o_page_tenants || v_webhook.tenant;
+      o_page_starts := o_page_starts || v_page_start;
+      o_page_horizons := o_page_horizons || v_horizon;
+    END IF;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/grant_grace.sql
+-- Extends the short leases of these claims that have ended by 1.5 seconds, once. A lease also ends while Postgres is away, or
+-- while a transaction locks its webhook. Its worker then has outcomes to save, and tries twice a second. Without the grace period,
+-- the first claim after the outage would take the webhook, and send those events again. A lost worker lets it pass.
+--
+-- Claims call this before they take anything, so it also binds the workers of earlier releases. Returns the webhooks that are locked,
+-- and so still have their grace period to come.
+CREATE OR REPLACE FUNCTION "millrace"."grant_grace"(p_tokens uuid[]) RETURNS text[]
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_hashjoin = off SET enable_mergejoin = off AS $$
+DECLARE
+  v_until timestamptz := clock_timestamp() + interval '1.5 seconds';
+  v_claim record;
+  v_found record;
+  v_granted text[];
+  v_locked text[] := '{}';
+BEGIN
+  FOR v_claim IN
+    SELECT l.token, l.webhook_ids, l.graced_ids FROM "millrace"."webhook_leases" l WHERE l.token = ANY (p_tokens) AND l.graced_ids IS NOT NULL
+  LOOP
+    -- a lease that lasts longer than a grace period was renewed, and gets another one the next time
+    SELECT coalesce(array_agg(w.id) FILTER (WHERE w.id = ANY (v_claim.graced_ids)), '{}') AS graced,
+        coalesce(array_agg(w.id) FILTER (WHERE w.lease_until <= now() AND w.id <> ALL (v_claim.graced_ids)), '{}') AS ended
+      INTO v_found FROM unnest(v_claim.webhook_ids) AS i (id)
+      JOIN LATERAL (SELECT * FROM "millrace"."webhooks" w WHERE w.id = i.id OFFSET 0) w
+        ON w.lease_token = v_claim.token AND w.lease_until <= v_until;
+    CONTINUE WHEN v_found.ended = '{}' AND cardinality(v_found.graced) = cardinality(v_claim.graced_ids);
+    v_granted := '{}';
+    PERFORM FROM "millrace"."webhook_leases" l WHERE l.token = v_claim.token AND l.graced_ids = v_claim.graced_ids FOR UPDATE SKIP LOCKED;
+    IF FOUND THEN
+      v_granted := ARRAY(
+        SELECT w.id FROM "millrace"."webhooks" w
+          WHERE w.id = ANY (v_found.ended) AND w.lease_token = v_claim.token AND w.lease_until <= now()
+            AND (NOT "millrace"."has_refusals"() OR "millrace"."may_lease"(w.id)) FOR UPDATE SKIP LOCKED);
+      UPDATE "millrace"."webhooks" w SET lease_until = v_until WHERE w.id = ANY (v_granted);
+      UPDATE "millrace"."webhook_leases" l SET graced_ids = v_found.graced || v_granted WHERE l.token = v_claim.token;
+    END IF;
+    v_locked := v_locked || ARRAY(SELECT unnest(v_found.ended) EXCEPT SELECT unnest(v_granted));
+  END LOOP;
+  RETURN v_locked;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/waiting_webhooks.sql
+-- Finds and locks webhooks whose work has waited, for the claims of forwarders and drains. Each of p_formats has three lines:
+-- due retries, and, if p_reads_backlog, the two lines of the backlog (see backlog_line). The lines take turns. In each, whoever
+-- has waited longest comes first, so the cost follows the room and not the length of the lines.
+--
+-- A forwarder has room for p_shared_room webhooks without a tenant, and p_tenant_room for the others, which count as in
+-- claim_webhooks_and_events. A drain takes p_limit of any kind, and none with a timeout above p_timeout_ms. Null: no such limit.
+--
+-- - o_ids, o_rows: the locked webhooks, and their ctids
+-- - o_stale: give these to move_in_backlog after the lease. They have had their turn, or have nothing to do.
+-- - o_busy: webhooks that somebody holds, or that are set aside
+-- - o_unreadable: some with work, but with a secret that none of p_key_ids can decrypt
+-- - o_waiting: how many are left for other drains, counted up to 20
+-- - o_more: it has stopped at the end of a forwarder's room, or after 2,000 stale rows
+-- - o_held: an open transaction holds back some work. p_horizons: see fill_backlog_2.
+--
+-- It relies on its callers' planner settings, because setting them again would cost every event.
+CREATE OR REPLACE FUNCTION "millrace"."waiting_webhooks"(
+  p_formats text[],
+  p_key_ids text[],
+  p_reads_backlog boolean,
+  p_shared_room integer,
+  p_tenant_room integer,
+  p_limit integer,
+  p_timeout_ms integer,
+  INOUT p_horizons jsonb,
+  OUT o_ids text[],
+  OUT o_rows tid[],
+  OUT o_stale text[],
+  OUT o_busy text[],
+  OUT o_unreadable text[],
+  OUT o_waiting integer,
+  OUT o_more boolean,
+  OUT o_held boolean
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_now timestamptz := clock_timestamp();
+  -- For each line: its cursor, format key and `backlog.format` (null for retries), its first webhook (null at its end), since when
+  -- that waits, and the line's share of this call so far: 100 for a webhook, and 1 for a stale row.
+  v_cursors refcursor[] := '{}';
+  v_formats text[];
+  v_keys text[];
+  v_firsts text[];
+  v_times timestamptz[];
+  v_shares integer[];
+  -- the line whose turn it is
+  v_line integer;
+  v_cursor refcursor;
+  v_format text;
+  v_key text;
+  v_id text;
+  v_time timestamptz;
+  v_webhook record;
+  v_computed integer[] := '{}';
+  v_waiting text[] := '{}';
+  v_is_locked boolean;
+  -- locked webhooks whose rows this transaction has added
+  v_new text[];
+  v_has_refusals CONSTANT boolean := "millrace"."has_refusals"();
+BEGIN
+  o_ids := '{}';
+  o_stale := '{}';
+  o_unreadable := '{}';
+  o_more := false;
+  o_held := false;
+  FOREACH v_format IN ARRAY p_formats LOOP
+    FOREACH v_key IN ARRAY ARRAY[NULL, v_format, "millrace"."backlog_line"(v_format, NULL)] LOOP
+      v_cursor := NULL;
+      IF v_key IS NULL THEN
+        OPEN v_cursor NO SCROLL FOR SELECT w.id, w.due_at FROM "millrace"."webhooks" w
+          WHERE "millrace"."format_key"(w.stream_id, w.format) = v_format AND w.state = 'active' AND w.due_at <= v_now
+            AND (w.lease_until > v_now OR w.suspended) IS NOT TRUE ORDER BY w.due_at;
+      ELSE
+        EXIT WHEN NOT p_reads_backlog;
+        OPEN v_cursor NO SCROLL FOR SELECT b.webhook_id, b.due_at FROM "millrace"."backlog" b
+          WHERE b.format = v_key ORDER BY b.due_at;
+      END IF;
+      FETCH v_cursor INTO v_id, v_time;
+      IF NOT FOUND THEN
+        CLOSE v_cursor;
+        CONTINUE;
+      END IF;
+      v_cursors := v_cursors || v_cursor;
+      v_formats := v_formats || v_format;
+      v_keys := v_keys || v_key;
+      v_firsts := v_firsts || v_id;
+      v_times := v_times || v_time;
+      v_shares := v_shares || 0;
+    END LOOP;
+  END LOOP;
+
+  WHILE cardinality(o_stale) < 2000 AND (cardinality(v_waiting) < 20 OR cardinality(o_ids) < p_limit) LOOP
+    IF v_firsts[v_line] IS NOT NULL THEN
+      FETCH v_cursor INTO v_id, v_time;
+      v_firsts[v_line] := v_id;
+      v_times[v_line] := v_time;
+    END IF;
+    v_line := NULL;
+    FOR n IN 1 .. cardinality(v_cursors) LOOP
+      CONTINUE WHEN v_firsts[n] IS NULL OR (v_shares[n], v_times[n]) >= (v_shares[v_line], v_times[v_line]);
+      v_line := n;
+    END LOOP;
+    EXIT WHEN v_line IS NULL;
+    v_cursor := v_cursors[v_line];
+    v_format := v_formats[v_line];
+    v_key := v_keys[v_line];
+    v_id := v_firsts[v_line];
+
+    SELECT w.ctid AS row, w.stream_id, w.tenant, w.timeout_ms, w.lease_until > v_now AS busy, w.expires_at <= v_now AS expired,
+        -- a row under another format is moved to the right one
+        w.state = 'active' AND NOT w.suspended AND "millrace"."format_key"(w.stream_id, w.format) = v_format AS active,
+        (w.due_at <= v_now) IS TRUE AS due, w.due_at, w.seen_through,
+        -- it takes no new events before it is due: see keep_pause
+        (w.saturated AND w.due_at IS NOT NULL) OR (w.due_at = w.slowed_until) IS TRUE AS is_full,
+        (w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY[
+          substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL)) AS opens,
+        (SELECT f.o_first FROM "millrace"."first_event"(w.stream_id, w.tenant, w."offset") f WHERE (w.lease_until > v_now) IS NOT TRUE) AS first
+      INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = v_id;
+    -- A row that waits for its webhook's retry ends the line, and that retry has a timer. Any other row in the future has none, so
+    -- it counts as due: the clock has stepped back, or the retry has moved.
+    IF v_times[v_line] > v_now AND v_times[v_line] = v_webhook.due_at AND v_webhook.active THEN
+      v_firsts[v_line] := NULL;
+      CONTINUE;
+    END IF;
+    -- an expired subscription keeps its row until it is deleted
+    CONTINUE WHEN v_webhook.expired;
+    -- a new event of a full webhook is work too, if its try would be sooner than the next one: see lend_from_stream
+    IF v_webhook.seen_through IS NOT NULL AND v_webhook.due_at > v_now + interval '1 second' THEN
+      v_webhook.is_full := v_webhook.is_full
+        AND NOT EXISTS (SELECT FROM "millrace"."first_event"(v_webhook.stream_id, v_webhook.tenant, v_webhook.seen_through));
+    END IF;
+    IF v_webhook.busy THEN
+      o_busy := o_busy || v_id;
+      CONTINUE;
+    ELSIF v_webhook.active IS NOT TRUE OR (NOT v_webhook.due AND (v_webhook.is_full OR v_webhook.first IS NULL)) OR v_id = ANY (o_ids) THEN
+      CONTINUE WHEN v_key IS NULL;
+      v_shares[v_line] := v_shares[v_line] + 1;
+      o_stale := o_stale || v_id;
+      CONTINUE;
+    END IF;
+    CONTINUE WHEN v_id = ANY (v_waiting);
+
+    IF (CASE WHEN v_webhook.tenant IS NULL THEN p_shared_room ELSE p_tenant_room END) <= 0 THEN
+      o_more := true;
+      IF v_key <> "millrace"."backlog_line"(v_format, v_webhook.tenant) THEN
+        -- it makes way for the tenants behind it
+        o_stale := o_stale || v_id;
+      ELSIF v_key IS NOT NULL OR greatest(p_shared_room, p_tenant_room) <= 0 THEN
+        v_firsts[v_line] := NULL;
+      -- Both kinds share the index of retries. Go on with the kind that has room.
+      ELSIF p_tenant_room > 0 THEN
+        CLOSE v_cursor;
+        OPEN v_cursor NO SCROLL FOR SELECT w.id, w.due_at FROM "millrace"."webhooks" w
+          WHERE "millrace"."format_key"(w.stream_id, w.format) = v_format AND w.state = 'active' AND w.due_at <= v_now AND w.tenant IS NOT NULL
+            AND (SELECT true FROM "millrace"."webhooks" t WHERE t.tenant IS NOT NULL ORDER BY t.stream_id, t.tenant LIMIT 1)
+          ORDER BY w.due_at;
+      ELSE
+        -- There are usually few. If not, the rest wait for their turn among the tenants.
+        CLOSE v_cursor;
+        OPEN v_cursor NO SCROLL FOR SELECT w.id, w.due_at FROM (
+            SELECT w.id, w.due_at FROM "millrace"."webhooks" w WHERE w.tenant IS NULL
+              ORDER BY w.stream_id, "millrace"."format_key"(w.stream_id, w.format) LIMIT 1024) w
+          WHERE w.due_at <= v_now;
+      END IF;
+      CONTINUE;
+    END IF;
+
+    IF v_webhook.first > coalesce((p_horizons ->> v_webhook.stream_id::text)::bigint, 0) AND v_webhook.stream_id <> ALL (v_computed) THEN
+      p_horizons := p_horizons || jsonb_build_object(v_webhook.stream_id, ("millrace"."horizon"(v_webhook.stream_id)).o_horizon);
+      v_computed := v_computed || v_webhook.stream_id;
+    END IF;
+    IF NOT v_webhook.due AND v_webhook.first > (p_horizons ->> v_webhook.stream_id::text)::bigint THEN
+      o_held := true;
+    ELSIF NOT v_webhook.opens OR EXISTS (
+      SELECT FROM "millrace"."webhook_secrets" k
+        WHERE k.webhook_id = v_id AND (k.expires_at IS NULL OR k.expires_at > now())
+          AND k.sealed ^@ 'v1.' AND split_part(k.sealed, '.', 2) <> ALL (p_key_ids)
+    ) THEN
+      o_unreadable := (o_unreadable || v_id)[1:20];
+    ELSIF v_has_refusals AND NOT "millrace"."may_lease"(v_id) THEN
+      o_busy := o_busy || v_id;
+    ELSIF cardinality(o_ids) >= p_limit OR v_webhook.timeout_ms > p_timeout_ms THEN
+      v_waiting := v_waiting || v_id;
+      -- a line with many long timeouts must not stop the others
+      IF cardinality(v_waiting) % 20 = 0 THEN
+        v_firsts[v_line] := NULL;
+      END IF;
+    ELSE
+      -- a row that has changed since has another ctid
+      SELECT w.ctid = v_webhook.row INTO v_is_locked FROM "millrace"."webhooks" w WHERE w.ctid = v_webhook.row FOR UPDATE SKIP LOCKED;
+      o_held := o_held OR v_is_locked IS NOT TRUE;
+      CONTINUE WHEN v_is_locked IS NOT TRUE;
+      o_ids := o_ids || v_id;
+      o_rows := o_rows || v_webhook.row;
+      v_shares[v_line] := v_shares[v_line] + 100;
+      IF v_key IS NOT NULL AND v_times[v_line] < now() THEN
+        o_stale := o_stale || v_id;
+      ELSIF v_key IS NOT NULL THEN
+        v_new := v_new || v_id;
+      END IF;
+      IF v_webhook.tenant IS NULL THEN
+        p_shared_room := p_shared_room - 1;
+      ELSIF p_tenant_room IS NOT NULL THEN
+        p_tenant_room := p_tenant_room - 3 - (SELECT count(*) FROM "millrace"."first_event"(v_webhook.stream_id, v_webhook.tenant, v_webhook.first));
+      END IF;
+    END IF;
+  END LOOP;
+  FOREACH v_cursor IN ARRAY v_cursors LOOP
+    CLOSE v_cursor;
+  END LOOP;
+  o_waiting := least(cardinality(v_waiting), 20);
+  o_more := o_more OR cardinality(o_stale) >= 2000;
+  -- a row that was added just now is at the end already, unless others came with it and have to wait
+  IF o_more OR o_waiting > 0 THEN
+    o_stale := o_stale || v_new;
+  END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/end_single_tries.sql
+-- The step of flush_outcomes that gives an event up again if its one try in a recovery has failed (W22). Workers don't know of that
+-- rule, so this corrects what they report: the log says `dead`, and the failure neither disables the webhook nor makes it count as
+-- failing. o_counted is the log without those tries. p_held_ids are locked, and the other arguments are those of flush_outcomes.
+CREATE OR REPLACE FUNCTION "millrace"."end_single_tries"(
+  p_held_ids text[], p_ids text[], p_rows json, INOUT p_flags integer[], INOUT p_disable json, INOUT p_log json, OUT o_counted json)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off
+SET lock_timeout = 100 AS $$
+DECLARE
+  v_failed CONSTANT integer := 16;
+  v_harmless_step CONSTANT integer := 65536;
+  v_row record;
+  v_ended text[];
+BEGIN
+  o_counted := p_log;
+  FOR v_row IN
+    SELECT r.* FROM json_to_recordset(p_rows) AS r (id text, "offset" bigint, state text, attempts integer, status integer, error text, answer text)
+      WHERE r.error IS NOT NULL AND r.id = ANY (p_held_ids)
+        AND (SELECT d.has_one_try FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset")
+  LOOP
+    UPDATE "millrace"."deliveries" d
+      SET attempts = v_row.attempts, last_status = v_row.status, last_error = v_row.error, last_answer = v_row.answer, answer_attempt_id = NULL
+      WHERE d.webhook_id = v_row.id AND d."offset" = v_row."offset";
+    -- A worker that expects a retry holds the unit's later events back, until the version tells it of a change.
+    PERFORM "millrace"."give_up_delivery"(v_row.id, v_row."offset", false, CASE v_row.state WHEN 'dead' THEN 0 ELSE v_harmless_step END);
+    v_ended := v_ended || format('%s %s', v_row.id, v_row."offset");
+  END LOOP;
+  IF v_ended IS NULL THEN
+    RETURN;
+  END IF;
+  SELECT json_agg(a.entry || CASE WHEN a.has_ended THEN '{"outcome": "dead"}'::jsonb ELSE '{}' END), json_agg(a.entry) FILTER (WHERE NOT a.has_ended)
+    INTO p_log, o_counted FROM (
+      SELECT e.entry, format('%s %s', e.entry ->> 'id', e.entry ->> 'offset') IN (SELECT unnest(v_ended)) AS has_ended
+        FROM jsonb_array_elements(p_log::jsonb) AS e (entry)) a;
+  SELECT json_object_agg(d.key, d.value) INTO p_disable FROM json_each(p_disable) d
+    WHERE d.key IN (SELECT a.id FROM json_to_recordset(o_counted) AS a (id text, outcome text) WHERE a.outcome = 'disabled');
+  p_flags := ARRAY(
+    SELECT CASE WHEN l.id IN (
+        SELECT a.id FROM json_to_recordset(o_counted) AS a (id text, outcome text, early boolean) WHERE a.outcome <> 'delivered' AND a.early IS NOT TRUE
+      ) THEN l.flags ELSE l.flags & ~v_failed END
+      FROM unnest(p_ids, p_flags) WITH ORDINALITY AS l (id, flags, place) ORDER BY l.place);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/jobs/failure_alerts.sql
+-- Lists the jobs that have unreported failures, each with the time at which they may be reported.
+CREATE OR REPLACE FUNCTION "millrace"."failure_alerts"() RETURNS TABLE (o_queue_id integer, o_due_at timestamptz)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_hashjoin = off SET enable_mergejoin = off SET enable_nestloop = on AS $$
+BEGIN
+  o_queue_id := 0;
+  LOOP
+    SELECT f.queue_id, greatest(f.at, (SELECT a.paused_until FROM "millrace"."job_alerts" a WHERE a.queue_id = f.queue_id),
+        (SELECT a.retry_at FROM "millrace"."set_aside" a WHERE a.kind = 'alerts' AND a.name = f.queue_id::text))
+      INTO o_queue_id, o_due_at
+      FROM "millrace"."unreported_failures" f WHERE f.queue_id > o_queue_id ORDER BY f.queue_id, f.at LIMIT 1;
+    EXIT WHEN NOT FOUND;
+    RETURN NEXT;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/jobs/publish_alerts.sql
+-- Publishes the events of millrace.jobs that are due (J10), and returns how many. With p_stalls, it also looks for stalled
+-- jobs, if anybody listens. If another call is at it, this one does nothing, and next_alert_at tells what that has left.
+CREATE OR REPLACE FUNCTION "millrace"."publish_alerts"(p_stalls boolean) RETURNS integer
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_hashjoin = off SET enable_mergejoin = off SET enable_nestloop = on AS $$
+DECLARE
+  v_stalls boolean := p_stalls AND "millrace"."has_alert_listener"();
+  v_events record;
+BEGIN
+  IF NOT v_stalls AND NOT EXISTS (SELECT FROM "millrace"."failure_alerts"() f WHERE f.o_due_at <= clock_timestamp()) THEN
+    RETURN 0;
+  ELSIF NOT pg_try_advisory_xact_lock("millrace"."key_lock"(0, E'\nalerts')) THEN
+    RETURN 0;
+  END IF;
+  SELECT array_agg(e.type) AS types, array_agg(e.data) AS data INTO v_events
+    FROM (
+      SELECT 'job.failed', "millrace"."report_failures"(f.o_queue_id) FROM "millrace"."failure_alerts"() f
+        WHERE CASE WHEN f.o_due_at <= clock_timestamp() THEN NOT "millrace"."has_refusals"() OR "millrace"."passes_alone"('alerts', f.o_queue_id::text,
+          $sql$SELECT "millrace"."append_alerts"('{job.failed}', ARRAY["millrace"."report_failures"($1::integer)])$sql$, NULL) END
+      UNION ALL
+      SELECT 'job.stalled', s.data FROM "millrace"."report_stalls"() AS s (data) WHERE v_stalls
+    ) e (type, data);
+  PERFORM "millrace"."append_alerts"(v_events.types, v_events.data);
+  RETURN coalesce(cardinality(v_events.types), 0);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/jobs/find_work.sql
+-- Everything that a drain needs to go on, in one statement: it claims webhooks with their first events, lists the queues
+-- that have something for their targets or its jobs, and says what is left and when more is due.
+-- src/runtime/drains/find-work.ts describes the request and the results. They are JSON, so that deployments of different versions
+-- can call the same function.
+--
+-- A drain only gets work while it holds one of `maxDrains` slots. It gives its slot back with the call that finds nothing
+-- more to do. With `countsConnections`, it only gets a slot if Postgres has four free connections for each drain, which is
+-- the most that one opens. So the app keeps some even if all drains open theirs at once. One drain may always work, and
+-- a cron run beside it, which has more time than some.
+CREATE OR REPLACE FUNCTION "millrace"."find_work"(p_request json, OUT o_facts text, OUT o_webhooks text, OUT o_pages text)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off AS $$
+DECLARE
+  v_ask record;
+  v_owner record;
+  v_filled record;
+  v_claim record;
+  v_slot integer;
+  v_most integer;
+  v_highest integer;
+  v_keeps boolean;
+  v_targets json := '[]';
+  v_targets_due boolean := false;
+  v_erasure_at timestamptz;
+  v_now timestamptz;
+  v_commit text := current_setting('synchronous_commit');
+  v_lock_timeout text := current_setting('lock_timeout');
+  v_state text;
+  v_alerts integer := 0;
+  v_routed record;
+  v_job_queues jsonb := '[]';
+  v_job_facts jsonb;
+  v_deadline timestamptz;
+  v_formats text[];
+  v_app_urls text[];
+  v_apps_at timestamptz;
+  v_relay text;
+BEGIN
+  SELECT * INTO v_ask FROM json_to_record(p_request) AS r (
+    environment text, "keyIds" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
+    "cronTimeoutMs" integer, token uuid, "leaseMs" integer, "limit" integer, "timeoutMs" integer, "pageEvents" integer,
+    "tenantEvents" integer, "pageBytes" integer, "webhookIds" text[], "readyCount" integer, deployment jsonb,
+    "countsConnections" boolean, "wakesApps" boolean, worker json, "lockTimeoutMs" text);
+  SELECT i.id AS "installationId", i.environment,
+      "millrace"."belongs_to_environment"(i.environment, i.database_identity, v_ask.environment) AS ours
+    INTO v_owner FROM "millrace"."installation" i;
+  IF v_owner.ours IS NOT TRUE THEN
+    o_facts := CASE WHEN FOUND THEN to_json(v_owner) END;
+    RETURN;
+  END IF;
+  -- before this transaction wakes anybody itself
+  IF has_function_privilege('"millrace"."relay_state"'::regproc::oid, 'EXECUTE') THEN
+    v_relay := "millrace"."relay_state"();
+  END IF;
+  IF v_ask.deployment IS NOT NULL THEN
+    v_state := "millrace"."note_deployment"(v_ask.deployment ->> 'hash');
+  END IF;
+  PERFORM set_config('lock_timeout', v_ask."lockTimeoutMs", true) WHERE v_ask."lockTimeoutMs" IS NOT NULL;
+  IF (SELECT f.at FROM "millrace"."unreported_failures" f ORDER BY f.queue_id, f.at LIMIT 1) IS NOT NULL THEN
+    v_alerts := "millrace"."publish_alerts"(false);
+  END IF;
+  v_routed := "millrace"."route_to_jobs_2"();
+  v_deadline := ("millrace"."cancel_overdue"()).o_next_at;
+  -- if Postgres crashes and forgets this call, the next one finds the same work
+  PERFORM set_config('synchronous_commit', 'off', true), set_config('lock_timeout', v_lock_timeout, true);
+
+  IF NOT EXISTS (SELECT FROM "millrace"."drain_slots" d WHERE d.slot = v_ask."maxDrains") THEN
+    INSERT INTO "millrace"."drain_slots" (slot) SELECT generate_series(0, v_ask."maxDrains") ON CONFLICT DO NOTHING;
+  END IF;
+  IF v_ask."cronTimeoutMs" IS NOT NULL THEN
+    UPDATE "millrace"."drain_slots" d SET until = now() + interval '150 seconds', timeout_ms = v_ask."cronTimeoutMs"
+      WHERE d.slot = (SELECT c.slot FROM "millrace"."drain_slots" c WHERE c.slot = 0 FOR UPDATE SKIP LOCKED);
+  END IF;
+  v_most := v_ask."maxDrains";
+  IF v_ask."countsConnections" THEN
+    v_most := greatest(1, least(v_most, "millrace"."free_connections"() / 4));
+  END IF;
+  IF v_most < v_ask."maxDrains" THEN
+    -- The count lacks the drains that take a slot right now, so the slot's number is limited too. The spare number is for
+    -- a cron run, or in case a drain that is about to leave has locked the only other one.
+    SELECT CASE WHEN count(*) < v_most + (v_ask."cronTimeoutMs" IS NOT NULL)::integer THEN v_most + 1 ELSE 0 END INTO v_highest
+      FROM "millrace"."drain_slots" d WHERE d.slot > 0 AND d.until > now() AND d.drain <> v_ask.drain;
+  END IF;
+  SELECT d.slot INTO v_slot FROM "millrace"."drain_slots" d
+    WHERE d.slot BETWEEN 1 AND v_ask."maxDrains" AND (d.drain = v_ask.drain OR d.until IS NULL OR d.until <= now())
+      AND (d.drain = v_ask.drain OR v_highest IS NULL OR d.slot <= v_highest)
+    ORDER BY d.drain IS DISTINCT FROM v_ask.drain, d.slot LIMIT 1 FOR UPDATE SKIP LOCKED;
+
+  v_filled := "millrace"."fill_backlog_2"(v_ask."streamIds",
+    CASE WHEN v_ask."cronTimeoutMs" IS NULL THEN interval '36 hours' ELSE interval '1 hour' END, v_routed.o_horizons);
+  v_now := clock_timestamp();
+  v_claim := "millrace"."claim_backlog_2"(
+    v_ask.token, v_ask."leaseMs", CASE WHEN v_slot IS NULL THEN 0 ELSE v_ask."limit" END, v_ask."timeoutMs", v_ask."keyIds", v_filled.p_horizons);
+  IF v_claim.o_ids <> '{}' THEN
+    o_webhooks := "millrace"."describe_webhooks"(v_claim.o_ids, '{}', v_claim.o_heads);
+    o_pages := "millrace"."first_pages_2"(v_claim.o_ids, least(v_ask."pageEvents", (
+        SELECT v_ask."tenantEvents" / nullif(count(w.tenant), 0) FROM "millrace"."webhooks" w WHERE w.id = ANY (v_claim.o_ids)
+      ))::integer, v_ask."pageBytes", v_claim.p_horizons);
+  END IF;
+  v_formats := "millrace"."known_formats"(v_ask."keyIds");
+  IF v_ask."wakesApps" THEN
+    SELECT * INTO v_app_urls, v_apps_at FROM "millrace"."apps_to_wake"(v_formats, v_ask.deployment ->> 'app', '0')
+      WHERE (SELECT f.name FROM "millrace"."webhook_formats" f ORDER BY f.stream_id, f.name LIMIT 1) IS NOT NULL;
+  END IF;
+
+  IF (SELECT q.id FROM "millrace"."queues" q WHERE q.target_url IS NOT NULL ORDER BY q.id LIMIT 1) IS NOT NULL THEN
+    SELECT coalesce(json_agg(json_build_object('id', q.id, 'name', q.name, 'url', q.target_url,
+          'timeoutMs', q.target_timeout_ms, 'secret', q.target_secret, 'auth', q.target_auth, 'version', q.target_version,
+          'concurrency', q.concurrency, 'ready', t.o_ready,
+          'dueInMs', ceil(extract(epoch FROM t.o_due_at - clock_timestamp()) * 1000)) ORDER BY t.turn), '[]'),
+        coalesce(bool_or(t.o_due_at <= clock_timestamp() AND q.target_timeout_ms <= v_ask."timeoutMs"), false)
+      INTO v_targets, v_targets_due
+      FROM (
+        -- queues take turns, however old their backlogs are
+        SELECT t.*, greatest(t.o_due_at, (SELECT q.claimed_at FROM "millrace"."queues" q WHERE q.id = t.o_queue_id)) AS turn
+          FROM "millrace"."waiting_queues"(v_ask."readyCount", false) t ORDER BY turn LIMIT 256
+      ) t
+      CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.o_queue_id OFFSET 0) q;
+  END IF;
+
+  IF v_ask.deployment IS NOT NULL THEN
+    SELECT j.o_queues, j.o_facts || jsonb_build_object('state', v_state) INTO v_job_queues, v_job_facts
+      FROM "millrace"."find_jobs"(v_ask.deployment, v_ask."readyCount") j;
+    v_targets_due := v_targets_due OR (v_ask."timeoutMs" > 0 AND v_job_queues @? '$[*] ? (@.dueInMs <= 0)');
+  END IF;
+  -- if this call were forgotten, an event would get a second run, with another id (J3)
+  IF v_routed.o_routed + v_alerts > 0 THEN
+    PERFORM set_config('synchronous_commit', v_commit, true);
+  END IF;
+
+  v_keeps := v_slot IS NOT NULL AND (v_ask.busy OR v_claim.o_ids <> '{}' OR v_targets_due);
+  UPDATE "millrace"."drain_slots" d
+    SET drain = CASE WHEN v_keeps THEN v_ask.drain END,
+        until = CASE WHEN v_keeps THEN now() + v_ask."leaseMs" * interval '1 millisecond' END
+    WHERE d.slot = v_slot AND (v_keeps OR d.drain IS NOT NULL);
+  -- last, so that it waits for nothing while it has those locks
+  IF v_ask.worker IS NOT NULL THEN
+    PERFORM "millrace"."note_worker"(v_ask.worker, v_ask.environment);
+  END IF;
+
+  v_erasure_at := least((SELECT e.due_at FROM "millrace"."erased_events" e ORDER BY e.due_at LIMIT 1),
+    (SELECT v_now FROM "millrace"."tenants" t WHERE t.erasing_since IS NOT NULL ORDER BY t.erasing_since LIMIT 1));
+  o_facts := to_jsonb(v_owner) || jsonb_build_object(
+    'admitted', v_slot IS NOT NULL, 'holdsSlot', v_keeps, 'targets', v_targets::jsonb || v_job_queues, 'jobs', v_job_facts,
+    'waiting', v_claim.o_waiting, 'unreadable', v_claim.o_unreadable, 'appUrls', v_app_urls,
+    'more', v_filled.o_more OR v_claim.o_more OR v_routed.o_more OR v_state IS NOT DISTINCT FROM 'displaced',
+    'held', v_filled.o_held OR v_claim.o_held OR v_routed.o_held,
+    'maxDrains', v_most, 'backendId', pg_backend_pid(), 'relay', v_relay,
+    'drains', (SELECT count(*) FROM "millrace"."drain_slots" d WHERE d.slot > 0 AND d.until > now()),
+    'cronTimeoutMs', (SELECT d.timeout_ms FROM "millrace"."drain_slots" d WHERE d.slot = 0 AND d.until > now()),
+    'heads', (
+      SELECT coalesce(json_agg(json_build_array(w.id, a.o_last)), '[]') FROM "millrace"."webhooks" w
+        CROSS JOIN LATERAL "millrace"."events_after"(w.stream_id, w.tenant, w."offset") a
+        WHERE w.id = ANY (v_ask."webhookIds") AND a.o_last IS NOT NULL),
+    'erases', (v_erasure_at <= v_now) IS TRUE,
+    'scheduleInMs', (SELECT ceil(1000 * extract(epoch FROM greatest(s.next_at, s.retry_at) - clock_timestamp())) FROM "millrace"."schedules" s
+      WHERE NOT s.paused AND s.next_at IS NOT NULL ORDER BY greatest(s.next_at, s.retry_at) LIMIT 1),
+    'nextDueInMs', ceil(1000 * extract(epoch FROM least(
+      "millrace"."next_retry_at"(v_formats, v_now),
+      v_apps_at,
+      v_deadline,
+      (SELECT min(a.retry_at) FROM "millrace"."set_aside" a WHERE a.retry_at > now() AND a.kind IN ('webhook', 'events')),
+      -- A forwarder renews its short leases, so a drain at the end of each would be in vain. A grace period ends within seconds, and a
+      -- drain waits for what is due in under one: see grant_grace.
+      (SELECT min(CASE WHEN l.graced_ids IS NULL THEN l.ends_at WHEN l.graced_ids = '{}' THEN l.ends_at + interval '25 seconds'
+          ELSE least(l.ends_at, v_now + interval '0.9 seconds') END)
+        FROM "millrace"."webhook_leases" l WHERE l.held > 0 AND l.ends_at > now()),
+      -- if it is due, another call has it
+      (SELECT greatest(a.at, v_now + interval '1 second') FROM "millrace"."next_alert_at"(false) AS a (at)
+        WHERE a.at IS NOT NULL AND (SELECT f.at FROM "millrace"."unreported_failures" f ORDER BY f.queue_id, f.at LIMIT 1) IS NOT NULL),
+      -- Erasures only continue when a drain starts, so they are always left to a later one.
+      CASE WHEN v_erasure_at IS NOT NULL THEN greatest(v_erasure_at, v_now + interval '1 minute') END
+    ) - clock_timestamp())),
+    'timers', jsonb_build_object('now', ceil(1000 * extract(epoch FROM clock_timestamp())), 'rows', coalesce(v_job_facts -> 'timers', to_jsonb(ARRAY(
+      SELECT round(1000 * extract(epoch FROM t.at)) FROM "millrace"."timers" t WHERE t.at > clock_timestamp() ORDER BY t.at LIMIT 10)))));
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/write_deliveries.sql
+-- Writes deliveries in trouble, removes those that no longer are, and adds to the attempt log, for webhooks locked
+-- by hold_webhooks. p_rows has the new state of deliveries. p_promote names units whose head is gone: the next
+-- blocked delivery of each becomes the head and is due at once. Returns the operational events for deliveries that
+-- have just become dead. One plan serves all sizes, because planning costs more than writing a few rows.
+--
+-- The worker may not know yet that a delivery was given up (W14). So it changes no dead letter, nor one that is being sent again,
+-- which has lost its unit.
+--
+-- A row with `refers` points to its answer in the log instead of repeating it. Versions that only read last_answer
+-- don't set that.
+--
+-- A row with `formatError` waits at least as long as its format has failed already, up to 15 minutes, so the delay doubles
+-- whichever process tries next.
+--
+-- An early try that has failed leaves the attempts and the planned time as they were (W18). A row says so with `isEarly`. Those of
+-- earlier releases, and those without a request, don't say, and are early if the planned time hasn't come. `earlyInMs` is the
+-- time until the next try may be early, and `isUnreached` says that the request can't have reached the customer's code. 0.7.0
+-- says that after a 502 or 503 too.
+--
+-- After a 429, 502, 503 or 52x, the next try is a step of the ladder: within half the time for which the event has been failing.
+-- With `isSpared`, the last attempt itself becomes that step, until the ladder ends.
+CREATE OR REPLACE FUNCTION "millrace"."write_deliveries"(
+  p_ids text[],
+  p_rows json,
+  p_promote json,
+  p_log json,
+  OUT o_keys text[],
+  OUT o_data text[]
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET lock_timeout = 100 SET enable_sort = on AS $$
+DECLARE
+  -- with ten attempts, an event reaches the customer's code at most 40 times
+  v_most_early_tries CONSTANT integer := 30;
+  -- the others are for coming forward when a long outage ends
+  v_most_steps CONSTANT integer := 28;
+  v_gone_ids text[];
+  v_gone_offsets bigint[];
+  v_step record;
+  v_is_time_stopped boolean;
+  v_status integer;
+  v_taking_ids text[] := '{}';
+  v_shared_streams integer[];
+  v_shared_offsets bigint[];
+  v_shared_tenants text[];
+BEGIN
+  WITH logged AS (
+    INSERT INTO "millrace"."attempts" (webhook_id, "offset", attempt, at, duration_ms, outcome, status, error, answer, early, worker)
+      SELECT a.id, a."offset", a.attempt, clock_timestamp(), a."durationMs", a.outcome, a.status, a.error, a.answer, a.early,
+          nullif(current_setting('millrace.worker', true), '')
+        FROM json_to_recordset(coalesce(p_log, '[]')) AS a (
+          id text, "offset" bigint, attempt integer, "durationMs" integer, outcome text,
+          status integer, error text, answer text, early boolean)
+        JOIN unnest(p_ids) AS h (id) ON h.id = a.id
+      RETURNING id, webhook_id, "offset", answer
+  ), answered AS MATERIALIZED (
+    SELECT DISTINCT ON (l.webhook_id, l."offset") l.* FROM logged l WHERE l.answer <> ''
+      ORDER BY l.webhook_id, l."offset", l.id DESC
+  ), held AS MATERIALIZED (
+    SELECT w.id, w.stream_id, w.tenant, w.max_attempts, w.failing_since, w.schedule_ms IS NULL AS has_default_schedule,
+        w.took_refused_at > now() - interval '2 minutes' AS takes_refused
+      FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids)
+  ), changed AS MATERIALIZED (
+    SELECT r.*, was.attempts AS was_attempts, was.due_at AS was_due_at, was.planned_at, was.updated_at, was.is_brought_forward,
+        was.lent_through AS was_lent_through, facts.*, tries.early_tries, h.stream_id, h.tenant IS NULL AS is_shared, r.attempts < h.max_attempts AS has_attempts_left,
+        CASE WHEN (h.has_default_schedule OR r.status = 429) AND tries.early_tries < v_most_early_tries THEN facts.asked_at END AS early_from,
+        -- by then, the schedule's own gaps are about as long
+        tries.early_tries < v_most_steps AND facts.first_failed_at > now() - interval '36 hours' AND CASE
+          -- a try by hand that is refused is repeated, whatever the schedule (W22)
+          WHEN r.status = 429 THEN h.has_default_schedule OR h.takes_refused OR r."isSpared" OR facts.is_early AND was.early_tries IS NULL
+          -- If another event has succeeded since its first flush, it may be crashing the customer's code.
+          WHEN r.status IN (502, 503) OR r.status BETWEEN 520 AND 529 THEN h.has_default_schedule
+            AND (facts.is_unreached OR h.takes_refused OR coalesce(was.attempts, 0) = 0
+              OR h.failing_since < facts.first_failed_at + interval '1 second')
+          END AS is_on_ladder,
+        -- Such a step is only taken for an event that waits behind it.
+        CASE WHEN r."isTimeStopped" THEN true WHEN h.takes_refused OR r."isSpared" THEN false
+          -- just after a success, it may fail alone too
+          WHEN coalesce(was.attempts, 0) = 0 THEN r.status <> 429 AND NOT facts.is_unreached AND now() - interval '5 seconds' < (
+            SELECT s.at FROM "millrace"."successes" s WHERE s.webhook_id = r.id ORDER BY s.id DESC LIMIT 1)
+          -- a webhook's only waiting event isn't worth waking a database, or starting a drain, 28 times
+          WHEN facts.first_failed_at < now() - interval '45 seconds' THEN (
+            SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d.state <> 'dead' ORDER BY d.unit OFFSET 1 LIMIT 1) IS NULL
+            AND (r.unit = '' AND EXISTS (SELECT FROM "millrace"."first_event"(h.stream_id, h.tenant, r."offset"))) IS NOT TRUE
+          END AS needs_lender
+      FROM json_to_recordset(coalesce(p_rows, '[]')) AS r (
+        id text, "offset" bigint, unit text, state text, attempts integer, delay bigint,
+        status integer, error text, answer text, refers boolean, "formatError" text, tenant text,
+        "isEarly" boolean, "earlyInMs" integer, "isUnreached" boolean, "isSpared" boolean, "isTimeStopped" boolean)
+      -- A full join is never a nested loop, which would take quadratic time. The coalesce below keeps it a full join.
+      FULL JOIN held h ON h.id = r.id
+      LEFT JOIN LATERAL (
+        SELECT * FROM "millrace"."deliveries" d WHERE r.state = 'retrying' AND d.webhook_id = r.id AND d."offset" = r."offset" OFFSET 0
+      ) was ON true
+      CROSS JOIN LATERAL (
+        SELECT was.attempts IS NOT NULL AND coalesce(r."isEarly", was.planned_at > now(), false) AS is_early,
+          h.has_default_schedule AND r.attempts + 1 < h.max_attempts AS may_borrow,
+          (r."isUnreached" AND coalesce(r.status, 0) NOT IN (502, 503)) IS TRUE AS is_unreached,
+          now() + r."earlyInMs" * interval '1 millisecond' AS asked_at,
+          -- a redrive begins anew
+          CASE WHEN was.attempts > 0 THEN coalesce(was.first_failed_at, was.created_at) ELSE now() END AS first_failed_at
+      ) facts
+      CROSS JOIN LATERAL (
+        SELECT CASE WHEN was.attempts > 0 THEN coalesce(was.early_tries, 0) ELSE 0 END
+          + (facts.is_early AND NOT facts.is_unreached)::integer AS early_tries
+      ) tries
+      WHERE coalesce(r.id = h.id, false)
+  ), spared AS (
+    -- an endpoint that was failing before gets its whole time again, because it had no chance meanwhile
+    UPDATE "millrace"."webhooks" w SET disable_after = NULL
+      WHERE w.id = ANY (ARRAY(SELECT r.id FROM changed r WHERE r."formatError" IS NOT NULL)) AND w.disable_after IS NOT NULL
+  ), written AS (
+    INSERT INTO "millrace"."deliveries" AS d (
+        webhook_id, "offset", unit, state, attempts, due_at, last_status, last_error, last_answer, answer_attempt_id,
+        format_error, format_failing_since, updated_at, early_from, lent_through, is_brought_forward,
+        planned_at, first_failed_at, early_tries, lent_from, is_given_up, first_status)
+      SELECT r.id, r."offset", r.unit, r.state,
+          CASE WHEN r."isSpared" AND ladder.step_at IS NULL THEN r.attempts + 1 WHEN r.is_early THEN r.was_attempts ELSE r.attempts END,
+          least(next.attempt_at, next.try_at), r.status, r.error, CASE WHEN a.id IS NULL THEN r.answer END, a.id,
+          r."formatError", CASE WHEN r."formatError" IS NOT NULL THEN clock_timestamp() END,
+          CASE WHEN r.is_early THEN r.updated_at ELSE clock_timestamp() END, r.early_from,
+          -- The request began after it was due, so an event that has come since then still has its first try to lend.
+          CASE WHEN r.may_borrow AND r.early_from IS NOT NULL
+              AND (r.is_unreached OR CASE WHEN r."isTimeStopped" THEN r.status IN (502, 503)
+                ELSE r.is_on_ladder AND (r.needs_lender OR r.status <> 429) END)
+            THEN least(coalesce(r.was_due_at, now() - interval '1 second'), now()) END,
+          CASE WHEN r.is_early THEN r.is_brought_forward END,
+          CASE WHEN next.try_at < next.attempt_at THEN next.attempt_at END, r.first_failed_at, r.early_tries,
+          -- After a gap without a new event, the next one need not wait for the step: see lend_try.
+          CASE WHEN r.status <> 429 AND NOT r.is_unreached AND ladder.step_at IS NOT NULL
+            THEN CASE WHEN r.was_lent_through IS NULL OR r.needs_lender THEN ladder.step_at ELSE r.early_from END END,
+          CASE WHEN r.state = 'dead' THEN r.has_attempts_left END,
+          r.status
+        FROM changed r
+        -- Without jitter, events that were refused together would return together. After two minutes they are spread out.
+        CROSS JOIN LATERAL (
+          SELECT CASE WHEN r.is_on_ladder AND r.early_from IS NOT NULL THEN greatest(r.early_from, now() + (now() - r.first_failed_at)
+            * (0.5 - (hashint8(r."offset" * 64 + r.early_tries) & 255) / 255.0
+              * CASE WHEN r.first_failed_at > now() - interval '2 minutes' THEN 0.25 ELSE 0.05 END)::double precision) END AS step_at
+          OFFSET 0
+        ) ladder
+        CROSS JOIN LATERAL (
+          SELECT CASE WHEN r."isSpared" THEN coalesce(ladder.step_at, r.asked_at)
+              -- without planned_at, somebody has asked for a retry meanwhile
+              WHEN r.is_early THEN greatest(coalesce(r.planned_at, r.was_due_at), r.asked_at)
+              WHEN r.state = 'retrying' THEN clock_timestamp() + r.delay * interval '1 millisecond' END AS attempt_at,
+            CASE WHEN r.needs_lender IS NOT TRUE THEN ladder.step_at END AS try_at
+          OFFSET 0
+        ) next
+        -- a full join is never a nested loop, which would take quadratic time here
+        FULL JOIN answered a ON a.webhook_id = r.id AND a."offset" = r."offset" AND r.refers AND a.answer = r.answer
+        WHERE coalesce(r.state, 'gone') <> 'gone'
+      ON CONFLICT (webhook_id, "offset") DO UPDATE SET
+        state = excluded.state, attempts = excluded.attempts,
+        due_at = CASE WHEN excluded.format_error IS NULL OR d.format_failing_since IS NULL THEN excluded.due_at
+          ELSE greatest(excluded.due_at,
+            clock_timestamp() + least(clock_timestamp() - d.format_failing_since, interval '15 minutes')) END,
+        format_error = excluded.format_error,
+        format_failing_since = CASE WHEN excluded.format_error IS NOT NULL
+          THEN coalesce(d.format_failing_since, excluded.format_failing_since) END,
+        last_status = excluded.last_status, last_error = excluded.last_error,
+        last_answer = excluded.last_answer, answer_attempt_id = excluded.answer_attempt_id,
+        updated_at = excluded.updated_at, planned_at = excluded.planned_at, early_from = excluded.early_from,
+        lent_through = excluded.lent_through, is_brought_forward = excluded.is_brought_forward,
+        first_failed_at = excluded.first_failed_at, early_tries = excluded.early_tries, lent_from = excluded.lent_from,
+        first_status = CASE WHEN d.attempts > 0 THEN d.first_status ELSE excluded.first_status END,
+        is_given_up = excluded.is_given_up, has_one_try = CASE WHEN excluded.state <> 'dead' THEN d.has_one_try END
+        WHERE d.state <> 'dead' AND d.unit IS NOT DISTINCT FROM excluded.unit
+  ), shared AS (
+    SELECT array_agg(r.stream_id) AS streams, array_agg(r."offset") AS offsets, array_agg(r.tenant) AS tenants
+      FROM changed r WHERE r.is_shared
+  )
+  -- No events for webhooks on the operational stream itself: each would be one more delivery that may fail.
+  SELECT array_agg(r.id ORDER BY r.id, r."offset"),
+      array_agg(json_build_object('webhookId', r.id, 'stream', s.name, 'offset', r."offset", 'type', e.type,
+        'key', e.key, 'attempts', r.attempts, 'status', r.status, 'error', r.error)::text ORDER BY r.id, r."offset"),
+      ARRAY(SELECT g.id FROM changed g WHERE g.state = 'gone'), ARRAY(SELECT g."offset" FROM changed g WHERE g.state = 'gone'),
+      EXISTS (SELECT FROM changed g WHERE g."isTimeStopped"),
+      (SELECT a.streams FROM shared a), (SELECT a.offsets FROM shared a), (SELECT a.tenants FROM shared a)
+    INTO o_keys, o_data, v_gone_ids, v_gone_offsets, v_is_time_stopped, v_shared_streams, v_shared_offsets, v_shared_tenants
+    FROM changed r
+    JOIN LATERAL (SELECT s.name FROM "millrace"."streams" s WHERE s.id = r.stream_id OFFSET 0) s ON s.name <> 'millrace.webhooks'
+    LEFT JOIN LATERAL (
+      SELECT e.type, e.key FROM "millrace"."events" e WHERE e.stream_id = r.stream_id AND e."offset" = r."offset" OFFSET 0) e ON true
+    WHERE r.state = 'dead' AND 'dead' IS DISTINCT FROM (
+      SELECT d.state FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset");
+  IF v_shared_offsets IS NOT NULL THEN
+    PERFORM "millrace"."note_failed_events"(v_shared_streams, v_shared_offsets, v_shared_tenants);
+  END IF;
+  -- One by one, because a join reads the whole table if the statistics say that it is empty. The setting ends with this call.
+  SET LOCAL enable_sort = off;
+  FOR v_step IN SELECT * FROM unnest(v_gone_ids, v_gone_offsets) AS g (id, "offset") LOOP
+    DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset"
+      RETURNING d.last_status INTO v_status;
+    IF (v_status IN (429, 502, 503) OR v_status BETWEEN 520 AND 529) AND v_step.id <> ALL (v_taking_ids) THEN
+      v_taking_ids := v_taking_ids || v_step.id;
+    END IF;
+  END LOOP;
+  PERFORM "millrace"."note_taken_refusal"(u.id, v_most_steps) FROM unnest(v_taking_ids) AS u (id) WHERE NOT v_is_time_stopped;
+  -- If the first delivery left in a unit isn't blocked, the unit has a head already.
+  FOR v_step IN
+    SELECT p.id, head."offset" FROM json_to_recordset(p_promote) AS p (id text, unit text)
+      CROSS JOIN LATERAL (
+        SELECT d."offset", d.state FROM "millrace"."deliveries" d
+          WHERE d.webhook_id = p.id AND d.unit BETWEEN p.unit AND p.unit AND d.state <> 'dead'
+          ORDER BY d.unit, d."offset" LIMIT 1) head
+      WHERE p.id = ANY (p_ids) AND head.state = 'blocked'
+  LOOP
+    -- It is a first attempt, so the next worker has to load it before the retries that are due.
+    UPDATE "millrace"."deliveries" d SET state = 'retrying', updated_at = clock_timestamp(), due_at = least(clock_timestamp(), (
+        SELECT r.due_at - interval '1 microsecond' FROM "millrace"."deliveries" r
+          WHERE r.webhook_id = v_step.id AND r.state = 'retrying' ORDER BY r.due_at LIMIT 1))
+      WHERE d.webhook_id = v_step.id AND d."offset" = v_step."offset";
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/plan_tries.sql
+-- The step of flush_outcomes that moves the next tries of webhooks in trouble: later if the worker has slowed down (W19),
+-- and earlier after a recovery or for events that wait (W18). p_held_ids are locked, and their deliveries are written. The other
+-- arguments are those of flush_outcomes.
+--
+-- An early try moves a retry's `due_at`, and keeps its time by the schedule in `planned_at`. write_deliveries moves it back if
+-- the try fails. The database does both, so that a worker of an earlier release uses up no attempt either.
+CREATE OR REPLACE FUNCTION "millrace"."plan_tries"(p_held_ids text[], p_ids text[], p_flags integer[], p_rows json, p_log json)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off
+SET lock_timeout = 100 AS $$
+DECLARE
+  v_saturated CONSTANT integer := 4;
+  v_succeeded CONSTANT integer := 8;
+  v_failed CONSTANT integer := 16;
+  v_recovered CONSTANT integer := 256;
+  -- so that a recovery doesn't use up the early tries of an event that always fails
+  v_most_in_crowds CONSTANT integer := 6;
+  v_now CONSTANT timestamptz := clock_timestamp();
+  -- import_tenant postpones deliveries beyond this, while another database may still send them
+  v_postponed CONSTANT timestamptz := v_now + interval '1200 hours';
+  v_lately CONSTANT timestamptz := v_now - interval '5 seconds';
+  -- the webhooks of which a request has failed in this flush, and those that had several retries, of which one has succeeded
+  v_with_failures text[];
+  v_crowded text[];
+  v_step record;
+  v_unit text;
+  v_head record;
+BEGIN
+  FOR v_step IN
+    SELECT DISTINCT ON (a.id) a.*, max(a."pauseMs") OVER (PARTITION BY a.id) AS pause_ms
+      FROM ROWS FROM (json_to_recordset(p_log) AS (id text, "pauseMs" integer, rate real, "endsInMs" integer, "isForBacklog" boolean))
+        WITH ORDINALITY AS a (id, "pauseMs", rate, ends_in_ms, is_for_backlog, place)
+      -- 0.8.0 has a rate that only holds retries, and gives its rates no end
+      WHERE a."pauseMs" IS NOT NULL AND a.is_for_backlog IS NOT TRUE AND a.id = ANY (p_held_ids) ORDER BY a.id, a.place DESC
+  LOOP
+    UPDATE "millrace"."webhooks" w
+      SET slowed_until = greatest(w.slowed_until, v_now + v_step.pause_ms * interval '1 millisecond'), slowed_rate = v_step.rate,
+        -- a flush is late, which must not prolong the slowdown each time
+        slowdown_ends_at = CASE WHEN v_step.rate IS NULL OR w.slowdown_ends_at > v_now + interval '2 seconds' THEN w.slowdown_ends_at
+          ELSE v_now + coalesce(v_step.ends_in_ms, 60000) * interval '1 millisecond' END,
+        slowed_since = coalesce(CASE WHEN greatest(w.slowdown_ends_at, w.slowed_until) > v_now - interval '1 minute' THEN w.slowed_since END, v_now)
+      WHERE w.id = v_step.id;
+  END LOOP;
+
+  SELECT array_agg(a.id) FILTER (WHERE a.has_failed), array_agg(a.id) FILTER (WHERE a.is_crowded) INTO v_with_failures, v_crowded FROM (
+    SELECT a.id, bool_or(a.outcome = 'retry') AS has_failed, bool_or(a.outcome = 'delivered') AND count(*) FILTER (WHERE a.attempt > 1) > 3 AS is_crowded
+      FROM json_to_recordset(p_log) AS a (id text, attempt integer, outcome text) GROUP BY a.id) a;
+  FOR v_step IN
+    SELECT l.id, l.flags, w.* FROM unnest(p_ids, p_flags) AS l (id, flags)
+      CROSS JOIN LATERAL (
+        SELECT w.failing_since, w.took_refused_at, CASE WHEN w.schedule_ms IS NULL THEN w.max_attempts END AS default_attempts
+          FROM "millrace"."webhooks" w WHERE w.id = l.id OFFSET 0) w
+      WHERE l.flags & (v_saturated | v_succeeded | v_recovered) <> 0 AND l.id = ANY (p_held_ids)
+  LOOP
+    -- The endpoint works, and takes no event that it has refused, so a 502 or 503 may be the event's own fault: its ladder ends.
+    -- A try before `lent_from` is no step of the ladder.
+    IF v_step.flags & (v_succeeded | v_failed) = v_succeeded AND (v_step.id = ANY (v_with_failures) OR v_step.failing_since IS NOT NULL)
+        AND (v_step.took_refused_at > v_now - interval '2 minutes') IS NOT TRUE THEN
+      UPDATE "millrace"."deliveries" d
+        SET lent_through = NULL, lent_from = NULL,
+          due_at = CASE WHEN d.is_brought_forward OR d.due_at < d.lent_from THEN d.due_at ELSE coalesce(d.planned_at, d.due_at) END,
+          planned_at = CASE WHEN d.is_brought_forward OR d.due_at < d.lent_from THEN d.planned_at END
+        WHERE d.ctid = ANY (ARRAY(
+          SELECT r.row FROM (
+            SELECT r.ctid AS row, r.lent_from FROM "millrace"."deliveries" r
+              WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
+              ORDER BY r.due_at LIMIT 5000) r
+            WHERE r.lent_from IS NOT NULL));
+    END IF;
+    -- An outage is over, or the retries that have just failed may only have been too many at once.
+    IF v_step.flags & v_recovered <> 0 OR v_step.id = ANY (v_crowded) THEN
+      -- the limit keeps a flush short during a redrive
+      UPDATE "millrace"."deliveries" d
+        SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(d.early_from, v_now), is_brought_forward = true
+        WHERE d.ctid = ANY (ARRAY(
+          SELECT r.row FROM (
+            SELECT r.ctid AS row, r.due_at, r.planned_at, r.early_from, r.is_brought_forward, r.early_tries, r.attempts FROM "millrace"."deliveries" r
+              WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
+              ORDER BY r.due_at LIMIT 5000) r
+            WHERE r.early_from < r.due_at AND r.attempts + 1 < v_step.default_attempts
+              AND (r.is_brought_forward IS NULL AND v_step.flags & v_recovered <> 0
+                OR v_step.id = ANY (v_crowded) AND r.planned_at IS NULL AND r.early_from > v_lately AND r.early_tries < v_most_in_crowds)));
+    END IF;
+    IF v_step.flags & v_saturated <> 0 THEN
+      PERFORM "millrace"."lend_from_stream"(v_step.id, v_postponed);
+    END IF;
+  END LOOP;
+
+  FOR v_step IN
+    SELECT r.id, array_agg(DISTINCT r.unit) AS units FROM json_to_recordset(p_rows) AS r (id text, unit text, state text)
+      WHERE r.state IN ('retrying', 'blocked') AND r.unit IS NOT NULL AND r.id = ANY (p_held_ids) GROUP BY r.id
+  LOOP
+    -- without order, so many failures would saturate the webhook, and all its keys would share their early tries
+    PERFORM FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id AND d.state <> 'dead' ORDER BY d.unit OFFSET 999 LIMIT 1;
+    IF FOUND THEN
+      PERFORM "millrace"."lend_to_next"(v_step.id, d.created_at, v_postponed)
+        FROM (SELECT d.state, d.created_at FROM "millrace"."deliveries" d WHERE d.webhook_id = v_step.id ORDER BY d."offset" DESC LIMIT 1) d
+        WHERE d.state = 'blocked';
+      CONTINUE;
+    END IF;
+    FOREACH v_unit IN ARRAY v_step.units LOOP
+      SELECT d."offset", d.state, d.due_at, d.lent_through INTO v_head FROM "millrace"."deliveries" d
+        WHERE d.webhook_id = v_step.id AND d.unit BETWEEN v_unit AND v_unit AND d.state <> 'dead'
+        ORDER BY d.unit, d."offset" LIMIT 1;
+      CONTINUE WHEN (v_head.state = 'retrying' AND v_head.lent_through IS NOT NULL AND v_head.due_at < v_postponed) IS NOT TRUE;
+      PERFORM "millrace"."lend_try"(v_step.id, v_head."offset", d.created_at, v_head.lent_through) FROM (
+          SELECT d.state, d.created_at FROM "millrace"."deliveries" d
+            WHERE d.webhook_id = v_step.id AND d.unit BETWEEN v_unit AND v_unit AND d.state <> 'dead'
+            ORDER BY d.unit DESC, d."offset" DESC LIMIT 1) d
+        WHERE d.state = 'blocked';
+    END LOOP;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/follow_recoveries.sql
+-- The step of flush_outcomes for webhooks on which recover_webhook was called (W22). p_held_ids are locked, and their deliveries are
+-- written. The other arguments are those of flush_outcomes.
+CREATE OR REPLACE FUNCTION "millrace"."follow_recoveries"(p_held_ids text[], p_ids text[], p_flags integer[], p_versions bigint[], p_rows json)
+RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off
+SET lock_timeout = 100 AS $$
+DECLARE
+  v_saturated CONSTANT integer := 4;
+  -- harmlessStep of src/webhooks/engine/claim/versions.ts
+  v_harmless_step CONSTANT integer := 65536;
+  v_webhook record;
+BEGIN
+  FOR v_webhook IN
+    SELECT w.id, w.recovery_version, array_position(p_ids, w.id) AS place FROM "millrace"."webhooks" w
+      WHERE w.id = ANY (p_held_ids) AND w.recovery_version IS NOT NULL
+  LOOP
+    IF p_versions[v_webhook.place] < v_webhook.recovery_version THEN
+      -- These requests were under way during the call. Their failures must neither undo it, nor give a unit a second head.
+      PERFORM "millrace"."recover_delivery"(r.id, r."offset", d.unit, d.attempts)
+        FROM json_to_recordset(p_rows) AS r (id text, "offset" bigint)
+        CROSS JOIN LATERAL (SELECT * FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset" OFFSET 0) d
+        WHERE r.id = v_webhook.id AND d.state = 'retrying';
+      CONTINUE;
+    END IF;
+    PERFORM FROM "millrace"."deliveries" d WHERE d.webhook_id = v_webhook.id AND d.state = 'retrying' ORDER BY d.due_at OFFSET 999 LIMIT 1;
+    CONTINUE WHEN FOUND;
+    -- describe_webhooks lists the units again. A worker that didn't get them takes no new events until it claims the webhook anew.
+    UPDATE "millrace"."webhooks" w SET recovery_version = NULL, lease_version = w.lease_version
+        + CASE WHEN w.ordering = 'key' AND p_flags[v_webhook.place] & v_saturated <> 0 THEN v_harmless_step ELSE 0 END
+      WHERE w.id = v_webhook.id;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/log_successes.sql
+-- Logs deliveries that succeeded on the first attempt, in one row per webhook. p_entries has the contents of each
+-- row and p_counts the number of deliveries in it, null if there are none. Nothing is written for webhooks in
+-- p_except.
+--
+-- It also counts deliveries by the minute, for all webhooks together.
+--
+-- The newest thousand deliveries of each webhook are kept. Older ones are deleted here now and then: the more a row
+-- contains, the more likely.
+CREATE OR REPLACE FUNCTION "millrace"."log_successes"(
+  p_ids text[],
+  p_counts integer[],
+  p_entries text[],
+  p_except text[]
+) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET lock_timeout = 100 AS $$
+DECLARE
+  v_kept CONSTANT integer := 1000;
+  v_full text[];
+  v_id text;
+  -- the oldest row that is kept; null: all are
+  v_first bigint;
+BEGIN
+  INSERT INTO "millrace"."successes" (webhook_id, id, at, count, entries, worker)
+    SELECT l.id, nextval('"millrace"."attempts_id_seq"'), clock_timestamp(), l.count, l.entries,
+        nullif(current_setting('millrace.worker', true), '')
+      FROM unnest(p_ids, p_counts, p_entries) AS l (id, count, entries)
+      WHERE l.count > 0 AND l.id <> ALL (p_except);
+  INSERT INTO "millrace"."delivery_counts" AS c (minute, session, delivered)
+    SELECT date_trunc('minute', clock_timestamp()), pg_backend_pid(), sum(l.count)
+      FROM unnest(p_ids, p_counts) AS l (id, count) WHERE l.count > 0 AND l.id <> ALL (p_except) HAVING count(*) > 0
+    ON CONFLICT (minute, session) DO UPDATE SET delivered = c.delivered + excluded.delivered;
+  v_full := ARRAY(
+    SELECT l.id FROM unnest(p_ids, p_counts) AS l (id, count) WHERE l.count > random() * v_kept / 10);
+  -- one by one, because no plan for all of them at once is good for both an empty and a full table
+  FOREACH v_id IN ARRAY v_full LOOP
+    SELECT max(r.id) INTO v_first
+      FROM (
+        SELECT r.id, sum(r.count) OVER (ORDER BY r.id DESC) AS newer FROM "millrace"."successes" r
+          WHERE r.webhook_id = v_id ORDER BY r.id DESC LIMIT v_kept
+      ) r
+      WHERE r.newer >= v_kept;
+    DELETE FROM "millrace"."successes" s WHERE s.webhook_id = v_id AND s.id < v_first;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/keep_requests_2.sql
+-- Keeps what formats in code have made of events, and the answers for `logAnswers`.
+-- It runs after flush_outcomes, in the same statement, and writes
+-- nothing for the webhooks in p_busy and p_lost, which are that function's results. The arrays p_ids to p_answers have
+-- an entry for each attempt, and p_skipped_ids and p_skipped_offsets for each event that was skipped. p_answers may be empty.
+--
+-- As many requests of a webhook are kept as attempts. Older ones are deleted here now and then, as in log_successes.
+CREATE OR REPLACE FUNCTION "millrace"."keep_requests_2"(
+  p_busy text,
+  p_lost text,
+  p_ids text[],
+  p_offsets bigint[],
+  p_attempts integer[],
+  p_at_once boolean[],
+  p_tenants text[],
+  p_requests text[],
+  p_answers text[],
+  p_skipped_ids text[],
+  p_skipped_offsets bigint[]
+) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET lock_timeout = 100 AS $$
+DECLARE
+  v_except CONSTANT text[] := ARRAY(SELECT jsonb_array_elements_text(p_busy::jsonb || p_lost::jsonb));
+  v_step record;
+  -- of the oldest row that is kept; null: all are
+  v_first timestamptz;
+BEGIN
+  INSERT INTO "millrace"."sent_requests" (webhook_id, at_once, at, "offset", attempt, tenant, request, answer)
+    SELECT r.id, r.at_once, statement_timestamp(), r."offset", r.attempt, r.tenant, r.request, r.answer
+      FROM unnest(p_ids, p_at_once, p_offsets, p_attempts, p_tenants, p_requests, p_answers)
+        AS r (id, at_once, "offset", attempt, tenant, request, answer)
+      WHERE r.id <> ALL (v_except)
+    ON CONFLICT DO NOTHING;
+  -- after a seek, new code may send what it has skipped before
+  FOR v_step IN
+    SELECT r.id, r."offset" FROM unnest(p_ids, p_offsets) AS r (id, "offset")
+      CROSS JOIN LATERAL (
+        SELECT FROM "millrace"."skipped_events" k WHERE k.webhook_id = r.id AND k."offset" = r."offset" OFFSET 0) k
+      WHERE r.id <> ALL (v_except)
+  LOOP
+    DELETE FROM "millrace"."skipped_events" k WHERE k.webhook_id = v_step.id AND k."offset" = v_step."offset";
+  END LOOP;
+  INSERT INTO "millrace"."skipped_events" (webhook_id, "offset", stream_id)
+    SELECT k.id, k."offset", (SELECT w.stream_id FROM "millrace"."webhooks" w WHERE w.id = k.id)
+      FROM unnest(p_skipped_ids, p_skipped_offsets) AS k (id, "offset")
+      WHERE k.id <> ALL (v_except)
+    ON CONFLICT DO NOTHING;
+  FOR v_step IN
+    SELECT c.* FROM (
+      SELECT r.id, r.at_once, count(*) AS added, CASE WHEN r.at_once THEN 1000 ELSE 10000 END AS kept
+        FROM unnest(p_ids, p_at_once) AS r (id, at_once) WHERE r.id <> ALL (v_except)
+        GROUP BY r.id, r.at_once OFFSET 0) c
+      WHERE c.added > random() * c.kept / 10
+  LOOP
+    SELECT r.at INTO v_first FROM "millrace"."sent_requests" r
+      WHERE r.webhook_id = v_step.id AND r.at_once = v_step.at_once
+      ORDER BY r.at DESC OFFSET v_step.kept - 1 LIMIT 1;
+    DELETE FROM "millrace"."sent_requests" r
+      WHERE r.webhook_id = v_step.id AND r.at_once = v_step.at_once AND r.at < v_first;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/queues/sweep_queue.sql
+-- The part of sweep_queues for the messages and runs of one queue. It relies on its caller's planner settings.
+CREATE OR REPLACE FUNCTION "millrace"."sweep_queue"(
+  p_queue_id integer, p_limit integer, OUT o_released bigint, OUT o_died bigint, OUT o_removed bigint, OUT o_more boolean)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_count bigint;
+  v_ids bigint[];
+BEGIN
+  SELECT d.o_released, d.o_died INTO o_released, o_died FROM "millrace"."release_due"(p_queue_id, p_limit) d;
+  IF o_released + o_died > 0 THEN
+    PERFORM "millrace"."wake_queue"(p_queue_id);
+  END IF;
+  DELETE FROM "millrace"."messages" m WHERE m.id = ANY (ARRAY(
+    SELECT f.id FROM "millrace"."messages" f WHERE f.queue_id = p_queue_id AND f.state = 'done' AND f.due_at <= (SELECT clock_timestamp())
+      ORDER BY f.due_at LIMIT p_limit FOR UPDATE SKIP LOCKED));
+  GET DIAGNOSTICS o_removed = ROW_COUNT;
+  o_more := o_released + o_died >= p_limit OR o_removed >= p_limit;
+  SELECT "millrace"."expired_runs"(q.id, q.retain_finished_ms, p_limit) INTO v_ids FROM "millrace"."queues" q WHERE q.id = p_queue_id AND q.is_job;
+  IF v_ids <> '{}' THEN
+    v_ids := "millrace"."counted_runs"(p_queue_id, v_ids, p_limit);
+    v_count := "millrace"."remove_runs"(v_ids);
+    o_removed := o_removed + v_count;
+    -- large fan-outs go one by one
+    o_more := o_more OR v_count >= p_limit OR v_count BETWEEN 1 AND cardinality(v_ids) - 1;
+  END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/queues/sweep_queues.sql
+-- Cleans up what claims haven't: expired leases in queues without workers, finished messages and runs after their retention,
+-- and expired dedupe keys. At most p_limit of each kind and queue; o_more means that there is more left. It never
+-- waits for a lock. In a database of another environment than p_environment, it does nothing.
+CREATE OR REPLACE FUNCTION "millrace"."sweep_queues"(
+  p_limit integer,
+  p_environment text,
+  OUT o_released bigint,
+  OUT o_died bigint,
+  OUT o_removed bigint,
+  OUT o_forgotten bigint,
+  OUT o_more boolean
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_now timestamptz := clock_timestamp();
+  v_queue_id integer;
+  v_count bigint;
+  v_has_refusals CONSTANT boolean := "millrace"."has_refusals"();
+BEGIN
+  o_released := 0;
+  o_died := 0;
+  o_removed := 0;
+  o_more := false;
+  o_forgotten := 0;
+  IF NOT EXISTS (
+    SELECT FROM "millrace"."installation" i
+      WHERE "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment)
+  ) THEN
+    RETURN;
+  END IF;
+  PERFORM "millrace"."end_lost_transactions"(NULL);
+  FOR v_queue_id IN SELECT q.id FROM "millrace"."queues" q ORDER BY q.id LOOP
+    CONTINUE WHEN v_has_refusals AND NOT "millrace"."passes_alone"(
+      'sweep', v_queue_id::text, 'SELECT "millrace"."sweep_queue"($1::integer, $2[1]::integer)', ARRAY[p_limit]);
+    SELECT o_released + s.o_released, o_died + s.o_died, o_removed + s.o_removed, o_more OR s.o_more INTO o_released, o_died, o_removed, o_more
+      FROM "millrace"."sweep_queue"(v_queue_id, p_limit) s;
+  END LOOP;
+  -- claims do this too, but a queue may have gone quiet. The front of a shared limit stays, because its line is found by it.
+  PERFORM "millrace"."move_front"(f.queue_id) FROM "millrace"."queue_fronts" f
+    WHERE f.queue_id >= 0 AND NOT (SELECT "millrace"."has_old_snapshot"());
+  -- Keys that are valid until their message is done, as those of runs are at least, are checked again after a day.
+  WITH expired AS MATERIALIZED (
+    SELECT e.ctid AS row, (e.until_done OR (SELECT q.is_job FROM "millrace"."queues" q WHERE q.id = e.queue_id)) AND (
+        SELECT m.id FROM "millrace"."messages" m WHERE m.id = e.message_id AND m.queue_id = e.queue_id AND m.state <> 'done'
+      ) IS NOT NULL AS held
+      FROM "millrace"."dedupe_keys" e
+      WHERE e.expires_at <= v_now
+      ORDER BY e.expires_at
+      LIMIT p_limit
+      FOR UPDATE SKIP LOCKED
+  ), kept AS (
+    UPDATE "millrace"."dedupe_keys" k SET expires_at = v_now + interval '1 day', until_done = true
+      WHERE k.ctid = ANY (ARRAY(SELECT e.row FROM expired e WHERE e.held))
+  ), gone AS (
+    DELETE FROM "millrace"."dedupe_keys" k
+      WHERE k.ctid = ANY (ARRAY(SELECT e.row FROM expired e WHERE NOT e.held))
+  )
+  SELECT count(*) FILTER (WHERE NOT e.held), o_more OR count(*) >= p_limit INTO o_forgotten, o_more FROM expired e;
+  DELETE FROM "millrace"."dedupe_tenants" t WHERE t.ctid = ANY (ARRAY(
+    SELECT o.ctid FROM "millrace"."dedupe_tenants" o WHERE o.expires_at <= v_now ORDER BY o.expires_at LIMIT p_limit FOR UPDATE SKIP LOCKED));
+  GET DIAGNOSTICS v_count = ROW_COUNT;
+  o_more := o_more OR v_count >= p_limit;
+  DELETE FROM "millrace"."paces" p WHERE p.next_at < v_now - interval '1 minute';
+  -- take_blocked leaves these when the last blocked messages of a key go in another way
+  DELETE FROM "millrace"."blocked_priorities" p WHERE p.ctid = ANY (ARRAY(
+    SELECT o.ctid FROM "millrace"."queues" q CROSS JOIN LATERAL (
+      SELECT o.ctid FROM "millrace"."blocked_priorities" o
+        WHERE o.queue_id = q.id AND (
+          SELECT b.id FROM "millrace"."messages" b WHERE b.queue_id = q.id AND b.state = 'blocked' ORDER BY b.key DESC, b.id LIMIT 1) IS NULL
+        LIMIT p_limit FOR UPDATE SKIP LOCKED) o));
+  GET DIAGNOSTICS v_count = ROW_COUNT;
+  o_more := o_more OR v_count >= p_limit;
+  DELETE FROM "millrace"."stopping_runs" s WHERE s.ctid = ANY (ARRAY(
+    SELECT o.ctid FROM "millrace"."stopping_runs" o WHERE o.until < v_now - interval '1 minute'
+      ORDER BY o.until LIMIT p_limit FOR UPDATE SKIP LOCKED));
+  GET DIAGNOSTICS v_count = ROW_COUNT;
+  o_more := o_more OR v_count >= p_limit;
+  -- their runs were cancelled
+  DELETE FROM "millrace"."limit_waits" w WHERE w.ctid = ANY (ARRAY(
+    SELECT o.ctid FROM "millrace"."limit_waits" o
+      WHERE o.due_at < v_now - interval '1 hour' AND o.run_id IS NOT NULL LIMIT p_limit FOR UPDATE SKIP LOCKED));
+  GET DIAGNOSTICS v_count = ROW_COUNT;
+  o_more := o_more OR v_count >= p_limit;
+  o_more := "millrace"."forget_starts"(p_limit) OR o_more;
+END
+$$;

@@ -1,0 +1,36 @@
+-- Whether a statement that many items share may work on this one (D6). If the item is set aside and due again, or any shared
+-- statement has just been refused, it rehearses p_work and rolls that back. An item that is refused or locked is set aside.
+--
+-- @param p_work a constant statement that does the item's work. It gets p_name as $1, and p_numbers as $2.
+CREATE OR REPLACE FUNCTION "millrace"."passes_alone"(p_kind text, p_name text, p_work text, p_numbers bigint[]) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+PLANNER (short_waits) AS $$
+DECLARE
+  v_retry_at CONSTANT timestamptz := (SELECT a.retry_at FROM "millrace"."set_aside" a WHERE a.kind = p_kind AND a.name = p_name);
+  v_table text;
+  v_constraint text;
+BEGIN
+  IF v_retry_at > clock_timestamp() THEN
+    RETURN false;
+  ELSIF v_retry_at IS NULL AND NOT EXISTS (
+    SELECT FROM "millrace"."set_aside" a WHERE a.kind = 'all' AND a.name = '' AND a.refused_at > now() - interval '2 seconds'
+  ) THEN
+    RETURN true;
+  END IF;
+  EXECUTE p_work USING p_name, p_numbers;
+  RAISE SQLSTATE 'MR000';
+EXCEPTION
+  WHEN SQLSTATE 'MR000' THEN
+    -- whether a webhook's outcomes can be saved only shows later
+    DELETE FROM "millrace"."set_aside" a WHERE a.kind = p_kind AND a.name = p_name AND p_kind <> 'webhook';
+    RETURN true;
+  WHEN OTHERS THEN
+    -- an outage, a conflict, a full disk, and a missing grant or migration aren't the item's fault
+    IF SQLSTATE ~ '^(08|0A|25|40|42(?!P10)|5[378]|XX|MR00[134])' THEN
+      RAISE;
+    END IF;
+    GET STACKED DIAGNOSTICS v_table = TABLE_NAME, v_constraint = CONSTRAINT_NAME;
+    PERFORM "millrace"."note_refusal"(p_kind, p_name, SQLSTATE, v_table, v_constraint);
+    RETURN false;
+END
+$$;

@@ -1,0 +1,8 @@
+-- False while a webhook is set aside, because Postgres refuses its outcomes or any change of its row (D6).
+CREATE OR REPLACE FUNCTION "millrace"."may_lease"(p_id text) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN "millrace"."passes_alone"('webhook', p_id, $sql$UPDATE "millrace"."webhooks" w SET lease_until = now(), lease_version = w.lease_version + 1
+    WHERE w.ctid = (SELECT l.ctid FROM "millrace"."webhooks" l WHERE l.id = $1 FOR UPDATE SKIP LOCKED)$sql$, NULL);
+END
+$$;
