@@ -1460,6 +1460,7 @@ SET enable_nestloop = on SET enable_incremental_sort = off AS $$
 DECLARE
   v_now timestamptz := clock_timestamp();
   v_queue_id integer;
+  v_swept record;
   v_count bigint;
   v_has_refusals CONSTANT boolean := "millrace"."has_refusals"();
 BEGIN
@@ -1478,8 +1479,11 @@ BEGIN
   FOR v_queue_id IN SELECT q.id FROM "millrace"."queues" q ORDER BY q.id LOOP
     CONTINUE WHEN v_has_refusals AND NOT "millrace"."passes_alone"(
       'sweep', v_queue_id::text, 'SELECT "millrace"."sweep_queue"($1::integer, $2[1]::integer)', ARRAY[p_limit]);
-    SELECT o_released + s.o_released, o_died + s.o_died, o_removed + s.o_removed, o_more OR s.o_more INTO o_released, o_died, o_removed, o_more
-      FROM "millrace"."sweep_queue"(v_queue_id, p_limit) s;
+    v_swept := "millrace"."sweep_queue"(v_queue_id, p_limit);
+    o_released := o_released + v_swept.o_released;
+    o_died := o_died + v_swept.o_died;
+    o_removed := o_removed + v_swept.o_removed;
+    o_more := o_more OR v_swept.o_more;
   END LOOP;
   -- claims do this too, but a queue may have gone quiet. The front of a shared limit stays, because its line is found by it.
   PERFORM "millrace"."move_front"(f.queue_id) FROM "millrace"."queue_fronts" f

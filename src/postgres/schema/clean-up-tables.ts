@@ -57,6 +57,7 @@ export function cleanUpTables(schema: PgSchema) {
       since: timestamptz('since').notNull(),
       refusedAt: timestamptz('refused_at').notNull(),
       retryAt: timestamptz('retry_at').notNull(),
+      /** `webhook`, `texts`, `events`, `choices`, `alerts`, `deadline`, `sweep`, or `all`: see docs/contributing/database.md. */
       kind: text('kind').notNull(),
       name: text('name').notNull(),
       sqlState: text('sql_state'),
