@@ -1,5 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { shareStatement } from '../../../src/postgres/db/share-statement.ts'
+import { translateError } from '../../../src/postgres/db/translate-error.ts'
 import { createDeferred } from '../../../src/postgres/wakes/deferred.ts'
 
 describe('calls that share a statement', () => {
@@ -46,15 +47,15 @@ describe('calls that share a statement', () => {
     expect(runs).toBe(3)
   })
 
-  it("are run one by one when a failure is one's own fault, and nobody fails for another", async () => {
+  it('D6: are halved when Postgres refuses one, and nobody fails for another', async () => {
     const seen: (readonly number[])[] = []
     const share = shareStatement<number, number>(
       async (items) => {
         seen.push(items)
-        if (items.includes(3)) throw new Error('refused')
+        if (items.includes(3)) throw translateError({ code: '23514', message: 'refused' })
         return items
       },
-      { maxItems: 10, isOnesFault: (error) => (error as Error).message === 'refused' },
+      { maxItems: 10 },
     )
     const outcomes = await Promise.allSettled([share([1]), share([2]), share([3]), share([4, 5])])
     expect(outcomes.map((one) => (one.status === 'fulfilled' ? one.value : 'refused'))).toEqual([
@@ -63,7 +64,7 @@ describe('calls that share a statement', () => {
       'refused',
       [4, 5],
     ])
-    expect(seen).toEqual([[1], [2, 3, 4, 5], [2], [3], [4, 5]])
+    expect(seen).toEqual([[1], [2, 3, 4, 5], [2], [3, 4, 5], [3], [4, 5]])
   })
 
   it('wait for a statement that hangs a tenth of a second and no longer, and four hang at most', async () => {

@@ -1,0 +1,98 @@
+import { afterEach, beforeEach, expect, it } from 'vitest'
+import { refusedText } from '../../../src/postgres/db/split-refused.ts'
+import { createWorld, duplicatesOf, type World } from './support/world.ts'
+
+let world: World
+let troubled: string
+beforeEach(async () => {
+  world = await createWorld()
+  troubled = (await world.webhook({ path: '/bad', tenant: 'bad', scheduleMs: [0, 200], maxAttempts: 4 })).id
+  await world.webhook({ path: '/good', tenant: 'good' })
+})
+afterEach(() => world.close())
+
+const requestsTo = (path: string) => world.receiver.requests.filter((one) => one.path === path)
+const isAside = (kind: string) =>
+  world.until(
+    `select from millrace.set_aside where kind = '${kind}' and name = '${troubled}'`,
+    (rows) => rows.length > 0,
+  )
+const hasSaved = (tenant: string) =>
+  world.until(
+    `select from millrace.webhooks w where tenant = '${tenant}' and lease_token is null
+      and "offset" >= (select max("offset") from millrace.events where tenant = w.tenant)`,
+    (rows) => rows.length > 0,
+  )
+
+it('D6: an attempt whose response Postgres refuses is saved without its texts, and nothing is repeated', async () => {
+  await world.sql(`alter table millrace.attempts add constraint polite check (answer <> 'rude')`)
+  world.receiver.answer(({ path }) => (path === '/bad' ? { status: 500, body: 'rude' } : {}))
+  await world.publishFor(['bad', 'good'])
+  world.start()
+  await world.until(`select from millrace.deliveries where state = 'dead'`, (rows) => rows.length === 1)
+  await hasSaved('good')
+  expect(await world.sql('select attempt, status, answer, error from millrace.attempts order by id')).toEqual(
+    [1, 2, 3, 4].map((attempt) => ({ attempt, status: 500, answer: null, error: refusedText })),
+  )
+  expect([requestsTo('/bad').length, requestsTo('/good').length]).toEqual([4, 1])
+  expect(await world.sql('select kind, sql_state, constraint_name from millrace.set_aside')).toEqual([
+    { kind: 'texts', sql_state: '23514', constraint_name: 'polite' },
+  ])
+})
+
+it('D6: a locked delivery only holds up its own webhook, which keeps its outcomes and its order', async () => {
+  let lock: Awaited<ReturnType<World['transaction']>> | undefined
+  let open = (): void => {}
+  const until = new Promise<void>((resolve) => (open = resolve))
+  world.receiver.answer(({ path }) => {
+    if (path === '/good') return {}
+    return requestsTo('/bad').length <= 1 ? { status: 500 } : { until }
+  })
+  await world.publishFor(['bad', 'bad'], 'key')
+  world.start()
+  await world.receiver.waitFor(2)
+  try {
+    lock = await world.transaction('delete from millrace.deliveries')
+  } finally {
+    open()
+  }
+  await isAside('webhook')
+  await world.publishFor(['good'])
+  await hasSaved('good')
+  await lock.query('rollback')
+  await world.until('select from millrace.deliveries', (rows) => rows.length === 0)
+  expect(requestsTo('/bad').map(({ body }) => JSON.parse(String(body)).data)).toEqual([0, 0, 1])
+  expect(requestsTo('/good')).toHaveLength(1)
+})
+
+it('D6: a webhook whose row Postgres refuses is passed, tried at growing gaps, and delivered afterwards', async () => {
+  await world.sql(`alter table millrace.webhooks add constraint known check (tenant <> 'bad') not valid`)
+  await world.publishFor(['bad', 'good'])
+  world.start({ engine: { leaseMs: 1_000 } })
+  await hasSaved('good')
+  await world.until(
+    `select from millrace.set_aside where kind = 'webhook' and retry_at - refused_at > interval '0.5 s'`,
+    (rows) => rows.length > 0,
+  )
+  expect(requestsTo('/bad')).toEqual([])
+  await world.sql('alter table millrace.webhooks drop constraint known')
+  await hasSaved('bad')
+  expect(duplicatesOf(requestsTo('/bad'))).toEqual([])
+})
+
+it('D6: the gap is as long as the trouble has lasted, up to an hour, and starts anew after a rest', async () => {
+  const gapAfter = async (since: string, due: string) => {
+    await world.sql(
+      `update millrace.set_aside set since = now() - $1::interval, retry_at = now() - $2::interval`,
+      [since, due],
+    )
+    const [row] = await world.sql<{ ms: number }>(
+      `select millrace.note_refusal('sweep', '1', null, null, null) as ms`,
+    )
+    return Math.round(row!.ms / 60_000)
+  }
+  expect(await gapAfter('0', '0')).toBe(0)
+  expect(await gapAfter('10 minutes', '1 second')).toBe(10)
+  expect(await gapAfter('10 days', '1 second')).toBe(60)
+  expect(await gapAfter('10 days', '3 minutes')).toBe(0)
+})
