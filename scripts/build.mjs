@@ -1,12 +1,13 @@
 // Builds dist/ (or the folder in the argument): the package's entries and their declarations, a CommonJS copy of both,
-// the programs, and the console. SQL is read from drizzle/. With --if-changed, as npm calls it after an install and
-// before it packs, a current build is kept.
+// the programs, and the console. The archive of the migrations goes into drizzle/. With --if-changed, as npm calls it
+// after an install and before it packs, a current build is kept.
 import { createHash } from 'node:crypto'
 import { existsSync, statSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { buildConsole } from '../console/build.mjs'
+import { archiveMigrations, migrationsArchive } from './archive-migrations.mjs'
 import { buildCommonJs } from './build-commonjs.mjs'
 import { buildDeclarations } from './build-declarations.mjs'
 import { forWorkerd } from './bundle-edge.mjs'
@@ -39,6 +40,7 @@ const sources = [
 const builtFrom = hashOf(sources.map((source) => join(root, source)))
 const isCurrent = existsSync(stamp) && readFileSync(stamp, 'utf8') === builtFrom
 if (!values['if-changed'] || !isCurrent) await build()
+archiveMigrations()
 
 async function build() {
   clear(outDir)
@@ -62,6 +64,7 @@ function hashOf(paths) {
   const hash = createHash('sha256')
   for (const path of paths) {
     if (basename(path) === 'node_modules' || path.endsWith('.tsbuildinfo') || !existsSync(path)) continue
+    if (path === migrationsArchive) continue
     const content = statSync(path).isDirectory()
       ? hashOf(
           readdirSync(path)

@@ -3,6 +3,7 @@ import { createRequire } from 'node:module'
 import { dirname, join } from 'node:path'
 import { describe, expect, it } from 'vitest'
 import { readPageFiles } from '../../../scripts/page-files.mjs'
+import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { deadLinksIn, pagesIn } from '../docs/support/dead-links.ts'
 import { receiveFirstWebhook } from './support/first-webhook.ts'
 import { timeout, usePackedPackage } from './support/packed.ts'
@@ -33,6 +34,11 @@ describe('the packed package', { timeout }, () => {
         .map((name) => statSync(join(folder, name)))
         .map((found) => (found.isFile() ? Math.ceil(found.size / block) * block : block))
       expect(sizes.reduce((sum, size) => sum + size, block)).toBeLessThan(15 * 2 ** 20)
+    })
+
+    it('has the SQL of each migration in its folder `drizzle`', async () => {
+      const packaged = await readMigrationFiles(project('node_modules/millrace/drizzle'))
+      expect(packaged).toEqual(await readMigrationFiles())
     })
 
     it('has the manual and llms.txt, with links that work there, and nothing else of the site', () => {
