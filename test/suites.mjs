@@ -51,6 +51,7 @@ export const driversOf = {
 
 /** These also run on Postgres 14, with a role that is no superuser. */
 const onPostgres14 = new Set([
+  'test/admin/health/held-up.slow.test.ts',
   'test/app/jobs.ci.test.ts',
   'test/postgres/contract/append.contract.test.ts',
   'test/postgres/contract/db.contract.test.ts',

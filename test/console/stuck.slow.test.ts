@@ -28,6 +28,22 @@ describe.skipIf(!hasBrowser)('work that is stuck', { timeout }, () => {
     expectClean(page)
   })
 
+  it('O2: the overview names a webhook whose rows Postgres refuses, with the cause', async () => {
+    const { client, world } = site
+    await world.sql('alter table millrace.attempts add constraint no_errors check (status < 500)')
+    world.receiver.answer({ status: 500 })
+    const { id } = await client.webhooks.create({ stream: 'bills', tenant: 'acme', url: world.receiver.url })
+    await client.stream('bills').publish({ type: 'made', data: 1, tenant: 'acme' })
+    await world.until(`select from millrace.set_aside where kind = 'webhook'`, (rows) => rows.length > 0)
+
+    const page = await site.open()
+    const alert = page.getByRole('alert')
+    await alert.getByText(`The stream bills has held back the webhook ${id} of acme`).waitFor()
+    await alert.getByText('the constraint no_errors refuses a write to attempts').waitFor()
+    await expectAccessible(page)
+    await world.sql('alter table millrace.attempts drop constraint no_errors; delete from millrace.webhooks')
+  })
+
   it('the overview names an old snapshot, as text', async () => {
     const oldSnapshot = { summary: 'the session <b>pg_dump</b> has held a snapshot', advice: 'Let it finish' }
     await site.client.stream('orders').publish({ type: 'made', data: 1 })

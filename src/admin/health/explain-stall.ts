@@ -63,8 +63,6 @@ const ownAdvice: Record<'environment' | NonNullable<FoundStall['cause']>, string
     'Nobody handles this job, because no current deployment declares it. Declare it again, cancel its runs, or pause it.',
 }
 
-const readLog = 'read its log, and check its MILLRACE_ENCRYPTION_KEY and MILLRACE_ENVIRONMENT'
-
 type JobCause = 'job' | 'unrouted' | 'retired-job'
 
 /** A stalled job always has one of these causes, and nothing else does. */
@@ -87,25 +85,25 @@ function explainDeliverers(stall: FoundStall, deliverers: Deliverers): Explanati
   const { workers, processes, slots } = deliverers
   const awake = workers.find(({ state }) => state === 'listening' || state === 'polling')
   if (awake !== undefined)
-    return { cause: 'unknown', advice: `${describeWorker(awake)}, but doesn't do this work: ${readLog}.` }
+    return { cause: 'unknown', advice: `${describeWorker(awake)}, but doesn't do this work: read its log.` }
   const ofDrains = slots > 0 ? explainDrains(stall, deliverers) : undefined
   const asleep = workers.find(({ state }) => state === 'sleeping')
   if (asleep !== undefined) {
     if (ofDrains !== undefined && ofDrains.cause !== 'no-drain') return ofDrains
     return {
       cause: ofDrains?.cause ?? 'no-forwarder',
-      advice: `${describeWorker(asleep)}. Run \`millrace ring\`, and check that writers ring its doorbell. If that doesn't help, ${readLog}.`,
+      advice: `${describeWorker(asleep)}. Run \`millrace ring\`, and check that writers ring its doorbell. If that doesn't help, read its log.`,
     }
   }
   if (processes.some((name) => name === 'millrace forwarder' || name === 'millrace dev'))
     return {
       cause: 'unknown',
-      advice: `No forwarder has registered for this work, though a process has connected under that name: ${readLog}.`,
+      advice: `No forwarder has registered for this work, though a process has connected under that name: read its log.`,
     }
   return (
     ofDrains ?? {
       cause: 'no-forwarder',
-      advice: `No forwarder was found, and no drain has ever run. Start \`millrace forward\`, or set up your serverless app's cron. If a forwarder is asleep, run \`millrace ring\`. If another process should deliver, ${readLog}.`,
+      advice: `No forwarder was found, and no drain has ever run. Start \`millrace forward\`, or set up your serverless app's cron. If a forwarder is asleep, run \`millrace ring\`. If another process should deliver, read its log.`,
     }
   )
 }
@@ -124,7 +122,7 @@ function explainDrains({ kind }: FoundStall, { slots, drains, cronIsRecent }: De
   if (drains > 0 || cronIsRecent === true)
     return {
       cause: 'unknown',
-      advice: `Your app runs drains (${drains} now), but they don't get to this work. To run more, set MILLRACE_QUEUE or MILLRACE_PUBLIC_URL, or raise MILLRACE_MAX_DRAINS. If Postgres is short of connections, use a pooler. Otherwise, ${readLog}.`,
+      advice: `Your app runs drains (${drains} now), but they don't get to this work. To run more, set MILLRACE_QUEUE or MILLRACE_PUBLIC_URL, or raise MILLRACE_MAX_DRAINS. If Postgres is short of connections, use a pooler. Otherwise, read its log.`,
     }
   const cron = cronIsRecent === null ? 'has never run' : "hasn't run in the last two minutes"
   return {

@@ -1,7 +1,8 @@
 import type { Stuck } from '../../base/api/stuck.ts'
 
 /** A row of drizzle/functions/readers/stuck_work.sql. */
-export interface FoundStuck extends Pick<Stuck, 'kind' | 'name' | 'needs' | 'count' | 'since'> {
+export interface FoundStuck extends Pick<Stuck, 'kind' | 'name' | 'count' | 'since'> {
+  needs: Exclude<Stuck['needs'], 'write'>
   /** What is counted, in the plural. */
   what: string
   /** Depending on `needs`: a schedule, a webhook, a topic, a signal, or the run that holds a key. */

@@ -1,10 +1,12 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { Stalls } from '../../base/api/overview.ts'
+import type { MillraceError } from '../../base/errors/millrace-error.ts'
 import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { explainStall, isOfJob, type Deliverers, type FoundStall } from './explain-stall.ts'
+import { withHoldUps } from './held-up.ts'
 import { listWorkers } from './workers.ts'
 
 /** Longer than a crashed worker's lease and the wait for a cron that runs every minute, together. */
@@ -23,7 +25,7 @@ interface Found extends Omit<Deliverers, 'workers'> {
 
 /**
  * Finds work that has been due for two minutes and doesn't move. It goes by results, so it needs no list of what can go
- * wrong; only the explanation does. One statement, and a second one to explain a stall. They write nothing.
+ * wrong; only the explanation does. One statement, and up to four more to explain a stall. They write nothing.
  *
  * @param scan how many of each kind to check: see drizzle/functions/webhooks/overdue_webhooks.sql
  */
@@ -74,13 +76,16 @@ export async function readStalls(db: Db, scan: number = usualScan): Promise<Stal
   const { counts, oldest, maySeeWorkers, ...known } = JSON.parse(row!.found) as Found
   const workers = maySeeWorkers && oldest.some(({ cause }) => cause === null) ? await listWorkers(db) : []
   const deliverers = { ...known, workers }
-  return {
-    ...counts,
-    oldest: oldest.map((stall) => {
-      const { kind, name, tenant, since } = stall
-      return { kind, name, isJob: isOfJob(stall.cause), tenant, since, ...explainStall(stall, deliverers) }
-    }),
-  }
+  const explained = oldest.map((stall) => {
+    const { kind, name, tenant, since } = stall
+    return { kind, name, isJob: isOfJob(stall.cause), tenant, since, ...explainStall(stall, deliverers) }
+  })
+  if (explained.length === 0) return { ...counts, oldest: [] }
+  // a role that was only set up for metrics may lack the grants
+  const corrected = await withHoldUps(db, explained, scan).catch((error: MillraceError) =>
+    error.code === 'PERMISSION_DENIED' ? explained : Promise.reject(error),
+  )
+  return { ...counts, oldest: corrected }
 }
 
 /** For the stalled webhook `w`; null: its format is built in. */

@@ -4,12 +4,14 @@ import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 import { explainStuck, type FoundStuck } from './explain-stuck.ts'
+import { readHeldUp } from './held-up.ts'
 
 /** Listeners that keep up leave next to nothing, and a wake takes about 50 bytes. */
 const leastUnreadMegabytes = 8
 
 /**
- * Finds what only a person can move (O2): warnings first, and then the oldest. One statement, which writes nothing.
+ * Finds what only a person can move (O2): what was set aside, then other warnings, and then notes, each the oldest first. Two
+ * statements, and up to two more to explain what was set aside. They write nothing.
  *
  * @param scan how many of each kind to check: see drizzle/functions/readers/stuck_work.sql
  * @param most how many to return
@@ -24,7 +26,8 @@ export async function readStuck(db: Db, scan = 1_000, most = 20): Promise<Stuck[
       from (select * from ${qualified(db, 'stuck_work')}(${scan}::integer) union all ${unreadNotifications()}) s
       order by s.o_is_chosen, s.o_since nulls first, s.o_name, s.o_what limit ${most}::integer`,
   )
-  return rows.map((row) => explainStuck(row, row.count === scan))
+  const waits = rows.map((row) => explainStuck(row, row.count === scan))
+  return [...(await readHeldUp(db, scan)), ...waits].slice(0, most)
 }
 
 /** Like a row of `stuck_work`. Before Postgres 17, the queue of NOTIFY has a fixed size. */

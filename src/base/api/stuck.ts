@@ -1,7 +1,18 @@
 import { integer, oneOf, orNull, text, time, type Fields } from './json-schema.ts'
 
 const kinds = ['job', 'queue', 'stream', 'database'] as const
-const needs = ['code', 'stream', 'types', 'worker', 'key', 'redrive', 'signal', 'resume', 'listener'] as const
+const needs = [
+  'code',
+  'stream',
+  'types',
+  'worker',
+  'key',
+  'redrive',
+  'signal',
+  'resume',
+  'listener',
+  'write',
+] as const
 
 /** Unfinished things of one job, queue or stream that only a person can move (O2). */
 export interface Stuck {
@@ -18,6 +29,7 @@ export interface Stuck {
    * - `signal`: runs that have waited without a timeout for 30 days.
    * - `resume`: what has waited in a paused job or queue for 30 days.
    * - `listener`: megabytes of notifications that a session of the Postgres server doesn't read.
+   * - `write`: work that was set aside, because Postgres refuses its rows, or another session has locked them.
    */
   needs: (typeof needs)[number]
   /** `note`: it may be on purpose, like a pause or a long wait. */
