@@ -1,11 +1,9 @@
 import type { Stall } from '../../base/api/overview.ts'
 import type { Stuck } from '../../base/api/stuck.ts'
 import { counted } from '../../base/errors/text.ts'
+import { lockNotAvailable } from '../../postgres/db/translate-error.ts'
 import type { Addition } from './additions.ts'
 import type { OpenWriter } from './open-writers.ts'
-
-/** The SQL state of a statement that didn't get a lock in time. */
-export const lockTimeout = '55P03'
 
 /** A row of `set_aside`, with the stream, job or queue that it belongs to. */
 export interface HeldUp extends Record<'tenant' | 'state' | 'table' | 'constraint', string | null> {
@@ -42,14 +40,13 @@ const tablesOf = {
   sweep: ofRuns,
   deadline: ofRuns,
   alerts: /^(events|job_alerts|unreported_failures)$/,
-  scan: /^(scans|reader_states|deliveries|attempts|sent_requests|failed_events)$/,
 }
 
 /** Puts into words what holds up items of one owner, and what to do. */
 export function explainHeldUp(alike: readonly HeldUp[], suspects: Suspects, schema: string): Stuck {
   const first = alike[0]!
   const [why, advice] =
-    first.state === lockTimeout ? ofLock(first, suspects.writers) : ofRefusal(first, suspects.additions)
+    first.state === lockNotAvailable ? ofLock(first, suspects.writers) : ofRefusal(first, suspects.additions)
   const retry = `Millrace tries again at ${first.retryAt.slice(0, 19)}Z.`
   // for these kinds, the worker keeps the time itself
   const sooner = ['texts', 'choices'].includes(first.kind)
@@ -106,7 +103,6 @@ function describeItems(alike: readonly HeldUp[]): string {
     alerts: 'has not published job.failed',
     sweep: 'has not been cleaned up',
     deadline: `has not applied the deadline of ${the('run')}`,
-    scan: `has put off ${the('clean-up task')}`,
   }[kind]
 }
 

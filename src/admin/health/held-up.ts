@@ -4,8 +4,9 @@ import type { Stuck } from '../../base/api/stuck.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
+import { lockNotAvailable } from '../../postgres/db/translate-error.ts'
 import { listAdditions } from './additions.ts'
-import { explainHeldStall, explainHeldUp, lockTimeout, type HeldUp } from './explain-held-up.ts'
+import { explainHeldStall, explainHeldUp, type HeldUp } from './explain-held-up.ts'
 import { listOpenWriters } from './open-writers.ts'
 
 /**
@@ -14,8 +15,8 @@ import { listOpenWriters } from './open-writers.ts'
  */
 export async function readHeldUp(db: Db, scan: number): Promise<Stuck[]> {
   const items = await listHeldUp(db, scan)
-  const writers = items.some(({ state }) => state === lockTimeout) ? await listOpenWriters(db) : []
-  const additions = items.some(({ state }) => state !== lockTimeout) ? await listAdditions(db) : []
+  const writers = items.some(({ state }) => state === lockNotAvailable) ? await listOpenWriters(db) : []
+  const additions = items.some(({ state }) => state !== lockNotAvailable) ? await listAdditions(db) : []
   const groups = new Map<string, HeldUp[]>()
   for (const item of items) {
     const key = JSON.stringify([item.kind, item.owner, item.state, item.table, item.constraint])
@@ -46,13 +47,13 @@ function listHeldUp(db: Db, scan: number): Promise<readonly HeldUp[]> {
     sql`select a.kind, a.name, w.tenant, ${isoText(sql`a.since`)} as since, ${isoText(sql`a.retry_at`)} as "retryAt",
         a.sql_state as state, a.table_name as "table", a.constraint_name as "constraint",
         floor(date_part('epoch'::text, now() - a.refused_at))::integer as "secondsAgo",
-        case when w.stream is not null then 'stream' when q.name is null then 'database' when q.is_job then 'job' else 'queue' end as "ownerKind",
-        coalesce(w.stream, q.name, current_database()::text) as owner,
+        case when w.stream is not null then 'stream' when q.is_job then 'job' else 'queue' end as "ownerKind",
+        coalesce(w.stream, q.name) as owner,
         exists (select from ${jobs} j where j.queue_id = q.id and j.declaration ? 'consumer'::text) as "isConsumer"
       from (
         select * from ${setAside} a
         where a.retry_at > now() - case when a.kind in ('webhook', 'texts', 'choices') then interval '1 minute' else interval '24 hours' end
-          and ((a.sql_state = ${lockTimeout}::text) is not true or a.refused_at >= a.since + interval '5 seconds')
+          and ((a.sql_state = ${lockNotAvailable}::text) is not true or a.refused_at >= a.since + interval '5 seconds')
         order by a.since, a.name limit ${scan}::integer
       ) a
       left join lateral (
@@ -62,7 +63,7 @@ function listHeldUp(db: Db, scan: number): Promise<readonly HeldUp[]> {
         select q.id, q.name, q.is_job from ${queues} q where q.id = case when a.kind in ('events', 'alerts', 'sweep') then split_part(a.name, ' ', 1)::integer
           when a.kind = 'choices' then (select o.id from ${queues} o where o.name = a.name)
           when a.kind = 'deadline' then (select m.queue_id from ${messages} m where m.id = a.name::bigint and m.state <> 'done') end offset 0) q on true
-      where w.stream is not null or q.name is not null or a.kind = 'scan'
+      where w.stream is not null or q.name is not null
       order by a.since, a.name`,
   )
 }

@@ -146,17 +146,16 @@ describe('a webhook', () => {
   })
 })
 
-it('O2: other work is named by its job, queue or database, unless its note is a day old or its item is gone', async () => {
+it('O2: other work is named by its job or queue, unless its note is a day old or its item is gone', async () => {
   const world = await createWorld()
   onTestFinished(() => world.close())
   await createMillrace({ db: world.db }).queue('mail').send({ data: 1 })
   await world.sql(`insert into millrace.set_aside (kind, name, since, refused_at, retry_at, sql_state)
     select k.kind, k.name, now() - interval '1 hour', now(), now() + k.hours * interval '1 hour', '55P03'
-    from millrace.messages m, lateral (values ('alerts', m.queue_id::text, 1), ('sweep', m.queue_id::text, 1), ('deadline', m.id::text, 1),
-      ('scan', 'readers', -23), ('scan', 'deliveries', -25), ('choices', 'mail', -1), ('all', '', 1), ('webhook', 'wh_gone', 1), ('sweep', '0', 1)) k (kind, name, hours)`)
+    from millrace.messages m, lateral (values ('alerts', m.queue_id::text, -23), ('sweep', m.queue_id::text, 1), ('deadline', m.id::text, 1),
+      ('events', m.queue_id || ' 1', -25), ('choices', 'mail', -1), ('all', '', 1), ('webhook', 'wh_gone', 1), ('sweep', '0', 1)) k (kind, name, hours)`)
   const found = await readStuck(world.db)
   expect(found.map(({ kind, summary }) => `${kind} ${summary.split(' since')[0]}`).toSorted()).toEqual([
-    'database has put off the clean-up task readers',
     'queue has not applied the deadline of the run 1',
     'queue has not been cleaned up',
     'queue has not published job.failed',
