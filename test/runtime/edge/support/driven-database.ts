@@ -62,7 +62,7 @@ const deleteAll = `
  * Postgres measures `lock_timeout` in real time, and a call that has given up pauses in real time, while driven time
  * would race on. So here a statement waits until it has its lock.
  */
-function withoutLockTimeout(config: pg.QueryConfig): pg.QueryConfig {
+export function withoutLockTimeout(config: pg.QueryConfig): pg.QueryConfig {
   return { ...config, text: config.text.replace(/'lock_timeout'(?=, \$)/, "'driven.unused'") }
 }
 

@@ -12,13 +12,11 @@ export interface LockWaits {
   end(statement: () => Promise<unknown>): Promise<void>
 }
 
-/** A statement that takes longer than this, in real time, may be waiting for a lock. */
-const suspectMs = 4
-
 const blockedSessions = `select from pg_stat_activity
   where datname = current_database() and wait_event_type = 'Lock' and pg_blocking_pids(pid) <> '{}'`
 
-export function watchLockWaits(time: DrivenTime, pool: pg.Pool): LockWaits {
+/** @param suspectMs a statement that takes longer than this, in real time, may be waiting for a lock */
+export function watchLockWaits(time: DrivenTime, pool: pg.Pool, suspectMs = 4): LockWaits {
   const running = new Set<Promise<unknown>>()
   /** Those that waited at the last check. They go on waiting until a transaction ends. */
   let waiting = new Set<Promise<unknown>>()
