@@ -1413,7 +1413,8 @@ $$;
 -- The part of sweep_queues for the messages and runs of one queue. It relies on its caller's planner settings.
 CREATE OR REPLACE FUNCTION "millrace"."sweep_queue"(
   p_queue_id integer, p_limit integer, OUT o_released bigint, OUT o_died bigint, OUT o_removed bigint, OUT o_more boolean)
-LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET lock_timeout = 100 AS $$
 DECLARE
   v_count bigint;
   v_ids bigint[];

@@ -121,5 +121,5 @@ for (const [trouble, way] of extent(
   [...combine(knownTroubles), ...sample(4)],
   combine([...tableTroubles, ...largeTroubles]),
 ))
-  test(`W23: a customer with ${trouble.name} harms no other and loses nothing, in ${way}`, () =>
+  test(`D6: a customer with ${trouble.name} harms no other and loses nothing, in ${way}`, () =>
     expectNoHarm(trouble, way))
