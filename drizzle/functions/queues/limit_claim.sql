@@ -21,6 +21,7 @@ PLANNER (cached_plan, index_scans) AS $$
 DECLARE
   v_queue record;
   v_free integer;
+  v_is_locked boolean;
 BEGIN
   SELECT q.paused, q.concurrency, q.rate_limit, q.key_rate_limit, q.target_version INTO v_queue
     FROM "millrace"."queues" q WHERE q.id = p_queue_id;
@@ -48,7 +49,13 @@ BEGIN
 
   IF v_queue.rate_limit IS NOT NULL THEN
     o_gap := interval '1 second' / v_queue.rate_limit;
-    SELECT p.next_at INTO o_next_at FROM "millrace"."paces" p WHERE p.queue_id = p_queue_id AND p.key = '';
+    SELECT p.next_at, (SELECT true FROM "millrace"."paces" l WHERE l.ctid = p.ctid FOR UPDATE SKIP LOCKED) IS NULL INTO o_next_at, v_is_locked
+      FROM "millrace"."paces" p WHERE p.queue_id = p_queue_id AND p.key = '';
+    -- a claim that waited for this row would hold up a whole drain (D6)
+    IF v_is_locked THEN
+      SELECT 0, 'rate', clock_timestamp() + interval '1 second' + p_ahead_ms * interval '1 millisecond', NULL INTO o_limit, o_why, o_next_at, o_gap;
+      RETURN;
+    END IF;
     SELECT s.o_first_at, s.o_count INTO o_next_at, v_free
       FROM "millrace"."next_starts"(o_next_at, clock_timestamp(), v_queue.rate_limit, p_ahead_ms, p_limit) s;
     IF v_free < o_limit THEN

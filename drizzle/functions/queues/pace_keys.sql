@@ -20,14 +20,15 @@ BEGIN
     INTO v_changed, v_has_places FROM "millrace"."queues" q WHERE q.id = p_queue_id;
   SELECT array_agg(t.id), array_agg(t.due_at) INTO v_paced, v_times
     FROM (
-      SELECT k.id, CASE WHEN v_changed THEN v_now + interval '250 ms'
+      SELECT k.id, CASE WHEN v_changed OR p.is_locked THEN v_now + interval '250 ms'
           ELSE greatest(v_now, least(coalesce(p.next_at, v_now), v_now + p_gap)) + (k.rank - 1) * p_gap END AS due_at
         FROM (
           SELECT r.id, r.key, row_number() OVER (PARTITION BY r.key ORDER BY r.priority, r.id) AS rank
             FROM "millrace"."messages" r WHERE r.id = ANY (p_ids) AND r.key IS NOT NULL
         ) k
         LEFT JOIN LATERAL (
-          SELECT p.next_at FROM "millrace"."paces" p WHERE p.queue_id = p_queue_id AND p.key = k.key OFFSET 0) p ON true
+          SELECT p.next_at, (SELECT true FROM "millrace"."paces" l WHERE l.ctid = p.ctid FOR UPDATE SKIP LOCKED) IS NULL AS is_locked
+            FROM "millrace"."paces" p WHERE p.queue_id = p_queue_id AND p.key = k.key OFFSET 0) p ON true
     ) t
     WHERE t.due_at > v_now;
   SELECT array_agg(g.id) INTO v_ids FROM unnest(p_ids) AS g (id) WHERE g.id <> ALL (coalesce(v_paced, '{}'));
