@@ -22,18 +22,24 @@ async function findTarget(): Promise<Target> {
   const { db, close } = await openDatabase(settings, { log: silentLog, applicationName: 'millrace migrate' })
   if (await findOtherDatabase(db, settings).finally(close)) return { reason: 'would ignore DATABASE_URL' }
   const url = connectionStringOf(address)
-  if (!(await hasSchema(url))) return { url }
+  const { hasSchema, encoding } = await inspect(url)
+  if (encoding !== 'UTF8') return { reason: `would send comments that the encoding ${encoding} may lack` }
+  if (!hasSchema) return { url }
   return {
     reason:
       "can't upgrade the existing schema: it would repeat migrations, hold all their locks at once, and extend no grants",
   }
 }
 
-async function hasSchema(connectionString: string): Promise<boolean> {
+async function inspect(connectionString: string): Promise<{ hasSchema: boolean; encoding: string }> {
   const client = new pg.Client({ connectionString, connectionTimeoutMillis: 30_000 })
   await client.connect()
-  const found = client.query('select from pg_catalog.pg_namespace where nspname = $1::name', [defaultSchema])
-  return (await found.finally(() => client.end())).rowCount === 1
+  const found = client.query(
+    `select exists (select from pg_catalog.pg_namespace where nspname = $1::name) as "hasSchema",
+      pg_catalog.getdatabaseencoding()::text as encoding`,
+    [defaultSchema],
+  )
+  return (await found.finally(() => client.end())).rows[0]
 }
 
 // `millrace migrate` explains a failure, and drizzle-kit doesn't

@@ -1,4 +1,4 @@
-// What keeps the SQL sources readable: the length of functions, and the paths in comments.
+// What keeps the SQL sources readable: the length of functions, the paths in comments, and ASCII, which every encoding has.
 
 /** For a file in drizzle/functions/webhooks, with its heading. */
 const mostLines = 260
@@ -18,6 +18,9 @@ export function textProblems(file, text, exists) {
       .filter((path) => !exists(path))
       .map((path) => `${file}:${index + 1} names ${path}, which doesn't exist`),
   )
+  for (const [index, line] of lines.entries())
+    if (/\P{ASCII}/u.test(line))
+      problems.push(`${file}:${index + 1} is not ASCII, so some databases would refuse it`)
   if (file.startsWith('drizzle/functions/webhooks/') && lines.length > mostLines)
     problems.push(
       `${file} has ${lines.length} lines, and may have ${mostLines}: make a phase of it a function`,

@@ -40,6 +40,13 @@ export async function createTestDatabase(options: { template?: TestTemplate } = 
   })
 }
 
+/** A fresh, empty database with another encoding than UTF8. */
+export async function createEncodedDatabase(encoding: string): Promise<TestDatabase> {
+  const name = `${inject('databasePrefix')}${randomBytes(6).toString('hex')}`
+  await withAdmin((admin) => createDatabase(admin, name, `template0 encoding '${encoding}' locale 'C'`))
+  return { url: urlOf(name), drop: () => withAdmin((client) => dropDatabase(client, name)) }
+}
+
 /** A copy of a database, as a branch is one. Nobody may be connected to the original meanwhile. */
 export async function copyDatabase(url: string): Promise<TestDatabase> {
   const name = `${inject('databasePrefix')}${randomBytes(6).toString('hex')}`

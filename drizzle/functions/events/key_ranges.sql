@@ -1,4 +1,4 @@
--- Conditions on a row `t`, whose columns k1, k2, … are a table's primary key. Together they select the keys after p_values, or
+-- Conditions on a row `t`, whose columns k1, k2, ... are a table's primary key. Together they select the keys after p_values, or
 -- with p_after = false those up to and including them. They come in the order of the key. Without values, there is one: `true`.
 -- o_columns continues the select list that makes `t` of the table. It has the comparisons that need an extension's schema, which
 -- the table's owner may not be allowed to use: see read_table.

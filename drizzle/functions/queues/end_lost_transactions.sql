@@ -38,7 +38,7 @@ BEGIN
     END IF;
     -- it may have finished meanwhile, and its session may serve somebody else
     PERFORM pg_stat_clear_snapshot();
-    -- after ALTER ROLE … SET role, only the login itself may end its sessions
+    -- after ALTER ROLE ... SET role, only the login itself may end its sessions
     FOREACH v_role IN ARRAY ARRAY[v_own_role, 'none'] LOOP
       BEGIN
         IF v_role <> v_own_role THEN PERFORM set_config('role', v_role, true); END IF;

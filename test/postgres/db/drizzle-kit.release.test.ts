@@ -7,6 +7,7 @@ import { assertMigrated } from '../../../src/postgres/db/migrate/check-migration
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { root, runProgram } from '../../project/package/support/programs.ts'
 import { behindTls } from '../../support/behind-tls.ts'
+import { createEncodedDatabase } from '../../support/database.ts'
 import { folderWith, type Files } from '../../support/folder-with.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { createAuthority, hasOpenssl } from '../../webhooks/support/certificates.ts'
@@ -53,6 +54,13 @@ describe('drizzle-kit in a clone', slowly, () => {
     expect(await runProgram(root, ['npm', 'run', 'db:migrate'], { DATABASE_URL: url })).toContain(
       'up to date',
     )
+  })
+
+  it('`migrate` gives a working installation in LATIN1', async () => {
+    const url = await databaseOfTest(() => createEncodedDatabase('LATIN1'))
+    expect(await kit(root, url, 'migrate')).toContain('the encoding LATIN1')
+    await placeOrder(url)
+    await expectToWork(url)
   })
 
   it.runIf(hasOpenssl)("`migrate` takes Neon's TLS parameters without a warning", async () => {

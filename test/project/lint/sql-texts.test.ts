@@ -8,6 +8,12 @@ it('a path in a comment has to exist', () => {
   expect(textProblems('a.sql', text, exists)).toEqual(["a.sql:2 names src/gone.ts, which doesn't exist"])
 })
 
+it('SQL is ASCII, also in comments', () => {
+  expect(textProblems('a.sql', 'NULL;\n-- and so on …\n', exists)).toEqual([
+    expect.stringContaining('a.sql:2 is not ASCII'),
+  ])
+})
+
 it('a function of webhooks has at most 260 lines', () => {
   const problemsOf = (lines: number) =>
     textProblems('drizzle/functions/webhooks/a.sql', 'NULL;\n'.repeat(lines), exists)

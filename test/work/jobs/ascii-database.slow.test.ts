@@ -1,20 +1,13 @@
-import pg from 'pg'
-import { expect, inject, it, onTestFinished } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { listRuns } from '../../../src/server/http/job-lists/list-runs.ts'
 import { appWith } from '../../app/support/apps.ts'
-import { createTestDatabase } from '../../support/database.ts'
+import { createEncodedDatabase } from '../../support/database.ts'
 import { migrateDatabase } from '../../support/migrated.ts'
 
 it('lists runs in SQL_ASCII, the encoding of a server without a locale, where Postgres cuts bytes', async () => {
-  const { url, drop } = await createTestDatabase()
+  const { url, drop } = await createEncodedDatabase('SQL_ASCII')
   onTestFinished(drop)
-  const name = new URL(url).pathname.slice(1)
-  const admin = new pg.Client(inject('adminUrl'))
-  await admin.connect()
-  onTestFinished(() => admin.end())
-  await admin.query(`drop database ${name}`)
-  await admin.query(`create database ${name} template template0 encoding 'SQL_ASCII' locale 'C'`)
   await migrateDatabase(url)
 
   const job = appWith({ DATABASE_URL: url }).job('translate', {}, () => {})

@@ -32,7 +32,10 @@ export async function recordOf(file: MigrationFile, schema: string): Promise<str
   return `insert into "${schema}"."migrations" (name, hash, compatible_with) values (${row.join(', ')})`
 }
 
-/** The migration's text for another schema. The files always write the schema's name in double quotes. */
+/**
+ * The text to run for a migration. The files always write the schema's name in double quotes. Comments in some of them have an
+ * ellipsis, which LATIN1 lacks.
+ */
 export function sqlFor(file: Pick<MigrationFile, 'sql'>, schema: string): string {
-  return file.sql.replaceAll(`"${defaultSchema}"`, `"${schema}"`)
+  return file.sql.replaceAll(`"${defaultSchema}"`, `"${schema}"`).replace(/\u2026(?<=^ *--.*)/gm, '...')
 }
