@@ -14,6 +14,7 @@ import { keyHolders } from './key-findings.ts'
 import { clockSkew, horizonHolders, offsets, sequences } from './order-findings.ts'
 import { postgresSettings } from './postgres-findings.ts'
 import { rightsOverTransactions } from './right-findings.ts'
+import { rowSecurity } from './row-security-findings.ts'
 import { brokenSchemas } from './schema-findings.ts'
 import { slowdowns } from './slowdown-findings.ts'
 import {
@@ -49,8 +50,11 @@ export const serverChecks: readonly Check[] = [
   ['clocks', ({ db, clock, isDeployed }) => clockSkew(db, clock, isDeployed ? 'the app' : 'this machine')],
 ]
 
-/** These come before all others on Millrace's tables, whose advice may need what is lost. */
-export const lossChecks: readonly Check[] = [['data', ({ db }) => lostData(db)]]
+/** These come before all others on Millrace's tables, whose advice may need what is lost or hidden. */
+export const lossChecks: readonly Check[] = [
+  ['privileges', ({ db }) => rowSecurity(db)],
+  ['data', ({ db }) => lostData(db)],
+]
 
 /** These need Millrace's tables. */
 export const tableChecks: readonly Check[] = [

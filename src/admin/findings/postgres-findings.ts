@@ -15,6 +15,8 @@ interface Rule {
   usual: string
   /** When the setting is there for a reason. */
   unless?: string
+  /** For a setting that a role can't change. */
+  remedy?: string
 }
 
 const overridden =
@@ -53,6 +55,14 @@ const rules: readonly Rule[] = [
     effect: 'every error ends its session, even one that Millrace expects',
     usual: 'off',
   },
+  {
+    name: 'server_encoding',
+    matches: /^(?!UTF8)./,
+    level: 'note',
+    effect: 'Millrace works, but Postgres may refuse data with characters that this encoding lacks',
+    usual: 'UTF8',
+    remedy: 'UTF8 is recommended: to change, dump the database and restore it into a new one',
+  },
   ...timeouts.map((kind): Rule => ({
     name: `${kind}_timeout`,
     matches: short,
@@ -72,10 +82,11 @@ export async function postgresSettings(db: Db): Promise<Finding[]> {
       from unnest(${textArray(rules.map(({ name }) => name))}) as n (name)
       left join pg_catalog.pg_settings s on s.name = n.name`,
   )
-  return rules.flatMap(({ name, matches, level, effect, usual, unless }) => {
+  return rules.flatMap(({ name, matches, level, effect, usual, unless, remedy: own }) => {
     const row = rows.find((one) => one.name === name)
     if (row === undefined || !matches.test(row.setting)) return []
-    const remedy = `${unless === undefined ? 'Set' : `Unless ${unless}, set`} it to '${usual}' for Millrace's role`
+    const remedy =
+      own ?? `${unless === undefined ? 'Set' : `Unless ${unless}, set`} it to '${usual}' for Millrace's role`
     return { level, topic, text: `${name} is ${row.setting}${row.unit ?? ''}: ${effect}. ${remedy}` }
   })
 }

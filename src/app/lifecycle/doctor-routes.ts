@@ -8,12 +8,13 @@ import { doctorRoutes } from '../../base/api/routes/doctor.ts'
 import { version } from '../../base/api/version.ts'
 import { migrationNames } from '../../postgres/db/migrate/migration-names.ts'
 import { compareNames } from '../../postgres/db/migrate/plan.ts'
+import { readApplied } from '../../postgres/db/migrate/read-state.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { isOnCloudflare } from '../../runtime/edge/limits.ts'
 import { hasObjects } from '../../runtime/edge/objects/namespace.ts'
 import { runNow, wakeQueueOf, type Wake, type WakeQueue } from '../../runtime/edge/wake-queue.ts'
-import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
+import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { allWork, dispatch, type Dispatcher } from '../../runtime/host/dispatcher.ts'
 import { gateOf } from '../../server/http/admit.ts'
 import { executionOf } from '../../server/http/execution-of.ts'
@@ -113,13 +114,7 @@ function platformOf({ env }: Opened): Diagnosis['platform'] {
 }
 
 async function migrationsOf(db: Db): Promise<Diagnosis['migrations']> {
-  const applied = await runQuery<{ name: string; compatibleWith: string }>(
-    db,
-    sql`select m.name, m.compatible_with as "compatibleWith" from ${db.tables.migrations} m`,
-  ).catch((error: unknown) => {
-    if (isMillraceError(error) && error.code === 'NOT_MIGRATED') return []
-    throw error
-  })
+  const applied = await readApplied((text) => runQuery(db, sql.raw(text)), db.schema)
   const { missing, unknown } = compareNames(migrationNames, applied)
   return { applied: applied.length, missing, unknown }
 }

@@ -3,6 +3,8 @@ import { isFormat1 } from './format-1/recognize.ts'
 import type { MigrationFile } from './migration-file.ts'
 import { lackingObjects } from './objects.ts'
 import { compare, type AppliedMigration, type MigrationState } from './plan.ts'
+import { MillraceError } from '../../../base/errors/millrace-error.ts'
+import { rowSecurityText, securedTables } from '../row-security.ts'
 
 /** The state of a database compared with this version. */
 export interface CheckedMigrations extends MigrationState {
@@ -12,7 +14,8 @@ export interface CheckedMigrations extends MigrationState {
   format?: 1
 }
 
-type Query = (text: string) => Promise<Record<string, unknown>[]>
+/** Runs a statement without parameters. */
+export type Query = (text: string) => Promise<Record<string, unknown>[]>
 
 /**
  * Compares a schema of any format with the files.
@@ -41,14 +44,24 @@ export async function stateAfter(
   return { ...state, lacking: await lackingObjects(db, files, state) }
 }
 
-/** The rows of the table of migrations, by name; none if it doesn't exist. */
+/**
+ * The rows of the table of migrations, by name; none if it doesn't exist.
+ *
+ * @throws PERMISSION_DENIED if row-level security hides them
+ */
 export async function readApplied(query: Query, schema: string): Promise<AppliedMigration[]> {
   const table = `"${schema}"."migrations"`
-  const [row] = await query(`select pg_catalog.to_regclass('${table}'::text) is not null as found`)
-  if (row?.found !== true) return []
+  const [row] = await query(
+    `select pg_catalog.row_security_active(pg_catalog.to_regclass('${table}'::text)::oid) as "isSecured"`,
+  )
+  // null without the table
+  if (typeof row?.isSecured !== 'boolean') return []
   // format 1 has no column compatible_with
   const rows =
     await query(`select m.name, m.hash, pg_catalog.to_jsonb(m) ->> 'compatible_with'::text as "compatibleWith"
     from ${table} m order by m.name`)
+  const secured = row.isSecured && rows.length === 0 ? await securedTables(query, schema) : []
+  if (secured.length > 0)
+    throw new MillraceError('PERMISSION_DENIED', rowSecurityText(secured, schema), { details: { schema } })
   return rows as unknown as AppliedMigration[]
 }
