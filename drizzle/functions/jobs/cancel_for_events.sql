@@ -37,7 +37,7 @@ BEGIN
       -- its key isn't final, so settle_early does it
       AND NOT "millrace"."is_early"(p_queue_id, m.id);
   IF v_ids IS NOT NULL THEN
-    PERFORM "millrace"."cancel_runs"(v_ids, format('the event %s has cancelled it', left(v_types, 1000)), true);
+    PERFORM "millrace"."cancel_runs"(v_ids, format('the event %s has cancelled it', "millrace"."cut_text"(v_types, 1000)), true);
   END IF;
 END
 $$;

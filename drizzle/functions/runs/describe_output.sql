@@ -2,6 +2,10 @@
 CREATE OR REPLACE FUNCTION "millrace"."describe_output"(p_id bigint) RETURNS text
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans) AS $$
+DECLARE
+  -- there, `left` and `right` count bytes
+  v_has_bytes CONSTANT boolean := getdatabaseencoding() = 'SQL_ASCII';
+  v_characters CONSTANT text := E'(?:[^\\x80-\\xbf][\\x80-\\xbf]*){48}';
 BEGIN
   RETURN (
     WITH entries (position, type, step, data) AS MATERIALIZED (
@@ -15,7 +19,11 @@ BEGIN
       'markedUntil', coalesce((SELECT m.data FROM mark m), '0'),
       'excerpts', ARRAY(
         SELECT json_build_array(x.excerpt, count(*)) FROM (
-          SELECT CASE WHEN length(e.data::text) <= 96 THEN e.data::text ELSE left(e.data::text, 48) || right(e.data::text, 48) END AS excerpt
+          SELECT CASE WHEN length(e.data::text) <= 96 THEN e.data::text
+              WHEN NOT v_has_bytes THEN left(e.data::text, 48) || right(e.data::text, 48)
+              WHEN length(convert_to(e.data::text, 'UTF8'), 'UTF8') <= 96 THEN e.data::text
+              ELSE substring(left(e.data::text, 192), '^' || v_characters) || substring(right(e.data::text, 192), v_characters || '$')
+            END AS excerpt
             FROM entries e WHERE e.position < (SELECT m.position FROM mark m) AND e.type = 'chunk' AND e.step IS NULL) x
           GROUP BY x.excerpt),
       'sources', ARRAY(

@@ -19,7 +19,7 @@ BEGIN
     SELECT '[' || string_agg(CASE WHEN c.state = 'succeeded' THEN concat('[', c.result, ']')
           WHEN c.used <= least(4194304, (16777216 - v_fan_out.bytes) / 2)
             THEN concat('{"error":', to_json(c.error), ',"cause":' || c.result::text, '}')
-          ELSE concat('{"error":', to_json(left(c.error, 100)), '}') END, ',' ORDER BY c.index) || ']'
+          ELSE concat('{"error":', to_json("millrace"."cut_text"(c.error, 100)), '}') END, ',' ORDER BY c.index) || ']'
       INTO o_result
       FROM (
         SELECT c.index, c.state, c.result, c.error,

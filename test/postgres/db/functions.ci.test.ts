@@ -603,6 +603,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('selects_event', ['a*'], '{"data":[1]}', 'a', null, '1')
     for (const name of ['matches_pattern', 'matches_alternatives']) await call(name, '[1]', '"a"')
     await call('comparable_json', '"😀"')
+    await call('cut_text', 'ab', 1)
     await call('parse_number', '1e999')
     await call('lock_consumer', 1, '', 'c')
     await call('save_offset_from', 1, '', 'd', 0, 1)

@@ -75,7 +75,7 @@ export async function changeFailures(
 function rowsAfter(db: Db, job: string, state: FailureState, after: SQL): SQL {
   const queueId = queueOfJob(db, job)
   return state === 'failed'
-    ? sql`select d.id, ${deadError} as error from ${db.tables.deadLetters} d
+    ? sql`select d.id, ${deadError(db)} as error from ${db.tables.deadLetters} d
         where (d.queue_id, d.id) > (${queueId}, ${after}) and d.queue_id <= ${queueId} order by d.queue_id, d.id`
     : sql`select m.id, case when m.queue_id = ${queueId} and m.state <> 'done' then ${retryingError(db)} end as error
         from ${db.tables.messages} m where m.id > ${after} order by m.id`

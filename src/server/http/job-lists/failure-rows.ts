@@ -1,5 +1,6 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { Db } from '../../../postgres/db/port.ts'
+import { qualified } from '../../../postgres/db/run.ts'
 import { errorLength } from './error-pattern.ts'
 
 /** The id of a job's queue, as an SQL expression; null if there is no such job. */
@@ -8,14 +9,17 @@ export function queueOfJob({ tables: { queues } }: Db, job: string): SQL {
 }
 
 /** The start of the error of the dead letter `d`. */
-export const deadError: SQL = sql`left(d.reason, ${errorLength}::integer)`
+export function deadError(db: Db): SQL {
+  return sql`${qualified(db, 'cut_text')}(d.reason, ${errorLength}::integer)`
+}
 
 /**
  * The start of the error that the run of the message `m` is retried for; null: it isn't retrying. Errors without an
  * attempt are those from before a retry by hand. Only runs with steps have a row in `steps`, and they all have headers.
  */
-export function retryingError({ tables: { runs, steps } }: Db): SQL {
-  return sql`left(coalesce(
+export function retryingError(db: Db): SQL {
+  const { runs, steps } = db.tables
+  return sql`${qualified(db, 'cut_text')}(coalesce(
     case when m.headers is not null then (
       select concat('step "', s.name, '": ', s.error) from ${steps} s
         where s.run_id = m.id and s.position is null and s.state = 'pending' and s.attempts > 0 and s.error is not null

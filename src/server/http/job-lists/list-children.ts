@@ -3,7 +3,7 @@ import { childStates, type ChildPage, type ChildRun } from '../../../base/api/ch
 import { shortPage } from '../../../base/api/page-sizes.ts'
 import { pageOf } from '../../../postgres/db/page-of.ts'
 import type { Db } from '../../../postgres/db/port.ts'
-import { runQuery } from '../../../postgres/db/run.ts'
+import { qualified, runQuery } from '../../../postgres/db/run.ts'
 import { assertInteger } from '../../../base/errors/assert.ts'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { assertLabel } from '../../../base/names/labels.ts'
@@ -38,7 +38,7 @@ export async function listChildren(
     )} s`
   const rows = await runQuery<Omit<ChildRun, 'id'> & { id: string }>(
     db,
-    sql`select c.index, o.job, c.child_id::text as id, c.state, left(c.error, 500) as error,
+    sql`select c.index, o.job, c.child_id::text as id, c.state, ${qualified(db, 'cut_text')}(c.error, 500) as error,
         coalesce(m.id, r.id) is not null as "isKept"
       from ${fanOuts} o
       cross join lateral (

@@ -40,7 +40,7 @@ export async function listFailures(db: Db, job: string): Promise<JobFailures> {
     from (${upcoming(sql`m.state in ('delayed', 'leased') order by m.due_at`)}
       union all ${upcoming(sql`m.state = 'ready' order by m.priority, m.tenant desc, m.id`)}) m`
   const failed = firstRows(
-    sql`select d.id, ${deadError} as error, d.died_at as at from ${deadLetters} d
+    sql`select d.id, ${deadError(db)} as error, d.died_at as at from ${deadLetters} d
       where d.queue_id between ${queueId} and ${queueId} order by d.queue_id desc, d.id desc`,
     scan,
   )

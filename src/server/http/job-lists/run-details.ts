@@ -94,7 +94,7 @@ export async function readStepsText(db: Db, id: number, name?: string, fromStep?
         order by greatest(s.started_at, ${awaitedEnd}), s.position, s.name), '[]')::text as steps
       from ${db.tables.steps} s, lateral (
         select s.name, s.kind, s.state, s.attempts, case when ${hasResult} and s.bytes <= ${size} then s.result end as result,
-          left(s.error, ${size}) as error, greatest(case when ${hasResult} then s.bytes else 0 end, length(s.error)) > ${size} as shortened,
+          ${qualified(db, 'cut_text')}(s.error, ${size}) as error, greatest(case when ${hasResult} then s.bytes else 0 end, length(s.error)) > ${size} as shortened,
           ${reference(db, sql`s.child_id`)} as child, ${isoText(sql`s.started_at`)} as "startedAt",
           ${isoText(sql`s.due_at`)} as "dueAt", ${isoText(sql`s.ended_at`)} as "endedAt") l
       where s.run_id = ${id}::bigint ${name === undefined ? sql`` : sql`and s.name = ${name}::text`} ${repeated}`,
