@@ -1,8 +1,11 @@
 import { sql, type SQL } from 'drizzle-orm'
 import { assertLabel } from '../../base/names/labels.ts'
 
-/** Spaces and punctuation. They are listed, because Postgres's own classes depend on the database's locale. */
-const separator = '[ -/:-@\\[-`{-~\u00a0-\u00bf\u2000-\u206f\u3000-\u3003]'
+/**
+ * Spaces and punctuation. They are listed, because Postgres's own classes depend on the database's locale. The pattern has
+ * escapes, because an encoding may lack the characters. Windows's encodings have their dashes and quotes from 0x80 on.
+ */
+const separator = '[ -/:-@\\[-`{-~\\u0080-\\u00bf\\u2000-\\u206f\\u3000-\\u3003]'
 /** Postgres keeps only 32 compiled patterns, and would compile more than that again for each event. */
 const maxWords = 16
 
@@ -32,7 +35,10 @@ function patternsOf(text: string): { ending: string | null; others: string[] } {
 function inAnyCase(letters: string): string {
   return Array.from(letters, (letter) => {
     const forms = [letter, letter.toLowerCase(), letter.toUpperCase()]
-    return `[${forms.filter((form) => form.length === letter.length).join('')}]`
+    const single = forms.filter((form) => form.length === letter.length)
+    if (letter < '\x7f') return `[${single.join('')}]`
+    // In SQL_ASCII, brackets only match one byte. LATIN1 has the small form of U+0178, but not that letter.
+    return `(?:${[...new Set(single)].join('|').replace(/\u0178/, '\\u0178')})`
   }).join('')
 }
 

@@ -1,4 +1,3 @@
-import { hostname } from 'node:os'
 import { sql } from 'drizzle-orm'
 import { workerNote, type WorkerCode } from '../../admin/health/workers.ts'
 import type { GivenSettings } from '../../admin/settings/given-settings.ts'
@@ -6,6 +5,7 @@ import type { Ports } from '../../base/ports/ports.ts'
 import type { Db, DirectConnection } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { quotedName } from '../../postgres/db/sql-text.ts'
+import { hostName } from './worker-name.ts'
 import type { Notifier } from '../../postgres/wakes/notifier.ts'
 
 /** The options of {@link Presence}. */
@@ -98,7 +98,7 @@ export class Presence {
     this.#dueAt = now + renewalMs
     const note = JSON.stringify({
       ...workerNote(db.worker, code),
-      host: hostname(),
+      host: hostName(),
       runsForMs: now - this.#startedAt,
       pollsForMs: polls ? renewalMs + poll.maxMs + slackMs : undefined,
       sleepsForMs: sleep ? renewalMs + sleep.afterMs + sleep.maxMs + slackMs : undefined,

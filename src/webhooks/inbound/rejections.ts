@@ -3,6 +3,7 @@ import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import type { MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Ports } from '../../base/ports/ports.ts'
+import { withEscapes } from '../../postgres/db/with-escapes.ts'
 
 /** Counts the rejected requests of one source by reason, so that their number costs no memory (I3). */
 export interface Rejections {
@@ -26,8 +27,8 @@ export function createRejections(db: Db, source: string, { clock, log }: Ports):
     savedAt = clock.now()
     const rows = Array.from(unsaved, ([reason, { at, ...rest }]) => ({ reason, ...rest, age: savedAt - at }))
     unsaved.clear()
-    await addCounts(db, source, rows).catch((error: unknown) =>
-      log.warn({ source, err: error }, 'Could not save rejected requests'),
+    await withEscapes((escape) => addCounts(db, source, escape.json(JSON.stringify(rows)))).catch(
+      (error: unknown) => log.warn({ source, err: error }, 'Could not save rejected requests'),
     )
   }
 
@@ -59,12 +60,12 @@ function reasonOf({ code, details }: MillraceError): string {
 /** Older rejections aren't shown, and their count starts again. */
 export const recently = sql`now() - interval '168 hours'`
 
-async function addCounts(db: Db, source: string, rows: readonly object[]): Promise<void> {
+async function addCounts(db: Db, source: string, rowsJson: string): Promise<void> {
   await runQuery(
     db,
     sql`insert into ${db.tables.sourceRejections} as r (source, reason, detail, "count", last_at)
       select s.name, n.reason, n.detail, n."count", now() - n.age * interval '1 millisecond'
-      from ${db.tables.sources} s, json_to_recordset(${JSON.stringify(rows)}::text::json)
+      from ${db.tables.sources} s, json_to_recordset(${rowsJson}::text::json)
         as n (reason text, detail text, "count" bigint, age double precision)
       where s.name = ${source}::text order by n.reason
       on conflict (source, reason) do update set detail = excluded.detail, last_at = greatest(r.last_at, excluded.last_at),

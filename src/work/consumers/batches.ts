@@ -9,6 +9,7 @@ import { fixedStatement, type FixedStatement } from '../../postgres/db/fixed-sta
 import { maxPageBytes } from '../../postgres/db/page-of.ts'
 import type { Db, Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
+import { withEscapes } from '../../postgres/db/with-escapes.ts'
 import type { Held } from '../queues/message.ts'
 import { cleanText } from '../queues/settle-messages.ts'
 import type { Learnt } from './pace.ts'
@@ -159,7 +160,11 @@ export async function noteBatch(
   place: Place,
   failure?: BatchFailure,
 ): Promise<boolean> {
-  const stored = failure && JSON.stringify({ offset: failure.offset, error: cleanText(failure.error) })
-  const values = [stored ?? null, maxAttempts, String(failure?.isOver === true), failure?.delayMs ?? null]
-  return (await runQuery(db, note(db, [job, id, lease, JSON.stringify(place), ...values]))).length > 0
+  const rows = await withEscapes((escape) => {
+    const stored =
+      failure && JSON.stringify({ offset: failure.offset, error: cleanText(failure.error, escape) })
+    const values = [stored ?? null, maxAttempts, String(failure?.isOver === true), failure?.delayMs ?? null]
+    return runQuery(db, note(db, [job, id, lease, JSON.stringify(place), ...values]))
+  })
+  return rows.length > 0
 }

@@ -4,6 +4,7 @@ import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { setAside } from '../../postgres/db/set-aside.ts'
 import { isRefusal } from '../../base/errors/is-refusal.ts'
 import { endsWithin } from '../../base/ports/deadline.ts'
+import { withEscapes } from '../../postgres/db/with-escapes.ts'
 import { tenantHeader } from '../queues/run-headers.ts'
 import { sharedKeyQueue, warnOfSharedDedupeKey } from '../queues/shared-dedupe-keys.ts'
 import { chooseCancelKey, chooseOptions, type CallParts, type Choice } from './choose.ts'
@@ -68,11 +69,16 @@ export async function routeChosen(
     if (page.cancels && decided.length < page.events.length) break
   }
   const { db } = parts
-  const call = sql`${qualified(db, 'route_chosen')}(${job.name}::text, ${routing}::text, ${JSON.stringify(chosen)}::text::jsonb)`
-  const route = sql`${sql.raw(sharedKeyQueue)} as shared_key from ${call}`
-  const [row] = await (failures.length > 0 && job.reportFailure !== undefined
-    ? routeAndReport(job, route, failures, parts)
-    : runQuery<Routed>(db, sql`select ${route}`))
+  const [row] = await withEscapes((escape) => {
+    const json = JSON.stringify(chosen, (name, value: unknown) =>
+      name === 'error' || name === 'unreadable' ? value && escape.text(value as string) : value,
+    )
+    const call = sql`${qualified(db, 'route_chosen')}(${job.name}::text, ${routing}::text, ${json}::text::jsonb)`
+    const route = sql`${sql.raw(sharedKeyQueue)} as shared_key from ${call}`
+    return failures.length > 0 && job.reportFailure !== undefined
+      ? routeAndReport(job, route, failures, parts)
+      : runQuery<Routed>(db, sql`select ${route}`)
+  })
   warnOfSharedDedupeKey(parts.ports.log, row?.shared_key)
   return hasMoved
 }

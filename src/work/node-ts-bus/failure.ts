@@ -4,6 +4,7 @@ import { toNumbers } from '../../postgres/db/decode.ts'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { describeSafely, describeWithCauses, loggable } from '../../base/errors/describe-error.ts'
+import { withEscapes } from '../../postgres/db/with-escapes.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 
 /** The header of a dead letter that describes its failure. */
@@ -60,14 +61,19 @@ export interface Burial extends TxOption {
  * Moves a message to the dead letters, with the failure in its headers. One statement, which checks the lease: if
  * that was lost, nothing changes, and the result is false (Q1).
  */
-export async function buryMessage(
+export function buryMessage(
   db: Db,
   queue: string,
   message: ClaimedMessage,
   burial: Burial,
 ): Promise<boolean> {
-  const on = executorFor(db, burial)
   const reason = clean(burial.reason)
+  return withEscapes((escape) => bury(db, queue, message, { ...burial, reason: escape.text(reason) }))
+}
+
+async function bury(db: Db, queue: string, message: ClaimedMessage, burial: Burial): Promise<boolean> {
+  const on = executorFor(db, burial)
+  const { reason } = burial
   const failure: BusFailure = {
     reason,
     queue,

@@ -1,6 +1,7 @@
 import { numbersLiteral } from '../../postgres/db/array-literal.ts'
 import type { Value } from '../../postgres/db/fixed-statement.ts'
 import { jsonList, splitJsonList } from '../../postgres/db/json-list.ts'
+import type { Escape } from '../../postgres/db/with-escapes.ts'
 
 /** How a run has succeeded. */
 export interface RunResult {
@@ -32,8 +33,8 @@ export function resultParameters(first: number): string {
 }
 
 /** The value for {@link passCauses}; undefined if there are no causes. */
-export function causeValues(causes: OfRuns<string> | undefined): Value[] | undefined {
-  return causes?.some(Boolean) ? [jsonList(causes.map((cause) => cause ?? null))] : undefined
+export function causeValues(causes: OfRuns<string> | undefined, escape: Escape): Value[] | undefined {
+  return causes?.some(Boolean) ? [escape.json(jsonList(causes.map((cause) => cause ?? null)))] : undefined
 }
 
 /** A column for a statement whose `from` has ended the runs in `$2`. @param parameter the number of that of the causes */

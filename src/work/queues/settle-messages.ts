@@ -9,6 +9,7 @@ import { runQuery } from '../../postgres/db/run.ts'
 import { describeWithCauses } from '../../base/errors/describe-error.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { assertSharedName } from '../../base/names/names.ts'
+import { withEscapes, type Escape } from '../../postgres/db/with-escapes.ts'
 import type { Held } from './message.ts'
 import {
   causeValues,
@@ -131,13 +132,15 @@ export async function failMessages(
   causes?: OfRuns<string>,
 ): Promise<boolean[]> {
   assertHeld(items)
-  const reasons = arrayLiteral(items.map((item) => cleanText(item.reason ?? noReason)))
-  const values = causeValues(causes)
-  if (values === undefined) return settle(db, options, statements.fail, queue, items, [reasons])
   const steps = jsonList(
     items.map(({ causeSteps }) => (causeSteps?.length ? JSON.stringify(causeSteps) : null)),
   )
-  return settle(db, options, statements.failRuns, queue, items, [reasons, ...values, steps])
+  return withEscapes((escape) => {
+    const reasons = arrayLiteral(items.map((item) => cleanText(item.reason ?? noReason, escape)))
+    const values = causeValues(causes, escape)
+    if (values === undefined) return settle(db, options, statements.fail, queue, items, [reasons])
+    return settle(db, options, statements.failRuns, queue, items, [reasons, ...values, steps])
+  })
 }
 
 /**
@@ -158,14 +161,18 @@ export async function retryMessages(
   for (const { delayMs } of items) if (delayMs !== undefined) assertDelay(delayMs)
   if (items.length === 0) return []
   const delays = JSON.stringify(items.map(({ delayMs, atLeastMs = 0 }) => delayMs ?? (-atLeastMs || null)))
-  const errors = JSON.stringify(items.map(({ error = null }) => (error === null ? null : cleanText(error))))
-  const values = causeValues(causes)
-  const row = await runSettling<{ o_waiting: unknown; o_dead: unknown }>(
-    on,
-    values ? statements.retryRuns : statements.retry,
-    [...held, delays, errors, ...(values ?? [])],
-    options,
-  )
+  const row = await withEscapes((escape) => {
+    const errors = JSON.stringify(
+      items.map(({ error = null }) => (error === null ? null : cleanText(error, escape))),
+    )
+    const values = causeValues(causes, escape)
+    return runSettling<{ o_waiting: unknown; o_dead: unknown }>(
+      on,
+      values ? statements.retryRuns : statements.retry,
+      [...held, delays, errors, ...(values ?? [])],
+      options,
+    )
+  })
   const waiting = new Set(toNumbers(row?.o_waiting))
   const dead = new Set(toNumbers(row?.o_dead))
   return items.map((_, index) => (waiting.has(index + 1) ? 'waiting' : dead.has(index + 1) ? 'dead' : 'lost'))
@@ -296,9 +303,10 @@ function heldArguments(queue: string, items: readonly Held[]): Value[] {
 }
 
 /** Error texts can contain anything: characters that Postgres can't store are replaced, not rejected. */
-export function cleanText(text: unknown): string {
-  return (typeof text === 'string' ? text : describeWithCauses(text))
+export function cleanText(text: unknown, escape?: Escape): string {
+  const start = (typeof text === 'string' ? text : describeWithCauses(text))
     .slice(0, maxReasonLength)
     .toWellFormed()
     .replaceAll('\0', '\u{fffd}')
+  return escape?.text(start).slice(0, maxReasonLength).toWellFormed() ?? start
 }

@@ -3,8 +3,9 @@ import type { Executor } from '../../postgres/db/port.ts'
 import { invalidInput, tooLarge } from '../../base/errors/millrace-error.ts'
 import { byteLengthOf } from '../../base/errors/text.ts'
 import type { Ports } from '../../base/ports/ports.ts'
+import { isUntranslatable, withEscapes, type Escape } from '../../postgres/db/with-escapes.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
-import { stepFailed } from './give-up.ts'
+import { giveUp, stepFailed } from './give-up.ts'
 import { InputBudget } from './input-budget.ts'
 import { isSameStep, keepSteps, takeSteps } from './kept-steps.ts'
 import { runLimits } from './limits.ts'
@@ -40,6 +41,14 @@ type Named = Pick<SavedStep, 'name' | 'kind'>
 
 const maxRequestSize = 3 * 1024 * 1024
 const manyCalls = `: use step.callMany, which is one step for up to ${runLimits.inputs} inputs`
+
+/** The result of a step with an error describes that error. Other results are users' data. */
+function withEscapedError(step: StepWrite, escape: Escape): StepWrite {
+  const { error, result } = step
+  return error === undefined
+    ? step
+    : { ...step, error: escape.text(error), result: result && escape.json(result) }
+}
 
 /** The steps of a run as its worker knows them, and the writes that are on their way. One statement at a time. */
 export class Journal {
@@ -213,13 +222,18 @@ export class Journal {
     this.isSending = true
     try {
       const answer = await whileLeased(this.#parts, 'Could not save the steps of a run', () =>
-        this.#parts.save(request),
+        withEscapes((escape) =>
+          this.#parts.save({
+            ...request,
+            steps: request.steps.map((step) => withEscapedError(step, escape)),
+          }),
+        ),
       )
       if (this.error === undefined) this.state = answer.lease
       this.learn(this.#withKept(answer))
     } catch (error) {
       this.state = 'broken'
-      this.error = error
+      this.error = isUntranslatable(error) ? giveUp(error as Error) : error
     }
     for (const { name } of request.steps) {
       this.#unsaved.delete(name)

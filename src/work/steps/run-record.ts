@@ -1,6 +1,8 @@
 import type { Executor } from '../../postgres/db/port.ts'
 import { loggable } from '../../base/errors/describe-error.ts'
 import type { InContext } from '../../base/ports/keep-context.ts'
+import { withEscapes } from '../../postgres/db/with-escapes.ts'
+import { asciiJson } from '../../base/errors/escape-text.ts'
 import { runFacts } from '../queues/log-facts.ts'
 import { appendEntries, sizeOfEntry, type NewEntry, type NumberedEntry } from './append-entries.ts'
 import { entryKinds, type EntryKind } from './entry-kinds.ts'
@@ -90,8 +92,11 @@ export class RunRecord {
   async saveIn(on: Executor): Promise<void> {
     const { message, ports } = this.#parts
     if (this.#failure !== undefined) throw this.#failure.error
-    if (this.#entries.length > 0)
-      await appendEntries(on, [{ message, entries: this.#entries }], ports.clock.now())
+    // a transaction can't repeat a statement that its database's encoding has refused
+    const entries = this.#entries.map((entry) =>
+      entry.kind === 'log' ? { ...entry, data: asciiJson(entry.data) } : entry,
+    )
+    if (entries.length > 0) await appendEntries(on, [{ message, entries }], ports.clock.now())
   }
 
   /** Takes no more entries, and flushes. */
@@ -126,7 +131,15 @@ export class RunRecord {
     this.#delayMs = Infinity
     try {
       const isHeld = await new Promise((resolve) => {
-        const append = (): Promise<boolean> => this.#writer.append({ message, entries })
+        const append = (): Promise<boolean> =>
+          withEscapes((escape) =>
+            this.#writer.append({
+              message,
+              entries: entries.map((entry) =>
+                entry.kind === 'output' ? entry : { ...entry, data: escape.json(entry.data) },
+              ),
+            }),
+          )
         inOwnContext(() => resolve(whileLeased({ message, ports, signal: host.signal }, warning, append)))
       })
       if (!isHeld) {

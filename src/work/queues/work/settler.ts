@@ -20,6 +20,8 @@ import { createBackoff } from '../../../base/ports/backoff.ts'
 import { afterError } from './options.ts'
 import { problemOf, type Settlement } from './outcome.ts'
 import { sleep } from '../../../base/ports/sleep.ts'
+import { isUntranslatable } from '../../../postgres/db/with-escapes.ts'
+import { describeError } from '../../../base/errors/describe-error.ts'
 
 /** The maximum number of results that are saved together, whatever started the flush. */
 const maxBatch = 1000
@@ -73,7 +75,7 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
   const to: Destination = { db, queue, ack: options.ack, lockTimeoutMs: batchTimeoutOf(db) }
   const hurrying = new AbortController()
   const pending: Item[] = []
-  /** The items of batches that met an open transaction. They don't hold up the next flush. */
+  /** The items of batches that met an open transaction, or had a result that the database's encoding lacks. They don't hold up the next flush. */
   const apart = new Set<Promise<void>>()
   let timer: TimerHandle | undefined
   let flushing: Promise<void> | undefined
@@ -85,6 +87,7 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
       for (const item of batch) item.until ??= clock.now() + item.message.leaseMs
       const failed: Item[] = []
       await settleBatch(to, batch, (items, error) => {
+        if (isUntranslatable(error) && items[0]!.how.outcome === 'ack') return items.forEach(settleApart)
         if (isLocked(error) && to.lockTimeoutMs !== null) return items.forEach(settleApart)
         if (isRefusal(error)) return giveUp(items[0]!, error)
         log.warn({ queue, messages: batch.length, err: error }, warning)
@@ -107,7 +110,13 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
         (err: unknown) => {
           if (isRefusal(err)) return giveUp(item, err)
           log.warn({ queue, messages: 1, err }, warning)
-          if (!worthAnother(item)) return item.done('unknown')
+          // another attempt would repeat the run's work, only to be refused again (R10)
+          if (isUntranslatable(err) && item.how.outcome === 'ack')
+            item.how = {
+              outcome: 'fail',
+              reason: `the result of the job cannot be saved: ${describeError(err)}`,
+            }
+          else if (!worthAnother(item)) return item.done('unknown')
           pending.push(item)
           void start()
         },
