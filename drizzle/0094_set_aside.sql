@@ -13,6 +13,242 @@ CREATE TABLE "millrace"."set_aside" (
 --> statement-breakpoint
 CREATE INDEX "set_aside_retry" ON "millrace"."set_aside" USING btree ("retry_at");
 --> statement-breakpoint
+-- From drizzle/functions/base/cut_text.sql
+-- Like `left`. In SQL_ASCII, that counts bytes, and no client could read a text that ends with half a character.
+CREATE OR REPLACE FUNCTION "millrace"."cut_text"(p_text text, p_length integer) RETURNS text
+LANGUAGE plpgsql STABLE STRICT SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  IF getdatabaseencoding() <> 'SQL_ASCII' OR length(p_text) <= p_length THEN
+    RETURN left(p_text, p_length);
+  END IF;
+  RETURN regexp_replace(left(p_text, p_length + 1), E'[^\\x80-\\xbf][\\x80-\\xbf]*$', '');
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/runs/fan_out_outcome.sql
+-- The result and the error with which the step of a fan-out ends. src/work/steps/call-many.ts reads them.
+CREATE OR REPLACE FUNCTION "millrace"."fan_out_outcome"(p_id bigint, OUT o_result json, OUT o_error text)
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_fan_out record;
+BEGIN
+  SELECT f.bytes, f.failed + f.cancelled > 0 AND NOT f.all_settled AS has_failed INTO v_fan_out FROM "millrace"."fan_outs" f WHERE f.id = p_id;
+  IF v_fan_out.bytes > 16777216 THEN
+    o_result := 'null';
+    o_error := 'the sum of all results is over the limit of 16777216 bytes. Let the called job store its result, and return an id';
+  ELSIF v_fan_out.has_failed THEN
+    SELECT c.result, format('inputs[%s]: %s', c.index, c.error) INTO o_result, o_error
+      FROM unnest('{failed,cancelled}'::text[]) AS u (state) CROSS JOIN LATERAL (
+        SELECT * FROM "millrace"."fan_out_children" c WHERE c.state = u.state AND c.fan_out_id = p_id ORDER BY c.index LIMIT 1) c
+      LIMIT 1;
+  ELSE
+    -- Failures are shortened once they have used their room, so that every child may fail.
+    SELECT '[' || string_agg(CASE WHEN c.state = 'succeeded' THEN concat('[', c.result, ']')
+          WHEN c.used <= least(4194304, (16777216 - v_fan_out.bytes) / 2)
+            THEN concat('{"error":', to_json(c.error), ',"cause":' || c.result::text, '}')
+          ELSE concat('{"error":', to_json("millrace"."cut_text"(c.error, 100)), '}') END, ',' ORDER BY c.index) || ']'
+      INTO o_result
+      FROM (
+        SELECT c.index, c.state, c.result, c.error,
+            sum(octet_length(to_json(c.error)::text) + coalesce(octet_length(c.result::text) + 9, 0))
+              OVER (ORDER BY c.index ROWS UNBOUNDED PRECEDING) AS used
+          FROM "millrace"."fan_out_children" c WHERE c.fan_out_id = p_id) c;
+  END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/queues/end_lost_transactions.sql
+-- Ends the sessions whose open transaction belongs to a run's lease that is over (R28). A frozen or lost worker can't roll back, so
+-- its locks would stay. src/work/steps/mark-transaction.ts puts the lease into application_name. It never waits.
+--
+-- A cancelled run's lease lasts as long as stopping_runs says. One that has only expired can still be renewed, and only counts in
+-- p_queue_id, whose expired leases the caller is ending (null: none). It couldn't end this one, perhaps because of the transaction's
+-- own locks. That is spared while Postgres works for it, and while somebody else's lock keeps the lease from being renewed.
+CREATE OR REPLACE FUNCTION "millrace"."end_lost_transactions"(p_queue_id integer) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off AS $$
+DECLARE
+  v_pattern text := '^run [0-9]{1,18} of millrace ' || left(encode(sha256(convert_to('"millrace"', 'UTF8')), 'hex'), 12) || ' .{8}( .+)?$';
+  v_open record;
+  v_message record;
+  v_own_role text := current_setting('role');
+  v_role text;
+BEGIN
+  PERFORM pg_stat_clear_snapshot();
+  FOR v_open IN
+    SELECT a.pid, a.application_name AS mark, split_part(a.application_name, ' ', 2)::bigint AS id,
+        split_part(a.application_name, ' ', 6) AS lease, a.state = 'active' AND a.wait_event_type IS DISTINCT FROM 'Client' AS is_working
+      FROM pg_stat_get_activity(NULL) a
+      WHERE a.datid = (SELECT d.oid FROM pg_database d WHERE d.datname = current_database())
+        AND a.application_name ~ v_pattern AND a.pid <> pg_backend_pid()
+        -- an older snapshot may not show its lease yet
+        AND (current_setting('transaction_isolation') = 'read committed' OR a.xact_start < now())
+  LOOP
+    SELECT m.queue_id, m.due_at, m.xmax AS locker INTO v_message FROM "millrace"."messages" m
+      WHERE m.id = v_open.id AND left(m.lease_token::text, 8) = v_open.lease;
+    IF FOUND THEN
+      CONTINUE WHEN v_message.queue_id IS DISTINCT FROM p_queue_id OR v_message.due_at > clock_timestamp() OR v_open.is_working;
+      CONTINUE WHEN EXISTS (
+        SELECT FROM pg_locks l WHERE l.transactionid = v_message.locker AND l.granted
+          AND l.pid <> v_open.pid AND v_open.pid <> ALL (pg_blocking_pids(l.pid)));
+    ELSE
+      CONTINUE WHEN EXISTS (
+        SELECT FROM "millrace"."stopping_runs" s
+          WHERE s.until > now() AND s.run_id = v_open.id AND left(s.lease::text, 8) = v_open.lease);
+    END IF;
+    -- it may have finished meanwhile, and its session may serve somebody else
+    PERFORM pg_stat_clear_snapshot();
+    -- after ALTER ROLE ... SET role, only the login itself may end its sessions
+    FOREACH v_role IN ARRAY ARRAY[v_own_role, 'none'] LOOP
+      BEGIN
+        IF v_role <> v_own_role THEN PERFORM set_config('role', v_role, true); END IF;
+        PERFORM pg_terminate_backend(a.pid) FROM pg_stat_get_activity(v_open.pid) a WHERE a.application_name = v_open.mark;
+        IF v_role <> v_own_role THEN PERFORM set_config('role', v_own_role, true); END IF;
+        EXIT;
+      EXCEPTION WHEN insufficient_privilege THEN
+        -- the caller's own work goes on, and a worker with the session's role can end it
+        NULL;
+      END;
+    END LOOP;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/queues/limit_claim.sql
+-- Applies the limits of a queue to a claim of p_limit messages. Returns how many it can take, and what limits it
+-- (`paused`, `target`: the target was changed, `concurrency` or `rate`). From here on, claims of the queue take
+-- turns, so that together they stay within the limits. Sending and settling never wait for them.
+--
+-- With a rate limit, each message has its own start time, o_gap after the previous one. o_next_at is the time of
+-- the next one: see next_starts.
+CREATE OR REPLACE FUNCTION "millrace"."limit_claim"(
+  p_queue_id integer,
+  p_limit integer,
+  p_ahead_ms integer,
+  p_target_version integer,
+  OUT o_limit integer,
+  OUT o_why text,
+  OUT o_counted boolean,
+  OUT o_next_at timestamptz,
+  OUT o_gap interval,
+  OUT o_key_gap interval
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off AS $$
+DECLARE
+  v_queue record;
+  v_free integer;
+  v_is_locked boolean;
+BEGIN
+  SELECT q.paused, q.concurrency, q.rate_limit, q.key_rate_limit, q.target_version INTO v_queue
+    FROM "millrace"."queues" q WHERE q.id = p_queue_id;
+  o_limit := p_limit;
+  IF v_queue.paused OR v_queue.target_version <> p_target_version THEN
+    o_limit := 0;
+    o_why := CASE WHEN v_queue.paused THEN 'paused' ELSE 'target' END;
+    RETURN;
+  END IF;
+  o_key_gap := interval '1 second' / v_queue.key_rate_limit;
+  IF v_queue.concurrency IS NULL AND v_queue.rate_limit IS NULL THEN
+    RETURN;
+  END IF;
+  -- keys are never empty, so this lock belongs to the queue itself
+  PERFORM pg_advisory_xact_lock("millrace"."key_lock"(p_queue_id, ''));
+
+  IF v_queue.concurrency IS NOT NULL THEN
+    o_counted := true;
+    v_free := "millrace"."free_places"(p_queue_id, v_queue.concurrency);
+    IF v_free < o_limit THEN
+      o_limit := v_free;
+      o_why := 'concurrency';
+    END IF;
+  END IF;
+
+  IF v_queue.rate_limit IS NOT NULL THEN
+    o_gap := interval '1 second' / v_queue.rate_limit;
+    SELECT p.next_at, (SELECT true FROM "millrace"."paces" l WHERE l.ctid = p.ctid FOR UPDATE SKIP LOCKED) IS NULL INTO o_next_at, v_is_locked
+      FROM "millrace"."paces" p WHERE p.queue_id = p_queue_id AND p.key = '';
+    -- a claim that waited for this row would hold up a whole drain (D6)
+    IF v_is_locked THEN
+      SELECT 0, 'rate', clock_timestamp() + interval '1 second' + p_ahead_ms * interval '1 millisecond', NULL INTO o_limit, o_why, o_next_at, o_gap;
+      RETURN;
+    END IF;
+    SELECT s.o_first_at, s.o_count INTO o_next_at, v_free
+      FROM "millrace"."next_starts"(o_next_at, clock_timestamp(), v_queue.rate_limit, p_ahead_ms, p_limit) s;
+    IF v_free < o_limit THEN
+      o_limit := v_free;
+      o_why := 'rate';
+    END IF;
+  END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/queues/pace_keys.sql
+-- Of the messages that a claim can take, returns one for each key that had no other message within p_gap. The others are
+-- delayed until it's their turn. Where a key has several places, only the most urgent one is, and the rest is blocked, as in
+-- hold_starts: each start releases the next (Q12). The caller has the locks of the keys.
+CREATE OR REPLACE FUNCTION "millrace"."pace_keys"(p_queue_id integer, p_ids bigint[], p_gap interval) RETURNS bigint[]
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_hashjoin = off SET enable_mergejoin = off AS $$
+DECLARE
+  v_now timestamptz := clock_timestamp();
+  v_ids bigint[];
+  v_changed boolean;
+  v_paced bigint[];
+  v_times timestamptz[];
+  v_has_places boolean;
+  v_firsts bigint[];
+  v_keys text[];
+BEGIN
+  -- If the limit is just being changed, apply_rates wouldn't see what we delay. So all keys wait for a moment instead.
+  v_changed := NOT pg_try_advisory_xact_lock_shared("millrace"."key_lock"(p_queue_id, E'\nrates'));
+  SELECT v_changed OR interval '1 second' / q.key_rate_limit IS DISTINCT FROM p_gap, q.key_concurrency > 1
+    INTO v_changed, v_has_places FROM "millrace"."queues" q WHERE q.id = p_queue_id;
+  SELECT array_agg(t.id), array_agg(t.due_at) INTO v_paced, v_times
+    FROM (
+      SELECT k.id, CASE WHEN v_changed OR p.is_locked THEN v_now + interval '250 ms'
+          ELSE greatest(v_now, least(coalesce(p.next_at, v_now), v_now + p_gap)) + (k.rank - 1) * p_gap END AS due_at
+        FROM (
+          SELECT r.id, r.key, row_number() OVER (PARTITION BY r.key ORDER BY r.priority, r.id) AS rank
+            FROM "millrace"."messages" r WHERE r.id = ANY (p_ids) AND r.key IS NOT NULL
+        ) k
+        LEFT JOIN LATERAL (
+          SELECT p.next_at, (SELECT true FROM "millrace"."paces" l WHERE l.ctid = p.ctid FOR UPDATE SKIP LOCKED) IS NULL AS is_locked
+            FROM "millrace"."paces" p WHERE p.queue_id = p_queue_id AND p.key = k.key OFFSET 0) p ON true
+    ) t
+    WHERE t.due_at > v_now;
+  SELECT array_agg(g.id) INTO v_ids FROM unnest(p_ids) AS g (id) WHERE g.id <> ALL (coalesce(v_paced, '{}'));
+  IF v_has_places AND v_paced IS NOT NULL AND NOT v_changed AND "millrace"."may_block"(p_queue_id) THEN
+    SELECT array_agg(f.id), array_agg(f.key) INTO v_firsts, v_keys FROM (
+      SELECT DISTINCT ON (m.key) m.id, m.key FROM "millrace"."messages" m WHERE m.id = ANY (v_paced)
+        ORDER BY m.key, m.priority, m.id) f;
+    PERFORM "millrace"."block_keys"(p_queue_id, v_keys, v_paced, v_firsts || v_ids);
+  END IF;
+  UPDATE "millrace"."messages" m
+    SET state = 'delayed', due_at = v_times[array_position(v_paced, m.id)], paced_until = v_times[array_position(v_paced, m.id)]
+    WHERE m.id = ANY (coalesce(v_firsts, v_paced));
+  IF v_has_places AND v_ids IS NOT NULL THEN
+    PERFORM "millrace"."unblock_heads"(p_queue_id, ARRAY(
+      SELECT m.key FROM "millrace"."messages" m
+        WHERE m.id = ANY (v_ids) AND m.key IS NOT NULL AND m.key <> ALL (coalesce(v_keys, '{}'))));
+  END IF;
+  INSERT INTO "millrace"."paces" (queue_id, key, next_at)
+    SELECT p_queue_id, m.key, v_now + p_gap FROM "millrace"."messages" m
+      WHERE m.id = ANY (v_ids) AND m.key IS NOT NULL
+    ON CONFLICT (queue_id, key) DO UPDATE SET next_at = excluded.next_at;
+  RETURN v_ids;
+END
+$$;
+--> statement-breakpoint
 -- From drizzle/functions/base/has_refusals.sql
 -- Whether Postgres has refused anything lately. Only then do statements that many items share call passes_alone.
 CREATE OR REPLACE FUNCTION "millrace"."has_refusals"() RETURNS boolean
@@ -137,6 +373,55 @@ BEGIN
     o_more := o_more OR coalesce(v_page.o_more, false);
     o_held := o_held OR v_page.o_more IS NULL OR v_trigger.head > v_horizon;
   END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/jobs/cancel_for_events.sql
+-- The part of route_chosen for cancelling events (J7). Offsets are in order across streams, so they say which event was
+-- earlier. For a run that was sent, the database's clock does. Earlier events that have no run yet find a row in
+-- `cancellations`.
+CREATE OR REPLACE FUNCTION "millrace"."cancel_for_events"(p_queue_id integer, p_routing text, p_pages jsonb) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_ids bigint[];
+  v_types text;
+BEGIN
+  WITH latest AS (
+    SELECT DISTINCT ON (e.tenant, c.key) coalesce(e.tenant, '') AS tenant, c.key, e."offset", e.type, e.published_at
+      FROM jsonb_to_recordset(p_pages) AS p ("streamId" integer, cancels boolean, choices jsonb)
+      CROSS JOIN LATERAL (
+        SELECT * FROM "millrace"."job_triggers" t
+          WHERE t.stream_id = p."streamId" AND t.queue_id = p_queue_id AND t.cancels AND p.cancels
+            AND t.routing = p_routing AND t.retired_at IS NULL OFFSET 0) t
+      CROSS JOIN jsonb_to_recordset(p.choices) AS c ("offset" bigint, key text)
+      CROSS JOIN LATERAL (SELECT * FROM "millrace"."events" e WHERE e.stream_id = t.stream_id AND e."offset" = c."offset" OFFSET 0) e
+      WHERE c."offset" > t."offset"
+        AND e."offset" > coalesce((SELECT n.erase_through FROM "millrace"."tenants" n WHERE n.name = e.tenant), 0)
+      ORDER BY e.tenant, c.key, e."offset" DESC
+  ), noted AS (
+    INSERT INTO "millrace"."cancellations" AS c (tenant, key, queue_id, "offset", type)
+      SELECT l.tenant, l.key, p_queue_id, l."offset", l.type FROM latest l
+      ON CONFLICT (tenant, key, queue_id) DO UPDATE SET "offset" = excluded."offset", type = excluded.type
+        WHERE c."offset" < excluded."offset"
+  )
+  SELECT array_agg(m.id), string_agg(DISTINCT l.type, ' or ') INTO v_ids, v_types FROM latest l
+    CROSS JOIN unnest("millrace"."replaced_queues"(p_queue_id)) AS q (id)
+    CROSS JOIN LATERAL "millrace"."selected_runs"(q.id, l.key, l.tenant) AS u (id)
+    CROSS JOIN LATERAL (
+      SELECT m.id, m.sent_at, m.headers FROM "millrace"."messages" m WHERE m.id = u.id
+      UNION ALL SELECT d.id, d.sent_at, d.headers FROM "millrace"."dead_letters" d WHERE d.id = u.id LIMIT 1) m
+    WHERE CASE WHEN m.headers ->> 'millrace-stream' IS NULL THEN m.sent_at <= l.published_at
+      ELSE (m.headers ->> 'millrace-offset')::bigint < l."offset" END
+      -- its key isn't final, so settle_early does it
+      AND NOT "millrace"."is_early"(p_queue_id, m.id);
+  IF v_ids IS NOT NULL THEN
+    PERFORM "millrace"."cancel_runs"(v_ids, format('the event %s has cancelled it', "millrace"."cut_text"(v_types, 1000)), true);
+  END IF;
 END
 $$;
 --> statement-breakpoint
@@ -626,6 +911,44 @@ BEGIN
   IF o_more OR o_waiting > 0 THEN
     o_stale := o_stale || v_new;
   END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/runs/describe_output.sql
+-- Returns what a worker has to know of a run's output, as JSON: see src/work/steps/stored-output.ts.
+CREATE OR REPLACE FUNCTION "millrace"."describe_output"(p_id bigint) RETURNS text
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off AS $$
+DECLARE
+  -- there, `left` and `right` count bytes
+  v_has_bytes CONSTANT boolean := getdatabaseencoding() = 'SQL_ASCII';
+  v_characters CONSTANT text := E'(?:[^\\x80-\\xbf][\\x80-\\xbf]*){48}';
+BEGIN
+  RETURN (
+    WITH entries (position, type, step, data) AS MATERIALIZED (
+      SELECT u.* FROM "millrace"."run_entries" e CROSS JOIN LATERAL "millrace"."unpack_entry"(e.position, e.type, e.step, e.data) u
+        WHERE e.run_id = p_id AND e.kind = 'output'
+    ), mark AS MATERIALIZED (
+      SELECT e.position, e.data FROM entries e WHERE e.type = 'mark' ORDER BY e.position DESC LIMIT 1
+    )
+    SELECT json_build_object(
+      'last', coalesce((SELECT max(e.position) FROM entries e), 0),
+      'markedUntil', coalesce((SELECT m.data FROM mark m), '0'),
+      'excerpts', ARRAY(
+        SELECT json_build_array(x.excerpt, count(*)) FROM (
+          SELECT CASE WHEN length(e.data::text) <= 96 THEN e.data::text
+              WHEN NOT v_has_bytes THEN left(e.data::text, 48) || right(e.data::text, 48)
+              WHEN length(convert_to(e.data::text, 'UTF8'), 'UTF8') <= 96 THEN e.data::text
+              ELSE substring(left(e.data::text, 192), '^' || v_characters) || substring(right(e.data::text, 192), v_characters || '$')
+            END AS excerpt
+            FROM entries e WHERE e.position < (SELECT m.position FROM mark m) AND e.type = 'chunk' AND e.step IS NULL) x
+          GROUP BY x.excerpt),
+      'sources', ARRAY(
+        SELECT to_json(s) FROM (
+          SELECT e.step, e.step IS NULL AND e.position < coalesce((SELECT m.position FROM mark m), 0) AS "isFinal",
+              min(e.position) AS "from", count(*), sum(octet_length(e.data::text)) AS bytes
+            FROM entries e WHERE e.type = 'chunk' GROUP BY 1, 2) s))::text);
 END
 $$;
 --> statement-breakpoint

@@ -105,7 +105,7 @@ function createRegister<Item>(
 
 /** The error for an event type that the app doesn't declare. */
 export function unknownType({ name, types: known = [] }: DeclaredStream, field: string, type: string): Error {
-  const shown = known.length > 20 ? [...known.slice(0, 20), '...'] : known
+  const shown = known.length > 20 ? [...known.slice(0, 20), '…'] : known
   return invalidInput(field, `names "${type}", but the stream "${name}" only declares: ${shown.join(', ')}`)
 }
 

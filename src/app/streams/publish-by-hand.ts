@@ -28,7 +28,7 @@ export function publishingByHand(
     if (!hasWarned)
       runtime.ports.log.warn(
         { stream: name },
-        'Events that you publish start no jobs on a source or a table. To run a job for them, select them with app.stream(...).on',
+        'Events that you publish start no jobs on a source or a table. To run a job for them, select them with app.stream(…).on',
       )
     hasWarned = true
     return event

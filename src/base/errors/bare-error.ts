@@ -9,7 +9,7 @@ const maxErrors = 8
  */
 export function bareError(thrown: unknown, seen = new Set<unknown>()): unknown {
   if (Object(thrown) !== thrown) return thrown
-  if (seen.has(thrown) || seen.size >= maxErrors) return '...'
+  if (seen.has(thrown) || seen.size >= maxErrors) return '…'
   seen.add(thrown)
   try {
     return copyOf(thrown as Record<string, unknown>, seen)

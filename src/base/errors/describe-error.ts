@@ -76,7 +76,7 @@ function describeObject(value: object): string {
   return String(
     JSON.stringify(value, (_name, part: unknown) => {
       if (typeof part !== 'object' || part === null) return typeof part === 'bigint' ? String(part) : part
-      if (seen.has(part) || seen.size >= 100) return '...'
+      if (seen.has(part) || seen.size >= 100) return '…'
       seen.add(part)
       return part instanceof Error ? describeError(part) : part
     }),
@@ -90,7 +90,7 @@ function messageOf(error: unknown): string | undefined {
 }
 
 function shortened(text: string, length: number): string {
-  return text.length > length ? `${text.slice(0, length - 3)}...` : text
+  return text.length > length ? `${text.slice(0, length - 1)}…` : text
 }
 
 /** Returns what `describe` returns, or a fixed text if it throws. */

@@ -65,7 +65,7 @@ export function startBatch<Items extends readonly unknown[]>(
 ): Promise<unknown>[] {
   batches.add(tx)
   const items: unknown = whileMaking(() => work(tx))
-  if (!Array.isArray(items)) throw invalidInput('batch', 'must return a list of its calls: `(tx) => [ ... ]`')
+  if (!Array.isArray(items)) throw invalidInput('batch', 'must return a list of its calls: `(tx) => [ … ]`')
   return items.map((item) => Promise.resolve(item))
 }
 

@@ -77,7 +77,7 @@ export class ValueCopier {
   #object(object: Record<string, unknown>): JsonSafe {
     const copies: [string, JsonSafe][] = []
     for (const key of Object.keys(object)) {
-      if (this.#left <= 0) return Object.fromEntries([...copies, ['...', this.#cut()]])
+      if (this.#left <= 0) return Object.fromEntries([...copies, ['…', this.#cut()]])
       const name = storable(cutText(key, maxKeyLength))
       this.#left -= name.length
       copies.push([name, this.#read(() => object[key])])
@@ -87,7 +87,7 @@ export class ValueCopier {
 
   #cut(): string {
     this.isCut = true
-    return '...'
+    return '…'
   }
 }
 

@@ -236,5 +236,5 @@ function attempt<Value>(get: () => Value): Value | undefined {
 }
 
 function cut(text: string, length: number): string {
-  return text.length > length ? `${text.slice(0, length - 3).toWellFormed()}...` : text
+  return text.length > length ? `${text.slice(0, length - 1).toWellFormed()}…` : text
 }

@@ -12,7 +12,7 @@ knot.self = knot
 it.each<[string, unknown]>([
   ['card_declined: no funds', { message: 'no funds', code: 'card_declined' }],
   ['{"status":402,"error":"no funds"}', { status: 402, error: new Error('no funds') }],
-  ['{"size":"1","self":"..."}', knot],
+  ['{"size":"1","self":"…"}', knot],
   ['a response with status 503', new Response(null, { status: 503 })],
   ['read ECONNRESET', Object.assign(new Error('read ECONNRESET'), { code: 'ECONNRESET' })],
   ['AggregateError; caused by: v4; caused by: v6', new AggregateError([new Error('v4'), 'v6'])],
@@ -29,7 +29,7 @@ it('shortens long messages, and keeps the cause', () => {
   const cause = new Error('y'.repeat(10_000), { cause: 'the root' })
   const text = describeWithCauses(new Error('x'.repeat(10_000), { cause }))
   expect(text).toHaveLength(2000)
-  expect(text).toMatch(/^x+\.{3}; caused by: y+\.{3}; caused by: the root$/)
+  expect(text).toMatch(/^x+…; caused by: y+…; caused by: the root$/)
 })
 
 it.each(awkward)('keeps the message if the cause is %s', (_, cause) => {

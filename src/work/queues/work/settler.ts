@@ -75,7 +75,7 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
   const to: Destination = { db, queue, ack: options.ack, lockTimeoutMs: batchTimeoutOf(db) }
   const hurrying = new AbortController()
   const pending: Item[] = []
-  /** The items of batches that met an open transaction, or had a result that the database's encoding lacks. They don't hold up the next flush. */
+  /** The items of batches that met an open transaction. They don't hold up the next flush. */
   const apart = new Set<Promise<void>>()
   let timer: TimerHandle | undefined
   let flushing: Promise<void> | undefined
@@ -87,7 +87,6 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
       for (const item of batch) item.until ??= clock.now() + item.message.leaseMs
       const failed: Item[] = []
       await settleBatch(to, batch, (items, error) => {
-        if (isUntranslatable(error) && items[0]!.how.outcome === 'ack') return items.forEach(settleApart)
         if (isLocked(error) && to.lockTimeoutMs !== null) return items.forEach(settleApart)
         if (isRefusal(error)) return giveUp(items[0]!, error)
         log.warn({ queue, messages: batch.length, err: error }, warning)
@@ -110,13 +109,7 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
         (err: unknown) => {
           if (isRefusal(err)) return giveUp(item, err)
           log.warn({ queue, messages: 1, err }, warning)
-          // another attempt would repeat the run's work, only to be refused again (R10)
-          if (isUntranslatable(err) && item.how.outcome === 'ack')
-            item.how = {
-              outcome: 'fail',
-              reason: `the result of the job cannot be saved: ${describeError(err)}`,
-            }
-          else if (!worthAnother(item)) return item.done('unknown')
+          if (!worthAnother(item)) return item.done('unknown')
           pending.push(item)
           void start()
         },
@@ -127,10 +120,9 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
   /** A refused failure is saved without its texts. Any other message is left until its lease ends (D6). */
   function giveUp(item: Item, err: unknown): void {
     log.error({ queue, id: item.message.id, err }, warning)
-    const { how } = item
-    if ((problemOf(how) ?? refusedText) === refusedText) return item.done('unknown')
-    const text = how.outcome === 'fail' ? { reason: refusedText } : { error: refusedText }
-    pending.push({ ...item, how: { ...how, ...text, cause: undefined } as Settlement })
+    const how = withoutTexts(item.how, err)
+    if (how === null) return item.done('unknown')
+    pending.push({ ...item, how })
     void start()
   }
   function worthAnother(item: Item): boolean {
@@ -157,6 +149,16 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
     },
     hurry: () => hurrying.abort(),
   }
+}
+
+/** What to save instead of a settlement that Postgres has refused; null: nothing. */
+function withoutTexts(how: Settlement, error: unknown): Settlement | null {
+  // another attempt would repeat the run's work, only to be refused again (R10)
+  if (how.outcome === 'ack' && isUntranslatable(error))
+    return { outcome: 'fail', reason: `the result of the job cannot be saved: ${describeError(error)}` }
+  if ((problemOf(how) ?? refusedText) === refusedText) return null
+  if (how.outcome === 'retry') return { ...how, error: refusedText, cause: undefined }
+  return { outcome: 'fail', reason: refusedText }
 }
 
 /** Settles a batch, one statement for each kind in it. */
