@@ -122,6 +122,20 @@ const correctedResults = [
     "events/table-changes/rights.slow.test.ts > if a superuser watches another role's table, that role's code doesn't run as the superuser (T6) > through an operator beside those of its key's extension",
     'events/table-changes/upgrade.slow.test.ts > tables that an earlier release has watched > get the new trigger from `migrate`, or `doctor` names the step (T1, T6)',
   ],
+  [
+    'These expect `doctor` to say nothing while `idle_in_transaction_session_timeout` is 0. It now adds a note, and still passes.',
+    'postgres/db/settings/settings.ci.test.ts > a single setting > default_transaction_isolation = repeatable read is overridden from the first statement, and doctor names it',
+    'postgres/db/settings/settings.ci.test.ts > a single setting > DateStyle = German, DMY is overridden from the first statement, and doctor names it',
+    'postgres/db/settings/settings.ci.test.ts > a single setting > array_nulls = off is overridden from the first statement, and doctor names it',
+    'postgres/db/settings/settings.ci.test.ts > a single setting > plpgsql.extra_errors = all is overridden from the first statement, and doctor names it',
+    'postgres/db/settings/settings.ci.test.ts > a single setting > synchronous_commit = off is overridden from the first statement, and doctor names it',
+    'postgres/db/settings/settings.ci.test.ts > a single setting > that needs no override costs no statement',
+    'postgres/db/settings/settings.ci.test.ts > a single setting > that limits waiting is obeyed and named, but a migration waits for its turn',
+    'cli/doctor-deployed.release.test.ts > an app in functions > says if Postgres has too few connections for all its drains',
+    'cli/doctor-deployed.release.test.ts > an app in functions > passes with only the grants of a runtime role, and tells a key without `read` nothing about the data',
+    'cli/doctor-deployed.release.test.ts > an app on a server > J5: says how to keep a laptop out of a database without a name',
+    'cli/doctor.slow.test.ts > millrace doctor > finds everything well where it is',
+  ],
 ]
 
 /**

@@ -1,4 +1,4 @@
-import { describe, expect, it, onTestFinished } from 'vitest'
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest'
 import { createKey } from '../../src/admin/keys/create-key.ts'
 import { serverless } from '../../src/app/adapters/node-serverless.ts'
 import type { App } from '../../src/app/entries/node-app.ts'
@@ -12,6 +12,8 @@ import { createRuntimeRole } from '../support/runtime-role.ts'
 import { run, type CommandResult } from './support/run.ts'
 
 useSettings()
+// without it, every report ends with a note
+beforeEach(() => stubEnvs({ PGOPTIONS: '-c idle_in_transaction_session_timeout=5min' }))
 const { MILLRACE_ROOT_KEY } = appSettings
 
 type Site = (request: Request) => Response | Promise<Response>

@@ -62,6 +62,7 @@ describe('millrace doctor', () => {
       version: ok(/^Postgres \d+/),
       server: ok(/is ready/),
       key: ok(/accepts the key from MILLRACE_KEY/),
+      postgres: { level: 'note', text: expect.stringMatching(/^idle_in_transaction_session_timeout is 0/) },
       database: ok(/answers in [\d.]+ ms \(node-postgres\)/),
       pooler: ok(/direct/),
       migrations: ok(/all \d+ applied in schema millrace/),

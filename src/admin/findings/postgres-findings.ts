@@ -70,6 +70,14 @@ const rules: readonly Rule[] = [
     effect: 'calls can fail under load',
     usual: '30s',
   })),
+  {
+    name: 'idle_in_transaction_session_timeout',
+    matches: /^0$/,
+    level: 'note',
+    effect: 'Postgres never ends a forgotten transaction, and one that has published holds its stream back',
+    usual: '5min',
+    unless: 'your transactions have longer pauses',
+  },
 ]
 
 /** Settings of the server, the database or the role that stop Millrace, or slow it down. */

@@ -122,6 +122,7 @@ describe('a single setting', () => {
         current_setting('transaction_isolation') = 'read committed' and current_setting('synchronous_commit') = 'on'
         ${table === 'messages' ? "or state <> 'ready'" : ''})`)
     await db.close()
+    await alterDatabase(database.url, { idle_in_transaction_session_timeout: '5min' })
   })
   afterAll(() => database.drop())
 
@@ -166,6 +167,13 @@ describe('a single setting', () => {
     expect(query).toHaveBeenCalledTimes(2)
     await expectUsualWork(db, await expectUsualValues(db))
     expect(await postgresSettings(db)).toEqual([])
+  })
+
+  it('that lets a forgotten transaction stay open gets a note from doctor', async () => {
+    const db = open(withSettings(database.url, { idle_in_transaction_session_timeout: '0' }))
+    expect(await postgresSettings(db)).toMatchObject([
+      { level: 'note', text: expect.stringMatching(/^idle_in_transaction_session_timeout is 0.*'5min'/) },
+    ])
   })
 
   it('S1: that changes while a process runs is noticed', async () => {
