@@ -136,6 +136,15 @@ const correctedResults = [
     'cli/doctor-deployed.release.test.ts > an app on a server > J5: says how to keep a laptop out of a database without a name',
     'cli/doctor.slow.test.ts > millrace doctor > finds everything well where it is',
   ],
+  [
+    'These list all functions that a publisher may call, and lack `publish_on_commit`.',
+    'postgres/db/restored-privileges.release.test.ts > a restored dump > gives no role more than its grants, and `migrate` closes it: pg_restore --no-acl',
+    'postgres/db/restored-privileges.release.test.ts > a restored dump > gives no role more than its grants, and `migrate` closes it: pg_restore --no-acl --no-owner',
+    'postgres/db/restored-privileges.release.test.ts > a restored dump > gives no role more than its grants, and `migrate` closes it: a plain dump without privileges',
+    'postgres/db/restored-privileges.release.test.ts > a restored dump > keeps its grants with --no-owner, also if a superuser restores it',
+    'postgres/db/restored-privileges.release.test.ts > a restored dump > loses the internal functions that default privileges have given to a publisher',
+    "postgres/db/restored-privileges.release.test.ts > a caller's cast never runs as the owner",
+  ],
 ]
 
 /**

@@ -39,7 +39,7 @@ DECLARE
 BEGIN
   -- the condition saves each publish a call
   IF has_function_privilege('public', '"millrace"."append"'::regproc::oid, 'EXECUTE') THEN
-    PERFORM "millrace"."assert_caller"('"millrace"."append"', '"millrace"."publish_event"');
+    PERFORM "millrace"."assert_caller"('"millrace"."append"', '"millrace"."publish_event"', '"millrace"."publish_on_commit"');
   END IF;
   o_replayed := false;
   -- Millrace's own streams can only be written by roles that manage webhooks.

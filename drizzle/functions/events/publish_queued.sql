@@ -1,5 +1,7 @@
 -- Publishes what queue_change has kept, at the commit. Changes stay in their order, except that those of one key trade
 -- places if a nested statement has overtaken another: see record_change.
+--
+-- It also runs for each event that queue_event has kept, in the order of the calls.
 CREATE OR REPLACE FUNCTION "millrace"."publish_queued"() RETURNS trigger
 LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan) SET enable_seqscan = off AS $$
@@ -13,6 +15,17 @@ DECLARE
 BEGIN
   -- the columns of another table could have casts, which would run with the owner's privileges
   IF TG_RELID <> '"millrace"."queued_changes"'::regclass THEN
+    RETURN NULL;
+  END IF;
+  IF NEW.name IS NULL THEN
+    -- Creates all new streams in the order of their names, or two commits could each wait for the other's.
+    IF NOT EXISTS (SELECT FROM "millrace"."streams" s WHERE s.name = NEW.stream) THEN
+      PERFORM "millrace"."ensure_stream"(n.stream)
+        FROM (SELECT DISTINCT q.stream FROM "millrace"."queued_changes" q WHERE q.name IS NULL ORDER BY q.stream) n;
+    END IF;
+    v_ignored := "millrace"."wake_stream"(("millrace"."append"(NEW.stream, ARRAY[NEW.type], ARRAY[NEW.key], ARRAY[NEW.data],
+      ARRAY[NEW.headers], NEW.idempotency_key, NEW.content_hash, ARRAY[NEW.event_tenant])).o_stream_id) IS NULL;
+    DELETE FROM "millrace"."queued_changes" q WHERE q.ctid = NEW.ctid;
     RETURN NULL;
   END IF;
   -- assignments, because PERFORM would start the executor
@@ -36,7 +49,7 @@ BEGIN
     SELECT w.tid FROM walk w ORDER BY w.id);
   -- The setting was reset in between. Only this transaction's rows are visible.
   IF v_rows[1] IS DISTINCT FROM NEW.ctid THEN
-    v_rows := ARRAY(SELECT q.ctid FROM "millrace"."queued_changes" q ORDER BY q.id);
+    v_rows := ARRAY(SELECT q.ctid FROM "millrace"."queued_changes" q WHERE q.name IS NOT NULL ORDER BY q.id);
   END IF;
 
   -- A row's versions can't be followed across a change that wasn't watched, a TRUNCATE, or a rewrite of the table.

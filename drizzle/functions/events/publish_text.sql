@@ -21,10 +21,7 @@ BEGIN
   -- assignments, because PERFORM would start the executor
   v_ignored := "millrace"."assert_name"('stream', stream) IS NULL OR "millrace"."assert_labels"(coalesce(type, ''), key, tenant) IS NULL;
   IF idempotency_key IS NOT NULL THEN
-    PERFORM "millrace"."assert_argument"(length(idempotency_key) BETWEEN 1 AND 256, 'idempotency_key must be 1 to 256 characters');
-    -- the same as `contentHash` in src/events/streams/append-events.ts, so that a repeat can come from the library or over HTTP
-    v_hash := encode(sha256(convert_to(to_json(ARRAY[[to_json(type), to_json(key), to_json(v_data),
-      "millrace"."storable_headers"(headers - 'traceparent')::json, to_json(tenant)]])::text, 'UTF8')), 'hex');
+    v_hash := "millrace"."content_hash"(idempotency_key, type, key, v_data, headers, tenant);
   END IF;
   v_appended := "millrace"."append"(stream COLLATE "default", ARRAY[type], ARRAY[key], ARRAY[v_data], ARRAY[v_headers],
     idempotency_key, v_hash, ARRAY[tenant]);

@@ -1,4 +1,5 @@
-import { bigint, primaryKey, text, uuid, type PgSchema } from 'drizzle-orm/pg-core'
+import { sql } from 'drizzle-orm'
+import { bigint, index, primaryKey, text, uuid, type PgSchema } from 'drizzle-orm/pg-core'
 
 /** What watching the user's tables needs. Their triggers say which ones are watched: see `watched_tables.sql`. */
 export function watchTables(schema: PgSchema) {
@@ -24,26 +25,38 @@ export function watchTables(schema: PgSchema) {
     partition: text('partition'),
   })
 
-  /** Changes that wait for the commit of their transaction, which deletes them: see `queue_change.sql`. */
-  const queuedChanges = schema.table('queued_changes', {
-    id: bigint('id', { mode: 'number' }).primaryKey().generatedAlwaysAsIdentity(),
-    /** The `ctid` of the transaction's row before this one. */
-    previous: text('previous'),
-    stream: text('stream').notNull(),
-    /** The table's name in events. */
-    name: text('name').notNull(),
-    /** Null: the change publishes nothing. */
-    type: text('type'),
-    key: text('key'),
-    /** No row outlives its transaction, so erasing or moving a tenant finds none. */
-    eventTenant: text('event_tenant'),
-    data: text('data'),
-    /** The file of the table or partition; null for a truncation. */
-    file: bigint('file', { mode: 'number' }),
-    /** The places in that file of the row before and after the change. */
-    oldVersion: text('old_version'),
-    newVersion: text('new_version'),
-  })
+  /** Changes and events that wait for the commit of their transaction, which deletes them: see `queue_change.sql` and `queue_event.sql`. */
+  const queuedChanges = schema.table(
+    'queued_changes',
+    {
+      id: bigint('id', { mode: 'number' }).primaryKey().generatedAlwaysAsIdentity(),
+      /** The `ctid` of the transaction's row before this one. */
+      previous: text('previous'),
+      stream: text('stream').notNull(),
+      /** The table's name in events; null for an event of `publish_on_commit`. */
+      name: text('name'),
+      /** Null: the change publishes nothing. */
+      type: text('type'),
+      key: text('key'),
+      /** No row outlives its transaction, so erasing or moving a tenant finds none. */
+      eventTenant: text('event_tenant'),
+      data: text('data'),
+      /** The file of the table or partition; null for a truncation. */
+      file: bigint('file', { mode: 'number' }),
+      /** The places in that file of the row before and after the change. */
+      oldVersion: text('old_version'),
+      newVersion: text('new_version'),
+      /** Only events of `publish_on_commit` have these three. */
+      headers: text('headers'),
+      idempotencyKey: text('idempotency_key'),
+      contentHash: text('content_hash'),
+    },
+    (t) => [
+      index('queued_changes_idempotency_key')
+        .on(t.idempotencyKey, t.stream)
+        .where(sql`idempotency_key is not null`),
+    ],
+  )
 
   return { backfills, truncations, queuedChanges }
 }

@@ -104,15 +104,18 @@ describe('the public functions', () => {
   it('need a grant each, and nothing else', async () => {
     const { role, client } = await asNewRole()
     const publish = () => client.query(`select millrace.publish_event('granted', 'a', '1')`)
+    const publishLater = () => client.query(`select millrace.publish_on_commit('granted', 'a', '1')`)
     const send = () => client.query(`select millrace.send_message('granted', '1')`)
     await run(`grant usage on schema millrace to ${role}`)
     await expect(publish()).rejects.toMatchObject({ code: '42501' })
+    await expect(publishLater()).rejects.toMatchObject({ code: '42501' })
     await run(publishGrantStatements(role).join(';'))
     await publish()
+    await publishLater()
     await expect(send()).rejects.toMatchObject({ code: '42501' })
     await run(`grant execute on function millrace.send_message to ${role}`)
     await send()
-    expect(await read('granted')).toHaveLength(1)
+    expect(await read('granted')).toHaveLength(2)
   })
 
   it("let a table's owner watch it, and a role without grants write it (T4)", async () => {

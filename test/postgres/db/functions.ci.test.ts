@@ -596,6 +596,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       '[]',
     )
     await call('publish_event', 'sql', 'a', `[${'[],'.repeat(600)}1]`, 'k', null, '{"a":"b"}', 'once')
+    await call('publish_on_commit', 'sql', 'a', '1', 'k', 't', '{"a":"b"}', 'later')
+    for (const inner of ['queue_event', 'content_hash']) called.add(inner)
     await call('send_message', 'sql', '1')
     await call('consume_events', 'sql', 'c', 1, ['a*'])
     await call('event_deliveries', 'sql', 1)

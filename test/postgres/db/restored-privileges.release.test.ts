@@ -77,7 +77,14 @@ const grants = [
 ]
 const publish = `select millrace.publish_event('orders', 'placed', '1')`
 const trim = `select millrace.trim_events('orders', 9000000000, 1, null)`
-const ofPublisher = ['announce_wake_now', 'append', 'leave_wake', 'publish_event', 'relay_tick']
+const ofPublisher = [
+  'announce_wake_now',
+  'append',
+  'leave_wake',
+  'publish_event',
+  'publish_on_commit',
+  'relay_tick',
+]
 const asOwner = `from pg_proc p where p.pronamespace = 'millrace'::regnamespace and p.prosecdef`
 
 async function callableBy(role: string, url: string): Promise<string[]> {
@@ -262,8 +269,16 @@ it("a caller's cast never runs as the owner", async () => {
     `select p.proname ${asOwner} and exists (
     select from unnest(p.proargtypes) a join pg_type t on t.oid = a where t.typtype = 'p') order by 1`,
   )
-  expect(generic).toEqual([{ proname: 'publish_event' }, { proname: 'send_message' }])
-  for (const call of [`publish_event('s', 't', '1'::pg_temp.trap)`, `send_message('q', '1'::pg_temp.trap)`])
+  expect(generic).toEqual([
+    { proname: 'publish_event' },
+    { proname: 'publish_on_commit' },
+    { proname: 'send_message' },
+  ])
+  for (const call of [
+    `publish_event('s', 't', '1'::pg_temp.trap)`,
+    `publish_on_commit('s', 't', '1'::pg_temp.trap)`,
+    `send_message('q', '1'::pg_temp.trap)`,
+  ])
     await expect(query(as(roles.app, original.url), ...trap, `select millrace.${call}`)).rejects.toThrow(
       'data must be text',
     )

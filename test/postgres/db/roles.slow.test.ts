@@ -160,14 +160,15 @@ describe.each(servers)('on Postgres $major', { timeout: 300_000 }, ({ major, sta
         await admin.query(`${grantStatements('granted').join(';')};
         grant usage on schema millrace to publisher;
         grant select on millrace.job_runs to publisher;
-        grant execute on function millrace.publish_event, millrace.send_message, millrace.consume_events, millrace.event_deliveries to publisher`)
+        grant execute on function millrace.publish_event, millrace.publish_on_commit, millrace.send_message,
+          millrace.consume_events, millrace.event_deliveries to publisher`)
         for (const role of roles) await as[role].query(temporaryTypesOf(role))
         expect(borrowed()).toEqual([])
       })
 
-      it.each(['publish_event', 'send_message'])('in %s', async (name) => {
+      it.each(['publish_event', 'publish_on_commit', 'send_message'])('in %s', async (name) => {
         const call = (data: string, more = '') =>
-          `select millrace.${name}('plain', ${name === 'publish_event' ? `'made', ` : ''}${data}${more})`
+          `select millrace.${name}('plain', ${name === 'send_message' ? '' : `'made', `}${data}${more})`
         for (const role of ['publisher', 'granted'] as const) {
           for (const data of [`'1'`, `'1'::pg_catalog.json`, `'1'::pg_catalog.jsonb`])
             await as[role].query(call(data, `, key => 'k', tenant => 't', headers => '{"a":"b"}'`))

@@ -180,6 +180,7 @@ describe('a role with less', () => {
         'EXECUTE on routine leave_wake',
         'EXECUTE on routine mark_sequences',
         'EXECUTE on routine publish_event',
+        'EXECUTE on routine publish_on_commit',
         'EXECUTE on routine publish_queued',
         'EXECUTE on routine publish_truncation',
         'EXECUTE on routine raise_offsets',

@@ -83,10 +83,16 @@ class Committing(TransactionTestCase):
     def test_1_leaves_events(self):
         pay(Invoice.objects.create(customer="other", cents=1))
     test_2_publishes = PayTest.test_publishes
+class Deferring(TestCase):
+    setUp = PayTest.setUp
+    def test_publishes_on_commit(self):
+        with connection.cursor() as cursor:
+            cursor.execute("select millrace.publish_on_commit('events', 'late', '1', tenant => 'org_123')")
+        self.assertEqual(new_events(), [("late", "org_123", 1)])
 `,
   )
   expect(await run(['bash', '-c', `${django.join(' ')} test 2>&1 || true`], settings, folder)).toMatch(
-    /Ran 3 tests.*\n\nOK/,
+    /Ran 4 tests.*\n\nOK/,
   )
 })
 

@@ -195,6 +195,7 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
     const functions = [
       'leave_wake',
       'relay_tick',
+      ...(had('publish_event') ? ['publish_on_commit'] : []),
       ...(had('workers') ? ['relay_state', 'check_relay'] : []),
       ...(had('webhook_leases') ? ['has_old_snapshot'] : []),
       ...(had('wake_webhook') && format < 11 ? ['wake_stream'] : []),
@@ -287,6 +288,23 @@ it('W1: lets a role with only some columns of the webhooks go on listing attempt
   await migrate(db, { files })
   const [id] = await select(db, 'select webhook_id from millrace.attempts limit 1')
   expect((await listAttempts(support.db, String(id))).attempts).not.toEqual([])
+})
+
+it('grants publish_on_commit to the roles that could call publish_event, and to no others', async () => {
+  const { db, addRole } = await createPlace()
+  await restore(db, 10)
+  const [shop, sender] = [await addRole('shop'), await addRole('sender')]
+  await runScript(
+    db,
+    `grant usage on schema "millrace" to ${shop.name}, ${sender.name};
+    grant execute on function "millrace".publish_event to ${shop.name};
+    grant execute on function "millrace".send_message to ${sender.name}`,
+  )
+  await migrate(db, { files })
+  const publish = `select millrace.publish_on_commit('later', 'a', '1', idempotency_key => 'i')`
+  await select(shop.db, publish)
+  await expect(select(sender.db, publish)).rejects.toMatchObject({ code: 'PERMISSION_DENIED' })
+  expect((await createMillrace({ db }).stream('later').read()).events).toMatchObject([{ data: 1 }])
 })
 
 it('lets roles with hand-picked grants go on migrating, adopting and failing runs', async () => {

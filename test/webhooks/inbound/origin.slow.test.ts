@@ -138,7 +138,8 @@ describe.each(['started', 'in drains'])('%s', (mode) => {
     await app.store.stream(table).publish(forged)
     await session.query(`
       create function ${table}_forge() returns trigger language plpgsql as
-        $$ begin perform millrace.publish_event('${table}', '${table}.inserted', '{}', '9'); return null; end $$;
+        $$ begin perform millrace.publish_event('${table}', '${table}.inserted', '{}', '9');
+          perform millrace.publish_on_commit('${table}', '${table}.inserted', '{}', '9'); return null; end $$;
       create trigger forge after insert on ${table}_2 for each row execute function ${table}_forge();
       insert into ${table}_2 values (9)`)
     await session.query(`select millrace.backfill_rows('${table}', 10)`)
@@ -224,6 +225,11 @@ it('I4: callers cannot name a source of the stream in a header, and keep that he
     await expect(
       session.query(`select millrace.publish_event('named', 't', '1', headers => $1)`, [headers]),
     ).rejects.toThrow(refusal)
+    await session.query('begin')
+    await expect(
+      session.query(`select millrace.publish_on_commit('named', 't', '1', headers => $1)`, [headers]),
+    ).rejects.toThrow(refusal)
+    await session.query('rollback')
   }
   expect((await source.read()).events).toEqual([])
 

@@ -193,7 +193,11 @@ const needsOf: Record<string, Needs> = {
     'EXECUTE flush_outcomes': { give_up_delivery: 'EXECUTE', first_event: 'EXECUTE' },
     'INSERT successes': { successes: 'SELECT' },
   },
-  '0094_set_aside': { 'UPDATE webhooks': { set_aside: all }, 'UPDATE messages': { set_aside: all } },
+  '0094_set_aside': {
+    'UPDATE webhooks': { set_aside: all },
+    'UPDATE messages': { set_aside: all },
+    'EXECUTE publish_event': { publish_on_commit: 'EXECUTE' },
+  },
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {

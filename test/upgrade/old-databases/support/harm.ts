@@ -8,6 +8,8 @@ const smallTables = new Set([
   'scans',
   // a row for each claim that is at work
   'webhook_leases',
+  // no row outlives its transaction
+  'queued_changes',
   ...['streams', 'routed_streams', 'event_types', 'webhook_formats'],
   ...['queues', 'topic_bindings', 'jobs', 'job_triggers', 'job_alerts', 'run_totals'],
 ])
