@@ -8,6 +8,8 @@
 // - drains: nobody listens. Each drain has 25 seconds, and the next one starts 100 ms after it has ended.
 // - pooler: the same, with the writers and the drains behind PgBouncer in transaction mode.
 // - app: nobody delivers. The writers call `publish` with `{ tx }`, between BEGIN and COMMIT, and so does the plain insert.
+//
+// One more case has the cost of `publish_on_commit` beside that of `publish_event`: one writer, whose commits don't wait for the disk.
 import { setTimeout as delay } from 'node:timers/promises'
 import pg from 'pg'
 import type * as apps from '../../src/app/entries/node-app.ts'
@@ -16,7 +18,7 @@ import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { startReceiver } from '../../test/support/receiver.ts'
 import type { Case, Part, Sample } from '../harness/case.ts'
 import { openInstallation, type Installation } from '../harness/installation.ts'
-import { payload, payloadText } from '../harness/load.ts'
+import { payload, payloadText, rateOf } from '../harness/load.ts'
 import { startPooler } from '../harness/pooler.ts'
 import { prepareCheckouts } from '../harness/service.ts'
 
@@ -126,6 +128,26 @@ async function withSlowCommits(
   return run(pooler?.through(site.url) ?? site.url).finally(pooler?.close)
 }
 
+function costOfDeferring(site: Installation): Case {
+  async function rateWith(name: string): Promise<Sample> {
+    const client = new pg.Client({ connectionString: site.url, options: '-c synchronous_commit=off' })
+    await client.connect()
+    const text = `select millrace.${name}('costs', 'placed', $1::text, 'k', 'c0')`
+    const rate = await rateOf(1, measuredMs / 1000, () => client.query(text, [payloadText]))
+    await client.end()
+    return { rate }
+  }
+  return {
+    id: 'commits-deferred',
+    title: '`publish_on_commit` beside `publish_event`',
+    units: { rate: 'commits/s' },
+    contestants: ['publish_on_commit', 'publish_event'].map((name) => ({
+      name,
+      measure: () => rateWith(name),
+    })),
+  }
+}
+
 export const commits: Part = {
   name: 'commits',
   keepsEarlierBuild: true,
@@ -152,7 +174,7 @@ export const commits: Part = {
     })
     const loads = Object.keys(titles).flatMap((way) => sizes.map((size) => ({ ...size, way: way as Way })))
     return {
-      cases: loads.slice(0, options.quick ? 1 : undefined).map(caseOf),
+      cases: [...loads.slice(0, options.quick ? 1 : undefined).map(caseOf), costOfDeferring(sites[0]!.site)],
       async close() {
         for (const { site } of sites) await site.close()
       },
