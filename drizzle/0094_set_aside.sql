@@ -11,7 +11,17 @@ CREATE TABLE "millrace"."set_aside" (
 	CONSTRAINT "set_aside_kind_name_pk" PRIMARY KEY("kind","name")
 );
 --> statement-breakpoint
+ALTER TABLE "millrace"."queued_changes" ALTER COLUMN "name" DROP NOT NULL;
+--> statement-breakpoint
+ALTER TABLE "millrace"."queued_changes" ADD COLUMN "headers" text;
+--> statement-breakpoint
+ALTER TABLE "millrace"."queued_changes" ADD COLUMN "idempotency_key" text;
+--> statement-breakpoint
+ALTER TABLE "millrace"."queued_changes" ADD COLUMN "content_hash" text;
+--> statement-breakpoint
 CREATE INDEX "set_aside_retry" ON "millrace"."set_aside" USING btree ("retry_at");
+--> statement-breakpoint
+CREATE INDEX "queued_changes_idempotency_key" ON "millrace"."queued_changes" USING btree ("idempotency_key","stream") WHERE idempotency_key is not null;
 --> statement-breakpoint
 -- From drizzle/functions/base/cut_text.sql
 -- Like `left`. In SQL_ASCII, that counts bytes, and no client could read a text that ends with half a character.
@@ -248,6 +258,194 @@ BEGIN
   RETURN v_ids;
 END
 $$;
+--> statement-breakpoint
+-- From drizzle/functions/events/append.sql
+-- Appends events to a stream, in the caller's transaction. The stream is created with its first event. The arrays
+-- are parallel, with one element per event. With an idempotency key, a repeated call within 24 hours returns the
+-- offsets of the first call (o_replayed), or raises MR002 if the content hash differs.
+--
+-- Without an idempotency key, p_content_hash is the events' origin: see assert_origin. An argument of its own would make
+-- this another function, without the grants that roles have on it.
+--
+-- p_catalogue is the version of the stream's event types that the events were checked against ('': no types). If it
+-- is outdated, nothing is stored, and o_offsets is null, or with p_must_match it raises MR007. If it is null, the
+-- version isn't checked.
+--
+-- It runs with its owner's privileges, so that a role that publishes doesn't need privileges on the events table,
+-- and can't bypass this function. That's why it has a fixed search path, and requires a grant.
+CREATE OR REPLACE FUNCTION "millrace"."append"(
+  p_stream text,
+  p_types text[],
+  p_keys text[],
+  p_data text[],
+  p_headers text[],
+  p_idempotency_key text,
+  p_content_hash text,
+  p_tenants text[] DEFAULT NULL,
+  p_catalogue text DEFAULT NULL,
+  p_must_match boolean DEFAULT false,
+  OUT o_stream_id integer,
+  OUT o_offsets bigint[],
+  OUT o_replayed boolean
+)
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET jit = off SET enable_seqscan = off AS $$
+DECLARE
+  v_lock_key integer;
+  v_held text;
+  v_last bigint;
+  v_shown bigint;
+  v_hash text;
+  v_catalogue uuid;
+  v_origin CONSTANT text := CASE WHEN p_idempotency_key IS NULL THEN p_content_hash END;
+BEGIN
+  -- the condition saves each publish a call
+  IF has_function_privilege('public', '"millrace"."append"'::regproc::oid, 'EXECUTE') THEN
+    PERFORM "millrace"."assert_caller"('"millrace"."append"', '"millrace"."publish_event"', '"millrace"."publish_on_commit"');
+  END IF;
+  o_replayed := false;
+  -- Millrace's own streams can only be written by roles that manage webhooks.
+  IF starts_with(p_stream, 'millrace.') AND NOT has_table_privilege(
+      coalesce(nullif(current_setting('role'), 'none'), session_user), '"millrace"."webhooks"', 'UPDATE') THEN
+    RAISE EXCEPTION 'the stream % is written by Millrace itself', p_stream USING ERRCODE = '42501';
+  END IF;
+  -- Every reader has to be able to hold an event, and an index its key. If everything together is small, the events
+  -- don't have to be checked one by one.
+  IF pg_column_size(p_data) > 4194304 OR pg_column_size(p_headers) > 65536 OR pg_column_size(p_keys) > 2048
+      OR pg_column_size(p_types) > 1024 OR pg_column_size(p_tenants) > 512 THEN
+    PERFORM FROM unnest(p_types, p_keys, p_data, p_headers, p_tenants) AS e (type, key, data, headers, tenant)
+      WHERE octet_length(e.data) > 4194304 OR octet_length(e.headers) > 65536 OR octet_length(e.key) > 2048
+        OR octet_length(e.type) > 1024 OR octet_length(e.tenant) > 512;
+    IF FOUND THEN
+      RAISE EXCEPTION 'an event is too large' USING ERRCODE = 'MR006',
+        DETAIL = 'At most: 4 MiB of data, 64 KiB of headers, and 256, 512 and 128 characters of type, key and tenant.';
+    END IF;
+  END IF;
+  -- Most calls need no closer look. A header's name can be written with escapes.
+  IF (CASE WHEN v_origin IS NULL THEN array_to_string(p_headers, '') ~* E'"source"|\\\\u'
+      ELSE v_origin <> 'table' OR pg_trigger_depth() = 0 END) THEN
+    PERFORM "millrace"."assert_origin"(p_stream, v_origin, p_headers);
+  END IF;
+  -- Once per session, because this may be another server than before, with a sequence that was left behind.
+  IF current_setting(btrim('"millrace"', '"') || '.offsets', true) IS DISTINCT FROM 'continued' THEN
+    PERFORM "millrace"."continue_offsets"(false);
+  END IF;
+  SELECT s.id, s.catalogue_version INTO o_stream_id, v_catalogue
+    FROM "millrace"."streams" s WHERE s.name = p_stream;
+  IF NOT FOUND THEN
+    IF p_stream !~ '^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$' THEN
+      RAISE EXCEPTION 'a stream name has 1 to 128 letters, digits, ".", "_", ":" and "-", and begins with a letter or digit'
+        USING ERRCODE = '22023';
+    END IF;
+    o_stream_id := "millrace"."ensure_stream"(p_stream);
+    SELECT s.catalogue_version INTO v_catalogue FROM "millrace"."streams" s WHERE s.id = o_stream_id;
+  END IF;
+  -- The ids of a source begin with its name and a line break (append_received), so callers' keys with a line break are
+  -- kept apart by one in front. Those that an earlier release has stored count until they expire.
+  IF strpos(p_idempotency_key, chr(10)) > 0 THEN
+    PERFORM FROM "millrace"."publish_keys" k WHERE k.stream_id = o_stream_id AND k.key = p_idempotency_key
+      AND k.content_hash <> '' AND k.expires_at > clock_timestamp() + interval '1 minute' AND NOT starts_with(k.key, chr(10));
+    IF NOT FOUND THEN
+      p_idempotency_key := chr(10) || p_idempotency_key;
+    END IF;
+  END IF;
+  IF p_catalogue <> coalesce(v_catalogue::text, '') THEN
+    -- A repeated call stores nothing, so it succeeds even with outdated types. Keys that expire within a minute don't
+    -- count, because they could be gone before the lookup below.
+    PERFORM FROM "millrace"."publish_keys" k WHERE k.stream_id = o_stream_id AND k.key = p_idempotency_key
+      AND k.expires_at > clock_timestamp() + interval '1 minute';
+    IF NOT FOUND AND p_must_match THEN
+      RAISE EXCEPTION 'the event types of the stream % have changed', p_stream USING ERRCODE = 'MR007';
+    ELSIF NOT FOUND THEN
+      RETURN;
+    END IF;
+  END IF;
+
+  -- Events about a tenant's webhook belong to that tenant.
+  IF p_stream = 'millrace.webhooks' THEN
+    p_tenants := ARRAY(
+      SELECT (SELECT w.tenant FROM "millrace"."webhooks" w WHERE w.id = k.id)
+        FROM unnest(p_keys) WITH ORDINALITY AS k (id, place) ORDER BY k.place);
+  END IF;
+
+  -- Before taking the lock, because waiting here for a concurrent call with the same key must not hold back
+  -- readers.
+  IF p_idempotency_key IS NOT NULL THEN
+    INSERT INTO "millrace"."publish_keys" AS k (stream_id, key, content_hash, tenant, expires_at)
+      VALUES (o_stream_id, p_idempotency_key, p_content_hash,
+        CASE WHEN p_tenants[1] = ALL (p_tenants) THEN p_tenants[1] END, clock_timestamp() + interval '24 hours')
+      ON CONFLICT (stream_id, key) DO UPDATE
+        SET content_hash = excluded.content_hash, tenant = excluded.tenant, offsets = NULL,
+          expires_at = excluded.expires_at
+        WHERE k.expires_at < clock_timestamp();
+    IF NOT FOUND THEN
+      SELECT k.content_hash, k.offsets INTO v_hash, o_offsets FROM "millrace"."publish_keys" k
+        WHERE k.stream_id = o_stream_id AND k.key = p_idempotency_key;
+      IF v_hash IS DISTINCT FROM p_content_hash THEN
+        RAISE EXCEPTION 'the idempotency key was used with other content' USING ERRCODE = 'MR002';
+      END IF;
+      o_replayed := true;
+      RETURN;
+    END IF;
+  END IF;
+
+  -- By this lock, readers recognise publishers among all sessions that hold such an advisory lock: see horizon. It
+  -- has to come first.
+  LOCK TABLE "millrace"."events" IN ROW EXCLUSIVE MODE;
+  v_lock_key := "millrace"."stream_lock_key"(o_stream_id);
+  -- the same as last_offset, but faster; null before the first offset
+  v_last := pg_sequence_last_value('"millrace"."event_offset"');
+  IF v_last IS NULL THEN
+    v_last := "millrace"."last_offset"();
+  END IF;
+  v_shown := v_last;
+  -- One lock per stream and transaction is enough, because the first one shows the lowest L. More would fill up the
+  -- lock table if a transaction publishes thousands of times. The setting remembers the lock. It is local to the
+  -- transaction, and is rolled back with a savepoint, as the lock is. The caller could change it, so it is only a
+  -- hint: the lock is taken again, and its value has to be one that readers can interpret.
+  v_held := coalesce(current_setting('millrace.held', true), '');
+  IF v_held <> '' THEN
+    v_shown := coalesce(
+      nullif(split_part(split_part(v_held, ',' || v_lock_key || '=', 2), ',', 1), '')::bigint, v_last);
+    IF v_shown NOT BETWEEN v_last - 1073741824 AND v_last THEN
+      v_shown := v_last;
+    END IF;
+  END IF;
+  -- This only fails if another database user holds an exclusive lock. Then another number avoids it.
+  WHILE NOT pg_try_advisory_xact_lock_shared(v_lock_key, (v_shown & 2147483647)::integer) LOOP
+    v_last := nextval('"millrace"."event_offset"');
+    v_shown := v_last;
+  END LOOP;
+  IF v_shown = v_last THEN
+    v_held := set_config('millrace.held', ',' || v_lock_key || '=' || v_last || ',' || v_held, true);
+  END IF;
+
+  -- Offsets may only be taken after this point. For a single event, the plain INSERT takes half the time.
+  IF cardinality(p_types) = 1 THEN
+    INSERT INTO "millrace"."events" (stream_id, "offset", type, key, data, headers, published_at, tenant, origin)
+      VALUES (o_stream_id, nextval('"millrace"."event_offset"'), p_types[1], p_keys[1], p_data[1]::json,
+        p_headers[1]::json, clock_timestamp(), p_tenants[1], v_origin)
+      RETURNING ARRAY["offset"] INTO o_offsets;
+  ELSE
+    WITH inserted AS (
+      INSERT INTO "millrace"."events" (stream_id, "offset", type, key, data, headers, published_at, tenant, origin)
+      SELECT o_stream_id, nextval('"millrace"."event_offset"'), e.type, e.key, e.data::json, e.headers::json,
+             clock_timestamp(), e.tenant, v_origin
+        FROM unnest(p_types, p_keys, p_data, p_headers, p_tenants) AS e (type, key, data, headers, tenant)
+      RETURNING "offset"
+    )
+    SELECT coalesce(array_agg(i."offset" ORDER BY i."offset"), '{}') INTO o_offsets FROM inserted i;
+  END IF;
+
+  IF p_idempotency_key IS NOT NULL THEN
+    UPDATE "millrace"."publish_keys" k SET offsets = o_offsets
+      WHERE k.stream_id = o_stream_id AND k.key = p_idempotency_key;
+  END IF;
+END
+$$;
+
+REVOKE ALL ON FUNCTION "millrace"."append"(text, text[], text[], text[], text[], text, text, text[], text, boolean)
+  FROM PUBLIC;
 --> statement-breakpoint
 -- From drizzle/functions/base/has_refusals.sql
 -- Whether Postgres has refused anything lately. Only then do statements that many items share call passes_alone.
@@ -911,6 +1109,25 @@ BEGIN
   IF o_more OR o_waiting > 0 THEN
     o_stale := o_stale || v_new;
   END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/events/content_hash.sql
+-- Checks an idempotency key, and returns the hash by which append recognizes a repeat of its event. It is the same as `contentHash` in
+-- src/events/streams/append-events.ts, so that a repeat can come from the library or over HTTP.
+CREATE OR REPLACE FUNCTION "millrace"."content_hash"(
+  p_idempotency_key text,
+  p_type text,
+  p_key text,
+  p_data text,
+  p_headers jsonb,
+  p_tenant text
+) RETURNS text
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  PERFORM "millrace"."assert_argument"(length(p_idempotency_key) BETWEEN 1 AND 256, 'idempotency_key must be 1 to 256 characters');
+  RETURN encode(sha256(convert_to(to_json(ARRAY[[to_json(p_type), to_json(p_key), to_json(p_data),
+    "millrace"."storable_headers"(p_headers - 'traceparent')::json, to_json(p_tenant)]])::text, 'UTF8')), 'hex');
 END
 $$;
 --> statement-breakpoint
@@ -1731,6 +1948,229 @@ BEGIN
   END LOOP;
 END
 $$;
+--> statement-breakpoint
+-- From drizzle/functions/events/publish_text.sql
+-- Checks the arguments of publish_event, and appends the event. `data` is the text of the value that it got.
+CREATE OR REPLACE FUNCTION "millrace"."publish_text"(
+  stream text,
+  type text,
+  data text,
+  data_type regtype,
+  data_is_null boolean,
+  key text,
+  tenant text,
+  headers jsonb,
+  idempotency_key text
+) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_data text := "millrace"."storable_json_2"(CASE WHEN NOT data_is_null THEN data END, data_type);
+  v_headers text := "millrace"."storable_headers"(headers);
+  v_hash text;
+  v_appended record;
+  v_ignored boolean;
+BEGIN
+  -- assignments, because PERFORM would start the executor
+  v_ignored := "millrace"."assert_name"('stream', stream) IS NULL OR "millrace"."assert_labels"(coalesce(type, ''), key, tenant) IS NULL;
+  IF idempotency_key IS NOT NULL THEN
+    v_hash := "millrace"."content_hash"(idempotency_key, type, key, v_data, headers, tenant);
+  END IF;
+  v_appended := "millrace"."append"(stream COLLATE "default", ARRAY[type], ARRAY[key], ARRAY[v_data], ARRAY[v_headers],
+    idempotency_key, v_hash, ARRAY[tenant]);
+  v_ignored := "millrace"."wake_stream"(v_appended.o_stream_id) IS NULL;
+  RETURN v_appended.o_offsets[1];
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/events/queue_event.sql
+-- Checks the arguments of publish_on_commit, and keeps the event for publish_queued. It refuses now what append would refuse at
+-- the commit, but takes none of append's locks, so nobody waits for the caller. The arguments are as publish_text takes them.
+--
+-- Each row fires the trigger itself, and stays out of queue_change's list. Otherwise it could have that list published while an
+-- earlier change of a watched row is still on its way.
+CREATE OR REPLACE FUNCTION "millrace"."queue_event"(
+  p_stream text,
+  p_type text,
+  p_data text,
+  p_data_type regtype,
+  p_data_is_null boolean,
+  p_key text,
+  p_tenant text,
+  p_headers jsonb,
+  p_idempotency_key text
+) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off AS $$
+DECLARE
+  v_data text;
+  v_headers text;
+  v_hash text;
+  v_ignored boolean;
+BEGIN
+  -- assignments, because PERFORM would start the executor
+  v_ignored := "millrace"."assert_caller"('"millrace"."publish_on_commit"') IS NULL;
+  -- The trigger can't be enabled for such sessions, because a logical replica would then publish the event again.
+  IF current_setting('session_replication_role') = 'replica' THEN
+    RAISE EXCEPTION 'publish_on_commit needs a trigger, which session_replication_role = replica turns off'
+      USING ERRCODE = '55000', HINT = 'Call publish_event instead.';
+  END IF;
+  -- the cast checks the syntax
+  v_data := "millrace"."storable_json_2"(CASE WHEN NOT p_data_is_null THEN p_data END, p_data_type)::json;
+  v_headers := "millrace"."storable_headers"(p_headers);
+  v_ignored := "millrace"."assert_name"('stream', p_stream) IS NULL
+    OR "millrace"."assert_labels"(coalesce(p_type, ''), p_key, p_tenant) IS NULL;
+  IF v_headers IS NOT NULL THEN
+    PERFORM "millrace"."assert_origin"(p_stream, NULL, ARRAY[v_headers]);
+  END IF;
+  IF p_tenant IS NOT NULL THEN
+    PERFORM "millrace"."assert_resident"(ARRAY[p_tenant]) FROM "millrace"."installation" i WHERE i.database_name IS NOT NULL;
+  END IF;
+  IF p_idempotency_key IS NOT NULL THEN
+    v_hash := "millrace"."content_hash"(p_idempotency_key, p_type, p_key, v_data, p_headers, p_tenant);
+    -- These reads would make serializable transactions fail each other, even with different keys.
+    IF current_setting('transaction_isolation') <> 'serializable' THEN
+      -- append explains the line break
+      IF v_hash <> coalesce(
+          (SELECT q.content_hash FROM "millrace"."queued_changes" q
+            WHERE q.stream = p_stream AND q.idempotency_key = p_idempotency_key LIMIT 1),
+          (SELECT k.content_hash FROM "millrace"."publish_keys" k
+            WHERE k.stream_id = (SELECT s.id FROM "millrace"."streams" s WHERE s.name = p_stream)
+              AND k.key = CASE WHEN strpos(p_idempotency_key, chr(10)) > 0 THEN chr(10) ELSE '' END || p_idempotency_key
+              AND k.expires_at >= clock_timestamp())) THEN
+        RAISE EXCEPTION 'the idempotency key was used with other content' USING ERRCODE = 'MR002';
+      END IF;
+    END IF;
+  END IF;
+  -- also after SET CONSTRAINTS ALL IMMEDIATE
+  SET CONSTRAINTS "millrace"."publish_queued" DEFERRED;
+  INSERT INTO "millrace"."queued_changes" (stream, type, key, event_tenant, data, headers, idempotency_key, content_hash)
+    VALUES (p_stream, p_type, p_key, p_tenant, v_data, v_headers, p_idempotency_key, v_hash);
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/events/publish_on_commit.sql
+-- Public: see docs/reference/sql.md. Publishes an event when the caller's transaction commits. publish_event explains why this is
+-- plain SQL.
+CREATE OR REPLACE FUNCTION "millrace"."publish_on_commit"(
+  stream text,
+  type text,
+  data anycompatible,
+  key text DEFAULT NULL,
+  tenant text DEFAULT NULL,
+  headers jsonb DEFAULT NULL,
+  idempotency_key text DEFAULT NULL
+) RETURNS void
+LANGUAGE sql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp AS $$
+  SELECT "millrace"."queue_event"(stream COLLATE "default", type, concat(data), pg_typeof(data), data IS NULL,
+    key, tenant, headers, idempotency_key)
+$$;
+
+REVOKE ALL ON FUNCTION "millrace"."publish_on_commit" FROM PUBLIC;
+--> statement-breakpoint
+-- From drizzle/functions/events/publish_queued.sql
+-- Publishes what queue_change has kept, at the commit. Changes stay in their order, except that those of one key trade
+-- places if a nested statement has overtaken another: see record_change.
+--
+-- It also runs for each event that queue_event has kept, in the order of the calls.
+CREATE OR REPLACE FUNCTION "millrace"."publish_queued"() RETURNS trigger
+LANGUAGE plpgsql VOLATILE SECURITY DEFINER SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan SET enable_seqscan = off AS $$
+DECLARE
+  v_last tid := nullif(nullif(current_setting(btrim('"millrace"', '"') || '.queued', true), ''), 'all')::tid;
+  v_rows tid[];
+  v_key record;
+  v_from integer := 1;
+  v_ignored boolean;
+  v_batch record;
+BEGIN
+  -- the columns of another table could have casts, which would run with the owner's privileges
+  IF TG_RELID <> '"millrace"."queued_changes"'::regclass THEN
+    RETURN NULL;
+  END IF;
+  IF NEW.name IS NULL THEN
+    -- Creates all new streams in the order of their names, or two commits could each wait for the other's.
+    IF NOT EXISTS (SELECT FROM "millrace"."streams" s WHERE s.name = NEW.stream) THEN
+      PERFORM "millrace"."ensure_stream"(n.stream)
+        FROM (SELECT DISTINCT q.stream FROM "millrace"."queued_changes" q WHERE q.name IS NULL ORDER BY q.stream) n;
+    END IF;
+    v_ignored := "millrace"."wake_stream"(("millrace"."append"(NEW.stream, ARRAY[NEW.type], ARRAY[NEW.key], ARRAY[NEW.data],
+      ARRAY[NEW.headers], NEW.idempotency_key, NEW.content_hash, ARRAY[NEW.event_tenant])).o_stream_id) IS NULL;
+    DELETE FROM "millrace"."queued_changes" q WHERE q.ctid = NEW.ctid;
+    RETURN NULL;
+  END IF;
+  -- assignments, because PERFORM would start the executor
+  v_ignored := set_config(btrim('"millrace"', '"') || '.queued', '', true) IS NULL;
+  IF v_last = NEW.ctid THEN
+    -- the only one
+    IF NEW.type IS NOT NULL THEN
+      v_ignored := "millrace"."wake_stream"(("millrace"."append"(NEW.stream, ARRAY[NEW.type], ARRAY[NEW.key], ARRAY[NEW.data], NULL, NULL,
+        'table', ARRAY[NEW.event_tenant])).o_stream_id) IS NULL;
+    END IF;
+    DELETE FROM "millrace"."queued_changes" q WHERE q.ctid = v_last;
+    RETURN NULL;
+  END IF;
+  v_rows := ARRAY(
+    WITH RECURSIVE walk (tid, previous, id) AS (
+      SELECT q.ctid, q.previous, q.id FROM "millrace"."queued_changes" q WHERE q.ctid = v_last
+      UNION ALL
+      SELECT q.* FROM walk w CROSS JOIN LATERAL (
+        SELECT q.ctid, q.previous, q.id FROM "millrace"."queued_changes" q
+          WHERE q.ctid = w.previous::tid AND q.id + 0 < w.id OFFSET 0) q)
+    SELECT w.tid FROM walk w ORDER BY w.id);
+  -- The setting was reset in between. Only this transaction's rows are visible.
+  IF v_rows[1] IS DISTINCT FROM NEW.ctid THEN
+    v_rows := ARRAY(SELECT q.ctid FROM "millrace"."queued_changes" q WHERE q.name IS NOT NULL ORDER BY q.id);
+  END IF;
+
+  -- A row's versions can't be followed across a change that wasn't watched, a TRUNCATE, or a rewrite of the table.
+  IF current_setting(btrim('"millrace"', '"') || '.skipped', true) IS DISTINCT FROM 'yes' THEN
+    FOR v_key IN
+      SELECT k.* FROM (
+        SELECT array_agg(c.place ORDER BY c.place) AS places, array_agg(c.tid ORDER BY c.place) AS rows,
+            "millrace"."order_versions"(array_agg(c.old_version ORDER BY c.place), array_agg(c.new_version ORDER BY c.place)) AS sorted
+          FROM (
+            SELECT u.tid, u.place::integer, q.file, q.key, q.old_version, q.new_version,
+                count(*) FILTER (WHERE q.file IS NULL) OVER (PARTITION BY q.name ORDER BY u.place) AS truncations
+              FROM unnest(v_rows) WITH ORDINALITY AS u (tid, place)
+              CROSS JOIN LATERAL (
+                SELECT q.name COLLATE "C" AS name, q.file, q.key COLLATE "C" AS key, q.old_version, q.new_version
+                  FROM "millrace"."queued_changes" q WHERE q.ctid = u.tid OFFSET 0) q) c
+          WHERE c.key IS NOT NULL GROUP BY c.file, c.truncations, c.key HAVING count(*) > 1 OFFSET 0) k
+        WHERE k.sorted IS NOT NULL
+    LOOP
+      FOR i IN 1..cardinality(v_key.sorted) LOOP
+        v_rows[v_key.places[i]] := v_key.rows[v_key.sorted[i]];
+      END LOOP;
+    END LOOP;
+  END IF;
+
+  -- the events of a batch have to fit into one array of 1 GB
+  WHILE v_from <= cardinality(v_rows) LOOP
+    FOR v_batch IN
+      SELECT q.stream, array_agg(q.type ORDER BY u.place) AS types, array_agg(q.key ORDER BY u.place) AS keys,
+          array_agg(q.data ORDER BY u.place) AS data, array_agg(q.event_tenant ORDER BY u.place) AS tenants
+        FROM unnest(v_rows[v_from : v_from + 199]) WITH ORDINALITY AS u (tid, place)
+        CROSS JOIN LATERAL (SELECT * FROM "millrace"."queued_changes" q WHERE q.ctid = u.tid OFFSET 0) q
+        WHERE q.type IS NOT NULL GROUP BY q.stream ORDER BY min(u.place)
+    LOOP
+      v_ignored := "millrace"."wake_stream"(("millrace"."append"(v_batch.stream, v_batch.types, v_batch.keys, v_batch.data, NULL, NULL,
+        'table', v_batch.tenants)).o_stream_id) IS NULL;
+    END LOOP;
+    DELETE FROM "millrace"."queued_changes" q WHERE q.ctid = ANY (v_rows[v_from : v_from + 199]);
+    v_from := v_from + 200;
+  END LOOP;
+  RETURN NULL;
+END
+$$;
+
+REVOKE ALL ON FUNCTION "millrace"."publish_queued"() FROM PUBLIC;
+
+DO $do$ BEGIN
+  CREATE CONSTRAINT TRIGGER "publish_queued" AFTER INSERT ON "millrace"."queued_changes"
+    DEFERRABLE INITIALLY DEFERRED FOR EACH ROW WHEN (NEW.previous IS NULL) EXECUTE FUNCTION "millrace"."publish_queued"();
+EXCEPTION WHEN duplicate_object THEN NULL;
+END $do$;
 --> statement-breakpoint
 -- From drizzle/functions/queues/sweep_queue.sql
 -- The part of sweep_queues for the messages and runs of one queue. It relies on its caller's planner settings.
