@@ -506,8 +506,15 @@ EXCEPTION
     RETURN true;
   WHEN OTHERS THEN
     -- an outage, a conflict, a full disk, and a missing grant or migration aren't the item's fault
-    IF SQLSTATE ~ '^(08|0A|25|40|42(?!P10)|5[378]|XX|MR00[134])' THEN
+    IF SQLSTATE ~ '^(08|0A|2[56]|40|42(?!P10)|5[378]|55006|72|XX|MR00[134])' THEN
       RAISE;
+    -- nor is the lock of a migration or of CREATE INDEX, which the caller outwaits
+    ELSIF SQLSTATE = '55P03' AND EXISTS (
+      SELECT FROM pg_locks l JOIN pg_database d ON d.oid = l.database JOIN pg_class c ON c.oid = l.relation
+        WHERE d.datname = current_database() AND c.relnamespace = '"millrace"'::regnamespace AND l.locktype = 'relation'
+          AND l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+    ) THEN
+      RETURN true;
     END IF;
     GET STACKED DIAGNOSTICS v_table = TABLE_NAME, v_constraint = CONSTRAINT_NAME;
     PERFORM "millrace"."note_refusal"(p_kind, p_name, SQLSTATE, v_table, v_constraint);
@@ -623,6 +630,15 @@ BEGIN
 END
 $$;
 --> statement-breakpoint
+-- From drizzle/functions/base/set_aside_until.sql
+-- When the first item of these kinds is due again; null: none is set aside. It is volatile, so that it sees what its caller has just noted.
+CREATE OR REPLACE FUNCTION "millrace"."set_aside_until"(p_kinds text[]) RETURNS timestamptz
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  RETURN (SELECT min(a.retry_at) FROM "millrace"."set_aside" a WHERE a.retry_at > now() AND a.kind = ANY (p_kinds));
+END
+$$;
+--> statement-breakpoint
 -- From drizzle/functions/runs/cancel_overdue.sql
 -- Cancels runs of all jobs that are past their deadline (R16), and says when to call it again; null: no run has a deadline.
 -- It doesn't depend on claims, because a job may be paused, or all its workers busy. It never waits for a lock.
@@ -635,18 +651,23 @@ SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET enable_incremental_sort = off AS $$
 DECLARE
   v_now timestamptz := clock_timestamp();
+  v_ids bigint[];
 BEGIN
   o_cancelled := 0;
   o_next_at := "millrace"."next_deadline"();
   IF o_next_at <= v_now THEN
-    o_cancelled := "millrace"."cancel_late"(ARRAY(
+    v_ids := ARRAY(
       SELECT m.id FROM "millrace"."messages" m WHERE coalesce(m.finish_by, m.start_by) BETWEEN o_next_at AND v_now
           AND (NOT (SELECT "millrace"."has_refusals"()) OR "millrace"."passes_alone"('deadline', m.id::text, 'SELECT "millrace"."cancel_late"($2, false)', ARRAY[m.id]))
-        ORDER BY coalesce(m.finish_by, m.start_by) LIMIT 500), false);
+        ORDER BY coalesce(m.finish_by, m.start_by) LIMIT 500);
+    o_cancelled := "millrace"."cancel_late"(v_ids, false);
     o_next_at := "millrace"."next_deadline"();
   END IF;
+  IF o_next_at <= v_now AND v_ids = '{}' THEN
+    o_next_at := least("millrace"."set_aside_until"('{deadline}'), (SELECT coalesce(m.finish_by, m.start_by) FROM "millrace"."messages" m
+      WHERE coalesce(m.finish_by, m.start_by) > v_now ORDER BY coalesce(m.finish_by, m.start_by) LIMIT 1));
   -- another transaction has it, and may end without a wake (N6)
-  IF o_next_at <= v_now AND o_cancelled = 0 THEN
+  ELSIF o_next_at <= v_now AND o_cancelled = 0 THEN
     o_next_at := clock_timestamp() + interval '1 second';
   END IF;
 END
@@ -1433,7 +1454,7 @@ BEGIN
       "millrace"."next_retry_at"(v_formats, v_now),
       v_apps_at,
       v_deadline,
-      (SELECT min(a.retry_at) FROM "millrace"."set_aside" a WHERE a.retry_at > now() AND a.kind IN ('webhook', 'events')),
+      "millrace"."set_aside_until"('{webhook,events}'),
       -- A forwarder renews its short leases, so a drain at the end of each would be in vain. A grace period ends within seconds, and a
       -- drain waits for what is due in under one: see grant_grace.
       (SELECT min(CASE WHEN l.graced_ids IS NULL THEN l.ends_at WHEN l.graced_ids = '{}' THEN l.ends_at + interval '25 seconds'
@@ -1849,8 +1870,7 @@ CREATE OR REPLACE FUNCTION "millrace"."log_successes"(
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET jit = off SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off SET enable_bitmapscan = off
-SET enable_hashjoin = off SET enable_mergejoin = off
-SET lock_timeout = 100 AS $$
+SET enable_hashjoin = off SET enable_mergejoin = off AS $$
 DECLARE
   v_kept CONSTANT integer := 1000;
   v_full text[];
@@ -1877,8 +1897,138 @@ BEGIN
           WHERE r.webhook_id = v_id ORDER BY r.id DESC LIMIT v_kept
       ) r
       WHERE r.newer >= v_kept;
-    DELETE FROM "millrace"."successes" s WHERE s.webhook_id = v_id AND s.id < v_first;
+    DELETE FROM "millrace"."successes" s WHERE s.ctid = ANY (ARRAY(
+      SELECT o.ctid FROM "millrace"."successes" o WHERE o.webhook_id = v_id AND o.id < v_first FOR UPDATE SKIP LOCKED));
   END LOOP;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/flush_outcomes.sql
+-- Writes the outcomes of many webhooks: offsets, deliveries in trouble, the attempt log and leases. Publishes
+-- operational events, such as a disabled webhook. The arrays p_ids to p_versions, p_success_counts and p_successes
+-- have an entry for each webhook; write_webhooks and log_successes explain them. The lease token guards each
+-- webhook's part, so a worker that lost its lease changes nothing. The results are JSON: nothing was written for
+-- webhooks in o_lost, which lost their lease, and in o_busy, which someone else is changing right now. For all
+-- others, o_news has their state if it is news to the caller.
+--
+-- This is a function because sessions cache the plans of functions: as a plain statement, it took 2 ms to parse and
+-- plan, and 0.3 ms to run.
+CREATE OR REPLACE FUNCTION "millrace"."flush_outcomes"(
+  p_ids text[],
+  p_tokens uuid[],
+  p_offsets bigint[],
+  p_flags integer[],
+  p_versions bigint[],
+  p_disable json,
+  p_settled json,
+  p_rows json,
+  p_promote json,
+  p_log json,
+  p_success_counts integer[],
+  p_successes text[],
+  p_lease_ms integer,
+  OUT o_news text,
+  OUT o_busy text,
+  OUT o_lost text
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_released text[];
+  -- all other webhooks
+  v_ids text[] := p_ids;
+  v_tokens uuid[] := p_tokens;
+  v_held record;
+  -- the held webhooks with deliveries or attempts to write, so that one failure costs the others no look-up
+  v_written text[];
+  v_dead record;
+  v_now record;
+  v_failing record;
+  v_types text[];
+  v_told integer;
+  -- the failing webhooks of which an event has had its last attempt
+  v_exhausted text[];
+  v_trimmed json;
+  -- the attempts that can raise an alert or disable their webhook
+  v_counted json;
+  -- the claims whose webhooks were released, and how many webhooks of each
+  v_claims uuid[];
+  v_counts integer[];
+BEGIN
+  -- Usually all went well, and the webhooks are given back: flag 1, with or without 8.
+  IF p_flags <@ '{1,9}' AND coalesce(p_disable, p_settled, p_rows, p_promote, p_log) IS NULL THEN
+    v_released := "millrace"."release_webhooks"(p_ids, p_tokens, p_offsets, p_versions);
+    SELECT coalesce(array_agg(l.id), '{}'), array_agg(l.token) INTO v_ids, v_tokens
+      FROM unnest(p_ids, p_tokens) AS l (id, token) WHERE cardinality(v_released) < cardinality(p_ids) AND l.id <> ALL (v_released);
+  END IF;
+  v_held := "millrace"."hold_webhooks"(v_ids, v_tokens);
+  SELECT '{}'::text[] AS o_keys, '{}'::text[] AS o_data INTO v_dead;
+  -- The steps below give up on a locked row. The lock of a migration or of CREATE INDEX is no webhook's fault, so this outwaits it.
+  IF v_held.o_not_healthy IS NOT NULL OR coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
+    LOCK TABLE "millrace"."attempts", "millrace"."deliveries", "millrace"."failed_events" IN ROW EXCLUSIVE MODE;
+  END IF;
+  IF coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
+    SELECT * INTO p_flags, p_disable, p_log, v_counted FROM "millrace"."end_single_tries"(v_held.o_ids, p_ids, p_rows, p_flags, p_disable, p_log);
+    -- The log says which events have used their last attempt, whichever release the worker has. A dead letter that isn't in the log
+    -- has lost its event, so its previous attempt was its last. That only counts if it was late enough: while no worker ran, the
+    -- endpoint may have recovered.
+    IF v_held.o_not_healthy IS NOT NULL THEN
+      v_exhausted := ARRAY(SELECT a.id FROM json_to_recordset(v_counted) AS a (id text, outcome text) WHERE a.outcome = 'dead');
+      SELECT json_agg(r) INTO v_trimmed FROM json_to_recordset(p_rows) AS r (id text, "offset" bigint, state text, attempts integer)
+        WHERE r.state = 'dead' AND r.attempts > 0 AND r.id NOT IN (SELECT a.id FROM json_to_recordset(p_log) AS a (id text, outcome text) WHERE a.outcome = 'dead');
+      IF v_trimmed IS NOT NULL THEN
+        -- this is rare, and a plan that was kept from small tables would scan them
+        EXECUTE $sql$SELECT $1 || ARRAY(
+          SELECT r.id FROM json_to_recordset($2) AS r (id text, "offset" bigint)
+            WHERE (SELECT d.updated_at FROM "millrace"."deliveries" d WHERE d.webhook_id = r.id AND d."offset" = r."offset") > (
+              SELECT w.disable_after - "millrace"."disable_after_lead"() + w.disable_after_ms * interval '1 millisecond'
+                FROM "millrace"."webhooks" w WHERE w.id = r.id))$sql$
+          INTO v_exhausted USING v_exhausted, v_trimmed;
+      END IF;
+      p_flags := ARRAY(
+        SELECT l.flags | CASE WHEN l.id IN (SELECT unnest(v_exhausted)) THEN 128 ELSE 0 END
+          FROM unnest(p_ids, p_flags) WITH ORDINALITY AS l (id, flags, place) ORDER BY l.place);
+    END IF;
+    v_written := ARRAY(SELECT unnest(v_held.o_ids)
+      INTERSECT SELECT r.id FROM unnest(ARRAY[p_rows, p_promote, p_log]) AS j (list), json_to_recordset(j.list) AS r (id text));
+    v_dead := "millrace"."write_deliveries"(v_written, p_rows, "millrace"."units_to_promote"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log);
+  END IF;
+  IF v_held.o_not_healthy IS NOT NULL OR p_rows IS NOT NULL THEN
+    PERFORM "millrace"."plan_tries"(v_written || v_held.o_not_healthy, p_ids, p_flags, p_rows, p_log);
+    PERFORM "millrace"."follow_recoveries"(v_written, p_ids, p_flags, p_versions, p_rows) WHERE p_rows IS NOT NULL;
+  END IF;
+  IF p_success_counts IS NOT NULL THEN
+    PERFORM "millrace"."log_successes"(p_ids, p_success_counts, p_successes, coalesce(v_held.o_busy || v_held.o_lost, '{}'));
+  END IF;
+  v_now := "millrace"."write_webhooks"(
+    v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,
+    p_ids, p_offsets, p_flags, p_versions, p_disable, p_settled, p_lease_ms);
+  IF v_held.o_not_healthy IS NOT NULL THEN
+    v_failing := "millrace"."report_failing"(v_held.o_not_healthy, v_counted);
+    IF v_failing.o_keys IS NOT NULL THEN
+      v_now.o_types := v_now.o_types || array_fill('webhook.failing'::text, ARRAY[cardinality(v_failing.o_keys)]);
+      v_now.o_keys := v_now.o_keys || v_failing.o_keys;
+      v_now.o_data := v_now.o_data || v_failing.o_data;
+    END IF;
+  END IF;
+  SELECT array_agg(c.token), array_agg(c.count) INTO v_claims, v_counts
+    FROM (
+      SELECT l.token, count(*) FROM unnest(p_ids, p_tokens, p_flags) AS l (id, token, flags)
+        WHERE l.flags & 1 <> 0 AND l.id <> ALL (coalesce(v_held.o_busy || v_held.o_lost || v_now.o_kept, '{}'))
+        GROUP BY l.token
+    ) c;
+  IF v_claims IS NOT NULL THEN
+    PERFORM "millrace"."end_leases"(v_claims, v_counts);
+  END IF;
+  v_types := array_fill('webhook.exhausted'::text, ARRAY[coalesce(cardinality(v_dead.o_keys), 0)]) || v_now.o_types;
+  IF cardinality(v_types) > 0 THEN
+    SELECT a.o_stream_id INTO v_told FROM "millrace"."append"(
+      'millrace.webhooks', v_types, v_dead.o_keys || v_now.o_keys, v_dead.o_data || v_now.o_data,
+      array_fill(NULL::text, ARRAY[cardinality(v_types)]), NULL, NULL) a;
+    PERFORM "millrace"."wake_stream"(v_told);
+  END IF;
+  o_news := v_now.o_news;
+  o_busy := array_to_json(coalesce(v_held.o_busy, '{}'));
+  o_lost := array_to_json(coalesce(v_held.o_lost, '{}'));
 END
 $$;
 --> statement-breakpoint
@@ -1905,8 +2055,7 @@ CREATE OR REPLACE FUNCTION "millrace"."keep_requests_2"(
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET jit = off SET plan_cache_mode = force_generic_plan
 SET enable_seqscan = off SET enable_bitmapscan = off
-SET enable_hashjoin = off SET enable_mergejoin = off
-SET lock_timeout = 100 AS $$
+SET enable_hashjoin = off SET enable_mergejoin = off AS $$
 DECLARE
   v_except CONSTANT text[] := ARRAY(SELECT jsonb_array_elements_text(p_busy::jsonb || p_lost::jsonb));
   v_step record;
@@ -1926,7 +2075,8 @@ BEGIN
         SELECT FROM "millrace"."skipped_events" k WHERE k.webhook_id = r.id AND k."offset" = r."offset" OFFSET 0) k
       WHERE r.id <> ALL (v_except)
   LOOP
-    DELETE FROM "millrace"."skipped_events" k WHERE k.webhook_id = v_step.id AND k."offset" = v_step."offset";
+    DELETE FROM "millrace"."skipped_events" k WHERE k.ctid = (
+      SELECT o.ctid FROM "millrace"."skipped_events" o WHERE o.webhook_id = v_step.id AND o."offset" = v_step."offset" FOR UPDATE SKIP LOCKED);
   END LOOP;
   INSERT INTO "millrace"."skipped_events" (webhook_id, "offset", stream_id)
     SELECT k.id, k."offset", (SELECT w.stream_id FROM "millrace"."webhooks" w WHERE w.id = k.id)
@@ -1943,8 +2093,8 @@ BEGIN
     SELECT r.at INTO v_first FROM "millrace"."sent_requests" r
       WHERE r.webhook_id = v_step.id AND r.at_once = v_step.at_once
       ORDER BY r.at DESC OFFSET v_step.kept - 1 LIMIT 1;
-    DELETE FROM "millrace"."sent_requests" r
-      WHERE r.webhook_id = v_step.id AND r.at_once = v_step.at_once AND r.at < v_first;
+    DELETE FROM "millrace"."sent_requests" r WHERE r.ctid = ANY (ARRAY(SELECT o.ctid FROM "millrace"."sent_requests" o
+      WHERE o.webhook_id = v_step.id AND o.at_once = v_step.at_once AND o.at < v_first FOR UPDATE SKIP LOCKED));
   END LOOP;
 END
 $$;

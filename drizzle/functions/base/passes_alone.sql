@@ -26,8 +26,15 @@ EXCEPTION
     RETURN true;
   WHEN OTHERS THEN
     -- an outage, a conflict, a full disk, and a missing grant or migration aren't the item's fault
-    IF SQLSTATE ~ '^(08|0A|25|40|42(?!P10)|5[378]|XX|MR00[134])' THEN
+    IF SQLSTATE ~ '^(08|0A|2[56]|40|42(?!P10)|5[378]|55006|72|XX|MR00[134])' THEN
       RAISE;
+    -- nor is the lock of a migration or of CREATE INDEX, which the caller outwaits
+    ELSIF SQLSTATE = '55P03' AND EXISTS (
+      SELECT FROM pg_locks l JOIN pg_database d ON d.oid = l.database JOIN pg_class c ON c.oid = l.relation
+        WHERE d.datname = current_database() AND c.relnamespace = '"millrace"'::regnamespace AND l.locktype = 'relation'
+          AND l.mode IN ('ShareLock', 'ShareRowExclusiveLock', 'ExclusiveLock', 'AccessExclusiveLock')
+    ) THEN
+      RETURN true;
     END IF;
     GET STACKED DIAGNOSTICS v_table = TABLE_NAME, v_constraint = CONSTRAINT_NAME;
     PERFORM "millrace"."note_refusal"(p_kind, p_name, SQLSTATE, v_table, v_constraint);

@@ -159,7 +159,7 @@ BEGIN
       "millrace"."next_retry_at"(v_formats, v_now),
       v_apps_at,
       v_deadline,
-      (SELECT min(a.retry_at) FROM "millrace"."set_aside" a WHERE a.retry_at > now() AND a.kind IN ('webhook', 'events')),
+      "millrace"."set_aside_until"('{webhook,events}'),
       -- A forwarder renews its short leases, so a drain at the end of each would be in vain. A grace period ends within seconds, and a
       -- drain waits for what is due in under one: see grant_grace.
       (SELECT min(CASE WHEN l.graced_ids IS NULL THEN l.ends_at WHEN l.graced_ids = '{}' THEN l.ends_at + interval '25 seconds'

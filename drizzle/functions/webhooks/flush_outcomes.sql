@@ -56,6 +56,10 @@ BEGIN
   END IF;
   v_held := "millrace"."hold_webhooks"(v_ids, v_tokens);
   SELECT '{}'::text[] AS o_keys, '{}'::text[] AS o_data INTO v_dead;
+  -- The steps below give up on a locked row. The lock of a migration or of CREATE INDEX is no webhook's fault, so this outwaits it.
+  IF v_held.o_not_healthy IS NOT NULL OR coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
+    LOCK TABLE "millrace"."attempts", "millrace"."deliveries", "millrace"."failed_events" IN ROW EXCLUSIVE MODE;
+  END IF;
   IF coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
     SELECT * INTO p_flags, p_disable, p_log, v_counted FROM "millrace"."end_single_tries"(v_held.o_ids, p_ids, p_rows, p_flags, p_disable, p_log);
     -- The log says which events have used their last attempt, whichever release the worker has. A dead letter that isn't in the log

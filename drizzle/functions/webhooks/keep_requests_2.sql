@@ -18,7 +18,7 @@ CREATE OR REPLACE FUNCTION "millrace"."keep_requests_2"(
   p_skipped_offsets bigint[]
 ) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-PLANNER (cached_plan, index_scans, nested_loops, short_waits) AS $$
+PLANNER (cached_plan, index_scans, nested_loops) AS $$
 DECLARE
   v_except CONSTANT text[] := ARRAY(SELECT jsonb_array_elements_text(p_busy::jsonb || p_lost::jsonb));
   v_step record;
@@ -38,7 +38,8 @@ BEGIN
         SELECT FROM "millrace"."skipped_events" k WHERE k.webhook_id = r.id AND k."offset" = r."offset" OFFSET 0) k
       WHERE r.id <> ALL (v_except)
   LOOP
-    DELETE FROM "millrace"."skipped_events" k WHERE k.webhook_id = v_step.id AND k."offset" = v_step."offset";
+    DELETE FROM "millrace"."skipped_events" k WHERE k.ctid = (
+      SELECT o.ctid FROM "millrace"."skipped_events" o WHERE o.webhook_id = v_step.id AND o."offset" = v_step."offset" FOR UPDATE SKIP LOCKED);
   END LOOP;
   INSERT INTO "millrace"."skipped_events" (webhook_id, "offset", stream_id)
     SELECT k.id, k."offset", (SELECT w.stream_id FROM "millrace"."webhooks" w WHERE w.id = k.id)
@@ -55,8 +56,8 @@ BEGIN
     SELECT r.at INTO v_first FROM "millrace"."sent_requests" r
       WHERE r.webhook_id = v_step.id AND r.at_once = v_step.at_once
       ORDER BY r.at DESC OFFSET v_step.kept - 1 LIMIT 1;
-    DELETE FROM "millrace"."sent_requests" r
-      WHERE r.webhook_id = v_step.id AND r.at_once = v_step.at_once AND r.at < v_first;
+    DELETE FROM "millrace"."sent_requests" r WHERE r.ctid = ANY (ARRAY(SELECT o.ctid FROM "millrace"."sent_requests" o
+      WHERE o.webhook_id = v_step.id AND o.at_once = v_step.at_once AND o.at < v_first FOR UPDATE SKIP LOCKED));
   END LOOP;
 END
 $$;

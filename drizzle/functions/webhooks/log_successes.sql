@@ -13,7 +13,7 @@ CREATE OR REPLACE FUNCTION "millrace"."log_successes"(
   p_except text[]
 ) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
-PLANNER (cached_plan, index_scans, nested_loops, short_waits) AS $$
+PLANNER (cached_plan, index_scans, nested_loops) AS $$
 DECLARE
   v_kept CONSTANT integer := 1000;
   v_full text[];
@@ -40,7 +40,8 @@ BEGIN
           WHERE r.webhook_id = v_id ORDER BY r.id DESC LIMIT v_kept
       ) r
       WHERE r.newer >= v_kept;
-    DELETE FROM "millrace"."successes" s WHERE s.webhook_id = v_id AND s.id < v_first;
+    DELETE FROM "millrace"."successes" s WHERE s.ctid = ANY (ARRAY(
+      SELECT o.ctid FROM "millrace"."successes" o WHERE o.webhook_id = v_id AND o.id < v_first FOR UPDATE SKIP LOCKED));
   END LOOP;
 END
 $$;

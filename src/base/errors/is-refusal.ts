@@ -7,7 +7,7 @@ import { isMillraceError } from './millrace-error.ts'
 export function isRefusal(error: unknown): boolean {
   if (!isMillraceError(error)) return false
   const { code, where } = Object(error.cause) as Record<string, unknown>
-  // Any other error only counts inside of a function. Outside, it may be that of a wake, which follows the commit.
+  // Any other error only counts inside of a function. Outside, it may be the full queue of a notification, after the commit.
   if (error.code === 'DATABASE_ERROR' && where) return true
   return /^(22|23|54001|MR0(0[56]|1|20))/.test(String(error.details.sqlState ?? code))
 }

@@ -24,7 +24,7 @@ export async function setAside(db: Db, kind: string, name: string, error: unknow
  * Runs a statement that finds its items itself. If one of them makes it fail, it is repeated, and then tries each item alone
  * first: see drizzle/functions/base/passes_alone.sql.
  *
- * @param run may wait this long for a lock. The repeat has no limit, so that it outwaits a migration.
+ * @param run gets a lock timeout, in case its statement can wait for a row. The repeat gets null, so that it outwaits a migration.
  */
 export async function passingRefused<T>(
   db: Db,

@@ -1,3 +1,4 @@
+import { passingRefused } from '../../postgres/db/set-aside.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { publishAlerts } from '../../admin/health/alerts.ts'
 import { earlier } from '../../base/ports/earlier.ts'
@@ -79,7 +80,7 @@ async function tick(db: Db, { notifier, ports, signal }: Loop, isInDoubt: boolea
 async function sweep(db: Db, loop: Loop, isInDoubt: boolean): Promise<TaskReport> {
   const { nextDueInMs, active } = await cleanUp(db, 'queues', loop)
   const sweepInMs = await nextSweepInMs(db)
-  const hasAlerts = sweepInMs === 0 && (await publishAlerts(db)) > 0
+  const hasAlerts = sweepInMs === 0 && (await passingRefused(db, loop.ports, () => publishAlerts(db))) > 0
   if ((hasAlerts || isInDoubt) && loop.notifier.mode !== 'listening') loop.notifier.ring('all')
   return { nextDueInMs: earlier(nextDueInMs, sweepInMs), active }
 }

@@ -22,8 +22,7 @@ const routeStatement = fixedStatement((named) =>
   untimedCommit(`select (
       select json_build_object('routed', r.o_routed, 'more', r.o_more, 'held', r.o_held,
         'alerts', ${named('publish_alerts')}(false),
-        'retryInMs', (select ceil(extract(epoch from min(a.retry_at) - clock_timestamp()) * 1000.0)
-          from ${named('set_aside')} a where a.retry_at > now() and a.kind in ('events', 'alerts')),
+        'retryInMs', ceil(extract(epoch from ${named('set_aside_until')}('{events,alerts}'::text[]) - clock_timestamp()) * 1000.0),
         'forApps', exists (select from ${named('unrouted_jobs')}()), 'triggers',
         array(select json_build_array(t.stream_id, t.queue_id,
             case when t.consumer is null then false else ${named('count_old_wakes')}(t.queue_id) > 1 end)

@@ -106,8 +106,17 @@ for (const way of Object.keys(ways))
     expect(written.filter((table) => unusedTables.includes(table))).toEqual([])
   })
 
+/** D6 doesn't cover these: see "What a refusal holds up" in the guarantees. */
+const limitsOfDrains = [
+  'a trigger that refuses rows in backlog',
+  'an open delete in events',
+  'an open delete in runs',
+]
+
 const combine = (troubles: readonly Trouble[]): [Trouble, string][] =>
-  troubles.flatMap((trouble) => Object.keys(ways).map((way): [Trouble, string] => [trouble, way]))
+  troubles
+    .flatMap((trouble) => Object.keys(ways).map((way): [Trouble, string] => [trouble, way]))
+    .filter(([{ name }, way]) => way !== 'drains' || !limitsOfDrains.includes(name))
 
 function sample(count: number): [Trouble, string][] {
   const random = createRandom(seed)

@@ -56,6 +56,7 @@ async function flushBeside(pages: number, webhooks: number) {
     onError() {},
     onLost() {},
     onCaughtUp() {},
+    isSpent: () => false,
     outwaitsOutages: () => true,
   })
   const times = [clock.now()]

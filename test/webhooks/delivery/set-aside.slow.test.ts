@@ -96,3 +96,21 @@ it('D6: the gap is as long as the trouble has lasted, up to an hour, and starts 
   expect(await gapAfter('10 days', '1 second')).toBe(60)
   expect(await gapAfter('10 days', '3 minutes')).toBe(0)
 })
+
+it.each(['successes', 'attempts', 'deliveries'])(
+  'D6: a lock on the whole table %s is outwaited, and blamed on nobody',
+  async (table) => {
+    world.receiver.answer(({ path }) => (path === '/bad' ? { status: 500 } : {}))
+    const lock = await world.transaction(`lock table millrace.${table} in share mode`)
+    await world.publishFor(['bad', 'good'])
+    world.start()
+    await world.until(
+      `select from pg_stat_activity where datname = current_database() and wait_event = 'relation'
+      and query_start < now() - interval '0.5 s'`,
+      (rows) => rows.length > 0,
+    )
+    await lock.query('rollback')
+    await hasSaved('good')
+    expect(await world.sql('select from millrace.set_aside')).toEqual([])
+  },
+)

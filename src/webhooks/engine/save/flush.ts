@@ -5,7 +5,7 @@ import { isOnesTrouble } from '../../../postgres/db/set-aside.ts'
 import { splitRefused } from '../../../postgres/db/split-refused.ts'
 import type { Lease } from '../lane/lease.ts'
 import type { EngineSettings } from '../limits/settings.ts'
-import { Apart } from './apart.ts'
+import { Apart, oldestMs } from './apart.ts'
 import { ShortLeases } from './short-leases.ts'
 import type { Flushed, FlushedWebhook, WebhookOutcomes } from './write-outcomes.ts'
 
@@ -50,6 +50,8 @@ export interface FlusherOptions {
   onLost(webhookId: string): void
   /** Whether overdue writers wait for a database that is away. A drain, or an engine that stops, has no time for that. */
   outwaitsOutages(): boolean
+  /** Whether a drain has only its reserve of requests left. */
+  isSpent(): boolean
   /** The database has answered a flush after `holdsClaims` had returned true. */
   onCaughtUp(): void
   settings: EngineSettings
@@ -57,8 +59,6 @@ export interface FlusherOptions {
 
 /** The pause after a failed flush. */
 const retryMs = 500
-/** Older outcomes are dropped. Written after the last pass of sweep_erased.sql, they would bring back records of an erased event (O3). */
-const oldestMs = 600_000
 /** A statement is full at this many characters of answers and messages: Neon's HTTP endpoint accepts 10 MB. */
 const fullFlush = 2_000_000
 
@@ -118,6 +118,12 @@ export class Flusher {
       return true
     }
     return false
+  }
+
+  /** Saves everything now, also what is set aside. */
+  hurry(): void {
+    this.#apart.hurry()
+    this.request(0)
   }
 
   /** Anything not flushed by now is dropped. */

@@ -126,7 +126,7 @@ const keepingStatement = fixedStatement(
  * leases. Operational events, such as a disabled webhook, are published in the same statement. The lease token
  * guards each webhook's part, so a worker that lost its lease changes nothing (W5). A webhook that is neither in
  * `held` nor in `busy` has lost its lease. The statement doesn't wait for a locked webhook, and fails after 100 ms
- * if one of a webhook's other rows is locked (D6).
+ * if one of a webhook's deliveries is locked (D6).
  */
 export async function writeOutcomes(
   db: Db,

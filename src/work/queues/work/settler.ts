@@ -88,7 +88,7 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
       const failed: Item[] = []
       await settleBatch(to, batch, (items, error) => {
         if (isLocked(error) && to.lockTimeoutMs !== null) return items.forEach(settleApart)
-        if (isRefusal(error)) return giveUp(items[0]!, error)
+        if (isRefusal(error)) return setAside(items[0]!, error)
         log.warn({ queue, messages: batch.length, err: error }, warning)
         failed.push(...items)
       })
@@ -107,7 +107,7 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
       .then(
         ([held]) => item.done(held ?? false),
         (err: unknown) => {
-          if (isRefusal(err)) return giveUp(item, err)
+          if (isRefusal(err)) return setAside(item, err)
           log.warn({ queue, messages: 1, err }, warning)
           if (!worthAnother(item)) return item.done('unknown')
           pending.push(item)
@@ -117,13 +117,17 @@ export function createSettler(db: Db, queue: string, options: SettlerOptions): S
       .then(() => void apart.delete(task))
     apart.add(task)
   }
-  /** A refused failure is saved without its texts. Any other message is left until its lease ends (D6). */
-  function giveUp(item: Item, err: unknown): void {
+  /** A refused failure is saved without its texts. Anything else is tried alone at growing gaps, for as long as a lease (D6). */
+  function setAside(item: Item, err: unknown): void {
     log.error({ queue, id: item.message.id, err }, warning)
     const how = withoutTexts(item.how, err)
-    if (how === null) return item.done('unknown')
-    pending.push({ ...item, how })
-    void start()
+    if (how !== null) return settleApart({ ...item, how })
+    if (!worthAnother(item)) return item.done('unknown')
+    const gapMs = Math.max(250, clock.now() - item.until! + item.message.leaseMs)
+    const task: Promise<void> = sleep(clock, Math.min(gapMs, item.until! - clock.now()), hurrying.signal)
+      .then(() => settleApart(item))
+      .then(() => void apart.delete(task))
+    apart.add(task)
   }
   function worthAnother(item: Item): boolean {
     return item.until! > clock.now() && !hurrying.signal.aborted

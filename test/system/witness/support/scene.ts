@@ -65,7 +65,7 @@ export class Scene {
     await platform.sql(`
       update millrace.events set published_at = published_at - interval '744 hours';
       insert into millrace.horizon_marks (stream_id, at, horizon)
-        select stream_id, now() - interval '744 hours', max("offset") from millrace.events group by stream_id;
+        select stream_id, now() - interval '744 hours', max("offset") from millrace.events group by stream_id on conflict do nothing;
       update millrace.publish_keys set expires_at = now();
       update millrace.attempts set at = at - interval '744 hours';
       update millrace.successes set at = at - interval '744 hours';
