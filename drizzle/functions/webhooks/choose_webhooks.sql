@@ -77,9 +77,7 @@ BEGIN
   FOR v_webhook IN
     SELECT w.ctid AS row, w.id, w.stream_id, w.tenant, w.format, w."offset", w.lease_token, w.lease_until > now() AS busy,
         w.id = ANY (p_waited) AS has_waited, array_position(p_streams, w.stream_id) AS place,
-        w.due_at <= now() AS due, w.due_at, w.seen_through,
-        -- it takes no new events before it is due: see keep_pause
-        (w.saturated AND w.due_at IS NOT NULL) OR (w.due_at = w.slowed_until) IS TRUE AS is_full,
+        "millrace"."is_due"(w, now()) AS due, "millrace"."takes_events"(w) AS takes_events, "millrace"."work_after"(w, now()) AS work_after,
         -- the first new events of its tenant, which are usually all
         ARRAY(SELECT e."offset" FROM "millrace"."events" e
           WHERE e.stream_id = w.stream_id AND e.tenant = ANY (ARRAY[w.tenant]) AND e."offset" > w."offset"
@@ -87,15 +85,9 @@ BEGIN
         CASE WHEN w.tenant IS NULL THEN (
           SELECT e."offset" FROM "millrace"."events" e
             WHERE e.stream_id = w.stream_id AND e."offset" > w."offset" ORDER BY e."offset" DESC LIMIT 1) END AS head,
-        (w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY[
-          substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL)) AND (
-            -- not EXISTS, for which Postgres would read the secrets of all webhooks
-            SELECT k.id FROM "millrace"."webhook_secrets" k
-              WHERE k.webhook_id = w.id AND (k.expires_at IS NULL OR k.expires_at > now())
-                AND k.sealed ^@ 'v1.' AND split_part(k.sealed, '.', 2) <> ALL (p_key_ids) LIMIT 1) IS NULL AS readable
-      FROM "millrace"."webhooks" w
-      WHERE w.id = ANY (p_wanted)
-        AND w.state = 'active' AND NOT w.suspended AND (w.expires_at IS NULL OR w.expires_at > now())
+        c.o_can AS readable
+      FROM "millrace"."webhooks" w CROSS JOIN LATERAL "millrace"."can_decrypt"(w.id, w.sealed_auth, w.sealed_headers, p_key_ids) c
+      WHERE w.id = ANY (p_wanted) AND "millrace"."is_active"(w) AND NOT "millrace"."has_expired"(w, now())
         AND "millrace"."format_key"(w.stream_id, w.format) = ANY (p_formats)
       -- tenants' webhooks in the order of their first new events, so that the position moves on
       ORDER BY has_waited DESC, place, news, w.lease_version, w.id
@@ -117,9 +109,7 @@ BEGIN
         o_elsewhere := o_elsewhere || v_webhook.id;
       END IF;
       v_page_start := (p_positions ->> v_webhook.id)::bigint;
-    -- a new event of a full webhook is work too, if its try would be sooner than the next one: see lend_from_stream
-    ELSIF v_webhook.due IS NOT TRUE AND (v_head IS NULL
-        OR (v_webhook.is_full AND (v_head > v_webhook.seen_through AND v_webhook.due_at > now() + interval '1 second') IS NOT TRUE)) THEN
+    ELSIF (v_webhook.due OR v_head > v_webhook.work_after) IS NOT TRUE THEN
       CONTINUE;
     ELSIF v_webhook.readable IS NOT TRUE THEN
       o_unreadable := o_unreadable || v_webhook.id;
@@ -169,7 +159,7 @@ BEGIN
       o_heads := o_heads || v_head;
     END IF;
     -- The webhooks of a tenant that are equally far come one after the other, and share a page.
-    IF v_page_start < v_head AND v_horizon IS NOT NULL AND v_webhook.tenant IS NOT NULL AND NOT v_webhook.is_full
+    IF v_page_start < v_head AND v_horizon IS NOT NULL AND v_webhook.tenant IS NOT NULL AND v_webhook.takes_events
         AND (v_page_start = o_page_starts[v_pages] AND v_webhook.tenant = o_page_tenants[v_pages]
           AND v_webhook.stream_id = o_page_streams[v_pages]) IS NOT TRUE THEN
       v_pages := coalesce(v_pages + 1, 1);

@@ -98,7 +98,7 @@ BEGIN
   -- 1. Prepare.
   SELECT i.id::text, i.environment, "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment),
       (SELECT true FROM "millrace"."webhooks" d
-        WHERE "millrace"."format_key"(d.stream_id, d.format) = ANY (v_formats) AND d.state = 'active' AND d.due_at <= now() LIMIT 1)
+        WHERE "millrace"."format_key"(d.stream_id, d.format) = ANY (v_formats) AND "millrace"."is_due"(d, now()) LIMIT 1)
     INTO o_installation_id, o_environment, o_ours, v_has_retries FROM "millrace"."installation" i;
   o_unreadable := '[]';
   o_busy := '[]';

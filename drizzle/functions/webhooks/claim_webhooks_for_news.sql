@@ -27,7 +27,6 @@ DECLARE
   v_horizon record;
   v_row record;
   v_full record;
-  v_sealed text;
   v_has_lock boolean;
   -- the webhooks to lease, with the offset to read after and the last event of each
   v_ids text[];
@@ -72,14 +71,13 @@ BEGIN
         -- BETWEEN, `= ANY` and the order by tenant select the indexes of tenants
         LEFT JOIN LATERAL (
           SELECT w.ctid AS row, w.id, w."offset" AS done, w.lease_token, w.lease_until, w.due_at,
-              "millrace"."format_key"(w.stream_id, w.format) AS format_key, w.saturated OR w.due_at = w.slowed_until OR w.expires_at <= now() AS is_closed,
-              ARRAY[w.sealed_auth, w.sealed_headers] || ARRAY(
-                SELECT k.sealed FROM "millrace"."webhook_secrets" k WHERE k.webhook_id = w.id AND (k.expires_at <= now()) IS NOT TRUE) AS sealed,
+              "millrace"."format_key"(w.stream_id, w.format) AS format_key,
+              "millrace"."takes_events"(w) AND NOT "millrace"."has_expired"(w, now()) AND c.o_can AS is_open,
               (SELECT n."offset" FROM "millrace"."events" n WHERE n.stream_id = p_stream_id AND n.tenant = ANY (ARRAY[e.tenant])
                   AND n."offset" > coalesce(CASE WHEN w.lease_token IS NOT NULL THEN (p_positions -> w.id)::bigint END, w."offset")
                 ORDER BY n.tenant, n."offset" LIMIT 1) AS first_unread
-            FROM "millrace"."webhooks" w
-            WHERE w.stream_id = p_stream_id AND w.tenant BETWEEN e.tenant AND e.tenant AND w.state = 'active' AND NOT w.suspended
+            FROM "millrace"."webhooks" w CROSS JOIN LATERAL "millrace"."can_decrypt"(w.id, w.sealed_auth, w.sealed_headers, p_key_ids) c
+            WHERE w.stream_id = p_stream_id AND w.tenant BETWEEN e.tenant AND e.tenant AND "millrace"."is_active"(w)
             ORDER BY w.tenant) w ON true
         WHERE e.stream_id = p_stream_id AND e."offset" > p_position ORDER BY e."offset"
     LOOP
@@ -103,10 +101,7 @@ BEGIN
       ELSIF v_row.id = ANY (v_ids) THEN
         v_heads[array_position(v_ids, v_row.id)] := v_row."offset";
       ELSE
-        EXIT small WHEN v_row.is_closed OR v_row.first_unread <= p_position;
-        FOREACH v_sealed IN ARRAY v_row.sealed LOOP
-          EXIT small WHEN v_sealed ^@ 'v1.' AND split_part(v_sealed, '.', 2) <> ALL (p_key_ids);
-        END LOOP;
+        EXIT small WHEN NOT v_row.is_open OR v_row.first_unread <= p_position;
         -- a row that has changed since has another ctid
         SELECT w.ctid = v_row.row INTO v_has_lock FROM "millrace"."webhooks" w WHERE w.ctid = v_row.row FOR UPDATE SKIP LOCKED;
         IF v_has_lock IS NOT TRUE OR v_row.first_unread < v_row."offset" THEN

@@ -22,9 +22,9 @@ BEGIN
       WHERE w.stream_id = p_stream_id AND w.tenant = p_tenant AND w.owner IS NULL);
   ELSIF v_of_keys THEN
     RETURN (SELECT count(*) FROM "millrace"."webhooks" w
-      WHERE w.tenant = p_tenant AND starts_with(w.owner, 'key_') AND (w.expires_at IS NULL OR w.expires_at > clock_timestamp()));
+      WHERE w.tenant = p_tenant AND starts_with(w.owner, 'key_') AND NOT "millrace"."has_expired"(w, clock_timestamp()));
   END IF;
   RETURN (SELECT count(*) FROM "millrace"."webhooks" w
-    WHERE w.owner = p_owner AND (w.expires_at IS NULL OR w.expires_at > clock_timestamp()));
+    WHERE w.owner = p_owner AND NOT "millrace"."has_expired"(w, clock_timestamp()));
 END
 $$;

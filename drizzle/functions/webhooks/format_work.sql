@@ -13,12 +13,8 @@ DECLARE
   v_idle text[] := '{}';
 BEGIN
   FOR v_webhook IN
-    SELECT c.id, c.due_at AS since, w.stream_id, w.tenant, w.lease_until, w.due_at <= v_now AS due,
-        greatest(w."offset", CASE WHEN w.saturated THEN w.seen_through END) AS "offset",
-        w.state = 'active' AND NOT w.suspended AND (w.due_at <= v_now OR w.due_at IS NULL
-          OR (w.saturated OR w.due_at = w.slowed_until) IS NOT TRUE
-          -- see lend_from_stream
-          OR (w.seen_through IS NOT NULL AND w.due_at > v_now + interval '1 second')) AS takes_work
+    SELECT c.id, c.due_at AS since, w.stream_id, w.tenant, w.lease_until, "millrace"."is_due"(w, v_now) AS due,
+        CASE WHEN "millrace"."is_active"(w) THEN "millrace"."work_after"(w, v_now) END AS work_after
       FROM (
         (SELECT b.webhook_id AS id, b.due_at FROM "millrace"."backlog" b
           WHERE b.format = p_format AND b.due_at <= v_now ORDER BY b.due_at DESC)
@@ -27,8 +23,7 @@ BEGIN
           WHERE b.format = "millrace"."backlog_line"(p_format, NULL) AND b.due_at <= v_now ORDER BY b.due_at DESC)
         UNION ALL
         (SELECT w.id, w.due_at FROM "millrace"."webhooks" w
-          WHERE "millrace"."format_key"(w.stream_id, w.format) = p_format AND w.state = 'active' AND NOT w.suspended
-            AND w.due_at <= v_now ORDER BY w.due_at DESC)
+          WHERE "millrace"."format_key"(w.stream_id, w.format) = p_format AND "millrace"."is_due"(w, v_now) ORDER BY w.due_at DESC)
         ORDER BY due_at DESC
       ) c
       LEFT JOIN LATERAL (SELECT * FROM "millrace"."webhooks" w WHERE w.id = c.id OFFSET 0) w ON true
@@ -38,8 +33,8 @@ BEGIN
       o_next_at := least(v_webhook.lease_until, v_now + greatest(v_now - v_webhook.since, interval '2 seconds'));
       EXIT;
     END IF;
-    v_first := ("millrace"."events_after"(v_webhook.stream_id, v_webhook.tenant, v_webhook."offset")).o_first;
-    IF (v_webhook.takes_work AND (v_webhook.due OR v_first IS NOT NULL)) IS NOT TRUE THEN
+    v_first := (SELECT f.o_first FROM "millrace"."first_event"(v_webhook.stream_id, v_webhook.tenant, v_webhook.work_after) f);
+    IF (v_webhook.due OR v_first IS NOT NULL) IS NOT TRUE THEN
       v_idle := v_idle || v_webhook.id;
       CONTINUE WHEN cardinality(v_idle) < 2000;
       o_next_at := v_now;

@@ -11,9 +11,9 @@ BEGIN
     SELECT o.ctid FROM "millrace"."backlog" o WHERE o.webhook_id = ANY (p_ids) FOR UPDATE SKIP LOCKED));
   INSERT INTO "millrace"."backlog" (webhook_id, format, due_at)
     SELECT w.id, "millrace"."backlog_line"("millrace"."format_key"(w.stream_id, w.format), w.tenant),
-        greatest(clock_timestamp(), CASE WHEN (w.saturated OR w.due_at = w.slowed_until) AND w.lease_token IS NULL THEN w.due_at END)
+        greatest(clock_timestamp(), CASE WHEN NOT "millrace"."takes_events"(w) AND w.lease_token IS NULL THEN w.due_at END)
       FROM (SELECT * FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids) OFFSET 0) w
       CROSS JOIN LATERAL "millrace"."first_event"(w.stream_id, w.tenant, w."offset")
-      WHERE w.state = 'active' AND NOT w.suspended;
+      WHERE "millrace"."is_active"(w);
 END
 $$;

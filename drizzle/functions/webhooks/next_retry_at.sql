@@ -10,7 +10,7 @@ BEGIN
   FOREACH v_format IN ARRAY p_formats LOOP
     v_at := least(v_at, (
       SELECT w.due_at FROM "millrace"."webhooks" w
-        WHERE "millrace"."format_key"(w.stream_id, w.format) = v_format AND w.state = 'active' AND NOT w.suspended
+        WHERE "millrace"."format_key"(w.stream_id, w.format) = v_format AND "millrace"."is_active"(w)
           AND w.due_at > p_after ORDER BY w.due_at LIMIT 1));
   END LOOP;
   RETURN v_at;

@@ -12,7 +12,7 @@ BEGIN
     FROM (SELECT '' UNION ALL SELECT "millrace"."format_key"(f.o_stream_id, f.o_name) FROM "millrace"."formats_in_use"() f) k (format)
     CROSS JOIN LATERAL (
       SELECT w.id FROM "millrace"."webhooks" w
-        WHERE "millrace"."format_key"(w.stream_id, w.format) = k.format AND w.state = 'active' AND w.due_at < p_before AND NOT w.suspended
+        WHERE "millrace"."format_key"(w.stream_id, w.format) = k.format AND "millrace"."is_due"(w, p_before)
         ORDER BY w.due_at LIMIT v_most) w;
 END
 $$;

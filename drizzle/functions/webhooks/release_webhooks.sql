@@ -13,8 +13,8 @@ BEGIN
       CROSS JOIN LATERAL (
         -- backwards, because the newest of the versions that an old snapshot keeps is usually the last
         SELECT h.ctid AS row FROM "millrace"."webhooks" h
-          WHERE h.id BETWEEN l.id AND l.id AND h.lease_token = l.token AND h.lease_version = l.version AND h.state = 'active'
-            AND NOT (h.suspended OR h.saturated) AND num_nonnulls(h.due_at, h.settled, h.failing_since, h.disable_after) = 0
+          WHERE h.id BETWEEN l.id AND l.id AND h.lease_token = l.token AND h.lease_version = l.version AND "millrace"."is_active"(h)
+            AND NOT h.saturated AND num_nonnulls(h.due_at, h.settled, h.failing_since, h.disable_after) = 0
           ORDER BY h.id DESC LIMIT 1 FOR UPDATE SKIP LOCKED) h
       WHERE w.ctid = h.row
       RETURNING w.id

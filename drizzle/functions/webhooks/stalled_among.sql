@@ -9,10 +9,10 @@ BEGIN
     WITH due AS MATERIALIZED (
       SELECT w.id, w.stream_id, w.updated_at, w.slowed_until, n.o_untried,
           -- otherwise, new events wait for a retry
-          least(w.due_at, CASE WHEN NOT (w.saturated AND w.due_at IS NOT NULL) THEN n.o_untried_since END) AS at
+          least(w.due_at, CASE WHEN "millrace"."takes_events"(w) THEN n.o_untried_since END) AS at
         FROM (SELECT * FROM "millrace"."webhooks" w WHERE w.id = ANY (p_ids) OFFSET 0) w
         CROSS JOIN LATERAL "millrace"."unread_events"(w.stream_id, 'webhook', coalesce(w.tenant, ''), w.id, 1) n
-        WHERE w.state = 'active' AND NOT w.suspended AND (w.expires_at IS NULL OR w.expires_at > now())
+        WHERE "millrace"."is_active"(w) AND NOT "millrace"."has_expired"(w, now())
     ), still AS MATERIALIZED (
       -- A webhook that was just created, resumed or moved back has old events, but hasn't waited. Nor has one in a pause.
       SELECT d.id, greatest(d.at, d.updated_at, d.slowed_until,

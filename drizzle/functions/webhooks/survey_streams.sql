@@ -56,7 +56,7 @@ BEGIN
             CROSS JOIN LATERAL (
               SELECT w.id, w."offset", w.lease_until, w.lease_token FROM "millrace"."webhooks" w
                 WHERE w.stream_id = v_stream AND "millrace"."format_key"(w.stream_id, w.format) = k.format AND w.tenant IS NULL
-                  AND w.state = 'active' AND NOT w.suspended ORDER BY w.tenant) w
+                  AND "millrace"."is_active"(w) ORDER BY w.tenant) w
             WHERE k.format = '' OR k.format ^@ (v_stream::text || ' ') LIMIT p_crowd + 1) w;
       IF v_shared.count > p_crowd OR coalesce(cardinality(o_shared_ids), 0) + cardinality(v_shared.ids) > p_crowd THEN
         o_crowded := o_crowded || v_stream;

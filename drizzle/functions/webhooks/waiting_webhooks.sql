@@ -68,8 +68,8 @@ BEGIN
       v_cursor := NULL;
       IF v_key IS NULL THEN
         OPEN v_cursor NO SCROLL FOR SELECT w.id, w.due_at FROM "millrace"."webhooks" w
-          WHERE "millrace"."format_key"(w.stream_id, w.format) = v_format AND w.state = 'active' AND w.due_at <= v_now
-            AND (w.lease_until > v_now OR w.suspended) IS NOT TRUE ORDER BY w.due_at;
+          WHERE "millrace"."format_key"(w.stream_id, w.format) = v_format AND "millrace"."is_due"(w, v_now)
+            AND (w.lease_until > v_now) IS NOT TRUE ORDER BY w.due_at;
       ELSE
         EXIT WHEN NOT p_reads_backlog;
         OPEN v_cursor NO SCROLL FOR SELECT b.webhook_id, b.due_at FROM "millrace"."backlog" b
@@ -106,14 +106,10 @@ BEGIN
     v_key := v_keys[v_line];
     v_id := v_firsts[v_line];
 
-    SELECT w.ctid AS row, w.stream_id, w.tenant, w.timeout_ms, w.lease_until > v_now AS busy, w.expires_at <= v_now AS expired,
+    SELECT w.ctid AS row, w.stream_id, w.tenant, w.timeout_ms, w.lease_until > v_now AS busy, "millrace"."has_expired"(w, v_now) AS expired,
         -- a row under another format is moved to the right one
-        w.state = 'active' AND NOT w.suspended AND "millrace"."format_key"(w.stream_id, w.format) = v_format AS active,
-        (w.due_at <= v_now) IS TRUE AS due, w.due_at, w.seen_through,
-        -- it takes no new events before it is due: see keep_pause
-        (w.saturated AND w.due_at IS NOT NULL) OR (w.due_at = w.slowed_until) IS TRUE AS is_full,
-        (w.credentials_origin IS NULL OR p_key_ids @> array_remove(ARRAY[
-          substring(w.sealed_auth, '^v1[.]([^.]+)'), substring(w.sealed_headers, '^v1[.]([^.]+)')], NULL)) AS opens,
+        "millrace"."is_active"(w) AND "millrace"."format_key"(w.stream_id, w.format) = v_format AS active,
+        "millrace"."is_due"(w, v_now) IS TRUE AS due, w.due_at, w."offset", "millrace"."work_after"(w, v_now) AS work_after, w.sealed_auth, w.sealed_headers,
         (SELECT f.o_first FROM "millrace"."first_event"(w.stream_id, w.tenant, w."offset") f WHERE (w.lease_until > v_now) IS NOT TRUE) AS first
       INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = v_id;
     -- A row that waits for its webhook's retry ends the line, and that retry has a timer. Any other row in the future has none, so
@@ -124,15 +120,15 @@ BEGIN
     END IF;
     -- an expired subscription keeps its row until it is deleted
     CONTINUE WHEN v_webhook.expired;
-    -- a new event of a full webhook is work too, if its try would be sooner than the next one: see lend_from_stream
-    IF v_webhook.seen_through IS NOT NULL AND v_webhook.due_at > v_now + interval '1 second' THEN
-      v_webhook.is_full := v_webhook.is_full
-        AND NOT EXISTS (SELECT FROM "millrace"."first_event"(v_webhook.stream_id, v_webhook.tenant, v_webhook.seen_through));
+    IF v_webhook.work_after IS DISTINCT FROM v_webhook."offset" AND NOT v_webhook.due AND NOT EXISTS (
+      SELECT FROM "millrace"."first_event"(v_webhook.stream_id, v_webhook.tenant, v_webhook.work_after)
+    ) THEN
+      v_webhook.first := NULL;
     END IF;
     IF v_webhook.busy THEN
       o_busy := o_busy || v_id;
       CONTINUE;
-    ELSIF v_webhook.active IS NOT TRUE OR (NOT v_webhook.due AND (v_webhook.is_full OR v_webhook.first IS NULL)) OR v_id = ANY (o_ids) THEN
+    ELSIF v_webhook.active IS NOT TRUE OR (NOT v_webhook.due AND v_webhook.first IS NULL) OR v_id = ANY (o_ids) THEN
       CONTINUE WHEN v_key IS NULL;
       v_shares[v_line] := v_shares[v_line] + 1;
       o_stale := o_stale || v_id;
@@ -151,16 +147,16 @@ BEGIN
       ELSIF p_tenant_room > 0 THEN
         CLOSE v_cursor;
         OPEN v_cursor NO SCROLL FOR SELECT w.id, w.due_at FROM "millrace"."webhooks" w
-          WHERE "millrace"."format_key"(w.stream_id, w.format) = v_format AND w.state = 'active' AND w.due_at <= v_now AND w.tenant IS NOT NULL
+          WHERE "millrace"."format_key"(w.stream_id, w.format) = v_format AND "millrace"."is_due"(w, v_now) AND w.tenant IS NOT NULL
             AND (SELECT true FROM "millrace"."webhooks" t WHERE t.tenant IS NOT NULL ORDER BY t.stream_id, t.tenant LIMIT 1)
           ORDER BY w.due_at;
       ELSE
         -- There are usually few. If not, the rest wait for their turn among the tenants.
         CLOSE v_cursor;
         OPEN v_cursor NO SCROLL FOR SELECT w.id, w.due_at FROM (
-            SELECT w.id, w.due_at FROM "millrace"."webhooks" w WHERE w.tenant IS NULL
+            SELECT w.id, w.due_at, "millrace"."is_due"(w, v_now) AS is_due FROM "millrace"."webhooks" w WHERE w.tenant IS NULL
               ORDER BY w.stream_id, "millrace"."format_key"(w.stream_id, w.format) LIMIT 1024) w
-          WHERE w.due_at <= v_now;
+          WHERE w.is_due;
       END IF;
       CONTINUE;
     END IF;
@@ -171,11 +167,7 @@ BEGIN
     END IF;
     IF NOT v_webhook.due AND v_webhook.first > (p_horizons ->> v_webhook.stream_id::text)::bigint THEN
       o_held := true;
-    ELSIF NOT v_webhook.opens OR EXISTS (
-      SELECT FROM "millrace"."webhook_secrets" k
-        WHERE k.webhook_id = v_id AND (k.expires_at IS NULL OR k.expires_at > now())
-          AND k.sealed ^@ 'v1.' AND split_part(k.sealed, '.', 2) <> ALL (p_key_ids)
-    ) THEN
+    ELSIF NOT (SELECT c.o_can FROM "millrace"."can_decrypt"(v_id, v_webhook.sealed_auth, v_webhook.sealed_headers, p_key_ids) c) THEN
       o_unreadable := (o_unreadable || v_id)[1:20];
     ELSIF v_has_refusals AND NOT "millrace"."may_lease"(v_id) THEN
       o_busy := o_busy || v_id;

@@ -64,8 +64,7 @@ BEGIN
             (SELECT * FROM "millrace"."webhooks" w WHERE u.tenant <> '' AND w.stream_id = u.stream_id AND w.tenant BETWEEN u.tenant AND u.tenant
               ORDER BY w.tenant OFFSET 0)) w
           WHERE w."offset" < u.last AND w.id NOT IN (SELECT unnest(v_ids))) w
-      WHERE w.state = 'active' AND NOT w.suspended
-        AND (p_before IS NULL OR w.due_at IS NULL OR (w.saturated OR w.due_at = w.slowed_until) IS NOT TRUE) LIMIT 2 * v_most
+      WHERE "millrace"."is_active"(w) AND (p_before IS NULL OR "millrace"."takes_events"(w)) LIMIT 2 * v_most
   ), behind AS MATERIALIZED (
     SELECT w.*, f.o_first FROM likely w CROSS JOIN LATERAL "millrace"."first_event"(w.stream_id, w.tenant, w."offset") f
       ORDER BY f.o_first LIMIT v_asked

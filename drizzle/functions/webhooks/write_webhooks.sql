@@ -120,7 +120,7 @@ BEGIN
         updated_at = CASE WHEN w.state = 'active' AND l.over THEN clock_timestamp() ELSE w.updated_at END
       FROM lane l
       WHERE w.id = ANY (p_held_ids) AND w.id = l.id
-      RETURNING w.id, w.stream_id, w.state, w.suspended, w.state_reason, w.due_at, w.lease_version, l.version,
+      RETURNING w.id, w.stream_id, w.state, "millrace"."is_active"(w), w.state_reason, w.due_at, w.lease_version, l.version,
         l.release AND w.lease_token IS NOT NULL AS kept, l.failed_since, w.is_reported,
         CASE WHEN l.was = 'active' AND w.state = 'disabled' THEN 'webhook.disabled'
           WHEN l.failed_since IS NOT NULL AND l.succeeded AND NOT l.failed AND NOT l.over
@@ -136,10 +136,10 @@ BEGIN
   )
   SELECT
       (SELECT coalesce(json_agg(json_build_object('webhookId', f.id, 'state',
-        CASE WHEN f.suspended AND f.state = 'active' THEN 'paused' ELSE f.state END, 'version', f.lease_version,
+        CASE WHEN NOT f.is_active AND f.state = 'active' THEN 'paused' ELSE f.state END, 'version', f.lease_version,
         'dueInMs', ceil(extract(epoch FROM f.due_at - clock_timestamp()) * 1000))), '[]')
         FROM flushed f
-        WHERE f.state <> 'active' OR f.suspended OR f.due_at IS NOT NULL OR f.lease_version <> f.version)::text,
+        WHERE NOT f.is_active OR f.due_at IS NOT NULL OR f.lease_version <> f.version)::text,
       (SELECT array_agg(f.id) FROM flushed f WHERE f.kept),
       (SELECT array_agg(t.news) FROM told t),
       (SELECT array_agg(t.id) FROM told t),
