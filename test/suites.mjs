@@ -67,6 +67,7 @@ const onPostgres14 = new Set([
   'test/postgres/wakes/left-wakes.ci.test.ts',
   'test/webhooks/delivery/retries.ci.test.ts',
   'test/webhooks/delivery/routing.slow.test.ts',
+  'test/webhooks/delivery/state-plans.test.ts',
   'test/events/event-types/catalogue.ci.test.ts',
   'test/upgrade/old-databases/formats.ci.test.ts',
   'test/upgrade/old-databases/formats.slow.test.ts',
