@@ -19,7 +19,7 @@ DECLARE
   v_reads_all CONSTANT boolean := NOT p_unreported AND (p_stream_id IS NULL OR EXISTS (
     SELECT FROM "millrace"."webhooks" w WHERE w.stream_id = p_stream_id ORDER BY w.stream_id, w.id OFFSET 1000));
   v_streams CONSTANT jsonb := (
-    SELECT jsonb_object_agg(s.id, jsonb_build_object('allowedMs', least(s.retain_age_ms / 2, 172800000),
+    SELECT jsonb_object_agg(s.id, jsonb_build_object('allowedMs', least(s.retain_age_ms / 2, 2 * 86400000),
         'deletes', NOT s.keep_unread AND coalesce(s.retain_age_ms, s.retain_count) IS NOT NULL))
       FROM "millrace"."streams" s WHERE s.id BETWEEN v_low AND v_high);
   v_stalled integer := 0;

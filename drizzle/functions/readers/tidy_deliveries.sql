@@ -9,6 +9,7 @@ PLANNER (index_walk) AS $$
 DECLARE
   v_id text := coalesce(p_position[1], '');
   v_after bigint := p_position[2];
+  v_endless CONSTANT bigint := 9223372036854775807;
   v_left integer := p_limit;
   v_webhook record;
   v_page record;
@@ -28,7 +29,7 @@ BEGIN
     SELECT w.stream_id, greatest((SELECT upper(h.offsets) FROM "millrace"."held_ranges" h WHERE h.stream_id = w.stream_id), coalesce((
         SELECT e."offset" FROM "millrace"."events" e
           WHERE e.stream_id = w.stream_id AND e."offset" > (SELECT s.starts_after FROM "millrace"."streams" s WHERE s.id = w.stream_id)
-          ORDER BY e."offset" LIMIT 1), 9223372036854775807)) AS below
+          ORDER BY e."offset" LIMIT 1), v_endless)) AS below
       INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = v_id;
     SELECT count(*), max(d."offset") AS last,
         array_agg(d."offset") FILTER (WHERE d.is_gone AND d.state = 'dead') AS dead,
@@ -36,7 +37,7 @@ BEGIN
       FROM (
         SELECT d."offset", d.state, (SELECT e."offset" FROM "millrace"."events" e WHERE e.stream_id = v_webhook.stream_id AND e."offset" = d."offset") IS NULL AS is_gone
           FROM "millrace"."deliveries" d
-          WHERE d.webhook_id = v_id AND d."offset" > coalesce(v_after, -9223372036854775807) AND d."offset" < v_webhook.below
+          WHERE d.webhook_id = v_id AND d."offset" > coalesce(v_after, -v_endless) AND d."offset" < v_webhook.below
           ORDER BY d."offset" LIMIT v_left) d;
     IF v_page.dead IS NOT NULL THEN
       DELETE FROM "millrace"."deliveries" d WHERE d.ctid = ANY (ARRAY(
@@ -52,6 +53,7 @@ BEGIN
         AND (SELECT t.erasing_since FROM "millrace"."tenants" t WHERE t.name = w.tenant) IS NULL
       FOR UPDATE SKIP LOCKED;
     IF FOUND THEN
+      -- `|| ''` hides the partial index of waiting deliveries, which would read all of the webhook's
       FOR v_row IN
         SELECT d."offset" FROM "millrace"."deliveries" d
           WHERE d.webhook_id = v_id AND d."offset" = ANY (v_page.waiting) AND d.state || '' <> 'dead' ORDER BY d."offset" FOR UPDATE SKIP LOCKED

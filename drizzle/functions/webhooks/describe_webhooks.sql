@@ -8,6 +8,7 @@ RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order, nested_loops) AS $$
 DECLARE
+  v_default_disable_ms CONSTANT bigint := 5 * 86400000;
   v_usual text;
   v_has_rare boolean;
   v_agents json[] := array_fill(NULL::json, ARRAY[cardinality(p_ids)]);
@@ -24,7 +25,7 @@ BEGIN
       'maxAttempts', array_agg(t.max_attempts), 'signature', array_agg(t.signature),
       'scheduleMs', array_agg(to_json(t.schedule_ms)), 'jitterPercent', array_agg(t.jitter_percent),
       'giveUpOn', json_object_agg(t.id, t.give_up_on) FILTER (WHERE t.give_up_on IS NOT NULL),
-      'disableAfterMs', json_object_agg(t.id, t.disable_after_ms) FILTER (WHERE t.disable_after_ms IS DISTINCT FROM 432000000),
+      'disableAfterMs', json_object_agg(t.id, t.disable_after_ms) FILTER (WHERE t.disable_after_ms IS DISTINCT FROM v_default_disable_ms),
       'timeoutMs', array_agg(t.timeout_ms), 'rateLimit', array_agg(t.rate_limit), 'headers', array_agg(t.headers),
       'eventHeaders', array_agg(t.event_headers), 'headerPrefix', array_agg(t.header_prefix),
       'credentials', json_object_agg(t.id, json_build_object('auth', t.sealed_auth, 'headers', t.sealed_headers))
@@ -68,9 +69,9 @@ BEGIN
             'failures', CASE WHEN w.failing_since IS NULL THEN 0 WHEN w.is_in_outage THEN 2 ELSE 1 END,
             'takesRefusedMs', ceil(1000 * extract(epoch FROM w.took_refused_at + interval '2 minutes' - now())),
             'slowed', CASE WHEN greatest(w.slowdown_ends_at, w.slowed_until) > now() OR w.failing_since IS NOT NULL THEN json_build_object(
-              'pauseMs', coalesce(ceil(1000 * extract(epoch FROM w.slowed_until - now())), -60000),
+              'pauseMs', coalesce(ceil(1000 * extract(epoch FROM w.slowed_until - now())), -60000), -- none: as if it were long over
               'rate', CASE WHEN w.slowdown_ends_at > now() THEN w.slowed_rate END,
-              'endsInMs', ceil(1000 * extract(epoch FROM w.slowdown_ends_at - now())), 'futileRounds', 0,
+              'endsInMs', ceil(1000 * extract(epoch FROM w.slowdown_ends_at - now())), 'futileRounds', 0, -- only 0.8.0 reads it
               'failing', CASE WHEN w.failing_since IS NOT NULL THEN json_build_object(
                 'ms', ceil(extract(epoch FROM now() - w.failing_since) * 1000),
                 'refused', (SELECT count(*) FROM (
@@ -81,9 +82,9 @@ BEGIN
               WHERE NOT p.has_many_units AND d.webhook_id = w.id AND d.state <> 'dead' AND d.unit IS NOT NULL),
             'recorded', (SELECT json_agg(d."offset") FROM "millrace"."deliveries" d
               WHERE d.webhook_id = w.id AND d."offset" > w."offset"),
-            'unorderedRetries', CASE WHEN p.has_many_units THEN 2147483647 ELSE (SELECT count(*) FROM (
+            'unorderedRetries', (SELECT count(*) FROM (
               SELECT FROM "millrace"."deliveries" d
-                WHERE d.webhook_id = w.id AND d.state = 'retrying' AND d.unit IS NULL LIMIT 1000) t) END) END),
+                WHERE d.webhook_id = w.id AND d.state = 'retrying' AND d.unit IS NULL LIMIT 1000) t), 'hasUnlistedUnits', p.has_many_units) END),
         '"logAnswers" : ' || (json_object_agg(w.id, true) FILTER (WHERE w.log_answers))::text || ', '
       INTO v_agents, v_troubles, v_logging
       FROM unnest(p_ids) AS c (id)
@@ -91,7 +92,7 @@ BEGIN
       CROSS JOIN LATERAL (
         SELECT
           -- A recovery can queue any number of keys, too many to list in each claim. Without the list, the worker must take no
-          -- new events, so it gets a count that keeps it saturated. follow_recoveries ends that.
+          -- new events. follow_recoveries ends that.
           w.recovery_version IS NOT NULL AND w.ordering = 'key' AND (
             SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d.state = 'retrying' ORDER BY d.due_at OFFSET 999 LIMIT 1
           ) IS NOT NULL AND (

@@ -10,7 +10,6 @@ import { maxPageEvents } from '../../events/streams/read-events.ts'
 import type { ClaimScope } from '../../webhooks/engine/claim/claim.ts'
 import type { EngineOptions } from '../../webhooks/engine/engine.ts'
 import type { EngineSettings } from '../../webhooks/engine/limits/settings.ts'
-import { keyIdsOf } from '../../webhooks/engine/claim/key-ids.ts'
 import { createCapacity, renewals, type Capacity, type DrainLimits } from './capacity.ts'
 import { Chores, dueChores } from './chores.ts'
 import { findWork, requestOf, type WaitingQueue, type Work, type WorkRequest } from './find-work.ts'
@@ -405,13 +404,12 @@ class Drain {
     // a handler may have published to any of them
     this.#looksAtAllStreams ||= kind === 'poll' || this.#jobs.attempts > 0
     return {
-      ...{
-        environment,
-        keyIds: keyIdsOf({ keyIds: sealer?.keyIds, formatKeys: deployment?.formatKeys }),
-        drain: this.#id,
-        maxDrains,
-        readyCount,
-      },
+      environment,
+      keyIds: sealer?.keyIds ?? [],
+      formatKeys: deployment?.formatKeys ?? [],
+      drain: this.#id,
+      maxDrains,
+      readyCount,
       streamIds: streams === 'all' || this.#looksAtAllStreams ? null : streams,
       deployment: deployment && {
         ...requestOf(deployment),

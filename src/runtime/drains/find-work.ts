@@ -12,10 +12,11 @@ import { readWebhooks, type ClaimedWebhook } from '../../webhooks/engine/claim/c
 import { pageId, type PagesById, type Source } from '../../webhooks/engine/claim/tenant-pages.ts'
 import type { DueChores } from './chores.ts'
 
-/** What a drain asks of drizzle/functions/jobs/find_work.sql. */
+/** What a drain asks of drizzle/functions/jobs/find_work_2.sql. */
 export interface WorkRequest {
   environment: string | null
   keyIds: readonly string[]
+  formatKeys: readonly string[]
   /** The streams that may have new events; null: all. */
   streamIds: readonly number[] | null
   /** A UUID that is the same for all calls of a drain. */
@@ -182,7 +183,7 @@ export async function findWork(db: Db, request: WorkRequest, chores: SQL | null)
     sql`select f.o_facts as facts, f.o_webhooks as webhooks, f.o_pages as pages,
         ${request.busy && request.deployment ? cancelledLeases(db) : sql`null`}::text as cancelled,
         ${versionsOf(db, request.webhookIds)}::text as versions, ${chores ?? sql`null`}::text as chores
-      from ${qualified(db, 'find_work')}(${JSON.stringify({ ...request, countsConnections })}::text::json) f`,
+      from ${qualified(db, 'find_work_2')}(${JSON.stringify({ ...request, countsConnections })}::text::json) f`,
   )
   if (row === undefined || row.facts === null)
     throw new MillraceError('NOT_MIGRATED', 'the installation row is missing: run `millrace migrate`')

@@ -73,6 +73,13 @@ const withoutSearchPath: Record<string, string> = {
   announce_wake: 'runs for every publish and send, and nearly always finds that there is nothing to do',
   backlog_line: 'is inlined',
   first_event: 'is inlined',
+  can_decrypt: 'is inlined',
+  has_expired: 'is inlined',
+  is_active: 'is inlined',
+  is_due: 'is inlined',
+  lacks_key: 'is inlined',
+  takes_events: 'is inlined',
+  work_after: 'is inlined',
   format_key: 'is inlined',
   has_started: 'is inlined',
   is_label: 'is inlined',
@@ -549,6 +556,23 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       ['[[2,200,1,0]]'],
       1000,
     )
+    // those above are wrappers for earlier releases
+    for (const name of ['claim_webhooks_and_events', 'claim_webhooks_for_news', 'find_work', 'known_formats'])
+      called.add(`${name}_2`)
+    for (const name of [
+      'flush_outcomes',
+      'write_webhooks',
+      'plan_tries',
+      'follow_recoveries',
+      'end_single_tries',
+    ])
+      called.add(`${name}_2`)
+    called.add('units_to_promote_2').add('wake_for_formats_2').add('claim_backlog_3').add('named_flags')
+    await call('with_saturating_count', '{"unorderedRetries" : 1, "hasUnlistedUnits" : true}')
+    for (const name of ['is_active', 'takes_events']) await call(name, null)
+    for (const name of ['is_due', 'has_expired', 'work_after']) await call(name, null, 'epoch')
+    await call('lacks_key', 'v1.k.x', ['k'])
+    await call('can_decrypt', 'w', null, null, ['k'])
     await call('log_successes', ['w'], [1000], ['[]'], [])
     await call('keep_requests_2', '[]', '[]', ['w'], [1], [1], [true], [null], [null], ['"ok"'], [], [])
 

@@ -94,7 +94,7 @@ describe('with a job, two customers and a webhook for all events', () => {
     expect(await horizons()).toBe(1)
   })
 
-  describe.each(['fill_backlog_2', 'claim_backlog_2', 'first_pages_2'])('right before %s', (step) => {
+  describe.each(['fill_backlog_2', 'claim_backlog_3', 'first_pages_2'])('right before %s', (step) => {
     beforeEach(async () => {
       await world.publishFor(['a'])
       // left by an earlier drain
@@ -132,7 +132,7 @@ describe('with a job, two customers and a webhook for all events', () => {
     await world.sql('insert into millrace.backlog (webhook_id) select id from millrace.webhooks')
     const horizons = await countHorizons()
     const claimed = await world.sql(
-      `select o_ids, o_held from millrace.claim_backlog_2(gen_random_uuid(), 1000, 5, 60000, '{}', '{}')`,
+      `select o_ids, o_held from millrace.claim_backlog_3(gen_random_uuid(), 1000, 5, 60000, '{}', array[''], '{}')`,
     )
     await open.rollback()
     expect(claimed).toEqual([{ o_ids: [], o_held: true }])
@@ -214,6 +214,6 @@ it('N6: a look finds the first target, run, schedule and erasure, which have com
 })
 
 it('a look asks for the migration if the function is that of an earlier release', async () => {
-  await prepend('find_work', `o_facts := '{"ours": true}'; return`)
+  await prepend('find_work_2', `o_facts := '{"ours": true}'; return`)
   await expect(look()).rejects.toMatchObject({ code: 'NOT_MIGRATED' })
 })

@@ -8,8 +8,8 @@ const token = '0190b3c4-0000-7000-8000-000000000001'
 const lease = `update millrace.webhooks set lease_token = $1, lease_until = now() + interval '1 minute'`
 
 /** As a busy webhook is flushed: it gets on, one key falls in trouble, one gets out of it. */
-const flush = `select o_news from millrace.flush_outcomes(
-  array[$1::text], array[$2::uuid], array[$3::bigint], '{42}', '{0}', null, null,
+const flush = `select o_news from millrace.flush_outcomes_2(
+  array[$1::text], array[$2::uuid], array[$3::bigint], '{f}', '{t}', '{t}', '{0}', jsonb_build_object($1::text, array['troubled']), null, null,
   json_build_array(json_build_object('id', $1::text, 'offset', $3::bigint, 'unit', 'a', 'state', 'retrying',
     'attempts', 1, 'delay', 5000, 'status', 500, 'error', 'answered 500', 'answer', '')),
   json_build_array(json_build_object('id', $1::text, 'unit', 'b')), null, '{1}', '{"[[1,200,5,0]]"}', 30000)`

@@ -214,10 +214,10 @@ it('W11: the claims of the previous release, and those for another stream, get n
   const drain = { drain: lease.token, maxDrains: 1, busy: false, cronTimeoutMs: null, timeoutMs: 60_000 }
   const reads = { streamIds: null, pageEvents: 1, pageBytes: 1_000, webhookIds: [], readyCount: 1 }
   const nothing = { webhooks: [], unreadable: [], more: false, held: false, nextDueInMs: null }
-  for (const keyIds of [[], ['format refunds legacy', 'format orders other']]) {
-    const claim = await claimWebhooks(db, { ...lease, keyIds, scope: { streams: 'all', webhooks: [id] } })
+  for (const formatKeys of [[], ['format refunds legacy', 'format orders other']]) {
+    const claim = await claimWebhooks(db, { ...lease, formatKeys, scope: { streams: 'all', webhooks: [id] } })
     expect(claim).toMatchObject({ ...nothing, elsewhere: [], busy: [] })
-    expect(await findWork(db, { ...lease, ...drain, ...reads, keyIds }, null)).toMatchObject({
+    expect(await findWork(db, { ...lease, ...drain, ...reads, keyIds: [], formatKeys }, null)).toMatchObject({
       ...nothing,
       waiting: 0,
     })

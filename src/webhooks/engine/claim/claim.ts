@@ -13,7 +13,6 @@ import type { Hide } from '../../sending/formats/sent-request.ts'
 import type { SignatureVersion } from '../../signing/secrets.ts'
 import type { Signer } from '../../signing/sign.ts'
 import type { Slowed } from '../limits/slowdown.ts'
-import { keyIdsOf, type WorkerKeys } from './key-ids.ts'
 import type { Settled } from '../read/progress.ts'
 import { toTenantPages, type PagesById } from './tenant-pages.ts'
 
@@ -29,6 +28,14 @@ export interface ClaimScope {
 
 /** Instead of an offset in `routed`: the claim goes on from the position in the database. */
 export const unrouted = -1
+
+/** What a worker has beside Millrace's own code. Webhooks that need more are left to other workers. */
+export interface WorkerKeys {
+  /** The ids of its master keys, which decrypt secrets. Default: none. */
+  keyIds?: readonly string[] | undefined
+  /** The formats and chat texts in its app's code (W11). Default: none. */
+  formatKeys?: readonly string[] | undefined
+}
 
 /** The options of {@link claimWebhooks}. */
 export interface ClaimRequest extends WorkerKeys {
@@ -141,6 +148,8 @@ export interface ClaimedWebhook {
   units: string[]
   /** The number of retrying deliveries without a unit, counted up to 1000. */
   unorderedRetries: number
+  /** @internal A recovery has queued too many units to list them, so it must take no new events. Default: false. */
+  hasUnlistedUnits?: boolean | undefined
   /** @internal How many attempts in a row have failed, counted up to 2. Default: 0. */
   failures?: number | undefined
   /** @internal Undefined: it isn't failing, slowed down or in a pause. */
@@ -210,13 +219,13 @@ const claimStatement = fixedStatement(
     named,
   ) => `select o_webhooks, o_pages, o_unreadable, o_busy, o_elsewhere, o_routed, o_more, o_held, o_active,
       o_next_due_in_ms::text, o_installation_id, o_environment, o_ours, ${databaseMsText} as now
-    from ${named('claim_webhooks_and_events')}($1::boolean, $2::text::integer[], $3::text::bigint[], $4::text::text[], $5::text::uuid,
-      $6::integer, $7::integer, $8::integer, $9::text, $10::text::text[], $11::integer, $12::integer, $13::text::jsonb)`,
+    from ${named('claim_webhooks_and_events_2')}($1::boolean, $2::text::integer[], $3::text::bigint[], $4::text::text[], $5::text::uuid,
+      $6::integer, $7::boolean, $8::integer, $9::integer, $10::text, $11::text::text[], $12::text::text[], $13::integer, $14::integer, $15::text::jsonb)`,
 )
 
 /**
  * Leases active webhooks that have work and that nobody else holds. One statement; see
- * drizzle/functions/webhooks/claim_webhooks_and_events.sql. Events above the horizon count as work here: whoever reads them
+ * drizzle/functions/webhooks/claim_webhooks_and_events_2.sql. Events above the horizon count as work here: whoever reads them
  * finds out.
  */
 export async function claimWebhooks(db: Db, request: ClaimRequest): Promise<Claim> {
@@ -235,10 +244,12 @@ export async function claimWebhooks(db: Db, request: ClaimRequest): Promise<Clai
       arrayLiteral(scope.webhooks ?? []),
       token,
       leaseMs,
+      request.isShort === true,
       limit,
       tenantLimit,
       environment,
-      arrayLiteral(request.isShort === true ? [...keyIdsOf(request), 'short lease'] : keyIdsOf(request)),
+      arrayLiteral(request.keyIds ?? []),
+      arrayLiteral(request.formatKeys ?? []),
       events,
       bytes,
       JSON.stringify(positions),
@@ -273,10 +284,7 @@ interface Described extends Omit<ClaimedWebhook, 'secrets'> {
   expiresInMs: number | null
   secrets: { id: string; sealed: string; expiresInMs: number | null }[]
   /** Null: it has no delivery in trouble, isn't slowed down, and wasn't taken over. */
-  trouble: Pick<
-    ClaimedWebhook,
-    'recorded' | 'units' | 'unorderedRetries' | 'failures' | 'slowed' | 'takesRefusedMs' | 'isTakeover'
-  > | null
+  trouble: Partial<ClaimedWebhook> | null
 }
 
 /** What `describe_webhooks` returns: a list for each field, or an object by id if few webhooks have that field. */
@@ -352,6 +360,7 @@ function toWebhook(get: GetField): ClaimedWebhook {
     recorded: trouble?.recorded ?? [],
     units: trouble?.units ?? [],
     unorderedRetries: trouble?.unorderedRetries ?? 0,
+    hasUnlistedUnits: trouble?.hasUnlistedUnits || undefined,
     failures: trouble?.failures,
     slowed: trouble?.slowed ?? undefined,
     takesRefusedMs: trouble?.takesRefusedMs ?? undefined,

@@ -105,20 +105,20 @@ export interface Flushed {
   busy: string[]
 }
 
-/** See drizzle/functions/webhooks/flush_outcomes.sql. */
+/** See drizzle/functions/webhooks/flush_outcomes_2.sql. */
 function flushCall(name: string): string {
-  return `${name}(${asWorker('$1::text', 14)}::text[], $2::text::uuid[],
-    $3::text::bigint[], $4::text::integer[], $5::text::bigint[], $6::text::json, $7::text::json, $8::text::json,
-    $9::text::json, $10::text::json, $11::text::integer[], ${splitJsonList('$12')}, $13::integer)`
+  return `${name}(${asWorker('$1::text', 17)}::text[], $2::text::uuid[], $3::text::bigint[], $4::text::boolean[],
+    $5::text::boolean[], $6::text::boolean[], $7::text::bigint[], $8::text::jsonb, $9::text::json, $10::text::json,
+    $11::text::json, $12::text::json, $13::text::json, $14::text::integer[], ${splitJsonList('$15')}, $16::integer)`
 }
 
 const flushStatement = fixedStatement(
-  (named) => `select o_news, o_busy, o_lost from ${flushCall(named('flush_outcomes'))}`,
+  (named) => `select o_news, o_busy, o_lost from ${flushCall(named('flush_outcomes_2'))}`,
 )
 
 const keepingStatement = fixedStatement(
-  (named) => `select o_news, o_busy, o_lost, ${keepRequestsCall(named('keep_requests_2'), 15)} as kept
-    from ${flushCall(named('flush_outcomes'))}`,
+  (named) => `select o_news, o_busy, o_lost, ${keepRequestsCall(named('keep_requests_2'), 18)} as kept
+    from ${flushCall(named('flush_outcomes_2'))}`,
 )
 
 /**
@@ -135,6 +135,7 @@ export async function writeOutcomes(
 ): Promise<Flushed> {
   const values = [
     ...columnsOf(all),
+    byIdJson(all, flagsOf),
     byIdJson(all, ({ disable }) => clean(disable)),
     byIdJson(all, ({ settled }) => settled),
     rowJson(all),
@@ -175,26 +176,18 @@ function columnsOf(all: readonly WebhookOutcomes[]): string[] {
     arrayLiteral(all.map(({ webhookId }) => webhookId)),
     arrayLiteral(all.map(({ token }) => token)),
     numbersLiteral(all.map(({ offset }) => offset)),
-    numbersLiteral(all.map(flagsOf)),
+    ...usualFlags.map((flag) => numbersLiteral(all.map((one) => Number(one[flag])))),
     numbersLiteral(all.map(({ version }) => version)),
   ]
 }
 
-/** The flags as write_webhooks reads them. */
-function flagsOf(one: WebhookOutcomes): number {
-  const { release, renew, saturated, succeeded, failed, rows, promote, changed, recovered, isInOutage } = one
-  const troubled = rows.length + promote.length > 0
-  return (
-    (release ? 1 : 0) |
-    (renew ? 2 : 0) |
-    (saturated ? 4 : 0) |
-    (succeeded ? 8 : 0) |
-    (failed ? 16 : 0) |
-    (troubled ? 32 : 0) |
-    (changed ? 64 : 0) |
-    (recovered ? 256 : 0) |
-    (isInOutage ? 512 : 0)
-  )
+const usualFlags = ['release', 'renew', 'succeeded'] as const
+const rareFlags = ['saturated', 'failed', 'changed', 'recovered', 'isInOutage'] as const
+
+function flagsOf(one: WebhookOutcomes): string[] | null {
+  const flags: string[] = rareFlags.filter((flag) => one[flag])
+  if (one.rows.length + one.promote.length > 0) flags.push('troubled')
+  return flags.length === 0 ? null : flags
 }
 
 /** A JSON object of values that few webhooks have, by webhook id. */

@@ -199,8 +199,8 @@ async function webhooks(db: Db, step: Step): Promise<void> {
     const rows = states.map((state, n) => ({ ...unit, offset: first + n, state, attempts: 1, delay: 0 }))
     return runQuery(
       on,
-      sql`select millrace.flush_outcomes('{wh_zulu}', array[${lease.token}::uuid], array[${offset}::bigint], '{41}',
-        array[${version}::bigint], null, null, ${JSON.stringify(rows)}::json, ${JSON.stringify([unit])}::json, null, '{100}', '{[]}', 1000)`,
+      sql`select millrace.flush_outcomes_2('{wh_zulu}', array[${lease.token}::uuid], array[${offset}::bigint], '{t}', '{f}', '{t}',
+        array[${version}::bigint], '{"wh_zulu": ["troubled"]}', null, null, ${JSON.stringify(rows)}::json, ${JSON.stringify([unit])}::json, null, '{100}', '{[]}', 1000)`,
     )
   }
   await claim('claim webhooks', ['wh_zulu', 'wh_all'])
@@ -244,7 +244,7 @@ async function webhooks(db: Db, step: Step): Promise<void> {
     deployment: requestOf(deployment),
   })
   const found = await step('find work', (on) =>
-    runQuery(on, sql`select * from millrace.find_work(${request}::json)`),
+    runQuery(on, sql`select * from millrace.find_work_2(${request}::json)`),
   )
   expect(found).toMatchObject([{ o_webhooks: expect.stringContaining('wh_zulu') }])
   version++

@@ -21,7 +21,7 @@ const savedWithinMs = 400
 /** If the app can't take a webhook when it is woken, the forwarder rings again after this time. */
 const ringsAgainMs = 2_000
 /** With these, a claim takes the format of the stage's app. */
-const keyIds = ['format orders legacy']
+const formatKeys = ['format orders legacy']
 
 const ofWebhooks = operationsOf<Hook>('webhooks', storeCalls.webhooks.calls, {
   create: ({ tenant, format }, { tx }, { store }) =>
@@ -65,7 +65,7 @@ const ofWorkers: Operation<Hook>[] = [
     run: (_, { db }) =>
       claimWebhooks(db, {
         ...{ scope: { streams: 'all' }, token: crypto.randomUUID() },
-        ...{ leaseMs, limit: 10, environment: null, keyIds },
+        ...{ leaseMs, limit: 10, environment: null, keyIds: [], formatKeys },
       }),
   },
   {
@@ -75,7 +75,14 @@ const ofWorkers: Operation<Hook>[] = [
       findWork(
         db,
         {
-          ...{ environment: null, keyIds, streamIds: null, drain: crypto.randomUUID(), maxDrains: 4 },
+          ...{
+            environment: null,
+            keyIds: [],
+            formatKeys,
+            streamIds: null,
+            drain: crypto.randomUUID(),
+            maxDrains: 4,
+          },
           ...{ busy: false, cronTimeoutMs: null, token: crypto.randomUUID(), leaseMs, limit: 10 },
           ...{ timeoutMs: 60_000, pageEvents: 1, pageBytes: 1_000, webhookIds: [], readyCount: 1 },
         },

@@ -57,13 +57,13 @@ const tightSettings: Partial<EngineSettings> = {
 export function startEngines(world: World, plan: ScriptedEndpoint['plan']): Crew {
   const endpoint = createScriptedEndpoint(systemClock, plan)
   const { format, failing } = createScriptedFormat()
-  const keyIds: string[] = []
+  const formatKeys: string[] = []
   let born = 0
   const gone: Promise<void>[] = []
   const start = (): Member => {
     const name = `engine ${born++}`
     const delivery = (id: string) => ({ ...endpoint.deliveryFor(name)(id), format })
-    return startMember({ name, db: world.db, delivery, settings: tightSettings, pollMs: 25, keyIds })
+    return startMember({ name, db: world.db, delivery, settings: tightSettings, pollMs: 25, formatKeys })
   }
   const members = [start(), start(), start()]
   const stop = (index: number): void => {
@@ -75,7 +75,7 @@ export function startEngines(world: World, plan: ScriptedEndpoint['plan']): Crew
     async webhook(input = {}) {
       const created = await world.webhook(input)
       if (input.tenant !== 'acme' && (input.filter ?? null) === null) return created
-      keyIds.push(`format ${input.stream} own`)
+      formatKeys.push(`format ${input.stream} own`)
       await world.sql("update millrace.webhooks set format = 'own' where id = $1", [created.id])
       return created
     },

@@ -72,7 +72,7 @@ export function createClaimer(world: World, limit: number, request: Partial<Clai
 export async function claimAsDrain(world: World, limit: number, keyIds: string[] = []): Promise<string[]> {
   await world.sql(`select millrace.fill_backlog(null, '36 hours')`)
   const [row] = await world.sql<{ ids: string[] }>(
-    `select o_ids as ids from millrace.claim_backlog_2(gen_random_uuid(), 600000, $1, 60000, $2, '{}')`,
+    `select o_ids as ids from millrace.claim_backlog_3(gen_random_uuid(), 600000, $1, 60000, $2, millrace.known_formats_2($2), '{}')`,
     [limit, keyIds],
   )
   return row!.ids

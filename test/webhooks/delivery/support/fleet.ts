@@ -37,10 +37,18 @@ export interface MemberOptions {
   clock?: Clock
   /** Polls at this interval; absent: never, only wakes count. */
   pollMs?: number
-  keyIds?: EngineOptions['keyIds']
+  formatKeys?: EngineOptions['formatKeys']
 }
 
-export function startMember({ name, db, delivery, settings, clock, pollMs, keyIds }: MemberOptions): Member {
+export function startMember({
+  name,
+  db,
+  delivery,
+  settings,
+  clock,
+  pollMs,
+  formatKeys,
+}: MemberOptions): Member {
   const ports = { ...createSystemPorts(), clock: clock ?? systemClock }
   const counting = countStatements(db)
   const engine = new Engine({
@@ -49,7 +57,7 @@ export function startMember({ name, db, delivery, settings, clock, pollMs, keyId
     delivery,
     settings: { ...defaultEngineSettings, ...settings },
     environment: null,
-    keyIds,
+    formatKeys,
   })
   let brokenUntil = 0
   let answersToLose = 0

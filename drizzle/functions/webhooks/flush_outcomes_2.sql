@@ -5,14 +5,22 @@
 -- webhooks in o_lost, which lost their lease, and in o_busy, which someone else is changing right now. For all
 -- others, o_news has their state if it is news to the caller.
 --
+-- p_flags lists by id what is true of only a few webhooks:
+-- - saturated: as many deliveries are in trouble as allowed. troubled: it has an entry in p_rows or p_promote.
+-- - failed: its last attempt has failed. isInOutage: that was part of an outage. recovered: an outage has ended.
+-- - changed: the caller knows that the webhook was changed.
+--
 -- This is a function because sessions cache the plans of functions: as a plain statement, it took 2 ms to parse and
 -- plan, and 0.3 ms to run.
-CREATE OR REPLACE FUNCTION "millrace"."flush_outcomes"(
+CREATE OR REPLACE FUNCTION "millrace"."flush_outcomes_2"(
   p_ids text[],
   p_tokens uuid[],
   p_offsets bigint[],
-  p_flags integer[],
+  p_releases boolean[],
+  p_renews boolean[],
+  p_succeeded boolean[],
   p_versions bigint[],
+  p_flags jsonb,
   p_disable json,
   p_settled json,
   p_rows json,
@@ -40,7 +48,7 @@ DECLARE
   v_types text[];
   v_told integer;
   -- the failing webhooks of which an event has had its last attempt
-  v_exhausted text[];
+  v_exhausted text[] := '{}';
   v_trimmed json;
   -- the attempts that can raise an alert or disable their webhook
   v_counted json;
@@ -48,8 +56,8 @@ DECLARE
   v_claims uuid[];
   v_counts integer[];
 BEGIN
-  -- Usually all went well, and the webhooks are given back: flag 1, with or without 8.
-  IF p_flags <@ '{1,9}' AND coalesce(p_disable, p_settled, p_rows, p_promote, p_log) IS NULL THEN
+  -- Usually all went well, and the webhooks are given back.
+  IF true = ALL (p_releases) AND p_flags IS NULL AND coalesce(p_disable, p_settled, p_rows, p_promote, p_log) IS NULL THEN
     v_released := "millrace"."release_webhooks"(p_ids, p_tokens, p_offsets, p_versions);
     SELECT coalesce(array_agg(l.id), '{}'), array_agg(l.token) INTO v_ids, v_tokens
       FROM unnest(p_ids, p_tokens) AS l (id, token) WHERE cardinality(v_released) < cardinality(p_ids) AND l.id <> ALL (v_released);
@@ -61,7 +69,7 @@ BEGIN
     LOCK TABLE "millrace"."attempts", "millrace"."deliveries", "millrace"."failed_events" IN ROW EXCLUSIVE MODE;
   END IF;
   IF coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
-    SELECT * INTO p_flags, p_disable, p_log, v_counted FROM "millrace"."end_single_tries"(v_held.o_ids, p_ids, p_rows, p_flags, p_disable, p_log);
+    SELECT * INTO p_flags, p_disable, p_log, v_counted FROM "millrace"."end_single_tries_2"(v_held.o_ids, p_rows, p_flags, p_disable, p_log);
     -- The log says which events have used their last attempt, whichever release the worker has. A dead letter that isn't in the log
     -- has lost its event, so its previous attempt was its last. That only counts if it was late enough: while no worker ran, the
     -- endpoint may have recovered.
@@ -78,24 +86,21 @@ BEGIN
                 FROM "millrace"."webhooks" w WHERE w.id = r.id))$sql$
           INTO v_exhausted USING v_exhausted, v_trimmed;
       END IF;
-      p_flags := ARRAY(
-        SELECT l.flags | CASE WHEN l.id IN (SELECT unnest(v_exhausted)) THEN 128 ELSE 0 END
-          FROM unnest(p_ids, p_flags) WITH ORDINALITY AS l (id, flags, place) ORDER BY l.place);
     END IF;
     v_written := ARRAY(SELECT unnest(v_held.o_ids)
       INTERSECT SELECT r.id FROM unnest(ARRAY[p_rows, p_promote, p_log]) AS j (list), json_to_recordset(j.list) AS r (id text));
-    v_dead := "millrace"."write_deliveries"(v_written, p_rows, "millrace"."units_to_promote"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log);
+    v_dead := "millrace"."write_deliveries"(v_written, p_rows, "millrace"."units_to_promote_2"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log);
   END IF;
   IF v_held.o_not_healthy IS NOT NULL OR p_rows IS NOT NULL THEN
-    PERFORM "millrace"."plan_tries"(v_written || v_held.o_not_healthy, p_ids, p_flags, p_rows, p_log);
-    PERFORM "millrace"."follow_recoveries"(v_written, p_ids, p_flags, p_versions, p_rows) WHERE p_rows IS NOT NULL;
+    PERFORM "millrace"."plan_tries_2"(v_written || v_held.o_not_healthy, p_ids, p_succeeded, p_flags, p_rows, p_log);
+    PERFORM "millrace"."follow_recoveries_2"(v_written, p_ids, p_flags, p_versions, p_rows) WHERE p_rows IS NOT NULL;
   END IF;
   IF p_success_counts IS NOT NULL THEN
     PERFORM "millrace"."log_successes"(p_ids, p_success_counts, p_successes, coalesce(v_held.o_busy || v_held.o_lost, '{}'));
   END IF;
-  v_now := "millrace"."write_webhooks"(
+  v_now := "millrace"."write_webhooks_2"(
     v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,
-    p_ids, p_offsets, p_flags, p_versions, p_disable, p_settled, p_lease_ms);
+    p_ids, p_offsets, p_releases, p_renews, p_succeeded, p_versions, p_flags, v_exhausted, p_disable, p_settled, p_lease_ms);
   IF v_held.o_not_healthy IS NOT NULL THEN
     v_failing := "millrace"."report_failing"(v_held.o_not_healthy, v_counted);
     IF v_failing.o_keys IS NOT NULL THEN
@@ -106,8 +111,8 @@ BEGIN
   END IF;
   SELECT array_agg(c.token), array_agg(c.count) INTO v_claims, v_counts
     FROM (
-      SELECT l.token, count(*) FROM unnest(p_ids, p_tokens, p_flags) AS l (id, token, flags)
-        WHERE l.flags & 1 <> 0 AND l.id <> ALL (coalesce(v_held.o_busy || v_held.o_lost || v_now.o_kept, '{}'))
+      SELECT l.token, count(*) FROM unnest(p_ids, p_tokens, p_releases) AS l (id, token, release)
+        WHERE l.release AND l.id <> ALL (coalesce(v_held.o_busy || v_held.o_lost || v_now.o_kept, '{}'))
         GROUP BY l.token
     ) c;
   IF v_claims IS NOT NULL THEN

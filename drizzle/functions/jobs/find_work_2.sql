@@ -7,7 +7,7 @@
 -- more to do. With `countsConnections`, it only gets a slot if Postgres has four free connections for each drain, which is
 -- the most that one opens. So the app keeps some even if all drains open theirs at once. One drain may always work, and
 -- a cron run beside it, which has more time than some.
-CREATE OR REPLACE FUNCTION "millrace"."find_work"(p_request json, OUT o_facts text, OUT o_webhooks text, OUT o_pages text)
+CREATE OR REPLACE FUNCTION "millrace"."find_work_2"(p_request json, OUT o_facts text, OUT o_webhooks text, OUT o_pages text)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order, nested_loops) AS $$
 DECLARE
@@ -37,7 +37,7 @@ DECLARE
   v_relay text;
 BEGIN
   SELECT * INTO v_ask FROM json_to_record(p_request) AS r (
-    environment text, "keyIds" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
+    environment text, "keyIds" text[], "formatKeys" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
     "cronTimeoutMs" integer, token uuid, "leaseMs" integer, "limit" integer, "timeoutMs" integer, "pageEvents" integer,
     "tenantEvents" integer, "pageBytes" integer, "webhookIds" text[], "readyCount" integer, deployment jsonb,
     "countsConnections" boolean, "wakesApps" boolean, worker json, "lockTimeoutMs" text);
@@ -89,15 +89,15 @@ BEGIN
   v_filled := "millrace"."fill_backlog_2"(v_ask."streamIds",
     CASE WHEN v_ask."cronTimeoutMs" IS NULL THEN interval '36 hours' ELSE interval '1 hour' END, v_routed.o_horizons);
   v_now := clock_timestamp();
-  v_claim := "millrace"."claim_backlog_2"(
-    v_ask.token, v_ask."leaseMs", CASE WHEN v_slot IS NULL THEN 0 ELSE v_ask."limit" END, v_ask."timeoutMs", v_ask."keyIds", v_filled.p_horizons);
+  v_formats := "millrace"."known_formats_2"(v_ask."formatKeys");
+  v_claim := "millrace"."claim_backlog_3"(v_ask.token, v_ask."leaseMs",
+    CASE WHEN v_slot IS NULL THEN 0 ELSE v_ask."limit" END, v_ask."timeoutMs", v_ask."keyIds", v_formats, v_filled.p_horizons);
   IF v_claim.o_ids <> '{}' THEN
     o_webhooks := "millrace"."describe_webhooks"(v_claim.o_ids, '{}', v_claim.o_heads);
     o_pages := "millrace"."first_pages_2"(v_claim.o_ids, least(v_ask."pageEvents", (
         SELECT v_ask."tenantEvents" / nullif(count(w.tenant), 0) FROM "millrace"."webhooks" w WHERE w.id = ANY (v_claim.o_ids)
       ))::integer, v_ask."pageBytes", v_claim.p_horizons);
   END IF;
-  v_formats := "millrace"."known_formats"(v_ask."keyIds");
   IF v_ask."wakesApps" THEN
     SELECT * INTO v_app_urls, v_apps_at FROM "millrace"."apps_to_wake"(v_formats, v_ask.deployment ->> 'app', '0')
       WHERE (SELECT f.name FROM "millrace"."webhook_formats" f ORDER BY f.stream_id, f.name LIMIT 1) IS NOT NULL;

@@ -1,13 +1,13 @@
 -- Returns p_promote for write_deliveries, with all units in p_rows whose webhook was changed after the claim: their head may have
 -- been given up (W14), and the worker doesn't know that yet. The arguments are those of flush_outcomes.
-CREATE OR REPLACE FUNCTION "millrace"."units_to_promote"(p_ids text[], p_flags integer[], p_versions bigint[], p_rows json, p_promote json)
+CREATE OR REPLACE FUNCTION "millrace"."units_to_promote_2"(p_ids text[], p_flags jsonb, p_versions bigint[], p_rows json, p_promote json)
 RETURNS json
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans) AS $$
 DECLARE
   v_changed CONSTANT text[] := ARRAY(
-    SELECT l.id FROM unnest(p_ids, p_flags, p_versions) AS l (id, flags, version)
-      WHERE l.flags & 32 <> 0 AND l.version <> (SELECT w.lease_version FROM "millrace"."webhooks" w WHERE w.id = l.id));
+    SELECT l.id FROM unnest(p_ids, p_versions) AS l (id, version)
+      WHERE p_flags -> l.id ? 'troubled' AND l.version <> (SELECT w.lease_version FROM "millrace"."webhooks" w WHERE w.id = l.id));
 BEGIN
   IF v_changed = '{}' THEN
     RETURN p_promote;

@@ -4,15 +4,11 @@
 --
 -- An early try moves a retry's `due_at`, and keeps its time by the schedule in `planned_at`. write_deliveries moves it back if
 -- the try fails. The database does both, so that a worker of an earlier release uses up no attempt either.
-CREATE OR REPLACE FUNCTION "millrace"."plan_tries"(p_held_ids text[], p_ids text[], p_flags integer[], p_rows json, p_log json)
+CREATE OR REPLACE FUNCTION "millrace"."plan_tries_2"(p_held_ids text[], p_ids text[], p_succeeded boolean[], p_flags jsonb, p_rows json, p_log json)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk, short_waits) AS $$
 DECLARE
-  v_saturated CONSTANT integer := 4;
-  v_succeeded CONSTANT integer := 8;
-  v_failed CONSTANT integer := 16;
-  v_recovered CONSTANT integer := 256;
   -- so that a recovery doesn't use up the early tries of an event that always fails
   v_most_in_crowds CONSTANT integer := 6;
   v_now CONSTANT timestamptz := clock_timestamp();
@@ -37,7 +33,7 @@ BEGIN
       SET slowed_until = greatest(w.slowed_until, v_now + v_step.pause_ms * interval '1 millisecond'), slowed_rate = v_step.rate,
         -- a flush is late, which must not prolong the slowdown each time
         slowdown_ends_at = CASE WHEN v_step.rate IS NULL OR w.slowdown_ends_at > v_now + interval '2 seconds' THEN w.slowdown_ends_at
-          ELSE v_now + coalesce(v_step.ends_in_ms, 60000) * interval '1 millisecond' END,
+          ELSE v_now + coalesce(v_step.ends_in_ms * interval '1 millisecond', interval '1 minute') END,
         slowed_since = coalesce(CASE WHEN greatest(w.slowdown_ends_at, w.slowed_until) > v_now - interval '1 minute' THEN w.slowed_since END, v_now)
       WHERE w.id = v_step.id;
   END LOOP;
@@ -46,15 +42,15 @@ BEGIN
     SELECT a.id, bool_or(a.outcome = 'retry') AS has_failed, bool_or(a.outcome = 'delivered') AND count(*) FILTER (WHERE a.attempt > 1) > 3 AS is_crowded
       FROM json_to_recordset(p_log) AS a (id text, attempt integer, outcome text) GROUP BY a.id) a;
   FOR v_step IN
-    SELECT l.id, l.flags, w.* FROM unnest(p_ids, p_flags) AS l (id, flags)
+    SELECT l.*, coalesce(p_flags -> l.id, '[]') AS flags, w.* FROM unnest(p_ids, p_succeeded) AS l (id, succeeded)
       CROSS JOIN LATERAL (
         SELECT w.failing_since, w.took_refused_at, CASE WHEN w.schedule_ms IS NULL THEN w.max_attempts END AS default_attempts
           FROM "millrace"."webhooks" w WHERE w.id = l.id OFFSET 0) w
-      WHERE l.flags & (v_saturated | v_succeeded | v_recovered) <> 0 AND l.id = ANY (p_held_ids)
+      WHERE (l.succeeded OR p_flags -> l.id ?| '{saturated,recovered}') AND l.id = ANY (p_held_ids)
   LOOP
     -- The endpoint works, and takes no event that it has refused, so a 502 or 503 may be the event's own fault: its ladder ends.
     -- A try before `lent_from` is no step of the ladder.
-    IF v_step.flags & (v_succeeded | v_failed) = v_succeeded AND (v_step.id = ANY (v_with_failures) OR v_step.failing_since IS NOT NULL)
+    IF v_step.succeeded AND NOT v_step.flags ? 'failed' AND (v_step.id = ANY (v_with_failures) OR v_step.failing_since IS NOT NULL)
         AND (v_step.took_refused_at > v_now - interval '2 minutes') IS NOT TRUE THEN
       UPDATE "millrace"."deliveries" d
         SET lent_through = NULL, lent_from = NULL,
@@ -68,7 +64,7 @@ BEGIN
             WHERE r.lent_from IS NOT NULL));
     END IF;
     -- An outage is over, or the retries that have just failed may only have been too many at once.
-    IF v_step.flags & v_recovered <> 0 OR v_step.id = ANY (v_crowded) THEN
+    IF v_step.flags ? 'recovered' OR v_step.id = ANY (v_crowded) THEN
       -- the limit keeps a flush short during a redrive
       UPDATE "millrace"."deliveries" d
         SET planned_at = coalesce(d.planned_at, d.due_at), due_at = greatest(d.early_from, v_now), is_brought_forward = true
@@ -78,10 +74,10 @@ BEGIN
               WHERE r.webhook_id = v_step.id AND r.state = 'retrying' AND r.due_at > v_now AND r.due_at < v_postponed
               ORDER BY r.due_at LIMIT 5000) r
             WHERE r.early_from < r.due_at AND r.attempts + 1 < v_step.default_attempts
-              AND (r.is_brought_forward IS NULL AND v_step.flags & v_recovered <> 0
+              AND (r.is_brought_forward IS NULL AND v_step.flags ? 'recovered'
                 OR v_step.id = ANY (v_crowded) AND r.planned_at IS NULL AND r.early_from > v_lately AND r.early_tries < v_most_in_crowds)));
     END IF;
-    IF v_step.flags & v_saturated <> 0 THEN
+    IF v_step.flags ? 'saturated' THEN
       PERFORM "millrace"."lend_from_stream"(v_step.id, v_postponed);
     END IF;
   END LOOP;

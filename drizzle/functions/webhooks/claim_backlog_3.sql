@@ -1,14 +1,15 @@
--- Leases up to p_limit webhooks for a drain, as waiting_webhooks finds them. It only looks at the formats that p_key_ids lists (W11).
+-- Leases up to p_limit webhooks for a drain, as waiting_webhooks finds them. p_formats is from known_formats (W11).
 -- A webhook stays in the backlog until a later call finds it done, so nothing is lost if the drain is killed.
 --
 -- o_waiting: how many more there are for other drains, counted up to 20. o_more: call again at once. o_held: an open
 -- transaction holds back some work. p_horizons: see fill_backlog_2.
-CREATE OR REPLACE FUNCTION "millrace"."claim_backlog_2"(
+CREATE OR REPLACE FUNCTION "millrace"."claim_backlog_3"(
   p_token uuid,
   p_lease_ms integer,
   p_limit integer,
   p_timeout_ms integer,
   p_key_ids text[],
+  p_formats text[],
   INOUT p_horizons jsonb,
   OUT o_ids text[],
   OUT o_heads bigint[],
@@ -27,7 +28,7 @@ BEGIN
   IF v_ended IS NOT NULL THEN
     PERFORM "millrace"."grant_grace"(v_ended);
   END IF;
-  v_found := "millrace"."waiting_webhooks"("millrace"."known_formats"(p_key_ids), p_key_ids, true, NULL, NULL, p_limit, p_timeout_ms, p_horizons);
+  v_found := "millrace"."waiting_webhooks"(p_formats, p_key_ids, true, NULL, NULL, p_limit, p_timeout_ms, p_horizons);
   p_horizons := v_found.p_horizons;
   o_ids := v_found.o_ids;
   o_heads := '{}';

@@ -3,7 +3,7 @@
 -- full claim instead: claim_webhooks_and_events, which explains the arguments.
 --
 -- The result is a list of texts between \x1E, which JSON can't contain: see src/webhooks/engine/claim/small-claim.ts.
-CREATE OR REPLACE FUNCTION "millrace"."claim_webhooks_for_news"(
+CREATE OR REPLACE FUNCTION "millrace"."claim_webhooks_for_news_2"(
   p_stream_id integer,
   p_position bigint,
   p_token uuid,
@@ -23,6 +23,7 @@ PLANNER (cached_plan, index_scans, index_order, nested_loops) AS $$
 DECLARE
   -- pairs of an event and a webhook; for more, the full claim is cheaper
   v_room integer := least(16, p_page_events, p_tenant_limit / 4);
+  v_lag CONSTANT bigint := 2048; -- as in the full claim
   v_found record;
   v_horizon record;
   v_row record;
@@ -88,7 +89,7 @@ BEGIN
       v_room := v_room - 1;
       EXIT small WHEN v_room < 0 OR v_row.lease_until <= now();
       IF v_row.format_key <> '' THEN
-        CONTINUE WHEN v_row.format_key <> ALL ("millrace"."known_formats"(p_format_keys));
+        CONTINUE WHEN v_row.format_key <> ALL ("millrace"."known_formats_2"(p_format_keys));
       END IF;
       IF (v_row.lease_token IS NULL AND v_row.done < v_row."offset") IS NOT TRUE THEN
         -- Another worker may die, and leave its lease or its retries.
@@ -115,7 +116,7 @@ BEGIN
         v_heads := v_heads || v_row."offset";
       END IF;
       CONTINUE WHEN v_row."offset" = v_last_event;
-      EXIT small WHEN pg_column_size(v_row.data) > 65536 OR octet_length(v_row.data::text) > 65536;
+      EXIT small WHEN pg_column_size(v_row.data) > 65536 OR octet_length(v_row.data::text) > 65536; -- 64 KiB: see tenant_pages
       v_last_event := v_row."offset";
       v_events := v_events || ARRAY[json_build_array(v_row."offset", v_row.tenant, v_row.type, v_row.key,
         encode(timestamptz_send(v_row.published_at), 'hex'), v_row.headers::text)::text, v_row.data::text];
@@ -132,16 +133,16 @@ BEGIN
     END IF;
 
     -- 5. Let the backlog follow, as the full claim does, and report.
-    IF v_missed IS NULL AND v_horizon.o_horizon / 2048 > p_position / 2048 THEN
+    IF v_missed IS NULL AND v_horizon.o_horizon / v_lag > p_position / v_lag THEN
       v_more := "millrace"."trail_positions"(
-        ARRAY[p_stream_id], ARRAY[p_position], ARRAY[v_horizon.o_horizon], ARRAY[v_horizon.o_horizon], '{}', false, 2048, interval '36 hours');
+        ARRAY[p_stream_id], ARRAY[p_position], ARRAY[v_horizon.o_horizon], ARRAY[v_horizon.o_horizon], '{}', false, v_lag, interval '36 hours');
     END IF;
     RETURN array_to_string(ARRAY[json_build_array(v_found.id, v_horizon.o_horizon, v_missed, v_held, v_more, v_busy,
       ceil(extract(epoch FROM v_look_at - clock_timestamp()) * 1000))::text, v_webhooks] || v_events, E'\x1E', '');
   END;
 
-  v_full := "millrace"."claim_webhooks_and_events"(false, ARRAY[p_stream_id], ARRAY[p_position], '{}', p_token, p_lease_ms, p_limit, p_tenant_limit,
-    p_environment, p_key_ids || p_format_keys || CASE WHEN p_has_grace THEN ARRAY['short lease'] END, p_page_events, p_page_bytes, p_positions);
+  v_full := "millrace"."claim_webhooks_and_events_2"(false, ARRAY[p_stream_id], ARRAY[p_position], '{}', p_token, p_lease_ms, p_has_grace,
+    p_limit, p_tenant_limit, p_environment, p_key_ids, p_format_keys, p_page_events, p_page_bytes, p_positions);
   -- beside the rest, so that these large texts aren't escaped again
   v_webhooks := v_full.o_webhooks;
   v_pages := v_full.o_pages;

@@ -1,8 +1,9 @@
 -- Writes the state of webhooks locked by hold_webhooks: their offset, whether they work, and whether the lease is
 -- kept.
 --
--- Each of p_flags is a sum of the flags that are declared below; plan_tries has one more. p_disable has the reasons for webhooks
--- to disable, by id, and p_settled what is done beyond the offset.
+-- For each of p_ids, the parallel arrays say whether to release or renew its lease, and whether any attempt has succeeded. flush_outcomes
+-- explains p_flags. In p_exhausted, an event has failed its last attempt. p_disable has the reasons for webhooks to disable, by id,
+-- and p_settled what is done beyond the offset.
 --
 -- During a pause, keep_pause replaces the `due_at` that is set here.
 --
@@ -16,7 +17,7 @@
 -- (or whose tenant is suspended, which counts as paused), have a retry, or have another version than in p_versions.
 -- o_kept has the webhooks that were to be released, but weren't because of such a change. The other results are the
 -- operational events: a webhook works again, or was disabled.
-CREATE OR REPLACE FUNCTION "millrace"."write_webhooks"(
+CREATE OR REPLACE FUNCTION "millrace"."write_webhooks_2"(
   p_held_ids text[],
   p_not_healthy text[],
   p_states text[],
@@ -24,8 +25,12 @@ CREATE OR REPLACE FUNCTION "millrace"."write_webhooks"(
   p_disable_after timestamptz[],
   p_ids text[],
   p_offsets bigint[],
-  p_flags integer[],
+  p_releases boolean[],
+  p_renews boolean[],
+  p_succeeded boolean[],
   p_versions bigint[],
+  p_flags jsonb,
+  p_exhausted text[],
   p_disable json,
   p_settled json,
   p_lease_ms integer,
@@ -38,22 +43,6 @@ CREATE OR REPLACE FUNCTION "millrace"."write_webhooks"(
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order, hash_joins) AS $$
 DECLARE
-  -- what to do with the lease
-  v_release CONSTANT integer := 1;
-  v_renew CONSTANT integer := 2;
-  -- as many deliveries are in trouble as allowed
-  v_saturated CONSTANT integer := 4;
-  -- any attempt has succeeded; the last one has failed
-  v_succeeded CONSTANT integer := 8;
-  v_failed CONSTANT integer := 16;
-  -- deliveries in trouble were written
-  v_troubled CONSTANT integer := 32;
-  -- the caller knows that the webhook was changed
-  v_changed CONSTANT integer := 64;
-  -- an event has failed its last attempt
-  v_exhausted CONSTANT integer := 128;
-  -- the last failure was part of an outage
-  v_in_outage CONSTANT integer := 512;
   v_lease CONSTANT interval := p_lease_ms * interval '1 millisecond';
   v_now CONSTANT timestamptz := clock_timestamp();
 BEGIN
@@ -62,15 +51,14 @@ BEGIN
     RETURN;
   END IF;
   WITH lane AS MATERIALIZED (
-    SELECT l.id, l."offset", l.version, l.flags & v_release <> 0 AS release, l.flags & v_renew <> 0 AS renew,
-        l.flags & v_saturated <> 0 AS saturated, l.flags & v_succeeded <> 0 AS succeeded, l.flags & v_failed <> 0 AS failed,
-        l.flags & v_troubled <> 0 AS troubled, l.flags & v_changed <> 0 AS changed, l.flags & v_in_outage <> 0 AS is_in_outage,
+    SELECT l.*, (p_flags -> l.id ? 'saturated') IS TRUE AS saturated, (p_flags -> l.id ? 'failed') IS TRUE AS failed,
+        p_flags -> l.id ? 'troubled' AS troubled, (p_flags -> l.id ? 'changed') IS TRUE AS changed, p_flags -> l.id ? 'isInOutage' AS is_in_outage,
         p_disable ->> l.id AS disable, coalesce(h.state, 'active') AS was, h.failing_since AS failed_since,
-        p_disable ->> l.id IS NOT NULL OR (l.flags & v_exhausted <> 0 AND l.flags & v_succeeded = 0
+        p_disable ->> l.id IS NOT NULL OR (l.id = ANY (p_exhausted) AND NOT l.succeeded
           AND h.disable_after - "millrace"."disable_after_lead"() + (
           SELECT w.disable_after_ms * interval '1 millisecond' FROM "millrace"."webhooks" w WHERE w.id = l.id
         ) < clock_timestamp()) AS over
-      FROM unnest(p_ids, p_offsets, p_flags, p_versions) AS l (id, "offset", flags, version)
+      FROM unnest(p_ids, p_offsets, p_releases, p_renews, p_succeeded, p_versions) AS l (id, "offset", release, renew, succeeded, version)
       LEFT JOIN unnest(p_not_healthy, p_states, p_failing_since, p_disable_after)
         AS h (id, state, failing_since, disable_after) ON h.id = l.id
   ), flushed AS (

@@ -9,8 +9,8 @@
 -- p_tenant_limit is the room for tenants' webhooks, where each counts 3, or 4 if it has several events. p_limit is the maximum
 -- number of all others. New events get half of the room if they need it, and retries and the backlog get the rest.
 --
--- It leaves out webhooks with a format that p_key_ids doesn't list (W11), and says nothing about them: see known_formats.
--- If p_key_ids lists 'short lease', its leases have a grace period: see grant_grace.
+-- It leaves out webhooks with a format that p_format_keys doesn't list (W11), and says nothing about them: see known_formats.
+-- With p_has_grace, its leases have a grace period: see grant_grace.
 --
 -- The other results:
 -- - o_pages: up to p_page_events events for each tenant's webhook, as tenant_pages returns them. That includes those that
@@ -23,17 +23,19 @@
 --   so look at the same streams again soon, and at those of p_ids that are in o_elsewhere.
 -- - o_active: how many active webhooks without a tenant each of p_stream_ids has. 0 is only listed for a stream that has
 --   no webhook at all, in any state. A claim for all streams lists none.
-CREATE OR REPLACE FUNCTION "millrace"."claim_webhooks_and_events"(
+CREATE OR REPLACE FUNCTION "millrace"."claim_webhooks_and_events_2"(
   p_all boolean,
   p_stream_ids integer[],
   p_routed bigint[],
   p_ids text[],
   p_token uuid,
   p_lease_ms integer,
+  p_has_grace boolean,
   p_limit integer,
   p_tenant_limit integer,
   p_environment text,
   p_key_ids text[],
+  p_format_keys text[],
   p_page_events integer,
   p_page_bytes integer,
   p_positions jsonb,
@@ -59,7 +61,7 @@ DECLARE
   v_lag CONSTANT bigint := 2048;
   -- If more webhooks have new events, each claim would sort them all.
   v_crowd CONSTANT integer := 1024;
-  v_formats text[] := "millrace"."known_formats"(p_key_ids);
+  v_formats text[] := "millrace"."known_formats_2"(p_format_keys);
   -- in a claim for all streams, those to survey; and those whose new events go through the backlog instead
   v_asked integer[];
   v_crowded integer[];
@@ -189,7 +191,7 @@ BEGIN
     INSERT INTO "millrace"."webhook_leases" (token, webhook_ids, held, ends_at, stream_id, horizon, graced_ids)
       VALUES (p_token, v_chosen.o_ids, cardinality(v_chosen.o_ids), v_lease_until, v_survey.o_streams[1],
         least(v_survey.o_horizons[1], coalesce(v_chosen.o_heads[cardinality(v_chosen.o_heads)], 0)),
-        CASE WHEN 'short lease' = ANY (p_key_ids) THEN '{}'::text[] END);
+        CASE WHEN p_has_grace THEN '{}'::text[] END);
     o_webhooks := coalesce(
       CASE WHEN cardinality(v_chosen.o_ids) <= 10 THEN "millrace"."describe_few_webhooks"(v_chosen.o_ids, v_chosen.o_offsets, v_chosen.o_heads) END,
       "millrace"."describe_webhooks"(v_chosen.o_ids, v_chosen.o_offsets, v_chosen.o_heads));

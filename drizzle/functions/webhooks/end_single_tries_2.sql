@@ -1,12 +1,12 @@
 -- The step of flush_outcomes that gives an event up again if its one try in a recovery has failed (W22). Workers don't know of that
 -- rule, so this corrects what they report: the log says `dead`, and the failure neither disables the webhook nor makes it count as
 -- failing. o_counted is the log without those tries. p_held_ids are locked, and the other arguments are those of flush_outcomes.
-CREATE OR REPLACE FUNCTION "millrace"."end_single_tries"(
-  p_held_ids text[], p_ids text[], p_rows json, INOUT p_flags integer[], INOUT p_disable json, INOUT p_log json, OUT o_counted json)
+CREATE OR REPLACE FUNCTION "millrace"."end_single_tries_2"(
+  p_held_ids text[], p_rows json, INOUT p_flags jsonb, INOUT p_disable json, INOUT p_log json, OUT o_counted json)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk, short_waits) AS $$
 DECLARE
-  v_failed CONSTANT integer := 16;
+  -- harmlessStep of src/webhooks/engine/claim/versions.ts
   v_harmless_step CONSTANT integer := 65536;
   v_row record;
   v_ended text[];
@@ -33,10 +33,8 @@ BEGIN
         FROM jsonb_array_elements(p_log::jsonb) AS e (entry)) a;
   SELECT json_object_agg(d.key, d.value) INTO p_disable FROM json_each(p_disable) d
     WHERE d.key IN (SELECT a.id FROM json_to_recordset(o_counted) AS a (id text, outcome text) WHERE a.outcome = 'disabled');
-  p_flags := ARRAY(
-    SELECT CASE WHEN l.id IN (
-        SELECT a.id FROM json_to_recordset(o_counted) AS a (id text, outcome text, early boolean) WHERE a.outcome <> 'delivered' AND a.early IS NOT TRUE
-      ) THEN l.flags ELSE l.flags & ~v_failed END
-      FROM unnest(p_ids, p_flags) WITH ORDINALITY AS l (id, flags, place) ORDER BY l.place);
+  SELECT jsonb_object_agg(f.key, CASE WHEN f.key IN (
+      SELECT a.id FROM json_to_recordset(o_counted) AS a (id text, outcome text, early boolean) WHERE a.outcome <> 'delivered' AND a.early IS NOT TRUE
+    ) THEN f.value ELSE f.value - 'failed' END) INTO p_flags FROM jsonb_each(p_flags) f;
 END
 $$;

@@ -1,11 +1,10 @@
 -- The step of flush_outcomes for webhooks on which recover_webhook was called (W22). p_held_ids are locked, and their deliveries are
 -- written. The other arguments are those of flush_outcomes.
-CREATE OR REPLACE FUNCTION "millrace"."follow_recoveries"(p_held_ids text[], p_ids text[], p_flags integer[], p_versions bigint[], p_rows json)
+CREATE OR REPLACE FUNCTION "millrace"."follow_recoveries_2"(p_held_ids text[], p_ids text[], p_flags jsonb, p_versions bigint[], p_rows json)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk, short_waits) AS $$
 DECLARE
-  v_saturated CONSTANT integer := 4;
   -- harmlessStep of src/webhooks/engine/claim/versions.ts
   v_harmless_step CONSTANT integer := 65536;
   v_webhook record;
@@ -26,7 +25,7 @@ BEGIN
     CONTINUE WHEN FOUND;
     -- describe_webhooks lists the units again. A worker that didn't get them takes no new events until it claims the webhook anew.
     UPDATE "millrace"."webhooks" w SET recovery_version = NULL, lease_version = w.lease_version
-        + CASE WHEN w.ordering = 'key' AND p_flags[v_webhook.place] & v_saturated <> 0 THEN v_harmless_step ELSE 0 END
+        + CASE WHEN w.ordering = 'key' AND p_flags -> w.id ? 'saturated' THEN v_harmless_step ELSE 0 END
       WHERE w.id = v_webhook.id;
   END LOOP;
 END

@@ -1,10 +1,10 @@
 -- What a forwarder does for the formats that it lacks (W11): it finds their webhooks with new events as a drain does, and then
 -- the apps to wake. src/runtime/node/wake-for-formats.ts describes the result.
-CREATE OR REPLACE FUNCTION "millrace"."wake_for_formats"(p_key_ids text[]) RETURNS text
+CREATE OR REPLACE FUNCTION "millrace"."wake_for_formats_2"(p_format_keys text[]) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan) AS $$
 DECLARE
-  v_formats text[] := "millrace"."known_formats"(p_key_ids);
+  v_formats text[] := "millrace"."known_formats_2"(p_format_keys);
   v_streams integer[];
   v_filled record;
   v_apps record;
