@@ -116,7 +116,6 @@ function oracle(w: State) {
     isDue,
     retryAt,
     takesEvents,
-    lendsTries,
     hasWork,
     isWanted,
     isClaimed,
@@ -198,9 +197,7 @@ it('the small claim takes a webhook for a new event, and leaves all other cases 
     const isSeen = isActive && w.tenant !== null && w.format !== 'theirs'
     const hasNews = isSeen && hasEvent && !isHeld
     const needsFull = w.tenant === null ? isActive : isActive && w.leaseUntil !== null && !isHeld
-    let isSmall = !needsFull && (!hasNews || (takesEvents && isClaimed))
-    // Disagrees: it leaves a saturated webhook to the full claim even if that has no retry, and so takes events.
-    if (hasNews && w.saturated) isSmall = false
+    const isSmall = !needsFull && (!hasNews || (takesEvents && isClaimed))
     if (!isSmall && !claim.isSmall) return compareClaim(stored, claim)
     claimedAsSmall += claim.webhooks.length
     return [
@@ -227,7 +224,7 @@ it('a drain takes the webhooks that can work', () =>
     const { token, limit, keyIds = [], formatKeys = [] } = requestFor(stored)
     const request = {
       environment: null,
-      keyIds: [...keyIds, ...formatKeys],
+      keyIds,
       formatKeys,
       streamIds: null,
       drain: token,
@@ -262,19 +259,13 @@ it.each([false, true])(
         from millrace.webhooks w, millrace.format_work(millrace.format_key(w.stream_id, w.format)) f`,
         )
         return stored.map((w) => {
-          const { isHeld, hasEvent, isDue, retryAt, takesEvents, lendsTries, hasWork } = oracle(w)
+          const { isHeld, hasEvent, isDue, retryAt, hasWork } = oracle(w)
           // Disagrees: an expired subscription waits too, although no claim takes it.
-          let waits = hasWork
-          // Disagrees: `saturated` decides whether events up to `seen_through` count, and not whether the webhook takes events.
-          if (hasEvent && !isDue && w.seenThrough === 2) waits = !w.saturated && (takesEvents || lendsTries)
+          const waits = hasWork && !isHeld
           // a worker tells nobody when it gives a webhook back
           const workerAt = hasEvent || hasOldRows ? 2000 : isDue ? w.leaseUntil : null
           const found = rows.find(({ id }) => id === w.id)!
-          return [
-            w,
-            found,
-            { id: w.id, waits: waits && !isHeld, lookAt: earliest([retryAt, isHeld ? workerAt : null]) },
-          ]
+          return [w, found, { id: w.id, waits, lookAt: earliest([retryAt, isHeld ? workerAt : null]) }]
         })
       },
     ),
