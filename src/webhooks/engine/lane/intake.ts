@@ -28,14 +28,14 @@ export interface IntakeServices {
 export interface IntakeOptions {
   webhook: ClaimedWebhook
   services: IntakeServices
-  /** Local time. */
+  /** Local time just before the claim was sent. */
   leasedAt: number
   progress: Progress
   order: Order
   outbox: Outbox
-  /** Rings when there may be memory again. */
+  /** Rings when there may be memory again, or something is due. */
   alarm: Alarm
-  /** A page was read, or could not be. */
+  /** A read from the database has ended, or has failed. */
   onLoaded: () => void
 }
 

@@ -83,19 +83,10 @@ export class Order {
   }
 
   /** Takes the next retry or first attempt that may be sent. From now on, it counts as being sent. */
-  next(isRetry: boolean): Item | undefined {
-    return (isRetry ? this.#retries : this.#ready)?.take()
-  }
-
-  /** Like `next`, but only items that were read from the stream before this offset. */
-  nextBelow(offset: number): Item | undefined {
-    const link = this.#firstBelow(offset)
-    if (link !== null) this.#ready.remove(link)
+  next(isRetry: boolean, below: number = Infinity): Item | undefined {
+    const link = this.#firstReady(isRetry, below)
+    if (link !== null) this.#listOf(link.value).remove(link)
     return link?.value
-  }
-
-  hasReadyBelow(offset: number): boolean {
-    return this.#firstBelow(offset) !== null
   }
 
   /** The item could not be sent. It is ready again, and still the first of its unit. */
@@ -210,8 +201,8 @@ export class Order {
     this.#schedule(unit)
   }
 
-  hasReady(isRetry: boolean): boolean {
-    return ((isRetry ? this.#retries : this.#ready)?.size ?? 0) > 0
+  hasReady(isRetry: boolean, below: number = Infinity): boolean {
+    return this.#firstReady(isRetry, below) !== null
   }
 
   get reloadsWanted(): boolean {
@@ -251,12 +242,12 @@ export class Order {
     this.#units.delete(name)
   }
 
-  #firstBelow(offset: number): Link<Item> | null {
-    for (let link = this.#ready.first; link !== null; link = link.next) {
-      const { entry } = link.value
-      if (entry !== null && entry.offset < offset) return link
-    }
-    return null
+  /** @param below if finite, only first attempts count that were read from the stream before this offset; 0: none */
+  #firstReady(isRetry: boolean, below: number): Link<Item> | null {
+    if (below === Infinity) return (isRetry ? this.#retries : this.#ready)?.first ?? null
+    let link = isRetry || below === 0 ? null : this.#ready.first
+    while (link !== null && (link.value.entry?.offset ?? Infinity) >= below) link = link.next
+    return link
   }
 }
 

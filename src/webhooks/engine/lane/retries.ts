@@ -1,10 +1,9 @@
-import type { Alarm } from '../../../base/ports/alarm.ts'
 import type { Clock } from '../../../base/ports/ports.ts'
 import type { ClaimedWebhook } from '../claim/claim.ts'
 import { memoryPauseMs, type Memory } from '../limits/limits.ts'
 import { firstLoadRows, type LoadedDelivery, type LoadLimits } from '../read/load-deliveries.ts'
-import type { Item, Order } from './order.ts'
-import type { Outbox } from '../save/outbox.ts'
+import type { IntakeOptions } from './intake.ts'
+import type { Item } from './order.ts'
 import { RetryWindow } from './retry-window.ts'
 import type { EngineSettings } from '../limits/settings.ts'
 
@@ -22,16 +21,8 @@ export interface RetriesServices {
 }
 
 /** The options of {@link Retries}. */
-export interface RetriesOptions {
-  webhook: ClaimedWebhook
-  /** Local time just before the claim was sent. */
-  leasedAt: number
+export interface RetriesOptions extends Omit<IntakeOptions, 'services' | 'progress'> {
   services: RetriesServices
-  outbox: Outbox
-  order: Order
-  alarm: Alarm
-  /** Something was loaded, or failed to load. */
-  onLoaded: () => void
   /** The item is in memory from now on. */
   onHeld: (item: Item) => void
 }
