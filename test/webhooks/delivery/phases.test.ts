@@ -28,7 +28,7 @@ describe('a lane', () => {
       expect(movesFrom(phase)).toMatchObject({ halt: 'stopping', release: 'releasing', end: 'ended' })
   })
 
-  it('is only moved by the answer to a flush once it has ended', () => {
-    expect(movesFrom(ended)).toEqual({ keepLease: 'stopping', end: 'ended' })
+  it('stays ended, also if a flush is answered after its lease was lost', () => {
+    expect(movesFrom(ended)).toEqual({})
   })
 })

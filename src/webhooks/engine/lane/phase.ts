@@ -16,7 +16,6 @@ export const moves = {
   disable: { from: [working, stopping, releasing], to: stopping },
   release: { from: [working, stopping], to: releasing },
   resume: { from: [releasing], to: working },
-  // the answer to a flush can arrive after the lease was lost, so these two are allowed after the end
-  keepLease: { from: [working, stopping, releasing, ended], to: stopping },
-  end: { from: [working, stopping, releasing, ended], to: ended },
+  keepLease: { from: [working, stopping, releasing], to: stopping },
+  end: { from: [working, stopping, releasing], to: ended },
 }
