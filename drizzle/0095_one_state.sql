@@ -1,10 +1,9 @@
 -- Compatible with processes that know 0080_log_answers.
--- From drizzle/functions/webhooks/is_active.sql
--- Whether a webhook may send at all. Nobody claims one that may not, and its worker stops at the next flush. Postgres inlines this
--- function and those that build on it, so they hide no index: see "A webhook's state" in docs/contributing/delivery.md.
-CREATE OR REPLACE FUNCTION "millrace"."is_active"(w "millrace"."webhooks") RETURNS boolean
+-- From drizzle/functions/webhooks/is_stopped.sql
+-- Whether a webhook is paused, disabled or suspended. Retention and alerts treat it as a reader that may never come back.
+CREATE OR REPLACE FUNCTION "millrace"."is_stopped"(w "millrace"."webhooks") RETURNS boolean
 LANGUAGE sql STABLE PARALLEL SAFE AS $$
-  SELECT w.state OPERATOR(pg_catalog.=) 'active' AND NOT w.suspended
+  SELECT w.state OPERATOR(pg_catalog.<>) 'active' OR w.suspended
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/webhooks/format_webhooks.sql
@@ -17,12 +16,20 @@ SET enable_seqscan = off SET enable_bitmapscan = off
 SET enable_sort = off AS $$
 BEGIN
   RETURN QUERY
-    SELECT w.id, w.tenant, w."offset", "millrace"."is_active"(w) FROM "millrace"."webhooks" w
+    SELECT w.id, w.tenant, w."offset", NOT "millrace"."is_stopped"(w) FROM "millrace"."webhooks" w
       WHERE w.format <> ALL (ARRAY['standard', 'raw', 'cloudevents', 'cloudevents-binary', 'mcp'])
         -- BETWEEN and ORDER BY choose the index
         AND w.format BETWEEN p_format AND p_format AND w.stream_id = p_stream_id
       ORDER BY w.format LIMIT p_limit;
 END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/webhooks/is_active.sql
+-- Whether a webhook may send at all. Nobody claims one that may not, and its worker stops at the next flush. Postgres inlines this
+-- function and those that build on it, so they hide no index: see "A webhook's state" in docs/contributing/delivery.md.
+CREATE OR REPLACE FUNCTION "millrace"."is_active"(w "millrace"."webhooks") RETURNS boolean
+LANGUAGE sql STABLE PARALLEL SAFE AS $$
+  SELECT NOT "millrace"."is_stopped"(w)
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/webhooks/is_due.sql
@@ -809,6 +816,93 @@ BEGIN
 END
 $$;
 --> statement-breakpoint
+-- From drizzle/functions/webhooks/route_to_webhooks.sql
+-- Finds the webhooks of the tenants that have new events. Those that other workers hold are in o_elsewhere: these workers
+-- look at their own webhooks themselves. The arrays are parallel: streams, the offset up to which their events were handed
+-- out before, and their horizon. It stops when it has found p_limit / 2 free webhooks, or has read about 10,000 events of
+-- streams that have more. o_through has the offset that it reached in each stream, and o_more says whether there is more.
+--
+-- It leaves out webhooks whose format isn't in p_formats. Each worker has its own offsets, so those that have it still find them.
+--
+-- It looks at one stream and a limited number of events at a time, so that each plan walks along an index.
+--
+-- It relies on its callers' planner settings, because setting them again would cost every event.
+CREATE OR REPLACE FUNCTION "millrace"."route_to_webhooks"(
+  p_stream_ids integer[],
+  p_after bigint[],
+  p_horizons bigint[],
+  p_limit integer,
+  p_token uuid,
+  p_formats text[],
+  OUT o_webhook_ids text[],
+  OUT o_elsewhere text[],
+  OUT o_through bigint[],
+  OUT o_more boolean
+)
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  -- Each event may be for a different webhook, and it's no use to look up many more than a claim can lease.
+  v_step integer := least(greatest(p_limit, 20), 1000);
+  v_read integer := 0;
+  v_stream integer;
+  v_after bigint;
+  v_end bigint;
+  -- The tokens of a worker begin alike.
+  v_worker text := left(p_token::text, 18);
+  -- how many webhooks nobody held
+  v_free integer := 0;
+  v_webhook record;
+BEGIN
+  o_webhook_ids := '{}';
+  o_elsewhere := '{}';
+  o_through := '{}';
+  o_more := false;
+  FOR n IN 1 .. cardinality(p_stream_ids) LOOP
+    v_stream := p_stream_ids[n];
+    v_after := greatest(p_after[n], 0);
+    WHILE v_after < p_horizons[n] AND 2 * v_free < p_limit AND v_read < 10000 LOOP
+      v_end := p_horizons[n];
+      IF v_end - v_after > v_step THEN
+        v_end := coalesce((
+          SELECT e."offset" FROM "millrace"."events" e
+            WHERE e.stream_id = v_stream AND e."offset" > v_after AND e."offset" <= p_horizons[n]
+            ORDER BY e."offset" OFFSET v_step - 1 LIMIT 1), v_end);
+        v_read := v_read + CASE WHEN v_end < p_horizons[n] THEN v_step ELSE 0 END;
+      END IF;
+      FOR v_webhook IN
+        SELECT w.* FROM (
+            SELECT e.tenant, max(e."offset") AS "offset" FROM "millrace"."events" e
+              WHERE e.stream_id = v_stream AND e."offset" > v_after AND e."offset" <= v_end AND e.tenant IS NOT NULL
+              GROUP BY e.tenant
+          ) t
+          -- BETWEEN and ORDER BY make Postgres use the index on stream and tenant, because only that one has this order.
+          -- With `=`, it may use the index on streams if it expects few webhooks.
+          CROSS JOIN LATERAL (
+            SELECT w.id, w.lease_token, w.lease_until > now() AS busy FROM "millrace"."webhooks" w
+              WHERE w.stream_id = v_stream AND w.tenant BETWEEN t.tenant AND t.tenant AND w."offset" < t."offset"
+                AND "millrace"."is_active"(w) AND "millrace"."format_key"(w.stream_id, w.format) = ANY (p_formats)
+              ORDER BY w.tenant) w
+      LOOP
+        IF v_webhook.busy IS NOT TRUE THEN
+          v_free := v_free + 1;
+        ELSIF left(v_webhook.lease_token::text, 18) <> v_worker THEN
+          o_elsewhere := o_elsewhere || v_webhook.id;
+          CONTINUE;
+        END IF;
+        o_webhook_ids := o_webhook_ids || v_webhook.id;
+      END LOOP;
+      -- If others hold all of these webhooks, take longer and longer steps: each looks up a tenant only once.
+      IF v_free = 0 THEN
+        v_step := least(2 * v_step, 10000);
+      END IF;
+      v_after := v_end;
+    END LOOP;
+    o_more := o_more OR v_after < p_horizons[n];
+    o_through := o_through || v_after;
+  END LOOP;
+END
+$$;
+--> statement-breakpoint
 -- From drizzle/functions/webhooks/describe_webhooks.sql
 -- Returns everything that is needed to deliver to some webhooks, as a JSON object that has a list for each field: Postgres
 -- writes that in a third of the time that a list of objects takes. The three arrays are parallel: p_offsets has the offset
@@ -1287,7 +1381,7 @@ BEGIN
     -- 1. Prepare. Webhooks without a tenant need no claim while the caller holds them. Tokens of one worker begin alike.
     SELECT i.id, "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment) AS is_ours,
         ARRAY(SELECT w.lease_until > now() AND w.lease_token::text ^@ left(p_token::text, 18) FROM "millrace"."webhooks" w
-          WHERE w.stream_id = p_stream_id AND w.tenant IS NULL AND w.state = 'active'
+          WHERE w.stream_id = p_stream_id AND w.tenant IS NULL AND "millrace"."is_active"(w)
           ORDER BY "millrace"."format_key"(w.stream_id, w.format) LIMIT 16) AS shared
       INTO v_found FROM "millrace"."installation" i;
     EXIT small WHEN (v_found.is_ours AND true = ALL (v_found.shared) AND cardinality(v_found.shared) < 16
@@ -1471,7 +1565,7 @@ BEGIN
     END IF;
     -- an erasure locks deliveries before their webhook, so it could deadlock with this
     PERFORM FROM "millrace"."webhooks" w
-      WHERE v_page.waiting IS NOT NULL AND w.id = v_id AND NOT "millrace"."is_active"(w) AND (w.lease_until > now()) IS NOT TRUE
+      WHERE v_page.waiting IS NOT NULL AND w.id = v_id AND "millrace"."is_stopped"(w) AND (w.lease_until > now()) IS NOT TRUE
         AND (SELECT t.erasing_since FROM "millrace"."tenants" t WHERE t.name = w.tenant) IS NULL
       FOR UPDATE SKIP LOCKED;
     IF FOUND THEN
@@ -1534,11 +1628,11 @@ BEGIN
         -- BETWEEN and ORDER BY choose the indexes, as in fill_backlog
         CROSS JOIN LATERAL (
           (SELECT w.id, w."offset", w.types, w.settled FROM "millrace"."webhooks" w
-            WHERE t.name = '' AND w.stream_id = p_stream_id AND w.tenant IS NULL AND (v_all OR "millrace"."is_active"(w))
+            WHERE t.name = '' AND w.stream_id = p_stream_id AND w.tenant IS NULL AND (v_all OR NOT "millrace"."is_stopped"(w))
             ORDER BY "millrace"."format_key"(w.stream_id, w.format), w.tenant)
           UNION ALL
           (SELECT w.id, w."offset", w.types, w.settled FROM "millrace"."webhooks" w
-            WHERE w.stream_id = p_stream_id AND w.tenant BETWEEN t.name AND t.name AND (v_all OR "millrace"."is_active"(w))
+            WHERE w.stream_id = p_stream_id AND w.tenant BETWEEN t.name AND t.name AND (v_all OR NOT "millrace"."is_stopped"(w))
             ORDER BY w.tenant)) w
         LEFT JOIN LATERAL (
           SELECT true AS has_failed FROM "millrace"."deliveries" d
@@ -1703,7 +1797,7 @@ BEGIN
       WHEN p_kind = 'job' THEN true
       WHEN p_kind = 'consumer' THEN p_tenant = '' AND (s.keep_unread OR EXISTS (SELECT FROM "millrace"."managed_consumer"(p_stream_id, p_name)))
       ELSE s.keep_unread OR (
-        SELECT "millrace"."is_active"(w) AND (
+        SELECT NOT "millrace"."is_stopped"(w) AND (
             SELECT f.o_is_kept FROM "millrace"."formats_in_use"() f WHERE f.o_stream_id = p_stream_id AND f.o_name = w.format)
           FROM "millrace"."webhooks" w WHERE w.id = p_name) END;
 END
@@ -2480,7 +2574,7 @@ BEGIN
             (SELECT * FROM "millrace"."webhooks" w WHERE p_unreported AND w.tenant IS NULL
               ORDER BY w.stream_id, "millrace"."format_key"(w.stream_id, w.format), w.tenant)
             LIMIT 10 * p_scan) w
-          WHERE NOT "millrace"."is_active"(w) AND w.stream_id BETWEEN v_low AND v_high) r
+          WHERE "millrace"."is_stopped"(w) AND w.stream_id BETWEEN v_low AND v_high) r
       CROSS JOIN LATERAL (
         SELECT (v_streams -> r.stream_id::text -> 'allowedMs')::double precision * interval '1 millisecond' AS allowed,
           (v_streams -> r.stream_id::text -> 'deletes')::boolean AS deletes) s
@@ -2715,7 +2809,7 @@ BEGIN
     ), webhooks AS MATERIALIZED (
       SELECT w.id, w.types FROM (
         SELECT * FROM "millrace"."webhooks" w WHERE w.stream_id = p_stream_id ORDER BY w.stream_id, w.id LIMIT p_scan) w
-        WHERE "millrace"."is_active"(w) AND w.expires_at IS NULL
+        WHERE NOT "millrace"."is_stopped"(w) AND w.expires_at IS NULL
     ), selections AS MATERIALIZED (
       SELECT s.types, r.since FROM (SELECT DISTINCT w.types FROM webhooks w) s
         CROSS JOIN LATERAL (

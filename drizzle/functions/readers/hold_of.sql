@@ -34,7 +34,7 @@ BEGIN
       WHEN p_kind = 'job' THEN true
       WHEN p_kind = 'consumer' THEN p_tenant = '' AND (s.keep_unread OR EXISTS (SELECT FROM "millrace"."managed_consumer"(p_stream_id, p_name)))
       ELSE s.keep_unread OR (
-        SELECT "millrace"."is_active"(w) AND (
+        SELECT NOT "millrace"."is_stopped"(w) AND (
             SELECT f.o_is_kept FROM "millrace"."formats_in_use"() f WHERE f.o_stream_id = p_stream_id AND f.o_name = w.format)
           FROM "millrace"."webhooks" w WHERE w.id = p_name) END;
 END

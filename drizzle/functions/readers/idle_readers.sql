@@ -41,7 +41,7 @@ BEGIN
             (SELECT * FROM "millrace"."webhooks" w WHERE p_unreported AND w.tenant IS NULL
               ORDER BY w.stream_id, "millrace"."format_key"(w.stream_id, w.format), w.tenant)
             LIMIT 10 * p_scan) w
-          WHERE NOT "millrace"."is_active"(w) AND w.stream_id BETWEEN v_low AND v_high) r
+          WHERE "millrace"."is_stopped"(w) AND w.stream_id BETWEEN v_low AND v_high) r
       CROSS JOIN LATERAL (
         SELECT (v_streams -> r.stream_id::text -> 'allowedMs')::double precision * interval '1 millisecond' AS allowed,
           (v_streams -> r.stream_id::text -> 'deletes')::boolean AS deletes) s

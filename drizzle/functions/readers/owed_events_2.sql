@@ -29,11 +29,11 @@ BEGIN
         -- BETWEEN and ORDER BY choose the indexes, as in fill_backlog
         CROSS JOIN LATERAL (
           (SELECT w.id, w."offset", w.types, w.settled FROM "millrace"."webhooks" w
-            WHERE t.name = '' AND w.stream_id = p_stream_id AND w.tenant IS NULL AND (v_all OR "millrace"."is_active"(w))
+            WHERE t.name = '' AND w.stream_id = p_stream_id AND w.tenant IS NULL AND (v_all OR NOT "millrace"."is_stopped"(w))
             ORDER BY "millrace"."format_key"(w.stream_id, w.format), w.tenant)
           UNION ALL
           (SELECT w.id, w."offset", w.types, w.settled FROM "millrace"."webhooks" w
-            WHERE w.stream_id = p_stream_id AND w.tenant BETWEEN t.name AND t.name AND (v_all OR "millrace"."is_active"(w))
+            WHERE w.stream_id = p_stream_id AND w.tenant BETWEEN t.name AND t.name AND (v_all OR NOT "millrace"."is_stopped"(w))
             ORDER BY w.tenant)) w
         LEFT JOIN LATERAL (
           SELECT true AS has_failed FROM "millrace"."deliveries" d

@@ -49,7 +49,7 @@ BEGIN
     END IF;
     -- an erasure locks deliveries before their webhook, so it could deadlock with this
     PERFORM FROM "millrace"."webhooks" w
-      WHERE v_page.waiting IS NOT NULL AND w.id = v_id AND NOT "millrace"."is_active"(w) AND (w.lease_until > now()) IS NOT TRUE
+      WHERE v_page.waiting IS NOT NULL AND w.id = v_id AND "millrace"."is_stopped"(w) AND (w.lease_until > now()) IS NOT TRUE
         AND (SELECT t.erasing_since FROM "millrace"."tenants" t WHERE t.name = w.tenant) IS NULL
       FOR UPDATE SKIP LOCKED;
     IF FOUND THEN

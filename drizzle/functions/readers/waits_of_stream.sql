@@ -37,7 +37,7 @@ BEGIN
     ), webhooks AS MATERIALIZED (
       SELECT w.id, w.types FROM (
         SELECT * FROM "millrace"."webhooks" w WHERE w.stream_id = p_stream_id ORDER BY w.stream_id, w.id LIMIT p_scan) w
-        WHERE "millrace"."is_active"(w) AND w.expires_at IS NULL
+        WHERE NOT "millrace"."is_stopped"(w) AND w.expires_at IS NULL
     ), selections AS MATERIALIZED (
       SELECT s.types, r.since FROM (SELECT DISTINCT w.types FROM webhooks w) s
         CROSS JOIN LATERAL (

@@ -51,7 +51,7 @@ BEGIN
     -- 1. Prepare. Webhooks without a tenant need no claim while the caller holds them. Tokens of one worker begin alike.
     SELECT i.id, "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment) AS is_ours,
         ARRAY(SELECT w.lease_until > now() AND w.lease_token::text ^@ left(p_token::text, 18) FROM "millrace"."webhooks" w
-          WHERE w.stream_id = p_stream_id AND w.tenant IS NULL AND w.state = 'active'
+          WHERE w.stream_id = p_stream_id AND w.tenant IS NULL AND "millrace"."is_active"(w)
           ORDER BY "millrace"."format_key"(w.stream_id, w.format) LIMIT 16) AS shared
       INTO v_found FROM "millrace"."installation" i;
     EXIT small WHEN (v_found.is_ours AND true = ALL (v_found.shared) AND cardinality(v_found.shared) < 16

@@ -5,7 +5,7 @@ LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order) AS $$
 BEGIN
   RETURN QUERY
-    SELECT w.id, w.tenant, w."offset", "millrace"."is_active"(w) FROM "millrace"."webhooks" w
+    SELECT w.id, w.tenant, w."offset", NOT "millrace"."is_stopped"(w) FROM "millrace"."webhooks" w
       WHERE w.format <> ALL (ARRAY['standard', 'raw', 'cloudevents', 'cloudevents-binary', 'mcp'])
         -- BETWEEN and ORDER BY choose the index
         AND w.format BETWEEN p_format AND p_format AND w.stream_id = p_stream_id

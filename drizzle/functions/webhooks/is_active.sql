@@ -2,5 +2,5 @@
 -- function and those that build on it, so they hide no index: see "A webhook's state" in docs/contributing/delivery.md.
 CREATE OR REPLACE FUNCTION "millrace"."is_active"(w "millrace"."webhooks") RETURNS boolean
 LANGUAGE sql STABLE PARALLEL SAFE AS $$
-  SELECT w.state OPERATOR(pg_catalog.=) 'active' AND NOT w.suspended
+  SELECT NOT "millrace"."is_stopped"(w)
 $$;

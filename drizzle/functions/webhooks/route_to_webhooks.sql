@@ -61,7 +61,7 @@ BEGIN
           CROSS JOIN LATERAL (
             SELECT w.id, w.lease_token, w.lease_until > now() AS busy FROM "millrace"."webhooks" w
               WHERE w.stream_id = v_stream AND w.tenant BETWEEN t.tenant AND t.tenant AND w."offset" < t."offset"
-                AND w.state = 'active' AND "millrace"."format_key"(w.stream_id, w.format) = ANY (p_formats)
+                AND "millrace"."is_active"(w) AND "millrace"."format_key"(w.stream_id, w.format) = ANY (p_formats)
               ORDER BY w.tenant) w
       LOOP
         IF v_webhook.busy IS NOT TRUE THEN

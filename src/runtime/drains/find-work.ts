@@ -208,7 +208,7 @@ export async function findWork(db: Db, request: WorkRequest, chores: SQL | null)
 
 function versionsOf(db: Db, ids: readonly string[]): SQL {
   if (ids.length === 0) return sql`null`
-  return sql`(select coalesce(json_object_agg(w.id, w.lease_version) filter (where w.state = 'active' and not w.suspended), '{}')
+  return sql`(select coalesce(json_object_agg(w.id, w.lease_version) filter (where ${qualified(db, 'is_active')}(w)), '{}')
     from ${db.tables.webhooks} w where w.id = any(${arrayLiteral(ids)}::text[]))`
 }
 

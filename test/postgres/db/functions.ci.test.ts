@@ -77,6 +77,7 @@ const withoutSearchPath: Record<string, string> = {
   has_expired: 'is inlined',
   is_active: 'is inlined',
   is_due: 'is inlined',
+  is_stopped: 'is inlined',
   lacks_key: 'is inlined',
   takes_events: 'is inlined',
   work_after: 'is inlined',
@@ -569,7 +570,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       called.add(`${name}_2`)
     called.add('units_to_promote_2').add('wake_for_formats_2').add('claim_backlog_3').add('named_flags')
     await call('with_saturating_count', '{"unorderedRetries" : 1, "hasUnlistedUnits" : true}')
-    for (const name of ['is_active', 'takes_events']) await call(name, null)
+    for (const name of ['is_active', 'is_stopped', 'takes_events']) await call(name, null)
     for (const name of ['is_due', 'has_expired', 'work_after']) await call(name, null, 'epoch')
     await call('lacks_key', 'v1.k.x', ['k'])
     await call('can_decrypt', 'w', null, null, ['k'])
