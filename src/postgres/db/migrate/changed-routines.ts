@@ -39,7 +39,7 @@ export async function changedRoutines(on: Executor, files: readonly MigrationFil
     const text = made.get(name)
     // ignore functions that somebody else has added to the schema
     if (text === undefined) return false
-    return canonical(definition) !== canonical(sqlFor({ sql: text }, on.schema))
+    return canonical(definition, on.schema) !== canonical(sqlFor({ sql: text }, on.schema), on.schema)
   })
   return changed.map((row) => row.routine)
 }
@@ -48,7 +48,7 @@ export async function changedRoutines(on: Executor, files: readonly MigrationFil
  * Normalizes the text of a function, so that ours and the one that Postgres prints are the same. The body between
  * dollar quotes stays as it is.
  */
-function canonical(definition: string): string {
+function canonical(definition: string, schema: string): string {
   const [head = '', body = ''] = definition.split(
     /AS \$(?:function|procedure)?\$([^]*)\$(?:function|procedure)?\$/,
   )
@@ -58,6 +58,7 @@ function canonical(definition: string): string {
     .replaceAll(/\b(SET \w+) (?:=|TO)/g, '$1')
     .replaceAll('timestamp with time zone', 'timestamptz')
     // what Postgres leaves out or adds
+    .replaceAll(` ${schema}.`, ' ')
     .replaceAll(/OPERATOR\(pg_catalog\.([^)]+)\)|pg_catalog\./g, '$1')
     .replaceAll(/\bVOLATILE\b|\bRETURNS record\b|\bIN\b|::\w+(\[\])?/g, '')
     .replaceAll(/[\s'();]/g, '')

@@ -42,6 +42,7 @@ export async function fillShared(store: Millrace): Promise<void> {
     sql`${db.tables.runTotals} (queue_id, last_ended_at, last_id, counts) values (0, now(), 0, '{}')`,
     sql`${db.tables.uncountedEndings} (queue_id, at, run_id, count, outcome) values (0, now(), 0, 1, 'failed')`,
     sql`${db.tables.routedStreams} (stream_id, through, checked_at) values (1, 0, now())`,
+    sql`${db.tables.setAside} values ('epoch', 'epoch', 'epoch', 'sweep', '0')`,
     sql`${db.tables.drainSlots} (slot) values (1)`,
     sql`${db.tables.workers} (name, kind, version, jobs, database_identity, seen_at)
       values ('drain', 'drain', '', '{}', '', now()), ('app:host:0', 'app', '', '{}', '', now())`,
@@ -107,7 +108,6 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
     sql`${db.tables.fanOutChildren} (fan_out_id, index, data) select max(id), 0, '1' from ${db.tables.fanOuts}`,
     sql`${db.tables.failedEvents} (stream_id, "offset", tenant) values (0, ${offset}, ${tenant})`,
     sql`${db.tables.dedupeTenants} values (0, 'infinity', 0, ${tenant}, 'key')`,
-    sql`${db.tables.setAside} values ('epoch', 'epoch', 'epoch', 'sweep', ${offset}::text)`,
     sql`${db.tables.cancellations} values (1, 0, ${tenant}, 'key', 'removed')`,
     sql`${db.tables.receipts} values (${tenant}, '{}', '', ${tenant}, true, 'infinity')`,
     sql`${db.tables.sourceRejections} values (${tenant}, 'no_match', 'wrong', 1, now())`,
