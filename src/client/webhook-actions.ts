@@ -10,7 +10,7 @@ import type {
   WebhookDelivery,
 } from '../base/api/delivery.ts'
 import type { CurrentFailure } from '../base/api/failure.ts'
-import type { HistoryEntry } from '../base/api/history.ts'
+import type { HistoryEntry, HistoryRange } from '../base/api/history.ts'
 import type { EarlyOption, Recovered } from '../base/api/redrive.ts'
 import type { ResumeOption, SeekTarget } from '../base/api/webhook.ts'
 import { bodyOf, withDataText } from './data.ts'
@@ -19,7 +19,7 @@ import { getFailure } from './overview.ts'
 import { redriveInSteps, type WebhookRedriveOptions } from './redrive.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, Webhook } from './types.ts'
-import { warnOfOptions, warnOfTenant } from './check-options.ts'
+import { pageQuery, warnOfOptions, warnOfTenant } from './check-options.ts'
 
 export type { DeliveredEvent, EventDelivery, RotatedSecret, TestOutcome, WebhookAttempt, WebhookDelivery }
 
@@ -125,8 +125,8 @@ export interface WebhookActions {
   retryAll(id: string, options?: CallOptions): Promise<number>
   /** Why the webhook is failing; null: it isn't, or the log no longer says why. */
   failure(id: string, options?: CallOptions): Promise<CurrentFailure | null>
-  /** The webhook's last 50 changes, newest first, and who made them. */
-  history(id: string, options?: CallOptions): Promise<HistoryEntry[]>
+  /** A page of the webhook's changes, newest first, and who made them. For more, pass the last entry's `next` as `cursor`. */
+  history(id: string, options?: CallOptions & HistoryRange): Promise<HistoryEntry[]>
   /** @deprecated Use `state: 'waiting'`. This lists only those that wait for an earlier event, oldest first. */
   deliveries(
     id: string,
@@ -214,8 +214,9 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
     giveUp: onDelivery('give-up'),
     retryAll: async (id, options) => jsonOf<{ retried: number }>(await post(id, 'retry', options)).retried,
     failure: async (id, options) => getFailure(send, item(id), options),
-    async history(id, { signal } = {}) {
-      return jsonOf<{ history: HistoryEntry[] }>(await send({ path: `${item(id)}/history`, signal })).history
+    async history(id, { signal, ...range } = {}) {
+      const answer = await send({ path: `${item(id)}/history`, query: pageQuery(range), signal })
+      return jsonOf<{ history: HistoryEntry[] }>(answer).history
     },
     async deliveries<Page>(
       id: string,

@@ -1,4 +1,4 @@
-import { boolean, list, object, oneOf, orNull, text, time, type Fields } from './json-schema.ts'
+import { boolean, integer, list, object, oneOf, orNull, text, time, type Fields } from './json-schema.ts'
 
 const kinds = ['key', 'portal', 'login', 'library'] as const
 const types = ['webhook.created', 'webhook.updated', 'webhook.deleted'] as const
@@ -8,7 +8,10 @@ const states = ['active', 'paused', 'disabled', 'suspended'] as const
 export interface Actor {
   /** An API key or its session in the console, a portal link, your own login, or a call in your code. */
   kind: (typeof kinds)[number]
-  /** A key's name, `root` for the root key, or `user:…` for an agent's user. Null if it has none, or if you may not see it. */
+  /**
+   * A key's name, `root` for the root key, a portal link's `user`, or `user:…` for an agent's user. Null if it has none, or if
+   * you may not see it.
+   */
   name: string | null
   /** Its access was limited to the webhook's tenant. */
   isCustomer: boolean
@@ -22,8 +25,23 @@ export interface HistoryEntry {
   by: Actor
   /** What a change of `state` or `suspended` has led to; otherwise null. */
   state: (typeof states)[number] | null
+  /**
+   * The URL before and after the change, each as the webhook's `url` showed it. `from` is null for a new webhook. Absent if
+   * the entry isn't about the URL, or if release 0.8.0 or an earlier one made the change.
+   */
+  url?: { from: string | null; to: string }
   /** ISO 8601, UTC. */
   at: string
+  /** Pass this as `cursor` to get the changes before this one; null: this is the oldest. */
+  next: number | null
+}
+
+/** Chooses a page of a webhook's history. */
+export interface HistoryRange {
+  /** 1 to 100, default 50. */
+  limit?: number | undefined
+  /** The `next` of the previous page's last entry. Default: start with the newest change. */
+  cursor?: number | undefined
 }
 
 const actor = { kind: oneOf(...kinds), name: orNull(text), isCustomer: boolean } satisfies Fields<Actor>
@@ -32,7 +50,9 @@ const entry = {
   fields: list(text),
   by: object(actor),
   state: orNull(oneOf(...states)),
+  'url?': object({ from: orNull(text), to: text }),
   at: time,
+  next: orNull(integer),
 } satisfies Fields<HistoryEntry>
 
-export const historyAnswer = object({ history: list(object(entry)) })
+export const historyAnswer = object({ history: list(object(entry)), next: orNull(integer) })

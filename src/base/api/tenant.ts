@@ -9,6 +9,11 @@ export interface Tenant {
   name: string
   /** A name for people, such as `Acme Ltd.`: at most 1024 characters. */
   description: string | null
+  /**
+   * How many webhooks its portal links and its keys may bring it to, on all streams together. It doesn't bind you. Null: 500 on
+   * each stream.
+   */
+  maxWebhooks: number | null
   /** The database that it lives in; null: the installation has only one. */
   database: string | null
   /** When it was suspended; null: it is not. ISO 8601, UTC. */
@@ -32,6 +37,11 @@ export interface Tenant {
 export interface TenantInput {
   /** A name for people, such as `Acme Ltd.`: at most 1024 characters. Default: unchanged. */
   description?: string | null
+  /**
+   * How many webhooks its portal links and its keys may bring it to, on all streams together: 0 to 10,000. Lowering it removes
+   * nothing. Null: 500 on each stream. Default: unchanged.
+   */
+  maxWebhooks?: number | null
 }
 
 /** The progress of erasing a tenant. */
@@ -59,6 +69,7 @@ export interface TenantPage {
 export const shownTenant = {
   name: text,
   description: orNull(text),
+  maxWebhooks: orNull(integer),
   database: orNull(text),
   suspendedAt: orNull(time),
   webhooks: integer,
@@ -74,4 +85,7 @@ export const erasure = { done: boolean, events: integer, webhooks: integer } sat
   Omit<Erasure, 'warning'>
 >
 
-export const tenantBody = body({ 'description?': orNull({ ...text, maxLength: 1024 }) })
+export const tenantBody = body({
+  'description?': orNull({ ...text, maxLength: 1024 }),
+  'maxWebhooks?': orNull({ ...integer, minimum: 0, maximum: 10_000 }),
+})

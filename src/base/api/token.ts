@@ -49,6 +49,18 @@ export interface PortalSettings {
   returnUrl?: string | null
   /** The customer can see everything, but not change anything. Default: false. */
   readOnly?: boolean
+  /**
+   * Who opens the link, such as `Kim (u_42)`: up to 128 characters. The history shows it as `by.name`, also to the customer. A
+   * key that is bound to a tenant can't set it. Default: no name.
+   */
+  user?: string | null
+  /**
+   * Show only these event types: 1 to 100 names, or patterns such as `invoice.*`. The server leaves the others out of the
+   * catalogue, of test events and of each endpoint's `types`, which can then be empty. An edit keeps the types that were left out.
+   *
+   * It withholds no event: an endpoint for all types gets the others too, and lists their deliveries. Default: all types.
+   */
+  types?: readonly string[] | null
   /** The format of the webhooks that the customer creates. Default: `standard`. */
   format?: WebhookChoices['format'] | null
   /**
@@ -127,6 +139,8 @@ const portalSettings = {
   'language?': orNull(oneOf(...portalLanguages)),
   'returnUrl?': orNull({ ...text, maxLength: 1024 }),
   'readOnly?': boolean,
+  'user?': orNull({ ...label, minLength: 1 }),
+  'types?': orNull({ ...list(text), minItems: 1, maxItems: 100 }),
   'format?': orNull(webhookChoices.format),
   'formats?': orNull({ ...list(offeredFormat), minItems: 1, maxItems: 20 }),
 }

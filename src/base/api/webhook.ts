@@ -264,6 +264,11 @@ export interface WebhookPage {
   webhooks: Webhook[]
   /** Pass this as `cursor` to get the next page; null: this was the last one. */
   next: string | null
+  /**
+   * Only for a portal link. It can create a webhook while `used` is below `max`, which is the tenant's `maxWebhooks`, or 500.
+   * `used` can be above `max`, and with `maxWebhooks` it includes the tenant's webhooks on other streams.
+   */
+  quota?: { max: number; used: number }
 }
 
 const dayMs = 24 * 60 * 60 * 1000

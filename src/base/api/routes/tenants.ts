@@ -21,7 +21,7 @@ export const tenantRoutes = {
     answers: ok(named('Tenant')),
   },
   'PUT /v1/tenants/:tenant': {
-    summary: 'Create a tenant, or change its description',
+    summary: 'Create a tenant, or change its description or its limit of webhooks',
     scopes: ['manage'],
     callers: ['keys'],
     database: 'tenant',

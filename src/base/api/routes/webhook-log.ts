@@ -62,12 +62,13 @@ export const webhookLogRoutes = {
     answers: ok(failureAnswer),
   },
   'GET /v1/webhooks/:id/history': {
-    summary: 'List the last 50 changes of a webhook, newest first',
+    summary: 'List the changes of a webhook, newest first',
     scopes: ['manage', 'read'],
     callers: ['keys', 'tenant keys', 'portal tokens'],
     shows: 'own webhook',
     database: 'tenant',
     wakes: 'nothing',
+    query: page,
     answers: ok(historyAnswer),
   },
 } satisfies Routes

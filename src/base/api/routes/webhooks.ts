@@ -1,5 +1,5 @@
-import { boolean, integer, list, named, object, text } from '../json-schema.ts'
-import { none, ok, page, pageOf, type Routes } from './route.ts'
+import { boolean, integer, list, named, object, orNull, text } from '../json-schema.ts'
+import { none, ok, page, type Routes } from './route.ts'
 
 export const webhookRoutes = {
   'POST /v1/webhooks': {
@@ -32,7 +32,13 @@ export const webhookRoutes = {
     database: 'tenant',
     wakes: 'nothing',
     query: { ...page, stream: text, tenant: text, agents: boolean, failing: boolean, problem: text },
-    answers: ok(pageOf('webhooks', named('Webhook'))),
+    answers: ok(
+      object({
+        webhooks: list(named('Webhook')),
+        next: orNull(text),
+        'quota?': object({ max: integer, used: integer }),
+      }),
+    ),
   },
   'GET /v1/webhooks/:id': {
     summary: 'Show a webhook',
