@@ -21,7 +21,8 @@ If your app declares a retention, a deploy keeps a longer one, and undoes a shor
 
 Examples:
   $ millrace retention orders --days 30 --keep-unread
-  $ millrace retention orders --days none --count none`
+  $ millrace retention orders --days none --count none
+  $ millrace retention millrace.audit --days 400`
 
 /** `millrace retention` */
 export function addRetention(program: Command, cli: Cli): void {

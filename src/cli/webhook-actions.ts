@@ -116,7 +116,12 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     .option('--since <time>', 'only attempts that ended at or after this time', time)
     .option('--until <time>', 'only attempts that ended before this time', time)
     .option('-n, --limit <n>', 'at most this many', wholeNumber(1, 10_000), 20)
-  action('history', 'List who has changed a webhook, newest first.', history)
+  action('history', 'List who has changed a webhook, newest first.', history).option(
+    '-n, --limit <n>',
+    'at most this many',
+    wholeNumber(1, 10_000),
+    50,
+  )
   serverCommand(webhooks, cli, 'trace', trace)
     .description('List the deliveries of an event to each webhook.')
     .argument('<stream>', "the event's stream")
@@ -357,12 +362,16 @@ async function attempts(call: Call<AttemptFlags>, id: string): Promise<void> {
   for (const attempt of listed) cli.io.stdout.write(`\n${requestLines(attempt, style).join('\n')}\n`)
 }
 
-async function history({ client, options, list }: Call<object>, id: string): Promise<void> {
+async function history({ client, flags, list }: Call<{ limit: number }>, id: string): Promise<void> {
   await list({
-    page: async () => ({ entries: await client.webhooks.history(id, options), next: null }),
+    async page(range) {
+      const entries = await client.webhooks.history(id, range)
+      return { entries, next: entries.at(-1)?.next ?? null }
+    },
+    limit: flags.limit,
     items: (page) => page.entries,
-    head: ['at', 'type', 'fields', 'state', 'by', 'name'],
-    row: ({ at, type, fields, state, by }) =>
+    head: ['at', 'type', 'fields', 'state', 'by', 'name', 'old url', 'new url'],
+    row: ({ at, type, fields, state, by, url }) =>
       [
         at,
         type,
@@ -370,8 +379,10 @@ async function history({ client, options, list }: Call<object>, id: string): Pro
         state,
         by.isCustomer ? `customer's ${by.kind}` : by.kind,
         by.name,
+        url?.from,
+        url?.to,
       ].map(cell),
-    none: 'No changes in the last 30 days.',
+    none: 'No changes are kept. `millrace retention millrace.audit` shows how long they last.',
   })
 }
 

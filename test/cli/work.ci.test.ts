@@ -400,6 +400,11 @@ describe('millrace tenants', () => {
 
   it('asks before it erases one', async () => {
     await json('tenants', 'put', 'globex')
+    for (const [given, maxWebhooks] of [
+      ['3', 3],
+      ['none', null],
+    ] as const)
+      expect(await json('tenants', 'put', 'globex', '--max-webhooks', given)).toMatchObject({ maxWebhooks })
     const erase = (options: CommandOptions) => cli(['tenants', 'erase', 'globex'], options)
     for (const typed of ['', 'y\n', 'globe\n'])
       expect(await erase({ typed })).toMatchObject({

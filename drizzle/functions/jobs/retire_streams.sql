@@ -13,6 +13,8 @@ BEGIN
     UPDATE "millrace"."streams" s SET retired_at = CASE WHEN NOT d.is_live THEN clock_timestamp() END
       FROM (SELECT d.stream, bool_or(d.is_live) AS is_live FROM declared d GROUP BY 1) d
       WHERE s.name = d.stream AND (s.retired_at IS NULL) <> d.is_live
+        -- Millrace goes on publishing on its own streams
+        AND (d.is_live OR NOT starts_with(s.name, 'millrace.'))
   )
   UPDATE "millrace"."event_types" t SET retired_at = CASE WHEN NOT d.is_live THEN clock_timestamp() END
     FROM (

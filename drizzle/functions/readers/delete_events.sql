@@ -62,6 +62,9 @@ BEGIN
         AND w.id = ANY (ARRAY(SELECT l.name FROM unnest(v_losses.kinds, v_losses.names) AS l (kind, name) WHERE l.kind = 'webhook'));
   END IF;
   DELETE FROM "millrace"."events" e WHERE e.stream_id = p_stream_id AND e."offset" = ANY (p_offsets);
+  IF (SELECT s.name FROM "millrace"."streams" s WHERE s.id = p_stream_id) = 'millrace.audit' THEN
+    DELETE FROM "millrace"."webhook_changes" c WHERE c."offset" = ANY (p_offsets);
+  END IF;
   PERFORM "millrace"."append_alerts"(array_fill('reader.behind'::text, ARRAY[cardinality(v_alerts)]), v_alerts);
   PERFORM "millrace"."advance_start"(p_stream_id);
   RETURN cardinality(p_offsets);

@@ -54,6 +54,7 @@ BEGIN
   PERFORM "millrace"."forget_deliveries_to"(v_stream_id, v_offsets, v_ids);
   DELETE FROM "millrace"."events" e WHERE e.stream_id = v_stream_id AND e."offset" = ANY (v_stored);
   GET DIAGNOSTICS o_events = ROW_COUNT;
+  DELETE FROM "millrace"."webhook_changes" c WHERE p_stream = 'millrace.audit' AND c."offset" = ANY (v_stored);
   -- waits for whoever has read them and is creating their runs, so that the next step finds those
   PERFORM FROM "millrace"."job_triggers" t
     WHERE t.stream_id = v_stream_id AND t.consumer IS NULL AND t."offset" < (SELECT max(o) FROM unnest(v_stored) AS o)

@@ -136,6 +136,10 @@ BEGIN
 
   -- Its webhooks could be changed until they were deleted, so their history goes on after v_through. It isn't counted.
   SELECT s.id INTO v_audit FROM "millrace"."streams" s WHERE s.name = 'millrace.audit';
+  DELETE FROM "millrace"."webhook_changes" c WHERE c."offset" = ANY (ARRAY(
+    SELECT o."offset" FROM "millrace"."webhook_changes" o WHERE o.tenant = p_tenant LIMIT p_rows));
+  GET DIAGNOSTICS v_rows = ROW_COUNT;
+  v_more := v_more OR v_rows >= p_rows;
   v_failed := ARRAY(
     SELECT f.ctid FROM "millrace"."failed_events" f WHERE f.tenant = p_tenant AND f."offset" <= v_through LIMIT p_rows FOR UPDATE);
   FOR v_page IN

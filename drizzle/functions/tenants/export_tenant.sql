@@ -35,6 +35,7 @@ BEGIN
       SELECT coalesce(json_object_agg(k.webhook_id, k.offsets), '{}') FROM (
         SELECT k.webhook_id, array_agg(k."offset") AS offsets FROM "millrace"."skipped_events" k
           WHERE k.webhook_id = ANY (v_ids) GROUP BY k.webhook_id) k),
+    'changes', (SELECT coalesce(json_agg(c), '[]') FROM "millrace"."webhook_changes" c WHERE c.tenant = p_tenant),
     'receipts', (SELECT coalesce(json_agg(r), '[]') FROM "millrace"."receipts" r WHERE r.tenant = p_tenant AND r.moves),
     'readers', (SELECT coalesce(json_agg(r), '[]') FROM "millrace"."reader_states" r WHERE r.tenant = p_tenant AND r.tenant <> ''),
     'offsets', (SELECT coalesce(json_agg(o), '[]') FROM "millrace"."offsets" o WHERE o.tenant = p_tenant)

@@ -47,6 +47,8 @@ BEGIN
     SELECT * FROM json_populate_recordset(NULL::"millrace"."webhook_spans", v_data -> 'spans');
   INSERT INTO "millrace"."receipts"
     SELECT * FROM json_populate_recordset(NULL::"millrace"."receipts", v_data -> 'receipts') ON CONFLICT DO NOTHING;
+  INSERT INTO "millrace"."webhook_changes"
+    SELECT * FROM json_populate_recordset(NULL::"millrace"."webhook_changes", v_data -> 'changes') ON CONFLICT DO NOTHING;
   INSERT INTO "millrace"."deliveries"
     SELECT * FROM json_populate_recordset(NULL::"millrace"."deliveries", v_data -> 'deliveries');
   INSERT INTO "millrace"."sent_requests"

@@ -17,6 +17,8 @@ BEGIN
     DELETE FROM "millrace"."events" e
       WHERE e.tenant = p_tenant AND e.stream_id = v_stream.id AND e."offset" < v_stream.kept;
   END LOOP;
+  DELETE FROM "millrace"."webhook_changes" c
+    WHERE c.tenant = p_tenant AND c."offset" < coalesce((v_offsets ->> 'millrace.audit')::bigint, v_all);
   DELETE FROM "millrace"."publish_keys" k WHERE k.tenant = p_tenant AND k.offsets[1] < coalesce(p_key_offset, v_all);
 END
 $$;

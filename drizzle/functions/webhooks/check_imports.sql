@@ -4,7 +4,7 @@
 -- With p_hold, other imports to the stream wait until the caller commits, and then find what it has inserted. A look-up in
 -- the caller's own statement couldn't, because its snapshot is from before the wait.
 --
--- p_most: the endpoints are those of one customer, who can have this many, and learns nothing about others.
+-- p_most: the endpoints are those of one customer, who can have this many unless it has its own limit, and learns nothing about others.
 --
 -- o_verdict is the first of these that applies:
 -- - 'refused': the tenant can't get a webhook, see o_refusal
@@ -40,7 +40,7 @@ BEGIN
     PERFORM pg_advisory_xact_lock(hashtextextended('"millrace".imports', p_stream_id));
   END IF;
   IF p_most IS NOT NULL THEN
-    v_room := p_most - "millrace"."count_webhooks"(p_stream_id, p_tenants[1], NULL, p_hold);
+    SELECT q.o_max - q.o_used INTO v_room FROM "millrace"."webhook_quota"(p_stream_id, p_tenants[1], p_most, p_hold) q;
   END IF;
   -- before the look-up, which has to see the webhooks of a tenant that has just moved here
   v_states := "millrace"."hold_tenants"(ARRAY(

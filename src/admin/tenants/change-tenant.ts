@@ -13,7 +13,7 @@ import { noTenant, toTenant, viewSelect } from './tenant-view.ts'
 import type { ByOption } from '../../events/streams/audit.ts'
 
 /**
- * Creates a tenant, or changes its description. You don't have to do this: webhooks, keys and events only need the
+ * Creates a tenant, or changes the given fields. You don't have to do this: webhooks, keys and events only need the
  * tenant's name. One statement.
  *
  * @throws INVALID_INPUT; CONFLICT while it is being erased; TENANT_ELSEWHERE
@@ -25,16 +25,17 @@ export async function putTenant(
   options: TxOption = {},
 ): Promise<Tenant> {
   assertTenant(tenant)
-  const { description } = parseBody(tenantBody, input)
+  const { description, maxWebhooks } = parseBody(tenantBody, input)
   const on = executorFor(db, options)
   const [row] = await runQuery<{ view: string }>(
     on,
     sql`with page as (
-        insert into ${on.tables.tenants} as t (name, description)
-        select ${tenant}::text, ${description ?? null}::text
+        insert into ${on.tables.tenants} as t (name, description, max_webhooks)
+        select ${tenant}::text, ${description ?? null}::text, ${maxWebhooks ?? null}::integer
         from (select ${qualified(on, 'assert_resident')}(array[${tenant}::text])::text) resident
         on conflict (name) do update set
-          description = case when ${description === undefined}::boolean then t.description else excluded.description end
+          description = case when ${description === undefined}::boolean then t.description else excluded.description end,
+          max_webhooks = case when ${maxWebhooks === undefined}::boolean then t.max_webhooks else excluded.max_webhooks end
         where t.erasing_since is null
         returning *
       ) ${viewSelect(on)}`,

@@ -16,7 +16,7 @@ export function viewSelect(on: Executor): SQL {
     from ${qualified(on, 'webhooks_of_tenants')}(array(select t.name from page t)) w group by w.o_tenant) w)`
   const ids = sql`jsonb_array_elements_text(own.ids) as i (id)`
   return sql`select json_build_object(
-      'name', p.name, 'description', p.description,
+      'name', p.name, 'description', p.description, 'maxWebhooks', p.max_webhooks,
       'database', (select i.database_name from ${installation} i), 'suspendedAt', ${isoText(sql`p.suspended_at`)},
       'webhooks', least(coalesce(jsonb_array_length(own.ids), 0), ${maxCounted}::integer),
       'failing', (select count(*) from (

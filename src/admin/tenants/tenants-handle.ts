@@ -30,7 +30,7 @@ export interface Tenants {
    */
   list(range?: TenantListRange): Promise<TenantPage>
   /**
-   * Returns a tenant with its `description`, `suspendedAt` and `lastEventAt`. It also counts the tenant's `webhooks`,
+   * Returns a tenant with its `description`, `maxWebhooks`, `suspendedAt` and `lastEventAt`. It also counts the tenant's `webhooks`,
    * `failing` webhooks, `dead` letters and API `keys`, each up to 1000.
    *
    * @example
@@ -39,10 +39,10 @@ export interface Tenants {
    */
   get(tenant: string, options?: TxOption): Promise<Tenant>
   /**
-   * Creates a tenant or changes its description, and returns the tenant.
+   * Creates a tenant or changes the given fields, and returns the tenant.
    *
    * @example
-   * await app.store.tenants.put('acme', { description: 'Acme Ltd.' })
+   * await app.store.tenants.put('acme', { description: 'Acme Ltd.', maxWebhooks: 3 })
    */
   put(tenant: string, input?: TenantInput, options?: TxOption): Promise<Tenant>
   /**

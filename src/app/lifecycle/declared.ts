@@ -49,6 +49,8 @@ export interface DeclaredJob extends Pick<
 export interface Register<Item> {
   /** Replaces an item of that name, if `OnRedeclared` allows it. @throws INVALID_INPUT if the name is taken */
   add(name: string, item: Item): void
+  /** Like `add`, for an item that completes the earlier one. */
+  replace(name: string, item: Item): void
   get(name: string): Item | undefined
   all(): Item[]
 }
@@ -95,6 +97,10 @@ function createRegister<Item>(
       if (items.has(name)) onRedeclared(kind, name, items.get(name), item)
       if (loading.size === 0) void Promise.resolve().then(() => loading.clear())
       loading.add(name)
+      items.set(name, item)
+      onChange()
+    },
+    replace(name, item) {
       items.set(name, item)
       onChange()
     },

@@ -13,7 +13,7 @@ import type { Variables } from '../jobs/job-types.ts'
 export type AlertFormats = Record<string, Format<JobAlerts & WebhookAlerts, Variables>>
 
 /** The streams on which Millrace reports trouble. */
-export const alertStreams: readonly string[] = [alertStream, operationalStream]
+const alertStreams: readonly string[] = [alertStream, operationalStream]
 
 /** @throws INVALID_INPUT */
 export function declareAlertFormats({ streams }: Declared, given: AlertFormats): void {

@@ -10,8 +10,8 @@ import {
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { issuePortalLink, issueToken, type Issuer } from '../../server/http/issue-token.ts'
 import { isObject } from '../../base/json/is-object.ts'
+import { isOwnStream } from '../../base/names/names.ts'
 import { required } from '../../admin/settings/settings.ts'
-import { alertStreams } from './alert-formats.ts'
 import { localFormatsOf } from './formats.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
 
@@ -64,7 +64,7 @@ export function issuerOf(runtime: Runtime): Issuer {
 }
 
 function onlyStream({ declared }: Runtime): string {
-  const names = declared.streams.all().flatMap(({ name }) => (alertStreams.includes(name) ? [] : name))
+  const names = declared.streams.all().flatMap(({ name }) => (isOwnStream(name) ? [] : name))
   if (names.length === 1) return names[0]!
   throw invalidInput(
     'stream',

@@ -48,7 +48,7 @@ export interface StreamOptions<Events extends EventSchemas = EventSchemas> {
   events?: Events
   /**
    * How long events are kept. If an operator has set a longer retention, that one stays (J14). Default: the stored one,
-   * at first forever.
+   * at first forever. It is the only option of Millrace's own streams, such as `millrace.audit`.
    */
   retention?: Partial<Retention>
 }

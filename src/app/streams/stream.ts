@@ -3,7 +3,7 @@ import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { assertEventType } from '../../events/event-types/event-types-handle.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { isStandardSchema } from '../../base/json/standard-schema.ts'
-import { assertSharedName } from '../../base/names/names.ts'
+import { assertSharedName, isOwnStream } from '../../base/names/names.ts'
 import { assertRetention } from '../../events/streams/configure-stream.ts'
 import type { EventMap } from '../../events/streams/stream-handle.ts'
 import type { StreamForm } from '../lifecycle/declared.ts'
@@ -23,6 +23,8 @@ export function declareStream<Written extends EventMap, Read extends EventMap = 
   options: StreamOptions & FormatOptions = {},
   form: StreamForm = {},
 ): AppStream<Written, Read> {
+  if (isOwnStream(name) && options?.retention !== undefined)
+    return declareOwnStream(runtime, name, options) as unknown as AppStream<Written, Read>
   assertSharedName('stream', name)
   if (!isObject(options as unknown)) throw invalidInput('options', 'must be an object')
   assertFields(options, { events: true, retention: true, formats: true })
@@ -40,6 +42,17 @@ export function declareStream<Written extends EventMap, Read extends EventMap = 
   }
   runtime.declared.streams.add(name, declared)
   return createStream(runtime, declared) as unknown as AppStream<Written, Read>
+}
+
+/** Declares the retention of one of Millrace's own streams. `alertFormats` may have declared its formats. */
+function declareOwnStream(runtime: Runtime, name: string, options: StreamOptions): AppStream {
+  assertFields(options, { retention: true })
+  assertRetention(options.retention!)
+  const { streams } = runtime.declared
+  const declared = { ...streams.get(name), name, retention: options.retention, events: undefined }
+  if (streams.get(name)?.retention === undefined) streams.replace(name, declared)
+  else streams.add(name, declared)
+  return createStream(runtime, declared)
 }
 
 /** The handle of the stream with this name, which it only declares if the app hasn't. @throws INVALID_NAME */

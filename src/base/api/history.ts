@@ -1,4 +1,15 @@
-import { boolean, integer, list, object, oneOf, orNull, text, time, type Fields } from './json-schema.ts'
+import {
+  boolean,
+  integer,
+  list,
+  object,
+  oneOf,
+  orNull,
+  text,
+  time,
+  type Fields,
+  type Schema,
+} from './json-schema.ts'
 
 const kinds = ['key', 'portal', 'login', 'library'] as const
 const types = ['webhook.created', 'webhook.updated', 'webhook.deleted'] as const
@@ -26,8 +37,8 @@ export interface HistoryEntry {
   /** What a change of `state` or `suspended` has led to; otherwise null. */
   state: (typeof states)[number] | null
   /**
-   * The URL before and after the change, each as the webhook's `url` showed it. `from` is null for a new webhook. Absent if
-   * the entry isn't about the URL, or if release 0.8.0 or an earlier one made the change.
+   * The URL before and after the change, each as the webhook's `url` showed it. `from` is null for a new webhook, and if a
+   * process of 0.8.0 made the change. Absent if the entry isn't about the URL, or is from before the upgrade to 0.9.0.
    */
   url?: { from: string | null; to: string }
   /** ISO 8601, UTC. */
@@ -50,9 +61,13 @@ const entry = {
   fields: list(text),
   by: object(actor),
   state: orNull(oneOf(...states)),
-  'url?': object({ from: orNull(text), to: text }),
   at: time,
   next: orNull(integer),
-} satisfies Fields<HistoryEntry>
+} satisfies Fields<Omit<HistoryEntry, 'url'>>
 
-export const historyAnswer = object({ history: list(object(entry)), next: orNull(integer) })
+const url: Schema<HistoryEntry['url']> = object({ from: orNull(text), to: text })
+
+export const historyAnswer = object({
+  history: list(object({ ...entry, 'url?': url })),
+  next: orNull(integer),
+})

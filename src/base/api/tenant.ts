@@ -3,6 +3,8 @@ import { body, boolean, integer, orNull, text, time, type Fields } from './json-
 /** A tenant's counts stop here, so that a list takes a limited time. */
 export const maxCounted = 1000
 
+export const highestMaxWebhooks = 10_000
+
 /** A tenant: one of your customers, identified by your own id. */
 export interface Tenant {
   /** 1 to 128 characters. */
@@ -10,8 +12,8 @@ export interface Tenant {
   /** A name for people, such as `Acme Ltd.`: at most 1024 characters. */
   description: string | null
   /**
-   * How many webhooks its portal links and its keys may bring it to, on all streams together. It doesn't bind you. Null: 500 on
-   * each stream.
+   * Its portal links and its keys can't create a webhook once it has this many, on all streams together. You still can. Null: 500
+   * on each stream.
    */
   maxWebhooks: number | null
   /** The database that it lives in; null: the installation has only one. */
@@ -38,8 +40,8 @@ export interface TenantInput {
   /** A name for people, such as `Acme Ltd.`: at most 1024 characters. Default: unchanged. */
   description?: string | null
   /**
-   * How many webhooks its portal links and its keys may bring it to, on all streams together: 0 to 10,000. Lowering it removes
-   * nothing. Null: 500 on each stream. Default: unchanged.
+   * Its portal links and its keys can't create a webhook once it has this many, on all streams together: 0 to 10,000. Lowering it
+   * removes nothing. Null: 500 on each stream. Default: unchanged.
    */
   maxWebhooks?: number | null
 }
@@ -87,5 +89,5 @@ export const erasure = { done: boolean, events: integer, webhooks: integer } sat
 
 export const tenantBody = body({
   'description?': orNull({ ...text, maxLength: 1024 }),
-  'maxWebhooks?': orNull({ ...integer, minimum: 0, maximum: 10_000 }),
+  'maxWebhooks?': orNull({ ...integer, minimum: 0, maximum: highestMaxWebhooks }),
 })

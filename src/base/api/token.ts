@@ -139,7 +139,7 @@ const portalSettings = {
   'language?': orNull(oneOf(...portalLanguages)),
   'returnUrl?': orNull({ ...text, maxLength: 1024 }),
   'readOnly?': boolean,
-  'user?': orNull({ ...label, minLength: 1 }),
+  'user?': orNull(label),
   'types?': orNull({ ...list(text), minItems: 1, maxItems: 100 }),
   'format?': orNull(webhookChoices.format),
   'formats?': orNull({ ...list(offeredFormat), minItems: 1, maxItems: 20 }),

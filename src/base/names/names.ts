@@ -29,6 +29,11 @@ export function assertSharedName(kind: string, name: string): void {
     refuse(kind, `must not begin with "${reservedPrefix}", which is reserved`)
 }
 
+/** Whether Millrace itself publishes on a stream. Users can only read it, and set its retention. */
+export function isOwnStream(name: string): boolean {
+  return ['millrace.audit', 'millrace.jobs', 'millrace.webhooks'].includes(name)
+}
+
 /**
  * Like {@link assertSharedName}, but allows the reserved prefix, since anyone may read what Millrace itself writes
  * (`millrace.webhooks`).

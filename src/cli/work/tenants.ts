@@ -1,8 +1,9 @@
 import type { Command } from 'commander'
-import { maxCounted, type Tenant } from '../../base/api/tenant.ts'
+import { highestMaxWebhooks, maxCounted, type Tenant } from '../../base/api/tenant.ts'
 import type { Erasure } from '../../client/tenants.ts'
 import { confirm } from '../confirm.ts'
 import type { Cli } from '../io.ts'
+import { numberOrNone } from '../options.ts'
 import { cell, count, serverCommand, type Call } from '../server-command.ts'
 import type { Style } from '../style.ts'
 import { counted } from '../../base/errors/text.ts'
@@ -45,15 +46,14 @@ export function addTenants(program: Command, cli: Cli): void {
   serverCommand(tenants, cli, 'show <tenant>', async ({ client, options, show }, tenant: string) =>
     show(await client.tenants.get(tenant, options)),
   ).description('Show a tenant.')
-  serverCommand(
-    tenants,
-    cli,
-    'put <tenant>',
-    async ({ client, options, flags, done }: Call<{ description?: string }>, tenant: string) =>
-      done(await client.tenants.put(tenant, flags, options), `put ${cell(tenant)}`),
-  )
-    .description('Create a tenant, or change its description.')
+  serverCommand(tenants, cli, 'put <tenant>', put)
+    .description('Create a tenant, or change its description or its limit of webhooks.')
     .option('--description <text>', 'a name or a note (default: unchanged)')
+    .option(
+      '--max-webhooks <n>',
+      "its portal links and keys can't create more webhooks than this, or none for 500 on each stream (default: unchanged)",
+      numberOrNone(0, highestMaxWebhooks),
+    )
   serverCommand(tenants, cli, 'suspend <tenant>', async ({ client, options, done }, tenant: string) => {
     const suspended = await client.tenants.suspend(tenant, options)
     // any name is accepted, so this is how a typo shows
@@ -79,6 +79,15 @@ export function addTenants(program: Command, cli: Cli): void {
   serverCommand(tenants, cli, 'erase <tenant>', erase)
     .description('Delete a tenant for good, with its events, webhooks and keys.')
     .option('--yes', "don't ask for confirmation")
+}
+
+async function put(
+  { client, options, flags, done }: Call<{ description?: string; maxWebhooks?: number | 'none' }>,
+  tenant: string,
+): Promise<void> {
+  const { maxWebhooks, ...others } = flags
+  const limit = maxWebhooks !== undefined && { maxWebhooks: maxWebhooks === 'none' ? null : maxWebhooks }
+  done(await client.tenants.put(tenant, { ...others, ...limit }, options), `put ${cell(tenant)}`)
 }
 
 function stateOf({ erasingSince, suspendedAt }: Tenant, style: Style): string {

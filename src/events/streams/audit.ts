@@ -22,6 +22,7 @@ export function byLibrary<Options extends object>(options?: Options): Options & 
  *
  * @param written the CTE that writes the webhooks, and returns their `id`, `stream_id` and `tenant`
  * @param fields for each field that may have changed, the SQL condition that it has
+ * @param oldUrl the URL before an update of one webhook
  */
 export function audited(
   on: Executor,
@@ -29,6 +30,7 @@ export function audited(
   written: string,
   by: Actor | undefined,
   fields: Record<string, SQL> = {},
+  oldUrl: SQL = sql`null::text`,
 ): SQL {
   if (by === undefined) return sql`null::text`
   const names = Object.entries(fields).map(
@@ -36,6 +38,6 @@ export function audited(
   )
   const changed =
     names.length === 0 ? textArray([]) : sql`array_remove(array[${sql.join(names, sql`, `)}], null)`
-  return sql`(select ${qualified(on, 'audit_webhooks')}(${type}::text, ${JSON.stringify(by)}::text::json, ${changed},
-    array_agg(a.id), array_agg(a.stream_id), array_agg(a.tenant))::text from ${sql.identifier(written)} a)`
+  return sql`(select ${qualified(on, 'audit_webhooks_2')}(${type}::text, ${JSON.stringify(by)}::text::json, ${changed},
+    array_agg(a.id), array_agg(a.stream_id), array_agg(a.tenant), ${oldUrl})::text from ${sql.identifier(written)} a)`
 }

@@ -3,7 +3,7 @@ import { sql } from 'drizzle-orm'
 import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
-import { assertSharedName } from '../../base/names/names.ts'
+import { assertSharedName, isOwnStream } from '../../base/names/names.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { retentionWarning } from './consumer-warnings.ts'
 import type { Retention } from './stream-info.ts'
@@ -27,7 +27,7 @@ export async function configureStream(
   options: TxOption = {},
   log?: Log,
 ): Promise<{ retention: Retention; warning?: string }> {
-  assertSharedName('stream', stream)
+  if (!isOwnStream(stream)) assertSharedName('stream', stream)
   assertRetention(change)
   const on = executorFor(db, options)
   const { ageMs = null, count = null, keepUnread = false } = change

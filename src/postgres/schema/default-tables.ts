@@ -33,6 +33,7 @@ export const {
   successes,
   sentRequests,
   skippedEvents,
+  webhookChanges,
   deliveryCounts,
   tenants,
   erasedEvents,

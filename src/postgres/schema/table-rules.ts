@@ -87,6 +87,7 @@ export const tableRules: Record<TableKey, TableRule> = {
   successes: { adopt: 'keep', erase: 'delete', move: 'move' },
   sentRequests: { adopt: 'keep', erase: 'delete', move: 'move' },
   skippedEvents: { adopt: 'keep', erase: 'delete', move: 'move' },
+  webhookChanges: { adopt: 'keep', erase: 'delete', move: 'move' },
   deliveryCounts: { adopt: 'keep', erase: 'none', move: 'stay' },
   tenants: { adopt: 'keep', erase: 'delete', move: 'move' },
   erasedEvents: { adopt: 'keep', erase: 'none', move: 'stay' },

@@ -15,6 +15,8 @@ export function tenantTables(schema: PgSchema) {
       name: text('name').primaryKey(),
       /** The operator's description of the tenant. */
       description: text('description'),
+      /** The customer can't create a webhook once it has this many: see webhook_quota.sql. */
+      maxWebhooks: integer('max_webhooks'),
       createdAt: timestamptz('created_at')
         .notNull()
         .default(sql`clock_timestamp()`),

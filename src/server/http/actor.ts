@@ -4,5 +4,9 @@ import type { Actor } from '../../base/api/history.ts'
 /** Who makes a request, for `millrace.audit`. Only an agent has an `owner`. A gate of the host's own counts as a login. */
 export function actorOf({ caller: { grant, owner } }: { caller: { grant: Grant; owner?: string } }): Actor {
   const kind = grant.token?.portal ? 'portal' : grant.keyName === undefined ? 'login' : 'key'
-  return { kind, name: grant.keyName ?? owner ?? null, isCustomer: Boolean(grant.tenant) }
+  return {
+    kind,
+    name: grant.token?.portal?.user ?? grant.keyName ?? owner ?? null,
+    isCustomer: Boolean(grant.tenant),
+  }
 }

@@ -9,12 +9,13 @@ import { parseUrl, pastedUrl } from '../../base/errors/parse-url.ts'
 import type { TokenClaims } from '../../admin/keys/api-key.ts'
 import { tenantKeyOf } from '../../admin/keys/tenant-key.ts'
 import type { Clock } from '../../base/ports/ports.ts'
-import { assertTenant } from '../../base/names/labels.ts'
+import { assertLabel, assertTenant } from '../../base/names/labels.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import { tenantOfRun } from '../../work/steps/run-address.ts'
 import { formatFinder } from '../../webhooks/registry/known-format.ts'
 import type { LocalFormats } from '../../webhooks/sending/formats/own-format.ts'
 import { grantFormats } from './portal-formats.ts'
+import { assertLinkTypes } from './portal-types.ts'
 import { sendingTimes } from './run-binding.ts'
 import { createToken } from './token.ts'
 
@@ -70,6 +71,8 @@ export async function issuePortalLink(
 ): Promise<PortalLink> {
   if (portal.theme?.logo) portal.theme = { ...portal.theme, logo: pastedUrl(portal.theme.logo) }
   assertTheme(portal)
+  if (typeof portal.user === 'string') assertLabel(portal.user, 'user', 128)
+  if (portal.types) assertLinkTypes(portal.types)
   if (typeof portal.returnUrl === 'string') portal.returnUrl = readReturnUrl(portal.returnUrl)
   const granted = await grantFormats(portal, stream, formatFinder(issuer.db, issuer.formats))
   const { token, expiresAt } = await issueToken(issuer, { stream, tenant, portal: granted }, expiresInSeconds)

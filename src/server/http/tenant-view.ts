@@ -9,6 +9,7 @@ import type { EventPage } from '../../events/streams/read-events.ts'
 import { notPrepared } from '../../webhooks/engine/attempt/format-failure.ts'
 import { opaqueNumbers } from '../../webhooks/signing/opaque-numbers.ts'
 import type { Grant } from '../../admin/keys/api-key.ts'
+import { showsEntry } from './portal-types.ts'
 
 /**
  * How the owner of a request's key sees the server. A key that is bound to a tenant only sees that tenant. Offsets
@@ -27,6 +28,8 @@ export interface View {
   readonly format: WebhookInput['format'] | null
   /** The formats that it may choose there instead. */
   readonly formats: readonly string[]
+  /** The only event types that its portal shows; null: all. */
+  readonly types: readonly string[] | null
   readonly offsets: ShownNumbers
   readonly attempts: ShownNumbers
 }
@@ -40,7 +43,7 @@ export interface ShownNumbers {
 
 const asTheyAre: ShownNumbers = { show: (number) => number, find: (shown) => shown }
 const wholeView: View = {
-  ...{ tenant: null, stream: null, isPortal: false, format: null, formats: [] },
+  ...{ tenant: null, stream: null, isPortal: false, format: null, formats: [], types: null },
   ...{ offsets: asTheyAre, attempts: asTheyAre },
 }
 
@@ -54,6 +57,7 @@ export function viewOf({ caller: { grant } }: { caller: { grant: Grant } }): Vie
     isPortal: grant.token?.portal !== undefined,
     format: grant.token?.portal?.format ?? null,
     formats: grant.token?.portal?.formats?.map((format) => format.name) ?? [],
+    types: grant.token?.portal?.types ?? null,
     offsets: hidden(secret.slice(0, 24)),
     attempts: hidden(secret.slice(24, 48)),
   }
@@ -181,8 +185,12 @@ export function ownWebhook(view: View, input: WebhookInput): WebhookInput {
 }
 
 /** A webhook as the owner of the key sees it. */
-export function shownWebhook<Shown extends Webhook>({ offsets, isPortal }: View, webhook: Shown): Shown {
-  const notes = isPortal && { headers: {}, metadata: {} }
+export function shownWebhook<Shown extends Webhook>(
+  { offsets, isPortal, types }: View,
+  webhook: Shown,
+): Shown {
+  const shownTypes = webhook.types?.filter((entry) => showsEntry(types, entry)) ?? null
+  const notes = isPortal && { headers: {}, metadata: {}, types: shownTypes }
   return { ...webhook, ...notes, offset: offsets.show(webhook.offset) }
 }
 

@@ -7,6 +7,7 @@ import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { insertionOf, offsetAhead, tooManyWebhooks } from './insert-webhooks.ts'
 import { formatFinder } from './known-format.ts'
 import { newWebhook, type NewWebhook, type WebhookRules } from './new-webhook.ts'
+import { ownLimit } from './quota.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
 import { audited, type ByOption } from '../../events/streams/audit.ts'
 
@@ -21,7 +22,7 @@ const maxTries = 3
  * too. One statement, which also wakes delivery, and one before it for a format that this process lacks.
  *
  * @param options.agent the agent's subscription, if it is one
- * @param options.most how many the customer may have on the stream, or the agent's owner in all. Default: no limit
+ * @param options.most how many the customer may have on the stream without `maxWebhooks`, or the agent's owner in all. Default: no limit
  * @throws INVALID_INPUT, INVALID_NAME, TARGET_FORBIDDEN, OFFSET_AHEAD; FORBIDDEN if there are that many
  */
 export async function createWebhook(
@@ -45,7 +46,7 @@ export async function createWebhook(
     )
     if (row === undefined) throw new Error('the creation returned no row')
     if (!row.legal) throw offsetAhead(row.last)
-    if (row.isFull) throw tooManyWebhooks(most)
+    if (row.isFull) throw tooManyWebhooks(most, row.ownLimit)
     if (row.view !== null) {
       return { ...toWebhook({ view: row.view }), ...shown }
     }
@@ -69,6 +70,7 @@ interface CreateRow {
   last: string
   legal: boolean
   isFull: boolean
+  ownLimit: number | null
   view: string | null
 }
 
@@ -105,6 +107,7 @@ function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
     ${headsCte(on)}
     select b.last::text, b.legal, (${viewSelect(on)}) as view,
       exists (select from origin o where o.is_full) as "isFull",
+      ${terms.most === undefined || terms.agent ? sql`null::integer` : ownLimit(on, input.tenant ?? null)} as "ownLimit",
       (select ${qualified(on, 'wake_webhook')}(i.id) from inserted i),
       ${audited(on, 'webhook.created', 'inserted', terms.by)} as audited
     from bounds b`
@@ -112,7 +115,9 @@ function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
 
 function isFull(on: Executor, { tenant = null }: NewWebhook['input'], { agent, most }: Terms): SQL {
   if (most === undefined) return sql`false`
-  return sql`${qualified(on, 'count_webhooks')}(t.id, ${tenant}::text, ${agent?.owner ?? null}::text, true) >= ${most}::integer`
+  if (agent === undefined)
+    return sql`(select q.o_used >= q.o_max from ${qualified(on, 'webhook_quota')}(t.id, ${tenant}::text, ${most}::integer, true) q)`
+  return sql`${qualified(on, 'count_webhooks')}(t.id, ${tenant}::text, ${agent.owner}::text, true) >= ${most}::integer`
 }
 
 /** The time after this many milliseconds, by the database's clock; null: never. */

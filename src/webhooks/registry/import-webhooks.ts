@@ -67,7 +67,7 @@ function refusalOf(verdict: Verdict, most: number | undefined): MillraceError | 
   const { is, other: webhook = null, otherTenant: tenant = null } = verdict
   if (is === 'refused') return translateError(verdict.refusal)
   if (is === 'ahead') return offsetAhead(verdict.last!)
-  if (is === 'full') return tooManyWebhooks(most)
+  if (is === 'full') return tooManyWebhooks(most, verdict.ownLimit)
   if (is !== 'for all' && is !== 'twin') return undefined
   const problem =
     is === 'twin'

@@ -22,6 +22,7 @@ interface SignParts {
   sealer: Sealer | null
   ports: Pick<Ports, 'clock' | 'log' | 'random'>
   signal: AbortSignal
+  shownTypes?: ProbeParts['shownTypes']
 }
 
 /**
@@ -35,7 +36,7 @@ export async function signRequest(
   db: Db,
   id: string,
   subject: { offset: number } | { type: string },
-  { delivery, signal, ...parts }: SignParts,
+  { delivery, signal, shownTypes, ...parts }: SignParts,
   reader: DeliveryReader,
 ): Promise<SignedRequest> {
   const { webhook, installationId, clock } = await readProbed(db, id, parts.ports)
@@ -43,7 +44,7 @@ export async function signRequest(
   const at = clock.date()
   const event =
     'type' in subject
-      ? probeEvent(webhook, await readExample(db, id, subject.type), at)
+      ? probeEvent(webhook, await readExample(db, id, subject.type, shownTypes), at)
       : await readSelected(db, id, subject.offset, reader)
   const formats = delivery?.(installationId).formatsOf
   if (isOwnFormat(webhook.format) && formats?.(webhook.stream)?.formats.has(webhook.format) !== true)

@@ -6,6 +6,7 @@ import { qualified, runQuery } from '../../postgres/db/run.ts'
 import type { Candidate } from './import-candidates.ts'
 import { insertionOf, startOf } from './insert-webhooks.ts'
 import type { NewWebhook } from './new-webhook.ts'
+import { ownLimit } from './quota.ts'
 import { storedValue } from './stored-fields.ts'
 import { audited, type ByOption } from '../../events/streams/audit.ts'
 
@@ -27,6 +28,7 @@ export interface Verdict {
   other?: string
   otherTenant?: string
   last?: string
+  ownLimit?: number
 }
 
 /** Looks the endpoints up, and inserts those that are new. One statement. Those without an identity get no verdict. */
@@ -80,6 +82,7 @@ function statementOf(on: Executor, asked: readonly Candidate[], { stream, most, 
         'is', c.o_verdict, 'refusal', c.o_refusal, 'own', c.o_own, 'other', c.o_other,
         'otherTenant', (select w.tenant from ${webhooks} w where w.id = c.o_other),
         'last', case when c.o_verdict = 'ahead' then ${qualified(on, 'last_offset')}()::text end,
+        'ownLimit', ${most === undefined ? sql`null::integer` : ownLimit(on, asked[0]!.identity!.tenant)},
         'differs', (select ${differences(on)} from ${webhooks} w where w.id = c.o_own),
         'sealedAuth', (select w.sealed_auth from ${webhooks} w where w.id = c.o_own and g."sealedAuth" is not null),
         'sealed', (select k.sealed from ${webhookSecrets} k where k.webhook_id = c.o_own and k.expires_at is null limit 1)

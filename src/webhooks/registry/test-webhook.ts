@@ -28,6 +28,8 @@ export interface ProbeParts {
   delivery: (installationId: string) => Delivery
   ports: Pick<Ports, 'clock' | 'log'>
   signal: AbortSignal
+  /** Only the examples of these types may be used, as a portal link says. Default: all. */
+  shownTypes?: readonly string[] | null | undefined
 }
 
 /** An event that is in no stream. */
@@ -64,14 +66,19 @@ export async function testWebhook(
   type: string = testEvent.type,
 ): Promise<TestOutcome> {
   if (type !== testEvent.type) {
-    const { result } = await sendProbe(db, id, parts, await readExample(db, id, type))
+    const { result } = await sendProbe(db, id, parts, await readExample(db, id, type, parts.shownTypes))
     return outcomeOf(result, skipsType)
   }
   const { result, triedExamples } = await sendProbe(db, id, parts, testEvent)
   return outcomeOf(result, triedExamples ? skipsExamples : skipsTest)
 }
 
-export async function readExample(db: Db, id: string, type: string): Promise<Probe> {
+export async function readExample(
+  db: Db,
+  id: string,
+  type: string,
+  shownTypes: ProbeParts['shownTypes'],
+): Promise<Probe> {
   assertLabel(type, 'type', 256)
   if (!isWebhookId(id)) throw noWebhook()
   const [row] = await runQuery<{ example: string | null }>(
@@ -81,7 +88,7 @@ export async function readExample(db: Db, id: string, type: string): Promise<Pro
       where w.id = ${id}::text`,
   )
   if (row === undefined) throw noWebhook()
-  if (row.example === null)
+  if (row.example === null || !typeMatcher(shownTypes)(type))
     throw invalidInput('type', "must be an event type of the webhook's stream that has an example")
   return { type, dataText: row.example, isExample: true }
 }
@@ -103,7 +110,11 @@ export async function sendProbe(
   const declared = delivery.formatsOf?.(webhook.stream)
   if (declared?.formats.has(webhook.format) !== true) throw await lackingFormat(db, webhook)
   let first: AttemptResult = { kind: 'skipped' }
-  const events = isExample ? [probe] : testEventsOf(declared, webhook)
+  const events = isExample
+    ? [probe]
+    : testEventsOf(declared, webhook).filter(
+        (one) => one === testEvent || typeMatcher(parts.shownTypes)(one.type),
+      )
   for (const event of events) {
     const result = await attemptNow(delivery, to, probeEvent(webhook, event, now), call)
     if (result.kind === 'answer' || result.kind === 'error') return { webhook, result }

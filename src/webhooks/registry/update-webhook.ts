@@ -71,7 +71,7 @@ export async function updateWebhook(
         select u.*, s.name as stream_name from updated u join ${streams} s on s.id = u.stream_id
       ), ${headsCte(on)}${reschedules ? sql`, ${bringRetriesForward(on)}` : sql``}
       select v.view, ${qualified(on, 'wake_webhook')}(u.id), ${qualified(on, 'wake_stream')}(u.stream_id),
-        ${audited(on, 'webhook.updated', 'updated', options.by, changedFields(on, checked))} as audited
+        ${audited(on, 'webhook.updated', 'updated', options.by, changedFields(on, checked), sql`l.url`)} as audited
       from (${viewSelect(on)}) v cross join updated u cross join locked l`,
   )
   if (row === undefined) throw await whyUnchanged(on, id, checked)

@@ -50,7 +50,7 @@ import { testWebhook, type ProbeParts } from './test-webhook.ts'
 import { updateWebhook } from './update-webhook.ts'
 import { warnOfUndefinedTenant, warnOfUnknown } from '../../base/errors/unknown-options.ts'
 import { byLibrary } from '../../events/streams/audit.ts'
-import type { HistoryEntry } from '../../base/api/history.ts'
+import type { HistoryEntry, HistoryRange } from '../../base/api/history.ts'
 import { getWebhookHistory } from './log/get-history.ts'
 
 /** How to create webhooks. Use the same settings as the processes that deliver. */
@@ -284,13 +284,14 @@ export interface Webhooks {
    */
   failure(id: string): Promise<CurrentFailure | null>
   /**
-   * Returns the webhook's last 50 changes, newest first, each as `{ type, fields, by, state, at }`. They come from the stream
-   * `millrace.audit`, which keeps all changes for 30 days, also those of deleted webhooks.
+   * Returns a page of the webhook's changes, newest first, each as `{ type, fields, by, state, at, next }`. A change of the URL
+   * also has `url: { from, to }`. For older changes, pass the last entry's `next` as `cursor`, until that is null. They last as
+   * long as the stream `millrace.audit` keeps them: 30 days, unless you set its retention.
    *
    * @example
    * const changes = await webhooks.history(id)
    */
-  history(id: string): Promise<HistoryEntry[]>
+  history(id: string, range?: HistoryRange): Promise<HistoryEntry[]>
   /**
    * Returns a page of the webhook's deliveries, newest first, as `{ deliveries, next }`. Each has its event's `offset`,
    * `type` and `key`, its `messageId` and its `state`. After a failure, `trouble` has the details. Go on until `next`
@@ -358,7 +359,7 @@ export const webhookCalls: Calls<Webhooks> = {
   eventDeliveries: { paged: [2, 'cursor'] },
   attempts: { paged: [1, 'cursor'] },
   failure: {},
-  history: {},
+  history: { paged: [1, 'cursor'] },
 }
 
 /** Sends no statement. */
@@ -454,7 +455,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     giveUp: (id, offset, given) => giveUpDelivery(db, id, offset, waiting(given)),
     retryAll: (id, given) => retryWebhook(db, id, given),
     failure: (id) => getWebhookFailure(db, id),
-    history: (id) => getWebhookHistory(db, id),
+    history: (id, range) => getWebhookHistory(db, id, range),
     deliveries: (id, range) => listDeliveries(db, id, range),
     delivery: (id, offset) => getDelivery(db, id, offset),
     async eventDeliveries(stream, offset, range) {

@@ -207,6 +207,9 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('suspend_tenant', 'x', true)
     await call('suspend_tenant_2', 'x', false, '{}')
     await call('audit_webhooks', 'webhook.updated', '{}', ['url'], ['w'], [1], [null])
+    await call('audit_webhooks_2', 'webhook.updated', '{}', ['url'], ['w'], [1], [null], 'https://a.example/')
+    await call('webhook_history', 'x')
+    await call('webhook_quota', 1, 'x', 500, true)
     await call('last_event_at', 'x')
     await call('tenant_secret', '00000000-0000-4000-8000-000000000000', 'x')
 

@@ -192,6 +192,7 @@ describe('a role with less', () => {
         'EXECUTE on routine sweep_erased',
         'EXECUTE on routine trim_copy',
         'EXECUTE on routine trim_events',
+        'EXECUTE on routine webhook_history',
         'INSERT on table offsets',
         'SELECT on table offsets',
         'UPDATE on table offsets',

@@ -166,6 +166,14 @@ const refused: Record<string, (amount: number) => Promise<unknown>> = {
     for (let made = 0; made < n; made++)
       await call('POST /webhooks', { stream, url }, { authorization: `Bearer ${key}` })
   },
+  'maxWebhooks, which replaces that': (maxWebhooks) => client.tenants.put(fresh(), { maxWebhooks }),
+  "a portal link's user": (n) => client.createPortalLink({ tenant: 'a', stream: 'hooked', user: text(n) }),
+  "a portal link's types": (n) =>
+    client.createPortalLink({
+      tenant: 'a',
+      stream: 'hooked',
+      types: [...times(14, () => text(197)), text(n - 2804)],
+    }),
   'endpoints in one import call': (n) =>
     client.webhooks.import(
       'hooked',

@@ -171,6 +171,17 @@ it("W21: a move keeps a webhook's history, also of a change while the tenant is 
   })
 })
 
+it("W21: a move keeps the history's URLs, and the tenant's limit", async () => {
+  const { tenant, webhook } = await createTenant()
+  const { url: from } = await ok<{ url: string }>('GET', webhook)
+  await ok('PUT', `/v1/tenants/${tenant}`, { maxWebhooks: 3 })
+  await moveDuring(tenant, 'end_departure', () => ok('PATCH', webhook, { url: `${from}2` }))
+  expect(await ok('GET', `${webhook}/history`)).toMatchObject({
+    history: [{ url: { from, to: `${from}2` } }, { url: { from: null, to: from } }],
+  })
+  expect(await ok('GET', `/v1/tenants/${tenant}`)).toMatchObject({ database: 'us', maxWebhooks: 3 })
+})
+
 it("W21: a move doesn't count the history among the tenant's events", async () => {
   const { tenant } = await createTenant()
   expect(await moveTenant(installation.databases, ports, { tenant, to: 'us' })).toMatchObject({ events: 2 })

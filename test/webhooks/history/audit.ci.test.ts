@@ -105,7 +105,18 @@ it.for([
       entry(['offset', 'state'], 'active'),
       ...(tenant === null ? [] : [entry(['suspended'], 'suspended'), entry(['suspended'], 'active')]),
     ]
-    expect(history.toReversed()).toEqual(expected.map((one) => ({ ...one, at: expect.any(String) })))
+    const urls = [
+      { from: null, to: url },
+      { from: url, to: `${url}?hush` },
+    ]
+    expect(history.toReversed()).toEqual(
+      expected.map((one, place) => ({
+        ...one,
+        url: urls[place],
+        at: expect.any(String),
+        next: place === 0 ? null : expect.any(Number),
+      })),
+    )
     const events = await eventsOf(id)
     expect(events.map((event) => [event.type, event.tenant, event.data])).toEqual(
       [...expected, entry([], null, 'webhook.deleted')].map(({ type, ...data }) => [

@@ -198,6 +198,10 @@ const needsOf: Record<string, Needs> = {
     'UPDATE messages': { set_aside: all },
     'EXECUTE publish_event': { publish_on_commit: 'EXECUTE' },
   },
+  '0096_resends_and_history': {
+    'SELECT webhooks': { webhook_changes: 'SELECT' },
+    'UPDATE webhooks': { webhook_changes: 'INSERT' },
+  },
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {

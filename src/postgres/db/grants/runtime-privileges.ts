@@ -54,6 +54,8 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   successes: all,
   sentRequests: all,
   skippedEvents: all,
+  // deleted with their events, by functions that run with their owner's privileges
+  webhookChanges: ['SELECT', 'INSERT'],
   deliveryCounts: all,
   // deleted by erase_tenant and sweep_erased, which run with their owner's privileges
   tenants: ['SELECT', 'INSERT', 'UPDATE'],

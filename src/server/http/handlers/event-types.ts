@@ -1,5 +1,6 @@
 import type { eventTypeRoutes } from '../../../base/api/routes/event-types.ts'
 import { createEventTypes } from '../../../events/event-types/event-types-handle.ts'
+import { typeMatcher } from '../../../events/streams/type-filter.ts'
 import { usesStream } from '../../../events/streams/used-by-tenant.ts'
 import { readOptionalObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
@@ -12,10 +13,11 @@ export function eventTypeHandlers({ db }: AppOptions): Handlers<typeof eventType
   return {
     async 'GET /v1/streams/:stream/types'(c) {
       const stream = c.req.param('stream')
-      const { tenant, isPortal } = viewOf(c)
+      const { tenant, isPortal, types: linkTypes } = viewOf(c)
       // a portal shows them before the tenant has its first webhook there
       const isKnown = tenant === null || isPortal || (await usesStream(db, stream, tenant))
-      return c.json({ types: isKnown ? await types.list(stream) : [] })
+      const isShown = typeMatcher(linkTypes)
+      return c.json({ types: isKnown ? (await types.list(stream)).filter(({ type }) => isShown(type)) : [] })
     },
     async 'GET /v1/streams/:stream/type-check'(c) {
       return c.json({ types: await types.check(c.req.param('stream')) })

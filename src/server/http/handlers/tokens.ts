@@ -1,7 +1,7 @@
 import { parseBody } from '../../../base/api/parse-body.ts'
 import type { tokenRoutes } from '../../../base/api/routes/tokens.ts'
 import { portalLinkBody, tokenBody } from '../../../base/api/token.ts'
-import { invalidInput } from '../../../base/errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../../../base/errors/millrace-error.ts'
 import { readJsonObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { issuePortalLink, issueToken, type Issuer } from '../issue-token.ts'
@@ -29,6 +29,15 @@ export function tokenHandlers(options: AppOptions): Handlers<typeof tokenRoutes>
       const body = parseBody(portalLinkBody, await readJsonObject(c.req.raw))
       const view = viewOf(c)
       const tenant = ownTenant(view, body.tenant)
+      // the history would show a name that the customer has made up
+      if (view.tenant !== null && typeof body.user === 'string')
+        throw new MillraceError(
+          'FORBIDDEN',
+          'a key that is bound to a tenant cannot set user: leave it out',
+          {
+            details: { field: 'user' },
+          },
+        )
       for (const { name } of namedFormats(body))
         assertMayChoose(view, name, body.formats ? 'formats' : 'format')
       return c.json(

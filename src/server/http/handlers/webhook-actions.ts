@@ -50,7 +50,10 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
       shownWebhook(view, await resumeWebhook(db, id, { ...body, by }, ports.log)),
     ),
     'POST /v1/webhooks/:id/test': act(options, testBody, async (id, { type }, { signal, view }) =>
-      shownFormatError(view, await testWebhook(db, id, probeParts(options, signal), type)),
+      shownFormatError(
+        view,
+        await testWebhook(db, id, { ...probeParts(options, signal), shownTypes: view.types }, type),
+      ),
     ),
     'POST /v1/webhooks/:id/challenge': act(options, nothing, (id, _, { signal }) =>
       challengeWebhook(db, id, { ...probeParts(options, signal), sealer }),
@@ -134,7 +137,7 @@ function sign({ db, delivery, ports, sealer }: AppOptions): Handler<'POST /v1/we
     if ((offset === undefined) === (type === undefined))
       throw invalidInput('offset', 'or type is required, not both')
     const subject = type === undefined ? { offset: view.offsets.find(offset!) } : { type }
-    const parts = { delivery, ports, sealer, signal: c.req.raw.signal }
+    const parts = { delivery, ports, sealer, signal: c.req.raw.signal, shownTypes: view.types }
     return c.json(await signRequest(db, c.req.param('id'), subject, parts, view))
   }
 }

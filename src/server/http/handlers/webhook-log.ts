@@ -100,11 +100,18 @@ function attempts({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/attempts'> 
 }
 
 function history({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/history'> {
-  return async (c) => {
-    const entries = await getWebhookHistory(db, c.req.param('id'))
-    // a customer never learns the names of operators or their keys
-    if (c.caller.grant.tenant) for (const { by } of entries) if (!by.isCustomer) by.name = null
-    return c.json({ history: entries })
+  return async (c, query) => {
+    const { tenant, offsets } = viewOf(c)
+    const entries = await getWebhookHistory(db, c.req.param('id'), {
+      cursor: offsets.find(integer(query, 'cursor')),
+      limit: integer(query, 'limit'),
+    })
+    for (const entry of entries) {
+      // a customer never learns the names of operators or their keys
+      if (tenant !== null && !entry.by.isCustomer) entry.by.name = null
+      entry.next &&= offsets.show(entry.next)
+    }
+    return c.json({ history: entries, next: entries.at(-1)?.next ?? null })
   }
 }
 

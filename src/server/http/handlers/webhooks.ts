@@ -9,17 +9,19 @@ import { getWebhook } from '../../../webhooks/registry/get-webhook.ts'
 import { importWebhooks } from '../../../webhooks/registry/import-webhooks.ts'
 import { listWebhooks } from '../../../webhooks/registry/list-webhooks.ts'
 import { withPublicKey } from '../../../webhooks/registry/public-key.ts'
+import { readQuota } from '../../../webhooks/registry/quota.ts'
 import { updateWebhook } from '../../../webhooks/registry/update-webhook.ts'
 import { usualHeaderPrefix } from '../../../webhooks/registry/usual-header-prefix.ts'
 import { dataLimits, readBody, readJsonObject, smallBodyBytes, toObject } from '../body.ts'
 import { notifyHost, type AppOptions, type WebhookInfo } from '../context.ts'
+import { withHiddenTypes } from '../portal-types.ts'
 import { boolean, single, integer } from '../query.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
 import { assertOwnFields, ownStream, ownWebhook, shownError, shownWebhook, viewOf } from '../tenant-view.ts'
 import { actorOf } from '../actor.ts'
 
-/** On one stream. Each webhook costs a request for every event, and the customer chooses the URL. */
+/** On one stream, for a tenant without `maxWebhooks`. Each webhook costs a request for every event, and the customer chooses the URL. */
 const maxOfCustomer = 500
 const maxBodyBytes = smallBodyBytes + maxFilterBytes
 
@@ -86,7 +88,14 @@ function list(options: AppOptions): Handler<'GET /v1/webhooks'> {
       failing: boolean(query, 'failing'),
       problem: single(query, 'problem') as ProblemFilter | undefined,
     })
-    return c.json({ ...page, webhooks: page.webhooks.map((webhook) => shownWebhook(view, webhook)) })
+    const quota = view.isPortal && {
+      quota: await readQuota(options.db, view.stream!, view.tenant!, maxOfCustomer),
+    }
+    return c.json({
+      ...page,
+      webhooks: page.webhooks.map((webhook) => shownWebhook(view, webhook)),
+      ...quota,
+    })
   }
 }
 
@@ -101,10 +110,13 @@ function update(options: AppOptions): Handler<'PATCH /v1/webhooks/:id'> {
   const rules = { sealer: options.sealer, policy: options.targetPolicy }
   return async (c) => {
     const change = (await readJsonObject(c.req.raw, maxBodyBytes)) as WebhookChange
-    assertOwnFields(viewOf(c), change)
-    const updated = await updateWebhook(options.db, c.req.param('id'), change, rules, { by: actorOf(c) })
+    const [id, view] = [c.req.param('id'), viewOf(c)]
+    assertOwnFields(view, change)
+    if (view.types !== null && Array.isArray(change.types))
+      change.types = withHiddenTypes(view.types, change.types, (await getWebhook(options.db, id)).types)
+    const updated = await updateWebhook(options.db, id, change, rules, { by: actorOf(c) })
     changed(options, { id: updated.id, change: 'updated' })
-    return c.json(shownWebhook(viewOf(c), updated))
+    return c.json(shownWebhook(view, updated))
   }
 }
 

@@ -15,7 +15,7 @@ const tablesOf: Record<string, string[]> = {
   events: ['events', 'horizon_marks'],
   'events of a source or a watched table': ['events'],
   'alerts on `millrace.jobs` and `millrace.webhooks`': ['events'],
-  'changes of webhooks on `millrace.audit`': ['events'],
+  'changes of webhooks on `millrace.audit`': ['events', 'webhook_changes'],
   'unfinished runs and messages': [
     'messages',
     'runs',

@@ -1,4 +1,4 @@
-import { shortPage } from '../../../../base/api/page-sizes.ts'
+import { mediumPage, shortPage } from '../../../../base/api/page-sizes.ts'
 import { webhookSettings } from '../../../../base/api/webhook.ts'
 import { countLimit } from '../../../../postgres/db/count-limit.ts'
 import { maxCountTo } from '../../../../webhooks/registry/get-webhook.ts'
@@ -87,6 +87,8 @@ export function webhookFields(): RouteHelps {
       language: "the portal's language (default: the browser's, or English)",
       returnUrl: 'where the customer gets a new link after this one has expired',
       readOnly: "the customer can't change anything",
+      user: "who opens the link. The history shows it as `by.name`. A key that is bound to a tenant can't set it",
+      types: 'show only these event types, such as `invoice.*`. It withholds no event (default: all)',
       format: 'the format of the webhooks that the customer creates',
       formats: 'instead of `format`: the formats that the customer chooses from',
       'formats[].name': "the format's name",
@@ -109,9 +111,14 @@ export function webhookFields(): RouteHelps {
       '?since': 'only attempts that ended at or after this time',
       '?until': 'only attempts that ended before this time',
     },
+    'GET /v1/webhooks/:id/history': limit(mediumPage),
     'GET /v1/streams/:stream/events/:offset/deliveries': limit(shortPage),
 
-    'PUT /v1/tenants/:tenant': { description: 'a name or a note (default: unchanged)' },
+    'PUT /v1/tenants/:tenant': {
+      description: 'a name or a note (default: unchanged)',
+      maxWebhooks:
+        "its portal links and keys can't create more webhooks than this, on all streams together. Null means 500 on each stream (default: unchanged)",
+    },
     'GET /v1/tenants': limit(shortPage),
   }
 }

@@ -20,6 +20,7 @@ export const webhookNotes = {
     '`failing=true` finds the webhooks that are disabled or currently fail every attempt. It leaves out ' +
       'paused ones and those of suspended tenants, which send nothing. `agents=true` lists the ' +
       'subscriptions of AI agents.',
+    'A portal link also gets `quota`. It can create a webhook while `used` is below `max`.',
   ],
   'GET /v1/webhooks/:id': [
     "With `v2a` and `v1a`, `publicKey` is the newest key, and is missing if the server can't decrypt " +
