@@ -47,19 +47,25 @@ it("binds a tenant's links and keys on all streams, but not the operator", async
     })
 })
 
-it("lets no requests at once pass a tenant's limit, whichever streams they use", async () => {
-  const [app, tenant] = [apps.create(), 'globex']
-  const { key } = await app.store.keys.create({ name: 'own', scopes: ['read', 'manage'], tenant })
-  await app.store.tenants.put(tenant, { maxWebhooks: 2 })
-  const endpoints = [{ id: '1', tenant, url: input.url }]
-  await overlapping(apps.url(), 'select from millrace.tenants for update', () =>
-    ['a', 'b', 'c'].flatMap((name) => [
-      call(apps.create(), '/v1/webhooks', { ...input, stream: name }, key),
-      call(apps.create(), '/v1/webhooks/import', { stream: `imported-${name}`, endpoints }, key),
-    ]),
-  )
-  expect(await app.store.tenants.get(tenant)).toMatchObject({ webhooks: 2 })
-})
+it.for(['create-create-create', 'import-import-import', 'create-import-create'])(
+  "lets no requests at once pass a tenant's limit on any stream: %s",
+  async (tenant) => {
+    const app = apps.create()
+    const { key } = await app.store.keys.create({ name: 'own', scopes: ['read', 'manage'], tenant })
+    await app.store.tenants.put(tenant, { maxWebhooks: 1 })
+    const endpoints = [{ id: '1', tenant, url: input.url }]
+    await overlapping(apps.url(), 'select from millrace.tenants for update', () =>
+      tenant
+        .split('-')
+        .map((kind, place) =>
+          kind === 'create'
+            ? call(app, '/v1/webhooks', { ...input, stream: tenant + place }, key)
+            : call(app, '/v1/webhooks/import', { stream: tenant + place, endpoints }, key),
+        ),
+    )
+    expect(await app.store.tenants.get(tenant)).toMatchObject({ webhooks: 1 })
+  },
+)
 
 it('hides the other types in the catalogue, in test events and in samples', async () => {
   const [app, receiver] = [apps.create(), await startReceiver()]
@@ -82,7 +88,12 @@ it("doesn't test a format in code with the example of a hidden type", async () =
   const described = { schema: z.object({}), example: {} }
   app.stream('coded', {
     events: { 'invoice.paid': described, 'sso.login': described },
-    formats: { own: ({ event }) => (seen.push(event.type), null) },
+    formats: {
+      own({ event }) {
+        seen.push(event.type)
+        return false
+      },
+    },
   })
   const portal = await portalOf(app, 'initech', { format: 'own', types: ['invoice.*'] })
   await portal.webhooks.test((await portal.webhooks.create({ ...input, stream: 'coded' })).id)

@@ -260,5 +260,8 @@ it("the history tells a customer's key named root from the operator's", async ()
   const { id } = await client.webhooks.create({ stream: 'audited', tenant: 'acme', url: receiver.url })
   const { key } = await client.keys.create({ name: 'root', tenant: 'acme', scopes: ['read', 'manage'] })
   await createClient({ url: server.url, key }).webhooks.pause(id)
-  expect((await webhooks('history', id)).out).toMatch(/paused +customer's key +root\n.*– +key +root/)
+  expect((await webhooks('history', id)).out).toMatch(
+    /paused +customer's key +root +– +–\n.*– +key +root +– +http/,
+  )
+  expect((await webhooks('history', id, '--limit', '1')).out).not.toMatch(/webhook\.created/)
 })
