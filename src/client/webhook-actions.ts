@@ -12,6 +12,7 @@ import type {
 import type { CurrentFailure } from '../base/api/failure.ts'
 import type { HistoryEntry, HistoryRange } from '../base/api/history.ts'
 import type { EarlyOption, Recovered } from '../base/api/redrive.ts'
+import type { DryRunOption, ResendEstimate } from '../base/api/resend.ts'
 import type { ResumeOption, SeekTarget } from '../base/api/webhook.ts'
 import { bodyOf, withDataText } from './data.ts'
 import { typeList } from './events.ts'
@@ -91,12 +92,23 @@ export interface WebhookActions {
     options?: CreateOptions & { secret?: string | undefined; overlapMs?: number | undefined },
   ): Promise<RotatedSecret>
   /**
+   * Counts what this seek would send again, and estimates how long new events would wait behind it. Changes nothing.
+   *
+   * @throws INVALID_INPUT, OFFSET_AHEAD
+   */
+  seek(id: string, place: SeekTarget & DryRunOption, options?: CallOptions): Promise<ResendEstimate>
+  /**
    * Moves the webhook to an offset, or to the first event published at or after a time. Returns the offset. Afterwards,
    * `retrying` and `blocked` of `get` count the earlier events that still wait.
    *
    * @throws INVALID_INPUT, OFFSET_AHEAD
    */
   seek(id: string, place: SeekTarget, options?: CallOptions): Promise<number>
+  /**
+   * Stops a resend: the webhook goes on where it was before the `seek` back. The retries, dead letters and skipped events
+   * that the resend hasn't reached are again what they were. Without a resend, nothing changes. Returns the webhook.
+   */
+  stopResend(id: string, options?: CallOptions): Promise<Webhook>
   /**
    * Sends retries, dead letters and the events behind them, a key's events oldest first, and turns a disabled webhook on. A
    * waiting retry that fails again loses no attempt. While `hasMore` is true, call it again at once.
@@ -196,12 +208,21 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
     async rotateSecret(id, { signal, idempotencyKey, ...rotation } = {}) {
       return jsonOf(await post(id, 'rotate-secret', { signal, idempotencyKey }, rotation))
     },
-    async seek(id, place, options) {
-      if ('time' in place) warnOfOptions('webhooks.seek by time', place, { time: true, skipRetries: true })
-      const body =
-        'time' in place ? { time: place.time.toISOString(), skipRetries: place.skipRetries } : place
-      return jsonOf<{ offset: number }>(await post(id, 'seek', options, body)).offset
+    async seek<Result>(
+      id: string,
+      place: SeekTarget & Partial<DryRunOption>,
+      options?: CallOptions,
+    ): Promise<Result> {
+      const { skipRetries } = place
+      // earlier servers refuse the field
+      const dryRun = (place.dryRun as unknown) === false ? undefined : place.dryRun
+      if ('time' in place)
+        warnOfOptions('webhooks.seek by time', place, { time: true, skipRetries: true, dryRun: true })
+      const body = 'time' in place ? { time: place.time.toISOString(), skipRetries } : place
+      const answer = await post(id, 'seek', options, { ...body, dryRun })
+      return jsonOf<Record<'offset' | 'estimate', Result>>(answer)[dryRun ? 'estimate' : 'offset']
     },
+    stopResend: async (id, options) => jsonOf(await post(id, 'stop-resend', options)),
     recover: async (id, options) => jsonOf(await post(id, 'recover', options)),
     async redrive(id, { signal, onProgress, ...range } = {}) {
       warnOfOptions('webhooks.redrive', range, { since: true, until: true })

@@ -33,7 +33,12 @@ export const resumeBody = body({ 'skipWaiting?': boolean })
 export const testBody = body({ 'type?': text })
 export const signBody = body({ 'offset?': integer, 'type?': text })
 export const rotationBody = body({ 'secret?': text, 'overlapMs?': integer })
-export const seekBody = body({ 'offset?': integer, 'time?': time, 'skipRetries?': boolean })
+export const seekBody = body({
+  'offset?': integer,
+  'time?': time,
+  'skipRetries?': boolean,
+  'dryRun?': boolean,
+})
 export const deliveryRetryBody = body({ 'early?': boolean })
 export const webhookRedriveBody = body({
   'since?': time,

@@ -1,4 +1,5 @@
 import { progressFields, type ReaderProgress } from './reader.ts'
+import { resendFields, type Resend } from './resend.ts'
 import type { EventFilter } from './event-filter.ts'
 import {
   anyObject,
@@ -175,6 +176,11 @@ export interface WebhookStatus extends ReaderProgress {
    * minute, but another can follow. `since` is when the first of such a series began. Times are ISO 8601.
    */
   slowdown: { cause: 'refused' | 'requested'; since: string; until: string; rate: number | null } | null
+  /**
+   * The progress of a `seek` back, as `{ startedAt, total, totalCapped, left, leftCapped }`. New events wait behind it, and
+   * `stopResend` ends it. Null: there is none, or it has reached the place where the webhook was before.
+   */
+  resend: Resend | null
   /** The subscription of an AI agent, or null for an ordinary webhook. */
   agent: AgentSubscription | null
   /**
@@ -406,6 +412,7 @@ export const webhookStatus = {
   slowdown: orNull(
     object({ cause: oneOf('refused', 'requested'), since: time, until: time, rate: orNull(number) }),
   ),
+  resend: orNull(object(resendFields)),
   agent: orNull(
     object({ id: text, owner: text, event: text, arguments: anyObject, expiresAt: orNull(time) }),
   ),

@@ -9,6 +9,7 @@ import {
   webhookRedriveBody,
 } from '../bodies.ts'
 import { boolean, integer, list, named, object, orNull, text, textMap, time } from '../json-schema.ts'
+import { estimateFields } from '../resend.ts'
 import { none, ok, type Routes } from './route.ts'
 
 export const webhookActionRoutes = {
@@ -92,7 +93,19 @@ export const webhookActionRoutes = {
     wakes: 'all work',
     repeat: 'acts again',
     body: seekBody,
-    answers: ok(object({ offset: integer, waiting: integer })),
+    answers: ok(object({ offset: integer, waiting: integer, 'estimate?': object(estimateFields) })),
+  },
+  'POST /v1/webhooks/:id/stop-resend': {
+    summary: 'Stop a resend, and go on where the webhook was before it',
+    scopes: ['manage', 'read'],
+    callers: ['keys', 'tenant keys', 'portal tokens'],
+    shows: 'own webhook',
+    database: 'tenant',
+    wakes: 'all work',
+    repeat: 'no effect',
+    body: nothing,
+    optional: true,
+    answers: ok(named('Webhook')),
   },
   'POST /v1/webhooks/:id/recover': {
     summary: 'Send undelivered events, in order',

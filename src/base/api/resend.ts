@@ -1,0 +1,51 @@
+import { boolean, integer, orNull, time, type Fields } from './json-schema.ts'
+
+/** What a `seek` would send again. */
+export interface ResendEstimate {
+  /**
+   * The stored events of the webhook's tenant and types that it would go through again, including those that its
+   * `filter` will drop. 0 for a seek forward.
+   */
+  count: number
+  /** The count has stopped early: there are more events than `count`, and the wait is longer than `waitMs`. */
+  capped: boolean
+  /**
+   * About how long these events would take, and so how much longer a new event would wait. It follows from the
+   * webhook's `rateLimit`, and from its latest deliveries. Null: the endpoint's pace isn't known.
+   */
+  waitMs: number | null
+}
+
+/** A `seek` back that hasn't yet reached the place where the webhook was before. */
+export interface Resend {
+  /** When the seek was made, ISO 8601. After a second seek, this is the time of the second. */
+  startedAt: string
+  /** How many events it had to go through then, counted like `count` of a dry run. */
+  total: number
+  /** There were more events than `total` shows. */
+  totalCapped: boolean
+  /** How many of them it hasn't reached yet. Counts as far as `unread` does, and never exceeds an exact `total`. */
+  left: number
+  /** There are more events than `left` shows. To count further, pass `countTo` to `get`. */
+  leftCapped: boolean
+}
+
+/** Turns a `seek` into a question. */
+export interface DryRunOption {
+  /** Changes nothing, and returns what the seek would send again, as `{ count, capped, waitMs }`. Default: `false`. */
+  dryRun: true
+}
+
+export const estimateFields = {
+  count: integer,
+  capped: boolean,
+  waitMs: orNull(integer),
+} satisfies Fields<ResendEstimate>
+
+export const resendFields = {
+  startedAt: time,
+  total: integer,
+  totalCapped: boolean,
+  left: integer,
+  leftCapped: boolean,
+} satisfies Fields<Resend>
