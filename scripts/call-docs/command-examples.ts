@@ -19,6 +19,7 @@ export const commandExamples: Record<string, string[]> = {
     'webhooks challenge wh_…',
     'webhooks rotate-secret wh_… --overlap-hours 1',
     'webhooks seek wh_… 2026-01-15T12:00:00Z',
+    'webhooks stop-resend wh_…',
     'webhooks recover wh_…',
     'webhooks redrive wh_… --since 2026-01-15T12:00:00Z',
     'webhooks retry wh_… 5731',

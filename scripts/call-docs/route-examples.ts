@@ -81,6 +81,7 @@ export const sections: Section[] = [
       'POST /v1/webhooks/:id/sign': { body: { offset: 1 } },
       'POST /v1/webhooks/:id/rotate-secret': { body: { overlapMs: 3_600_000 } },
       'POST /v1/webhooks/:id/seek': { body: { time: '2026-01-15T12:00:00Z' } },
+      'POST /v1/webhooks/:id/stop-resend': {},
       'POST /v1/webhooks/:id/recover': {},
       'POST /v1/webhooks/:id/redrive': { body: { since: '2026-01-15T12:00:00Z' } },
       'POST /v1/webhooks/:id/retry': {},

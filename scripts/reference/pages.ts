@@ -115,7 +115,7 @@ const webhooks: Page = {
       title: 'Replay or skip events',
       intro:
         'An event that has used up its [retries](../webhooks/retries.md) is a dead letter. After an outage, use `recover`. Replay one event with `retry`, the dead letters with `redrive`, or everything since a time with `seek`.',
-      entries: of('webhooks', 'recover retry retryAll redrive seek giveUp'),
+      entries: of('webhooks', 'recover retry retryAll redrive seek stopResend giveUp'),
     },
     {
       title: 'The delivery log',

@@ -16,6 +16,7 @@ import { createProgress, type Progress } from './publish/progress.ts'
 import { cell, serverCommand, type Call } from './server-command.ts'
 import { counted } from '../base/errors/text.ts'
 import type { Style } from './style.ts'
+import { shortDuration } from '../runtime/node/describe-attempt.ts'
 import { timeOf } from '../server/http/time-of.ts'
 
 const hourMs = 3_600_000
@@ -23,7 +24,7 @@ const anyOffset = wholeNumber(0, Number.MAX_SAFE_INTEGER)
 
 type ListedState = WebhookDelivery['state'] | 'blocked'
 
-/** `millrace webhooks pause | resume | test | challenge | rotate-secret | seek | recover | redrive | retry | give-up | deliveries | attempts | history | trace` */
+/** `millrace webhooks pause | resume | test | challenge | rotate-secret | seek | stop-resend | recover | redrive | retry | give-up | deliveries | attempts | history | trace` */
 export function addWebhookActions(webhooks: Command, cli: Cli): void {
   const action = (
     name: string,
@@ -71,6 +72,8 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
       place,
     )
     .option('--skip-retries', 'earlier events that wait for a retry become dead letters')
+    .option('--dry-run', 'only count what it would send again, and estimate how long new events would wait')
+  action('stop-resend', 'Stop a resend. The webhook goes on where it was before the seek.', stopResend)
   action(
     'recover',
     'Send retries, dead letters and the events behind them, in order, and turn a disabled webhook on.',
@@ -206,17 +209,47 @@ async function readHoldLines({ client, options, json, style }: Call, id: string)
   return json ? '' : holdLines(await client.webhooks.get(id, options), style)
 }
 
-async function seek(call: Call<{ skipRetries?: true }>, id: string, to: SeekTarget): Promise<void> {
+async function seek(
+  call: Call<{ skipRetries?: true; dryRun?: true }>,
+  id: string,
+  to: SeekTarget,
+): Promise<void> {
   const { client, options, flags, style } = call
+  if (flags.dryRun) return estimate(call, id, to)
   const offset = await client.webhooks.seek(id, { ...to, skipRetries: flags.skipRetries }, options)
   const webhook = await client.webhooks.get(id, { ...options, countTo: 1_000_000 })
   const waiting = flags.skipRetries ? 0 : webhook.retrying + webhook.blocked
+  const resend = webhook.resend
+    ? `\nNew events wait behind ${eventCount(webhook.resend.total, webhook.resend.totalCapped)}. To stop the resend, run \`${commandText('webhooks stop-resend', id)}\`.`
+    : ''
   const left = `\n${style.yellow('!')} ${counted(waiting, 'earlier event')} will still be retried: add --skip-retries to prevent that`
   const dead = flags.skipRetries ? `, and has ${counted(webhook.dead, 'dead letter')}` : ''
   call.done(
     { offset, waiting },
-    `${id} continues after offset ${offset}${dead}${waiting > 0 ? left : ''}${holdLines(webhook, style)}`,
+    `${id} continues after offset ${offset}${dead}${waiting > 0 ? left : ''}${resend}${holdLines(webhook, style)}`,
   )
+}
+
+function eventCount(count: number, capped: boolean): string {
+  return `${capped ? 'at least ' : ''}${counted(count, 'event')}`
+}
+
+async function estimate({ client, options, done }: Call, id: string, to: SeekTarget): Promise<void> {
+  const found = await client.webhooks.seek(id, { ...to, dryRun: true }, options)
+  const { count, capped, waitMs } = found
+  const time =
+    waitMs === null
+      ? "The endpoint's pace isn't known yet."
+      : `That takes ${capped ? 'at least' : 'about'} ${shortDuration(waitMs)}.`
+  const wait = count > 0 ? `, and new events would wait behind them. ${time}` : ''
+  done(found, `${id} would get ${eventCount(count, capped)} again${wait}`)
+}
+
+async function stopResend({ client, options, done, style }: Call, id: string): Promise<void> {
+  const { resend } = await client.webhooks.get(id, options)
+  const webhook = await client.webhooks.stopResend(id, options)
+  const line = resend === null ? `${id} has no resend to stop` : `stopped the resend of ${id}`
+  done(webhook, `${line}${holdLines(webhook, style)}`)
 }
 
 async function recover(call: Call, id: string): Promise<void> {

@@ -85,7 +85,9 @@ function listAll({ client, flags, list, style }: Call<ListFlags>): Promise<void>
       cell(webhook.tenant),
       webhook.state === 'active' && webhook.suspended
         ? style.yellow('suspended')
-        : paint[webhook.state](webhook.state) + (webhook.slowdown ? style.yellow(' (slowed)') : ''),
+        : paint[webhook.state](webhook.state) +
+          (webhook.slowdown ? style.yellow(' (slowed)') : '') +
+          (webhook.resend ? style.yellow(' (resending)') : ''),
       lagOf(webhook) + (webhook.missed > 0 ? style.red(` (${webhook.missed} missed)`) : ''),
       count(webhook.retrying, style.yellow, limitOf(webhook)),
       count(webhook.dead, style.red, limitOf(webhook)),

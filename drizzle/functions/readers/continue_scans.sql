@@ -10,7 +10,10 @@ BEGIN
   o_removed := 0;
   o_more := false;
   FOR v_scan IN SELECT s.name, s.position FROM "millrace"."scans" s WHERE s.due_at <= now() ORDER BY s.name FOR UPDATE SKIP LOCKED LOOP
-    IF v_scan.name = 'deliveries' THEN
+    -- the scan of deliveries begins with the saved ones
+    IF (SELECT "millrace"."forget_resends"(p_limit) >= p_limit WHERE v_scan.name = 'deliveries' AND v_scan.position[1] IS NULL) THEN
+      v_position := '{}';
+    ELSIF v_scan.name = 'deliveries' THEN
       SELECT t.o_position, t.o_removed INTO v_position, o_removed FROM "millrace"."tidy_deliveries"(v_scan.position, p_limit) t;
     ELSIF v_scan.name = 'failed events' THEN
       v_position := CASE WHEN "millrace"."forget_failed_events"(p_limit) THEN '{}'::text[] END;

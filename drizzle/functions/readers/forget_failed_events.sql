@@ -22,7 +22,8 @@ BEGIN
     FROM gone g WHERE (
       SELECT true FROM "millrace"."webhooks" w
         WHERE w.stream_id = g.stream_id AND w.tenant IS NULL
-          AND (SELECT true FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" = g."offset")
+          AND ((SELECT true FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" = g."offset")
+            OR (SELECT true FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = w.id AND s."offset" = g."offset"))
         ORDER BY "millrace"."format_key"(w.stream_id, w.format), w.tenant LIMIT 1);
   PERFORM "millrace"."note_failed_events"(v_kept.stream_ids, v_kept.offsets, v_kept.tenants);
   RETURN v_kept.count >= p_limit;

@@ -50,6 +50,11 @@ BEGIN
     WHERE d.webhook_id = old.webhook_id AND d."offset" = old."offset";
   GET DIAGNOSTICS v_rows = ROW_COUNT;
   v_more := v_rows >= p_rows;
+  DELETE FROM "millrace"."saved_deliveries" s USING (
+      SELECT o.webhook_id, o."offset" FROM "millrace"."saved_deliveries" o WHERE o.webhook_id = ANY (v_ids) LIMIT p_rows) old
+    WHERE s.webhook_id = old.webhook_id AND s."offset" = old."offset";
+  GET DIAGNOSTICS v_rows = ROW_COUNT;
+  v_more := v_more OR v_rows >= p_rows;
   DELETE FROM "millrace"."attempts" a WHERE a.id IN (
     SELECT o.id FROM "millrace"."attempts" o WHERE o.webhook_id = ANY (v_ids) LIMIT p_rows);
   GET DIAGNOSTICS v_rows = ROW_COUNT;

@@ -17,6 +17,7 @@ BEGIN
     'deliveries', (
       SELECT coalesce(json_agg("millrace"."with_answer"(to_json(d))), '[]')
         FROM "millrace"."deliveries" d WHERE d.webhook_id = ANY (v_ids)),
+    'saved', (SELECT coalesce(json_agg(s), '[]') FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = ANY (v_ids)),
     'trouble', (
       SELECT coalesce(json_agg("millrace"."with_answer"(d.delivery)), '[]') FROM "millrace"."shared_trouble"(p_tenant) d),
     'attempts', (

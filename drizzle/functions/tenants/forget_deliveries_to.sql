@@ -18,11 +18,13 @@ BEGIN
     SELECT w.id FROM "millrace"."webhooks" w
       WHERE w.id = ANY (v_ids)
         AND (w."offset" < v_last OR EXISTS (
-          SELECT FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" = ANY (p_offsets)))
+          SELECT FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" = ANY (p_offsets)) OR EXISTS (
+          SELECT FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = w.id AND s."offset" = ANY (p_offsets)))
       ORDER BY w.id FOR UPDATE);
   IF cardinality(v_ids) = 0 THEN
     RETURN false;
   END IF;
+  DELETE FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = ANY (v_ids) AND s."offset" = ANY (p_offsets);
   WITH gone AS (
     DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = ANY (v_ids) AND d."offset" = ANY (p_offsets)
       RETURNING d.webhook_id, d.unit, d.state

@@ -51,6 +51,8 @@ BEGIN
     SELECT * FROM json_populate_recordset(NULL::"millrace"."webhook_changes", v_data -> 'changes') ON CONFLICT DO NOTHING;
   INSERT INTO "millrace"."deliveries"
     SELECT * FROM json_populate_recordset(NULL::"millrace"."deliveries", v_data -> 'deliveries');
+  INSERT INTO "millrace"."saved_deliveries"
+    SELECT * FROM json_populate_recordset(NULL::"millrace"."saved_deliveries", v_data -> 'saved');
   INSERT INTO "millrace"."sent_requests"
     SELECT * FROM json_populate_recordset(NULL::"millrace"."sent_requests", v_data -> 'requests');
   INSERT INTO "millrace"."skipped_events" (webhook_id, "offset", stream_id)

@@ -9,7 +9,7 @@ BEGIN
         AND a.attname <> ALL ('{id,stream_id,offset,due_at,saturated,settled,failing_since,disable_after,
           is_in_outage,slowed_until,slowed_rate,slowdown_ends_at,slowed_since,
           is_slowed_for_backlog,backlog_resumes_at,futile_rounds,took_refused_at,
-          seen_through,newest_seen_at,is_reported,audit_offsets,recovery_version,recovered_through,recovering_until,
+          seen_through,newest_seen_at,is_reported,audit_offsets,recovery_version,recovered_through,recovering_until,resend,
           lease_token,lease_until,lease_version,takeover_version,takeovers,owner,subscription,expires_at,lost_through}'));
 END
 $$;

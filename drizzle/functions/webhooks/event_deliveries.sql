@@ -33,7 +33,7 @@ BEGIN
         (SELECT w.id, w.tenant, w."offset", w.settled FROM "millrace"."webhooks" w
           WHERE w.stream_id = e.stream_id AND w.tenant BETWEEN e.tenant AND e.tenant ORDER BY w.tenant, w.id)) w
       LEFT JOIN LATERAL (
-        SELECT s.after, s.skipped, s.types, s.filter, s.skipped AND e."offset" = ANY (s.taken) AS is_taken
+        SELECT s.after, s.skipped, s.types, s.filter, e."offset" = ANY (s.taken) AS is_taken
           FROM "millrace"."webhook_spans" s WHERE s.webhook_id = w.id AND s.after < e."offset" ORDER BY s.after DESC LIMIT 1) s ON true
       LEFT JOIN LATERAL (
         SELECT * FROM "millrace"."deliveries" d WHERE d.webhook_id = w.id AND d."offset" = e."offset" LIMIT 1) d ON true

@@ -28,6 +28,7 @@ BEGIN
   END IF;
   -- null selects no delivery
   v_through := CASE WHEN v_webhook.has_just_ended THEN NULL ELSE coalesce(v_webhook.through, -1) END;
+  PERFORM "millrace"."owe_deliveries"(p_id, NULL, '-infinity', 'infinity') WHERE v_through = -1;
   o_resent := 0;
   FOR v_row IN
     SELECT d.*, e.key, e."offset" IS NOT NULL AS is_stored FROM (

@@ -7,7 +7,7 @@ export interface ResendEstimate {
    * `filter` will drop. 0 for a seek forward.
    */
   count: number
-  /** The count has stopped early: there are more events than `count`, and the wait is longer than `waitMs`. */
+  /** The count has stopped after 100,000 of the tenant's events, so `count` and `waitMs` are lower limits. */
   capped: boolean
   /**
    * About how long these events would take, and so how much longer a new event would wait. It follows from the
@@ -16,17 +16,17 @@ export interface ResendEstimate {
   waitMs: number | null
 }
 
-/** A `seek` back that hasn't yet reached the place where the webhook was before. */
+/** A `seek` back whose events haven't all been sent again yet. */
 export interface Resend {
   /** When the seek was made, ISO 8601. After a second seek, this is the time of the second. */
   startedAt: string
   /** How many events it had to go through then, counted like `count` of a dry run. */
   total: number
-  /** There were more events than `total` shows. */
+  /** That count has stopped early, so `total` is a lower limit. */
   totalCapped: boolean
-  /** How many of them it hasn't reached yet. Counts as far as `unread` does, and never exceeds an exact `total`. */
+  /** How many of them it still has to send, at most `total`. Counts as far as `unread` does. */
   left: number
-  /** There are more events than `left` shows. To count further, pass `countTo` to `get`. */
+  /** That count has stopped early. To count up to 100,000, pass `countTo` to `get`. */
   leftCapped: boolean
 }
 

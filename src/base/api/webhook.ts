@@ -178,7 +178,7 @@ export interface WebhookStatus extends ReaderProgress {
   slowdown: { cause: 'refused' | 'requested'; since: string; until: string; rate: number | null } | null
   /**
    * The progress of a `seek` back, as `{ startedAt, total, totalCapped, left, leftCapped }`. New events wait behind it, and
-   * `stopResend` ends it. Null: there is none, or it has reached the place where the webhook was before.
+   * `stopResend` ends it. Null: there is none, or it is done.
    */
   resend: Resend | null
   /** The subscription of an AI agent, or null for an ordinary webhook. */

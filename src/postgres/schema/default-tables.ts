@@ -29,6 +29,7 @@ export const {
   webhookSecrets,
   webhookSpans,
   deliveries,
+  savedDeliveries,
   attempts,
   successes,
   sentRequests,

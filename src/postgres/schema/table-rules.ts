@@ -83,6 +83,7 @@ export const tableRules: Record<TableKey, TableRule> = {
   webhookSecrets: { adopt: 'keep', erase: 'delete', move: 'move' },
   webhookSpans: { adopt: 'keep', erase: 'delete', move: 'move' },
   deliveries: { adopt: 'keep', erase: 'delete', move: 'move' },
+  savedDeliveries: { adopt: 'keep', erase: 'delete', move: 'move' },
   attempts: { adopt: 'keep', erase: 'delete', move: 'move' },
   successes: { adopt: 'keep', erase: 'delete', move: 'move' },
   sentRequests: { adopt: 'keep', erase: 'delete', move: 'move' },

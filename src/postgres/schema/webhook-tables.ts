@@ -134,6 +134,8 @@ export function webhookTables(schema: PgSchema) {
       recoveredThrough: bigint('recovered_through', { mode: 'number' }),
       /** Until then, the webhook pauses, and `recover` goes on after `recovered_through`. If that is null, it queues nothing until then. */
       recoveringUntil: timestamptz('recovering_until'),
+      /** Where it was before its last seek back: see begin_resend.sql. It can outlast the resend, so ask resend_of.sql. */
+      resend: jsonb('resend'),
       createdAt: timestamptz('created_at')
         .notNull()
         .default(sql`clock_timestamp()`),
@@ -306,6 +308,22 @@ export function webhookTables(schema: PgSchema) {
     ],
   )
 
+  /** The deliveries that a seek back has taken out of `deliveries`, until its resend ends. A stop puts them back. */
+  const savedDeliveries = schema.table(
+    'saved_deliveries',
+    {
+      webhookId: text('webhook_id')
+        .notNull()
+        .references(() => webhooks.id, { onDelete: 'cascade' }),
+      offset: bigint('offset', { mode: 'number' }).notNull(),
+      /** Its row; null: it had none, and was only retried by hand during the resend. */
+      delivery: verbatimJson('delivery'),
+      /** It would be sent without the resend too: it was waiting, or somebody has asked for it since. */
+      isOwed: boolean('is_owed').notNull(),
+    },
+    (t) => [primaryKey({ columns: [t.webhookId, t.offset] })],
+  )
+
   /** The log of attempts for the operator. It is limited per webhook, and old entries are deleted. */
   const attempts = schema.table(
     'attempts',
@@ -382,7 +400,7 @@ export function webhookTables(schema: PgSchema) {
       skipped: boolean('skipped').notNull().default(false),
       types: text('types').array(),
       filter: verbatimJson('filter'),
-      /** The offsets in a skipped span that have had a row in `deliveries`. Earlier releases leave it null, and keep no `types` or `filter` there. */
+      /** The events that the span leaves out, but that have had a row in `deliveries` or were sent. Earlier releases leave it null in a skipped span, and keep no `types` or `filter` there. */
       taken: bigint('taken', { mode: 'number' }).array(),
     },
     (t) => [primaryKey({ columns: [t.webhookId, t.after] })],
@@ -394,6 +412,7 @@ export function webhookTables(schema: PgSchema) {
     webhookSecrets,
     webhookSpans,
     deliveries,
+    savedDeliveries,
     attempts,
     successes,
     deliveryCounts,

@@ -48,7 +48,7 @@ function sequel(attempt: number, outcome: AttemptReport['outcome']): string {
   }
 }
 
-function shortDuration(ms: number): string {
+export function shortDuration(ms: number): string {
   const minutes = ms / 60_000
   if (minutes < 2) return `${Math.ceil(ms / 1000)} s`
   return minutes < 120 ? `${Math.round(minutes)} min` : `${Math.round(minutes / 60)} h`

@@ -35,7 +35,7 @@ export async function redriveWebhook(
 ): Promise<number> {
   const on = executorFor(db, options)
   assertNoBatch(on, 'a redrive')
-  const { which } = await findDead(on, id, { since, until }, 0)
+  const { which } = await findDead(on, id, { since, until }, 0, true)
   for (let total = 0; ;) {
     const { moved, isFull } = await revive(on, id, which, maxRedriveLimit)
     total += moved
@@ -49,7 +49,7 @@ export async function redriveStep(
   id: string,
   { limit, ...range }: RedriveRange & { limit: number },
 ): Promise<RedriveProgress> {
-  const { which, count, until } = await findDead(db, id, range, maxCounted + limit)
+  const { which, count, until } = await findDead(db, id, range, maxCounted + limit, limit > 0)
   if (limit === 0) return { redriven: 0, remaining: count, until }
   const { moved, isFull } = await revive(db, id, which, limit)
   return { redriven: moved, remaining: isFull ? Math.max(0, count - limit) : 0, until }
@@ -58,12 +58,15 @@ export async function redriveStep(
 /**
  * Ends the range at the database's present time, at the latest, and counts up to `most` of its dead letters. One that dies
  * again gets a later time, so it no longer meets the condition `which`.
+ *
+ * @param sends the caller is going to send them, so the stop of a resend must not leave them dead
  */
 async function findDead(
   on: Executor,
   id: string,
   { since, until }: RedriveRange,
   most: number,
+  sends: boolean,
 ): Promise<{ which: SQL; count: number; until: string }> {
   const { webhooks, deliveries, streams } = on.tables
   const from = since === undefined ? '-infinity' : dateText(since, 'since')
@@ -82,7 +85,9 @@ async function findDead(
         from ${webhooks} w where w.id = ${id}::text)
       select ${isoText(sql`t.until`)} as until, (select count(*)::integer from (
         select from ${deliveries} d where d.webhook_id = ${id}::text and ${diedBefore(sql`t.until`)}
-        limit ${most}::integer) c) as count from t`,
+        limit ${most}::integer) c) as count
+        ${sends ? sql`, ${qualified(on, 'owe_deliveries')}(${id}::text, null::bigint, ${from}::timestamptz, t.until)` : undefined}
+      from t`,
   )
   if (row === undefined) throw noWebhook()
   return { ...row, which: diedBefore(sql`${row.until}::timestamptz`) }
@@ -121,13 +126,10 @@ export async function retryDelivery(
   if (typeof early !== 'boolean') throw invalidInput('early', 'must be true or false')
   const on = executorFor(db, options)
   assertNoBatch(on, 'a retry')
-  const { moved } = await revive(
-    on,
-    id,
-    sql`d.state <> 'blocked' and d."offset" = ${offset}::bigint`,
-    1,
-    early,
-  )
+  const { moved } = await revive(on, id, sql`d.state <> 'blocked' and d."offset" = ${offset}::bigint`, 1, {
+    isEarly: early,
+    offset,
+  })
   if (moved > 0) return
   const { deliveries } = on.tables
   const [blocked] = await runQuery<{ head: string }>(
@@ -166,8 +168,13 @@ async function sendAgain(on: Executor, id: string, offset: number, reader: Deliv
         where ${isPassedOver}::boolean and s.webhook_id = t.id and s.skipped and s.after = (
           select max(o.after) from ${webhookSpans} o where o.webhook_id = t.id and o.after < ${offset}::bigint)
       )
-      select ${qualified(on, 'wake_webhook')}(t.id) from target t`,
+      select ${qualified(on, 'wake_webhook')}(t.id), ${owe(on, offset)} from target t`,
   )
+}
+
+/** An SQL expression that keeps the stop of a resend from taking back the retry of an event at the webhook `t`. */
+function owe(on: Executor, offset: number): SQL {
+  return sql`${qualified(on, 'owe_deliveries')}(t.id, ${offset}::bigint, null::timestamptz, null::timestamptz)`
 }
 
 /**
@@ -179,7 +186,7 @@ async function revive(
   id: string,
   which: SQL,
   limit: number,
-  isEarly = false,
+  one?: { isEarly: boolean; offset: number },
 ): Promise<{ moved: number; isFull: boolean }> {
   if (!isWebhookId(id)) throw noWebhook()
   const { webhooks, deliveries, events } = on.tables
@@ -188,7 +195,7 @@ async function revive(
   const isThere = sql`(d.state <> 'dead' or (
     select true from ${events} e where e.stream_id = (select t.stream_id from t) and e."offset" = d."offset"))`
   // like recover_delivery.sql
-  const plan = isEarly
+  const plan = one?.isEarly
     ? sql`planned_at = case when d.state <> 'dead' then coalesce(d.planned_at, d.due_at) end, early_tries = null,
         is_brought_forward = null, updated_at = case when d.state = 'dead' then clock_timestamp() else d.updated_at end`
     : sql`planned_at = null, updated_at = clock_timestamp()`
@@ -211,6 +218,7 @@ async function revive(
         update ${webhooks} w set due_at = clock_timestamp() from chosen c where w.id = ${id}::text and c.found > 0
       )
       select (select count(*)::integer from moved) as moved, c.found, ${qualified(on, 'wake_webhook')}(t.id)
+        ${one && sql`, case when c.found > 0 then ${owe(on, one.offset)}::text end`}
       from t, chosen c`,
   )
   if (row === undefined) throw noWebhook()

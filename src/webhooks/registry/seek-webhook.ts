@@ -13,7 +13,7 @@ import { audited, type ByOption } from '../../events/streams/audit.ts'
 
 /**
  * Moves a webhook in its stream, back or forward. Events after that place are delivered, even if they were before.
- * Failed deliveries and dead letters after it are deleted, because their events are sent again. Those before it
+ * Failed deliveries and dead letters after it are put aside, because their events are sent again (W23). Those before it
  * continue, unless they are skipped (W13). The current lease ends, although requests in flight can still arrive. Returns
  * the offset, and how many earlier events still wait. One statement.
  *
@@ -25,22 +25,28 @@ export async function seekWebhook(
   target: SeekTarget,
   options: TxOption & ByOption = {},
 ): Promise<{ offset: number; waiting: number; isBack: boolean }> {
-  if (!isWebhookId(id)) throw noWebhook()
-  if ('offset' in target) assertInteger(target.offset, 'offset', 0)
+  assertTarget(id, target)
   const { skipRetries = false } = target
-  if (typeof skipRetries !== 'boolean') throw invalidInput('skipRetries', 'must be true or false')
   const on = executorFor(db, options)
   const row = await move(on, id, placeOf(on, target), { skipRetries, by: options.by })
   if (row === undefined) throw noWebhook()
-  if (row.waiting !== null)
-    return { offset: toNumber(row.to), waiting: toNumber(row.waiting), isBack: row.is_back }
-  throw new MillraceError(
-    'OFFSET_AHEAD',
-    `offset ${row.to} is beyond ${row.last}, the last one of this database`,
-    {
-      details: { field: 'offset', last: toNumber(row.last) },
-    },
-  )
+  if (row.waiting === null) throw offsetAhead(row)
+  return { offset: toNumber(row.to), waiting: toNumber(row.waiting), isBack: row.is_back }
+}
+
+/** @throws NOT_FOUND, INVALID_INPUT */
+export function assertTarget(id: string, target: SeekTarget & { dryRun?: unknown }): void {
+  if (!isWebhookId(id)) throw noWebhook()
+  if ('offset' in target) assertInteger(target.offset, 'offset', 0)
+  for (const flag of ['skipRetries', 'dryRun'] as const)
+    if (target[flag] !== undefined && typeof target[flag] !== 'boolean')
+      throw invalidInput(flag, 'must be true or false')
+}
+
+export function offsetAhead({ to, last }: Pick<Moved, 'to' | 'last'>): MillraceError {
+  return new MillraceError('OFFSET_AHEAD', `offset ${to} is beyond ${last}, the last one of this database`, {
+    details: { field: 'offset', last: toNumber(last) },
+  })
 }
 
 /**
@@ -68,38 +74,26 @@ async function move(
   to: SQL,
   { skipRetries, resuming, by }: ByOption & { skipRetries: boolean; resuming?: SQL },
 ): Promise<Moved | undefined> {
-  const { webhooks, webhookSpans, deliveries } = on.tables
+  const { webhooks } = on.tables
+  // a statement can't change the spans that its function has changed, and those begin here
+  const changed = sql`select p.id, least(p."from", p."to", p.resent_after) as place from place p join moved m on m.id = p.id`
   // even a seek to the same place can skip retries, or repeat events
   const fields = { offset: sql`true`, ...(resuming && { state: sql`true` }) }
   const [row] = await runQuery<Moved>(
     on,
     sql`with found as (
-        select w.id, w.stream_id, w.types, w.filter, w."offset" as "from", ${qualified(on, 'last_offset')}() as last
+        select w.id, w.stream_id, w."offset" as "from", (w.resend ->> 'after'::text)::bigint as resent_after,
+          ${qualified(on, 'last_offset')}() as last
         from ${webhooks} w
         where w.id = ${id}::text ${resuming && sql`and w.state <> 'active'`} for update
       ), place as materialized (select f.*, ${to} as "to" from found f),
       moved as (
-        update ${webhooks} w set "offset" = p."to", lease_token = null, lease_until = null,
-          lease_version = w.lease_version + 1, saturated = false, settled = null,
-          updated_at = clock_timestamp() ${resuming && sql`, ${resuming}`}
+        update ${webhooks} w set lease_token = null, lease_until = null, lease_version = w.lease_version + 1,
+          saturated = false, updated_at = clock_timestamp() ${resuming && sql`, ${resuming}`}
         from place p where w.id = p.id and p."to" <= p.last returning w.id, w.stream_id, w.tenant
-      ), outdated as (
-        delete from ${webhookSpans} s using place p, moved m
-        where s.webhook_id = p.id and m.id = p.id and s.after > p."to"
-      ), taking as (
-        insert into ${webhookSpans} (webhook_id, after, skipped, types, filter, taken)
-        select p.id, p."to", false, p.types, p.filter, null::bigint[] from place p join moved m on m.id = p.id
-        union all
-        select p.id, p."from", true, p.types, p.filter, array(
-            select d."offset" from ${deliveries} d
-            where d.webhook_id = p.id and d."offset" > p."from" and d."offset" <= p."to")
-          from place p join moved m on m.id = p.id where p."from" < p."to"
-        on conflict (webhook_id, after) do update set skipped = excluded.skipped, types = excluded.types,
-          filter = excluded.filter, taken = excluded.taken
-        returning webhook_id, after
-      ), ${forgetSpans(on, sql`select t.webhook_id as id, min(t.after) as place from taking t group by t.webhook_id`)}
+      ), ${forgetSpans(on, changed)}
       select p."to"::text, p.last::text, p."to" < p."from" as is_back,
-        (select ${qualified(on, 'seek_deliveries')}(m.id, p."to", ${skipRetries}::boolean) from moved m)::text as waiting,
+        (select ${qualified(on, 'seek_webhook')}(m.id, p."to", ${skipRetries}::boolean) from moved m)::text as waiting,
         ${qualified(on, 'wake_webhook')}(p.id), ${qualified(on, 'wake_stream')}(p.stream_id),
         ${audited(on, 'webhook.updated', 'moved', by, fields)} as audited
       from place p`,
@@ -107,7 +101,8 @@ async function move(
   return row
 }
 
-function placeOf(on: Executor, target: SeekTarget): SQL {
+/** An SQL expression for the target's offset, at a webhook `f` whose own offset is `"from"`. */
+export function placeOf(on: Executor, target: SeekTarget): SQL {
   if ('offset' in target) return sql`${target.offset}::bigint`
   const place = sql`${qualified(on, 'offset_at')}(f.stream_id, ${dateText(target.time, 'time')}::timestamptz)`
   // a customer who resends the last hour in the portal must not lose an older backlog

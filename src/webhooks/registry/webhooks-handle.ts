@@ -2,6 +2,7 @@ import type { Calls } from '../../postgres/db/calls.ts'
 import type { ChallengeOutcome, DeliveredEvent, RotatedSecret, TestOutcome } from '../../base/api/delivery.ts'
 import type { CurrentFailure } from '../../base/api/failure.ts'
 import type { EarlyOption, Recovered, RedriveRange } from '../../base/api/redrive.ts'
+import type { DryRunOption, ResendEstimate } from '../../base/api/resend.ts'
 import type { ImportedEndpoint, ImportOptions, ImportResult } from '../../base/api/webhook-import.ts'
 import type {
   CountOption,
@@ -44,7 +45,9 @@ import { withPublicKey } from './public-key.ts'
 import { recoverWebhook } from './recover.ts'
 import { redriveWebhook, retryDelivery, retryWebhook } from './redrive.ts'
 import { rotateSecret, type Rotation } from './rotate-secret.ts'
+import { estimateResend } from './estimate-resend.ts'
 import { seekWebhook } from './seek-webhook.ts'
+import { stopResend } from './stop-resend.ts'
 import { pauseWebhook, resumeWebhook } from './set-state.ts'
 import { testWebhook, type ProbeParts } from './test-webhook.ts'
 import { updateWebhook } from './update-webhook.ts'
@@ -205,7 +208,16 @@ export interface Webhooks {
    */
   rotateSecret(id: string, rotation?: Rotation & TxOption): Promise<RotatedSecret>
   /**
+   * With `dryRun`, changes nothing, and returns what the seek would send again, as `{ count, capped, waitMs }`.
+   *
+   * @example
+   * const { count, waitMs } = await webhooks.seek(id, { time: new Date(Date.now() - hours(6)), dryRun: true })
+   */
+  seek(id: string, target: SeekTarget & DryRunOption, options?: TxOption): Promise<ResendEstimate>
+  /**
    * Moves the webhook back to replay events, or forward to skip them. Returns its new offset.
+   *
+   * A seek back starts a resend. New events wait behind it, and the webhook's `resend` shows its progress.
    *
    * If you move it forward without `skipRetries`, a warning says how many earlier events still wait.
    *
@@ -217,6 +229,17 @@ export interface Webhooks {
    * await webhooks.seek(id, { time: new Date(Date.now() - hours(6)) })
    */
   seek(id: string, target: SeekTarget, options?: TxOption): Promise<number>
+  /**
+   * Stops a resend, and returns the webhook. It goes on where it was before the `seek` back, and loses no event that would
+   * have arrived without the resend. If none is running, nothing changes.
+   *
+   * Events that the resend has delivered stay delivered. All others are again what they were: delivered, waiting, dead
+   * or skipped.
+   *
+   * @example
+   * await webhooks.stopResend(id)
+   */
+  stopResend(id: string, options?: TxOption): Promise<Webhook>
   /**
    * Sends retries, dead letters and the events behind them, and turns a disabled webhook on. A key's events
    * go out oldest first. Returns `{ resent, hasMore }`, where `resent` counts the events that it has queued.
@@ -341,6 +364,7 @@ export const webhookCalls: Calls<Webhooks> = {
   update: { options: 2, wakes: 'all' },
   resume: { options: 1, wakes: 'all' },
   seek: { options: 2, wakes: 'all' },
+  stopResend: { options: 1, wakes: 'all' },
   recover: { options: 1, wakes: 'all' },
   redrive: { options: 1, wakes: 'all' },
   retry: { options: 2, wakes: 'all' },
@@ -429,16 +453,29 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
         ...byLibrary(waiting({ tx })),
       })
     },
-    async seek(id, target, given) {
+    async seek<Result>(
+      id: string,
+      target: SeekTarget & Partial<DryRunOption>,
+      given?: TxOption,
+    ): Promise<Result> {
       const place = 'offset' in target ? 'offset' : 'time'
-      warnOfUnknown(ports.log, `webhooks.seek by ${place}`, target, { [place]: true, skipRetries: true })
+      warnOfUnknown(ports.log, `webhooks.seek by ${place}`, target, {
+        [place]: true,
+        skipRetries: true,
+        dryRun: true,
+      })
+      if (target.dryRun) return (await estimateResend(db, id, target, given)) as Result
       const { offset, waiting: left, isBack } = await seekWebhook(db, id, target, byLibrary(given))
       if (left > 0 && !isBack && target.skipRetries === undefined)
         ports.log.warn(
           { webhookId: id, waiting: left },
           'Events before this seek still wait for a retry, and will be sent. To make them dead letters, pass skipRetries: true',
         )
-      return offset
+      return offset as Result
+    },
+    stopResend(id, given) {
+      warnOfUnknown(ports.log, 'webhooks.stopResend', given, { tx: true })
+      return stopResend(db, id, byLibrary(given))
     },
     recover(id, given) {
       warnOfUnknown(ports.log, 'webhooks.recover', given, { tx: true })

@@ -1,8 +1,10 @@
 import { describe } from 'vitest'
 import type { DrivenPlatform, PlatformOptions } from '../../runtime/edge/support/driven-platform.ts'
 import { usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { extent } from '../../support/extent.ts'
 import { testOneDelivery } from './one-delivery.ts'
 import { testQueues } from './queues.ts'
+import { testResend } from './resend.ts'
 import { testWebhooks } from './webhooks.ts'
 import { testWrongClock } from './wrong-clock.ts'
 
@@ -15,6 +17,7 @@ export function describeGuarantees(ways: [name: string, options: PlatformOptions
     const start = (): Promise<DrivenPlatform> => startPlatform({ ...way, deployments })
     testWebhooks(start)
     testOneDelivery(start)
+    testResend(start, extent(3, 30))
     testQueues(start)
     testWrongClock(start)
   })

@@ -130,6 +130,7 @@ function grantsOfNew(
 const columnOf: Record<string, [string, string]> = {
   '0082_shared_commits': ['streams', 'starts_after'],
   '0086_endpoints_pauses_and_takeovers': ['webhooks', 'takeovers'],
+  '0096_resends_and_history': ['webhooks', 'resend'],
 }
 
 /** Reads now use a new column, which a role with only some columns of that table would lack. */
@@ -201,6 +202,14 @@ const needsOf: Record<string, Needs> = {
   '0096_resends_and_history': {
     'SELECT webhooks': { webhook_changes: 'SELECT' },
     'UPDATE webhooks': { webhook_changes: 'INSERT' },
+    'SELECT deliveries': { saved_deliveries: 'SELECT' },
+    'UPDATE deliveries': { saved_deliveries: all },
+    'DELETE deliveries': { saved_deliveries: all },
+    'EXECUTE seek_deliveries': {
+      with_answer: 'EXECUTE',
+      selects_event: 'EXECUTE',
+      recover_delivery: 'EXECUTE',
+    },
   },
 }
 

@@ -50,6 +50,7 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   webhookSecrets: all,
   webhookSpans: all,
   deliveries: all,
+  savedDeliveries: all,
   attempts: all,
   successes: all,
   sentRequests: all,

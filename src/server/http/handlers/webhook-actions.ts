@@ -15,6 +15,7 @@ import type { SeekTarget } from '../../../base/api/webhook.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import { invalidInput, MillraceError } from '../../../base/errors/millrace-error.ts'
 import { challengeWebhook } from '../../../webhooks/registry/challenge-webhook.ts'
+import { estimateResend } from '../../../webhooks/registry/estimate-resend.ts'
 import { getWebhook } from '../../../webhooks/registry/get-webhook.ts'
 import { giveUpDelivery } from '../../../webhooks/registry/give-up.ts'
 import { recoverWebhook } from '../../../webhooks/registry/recover.ts'
@@ -28,6 +29,7 @@ import { rotateSecret } from '../../../webhooks/registry/rotate-secret.ts'
 import { seekWebhook } from '../../../webhooks/registry/seek-webhook.ts'
 import { pauseWebhook, resumeWebhook } from '../../../webhooks/registry/set-state.ts'
 import { signRequest } from '../../../webhooks/registry/sign-request.ts'
+import { stopResend } from '../../../webhooks/registry/stop-resend.ts'
 import { testWebhook, type ProbeParts } from '../../../webhooks/registry/test-webhook.ts'
 import { readOptionalObject } from '../body.ts'
 import { notifyHost, type AppOptions } from '../context.ts'
@@ -71,11 +73,22 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
       return request.view.isPortal ? { ...rotated, secret: rotated.publicKey ?? rotated.secret } : rotated
     }),
     'POST /v1/webhooks/:id/seek': act(options, seekBody, async (id, body, { view, by }) => {
+      if (body.dryRun) {
+        const { offset, retrying, blocked } = shownWebhook(view, await getWebhook(db, id))
+        return {
+          offset,
+          waiting: retrying + blocked,
+          estimate: await estimateResend(db, id, targetOf(body, view)),
+        }
+      }
       const { offset, waiting } = await seekWebhook(db, id, targetOf(body, view), { by })
       if (view.tenant === null) return { offset, waiting }
       // a customer must not see the offsets of others, so return the last of its own before that place
       return { offset: shownWebhook(view, await getWebhook(db, id)).offset, waiting }
     }),
+    'POST /v1/webhooks/:id/stop-resend': act(options, nothing, async (id, _, { view, by }) =>
+      shownWebhook(view, await stopResend(db, id, { by })),
+    ),
     'POST /v1/webhooks/:id/recover': act(options, nothing, (id, _, { by }) => recoverWebhook(db, id, { by })),
     'POST /v1/webhooks/:id/redrive': act(options, webhookRedriveBody, async (id, { since, until, limit }) => {
       const range = {

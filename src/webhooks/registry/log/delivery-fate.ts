@@ -90,7 +90,8 @@ export function createFates({ offset: reached, settled, spans, present }: Standi
       const { offset, row } = event
       if (row !== null) return row === 'blocked' ? 'waiting' : row
       const span = spanOf(event)
-      if (!(span?.skipped ? span.taken?.has(offset) : span?.selects(event, dataText))) return 'skipped'
+      const isSelected = span?.skipped === false && span.selects(event, dataText)
+      if (!isSelected && !span?.taken?.has(offset)) return 'skipped'
       if (!isPast(offset)) return 'waiting'
       return event.isSkipped ? 'skipped' : 'delivered'
     },

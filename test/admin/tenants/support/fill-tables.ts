@@ -116,6 +116,7 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
     sql`${successes} (webhook_id, id, at, "count", entries) values (${id}, 0, now(), 0, '[]')`,
     sql`${db.tables.sentRequests} values (${id}, false, now(), ${offset}, 1, null, '{}')`,
     sql`${db.tables.webhookChanges} values (${offset}, ${id}, ${tenant}, null, 'https://example.com/')`,
+    sql`${db.tables.savedDeliveries} values (${id}, ${offset}, null, true)`,
     sql`${db.tables.skippedEvents} select id, ${offset}::bigint, stream_id from ${db.tables.webhooks} where id = ${id}::text`,
   ])
     await runQuery(db, sql`insert into ${row}`)

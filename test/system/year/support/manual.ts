@@ -43,6 +43,7 @@ const tablesOf: Record<string, string[]> = {
   "ids of a source's events": ['publish_keys'],
   "a webhook's retries": ['deliveries'],
   "a webhook's dead letters": ['deliveries'],
+  'the retries and dead letters that a resend has put aside': ['saved_deliveries'],
   'which events a format has skipped': ['skipped_events'],
   'logged successes at the first attempt, with responses if `logAnswers` is on': [
     'successes',

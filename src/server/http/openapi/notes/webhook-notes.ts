@@ -53,10 +53,16 @@ export const webhookNotes = {
       'then the public key.',
   ],
   'POST /v1/webhooks/:id/seek': [
-    'Sends every event after the new position, even if it was sent before, and forgets the deliveries ' +
-      'and dead letters beyond that position.',
+    'Sends every event after the new position, even if it was sent before. That includes the retries and dead ' +
+      "letters beyond that position. New events wait behind such a resend, and the webhook's `resend` shows its progress.",
+    'With `dryRun`, `estimate` has the `count` of events to send again, and `waitMs`: about how long they would take, or null if ' +
+      "the endpoint's pace isn't known. `capped` says that the count has stopped early. `offset` and `waiting` then describe the unchanged webhook.",
     '`waiting` counts the earlier events that are still to be retried. `skipRetries` makes them dead letters.',
     "With a portal's token and `skipRetries: false`, a `time` only moves it back.",
+  ],
+  'POST /v1/webhooks/:id/stop-resend': [
+    'Events that the resend has delivered stay delivered. All others are again what they were before the `seek`: delivered, ' +
+      'waiting, dead or skipped. If no resend is running, nothing changes.',
   ],
   'POST /v1/webhooks/:id/recover': [
     "Queues dead letters, waiting retries and the events behind them, a key's oldest first, and turns a disabled webhook on. " +

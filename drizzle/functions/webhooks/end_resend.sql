@@ -1,0 +1,57 @@
+-- Ends a webhook's resend, and its lease (W23). The events that the resend has sent stay delivered, and all others are again what they were
+-- before the seek. Returns whether a resend was running.
+--
+-- The rows that the resend has written up to p_kept_through stay, because a seek keeps earlier retries. So do those of events that the
+-- webhook owes anyway.
+CREATE OR REPLACE FUNCTION "millrace"."end_resend"(p_id text, p_kept_through bigint) RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+PLANNER (index_walk) AS $$
+DECLARE
+  v_webhook record;
+  v_resend record;
+  v_dropped bigint[];
+  v_undone_after bigint;
+  v_offset bigint;
+BEGIN
+  SELECT w."offset", w.settled::jsonb AS settled, w.resend INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id FOR UPDATE;
+  IF "millrace"."resend_of"(p_id, 1) IS NULL THEN
+    RETURN false;
+  END IF;
+  SELECT * INTO v_resend FROM jsonb_to_record(v_webhook.resend) AS r (after bigint, origin bigint, settled jsonb, spans jsonb);
+  DELETE FROM "millrace"."saved_deliveries" s
+    WHERE s.webhook_id = p_id AND CASE WHEN "millrace"."is_past"(s."offset", v_webhook."offset", v_webhook.settled)
+      THEN EXISTS (SELECT FROM "millrace"."sent_events"(p_id, s."offset" - 1, s."offset")) END;
+  v_dropped := ARRAY(
+    SELECT d."offset" FROM "millrace"."deliveries" d
+      WHERE d.webhook_id = p_id AND d."offset" > greatest(v_resend.after, p_kept_through) AND coalesce(
+        -- A dead letter that was asked for is queued anew if it has died again: that request may have begun before the endpoint was fixed.
+        (SELECT NOT s.is_owed OR (d.state = 'dead' AND s.delivery ->> 'state' = 'dead') IS TRUE
+          FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = p_id AND s."offset" = d."offset"),
+        "millrace"."is_past"(d."offset", v_resend.origin, v_resend.settled))
+      ORDER BY d."offset");
+  -- up to here, the resend has sent all that it selects, so its own spans are right
+  v_undone_after := least(v_webhook."offset", v_dropped[1] - 1, (
+    SELECT s."offset" - 1 FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = p_id ORDER BY s."offset" LIMIT 1));
+  -- unless it may select less than the webhook did, which would make delivered events look skipped
+  IF EXISTS (
+      SELECT FROM jsonb_to_recordset(v_resend.spans) AS o (types text[], filter text), "millrace"."webhook_spans" s
+        WHERE s.webhook_id = p_id AND s.after >= v_resend.after AND (s.types IS NOT NULL OR s.filter IS NOT NULL)
+          AND o.types IS DISTINCT FROM ARRAY[''] AND (s.types, s.filter::text) IS DISTINCT FROM (o.types, o.filter)) THEN
+    v_undone_after := v_resend.after;
+  END IF;
+  IF v_undone_after < v_resend.origin THEN
+    PERFORM "millrace"."restore_spans"(p_id, v_resend.spans, v_undone_after, v_resend.origin, v_dropped);
+  END IF;
+  DELETE FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" = ANY (v_dropped);
+  v_offset := greatest(v_webhook."offset", v_resend.origin);
+  UPDATE "millrace"."webhooks" w
+    SET "offset" = v_offset, settled = "millrace"."join_settled"(v_offset, v_resend.settled, v_webhook.settled), resend = NULL,
+      lease_token = NULL, lease_until = NULL, lease_version = w.lease_version + 1, saturated = false, updated_at = clock_timestamp()
+    WHERE w.id = p_id;
+  PERFORM "millrace"."restore_deliveries"(p_id);
+  UPDATE "millrace"."webhooks" w
+    SET due_at = (SELECT d.due_at FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d.state = 'retrying' ORDER BY d.due_at LIMIT 1)
+    WHERE w.id = p_id;
+  RETURN true;
+END
+$$;

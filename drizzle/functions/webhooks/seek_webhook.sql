@@ -1,0 +1,32 @@
+-- Moves a locked webhook to p_offset, with its spans and its deliveries. Returns how many earlier deliveries still wait.
+--
+-- A running resend ends first. So a second seek back has the first one's origin, and a seek forward skips no event that was delivered
+-- before the resend (W23).
+CREATE OR REPLACE FUNCTION "millrace"."seek_webhook"(p_id text, p_offset bigint, p_skip boolean) RETURNS bigint
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+PLANNER (index_walk) AS $$
+DECLARE
+  v_webhook record;
+  v_resend jsonb;
+  v_waiting bigint;
+BEGIN
+  PERFORM "millrace"."end_resend"(p_id, p_offset);
+  DELETE FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = p_id;
+  SELECT w."offset", w.types, w.filter INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id;
+  IF p_offset < v_webhook."offset" THEN
+    v_resend := "millrace"."begin_resend"(p_id, p_offset);
+  ELSIF p_offset > v_webhook."offset" THEN
+    INSERT INTO "millrace"."webhook_spans" (webhook_id, after, skipped, types, filter, taken)
+      VALUES (p_id, v_webhook."offset", true, v_webhook.types, v_webhook.filter, ARRAY(
+        SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" > v_webhook."offset" AND d."offset" <= p_offset
+        UNION ALL SELECT e.o_offset FROM "millrace"."sent_events"(p_id, v_webhook."offset", p_offset) e))
+      ON CONFLICT (webhook_id, after) DO UPDATE SET skipped = true, types = excluded.types, filter = excluded.filter, taken = excluded.taken;
+  END IF;
+  DELETE FROM "millrace"."webhook_spans" s WHERE s.webhook_id = p_id AND s.after >= p_offset;
+  INSERT INTO "millrace"."webhook_spans" (webhook_id, after, types, filter)
+    SELECT w.id, p_offset, w.types, w.filter FROM "millrace"."webhooks" w WHERE w.id = p_id;
+  v_waiting := "millrace"."seek_deliveries"(p_id, p_offset, p_skip);
+  UPDATE "millrace"."webhooks" w SET "offset" = p_offset, settled = NULL, resend = v_resend WHERE w.id = p_id;
+  RETURN v_waiting;
+END
+$$;

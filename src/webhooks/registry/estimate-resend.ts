@@ -1,0 +1,80 @@
+import { sql } from 'drizzle-orm'
+import type { ResendEstimate } from '../../base/api/resend.ts'
+import { isOwnFormat } from '../../base/api/webhook-format.ts'
+import type { SeekTarget } from '../../base/api/webhook.ts'
+import { toNumber } from '../../postgres/db/decode.ts'
+import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
+import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { defaultEngineSettings } from '../engine/limits/settings.ts'
+import { noWebhook } from './get-webhook.ts'
+import { assertTarget, offsetAhead, placeOf } from './seek-webhook.ts'
+
+/** How many events are read to see how evenly they are spread over their keys. */
+const sampledEvents = 1_000
+/** How many of the latest flushes show how long a request takes. */
+const sampledFlushes = 50
+
+/** What the database knows about a resend and its endpoint. */
+interface Facts extends Omit<ResendEstimate, 'waitMs'> {
+  format: string
+  /** Requests per second: the rate limit, or what the endpoint took in a slowdown of the last day. */
+  rate: number | null
+  /** The mean time of the latest successes. */
+  requestMs: number | null
+  /** The part of the events that has to be sent one after the other: those of the most frequent key. */
+  serialShare: number
+}
+
+/**
+ * Counts what a seek would send again, and changes nothing. One statement.
+ *
+ * @throws NOT_FOUND, INVALID_INPUT, OFFSET_AHEAD
+ */
+export async function estimateResend(
+  db: Db,
+  id: string,
+  target: SeekTarget,
+  options: TxOption = {},
+): Promise<ResendEstimate> {
+  assertTarget(id, target)
+  const on = executorFor(db, options)
+  const { webhooks, events, successes } = on.tables
+  const inRange = sql`e.stream_id = p.stream_id and e."offset" > p."to" and e."offset" <= p.origin`
+  const [row] = await runQuery<{ to: string; last: string; facts: string }>(
+    on,
+    sql`with found as (
+        select w.*, w."offset" as "from", greatest(w."offset", (w.resend ->> 'origin'::text)::bigint) as origin
+        from ${webhooks} w where w.id = ${id}::text
+      ), place as materialized (select f.*, ${placeOf(on, target)} as "to" from found f)
+      select p."to"::text, ${qualified(on, 'last_offset')}()::text as last, json_build_object(
+          'count', c.o_count, 'capped', c.o_capped, 'format', p.format,
+          'rate', least(p.rate_limit::real, case when p.slowdown_ends_at > now() - interval '24 hours' then p.slowed_rate end),
+          'requestMs', (
+            select avg((l.entry ->> 2)::double precision) from (
+              select s.entries from ${successes} s where s.webhook_id = p.id order by s.id desc limit ${sampledFlushes}::integer) s
+            cross join lateral json_array_elements(s.entries::json) as l (entry)),
+          'serialShare', case p.ordering when 'stream' then 1 when 'none' then 0 else (
+            select coalesce((max(k.events) filter (where k.key is not null))::numeric / sum(k.events), 0) from (
+              select e.key, count(*) as events from (
+                (select e.key from ${events} e where p.tenant is null and ${inRange}
+                  order by e."offset" limit ${sampledEvents}::integer)
+                union all
+                (select e.key from ${events} e where e.tenant = any (array[p.tenant]) and ${inRange}
+                  order by e.tenant, e."offset" limit ${sampledEvents}::integer)) e
+              group by e.key) k) end)::text as facts
+      from place p cross join lateral ${qualified(on, 'count_resent')}(p.stream_id, p.tenant, p.types, p."to", p.origin) c`,
+  )
+  if (row === undefined) throw noWebhook()
+  if (toNumber(row.to) > toNumber(row.last)) throw offsetAhead(row)
+  const facts = JSON.parse(row.facts) as Facts
+  const { count, capped } = facts
+  return { count, capped, waitMs: waitOf(facts) }
+}
+
+/** The slowest of three limits decides: the rate, the requests that can be open at once, and the order of one key. */
+function waitOf({ count, format, rate, requestMs, serialShare }: Facts): number | null {
+  // a format in code can have a rate of its own, which the database doesn't know
+  if (rate === null && (requestMs === null || isOwnFormat(format))) return null
+  const byRequests = (requestMs ?? 0) * Math.max(serialShare, 1 / defaultEngineSettings.maxConcurrency)
+  return Math.ceil(count * Math.max(rate ? 1000 / rate : 0, byRequests))
+}

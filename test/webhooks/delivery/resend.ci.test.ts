@@ -1,0 +1,238 @@
+import { expect, it } from 'vitest'
+import type { WebhookInput } from '../../../src/base/api/webhook.ts'
+import { dataOf, numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
+
+const startPlatform = usePlatform()
+const hour = 3_600_000
+
+/** A webhook of `acme` with one key. It has delivered its events, except the refused ones, which are dead letters. */
+async function start(count: number, input: Partial<WebhookInput> = {}, refused: number[] = []) {
+  const platform = await startPlatform({ forwarders: 1 })
+  const { webhooks } = platform.store
+  const settings = { tenant: 'acme', giveUpOn: [422], scheduleMs: [0, hour], ...input }
+  const { id } = await platform.webhook('acme', settings)
+  platform.endpoints.answer = ({ data }) => ({ status: refused.includes(data) ? 422 : 200 })
+  const publish = (...all: number[]) =>
+    platform.publish(all.map((data) => ({ data, key: 'k', tenant: 'acme' })))
+  await publish(...dataOf(numbered(count)))
+  await platform.advance(count * 1_000 + 3_000)
+  platform.endpoints.answer = () => ({})
+  const log = async () => (await webhooks.deliveries(id, { limit: 100 })).deliveries.toReversed()
+  let seen = platform.endpoints.arrivals.length
+  return {
+    platform,
+    webhooks,
+    id,
+    publish,
+    offsets: (await log()).map(({ offset }) => offset),
+    states: async () => (await log()).map(({ state }) => state).join(' '),
+    pause: () => platform.time.finish(webhooks.pause(id)),
+    /** The data that arrives in this time. */
+    async arriving(ms = 10_000): Promise<number[]> {
+      await platform.advance(ms)
+      return dataOf(platform.endpoints.arrivals.slice(seen, (seen = platform.endpoints.arrivals.length)))
+    },
+  }
+}
+
+it('a dry run counts the events of its tenant and types, and changes nothing', async () => {
+  const { platform, webhooks, id, offsets, arriving } = await start(5, { types: ['ma*'] })
+  await platform.publish([{ data: 9, tenant: 'other' }])
+  await platform.store.stream('orders').publish({ type: 'other', data: 9, tenant: 'acme' })
+  await platform.advance(3_000)
+  const before = [await webhooks.get(id), await webhooks.history(id)]
+  expect(await webhooks.seek(id, { offset: offsets[0]!, dryRun: true })).toMatchObject({
+    count: 4,
+    capped: false,
+  })
+  expect(await webhooks.seek(id, { time: new Date('2999-01-01'), dryRun: true })).toMatchObject({ count: 0 })
+  await expect(webhooks.seek(id, { offset: 1e12, dryRun: true })).rejects.toMatchObject({
+    code: 'OFFSET_AHEAD',
+  })
+  await expect(webhooks.seek(id, { offset: 0, dryRun: 'no' as never })).rejects.toMatchObject({
+    code: 'INVALID_INPUT',
+  })
+  expect([await webhooks.get(id), await webhooks.history(id)]).toEqual(before)
+  expect(await arriving()).toEqual([])
+})
+
+it.for([{}, { rateLimit: 2 }])('a dry run says how long a new event then waits (%o)', async (input) => {
+  const { platform, webhooks, id, publish } = await start(30, input)
+  const { waitMs } = await webhooks.seek(id, { offset: 0, dryRun: true })
+  const begun = platform.now
+  await webhooks.seek(id, { offset: 0 })
+  await publish(30)
+  await platform.untilArrived(61, 60_000)
+  expect((platform.now - begun) / waitMs!).toBeCloseTo(1, 0.4)
+})
+
+it('a dry run says when it has stopped counting, and when it knows no pace', async () => {
+  const { platform, webhooks, id } = await start(1, { paused: true })
+  await platform.sql(`insert into millrace.events (stream_id, "offset", type, tenant, data, published_at)
+    select stream_id, nextval('millrace.event_offset'), type, tenant, data, now() from millrace.events, generate_series(1, 100000) where type = 'made'`)
+  await webhooks.seek(id, { time: new Date('2999-01-01') })
+  expect(await webhooks.seek(id, { offset: 0, dryRun: true })).toEqual({
+    count: 100_000,
+    capped: true,
+    waitMs: null,
+  })
+  await webhooks.seek(id, { offset: 0 })
+  expect((await webhooks.get(id)).resend).toMatchObject({
+    total: 100_000,
+    totalCapped: true,
+    left: 10_000,
+    leftCapped: true,
+  })
+})
+
+it('a resend shows its progress until it is done, and then a stop changes nothing', async () => {
+  const { platform, webhooks, id } = await start(20)
+  await webhooks.seek(id, { offset: 0 })
+  expect((await webhooks.get(id)).resend).toMatchObject({ total: 20, left: 20, leftCapped: false })
+  await platform.advance(2_500)
+  const { total, left } = (await webhooks.get(id)).resend!
+  expect([total, left > 0 && left < 20]).toEqual([20, true])
+  await platform.advance(10_000)
+  const history = await webhooks.history(id)
+  expect(await webhooks.stopResend(id)).toMatchObject({ resend: null })
+  expect(await webhooks.history(id)).toEqual(history)
+})
+
+it('W23: a stop ends a resend that waits behind a failure, so that new events go on', async () => {
+  const { platform, webhooks, id, publish, states, arriving } = await start(4, {}, [2])
+  platform.endpoints.answer = ({ data }) => ({ status: data === 1 ? 500 : 200 })
+  await webhooks.seek(id, { offset: 0 })
+  await publish(4)
+  expect(await arriving()).toEqual([0, 1])
+  expect((await webhooks.get(id)).resend).toMatchObject({ total: 4, left: 3 })
+  await webhooks.stopResend(id)
+  expect(await arriving()).toEqual([4])
+  expect(await states()).toBe('delivered delivered dead delivered delivered')
+  expect((await webhooks.history(id)).map(({ fields }) => fields.join())).toEqual(['offset', 'offset', ''])
+})
+
+it('W23: a stop keeps apart what was sent and what was not, from before the webhook existed', async () => {
+  const { platform, webhooks, arriving } = await start(0)
+  await platform.publish(numbered(4, (n) => ({ key: n === 1 ? 'failing' : 'k', tenant: 'new' })))
+  const { id } = await platform.webhook('new', { tenant: 'new', from: 'now', scheduleMs: [0, hour] })
+  platform.endpoints.answer = ({ data }) => ({ status: data === 1 ? 500 : 200 })
+  await webhooks.seek(id, { offset: 0 })
+  await arriving()
+  await webhooks.stopResend(id)
+  const { deliveries } = await webhooks.deliveries(id)
+  expect(deliveries.map(({ state }) => state).toReversed()).toEqual([
+    'delivered',
+    'skipped',
+    'delivered',
+    'delivered',
+  ])
+})
+
+it('W23: a skip during a resend only skips the new events', async () => {
+  const { webhooks, id, publish, states, pause } = await start(3, {}, [1])
+  await pause()
+  await webhooks.seek(id, { offset: 0 })
+  await publish(3)
+  expect(await webhooks.resume(id, { skipWaiting: true })).toMatchObject({ resend: null, dead: 1 })
+  expect(await states()).toBe('delivered dead delivered skipped')
+})
+
+it("W23: a second seek keeps the first one's origin, also if it moves forward", async () => {
+  const { webhooks, id, offsets, states, pause } = await start(4, {}, [0, 3])
+  await pause()
+  await webhooks.seek(id, { offset: 0 })
+  await webhooks.seek(id, { offset: offsets[1]! })
+  expect(await states()).toBe('dead delivered waiting waiting')
+  expect((await webhooks.get(id)).resend).toMatchObject({ total: 2 })
+  await webhooks.stopResend(id)
+  expect(await states()).toBe('dead delivered delivered dead')
+})
+
+it('W23: a stop restores a retry that the resend has left out after a change of types', async () => {
+  const { platform, webhooks, id, publish, states, arriving } = await start(1)
+  platform.endpoints.answer = ({ data }, attempt) => ({ status: data === 1 && attempt === 1 ? 500 : 200 })
+  await publish(1)
+  await platform.store
+    .stream('orders')
+    .publishMany(
+      numbered(30, () => ({ type: 'other', key: 'o', tenant: 'acme' })).map((event) => ({
+        ...event,
+        data: 7,
+      })),
+    )
+  await arriving()
+  await webhooks.update(id, { types: ['other'] })
+  await webhooks.seek(id, { offset: 0 })
+  await arriving(2_000)
+  expect(await webhooks.stopResend(id)).toMatchObject({ retrying: 1, types: ['other'] })
+  await arriving(5_000)
+  await publish(2)
+  expect(await arriving(hour)).toEqual([1])
+  expect(await states()).toMatch(/^(delivered ){32}skipped$/)
+})
+
+it.for(['recover', 'redrive'] as const)(
+  'W23: a stop sends the dead letters that %s has asked for',
+  async (call) => {
+    const { webhooks, id, pause, arriving } = await start(3, {}, [0, 2])
+    await pause()
+    await webhooks.seek(id, { offset: 0 })
+    await webhooks[call](id)
+    await webhooks.stopResend(id)
+    await webhooks.resume(id)
+    expect(await arriving()).toEqual([0, 2])
+  },
+)
+
+it('W23: a stop keeps a retry by hand', async () => {
+  const { platform, webhooks, id, offsets, pause, arriving } = await start(30)
+  await webhooks.seek(id, { offset: 0 })
+  await platform.advance(2_000)
+  await pause()
+  await arriving()
+  await webhooks.retry(id, offsets[0]!)
+  await webhooks.stopResend(id)
+  await webhooks.resume(id)
+  expect(await arriving()).toEqual([0])
+})
+
+it('a stop brings back nothing of an erased event', async () => {
+  const { platform, webhooks, id, offsets, pause } = await start(3, {}, [0, 1])
+  await pause()
+  await webhooks.seek(id, { offset: 0 })
+  await platform.time.finish(platform.store.stream('orders').erase([offsets[0]!]))
+  expect(await webhooks.stopResend(id)).toMatchObject({ dead: 1 })
+})
+
+it('the clean-up deletes what a resend has saved once it is over, and not before', async () => {
+  const { platform, webhooks, id, pause } = await start(3, {}, [1])
+  const savedAfterScan = async (): Promise<number> => {
+    await platform.sql(`update millrace.scans set due_at = now() where name = 'deliveries'`)
+    await platform.sql('select millrace.continue_scans(100)')
+    return (await platform.sql('select from millrace.saved_deliveries')).length
+  }
+  await platform.sql(
+    `insert into millrace.scans (name, due_at) values ('deliveries', now()) on conflict do nothing`,
+  )
+  await pause()
+  await webhooks.seek(id, { offset: 0 })
+  expect(await savedAfterScan()).toBe(1)
+  await webhooks.resume(id)
+  await platform.advance(10_000)
+  expect(await savedAfterScan()).toBe(0)
+})
+
+it('a second webhook backfills with the same ids, and delays no new event', async () => {
+  const { platform, webhooks, id, publish } = await start(30, { rateLimit: 2 })
+  const { stream, tenant, url, types, filter } = await webhooks.get(id)
+  const copy = await webhooks.create({ stream, tenant, url, types, filter, rateLimit: 2 })
+  await webhooks.seek(copy.id, { time: new Date(0) })
+  await publish(30)
+  await platform.advance(1_000)
+  expect(dataOf(platform.endpoints.arrivals)).toContain(30)
+  expect((await webhooks.get(copy.id)).resend).toMatchObject({ total: 30 })
+  await platform.advance(20_000)
+  expect((await webhooks.get(copy.id)).resend).toBeNull()
+  const ids = platform.endpoints.arrivals.map(({ headers }) => headers['webhook-id'])
+  expect([ids.length, new Set(ids).size]).toEqual([62, 31])
+})
