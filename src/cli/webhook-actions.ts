@@ -219,19 +219,12 @@ async function seek(
   const offset = await client.webhooks.seek(id, { ...to, skipRetries: flags.skipRetries }, options)
   const webhook = await client.webhooks.get(id, { ...options, countTo: 1_000_000 })
   const waiting = flags.skipRetries ? 0 : webhook.retrying + webhook.blocked
-  const resend = webhook.resend
-    ? `\nNew events wait behind ${eventCount(webhook.resend.total, webhook.resend.totalCapped)}. To stop the resend, run \`${commandText('webhooks stop-resend', id)}\`.`
-    : ''
   const left = `\n${style.yellow('!')} ${counted(waiting, 'earlier event')} will still be retried: add --skip-retries to prevent that`
   const dead = flags.skipRetries ? `, and has ${counted(webhook.dead, 'dead letter')}` : ''
   call.done(
     { offset, waiting },
-    `${id} continues after offset ${offset}${dead}${waiting > 0 ? left : ''}${resend}${holdLines(webhook, style)}`,
+    `${id} continues after offset ${offset}${dead}${waiting > 0 ? left : ''}${holdLines(webhook, style)}`,
   )
-}
-
-function eventCount(count: number, capped: boolean): string {
-  return `${capped ? 'at least ' : ''}${counted(count, 'event')}`
 }
 
 async function estimate({ client, options, done }: Call, id: string, to: SeekTarget): Promise<void> {
@@ -241,8 +234,8 @@ async function estimate({ client, options, done }: Call, id: string, to: SeekTar
     waitMs === null
       ? "The endpoint's pace isn't known yet."
       : `That takes ${capped ? 'at least' : 'about'} ${shortDuration(waitMs)}.`
-  const wait = count > 0 ? `, and new events would wait behind them. ${time}` : ''
-  done(found, `${id} would get ${eventCount(count, capped)} again${wait}`)
+  const wait = count > 0 ? `, and new events would wait. ${time}` : ''
+  done(found, `${id} would get ${capped ? 'at least ' : ''}${counted(count, 'event')} again${wait}`)
 }
 
 async function stopResend({ client, options, done, style }: Call, id: string): Promise<void> {

@@ -192,6 +192,23 @@ describe('millrace webhooks', () => {
     expect((await webhooks('seek', id, String(offset))).code).toBe(0)
   })
 
+  it('counts a resend first, and stops it', async () => {
+    await client.stream('resent').publish({ type: 'a', data: 1 })
+    const { id } = await client.webhooks.create({
+      stream: 'resent',
+      url: receiver.url,
+      paused: true,
+      rateLimit: 1,
+    })
+    expect((await webhooks('seek', id, 'start', '--dry-run')).out).toBe(
+      `✓ ${id} would get 1 event again, and new events would wait. That takes about 1 s.\n`,
+    )
+    expect((await webhooks('stop-resend', id)).out).toContain('has no resend to stop')
+    await webhooks('seek', id, 'start')
+    expect((await webhooks('stop-resend', id)).out).toContain(`stopped the resend of ${id}`)
+    expect(await client.webhooks.get(id)).toMatchObject({ resend: null, unread: 0 })
+  })
+
   it('says how many retries a seek leaves, and skips them', async () => {
     receiver.answer({ status: 500 })
     const { id } = await client.webhooks.create({

@@ -9,8 +9,6 @@ import { defaultEngineSettings } from '../engine/limits/settings.ts'
 import { noWebhook } from './get-webhook.ts'
 import { assertTarget, offsetAhead, placeOf } from './seek-webhook.ts'
 
-/** How many events are read to see how evenly they are spread over their keys. */
-const sampledEvents = 1_000
 /** How many of the latest flushes show how long a request takes. */
 const sampledFlushes = 50
 
@@ -38,8 +36,7 @@ export async function estimateResend(
 ): Promise<ResendEstimate> {
   assertTarget(id, target)
   const on = executorFor(db, options)
-  const { webhooks, events, successes } = on.tables
-  const inRange = sql`e.stream_id = p.stream_id and e."offset" > p."to" and e."offset" <= p.origin`
+  const { webhooks, successes } = on.tables
   const [row] = await runQuery<{ to: string; last: string; facts: string }>(
     on,
     sql`with found as (
@@ -53,15 +50,8 @@ export async function estimateResend(
             select avg((l.entry ->> 2)::double precision) from (
               select s.entries from ${successes} s where s.webhook_id = p.id order by s.id desc limit ${sampledFlushes}::integer) s
             cross join lateral json_array_elements(s.entries::json) as l (entry)),
-          'serialShare', case p.ordering when 'stream' then 1 when 'none' then 0 else (
-            select coalesce((max(k.events) filter (where k.key is not null))::numeric / sum(k.events), 0) from (
-              select e.key, count(*) as events from (
-                (select e.key from ${events} e where p.tenant is null and ${inRange}
-                  order by e."offset" limit ${sampledEvents}::integer)
-                union all
-                (select e.key from ${events} e where e.tenant = any (array[p.tenant]) and ${inRange}
-                  order by e.tenant, e."offset" limit ${sampledEvents}::integer)) e
-              group by e.key) k) end)::text as facts
+          'serialShare', case p.ordering when 'stream' then 1 when 'none' then 0
+            else ${qualified(on, 'busiest_key_share')}(p.stream_id, p.tenant, p."to", p.origin) end)::text as facts
       from place p cross join lateral ${qualified(on, 'count_resent')}(p.stream_id, p.tenant, p.types, p."to", p.origin) c`,
   )
   if (row === undefined) throw noWebhook()

@@ -72,6 +72,7 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'POST /v1/webhooks/:id/challenge': webhooks.challenge,
   'POST /v1/webhooks/:id/rotate-secret': webhooks.rotateSecret,
   'POST /v1/webhooks/:id/seek': webhooks.seek,
+  'POST /v1/webhooks/:id/stop-resend': webhooks.stopResend,
   'POST /v1/webhooks/:id/redrive': webhooks.redrive,
   'GET /v1/webhooks/:id/deliveries': webhooks.deliveries,
   'GET /v1/webhooks/:id/deliveries/:offset': webhooks.delivery,

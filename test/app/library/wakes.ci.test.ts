@@ -162,6 +162,14 @@ const cases: Record<string, Case> = {
   'webhooks.update': onWebhook(({ id }, tx) => store.webhooks.update(id, { rateLimit: 100 }, tx)),
   'webhooks.resume': onWebhook(({ id }, tx) => store.webhooks.resume(id, tx)),
   'webhooks.seek': onWebhook(({ id }, tx) => store.webhooks.seek(id, { offset: 0 }, tx)),
+  'webhooks.stopResend': async (name) => {
+    const prepared = await onWebhook(({ id }, tx) => store.webhooks.stopResend(id, tx))(name)
+    await world.sql(
+      `update millrace.webhooks set "offset" = 0, resend = jsonb_build_object('after', 0, 'origin', millrace.last_offset()) where tenant = $1`,
+      [name],
+    )
+    return prepared
+  },
   'webhooks.redrive': onWebhook(({ id }, tx) => store.webhooks.redrive(id, tx)),
   'webhooks.retry': onWebhook(({ id, offset }, tx) => store.webhooks.retry(id, offset, tx)),
   'webhooks.giveUp': async (name) => {

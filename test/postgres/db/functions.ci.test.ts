@@ -550,6 +550,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('join_settled', 0, null, null)
     await call('sent_events', 'none', 0, 1)
     await call('count_resent', 1, null, null, 0, 1, 1)
+    await call('busiest_key_share', 1, null, 0, 1)
     await call('resend_of', 'none', 1)
     await call('begin_resend', 'none', 0)
     await call('restore_spans', 'none', '[]', 0, 1, '{}')

@@ -170,6 +170,8 @@ describe.each(Object.keys(orms))('a transaction of %s', (kind) => {
       await webhooks.pause(id, { tx })
       await webhooks.resume(id, { tx })
       await webhooks.seek(id, { time: new Date() }, { tx })
+      await webhooks.seek(id, { offset: 0, dryRun: true }, { tx })
+      await webhooks.stopResend(id, { tx })
       expect(await webhooks.redrive(id, { since: new Date(), tx })).toBe(0)
       await tenants.suspend(name, { tx })
       await tenants.resume(name, { tx })

@@ -179,3 +179,18 @@ it.for([
     expect((await client.webhooks.deliveries(id)).deliveries).toMatchObject([{ state }])
   },
 )
+
+it("W23: a portal counts, starts and stops a resend, and sees nothing of other customers' events", async () => {
+  const own = { stream: 'resent', tenant: 'initech' }
+  for (const tenant of [own.tenant, 'others', own.tenant])
+    await client.stream(own.stream).publish({ type: 'paid', tenant, data: 1 })
+  const { id } = await client.webhooks.create({ ...own, url: world.receiver.url, paused: true, rateLimit: 1 })
+  const { webhooks } = clientOf((await client.createPortalLink(own)).url.split('#token=')[1]!)
+  const before = await webhooks.get(id)
+  const time = new Date(0)
+  expect(await webhooks.seek(id, { time, dryRun: true })).toEqual({ count: 2, capped: false, waitMs: 2_000 })
+  await webhooks.seek(id, { time })
+  expect((await webhooks.get(id)).resend).toMatchObject({ total: 2, left: 2 })
+  expect(await webhooks.stopResend(id)).toEqual(before)
+  expect((await webhooks.history(id))[0]).toMatchObject({ fields: ['offset'], by: { kind: 'portal' } })
+})
