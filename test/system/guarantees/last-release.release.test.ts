@@ -29,7 +29,9 @@ afterAll(() => release.remove())
 
 describe.for(['its forwarder alone', 'a forwarder of each', 'drains of each'])(
   'beside the last release, with %s',
-  (way) => testResend(() => start(ways[way]), extent(4, 20)),
+  (way) => {
+    testResend(() => start(ways[way]), extent(4, 20))
+  },
 )
 
 it("W23: the last release's seek replaces a resend, so a stop doesn't undo that seek", async () => {

@@ -149,10 +149,10 @@ export function testResend(start: () => Promise<DrivenPlatform>, histories: numb
       const byKey = (all: number[]): number[] =>
         all.toSorted((a, b) => events[a]!.key.localeCompare(events[b]!.key))
       expect(byKey(accepted.filter((data) => owed.includes(data)))).toEqual(byKey(owed))
-      const late = platform.endpoints.arrivals
-        .filter(({ begun }) => begun > noticedAt)
-        .map(({ data }) => data)
-      expect(having('delivered', 'skipped', 'dead').filter((data) => late.includes(data))).toEqual([])
+      const late = new Set(
+        platform.endpoints.arrivals.filter(({ begun }) => begun > noticedAt).map(({ data }) => data),
+      )
+      expect(having('delivered', 'skipped', 'dead').filter((data) => late.has(data))).toEqual([])
       if (resend !== null) await expectTrueStates(scene)
       expect(await webhooks.get(id)).toMatchObject({ unread: 0, retrying: 0, blocked: 0, resend: null })
     },
