@@ -207,12 +207,7 @@ export interface Webhooks {
    * const rotated = await webhooks.rotateSecret(id, { overlapMs: hours(48) })
    */
   rotateSecret(id: string, rotation?: Rotation & TxOption): Promise<RotatedSecret>
-  /**
-   * With `dryRun`, changes nothing, and returns what the seek would send again, as `{ count, capped, waitMs }`.
-   *
-   * @example
-   * const { count, waitMs } = await webhooks.seek(id, { time: new Date(Date.now() - hours(6)), dryRun: true })
-   */
+  /** Changes nothing, and returns what the seek would send again. */
   seek(id: string, target: SeekTarget & DryRunOption, options?: TxOption): Promise<ResendEstimate>
   /**
    * Moves the webhook back to replay events, or forward to skip them. Returns its new offset.
@@ -226,7 +221,9 @@ export interface Webhooks {
    *   `offset`. Default: none.
    * @example
    * // replay the last six hours
-   * await webhooks.seek(id, { time: new Date(Date.now() - hours(6)) })
+   * const time = new Date(Date.now() - hours(6))
+   * const { count, waitMs } = await webhooks.seek(id, { time, dryRun: true })
+   * await webhooks.seek(id, { time })
    */
   seek(id: string, target: SeekTarget, options?: TxOption): Promise<number>
   /**
