@@ -243,7 +243,18 @@ function parameterCount(checker: Checker, signature: Signature): number {
   return parameters.length - 1 + Math.max(1, ...lengths)
 }
 
-/** Overloads are merged. */
+/** A program only gets this overload by passing `dryRun`. */
+function isDryRun(checker: Checker, signature: Signature): boolean {
+  return signature
+    .getParameters()
+    .some((_, at) =>
+      checker
+        .getPropertiesOfType(checker.getParameterType(signature, at)!)
+        .some(({ name, flags }) => name === 'dryRun' && !(flags & SymbolFlags.Optional)),
+    )
+}
+
+/** Overloads are merged. The result of a dry run is listed apart, because no other call can get it. */
 function callParts(checker: Checker, type: Type): [string, Type[]][] {
   const signatures = [SignatureKind.Call, SignatureKind.Construct].flatMap((kind) =>
     checker.getSignaturesOfType(type, kind),
@@ -256,5 +267,10 @@ function callParts(checker: Checker, type: Type): [string, Type[]][] {
       at < parameterCount(checker, one) ? checker.getParameterType(one, at)! : checker.getUndefinedType(),
     ),
   ])
-  return [...parameters, ['()', signatures.map((one) => checker.getReturnTypeOfSignature(one)!)]]
+  const results = new Map<string, Type[]>()
+  for (const one of signatures) {
+    const step = signatures.length > 1 && isDryRun(checker, one) ? '(dryRun)' : '()'
+    results.set(step, [...(results.get(step) ?? []), checker.getReturnTypeOfSignature(one)!])
+  }
+  return [...parameters, ...results]
 }
