@@ -37,7 +37,7 @@ export function addWebhooks(program: Command, cli: Cli): void {
     .helpCommand(false)
     .addHelpText('after', examples)
   serverCommand(webhooks, cli, 'list', listAll)
-    .description('List webhooks, with their progress.')
+    .description('List webhooks, with their progress and problems.')
     .option('-s, --stream <stream>', 'only those of this stream')
     .option('--tenant <id>', 'only those of this tenant')
     .option('--failing', 'only those that are disabled or currently fail every attempt')
@@ -73,12 +73,14 @@ interface ListFlags {
   problem?: ProblemFilter
 }
 
-function listAll({ client, flags, list, style }: Call<ListFlags>): Promise<void> {
+async function listAll(call: Call<ListFlags>): Promise<void> {
+  const { client, flags, list, style } = call
+  const troubled = call.json || flags.problem !== undefined ? undefined : await problemsById(call)
   const paint = { active: style.green, paused: style.yellow, disabled: style.red }
   return list({
     page: (range) => client.webhooks.list({ ...range, ...flags }),
     items: (page) => page.webhooks,
-    head: ['id', 'stream', 'tenant', 'state', 'lag', 'retrying', 'dead', 'url'],
+    head: ['id', 'stream', 'tenant', 'state', 'lag', 'retrying', 'dead', 'problems', 'url'],
     row: (webhook) => [
       webhook.id,
       cell(webhook.stream),
@@ -91,6 +93,7 @@ function listAll({ client, flags, list, style }: Call<ListFlags>): Promise<void>
       lagOf(webhook) + (webhook.missed > 0 ? style.red(` (${webhook.missed} missed)`) : ''),
       count(webhook.retrying, style.yellow, limitOf(webhook)),
       count(webhook.dead, style.red, limitOf(webhook)),
+      cell((webhook.problems ?? troubled?.get(webhook.id))?.join(',')),
       cell(webhook.url),
     ],
     none:
@@ -98,6 +101,22 @@ function listAll({ client, flags, list, style }: Call<ListFlags>): Promise<void>
         ? 'There are no webhooks. To create one, see `millrace webhooks create --help`.'
         : 'There are no such webhooks.',
   })
+}
+
+/** The server only names problems in a list that is filtered by them. */
+async function problemsById({
+  client,
+  flags,
+  options,
+}: Call<ListFlags>): Promise<Map<string, Webhook['problems']>> {
+  const found = new Map<string, Webhook['problems']>()
+  let cursor: string | undefined
+  do {
+    const page = await client.webhooks.list({ ...flags, ...options, problem: 'any', cursor, limit: 100 })
+    for (const { id, problems } of page.webhooks) found.set(id, problems)
+    cursor = page.next ?? undefined
+  } while (cursor !== undefined)
+  return found
 }
 
 async function createOne(call: Call<Record<string, unknown>>, stream: string, url: string): Promise<void> {

@@ -62,10 +62,10 @@ describe('millrace webhooks', () => {
     expect(new Set(ids).size).toBe(101)
     expect(await webhooks('delete', ids[0]!)).toEqual({ code: 0, out: `✓ deleted ${ids[0]}\n`, err: '' })
     const [head, ...rows] = (await webhooks('list', '--stream', 'paged')).out.trim().split('\n')
-    expect(head).toMatch(/^id +stream +tenant +state +lag +retrying +dead +url$/)
+    expect(head).toMatch(/^id +stream +tenant +state +lag +retrying +dead +problems +url$/)
     expect(rows).toHaveLength(100)
     expect(rows[0]).toMatch(
-      /^wh_\w{20} {2}paged {3}– {7}active {2}0 {4}0 {9}0 {5}http:\/\/127\.0\.0\.1:9\/\d+$/,
+      /^wh_\w{20} {2}paged {3}– {7}active {2}0 {4}0 {9}0 {5}– {9}http:\/\/127\.0\.0\.1:9\/\d+$/,
     )
   })
 
@@ -89,7 +89,8 @@ describe('millrace webhooks', () => {
     const failing = { failingSince: new Date(), disableAfter: new Date() }
     await server.db.drizzle.update(table).set(failing).where(eq(table.url, urls[1]!))
     const { out } = await webhooks('list', '--stream', 'failing', '--failing')
-    expect(out.trim().split('\n').slice(1)).toEqual([expect.stringMatching(/broken$/)])
+    expect(out.trim().split('\n').slice(1)).toEqual([expect.stringMatching(/ failing +\S+broken$/)])
+    expect((await webhooks('list', '--stream', 'failing', '--problem', 'any')).out).toBe(out)
   })
 
   it("repeats the server's refusal in one line", async () => {

@@ -17,6 +17,7 @@ import {
   type Fields,
   type Schema,
 } from './json-schema.ts'
+import { webhookProblems } from './overview.ts'
 import {
   shownCredentials,
   webhookCredentials,
@@ -224,6 +225,11 @@ export interface Webhook extends WebhookStatus, WebhookChoices, WebhookSettings,
    * it can decrypt the secret.
    */
   publicKey?: string
+  /**
+   * All its problems, in this order: `failing`, `slowed`, `late`, `paused`, `flaky`, `retrying`, `dead`. Only a list
+   * that is filtered by `problem` returns it.
+   */
+  problems?: ('failing' | (typeof webhookProblems)[number])[]
 }
 
 /** Absent and null both mean the default, except for `disableAfterMs`. */
@@ -448,6 +454,7 @@ export const shownWebhook = {
   ...shown(webhookSettings),
   ...shownCredentials,
   'publicKey?': text,
+  'problems?': list(oneOf('failing', ...webhookProblems)),
 }
 
 /** Fields with a default are optional, and can be null. */

@@ -3,7 +3,7 @@ import { shortPage } from '../../base/api/page-sizes.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
 import { fittingRows, pageOf } from '../../postgres/db/page-of.ts'
 import { sql } from 'drizzle-orm'
-import type { WebhookPage } from '../../base/api/webhook.ts'
+import type { Webhook, WebhookPage } from '../../base/api/webhook.ts'
 import { countLimit } from '../../postgres/db/count-limit.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
@@ -11,7 +11,7 @@ import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { assertTenant } from '../../base/names/labels.ts'
 import { assertReadableName } from '../../base/names/names.ts'
 import { isFailing } from './is-failing.ts'
-import { hasProblem } from './troubled-webhooks.ts'
+import { hasProblem, problemsOf } from './troubled-webhooks.ts'
 import { isWebhookId } from './webhook-id.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
 
@@ -34,7 +34,8 @@ export interface WebhookListRange {
   failing?: boolean
   /**
    * Only those that are `slowed` for five minutes, `late` by over a minute, `paused` while events wait, or `flaky`, or
-   * that have `retrying` or `dead` deliveries. `any` lists all of these, and the failing ones. Default: all.
+   * that have `retrying` or `dead` deliveries. `any` lists all of these, and the failing ones. Each listed webhook then
+   * has `problems`. Default: all.
    */
   problem?: ProblemFilter
 }
@@ -63,15 +64,21 @@ export async function listWebhooks(db: Db, range: WebhookListRange = {}): Promis
       ${failing === undefined ? sql`` : sql`and ${isFailing} = ${failing}::boolean`}
       ${problem === undefined ? sql`` : sql`and ${hasProblem(db, problem, tenant !== undefined)}`}
     order by w.id limit ${limit + 1}::integer`
-  const rows = await runQuery<{ view: string; found: number }>(
+  const problems =
+    problem === undefined
+      ? sql`null`
+      : sql`(select json_object_agg(w.id, ${problemsOf(db, tenant !== undefined)}) from page w)`
+  const rows = await runQuery<{ view: string; found: number; problems: string | null }>(
     db,
     sql`with page as (
         select w.*, s.name as stream_name, f.found from (${fittingRows(list)}) f
         cross join lateral (select * from ${webhooks} w where w.id = f.id offset 0) w
         join ${streams} s on s.id = w.stream_id
       ), ${headsCte(db)}
-      select v.view, (select max(p.found)::integer from page p) as found from (${viewSelect(db, countLimit(limit))}) v`,
+      select v.view, (select max(p.found)::integer from page p) as found, ${problems}::text as problems
+      from (${viewSelect(db, countLimit(limit))}) v`,
   )
   const { page, next } = pageOf(rows.map(toWebhook), limit, ({ id }) => id, rows[0]?.found)
-  return { webhooks: page, next }
+  const byId = JSON.parse(rows[0]?.problems ?? 'null') as Record<string, Webhook['problems']> | null
+  return { webhooks: byId ? page.map((webhook) => ({ ...webhook, problems: byId[webhook.id] })) : page, next }
 }

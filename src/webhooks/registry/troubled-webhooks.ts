@@ -81,6 +81,23 @@ export function troubledJson(db: Db, backlog: SQL): SQL {
  * @throws INVALID_INPUT
  */
 export function hasProblem(db: Db, problem: ProblemFilter, areFew: boolean): SQL {
+  const conditions = problemConditions(db, areFew)
+  if (problem === 'any') return sql`(${sql.join([isFailing, ...Object.values(conditions)], sql` or `)})`
+  if (!webhookProblems.includes(problem))
+    throw invalidInput('problem', `must be one of any, ${webhookProblems.join(', ')}`)
+  return conditions[problem]
+}
+
+/** An SQL expression: the names of all problems of the webhook `w`. See {@link hasProblem} for `areFew`. */
+export function problemsOf(db: Db, areFew: boolean): SQL {
+  const conditions = { failing: isFailing, ...problemConditions(db, areFew) }
+  const names = (['failing', ...webhookProblems] as const).map(
+    (name) => sql`case when ${conditions[name]} then ${name}::text end`,
+  )
+  return sql`array_remove(array[${sql.join(names, sql`, `)}], null::text)`
+}
+
+function problemConditions(db: Db, areFew: boolean): Record<Problem, SQL> {
   // Postgres expects few rows from an array, and so always builds a hash table of them
   const isAmong = (ids: SQL): SQL => sql`(w.id in (select unnest(array(${ids})))) is true`
   const behind = sql`select unnest(b.o_ids) from ${qualified(db, 'webhooks_behind')}(null::timestamptz, ${maxLate}::integer) b`
@@ -90,7 +107,7 @@ export function hasProblem(db: Db, problem: ProblemFilter, areFew: boolean): SQL
       : isAmong(withDeliveries(db, state, order))
   const attempts = sql`(select * from ${db.tables.attempts} a ${areFew ? sql`where a.webhook_id = w.id offset 0` : sql``})`
   const mayBeLate = areFew ? sql`w.state = 'active' and not w.suspended` : isAmong(behind)
-  const conditions: Record<Problem, SQL> = {
+  return {
     slowed: waitsForSlowdown(db),
     retrying: has(sql`'retrying'`, sql`d.due_at`),
     dead: has(sql`'dead'`, sql`d."offset"`),
@@ -98,10 +115,6 @@ export function hasProblem(db: Db, problem: ProblemFilter, areFew: boolean): SQL
     paused: sql`case when w.state = 'paused' and not w.suspended then (select u.o_since is not null from ${unread(db)}) end`,
     late: sql`case when ${mayBeLate} then (select u.o_untried_since < ${lateBefore} from ${unread(db)}) end`,
   }
-  if (problem === 'any') return sql`(${sql.join([isFailing, ...Object.values(conditions)], sql` or `)})`
-  if (!webhookProblems.includes(problem))
-    throw invalidInput('problem', `must be one of any, ${webhookProblems.join(', ')}`)
-  return conditions[problem]
 }
 
 /** The first webhooks with the problem `slowed`, for `doctor`. One statement, which reads all webhooks once. */

@@ -56,6 +56,16 @@ it('the overview names whose the lag, the retries and the dead letters are', asy
       expect(own.webhooks, `${problem} ${tenant}`).toHaveLength(Number(tenants.split(',').includes(tenant)))
     }
   }
+  const { webhooks: named } = await client.webhooks.list({ problem: 'any' })
+  expect(Object.fromEntries(named.map(({ tenant, problems }) => [tenant, problems]))).toEqual({
+    down: ['failing', 'retrying'],
+    f: ['late'],
+    flaky: ['flaky', 'dead'],
+    paused: ['paused'],
+  })
+  expect((await client.webhooks.list({ problem: 'dead', tenant: 'flaky' })).webhooks).toMatchObject([
+    { problems: ['flaky', 'dead'] },
+  ])
   await expect(client.webhooks.list({ problem: 'toString' as 'any' })).rejects.toMatchObject({
     code: 'INVALID_INPUT',
   })

@@ -31,7 +31,7 @@ export function webhookFields(): RouteHelps {
       '?stream': 'only those of this stream',
       '?agents': "only AI agents' subscriptions, or with `false` only the others (default: all)",
       '?problem':
-        'only webhooks with [this problem](../operate/console.md#see-who-needs-attention): `slowed`, `late`, `paused`, `flaky`, `retrying`, `dead` or `any`',
+        'only webhooks with [this problem](../operate/console.md#see-who-needs-attention): `slowed`, `late`, `paused`, `flaky`, `retrying`, `dead` or `any`. Each then has `problems`',
       '?failing': 'only failing webhooks, or with `false` only the others (default: all)',
     },
     'GET /v1/webhooks/:id': {
