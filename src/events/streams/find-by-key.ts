@@ -8,6 +8,8 @@ import { storedEvents } from './stored-events.ts'
 
 /** How many events a search checks. Keys have no index, because every publish would pay for it. */
 const maxChecked = 20_000
+/** Each word is one more pattern to test, so a text with more words than this checks fewer events. */
+const fewWords = 4
 const maxEvents = 20
 const maxStreams = 10
 
@@ -16,8 +18,15 @@ const maxStreams = 10
  * search, so that a busy one can't hide the others. What short streams leave over is shared in another round. One statement.
  *
  * @param tenant only checks this tenant's events, and so reaches much further back
+ * @param shares how many searches share the limit of events
  */
-export async function findByKey(db: Db, key: string, tenant: string | null): Promise<Matches['byKey']> {
+export async function findByKey(
+  db: Db,
+  key: string,
+  tenant: string | null,
+  shares = 1,
+): Promise<Matches['byKey']> {
+  const room = Math.ceil(maxChecked / shares / Math.max(1, key.split(/\s+/).length / fewWords))
   // with a range of offsets, Postgres would prefer the primary key to the index of tenants
   const isUnchecked = tenant === null ? sql`e."offset" < s.low` : sql`e."offset" + 0::bigint < s.low`
   const [row] = await runQuery<{ found: string }>(
@@ -26,27 +35,30 @@ export async function findByKey(db: Db, key: string, tenant: string | null): Pro
         select s.id, s.name, s.starts_after, e."offset" as first from ${db.tables.streams} s
         cross join lateral (${eventsOfStream(db, tenant, sql`asc`)} limit 1) e where not starts_with(s.name, 'millrace.'::text)
       ), rounds as (
-        select s.*, ${Number.MAX_SAFE_INTEGER}::bigint as low, null::bigint as high, null::jsonb as events,
-          greatest(${maxChecked}::bigint, count(*) over ()) as room, count(*) over () as unfinished from filled s
+        select s.*, ${Number.MAX_SAFE_INTEGER}::bigint as low, null::bigint as high, null::bigint[] as offsets, null::boolean[] as exact,
+          greatest(${room}::bigint, count(*) over ()) as room, count(*) over () as unfinished from filled s
         union all
-        select s.id, s.name, s.starts_after, s.first, c.low, c.high, c.events,
+        select s.id, s.name, s.starts_after, s.first, c.low, c.high, c.offsets, c.exact,
           s.room - sum(c.count::integer) over (), count(*) filter (where c.low > s.first) over ()
         from rounds s cross join lateral (
           select count(*), min(e."offset") as low, max(e."offset") as high,
-            jsonb_agg(jsonb_build_object('stream', s.name, 'offset', e."offset", 'type', e.type, 'key', e.key, 'tenant', e.tenant,
-              'publishedAt', ${isoText(sql`e.published_at`)})) filter (where ${matchesSearch(sql`e`, key)}) as events
-          from (${eventsOfStream(db, tenant, sql`desc`, isUnchecked)} limit s.room / s.unfinished) e) c
+            array_agg(e."offset") filter (where e.matches) as offsets, array_agg(e.key = ${key}::text) filter (where e.matches) as exact
+          from (select e."offset", e.key, ${matchesSearch(sql`e`, key)} as matches
+            from (${eventsOfStream(db, tenant, sql`desc`, isUnchecked)} limit s.room / s.unfinished) e offset 0) e) c
         where s.low > s.first and s.room >= s.unfinished
       ), listed as materialized (
-        select r.name, e.value,
-          row_number() over (order by e.value ->> 'key'::text <> ${key}::text, e.value -> 'offset'::text desc) as place
-        from rounds r cross join lateral jsonb_array_elements(r.events) e
+        select m.id, m.name, m."offset", row_number() over (order by m.exact desc, m."offset" desc) as place
+        from (select r.id, r.name, unnest(r.offsets) as "offset", unnest(r.exact) as exact from rounds r) m
       )
       select json_build_object(
-        'events', array(select l.value from listed l order by l.place limit ${maxEvents}::integer),
+        'events', array(select (
+            select json_build_object('stream', l.name, 'offset', e."offset", 'type', e.type, 'key', e.key, 'tenant', e.tenant,
+              'publishedAt', ${isoText(sql`e.published_at`)})
+            from ${db.tables.events} e where e.stream_id = l.id and e."offset" = l."offset")
+          from listed l where l.place <= ${maxEvents}::bigint order by l.place),
         'cappedStreams', array(select r.name from rounds r group by r.name
           having min(r.low) > min(r.first) or r.name in (select l.name from listed l where l.place > ${maxEvents}::bigint)
-          order by count(r.events) = 0::bigint, max(r.high) desc limit ${maxStreams}::integer))::text as found`,
+          order by count(r.offsets) = 0::bigint, max(r.high) desc limit ${maxStreams}::integer))::text as found`,
   )
   return { key, tenant, ...(JSON.parse(row!.found) as Omit<Matches['byKey'], 'key' | 'tenant'>) }
 }
@@ -64,7 +76,7 @@ export function joinFound(results: Matches['byKey'][]): Matches['byKey'] {
 
 /** The events of the stream `s`. `any` and the order choose the index of tenants. */
 function eventsOfStream(db: Db, tenant: string | null, direction: SQL, range: SQL = sql`true`): SQL {
-  const all = sql`select e."offset", e.type, e.key, e.tenant, e.published_at from ${storedEvents(db)} and ${range}`
+  const all = sql`select e."offset", e.type, e.key, e.tenant from ${storedEvents(db)} and ${range}`
   return tenant === null
     ? sql`${all} order by e."offset" ${direction}`
     : sql`${all} and e.tenant = any (array[${tenant}::text]) order by e.tenant ${direction}, e."offset" ${direction}`

@@ -11,24 +11,46 @@ const maxWords = 16
 
 type Searched = Record<'key' | 'type' | 'tenant', string | null>
 
+/** A text with spaces in place of the tabs, line breaks and invisible marks that come along when it is pasted. */
+export function pastedText(text: string): string {
+  return text.replace(/[\t-\r\u2000-\u200b\u200e\u200f\u2028-\u202f\u2060\ufeff]/g, ' ')
+}
+
 /**
  * The one rule by which people find events, as patterns that JavaScript and Postgres read alike. The text's last word has to
- * end the key, and each word before it has to be in the key, the type or the tenant. Case and punctuation don't matter.
- * So `#1042` and `Acme order 1042` find `order_1042`, but not `order_11042`.
+ * end the key, and each word before it has to be in the key, the type or the tenant. Case and punctuation don't matter, and
+ * a number is a word of its own. So `#1042` and `Acme order 1042` find `order_1042` and `ORDER1042`, but not `order_11042`.
  */
-function patternsOf(text: string): { ending: string | null; others: string[] } {
+function patternsOf(given: string): { text: string; ending: string | null; others: string[] } {
+  const text = typeof given === 'string' ? pastedText(given) : given
   assertLabel(text, 'search', 256)
   const words = text
     .split(/\s/)
-    .map((word) => word.split(new RegExp(separator)).filter(Boolean).map(inAnyCase).join(`${separator}+`))
-    .filter(Boolean)
+    .map((word) => word.split(new RegExp(`${separator}|(?<=\\d)(?=\\D)|(?<=\\D)(?=\\d)`)).filter(Boolean))
+    .filter((parts) => parts.length > 0)
     .slice(-maxWords)
-    .map((word) => `(?:^|${separator})${word}`)
   const last = words.pop()
   return {
-    ending: last === undefined ? null : `${last}${separator}*$`,
-    others: words.map((word) => `${word}(?:$|${separator})`),
+    text,
+    ending: last === undefined ? null : `${wordPattern(last)}${separator}*$`,
+    others: [...new Set(words.map((parts) => `${wordPattern(parts)}(?:$|${beside(parts.at(-1)!)})`))],
   }
+}
+
+/** Between a number and letters, a key may have punctuation or not. */
+function wordPattern(parts: string[]): string {
+  const before = (part: string, at: number): string =>
+    at === 0 ? `(?:^|${beside(part)})` : separator + (isNumber(part) === isNumber(parts[at - 1]!) ? '+' : '*')
+  return parts.map((part, at) => before(part, at) + inAnyCase(part)).join('')
+}
+
+/** A character that doesn't continue this part of a word. */
+function beside(part: string): string {
+  return isNumber(part) ? '[^0-9]' : `[0-9]|${separator}`
+}
+
+function isNumber(part: string): boolean {
+  return /^\d/.test(part)
 }
 
 /** Nothing needs escaping: each character with a meaning in a pattern is a separator. */
@@ -43,8 +65,8 @@ function inAnyCase(letters: string): string {
 }
 
 /** Tests events against what a person has typed. @throws INVALID_INPUT */
-export function searchMatcher(text: string): (event: Searched) => boolean {
-  const { ending, others } = patternsOf(text)
+export function searchMatcher(typed: string): (event: Searched) => boolean {
+  const { text, ending, others } = patternsOf(typed)
   const end = ending === null ? null : new RegExp(ending, 'u')
   const words = others.map((word) => new RegExp(word, 'u'))
   return ({ key, type, tenant }) =>
@@ -56,8 +78,8 @@ export function searchMatcher(text: string): (event: Searched) => boolean {
 }
 
 /** {@link searchMatcher} as an SQL condition. @param event the alias of the event's row */
-export function matchesSearch(event: SQL, text: string): SQL {
-  const { ending, others } = patternsOf(text)
+export function matchesSearch(event: SQL, typed: string): SQL {
+  const { text, ending, others } = patternsOf(typed)
   const words = others.map(
     (word) => sql` and concat_ws(' ', ${event}.key, ${event}.type, ${event}.tenant) ~ ${word}::text`,
   )

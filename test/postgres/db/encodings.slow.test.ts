@@ -64,7 +64,12 @@ describe.each(extent(encodings.slice(0, 3), encodings))('a database in %s', (enc
     await createMillrace({ db })
       .stream('orders')
       .publishMany([key, `${key}1`].map((one) => ({ type: 'placed', key: one, data: 1 })))
-    for (const typed of ['#1042', key.toLowerCase().replaceAll('_', ' ')])
+    for (const typed of [
+      '#1042',
+      key.replace('_1042', '1042'),
+      `${key.slice(0, -5)}\u00a0\t1042`,
+      key.toLowerCase().replaceAll('_', ' '),
+    ])
       expect(await findByKey(db, typed, null)).toMatchObject({ events: [{ key }] })
   })
 

@@ -39,7 +39,18 @@ it.for([
 it('the search box, a stream and a webhook find the same events, and `key` stays exact', async () => {
   const stream = client.stream('shop')
   const { id } = await world.webhook({ stream: 'shop', tenant: 'hooli' })
-  const keys = ['77', 'order_77', 'cart_177', 'order_770', 'Größe/Ü8', '(.*)', 'a\\b[9]', '注文-😀']
+  const keys = [
+    '77',
+    'order_77',
+    'cart_177',
+    'order_770',
+    'Größe/Ü8',
+    '(.*)',
+    'a\\b[9]',
+    '注文-😀',
+    'INV2042',
+    'INV-3042',
+  ]
   for (const key of keys) await stream.publish({ type: 'invoice.paid', tenant: 'hooli', key, data: 1 })
   const both = ['77', 'order_77']
   const keysOf = (events: { key: string | null }[]) => events.map(({ key }) => key).toSorted()
@@ -57,7 +68,16 @@ it('the search box, a stream and a webhook find the same events, and `key` stays
     '😀': ['注文-😀'],
     'cart 77': [],
     'globex 77': [],
-    '8': [],
+    '8': ['Größe/Ü8'],
+    '2042': ['INV2042'],
+    'INV-2042': ['INV2042'],
+    'inv 2042': ['INV2042'],
+    INV3042: ['INV-3042'],
+    'Hooli: 3042': ['INV-3042'],
+    'hooli\u00a0inv\t3042\r\n': ['INV-3042'],
+    '042': [],
+    NV2042: [],
+    'INV20-42': [],
     '.*': [],
   })) {
     const results = [
@@ -86,13 +106,23 @@ it("takes a customer's name, and a name that is also a word hides nothing", asyn
   const owners = async (text: string) =>
     (await client.search(text)).byKey.events.map(({ tenant }) => tenant).toSorted()
   expect(await owners('initech inc order 55')).toEqual(['org_0'])
+  for (const name of [
+    'Initech Inc:',
+    '[Initech Inc]',
+    '“Initech Inc”,',
+    'Initech\u00a0Inc',
+    'Initech  Inc -',
+  ])
+    for (const gap of [' ', '\t', '\u00a0', '\u202f'])
+      expect.soft(await owners(`${name}${gap}55`), name + gap).toEqual(['org_0'])
+  expect((await client.search('Initech\u00a0Inc')).tenants).toMatchObject([{ name: 'org_0' }])
   expect(await owners('Initech 55')).toEqual(['org_0', 'org_1'])
   expect(await owners('order 55')).toEqual(['org_0', 'org_1', 'org_2'])
 })
 
 it('gives a long stream the share that short ones leave', async () => {
   await world.sql(`insert into millrace.events (stream_id, "offset", tenant, key, type, data, published_at)
-    select s.id, nextval('millrace.event_offset'), 'busy', 'k' || n, 'a', '1', now()
+    select s.id, nextval('millrace.event_offset'), 'busy', 'k' || n || 'x', 'a', '1', now()
     from millrace.streams s, generate_series(1, 19000) n where s.name = 'orders'`)
   expect(await found('1042')).toEqual(['invoices 1042', 'orders 1042', 'orders order_1042'])
 })
@@ -105,7 +135,7 @@ it('names the stream if more events have the key than are listed', async () => {
 // @internal counts the rows that it reads
 it('reads a limited part of a long history, says so, and still finds the old events of a tenant or a quiet stream', async () => {
   await world.sql(`insert into millrace.events (stream_id, "offset", tenant, key, type, data, published_at)
-    select s.id, nextval('millrace.event_offset'), 'busy', 'k' || n, 'a', '1', now()
+    select s.id, nextval('millrace.event_offset'), 'busy', 'k' || n || 'x', 'a', '1', now()
     from millrace.streams s, generate_series(1, 50000) n where s.name = 'orders'`)
   expect(await found('1042')).toEqual(['invoices 1042', 'more in orders'])
   expect(await found('Acme Ltd 1042')).toEqual(['orders 1042', 'orders order_1042'])

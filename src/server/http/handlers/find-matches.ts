@@ -5,6 +5,7 @@ import type { Db } from '../../../postgres/db/port.ts'
 import { runQuery } from '../../../postgres/db/run.ts'
 import { assertLabel } from '../../../base/names/labels.ts'
 import { findByKey, joinFound } from '../../../events/streams/find-by-key.ts'
+import { pastedText } from '../../../events/streams/key-search.ts'
 import { messageIds, offsetsIn } from '../../../webhooks/signing/message-id.ts'
 import { reference } from '../job-lists/run-details.ts'
 
@@ -13,6 +14,8 @@ const maxRows = 100_000
 const maxTenants = 20
 /** How many tenants' events are searched if a name fits several. */
 const maxGuesses = 3
+/** How many words of a text can be a tenant's name. */
+const maxNameWords = 12
 
 /** A tenant that the first words of a text may mean. */
 interface Guess {
@@ -29,7 +32,8 @@ interface Guess {
  *
  * @throws INVALID_INPUT
  */
-export async function findMatches(db: Db, text: string): Promise<Matches> {
+export async function findMatches(db: Db, typed: string): Promise<Matches> {
+  const text = pastedText(typed).trim()
   const byKey = { key: text, tenant: null, events: [], cappedStreams: [] }
   if (text === '') return { tenants: [], events: [], messages: [], webhooks: [], runs: [], byKey }
   assertLabel(text, 'q', 256)
@@ -67,30 +71,58 @@ async function findEvents(
   )
     return { byKey: await findByKey(db, best.rest, best.name), tenants: [] }
   const results = [await findByKey(db, text, null)]
-  for (const { name, rest } of guesses.slice(0, maxGuesses)) results.push(await findByKey(db, rest, name))
+  const tried = guesses.slice(0, maxGuesses)
+  for (const { name, rest } of tried) results.push(await findByKey(db, rest, name, tried.length))
   const byKey = joinFound(results)
   const isOpen = guesses.length > maxGuesses || byKey.cappedStreams.length > 0
   return { byKey, tenants: isOpen ? guesses.map(({ name, description }) => ({ name, description })) : [] }
 }
 
+/** The ways to read the first words as a name, with and without the punctuation after them. Each `words` begins the next. */
+function splitsOf(text: string): { words: string; rest: string }[] {
+  const gaps = [...text.matchAll(/(?<=\S)\s+(?=\S)/g)].slice(0, maxNameWords)
+  return gaps.flatMap(({ index }) => {
+    const [words, rest] = [text.slice(0, index), text.slice(index).trim()]
+    const bare = words.replace(/(?<=[^\p{P}\s])\p{P}+$/u, '')
+    return [...new Set([bare, words])].map((one) => ({ words: one, rest }))
+  })
+}
+
 /** Selects a JSON list of {@link Guess}es, the best first. */
 function guessTenants(db: Db, text: string): SQL {
-  const gaps = [...text.matchAll(/(?<=\S) +(?=\S)/g)]
-  if (gaps.length === 0) return sql`select '[]'::json`
-  const starts = gaps.map(({ index }) => text.slice(0, index))
-  const rests = gaps.map(({ index }) => text.slice(index).trim())
-  return sql`with splits as (select unnest(${textArray(starts)}) as words, unnest(${textArray(rests)}) as rest)
-    select coalesce(json_agg(g), '[]') from (select * from (
-      select distinct on (g.name) g.* from (
-        select e.tenant as name, null as description, s.rest, (e.tenant <> s.words)::integer as distance
-        from splits s, unnest(array[s.words, lower(s.words)]) as n (name), lateral (${tenantOfEvents(db, sql`n.name`)}) e
-        union all
-        select t.name, t.description, s.rest, case when lower(s.words) in (lower(t.name), lower(t.description)) then 1 else 2 end
-        from (select * from ${db.tables.tenants} limit ${maxRows}::integer) t, splits s
-        where strpos(lower(concat(t.name, chr(10), t.description)), lower(${starts[0]}::text)) > 0
-          and (starts_with(lower(t.name), lower(s.words)) or starts_with(lower(t.description), lower(s.words)))
-      ) g order by g.name, length(g.rest), g.distance
+  // the text itself is tried too, because a name can have a bracket or a no-break space
+  const unquoted = text.replace(/^["'\p{Ps}\p{Pi}]+/u, '').replace(/\s+/g, ' ')
+  const readings = [...new Set([text, unquoted])].map(splitsOf).filter((splits) => splits.length > 0)
+  if (readings.length === 0) return sql`select '[]'::json`
+  const guesses = readings.map((splits) => guessesFor(db, splits))
+  return sql`select coalesce(json_agg(g), '[]') from (select * from (
+      select distinct on (g.name) g.* from (${sql.join(guesses, sql` union all `)}) g order by g.name, length(g.rest), g.distance
     ) g order by length(g.rest), g.distance, g.name limit ${maxTenants}::integer) g`
+}
+
+/** Reads each tenant once, and stops at the first word that doesn't fit. A join would compare each tenant with each split. */
+function guessesFor(db: Db, splits: ReturnType<typeof splitsOf>): SQL {
+  // without `select`, Postgres would parse the arrays again for each tenant
+  const listOf = (field: 'words' | 'rest'): SQL =>
+    sql`(select ${textArray(splits.map((split) => split[field]))})`
+  const [starts, rests] = [listOf('words'), listOf('rest')]
+  const smallStarts = sql`array(select lower(unnest(${starts})))`
+  const misfits = splits.map(
+    ({ words }, at) => sql`when (starts_with(t.small_name, lower(${words}::text))
+      or starts_with(t.small_description, lower(${words}::text))) is not true then ${at}::integer`,
+  )
+  const small = (column: SQL): SQL => sql`lower(left(${column}, ${splits.at(-1)!.words.length + 1}::integer))`
+  return sql`select e.tenant as name, null as description, s.rest, (e.tenant <> s.words)::integer as distance
+    from (select unnest(${starts}) as words, unnest(${rests}) as rest) s,
+      unnest(array[s.words, lower(s.words)]) as n (name), lateral (${tenantOfEvents(db, sql`n.name`)}) e
+    union all (select * from (
+      select t.name, t.description, (${rests})[t.fits] as rest,
+        case when (${smallStarts})[t.fits] in (t.small_name, t.small_description) then 1 else 2 end as distance
+      from (select t.*, case ${sql.join(misfits, sql` `)} else ${splits.length}::integer end as fits from (
+        select t.name, t.description, ${small(sql`t.name`)} as small_name, ${small(sql`t.description`)} as small_description
+        from ${db.tables.tenants} t limit ${maxRows}::integer) t offset 0) t
+      where t.fits > 0
+    ) g order by length(g.rest), g.distance, g.name limit ${maxTenants}::integer)`
 }
 
 /** Selects the name if an event has this tenant. */
@@ -101,12 +133,15 @@ function tenantOfEvents(db: Db, name: SQL): SQL {
 /** A tenant that only has events, or lives in another database, may have no row here. */
 function tenantsLike(db: Db, text: string): SQL {
   const { tenants, placements } = db.tables
+  const contains = [...new Set([text, text.replace(/\s+/g, ' ')])].map(
+    (spelling) => sql`strpos(lower(concat(t.name, chr(10), t.description)), lower(${spelling}::text)) > 0`,
+  )
   return sql`select t.name, max(t.description) as description from (
       select t.name, t.description from ${tenants} t where t.name = ${text}::text
       union all select p.tenant, null from ${placements} p where p.tenant = ${text}::text
       union all select e.tenant, null from (${tenantOfEvents(db, sql`${text}::text`)}) e
       union all (select t.name, t.description from (select * from ${tenants} limit ${maxRows}::integer) t
-        where strpos(lower(concat(t.name, chr(10), t.description)), lower(${text}::text)) > 0 limit ${maxTenants}::integer)
+        where ${sql.join(contains, sql` or `)} limit ${maxTenants}::integer)
     ) t group by t.name order by t.name <> ${text}::text, t.name limit ${maxTenants}::integer`
 }
 

@@ -21,7 +21,7 @@ export function overviewHandlers({ db, targetPolicy }: AppOptions): Handlers<typ
       return c.json({ workers, unattendedJobs: found.map(({ name, isDue }) => ({ name, isDue })) })
     },
     async 'GET /v1/search'(c, query) {
-      return c.json(await findMatches(db, single(query, 'q')?.trim() ?? ''))
+      return c.json(await findMatches(db, single(query, 'q') ?? ''))
     },
   }
 }

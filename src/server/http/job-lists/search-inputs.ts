@@ -24,7 +24,8 @@ export async function searchInputs(
   find: (limit: number) => Promise<FoundRuns>,
 ): Promise<FoundRuns> {
   if (contains === undefined) return find(limit)
-  assertLabel(contains, 'contains', 256)
+  const text = contains.replace(/[\t-\r]/g, ' ')
+  assertLabel(text, 'contains', 256)
   const found = await find(maxRuns)
   // Postgres computes `checked` only as far as it is read, and `offset 0` keeps it from decompressing an input twice
   const rows = await runQuery<{ place: number; matches: boolean; stops: boolean }>(
@@ -32,7 +33,7 @@ export async function searchInputs(
     sql`with checked as materialized (
         select c.place, c.matches,
           count(*) filter (where c.matches) over w = ${limit}::bigint or sum(c.bytes) over w >= ${maxInputBytes}::bigint as stops
-        from (select i.place::integer, i.input ~ ${patternOf(contains)}::text as matches, octet_length(i.input) as bytes from (
+        from (select i.place::integer, i.input ~ ${patternOf(text)}::text as matches, octet_length(i.input) as bytes from (
           select p.place, case when r.hook_of is null then ${runInput(on)}::text end as input
           from unnest(${bigintArray(found.page.map(({ id }) => id))}) with ordinality p (id, place) ${joinRun(on, sql`p.id`)}
           offset 0) i offset 0) c
