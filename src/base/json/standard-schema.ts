@@ -1,5 +1,6 @@
 import { describeError } from '../errors/describe-error.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
+import { loosenZod } from './loosen-zod.ts'
 
 /** A schema of Zod, Valibot, ArkType or any other library that implements Standard Schema. */
 export interface StandardSchema<Input = unknown, Output = Input> {
@@ -45,7 +46,8 @@ export function jsonSchemaOf(
   libraryOptions?: object,
 ): Record<string, unknown> | undefined {
   const { jsonSchema } = schema['~standard'] as { jsonSchema?: Converters }
-  return jsonSchema?.[form]({ target: 'draft-2020-12', libraryOptions })
+  const looser = schema['~standard'].vendor === 'zod' && { override: loosenZod(form) }
+  return jsonSchema?.[form]({ target: 'draft-2020-12', libraryOptions: { ...libraryOptions, ...looser } })
 }
 
 /**

@@ -40,9 +40,15 @@ function eitherRoot(
 
 function either(input: JsonSchema, output: JsonSchema): JsonSchema {
   if (shapeOf(input) === shapeOf(output)) return input
-  if (isObject(input.items) && isObject(output.items))
+  const differsOnlyIn = (keyword: string): boolean =>
+    shapeOf({ ...input, [keyword]: undefined }) === shapeOf({ ...output, [keyword]: undefined })
+  if (isObject(input.items) && isObject(output.items) && differsOnlyIn('items'))
     return { ...input, items: either(input.items, output.items) }
-  if (isObject(input.properties) && namesOf(input.properties) === namesOf(output.properties))
+  if (
+    isObject(input.properties) &&
+    namesOf(input.properties) === namesOf(output.properties) &&
+    differsOnlyIn('properties')
+  )
     return { ...input, properties: eitherOfEach(input.properties, output.properties) }
   return { anyOf: [input, output] }
 }
