@@ -226,6 +226,10 @@ describe('a signed request', () => {
 it('takes only HTTP addresses, also without their scheme', () => {
   expect(typedUrl(' localhost:3000/in ')?.href).toBe('http://localhost:3000/in')
   expect(typedUrl('https://[::1]:8443')?.href).toBe('https://[::1]:8443/')
-  for (const address of ['', '/in', '-o file', 'file:///tmp/in', 'ftp://localhost'])
+  for (const address of ['3000/in', ':3000/in', 'http://3000/in'])
+    expect(typedUrl(address)?.href).toBe('http://localhost:3000/in')
+  expect(typedUrl('3000')?.href).toBe('http://localhost:3000/')
+  expect(typedUrl('127.0.0.1:3000')?.href).toBe('http://127.0.0.1:3000/')
+  for (const address of ['', '70000', '/in', '-o file', 'file:///tmp/in', 'ftp://localhost'])
     expect(typedUrl(address)).toBeNull()
 })

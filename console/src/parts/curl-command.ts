@@ -4,9 +4,9 @@
  */
 const unsafe = /[^ -~]|['\\!&|<>]/
 
-/** The URL for an address that somebody has typed, with or without `http://`. Null: it is no HTTP address. */
+/** The URL for an address that somebody has typed, with or without `http://`. A port alone is on localhost. Null: it is no HTTP address. */
 export function typedUrl(address: string): URL | null {
-  const text = address.trim()
+  const text = address.trim().replace(/^(https?:\/\/)?:?(?=\d+(?:[/?#]|$))/i, '$1localhost:')
   if (text.startsWith('/')) return null
   try {
     const url = new URL(/^[a-z][a-z\d+.-]*:\//i.test(text) ? text : `http://${text}`)
