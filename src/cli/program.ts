@@ -14,6 +14,7 @@ import { addListen } from './listen/listen.ts'
 import { addMigrate } from './migrate.ts'
 import { packageVersion } from '../runtime/node/package-version.ts'
 import { addPublish } from './publish/publish.ts'
+import { warnOfRepeatedOptions } from './repeated-options.ts'
 import { addReseal } from './reseal.ts'
 import { addConsumers } from './consumers.ts'
 import { addRetention } from './retention.ts'
@@ -101,6 +102,7 @@ export function createProgram(cli: Cli): Command {
   program.addHelpCommand(
     new Command('help').argument('[command]').description('print the help of a command').helpGroup('More:'),
   )
+  warnOfRepeatedOptions(program, cli.io)
   return program.addHelpText('after', settingsHelp)
 }
 
