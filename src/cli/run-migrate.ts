@@ -83,7 +83,7 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
     }
     if (done.revokes !== undefined && !dryRun)
       io.stdout.write(
-        `${ok}revoked ${done.revokes.length} privileges on functions that run as their owner, which a restore or default privileges had given. A role that needs them gets them with \`millrace grants\`\n`,
+        `${ok}revoked ${done.revokes.length} privileges on functions that run as their owner, which a restore or default privileges had given. A role that needs them gets them with \`millrace grants --role ROLE\`\n`,
       )
     for (const granted of done.roles ?? [])
       if (granted.name !== role) io.stdout.write(`${printable(roleText(granted))}\n`)

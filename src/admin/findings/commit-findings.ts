@@ -23,6 +23,6 @@ export async function queuedCommits(db: Db): Promise<Finding[]> {
   const text =
     `${waiting} commits are waiting in line, because Postgres commits transactions that notify one at a time. A larger database won't help. ` +
     'Move any NOTIFY of your own out of your transactions. If you have none, check that a forwarder, a started app or drains of this version ' +
-    'run, and that your roles have their grants (`millrace grants`, with --publish-only for a publisher)'
+    'run, and that your roles have their grants (`millrace grants --role ROLE`, with --publish-only for a publisher)'
   return [{ level: 'warn', topic: 'transactions', text }]
 }

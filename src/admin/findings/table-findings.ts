@@ -49,7 +49,7 @@ function findingsOf(watched: WatchedTable, all: readonly WatchedTable[], schema:
   if (watched.lacksGrants)
     add(
       'fail',
-      `writes fail, because its trigger runs as ${watched.role}, which lacks grants. If you have watched this table, give that role those of \`millrace grants\`. If you haven't, drop the trigger`,
+      `writes fail, because its trigger runs as ${watched.role}, which lacks grants. If you have watched this table, give that role those of \`millrace grants --role ROLE\`. If you haven't, drop the trigger`,
     )
   findings.push(...rightsFindings(watched, schema))
   for (const problem of identityProblems(watched, all, schema)) add('fail', problem)
@@ -98,7 +98,7 @@ export function rightsFindings(watched: WatchedTable, schema: string): Finding[]
   if (lendsTo === null) return []
   return found(
     'warn',
-    `its trigger runs as ${role}, so the table's owner ${lendsTo} may be able to use that role's rights. Give the table to ${role}. Or give ${lendsTo} CREATE on the table's schema and the grants of \`millrace grants\`, which cover all of Millrace's data. Then run this with the rights of both roles: ${call}`,
+    `its trigger runs as ${role}, so the table's owner ${lendsTo} may be able to use that role's rights. Give the table to ${role}. Or give ${lendsTo} CREATE on the table's schema and the grants of \`millrace grants --role ROLE\`, which cover all of Millrace's data. Then run this with the rights of both roles: ${call}`,
   )
 }
 

@@ -33,7 +33,7 @@ export async function retryAll(
   done({ retried }, `retried ${counted(retried, 'run')}`)
   if (retrying > 0)
     cli.io.stderr.write(
-      `Still retrying: ${counted(retrying, 'run')}. \`millrace jobs retry\` starts one now, and the console all of them.\n`,
+      `Still retrying: ${counted(retrying, 'run')}. \`millrace jobs retry ${cell(job)} ID\` starts one now, and the console all of them.\n`,
     )
   if (isPartial(failures))
     cli.io.stderr.write(

@@ -14,7 +14,7 @@ export const foreignDatabase: string = `${notOurDatabase}. \`millrace doctor\` s
 /** The same for callers that know the database's name. Naming an unnamed one would stop its own processes. */
 export function foreignDatabaseNamed(name: string | null): string {
   if (name !== null) return foreignDatabase
-  return `${notOurDatabase}. It has no name, so it counts as production's, unless it is a copy. For a copy, see \`millrace adopt\``
+  return `${notOurDatabase}. It has no name, so it counts as production's, unless it is a copy. For a copy, see \`millrace adopt --help\``
 }
 
 /** A read-only server: a standby, or one with a full disk. */
@@ -61,7 +61,10 @@ const byState: Record<string, { code: ErrorCode; message?: string }> = {
   '28': { code: 'PERMISSION_DENIED', message: 'the database refused the login: check DATABASE_URL' },
   '3D': { code: 'INVALID_SETTING', message: 'the database does not exist: check DATABASE_URL' },
   '57P04': { code: 'INVALID_SETTING', message: 'the database was dropped' },
-  '42501': { code: 'PERMISSION_DENIED', message: 'the database role lacks a grant: see `millrace grants`' },
+  '42501': {
+    code: 'PERMISSION_DENIED',
+    message: 'the database role lacks a grant: see `millrace grants --help`',
+  },
   '42P01': { code: 'NOT_MIGRATED', message: 'a table is missing: run `millrace migrate`' },
   '42703': { code: 'NOT_MIGRATED', message: 'a column is missing: run `millrace migrate`' },
   '42883': { code: 'NOT_MIGRATED', message: 'a function is missing: run `millrace migrate`' },

@@ -82,6 +82,6 @@ function inWords(field: Field, value: Value): string {
 function commandFor(stream: string, field: Field, value: Value): string {
   const days = Number(value) / dayMs
   if (field === 'ageMs' && !Number.isInteger(days)) return `stream.configure({ ageMs: ${value} })`
-  const flags = { ageMs: `--days ${days}`, count: `--count ${value}`, keepUnread: '--no-keep-unread' }
-  return `millrace retention ${stream} ${flags[field]}`
+  if (field === 'keepUnread') return `millrace retention ${stream} --no-keep-unread`
+  return `millrace retention ${stream} ${field === 'ageMs' ? `--days ${days}` : `--count ${value}`}`
 }
