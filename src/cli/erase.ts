@@ -20,7 +20,8 @@ async function erase(
   given: string[],
 ): Promise<void> {
   const wrong = given.find((text) => !/^[1-9]\d*$/.test(text))
-  if (wrong !== undefined) throw usageError(`${cell(wrong)} is not an offset`)
+  if (wrong !== undefined)
+    throw usageError(`${cell(wrong)} is not an offset: pass whole numbers from 1, with spaces between them`)
   const stream = client.stream(name)
   // fails for a misspelled name, which would look like events that are gone
   await stream.info(options)

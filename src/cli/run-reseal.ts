@@ -21,11 +21,15 @@ export async function runReseal(io: Io): Promise<number> {
     unreadable.push(...report.unreadable)
     const style = createStyle(io.stdout, io.env)
     const what = `re-encrypted ${report.resealed} secrets, ${report.current} already had this key`
-    const mark = report.unreadable.length === 0 ? style.green('✓') : style.yellow('!')
+    const isEmpty = report.resealed + report.current + report.unreadable.length === 0
+    const mark = report.unreadable.length === 0 && !isEmpty ? style.green('✓') : style.yellow('!')
     io.stdout.write(`${mark} ${what}: ${description}\n`)
+    if (isEmpty)
+      io.stderr.write('This database has no secrets. Check DATABASE_URL before you remove the old key.\n')
   })
   if (unreadable.length === 0) return 0
   const style = createStyle(io.stderr, io.env)
   io.stderr.write(`${style.red('✗')} encrypted with a key that is not set here: ${unreadable.join(', ')}\n`)
+  io.stderr.write('Add that key to MILLRACE_PREVIOUS_ENCRYPTION_KEYS, and run the command again.\n')
   return 1
 }

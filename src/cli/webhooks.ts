@@ -133,7 +133,10 @@ async function updateOne(
   const { reset = [] } = call.flags
   const cleared = Object.entries<Schema>(defaulted).filter(([name]) => reset.includes(kebab(name)))
   const unknown = reset.find((name) => !cleared.some(([field]) => kebab(field) === name))
-  if (unknown !== undefined) throw usageError(`--reset: ${unknown} is not a setting with a default`)
+  if (unknown !== undefined)
+    throw usageError(
+      `--reset: ${unknown} is not a setting with a default. Choose from ${Object.keys(defaulted).map(kebab).join(', ')}`,
+    )
   const change = {
     ...fieldsOf(call.flags, changeable),
     ...Object.fromEntries(cleared.map(([name, schema]) => [name, hasNull(schema) ? schema.default : null])),

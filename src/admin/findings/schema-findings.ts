@@ -35,7 +35,8 @@ export async function schemaFindings(
     findings.push(...warningsOf(name, types))
   }
   if (findings.length > 0 || checked.length === 0) return findings
-  return [{ level: 'ok', topic, text: summarizeCheck(checked.flat()) }]
+  const all = checked.flat()
+  return [{ level: all.some((type) => type.checked > 0) ? 'ok' : 'note', topic, text: summarizeCheck(all) }]
 }
 
 function warningsOf(stream: string, types: CheckedType[]): Finding[] {

@@ -235,7 +235,8 @@ function publicUrl(env: Environment): string | null {
 function doorbellSettings(env: Environment): DoorbellSettings {
   const secret = doorbellSecret(env)
   const url = httpUrl(env, 'MILLRACE_DOORBELL_URL')
-  if (url !== null && secret === null) refuse('MILLRACE_DOORBELL_SECRET', 'must be set to ring a doorbell')
+  if (url !== null && secret === null)
+    refuse('MILLRACE_DOORBELL_SECRET', "must be set to ring a doorbell: use the forwarder's")
   const port = { otherwise: 8790, min: 0, max: 65_535 }
   const answers = secret !== null || text(env, 'MILLRACE_DOORBELL_PORT') !== null
   return {
@@ -392,6 +393,10 @@ export function wholeNumber(
 
 function readLease(env: Environment): Pick<Settings, 'leaseMs' | 'hasShortLease'> {
   const otherwise = 30_000
-  if (text(env, 'MILLRACE_LEASE_MS') === 'auto') return { leaseMs: otherwise, hasShortLease: true }
-  return { leaseMs: wholeNumber(env, 'MILLRACE_LEASE_MS', { otherwise, min: 1_000, max: 600_000 }) }
+  const range = { otherwise, min: 1_000, max: 600_000 }
+  const value = text(env, 'MILLRACE_LEASE_MS')
+  if (value?.toLowerCase() === 'auto') return { leaseMs: otherwise, hasShortLease: true }
+  if (value !== null && /\D/.test(value))
+    refuse('MILLRACE_LEASE_MS', `must be a number from ${range.min} to ${range.max}, or auto`)
+  return { leaseMs: wholeNumber(env, 'MILLRACE_LEASE_MS', range) }
 }

@@ -40,7 +40,11 @@ export async function putTenant(
         returning *
       ) ${viewSelect(on)}`,
   )
-  if (row === undefined) throw new MillraceError('CONFLICT', 'the tenant is being erased')
+  if (row === undefined)
+    throw new MillraceError(
+      'CONFLICT',
+      'the tenant is being erased: finish that with `millrace tenants erase` first',
+    )
   return toTenant(row)
 }
 

@@ -79,7 +79,7 @@ async function keyFinding(
 function missingFolder(io: Io): Finding[] | null {
   const { databaseUrl, dataDir } = settingsIn(io)
   if (databaseUrl !== null || existsSync(dataDir)) return null
-  const text = `DATABASE_URL is not set, and there is no embedded database in ${dataDir}`
+  const text = `DATABASE_URL is not set, and there is no embedded database in ${dataDir}: set it, or start one with \`millrace dev\``
   return [{ level: 'fail', topic: 'database', text }]
 }
 

@@ -75,7 +75,7 @@ async function importAll(call: Call<ImportFlags>, stream: string, file: string):
   } finally {
     progress.clear()
     report.finish()
-    if (isComplete && counts.all === 0 && !call.json) io.stderr.write('The file has no endpoints.\n')
+    if (isComplete && counts.all === 0) io.stderr.write('The file has no endpoints.\n')
     if (!isComplete && counts.all > 0)
       io.stderr.write(
         `Stopped after ${counted(counts.all, 'endpoint')}. Another run creates only what is missing.\n`,

@@ -81,7 +81,11 @@ export function addTypes(program: Command, cli: Cli): void {
     .action(async (stream: string) => {
       const { io } = cli
       const found = await connect(io).eventTypes.list(stream, { signal: io.signal })
-      if (found.length === 0) throw new MillraceError('NOT_FOUND', 'the stream has no event types')
+      if (found.length === 0)
+        throw new MillraceError(
+          'NOT_FOUND',
+          'the stream has no event types: to add one, see `millrace types --help`',
+        )
       io.stdout.write(typescriptOf(stream, found))
     })
 }
@@ -101,6 +105,9 @@ async function check({ cli, client, options, list, style }: Call, stream: string
     none: 'The stream has no type with a schema. To add one, see `millrace types --help`.',
   })
   cli.io.stderr.write(`${cell(stream)}: ${summarizeCheck(types)}\n`)
+  const unchecked = types.filter(({ checked }) => checked === 0).length
+  if (unchecked > 0 && unchecked < types.length)
+    cli.io.stderr.write(`${counted(unchecked, 'type')} had no recent event to check\n`)
   // a misspelled stream must not pass in CI
   if (types.length === 0 || types.some(({ invalid }) => invalid > 0)) cli.exitCode = 1
 }
@@ -117,6 +124,7 @@ async function apply({ cli, client, options, done }: Call, stream: string, file:
       throw new MillraceError(error.code, `${type}: ${error.message}`, { cause: error })
     }
   }
+  if (types.length === 0) cli.io.stderr.write('The file has no event types.\n')
   done({ set: types.length }, `set ${counted(types.length, 'type')} of ${cell(stream)}`)
 }
 

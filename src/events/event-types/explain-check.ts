@@ -4,6 +4,7 @@ import { counted } from '../../base/errors/text.ts'
 /** Such as `checked 40 recent events, 2 invalid`. */
 export function summarizeCheck(types: readonly CheckedType[]): string {
   const sum = (field: 'checked' | 'invalid'): number => types.reduce((total, one) => total + one[field], 0)
+  if (sum('checked') === 0) return 'nothing was checked: no recent event has a type with a schema'
   return `checked ${counted(sum('checked'), 'recent event')}, ${sum('invalid') || 'none'} invalid`
 }
 

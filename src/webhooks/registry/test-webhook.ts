@@ -151,7 +151,11 @@ export async function readProbed(
   )
   if (row === undefined) throw noWebhook()
   if (!row.ours) throw new MillraceError('WRONG_ENVIRONMENT', foreignDatabase)
-  if (row.suspended) throw new MillraceError('CONFLICT', 'the tenant is suspended, so nothing is sent to it')
+  if (row.suspended)
+    throw new MillraceError(
+      'CONFLICT',
+      'the tenant is suspended, so nothing is sent to it until it is resumed',
+    )
   clock.learn(toNumber(row.now), askedAt)
   return { webhook: readWebhooks(row.webhook)[0]!, installationId: row.installation_id, clock, askedAt }
 }

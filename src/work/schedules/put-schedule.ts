@@ -64,9 +64,13 @@ export async function putSchedule(
     ),
   )
   if (row === undefined)
-    throw new MillraceError('CONFLICT', `the schedule "${name}" belongs to another tenant or target`, {
-      details: { schedule: name },
-    })
+    throw new MillraceError(
+      'CONFLICT',
+      `the schedule "${name}" belongs to another tenant or target: choose another name`,
+      {
+        details: { schedule: name },
+      },
+    )
   const { woken: _, ...stored } = row
   return toSchedule(stored)
 }

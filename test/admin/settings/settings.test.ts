@@ -233,3 +233,8 @@ describe('MILLRACE_DATABASES', () => {
     expect(() => read(text)).not.toThrow('secret')
   })
 })
+
+it('takes MILLRACE_LEASE_MS=auto in any case, and names it when it refuses a value', () => {
+  expect(readSettings({ MILLRACE_LEASE_MS: 'AUTO' })).toMatchObject({ hasShortLease: true })
+  expect(() => readSettings({ MILLRACE_LEASE_MS: 'short' })).toThrow('from 1000 to 600000, or auto')
+})

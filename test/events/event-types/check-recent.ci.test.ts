@@ -1,6 +1,6 @@
 import { sql } from 'drizzle-orm'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { brokenSchemas } from '../../../src/admin/findings/schema-findings.ts'
+import { brokenSchemas, schemaFindings } from '../../../src/admin/findings/schema-findings.ts'
 import { createClient, type Client } from '../../../src/client/client.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { envOf, run, type CommandResult } from '../../cli/support/run.ts'
@@ -49,6 +49,22 @@ it('fails `types check`, and makes both forms of `doctor` warn, once SQL has pub
     expect((await cli('doctor', ...args)).out).toMatch(
       /! schemas +billing: checked 4 recent events, 2 invalid/,
     )
+})
+
+it('says what it has not checked, without failing', async () => {
+  for (const type of ['paid', 'sent']) await client.eventTypes.set('rare', type, { schema })
+  await publish('rare', good, 1, 'untyped')
+  expect(await cli('types', 'check', 'rare')).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('nothing was checked'),
+  })
+  const findings = await schemaFindings([{ name: 'rare' }], (name) => client.eventTypes.check(name))
+  expect(findings).toMatchObject([{ level: 'note' }])
+  await publish('rare', good)
+  expect(await cli('types', 'check', 'rare')).toMatchObject({
+    code: 0,
+    err: expect.stringContaining('1 type had no recent event'),
+  })
 })
 
 it('fails for a stream without schemas', async () => {

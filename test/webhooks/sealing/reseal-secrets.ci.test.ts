@@ -126,6 +126,15 @@ describe('changing the master key', () => {
     expect((await stored()).map(({ sealed }) => sealed)).toEqual(['whsec_other'])
   })
 
+  it('warns if the database has no secrets, because it may be the wrong one', async () => {
+    const env = { DATABASE_URL: world.url, MILLRACE_ENCRYPTION_KEY: newKey }
+    expect(await run(['reseal'], { env })).toEqual({
+      code: 0,
+      out: expect.stringMatching(/^! /),
+      err: expect.stringContaining('has no secrets'),
+    })
+  })
+
   it('is a command, which says what it did and fails when something could not be opened', async () => {
     const { id, secret } = await make(await createSealer({ current: oldKey }))
     const env = { DATABASE_URL: world.url, MILLRACE_ENCRYPTION_KEY: newKey }

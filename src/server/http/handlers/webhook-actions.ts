@@ -139,7 +139,10 @@ function act<Body>(options: AppOptions, schema: Schema<Body>, run: Action<Body>)
 
 function probeParts({ delivery, ports }: AppOptions, signal: AbortSignal): ProbeParts {
   if (delivery === undefined)
-    throw new MillraceError('CONFLICT', 'this server does not deliver webhooks, so it cannot send a test')
+    throw new MillraceError(
+      'CONFLICT',
+      'this server does not deliver webhooks, so it cannot send a test: use one that does, such as `millrace serve --deliver`',
+    )
   return { delivery, ports, signal }
 }
 
