@@ -80,7 +80,7 @@ async function listAll(call: Call<ListFlags>): Promise<void> {
   return list({
     page: (range) => client.webhooks.list({ ...range, ...flags }),
     items: (page) => page.webhooks,
-    head: ['id', 'stream', 'tenant', 'state', 'lag', 'retrying', 'dead', 'problems', 'url'],
+    head: ['id', 'stream', 'tenant', 'state', 'lag', 'retrying', 'dead', 'url', 'problems'],
     row: (webhook) => [
       webhook.id,
       cell(webhook.stream),
@@ -93,8 +93,8 @@ async function listAll(call: Call<ListFlags>): Promise<void> {
       lagOf(webhook) + (webhook.missed > 0 ? style.red(` (${webhook.missed} missed)`) : ''),
       count(webhook.retrying, style.yellow, limitOf(webhook)),
       count(webhook.dead, style.red, limitOf(webhook)),
-      cell((webhook.problems ?? troubled?.get(webhook.id))?.join(',')),
       cell(webhook.url),
+      cell((webhook.problems ?? troubled?.get(webhook.id))?.join(',')),
     ],
     none:
       Object.keys(flags).length === 0

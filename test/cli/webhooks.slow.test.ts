@@ -62,10 +62,10 @@ describe('millrace webhooks', () => {
     expect(new Set(ids).size).toBe(101)
     expect(await webhooks('delete', ids[0]!)).toEqual({ code: 0, out: `✓ deleted ${ids[0]}\n`, err: '' })
     const [head, ...rows] = (await webhooks('list', '--stream', 'paged')).out.trim().split('\n')
-    expect(head).toMatch(/^id +stream +tenant +state +lag +retrying +dead +problems +url$/)
+    expect(head).toMatch(/^id +stream +tenant +state +lag +retrying +dead +url +problems$/)
     expect(rows).toHaveLength(100)
     expect(rows[0]).toMatch(
-      /^wh_\w{20} {2}paged {3}– {7}active {2}0 {4}0 {9}0 {5}– {9}http:\/\/127\.0\.0\.1:9\/\d+$/,
+      /^wh_\w{20} {2}paged {3}– {7}active {2}0 {4}0 {9}0 {5}http:\/\/127\.0\.0\.1:9\/\d+ +–$/,
     )
   })
 

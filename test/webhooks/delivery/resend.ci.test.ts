@@ -152,14 +152,12 @@ it('W23: a stop restores a retry that the resend has left out after a change of 
   const { platform, webhooks, id, publish, states, arriving } = await start(1)
   platform.endpoints.answer = ({ data }, attempt) => ({ status: data === 1 && attempt === 1 ? 500 : 200 })
   await publish(1)
-  await platform.store
-    .stream('orders')
-    .publishMany(
-      numbered(30, () => ({ type: 'other', key: 'o', tenant: 'acme' })).map((event) => ({
-        ...event,
-        data: 7,
-      })),
-    )
+  await platform.store.stream('orders').publishMany(
+    numbered(30, () => ({ type: 'other', key: 'o', tenant: 'acme' })).map((event) => ({
+      ...event,
+      data: 7,
+    })),
+  )
   await arriving()
   await webhooks.update(id, { types: ['other'] })
   await webhooks.seek(id, { offset: 0 })
