@@ -89,7 +89,7 @@ describe('millrace webhooks', () => {
     const failing = { failingSince: new Date(), disableAfter: new Date() }
     await server.db.drizzle.update(table).set(failing).where(eq(table.url, urls[1]!))
     const { out } = await webhooks('list', '--stream', 'failing', '--failing')
-    expect(out.trim().split('\n').slice(1)).toEqual([expect.stringMatching(/ failing +\S+broken$/)])
+    expect(out.trim().split('\n').slice(1)).toEqual([expect.stringMatching(/broken +failing$/)])
     expect((await webhooks('list', '--stream', 'failing', '--problem', 'any')).out).toBe(out)
   })
 
