@@ -5,8 +5,8 @@ import { SlowdownReason } from '../../parts/slowdown.tsx'
 import { usePause } from '../../parts/use-pause.ts'
 import { isChat } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
-import { Ago } from '../parts/ago.tsx'
 import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
+import { NextAttempt, Time } from '../parts/time.tsx'
 import type { Texts } from '../texts/en.ts'
 import { useTexts } from '../texts/texts.ts'
 import { describeActor } from './history.tsx'
@@ -69,11 +69,7 @@ function Reason({ endpoint, action }: { endpoint: Endpoint; action: ReactNode })
       {failure && <LastAnswer failure={failure} />}
       <p aria-live="off">
         {failure?.changedSince && <b>{t.recovery.changed}</b>} {givenUp}{' '}
-        {failure?.nextAttemptAt && (
-          <>
-            {t.nextAttempt}: <Ago at={failure.nextAttemptAt} expected />
-          </>
-        )}
+        {failure?.nextAttemptAt && <NextAttempt at={failure.nextAttemptAt} />}
       </p>
     </Notice>
   )
@@ -86,7 +82,7 @@ function Pause({ id, action }: { id: string; action: ReactNode }): ReactNode {
     <Notice tone="warn" title={t.paused} action={action}>
       {pause && (
         <p aria-live="off">
-          {describeActor(pause.by, t.history)}, <Ago at={pause.at} />
+          {describeActor(pause.by, t.history)}, <Time at={pause.at} />
         </p>
       )}
       <p>{t.pausedHelp}</p>

@@ -5,13 +5,14 @@ import { pastedId } from '../../parts/pasted-id.ts'
 import { Status, type Tone } from '../../parts/status.tsx'
 import { typesOf } from '../../parts/types-of.ts'
 import { useAccess, whileValid, type Delivery, type Endpoint } from '../api.ts'
-import { Ago } from '../parts/ago.tsx'
 import { Button } from '../parts/button.tsx'
 import { Choices, Select } from '../parts/fields.tsx'
 import fields from '../parts/fields.module.css'
+import { Fold } from '../parts/fold.tsx'
 import list from '../parts/list.module.css'
 import { PeriodFields, type Period } from '../parts/period.tsx'
 import { Answer, Empty, Found, More } from '../parts/states.tsx'
+import { Time } from '../parts/time.tsx'
 import { useTexts } from '../texts/texts.ts'
 import { DeliveryDetails, useDelivery } from './delivery-details.tsx'
 import css from './endpoint.module.css'
@@ -38,8 +39,10 @@ export function Deliveries(props: {
   endpoint: Endpoint
   /** False: nothing is sent, neither by itself nor by hand. */
   isSending: boolean
+  /** Stands beside the heading. */
+  action: ReactNode
 }) {
-  const { endpoint, isSending } = props
+  const { endpoint, isSending, action } = props
   const { id } = endpoint
   const t = useTexts()
   const { client } = useAccess()
@@ -70,6 +73,9 @@ export function Deliveries(props: {
     <>
       <div className={css.tools}>
         <h2>{t.deliveries}</h2>
+        {action}
+      </div>
+      <Fold label={t.searchAndFilter}>
         <Choices
           label={t.deliveries}
           value={state}
@@ -83,12 +89,12 @@ export function Deliveries(props: {
             ['skipped', t.skipped],
           ]}
         />
-      </div>
-      <div className={css.filters}>
-        <Search onSearch={setSearch} />
-        <TypeFilter endpoint={endpoint} listed={found} value={type} onChange={setType} />
-        <PeriodFields value={period} onChange={setPeriod} isFilter />
-      </div>
+        <div className={css.filters}>
+          <Search onSearch={setSearch} />
+          <TypeFilter endpoint={endpoint} listed={found} value={type} onChange={setType} />
+          <PeriodFields value={period} onChange={setPeriod} isFilter />
+        </div>
+      </Fold>
       <Found count={isFiltered && isSettled ? found.length : undefined} hasMore={deliveries.hasNextPage} />
       <div className={list.list}>
         <Answer query={deliveries}>
@@ -201,11 +207,11 @@ function Row({ isListed, ...props }: ComponentProps<typeof DeliveryDetails> & { 
   const [isOpen, setOpen] = useState(false)
   return (
     <details onToggle={(event) => setOpen(event.currentTarget.open)}>
-      <summary className={list.row}>
+      <summary className={`${list.row} ${list.timed}`}>
         <span className={`${list.name} ${list.mono}`}>
           {type ?? '…'} {key !== null && <span>{key}</span>}
         </span>
-        <span className={list.quiet}>{publishedAt !== null && <Ago at={publishedAt} />}</span>
+        <span className={list.quiet}>{publishedAt !== null && <Time at={publishedAt} />}</span>
         <span className={list.quiet}>
           <Status tone={tones[state]}>{t[state]}</Status>
           {trouble !== null && trouble.status !== null && ` · ${trouble.status}`}

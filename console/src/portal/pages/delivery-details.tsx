@@ -7,12 +7,12 @@ import { ExactBody, SentRequest } from '../../parts/sent-request.tsx'
 import { Status, type Tone } from '../../parts/status.tsx'
 import { hasOwnFormat } from '../../parts/webhook-formats.ts'
 import { refresh, useAccess, type Attempt, type Delivery, type Endpoint } from '../api.ts'
-import { Ago } from '../parts/ago.tsx'
 import { Button } from '../parts/button.tsx'
 import list from '../parts/list.module.css'
 import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Snippet } from '../parts/snippet.tsx'
 import { Answer, tellProblem } from '../parts/states.tsx'
+import { NextAttempt, Time } from '../parts/time.tsx'
 import { useTexts } from '../texts/texts.ts'
 import { DeliveryAsCurl } from './copy-as-curl.tsx'
 import css from './endpoint.module.css'
@@ -121,7 +121,7 @@ export function DeliveryDetails(props: {
       </section>
       {isSending && trouble?.nextRequestAt && (
         <p className={list.quiet}>
-          {t.nextAttempt}: <Ago at={trouble.nextRequestAt} expected />
+          <NextAttempt at={trouble.nextRequestAt} />
         </p>
       )}
       {!readOnly && canSend && mayPassDead(endpoint) && <p>{t.recovery.unordered}</p>}
@@ -159,7 +159,7 @@ function AttemptLine({ attempt }: { attempt: Attempt }) {
         {t.after(seconds.format(durationMs < 1000 ? durationMs : durationMs / 1000))}
       </Status>
       <span>
-        {attempt.early ? t.earlyTry : t.attempt(number)}, <Ago at={at} />
+        {attempt.early ? t.earlyTry : t.attempt(number)}, <Time at={at} />
       </span>
     </div>
   )

@@ -7,6 +7,7 @@ import { Button, ButtonLink } from '../parts/button.tsx'
 import { EndpointFilter } from '../parts/endpoint-filter.tsx'
 import { EndpointState } from '../parts/endpoint-state.tsx'
 import { EndpointTypes } from '../parts/endpoint-types.tsx'
+import { Fold } from '../parts/fold.tsx'
 import type { NoticeProps } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
 import { Answer } from '../parts/states.tsx'
@@ -51,10 +52,11 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
   const actions = !readOnly && (
     <>
       {!suspended && <TestButton endpoint={endpoint} tell={tell} />}
-      {isSending && <Button onClick={() => setResending(true)}>{t.resend}</Button>}
       <ButtonLink href={`#/endpoints/${id}/settings`}>{t.settings}</ButtonLink>
     </>
   )
+  // it stands below the banner, whose button sends nothing twice
+  const resend = !readOnly && isSending && <Button onClick={() => setResending(true)}>{t.resend}</Button>
   return (
     <Page
       title={shownUrl(endpoint)}
@@ -73,11 +75,13 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
       actions={actions}
     >
       <Banner endpoint={endpoint} notice={notice} tell={tell} />
-      <EndpointHealth client={client} webhook={endpoint} words={t} />
+      <Fold label={t.health.title}>
+        <EndpointHealth client={client} webhook={endpoint} words={t} />
+      </Fold>
       {/* a filter might have left out some of them */}
       {missed > 0 && <p>{t.missed(`${filter === null ? '' : '≤ '}${missed.toLocaleString(t.language)}`)}</p>}
       <EndpointFilter endpoint={endpoint} />
-      <Deliveries endpoint={endpoint} isSending={isSending} />
+      <Deliveries endpoint={endpoint} isSending={isSending} action={resend} />
       {isResending && <ResendDialog id={id} tell={tell} onClose={() => setResending(false)} />}
     </Page>
   )

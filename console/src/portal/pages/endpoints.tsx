@@ -1,4 +1,5 @@
-import { useInfiniteQuery } from '@tanstack/react-query'
+import { useInfiniteQuery, useQuery } from '@tanstack/react-query'
+import type { ReactNode } from 'react'
 import { splitUrl } from '../../parts/format.ts'
 import { hiddenPath, isChat } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
@@ -9,6 +10,7 @@ import list from '../parts/list.module.css'
 import { Notice } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
 import { Answer, Empty, More } from '../parts/states.tsx'
+import { exactTime } from '../parts/time.tsx'
 import { useTexts } from '../texts/texts.ts'
 
 /** Where the customer's events go. */
@@ -55,7 +57,8 @@ export function EndpointsPage() {
 }
 
 function Row({ endpoint }: { endpoint: Endpoint }) {
-  const { id, url, description } = endpoint
+  const { id, url, description, state, suspended, failingSince } = endpoint
+  const isFailing = failingSince !== null && state !== 'paused' && !suspended
   const { host, path } = splitUrl(url)
   return (
     <a className={list.row} href={`#/endpoints/${id}`}>
@@ -64,10 +67,29 @@ function Row({ endpoint }: { endpoint: Endpoint }) {
         <span>{isChat(endpoint) ? hiddenPath : path}</span>
       </span>
       <EndpointState endpoint={endpoint} />
+      {isFailing && <Trouble endpoint={endpoint} since={failingSince} />}
       <span className={list.quiet}>
         {description && `${description} · `}
         <EndpointTypes endpoint={endpoint} />
       </span>
     </a>
+  )
+}
+
+/** Why an endpoint fails, and since when. A list can be long, so it doesn't keep asking for the cause. */
+function Trouble({ endpoint, since }: { endpoint: Endpoint; since: string }): ReactNode {
+  const { id } = endpoint
+  const t = useTexts()
+  const { client } = useAccess()
+  const { data: failure } = useQuery({
+    queryKey: ['failure', id],
+    queryFn: ({ signal }) => client.webhooks.failure(id, { signal }),
+    refetchInterval: false,
+  })
+  return (
+    <span className={list.quiet}>
+      {failure && `${(isChat(endpoint) ? t.chat : t.causes[failure.cause]).title} · `}
+      {t.health.failingSince(exactTime(since, t.language))}
+    </span>
   )
 }

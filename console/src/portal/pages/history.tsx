@@ -3,10 +3,10 @@ import type { ReactNode } from 'react'
 import { describeChange, type HistoryEntry, type HistoryWords } from '../../parts/history-words.ts'
 import { shownUrl } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
-import { Ago } from '../parts/ago.tsx'
 import list from '../parts/list.module.css'
 import { Page } from '../parts/page.tsx'
 import { Answer } from '../parts/states.tsx'
+import { Time } from '../parts/time.tsx'
 import { useTexts } from '../texts/texts.ts'
 import css from './history.module.css'
 
@@ -40,7 +40,7 @@ export function History({ endpoint }: { endpoint: Endpoint }): ReactNode {
                     {describeChange(entry, t.history, (field) => names[field] ?? t.history.otherSettings)}
                   </span>
                   <span className={list.quiet}>
-                    <Ago at={entry.at} />
+                    <Time at={entry.at} />
                   </span>
                   <span className={list.quiet}>{describeActor(entry.by, t.history)}</span>
                 </li>

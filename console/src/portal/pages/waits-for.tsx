@@ -1,8 +1,8 @@
 import type { ReactNode } from 'react'
 import { useBlocker } from '../../parts/use-blocker.ts'
 import { useAccess, type Delivery, type Endpoint } from '../api.ts'
-import { Ago } from '../parts/ago.tsx'
 import { Notice } from '../parts/notice.tsx'
+import { NextAttempt, Time } from '../parts/time.tsx'
 import { useTexts } from '../texts/texts.ts'
 
 /** Why a delivery isn't being sent: its endpoint stands still, an earlier event is retried, or others come first. */
@@ -19,12 +19,12 @@ export function WaitsFor({ endpoint, delivery }: { endpoint: Endpoint; delivery:
   return (
     <Notice tone="warn" title={ordering === 'key' ? t.waitsFor.sameKey : t.waitsFor.earlier}>
       <p>
-        <code>{earlier.type}</code> {earlier.publishedAt !== null && <Ago at={earlier.publishedAt} />}
+        <code>{earlier.type}</code> {earlier.publishedAt !== null && <Time at={earlier.publishedAt} />}
       </p>
       {earlier.trouble?.formatError !== undefined && <p>{t.notPrepared}</p>}
       {earlier.trouble?.nextRequestAt && (
         <p>
-          {t.nextAttempt}: <Ago at={earlier.trouble.nextRequestAt} expected />
+          <NextAttempt at={earlier.trouble.nextRequestAt} />
         </p>
       )}
     </Notice>

@@ -294,6 +294,7 @@ export const texts: Texts = {
     'Ereignisse erscheinen hier, sobald sie eintreten. Mit einem Testereignis sehen Sie, ob Ihr Server antwortet.',
   idOrKey: 'webhook-id oder Schlüssel',
   search: 'Suchen',
+  searchAndFilter: 'Suchen und filtern',
   found: (count) => `Treffer: ${count}`,
   noneFound: 'Keine Ereignisse gefunden',
   noneFoundHelp:

@@ -161,6 +161,7 @@ export const en = {
     'Events show up here as they happen. Send a test event to see whether your server answers.',
   idOrKey: 'webhook-id or event key',
   search: 'Search',
+  searchAndFilter: 'Search and filter',
   found: (count: string) => `Results: ${count}`,
   noneFound: 'No events found',
   noneFoundHelp:

@@ -289,6 +289,7 @@ export const texts: Texts = {
     'Los eventos aparecen aquí cuando ocurren. Envía uno de prueba para ver si tu servidor responde.',
   idOrKey: 'webhook-id o clave del evento',
   search: 'Buscar',
+  searchAndFilter: 'Buscar y filtrar',
   found: (count) => `Resultados: ${count}`,
   noneFound: 'No se encontraron eventos',
   noneFoundHelp:

@@ -289,6 +289,7 @@ export const texts: Texts = {
     'Les événements apparaissent ici dès qu’ils se produisent. Envoyez un test pour voir si votre serveur répond.',
   idOrKey: 'webhook-id ou clé',
   search: 'Chercher',
+  searchAndFilter: 'Chercher et filtrer',
   found: (count) => `Résultats : ${count}`,
   noneFound: 'Aucun événement trouvé',
   noneFoundHelp:
