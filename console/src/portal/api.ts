@@ -7,6 +7,7 @@ import { refreshQueries } from '../parts/refresh-queries.ts'
 type Answer<Call extends (...given: never[]) => Promise<unknown>> = Awaited<ReturnType<Call>>
 
 export type Endpoint = Answer<Client['webhooks']['get']>
+export type Quota = NonNullable<Answer<Client['webhooks']['list']>['quota']>
 export type Delivery = Answer<Client['webhooks']['deliveries']>['deliveries'][number]
 export type Attempt = Answer<Client['webhooks']['attempts']>['attempts'][number]
 export type EventType = Answer<Client['eventTypes']['list']>[number]

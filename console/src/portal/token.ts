@@ -38,7 +38,8 @@ function accessOf(token = ''): string {
   try {
     const claims = /^mr_token_([\w-]+)/.exec(token)![1]!
     const { tenantKey, stream, portal } = JSON.parse(atob(claims.replaceAll('-', '+').replaceAll('_', '/')))
-    return JSON.stringify([tenantKey, stream, portal.readOnly === true, portal.format, portal.formats])
+    const { readOnly, format, formats, types } = portal
+    return JSON.stringify([tenantKey, stream, readOnly === true, format, formats, types])
   } catch {
     return token
   }

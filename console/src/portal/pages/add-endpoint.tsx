@@ -1,8 +1,11 @@
+import { useQuery } from '@tanstack/react-query'
 import { useState } from 'react'
 import { isChat } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
 import { ButtonLink } from '../parts/button.tsx'
 import { Page } from '../parts/page.tsx'
+import { isFull, LimitReached } from '../parts/quota.tsx'
+import { Loading } from '../parts/states.tsx'
 import { useTexts } from '../texts/texts.ts'
 import { EndpointForm } from './endpoint-form.tsx'
 import { SecretPanel } from './secret-panel.tsx'
@@ -12,15 +15,28 @@ export function AddEndpoint() {
   const t = useTexts()
   const { client, stream } = useAccess()
   const [made, setMade] = useState<Endpoint & { secret: string }>()
+  // asked once, so that no later answer takes away what the customer has typed
+  const { data, isPending } = useQuery({
+    queryKey: ['quota'],
+    queryFn: ({ signal }) => client.webhooks.list({ limit: 1, signal }),
+    enabled: ({ state }) => state.dataUpdateCount + state.errorUpdateCount === 0,
+    gcTime: 0,
+  })
   const back = { to: '#/', label: t.endpoints }
   if (made === undefined) {
     return (
       <Page title={t.addEndpoint} back={back}>
-        <EndpointForm
-          submit={t.addEndpoint}
-          save={async (input) => setMade(await client.webhooks.create({ stream, ...input }))}
-          cancel={<ButtonLink href="#/">{t.cancel}</ButtonLink>}
-        />
+        {isPending ? (
+          <Loading />
+        ) : data?.quota && isFull(data.quota) ? (
+          <LimitReached quota={data.quota} />
+        ) : (
+          <EndpointForm
+            submit={t.addEndpoint}
+            save={async (input) => setMade(await client.webhooks.create({ stream, ...input }))}
+            cancel={<ButtonLink href="#/">{t.cancel}</ButtonLink>}
+          />
+        )}
       </Page>
     )
   }

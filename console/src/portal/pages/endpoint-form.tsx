@@ -15,8 +15,8 @@ import { FormatField, useFormatOf } from './format-field.tsx'
 import { TypesField } from './types-field.tsx'
 
 /** What a customer chooses of an endpoint. */
-export type EndpointInput = Pick<Endpoint, 'url' | 'description' | 'types'> &
-  Partial<Pick<Endpoint, 'format' | 'logAnswers'>> &
+export type EndpointInput = Pick<Endpoint, 'url' | 'description'> &
+  Partial<Pick<Endpoint, 'types' | 'format' | 'logAnswers'>> &
   Credentials
 
 const chatUrls = {
@@ -58,13 +58,15 @@ export function EndpointForm(props: {
   const onSubmit = (given: FormData): void => {
     const text = (name: string): string => String(given.get(name) ?? '').trim()
     const chosen = types === null || !given.has('types') ? types : text('types').split(/\s+/).filter(Boolean)
-    setEmpty(chosen?.length === 0)
-    if (chosen?.length !== 0)
+    // if the link hides all of an endpoint's types, they stay as they are
+    const lacksTypes = chosen?.length === 0 && of?.types?.length !== 0
+    setEmpty(lacksTypes)
+    if (!lacksTypes)
       mutate(() => ({
         // a hidden URL stays if it is sent back
         url: text('url') || (shown?.url ?? ''),
         description: text('description') || null,
-        types: chosen,
+        ...(chosen?.length !== 0 && { types: chosen }),
         ...(format && { format: format.name }),
         ...(logAnswers !== undefined && { logAnswers }),
         ...credentialsIn(given),

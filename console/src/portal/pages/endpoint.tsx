@@ -19,6 +19,7 @@ import css from './endpoint.module.css'
 import { EndpointFormat } from './format-field.tsx'
 import { History } from './history.tsx'
 import { ResendDialog } from './resend-dialog.tsx'
+import { ResendProgress } from './resend-progress.tsx'
 import { TestButton } from './test-button.tsx'
 
 export function useEndpoint(id: string) {
@@ -75,6 +76,7 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
       actions={actions}
     >
       <Banner endpoint={endpoint} notice={notice} tell={tell} />
+      {endpoint.resend && <ResendProgress endpoint={endpoint} resend={endpoint.resend} tell={tell} />}
       <Fold label={t.health.title}>
         <EndpointHealth client={client} webhook={endpoint} words={t} />
       </Fold>
@@ -82,7 +84,7 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
       {missed > 0 && <p>{t.missed(`${filter === null ? '' : '≤ '}${missed.toLocaleString(t.language)}`)}</p>}
       <EndpointFilter endpoint={endpoint} />
       <Deliveries endpoint={endpoint} isSending={isSending} action={resend} />
-      {isResending && <ResendDialog id={id} tell={tell} onClose={() => setResending(false)} />}
+      {isResending && <ResendDialog endpoint={endpoint} tell={tell} onClose={() => setResending(false)} />}
     </Page>
   )
 }

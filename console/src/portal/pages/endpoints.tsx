@@ -9,9 +9,13 @@ import { EndpointTypes } from '../parts/endpoint-types.tsx'
 import list from '../parts/list.module.css'
 import { Notice } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
+import { isFull, LimitReached } from '../parts/quota.tsx'
 import { Answer, Empty, More } from '../parts/states.tsx'
 import { exactTime } from '../parts/time.tsx'
 import { useTexts } from '../texts/texts.ts'
+
+/** With more room than this, the limit of endpoints isn't worth a line. */
+const nearLimit = 20
 
 /** Where the customer's events go. */
 export function EndpointsPage() {
@@ -24,7 +28,9 @@ export function EndpointsPage() {
     getNextPageParam: ({ next }) => next ?? undefined,
   })
   const found = endpoints.data?.pages.flatMap((page) => page.webhooks) ?? []
-  const add = !readOnly && (
+  const quota = readOnly ? undefined : endpoints.data?.pages[0]?.quota
+  const isNearLimit = quota !== undefined && quota.max - quota.used <= nearLimit
+  const add = !readOnly && !isFull(quota) && (
     <ButtonLink look="main" href="#/add">
       {t.addEndpoint}
     </ButtonLink>
@@ -32,6 +38,7 @@ export function EndpointsPage() {
   return (
     <Page title={t.webhooks} lead={t.lead} actions={found.length > 0 && add}>
       {found.some(({ suspended }) => suspended) && <Notice tone="warn" title={t.suspendedHelp} />}
+      {quota && isFull(quota) && <LimitReached quota={quota} />}
       <Answer query={endpoints}>
         {() =>
           found.length > 0 ? (
@@ -45,13 +52,14 @@ export function EndpointsPage() {
           ) : (
             <div className={list.list}>
               <Empty title={t.noEndpoints} action={add}>
-                {t.noEndpointsHelp}
+                {isFull(quota) ? undefined : t.noEndpointsHelp}
               </Empty>
             </div>
           )
         }
       </Answer>
       <More query={endpoints} />
+      {isNearLimit && add && <p className={list.quiet}>{t.limit.usage(quota.used, quota.max)}</p>}
     </Page>
   )
 }

@@ -1,11 +1,11 @@
-import { useQuery } from '@tanstack/react-query'
+import { useInfiniteQuery } from '@tanstack/react-query'
 import type { ReactNode } from 'react'
 import { describeChange, type HistoryEntry, type HistoryWords } from '../../parts/history-words.ts'
 import { shownUrl } from '../../parts/webhook-formats.ts'
 import { useAccess, type Endpoint } from '../api.ts'
 import list from '../parts/list.module.css'
 import { Page } from '../parts/page.tsx'
-import { Answer } from '../parts/states.tsx'
+import { Answer, More } from '../parts/states.tsx'
 import { Time } from '../parts/time.tsx'
 import { useTexts } from '../texts/texts.ts'
 import css from './history.module.css'
@@ -15,10 +15,13 @@ export function History({ endpoint }: { endpoint: Endpoint }): ReactNode {
   const { id } = endpoint
   const t = useTexts()
   const { client } = useAccess()
-  const history = useQuery({
+  const history = useInfiniteQuery({
     queryKey: ['history', id],
-    queryFn: ({ signal }) => client.webhooks.history(id, { signal }),
+    queryFn: ({ pageParam, signal }) => client.webhooks.history(id, { cursor: pageParam, signal }),
+    initialPageParam: undefined as number | undefined,
+    getNextPageParam: (page) => page.at(-1)?.next ?? undefined,
   })
+  const entries = history.data?.pages.flat() ?? []
   const names: Record<string, string> = {
     url: t.url,
     description: t.description,
@@ -30,18 +33,19 @@ export function History({ endpoint }: { endpoint: Endpoint }): ReactNode {
   return (
     <Page title={t.history.title} back={{ to: `#/endpoints/${id}`, label: shownUrl(endpoint) }}>
       <Answer query={history}>
-        {(entries) => (
+        {() => (
           <section className={css.history} aria-label={t.history.title}>
-            <p className={list.quiet}>{entries.length > 0 ? t.history.help : t.history.none}</p>
+            {entries.length === 0 && <p className={list.quiet}>{t.history.none}</p>}
             <ul className={list.list} hidden={entries.length === 0}>
               {entries.map((entry) => (
-                <li key={JSON.stringify(entry)} className={list.row}>
+                <li key={entry.next} className={`${list.row} ${list.timed}`}>
                   <span>
                     {describeChange(entry, t.history, (field) => names[field] ?? t.history.otherSettings)}
                   </span>
                   <span className={list.quiet}>
                     <Time at={entry.at} />
                   </span>
+                  {entry.url && <UrlChange {...entry.url} />}
                   <span className={list.quiet}>{describeActor(entry.by, t.history)}</span>
                 </li>
               ))}
@@ -49,12 +53,29 @@ export function History({ endpoint }: { endpoint: Endpoint }): ReactNode {
           </section>
         )}
       </Answer>
+      <More query={history} />
     </Page>
+  )
+}
+
+function UrlChange({ from, to }: NonNullable<HistoryEntry['url']>): ReactNode {
+  const t = useTexts()
+  return (
+    <dl className={css.urls}>
+      {from !== null && (
+        <>
+          <dt>{t.oldUrl}</dt>
+          <dd className={list.mono}>{from}</dd>
+        </>
+      )}
+      <dt>{from === null ? 'URL' : t.newUrl}</dt>
+      <dd className={list.mono}>{to}</dd>
+    </dl>
   )
 }
 
 export function describeActor({ kind, name, isCustomer }: HistoryEntry['by'], words: HistoryWords): string {
   if (!isCustomer) return words.byOperator
-  if (kind === 'portal') return words.byPortal
+  if (kind === 'portal') return name === null ? words.byPortal : `${name} · ${words.byPortal}`
   return name === null ? words.byCustomer : `${words.byCustomer} (${name})`
 }

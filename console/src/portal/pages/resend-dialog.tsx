@@ -1,57 +1,102 @@
-import { useMutation } from '@tanstack/react-query'
+import { useMutation, useQuery } from '@tanstack/react-query'
 import type { Client } from 'millrace/client'
-import { useState } from 'react'
-import { refresh, useAccess } from '../api.ts'
+import { useState, type ReactNode } from 'react'
+import { localSpan } from '../../parts/local-span.ts'
+import { refresh, useAccess, type Endpoint } from '../api.ts'
 import { Dialog } from '../parts/dialog.tsx'
 import fields from '../parts/fields.module.css'
 import type { NoticeProps } from '../parts/notice.tsx'
 import { hoursAgo, PeriodFields, type Period } from '../parts/period.tsx'
+import { Problem } from '../parts/states.tsx'
+import type { Texts } from '../texts/en.ts'
 import { useTexts } from '../texts/texts.ts'
 
-/** Sends all events since a time again. */
+type Estimate = Awaited<ReturnType<typeof estimate>>
+
+/** Sends all events since a time again, and first says what that costs. */
 export function ResendDialog(props: {
-  id: string
+  endpoint: Endpoint
   tell: (notice: NoticeProps) => void
   onClose: () => void
 }) {
-  const { id, tell, onClose } = props
+  const { endpoint, tell, onClose } = props
+  const { id } = endpoint
   const t = useTexts()
   const { client } = useAccess()
   const [period, setPeriod] = useState<Period>(() => ({ since: hoursAgo(1) }))
+  const { since } = period
+  const cost = useQuery({
+    queryKey: ['resend', id, since],
+    queryFn: ({ signal }) => estimate(client, id, since!, signal),
+    enabled: since !== undefined,
+    placeholderData: undefined,
+    refetchInterval: false,
+    gcTime: 0,
+  })
   const { mutateAsync, isPending } = useMutation({
-    mutationFn: () => resend(client, id, period.since!),
+    mutationFn: () => resend(client, id, since!),
     onSuccess: refresh,
   })
   return (
     <Dialog
       title={t.resend}
       confirm={t.sendAgain}
-      isBusy={isPending}
+      isBusy={isPending || cost.isLoading}
       onSubmit={() => mutateAsync()}
-      onDone={(count) => tell({ title: count === '0' ? t.recovery.none : t.recovery.queued(count) })}
+      onDone={(sent) =>
+        tell({ title: isEmpty(sent) ? t.recovery.none : t.recovery.queued(amountOf(t, endpoint, sent)) })
+      }
       onClose={onClose}
     >
       <PeriodFields value={period} onChange={setPeriod} />
+      <div aria-live="polite">
+        {cost.isLoading && <p>{t.resending.counting}</p>}
+        {cost.data && <Cost endpoint={endpoint} cost={cost.data} />}
+        <Problem error={cost.error} />
+      </div>
       <p className={fields.help}>{t.resendHelp}</p>
     </Dialog>
   )
 }
 
-/** Returns how many events that is: `12`, or `100+`. */
-async function resend({ webhooks }: Client, id: string, since: Date): Promise<string> {
-  // otherwise they are queued already, and a seek would skip the events before them
-  if (await hasReached(webhooks, id, since)) await webhooks.seek(id, { time: since, skipRetries: false })
-  const { deliveries, next } = await webhooks.deliveries(id, { since, limit: 100 })
-  return `${deliveries.length}${next === null ? '' : '+'}`
+function Cost({ endpoint, cost }: { endpoint: Endpoint; cost: Estimate }): ReactNode {
+  const { capped, waitMs } = cost
+  const t = useTexts()
+  const words = t.resending
+  const wait = capped ? words.waitAtLeast : words.waitAbout
+  return (
+    <>
+      <p>
+        <b>{words.count(amountOf(t, endpoint, cost))}</b> {capped && words.capped}
+      </p>
+      {!isEmpty(cost) && (
+        <p>
+          {words.delays} {waitMs !== null && wait(localSpan(Math.max(waitMs, 2_000), t.language))}
+        </p>
+      )}
+    </>
+  )
 }
 
-/** Whether the endpoint has read all of its events from before a time. */
-async function hasReached(webhooks: Client['webhooks'], id: string, until: Date): Promise<boolean> {
-  const { offset } = await webhooks.get(id)
-  for (let cursor: number | undefined; ;) {
-    const { deliveries, next } = await webhooks.deliveries(id, { state: 'waiting', until, cursor, limit: 1 })
-    if (deliveries.some((delivery) => delivery.offset > offset)) return false
-    if (next === null || next <= offset) return true
-    cursor = next
-  }
+function estimate({ webhooks }: Client, id: string, time: Date, signal?: AbortSignal) {
+  return webhooks.seek(id, { time, skipRetries: false, dryRun: true }, { signal })
+}
+
+/** Counts again, because the dialog may have been open for long. */
+async function resend(client: Client, id: string, time: Date): Promise<Estimate> {
+  const cost = await estimate(client, id, time)
+  // otherwise the seek could go forward, and skip events that still wait
+  if (!isEmpty(cost)) await client.webhooks.seek(id, { time, skipRetries: false })
+  return cost
+}
+
+function isEmpty({ count, capped }: Estimate): boolean {
+  return count === 0 && !capped
+}
+
+/** `12`, `10,000+`, or `≤ 12` if the endpoint's filter may leave some out. */
+function amountOf({ language }: Texts, { filter }: Endpoint, { count, capped }: Estimate): string {
+  const amount = count.toLocaleString(language)
+  if (capped) return `${amount}+`
+  return filter !== null && count > 0 ? `≤ ${amount}` : amount
 }

@@ -29,6 +29,8 @@ export function EndpointState({ endpoint }: { endpoint: Endpoint }) {
   if (endpoint.slowdown) return <Status tone="warn">{t.slowdown.title}</Status>
   if (failingSince !== null && retrying + dead > 0) return <Status tone="warn">{t.lastFailed}</Status>
   if (retrying > 0) return <Status tone="warn">{t.retrying}</Status>
+  // the age of resent events says nothing about the endpoint
+  if (endpoint.resend) return <Status tone="busy">{t.resending.title}</Status>
   if (isLate(lagMs)) return <Status tone="warn">{t.health.behind(localSpan(lagMs, t.language))}</Status>
   if (dead > 0) return <Status tone="warn">{t.hasDead}</Status>
   if (isFlaky(attempts)) return <Status tone="warn">{t.lastFailed}</Status>

@@ -8,6 +8,7 @@ export const texts: Texts = {
   eventTypes: 'Ereignistypen',
   allEvents: 'Alle Ereignistypen',
   someTypes: (count) => `${count} Ereignistypen`,
+  hiddenTypes: 'Andere Ereignistypen',
   filtered: 'gefiltert',
   filterHelp: 'Nur Ereignisse, die zu diesem Filter passen, werden gesendet:',
   loading: 'Wird geladen',
@@ -37,6 +38,12 @@ export const texts: Texts = {
   noEndpointsHelp:
     'Tragen Sie die Adresse Ihres Servers ein. Er bekommt für jedes Ereignis eine signierte Anfrage.',
   addEndpoint: 'Endpunkt hinzufügen',
+  limit: {
+    reached: 'Sie können keinen weiteren Endpunkt hinzufügen',
+    usage: (used, max) => `Genutzte Endpunkte: ${used}. Ihr Limit: ${max}.`,
+    deleteSome: (count) => `Um einen hinzuzufügen, löschen Sie zuerst ${count}.`,
+    ask: 'Für ein höheres Limit wenden Sie sich an uns.',
+  },
   url: 'URL des Endpunkts',
   description: 'Beschreibung',
   optional: 'optional',
@@ -337,7 +344,21 @@ export const texts: Texts = {
     'Es gibt keine weiteren Versuche. Spätere Ereignisse warten nicht mehr darauf, und es lässt sich erneut senden.',
 
   resend: 'Ereignisse erneut senden',
-  resendHelp: 'Auch schon zugestellte Ereignisse kommen noch einmal, mit derselben webhook-id.',
+  resendHelp:
+    'Auch schon zugestellte Ereignisse kommen noch einmal, mit derselben webhook-id. Verwirft Ihr Server bekannte IDs, ignoriert er diese Ereignisse.',
+  resending: {
+    counting: 'Ereignisse werden gezählt …',
+    count: (count) => `Erneut zu sendende Ereignisse: ${count}.`,
+    capped: 'Die Zählung wurde vorzeitig beendet, es sind also mehr.',
+    delays: 'Neue Ereignisse warten, bis das erneute Senden beendet ist.',
+    waitAbout: (time) => `Geschätzte Dauer: ${time}.`,
+    waitAtLeast: (time) => `Geschätzte Dauer: mehr als ${time}.`,
+    title: 'Ereignisse werden erneut gesendet',
+    left: (left, total) => `Verbleibende Ereignisse: ${left} von ${total}.`,
+    stop: 'Erneutes Senden stoppen',
+    stopHelp: 'Wenn Sie es stoppen, werden neue Ereignisse trotzdem zugestellt.',
+    stopped: 'Das erneute Senden wurde gestoppt.',
+  },
   since: 'Seit',
 
   history: {
@@ -358,6 +379,8 @@ export const texts: Texts = {
     byCustomer: 'Über die API',
     byOperator: 'Vom Absender',
   },
+  oldUrl: 'Alte URL',
+  newUrl: 'Neue URL',
   settings: 'Einstellungen',
   newSecret: 'Neuer Schlüssel',
   newSecretHelp:

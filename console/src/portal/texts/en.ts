@@ -14,6 +14,7 @@ export const en = {
   eventTypes: 'Event types',
   allEvents: 'All event types',
   someTypes: (count: number) => `${count} event types`,
+  hiddenTypes: 'Other event types',
   filtered: 'filtered',
   filterHelp: 'Only events that match this filter are sent:',
   loading: 'Loading',
@@ -42,6 +43,12 @@ export const en = {
   noEndpoints: 'No endpoints yet',
   noEndpointsHelp: 'Add the address of your server. It gets a signed request for each event.',
   addEndpoint: 'Add endpoint',
+  limit: {
+    reached: 'You can’t add another endpoint',
+    usage: (used: number, max: number) => `Endpoints in use: ${used}. Your limit: ${max}.`,
+    deleteSome: (count: number) => `To add one, first delete ${count}.`,
+    ask: 'For a higher limit, contact us.',
+  },
   url: 'Endpoint URL',
   description: 'Description',
   optional: 'optional',
@@ -203,10 +210,26 @@ export const en = {
   givenUp: 'We have stopped trying. Later events no longer wait for it, and you can still send it again.',
 
   resend: 'Resend events',
-  resendHelp: 'Events that already arrived are sent again, with the same webhook-id.',
+  resendHelp:
+    'Events that already arrived are sent again, with the same webhook-id. If your server drops ids that it already knows, it will ignore them.',
+  resending: {
+    counting: 'Counting the events…',
+    count: (count: string) => `Events to resend: ${count}.`,
+    capped: 'Counting stopped early, so there are more.',
+    delays: 'New events wait until the resend has ended.',
+    waitAbout: (time: string) => `That takes about ${time}.`,
+    waitAtLeast: (time: string) => `That takes more than ${time}.`,
+    title: 'Resending events',
+    left: (left: string, total: string) => `Events left: ${left} of ${total}.`,
+    stop: 'Stop resending',
+    stopHelp: 'If you stop it, new events are still delivered.',
+    stopped: 'The resend has stopped.',
+  },
   since: 'Since',
 
   history: historyWords,
+  oldUrl: 'Old URL',
+  newUrl: 'New URL',
   settings: 'Settings',
   newSecret: 'New secret',
   newSecretHelp:

@@ -8,6 +8,7 @@ export const texts: Texts = {
   eventTypes: 'Tipos de evento',
   allEvents: 'Todos los tipos de evento',
   someTypes: (count) => `${count} tipos de evento`,
+  hiddenTypes: 'Otros tipos de evento',
   filtered: 'filtrados',
   filterHelp: 'Solo se envían los eventos que cumplen este filtro:',
   loading: 'Cargando',
@@ -36,6 +37,12 @@ export const texts: Texts = {
   noEndpoints: 'Aún no hay endpoints',
   noEndpointsHelp: 'Añade la dirección de tu servidor. Recibirá una petición firmada por cada evento.',
   addEndpoint: 'Añadir endpoint',
+  limit: {
+    reached: 'No puedes añadir más endpoints',
+    usage: (used, max) => `Endpoints en uso: ${used}. Tu límite: ${max}.`,
+    deleteSome: (count) => `Para añadir uno, elimina antes ${count}.`,
+    ask: 'Si necesitas un límite mayor, contacta con nosotros.',
+  },
   url: 'URL del endpoint',
   description: 'Descripción',
   optional: 'opcional',
@@ -331,7 +338,21 @@ export const texts: Texts = {
   givenUp: 'No habrá más intentos. Los eventos posteriores ya no lo esperan, y se puede volver a enviar.',
 
   resend: 'Reenviar eventos',
-  resendHelp: 'Los eventos que ya llegaron se envían otra vez, con el mismo webhook-id.',
+  resendHelp:
+    'Los eventos que ya llegaron se envían otra vez, con el mismo webhook-id. Si tu servidor descarta los identificadores que ya conoce, los ignorará.',
+  resending: {
+    counting: 'Contando los eventos…',
+    count: (count) => `Eventos que se reenviarán: ${count}.`,
+    capped: 'El recuento se detuvo antes de terminar, así que hay más.',
+    delays: 'Los eventos nuevos esperan hasta que termine el reenvío.',
+    waitAbout: (time) => `Duración estimada: ${time}.`,
+    waitAtLeast: (time) => `Duración estimada: más de ${time}.`,
+    title: 'Reenviando eventos',
+    left: (left, total) => `Eventos restantes: ${left} de ${total}.`,
+    stop: 'Detener el reenvío',
+    stopHelp: 'Si lo detienes, los eventos nuevos se entregan igualmente.',
+    stopped: 'El reenvío se ha detenido.',
+  },
   since: 'Desde',
 
   history: {
@@ -352,6 +373,8 @@ export const texts: Texts = {
     byCustomer: 'Mediante la API',
     byOperator: 'Por el remitente',
   },
+  oldUrl: 'URL anterior',
+  newUrl: 'URL nueva',
   settings: 'Ajustes',
   newSecret: 'Nuevo secreto',
   newSecretHelp:

@@ -8,6 +8,7 @@ export const texts: Texts = {
   eventTypes: 'Types d’événement',
   allEvents: 'Tous les types d’événements',
   someTypes: (count) => `${count} types d’événement`,
+  hiddenTypes: 'Autres types d’événement',
   filtered: 'filtrés',
   filterHelp: 'Seuls les événements qui correspondent à ce filtre sont envoyés :',
   loading: 'Chargement',
@@ -36,6 +37,12 @@ export const texts: Texts = {
   noEndpoints: 'Aucun point de terminaison',
   noEndpointsHelp: 'Ajoutez l’adresse de votre serveur. Il recevra une requête signée pour chaque événement.',
   addEndpoint: 'Ajouter',
+  limit: {
+    reached: 'Vous ne pouvez plus ajouter de point de terminaison',
+    usage: (used, max) => `Points de terminaison utilisés : ${used}. Votre limite : ${max}.`,
+    deleteSome: (count) => `Pour en ajouter un, supprimez-en d’abord ${count}.`,
+    ask: 'Pour relever la limite, contactez-nous.',
+  },
   url: 'URL du point de terminaison',
   description: 'Description',
   optional: 'facultatif',
@@ -332,7 +339,21 @@ export const texts: Texts = {
     'Il n’y aura plus de tentatives. Les événements suivants ne l’attendent plus, et il peut encore être renvoyé.',
 
   resend: 'Renvoyer des événements',
-  resendHelp: 'Les événements déjà reçus arrivent à nouveau, avec le même webhook-id.',
+  resendHelp:
+    'Les événements déjà reçus arrivent à nouveau, avec le même webhook-id. Si votre serveur écarte les identifiants qu’il connaît déjà, il les ignorera.',
+  resending: {
+    counting: 'Comptage des événements…',
+    count: (count) => `Événements à renvoyer : ${count}.`,
+    capped: 'Le comptage s’est arrêté avant la fin, il y en a donc plus.',
+    delays: 'Les nouveaux événements attendent la fin du renvoi.',
+    waitAbout: (time) => `Durée estimée : ${time}.`,
+    waitAtLeast: (time) => `Durée estimée : plus de ${time}.`,
+    title: 'Renvoi en cours',
+    left: (left, total) => `Événements restants : ${left} sur ${total}.`,
+    stop: 'Arrêter le renvoi',
+    stopHelp: 'Si vous l’arrêtez, les nouveaux événements sont tout de même envoyés.',
+    stopped: 'Le renvoi est arrêté.',
+  },
   since: 'Depuis',
 
   history: {
@@ -353,6 +374,8 @@ export const texts: Texts = {
     byCustomer: 'Via l’API',
     byOperator: 'Par l’expéditeur',
   },
+  oldUrl: 'Ancienne URL',
+  newUrl: 'Nouvelle URL',
   settings: 'Paramètres',
   newSecret: 'Nouveau secret',
   newSecretHelp:

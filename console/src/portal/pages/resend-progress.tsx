@@ -1,0 +1,49 @@
+import { useMutation, useQuery } from '@tanstack/react-query'
+import type { ReactNode } from 'react'
+import { refresh, useAccess, type Endpoint } from '../api.ts'
+import { Button } from '../parts/button.tsx'
+import { Notice, type NoticeProps } from '../parts/notice.tsx'
+import { tellProblem } from '../parts/states.tsx'
+import { useTexts } from '../texts/texts.ts'
+
+/** How far a running resend has come, and the button that stops it. */
+export function ResendProgress(props: {
+  endpoint: Endpoint
+  resend: NonNullable<Endpoint['resend']>
+  tell: (notice: NoticeProps) => void
+}): ReactNode {
+  const { endpoint, resend, tell } = props
+  const { id, unread } = endpoint
+  const t = useTexts()
+  const words = t.resending
+  const { client, readOnly } = useAccess()
+  // a large resend would seem to stand still; the key is that of `useWaiting`, so that the server counts once for both
+  const { data } = useQuery({
+    queryKey: ['waiting', id, unread],
+    queryFn: ({ signal }) => client.webhooks.get(id, { countTo: 1_000_000, signal }),
+    enabled: resend.leftCapped,
+  })
+  const { left, leftCapped, total, totalCapped } = (resend.leftCapped && data?.resend) || resend
+  const stop = useMutation({
+    mutationFn: () => client.webhooks.stopResend(id),
+    onSuccess: () => tell({ title: words.stopped }),
+    onError: tellProblem(t, tell),
+    onSettled: refresh,
+  })
+  const amount = (count: number, isCapped: boolean): string =>
+    `${count.toLocaleString(t.language)}${isCapped ? '+' : ''}`
+  const action = !readOnly && (
+    <Button isBusy={stop.isPending} onClick={() => stop.mutate()}>
+      {words.stop}
+    </Button>
+  )
+  return (
+    <Notice title={words.title} action={action}>
+      {!leftCapped && !totalCapped && <progress aria-label={words.title} max={total} value={total - left} />}
+      <p aria-live="off">
+        {words.left(amount(left, leftCapped), amount(total, totalCapped))} {words.delays}
+      </p>
+      {!readOnly && <p>{words.stopHelp}</p>}
+    </Notice>
+  )
+}
