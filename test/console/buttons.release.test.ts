@@ -37,7 +37,9 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
       for (let press = 0; press < 20; press++) {
         if (press === 10) await page.locator('summary, td').getByText(type).click()
         const answered = page.waitForResponse((response) => response.request().method() === 'POST')
-        await button(page, press < 10 ? 'Send undelivered events' : /^(Retry now|Send again)$/).press('Enter')
+        await button(page, press < 10 ? /^Send undelivered events/ : /^(Retry now|Send again)$/).press(
+          'Enter',
+        )
         await answered
         await settled(site, scene.id)
         await page.locator('[aria-disabled=true], [data-loading]').waitFor({ state: 'detached' })
@@ -54,7 +56,7 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
       await site.client.stream(tenant).publish({ type: 'fine', tenant, data: 1 })
       await page.getByText('wait for a retry after an earlier error').waitFor()
       expect(await page.getByText('answers with a server error').count()).toBe(0)
-      expect(await button(page, 'Send undelivered events').count()).toBe(1)
+      expect(await button(page, /^Send undelivered events/).count()).toBe(1)
     })
 
     it('takes back its confirmation after another 410', async () => {
@@ -99,7 +101,7 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
         await settled(site, scene.id)
         await route.continue()
       })
-      await button(page, 'Send undelivered events').click()
+      await button(page, /^Send undelivered events/).click()
       await page.getByText(said).waitFor()
       expect(scene.got().length > 0).toBe(call === 'recover')
     })
@@ -114,7 +116,7 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
     site.world.receiver.answer({ status: 500 })
     await site.client.stream(tenant).publish({ type: 'late', tenant, data: 1 })
     await page.getByText('answers with a server error').waitFor()
-    expect(await button(page, 'Send undelivered events').count()).toBe(1)
+    expect(await button(page, /^Send undelivered events/).count()).toBe(1)
   })
 
   it("the portal's resend of the last hour skips no older event that still waits", async () => {

@@ -66,7 +66,7 @@ describe.skipIf(!hasBrowser)('credentials of endpoints, in a browser', { timeout
     await page.getByLabel('Client secret').fill('right')
     await saveAndTest(page, id)
     await page.getByText('Settings changed after this error.').waitFor()
-    await button(page, 'Send undelivered events').click()
+    await button(page, /^Send undelivered events/).click()
     await page.getByText('Events queued for sending').waitFor()
     await expect.poll(() => client.webhooks.get(id)).toMatchObject({ retrying: 0, dead: 0 })
   })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { expectClean, expectReadable, figure, hasBrowser, timeout } from './support/browser.ts'
+import { button, expectClean, expectReadable, figure, hasBrowser, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 
 describe.skipIf(!hasBrowser)('how an endpoint is doing', { timeout }, () => {
@@ -38,6 +38,8 @@ describe.skipIf(!hasBrowser)('how an endpoint is doing', { timeout }, () => {
     await expectHealth()
     await page.goto((await client.createPortalLink({ tenant: 'acme', stream: 'orders', language: 'en' })).url)
     await page.getByRole('link', { name: /127\.0\.0\.1/ }).click()
+    // the page still has a phone's width
+    await button(page, 'Health').click()
     await expectHealth()
     expectClean(page)
   })

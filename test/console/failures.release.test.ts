@@ -139,7 +139,7 @@ describe.skipIf(!hasBrowser || !hasOpenssl)('a broken endpoint, in a browser', {
         expect(await notice.innerText()).toMatch(/Next attempt:? in \d/)
         expect(await notice.innerText()).toContain('Settings changed after this error.')
         await expectInSight(notice)
-        await button(notice, 'Send undelivered events').click()
+        await button(notice, /^Send undelivered events/).click()
         expectClean(page)
       }
       for (const id of ids) await expectDelivered(id)

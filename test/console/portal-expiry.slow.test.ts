@@ -105,7 +105,7 @@ const inRelease: Task[] = [
   {
     name: 'retrying failed events',
     place: bad,
-    begin: async (portal) => button(portal, 'Send undelivered events'),
+    begin: async (portal) => button(portal, /^Send undelivered events/),
     done: 'Events queued for sending',
   },
   {

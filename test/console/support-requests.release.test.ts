@@ -212,7 +212,7 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
       const { id } = await tried(tenant, '/slow', ['k'], { maxAttempts: 2, scheduleMs: [0, 3_600_000] })
       const page =
         tenant === 'portal' ? await openPortal(tenant, `endpoints/${id}`) : await site.open(`/webhooks/${id}`)
-      const retry = button(page, 'Send undelivered events')
+      const retry = button(page, /^Send undelivered events/)
       await retry.waitFor()
       // without the regular refresh, only the one after the action can end it
       await page.evaluate(() => {

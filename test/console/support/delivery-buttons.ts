@@ -39,7 +39,9 @@ function send({ page, state, isPortal, having }: Visit, within: Page | Locator =
     within,
     isPortal && state === 'paused'
       ? 'Resume'
-      : /^(Send undelivered events|Turn on and send|Resume deliveries)$/,
+      : isPortal && state !== 'disabled' && state !== 'healthy'
+        ? `Send undelivered events (${having('dead', 'retrying', 'blocked').length})`
+        : /^(Send undelivered events|Turn on and send|Resume deliveries)$/,
   )
   // each key still waits for its retry
   if (state === 'paused')

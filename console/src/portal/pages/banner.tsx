@@ -65,6 +65,10 @@ function Reason({ endpoint, action }: { endpoint: Endpoint; action: ReactNode })
       <p>
         {hasAdvice && isDisabled && `${cause.title}. `}
         {hasAdvice ? cause.advice : (isChat(endpoint) ? t.chat : t).disabledHelp}
+        {hasAdvice &&
+          failure?.cause === 'server-error' &&
+          !isChat(endpoint) &&
+          explainStatus(t, failure.error)}
       </p>
       {failure && <LastAnswer failure={failure} />}
       <p aria-live="off">
@@ -88,6 +92,13 @@ function Pause({ id, action }: { id: string; action: ReactNode }): ReactNode {
       <p>{t.pausedHelp}</p>
     </Notice>
   )
+}
+
+/** What the status of a server error usually means, after a space. */
+function explainStatus(t: Texts, error: string): string {
+  const status = /^answered (50[0234]|52\d)/.exec(error)?.[1]
+  if (status === undefined) return ''
+  return ` ${status === '500' ? t.fromCode : t.fromProxy(status)}`
 }
 
 /** Translates the server's reason. One that this page doesn't know is shown as it is. */

@@ -13,7 +13,7 @@ import css from './endpoint.module.css'
 /** Lets an endpoint go on: with all that is undelivered or, if it stands still, without the waiting events. */
 export function SendButtons(props: { endpoint: Endpoint; tell: (notice: NoticeProps) => void }): ReactNode {
   const { endpoint, tell } = props
-  const { id, state, unread } = endpoint
+  const { id, state, unread, retrying, blocked, dead, deliveriesCapped } = endpoint
   const t = useTexts()
   const { client } = useAccess()
   const waiting = useWaiting(client, endpoint, t.language)
@@ -32,10 +32,12 @@ export function SendButtons(props: { endpoint: Endpoint; tell: (notice: NoticePr
     mutationFn: () => client.webhooks.resume(id, { skipWaiting: true }),
     onSuccess: refresh,
   })
+  const count = retrying + blocked + dead
+  const amount = count > 0 ? ` (${count.toLocaleString(t.language)}${deliveriesCapped ? '+' : ''})` : ''
   return (
     <div className={css.buttons}>
       <Button look="main" isBusy={send.isPending} onClick={() => send.mutate()}>
-        {{ active: t.recovery.send, paused: t.resume, disabled: t.recovery.enable }[state]}
+        {{ active: t.recovery.send + amount, paused: t.resume, disabled: t.recovery.enable }[state]}
       </Button>
       {state !== 'active' && unread > 0 && <Button onClick={() => setAsking(true)}>{t.skipAndResume}</Button>}
       {isAsking && (

@@ -246,14 +246,16 @@ export const texts: Texts = {
     },
     'server-error': {
       title: 'Der Endpunkt antwortet mit einem Serverfehler',
-      advice:
-        'Bei 500 ist die Verarbeitung der Anfrage fehlgeschlagen. 502, 503, 504 und 52x kommen oft von einem Proxy: Der Server ist ausgefallen, überlastet oder zu langsam, oder er hat die Anfrage abgebrochen. Sehen Sie in den Logs des Servers und des Proxys nach.',
+      advice: 'Sehen Sie im Log des Servers nach.',
     },
     other: {
       title: 'Die Versuche schlagen fehl',
       advice: 'Beheben Sie den folgenden Fehler und versuchen Sie es erneut.',
     },
   },
+  fromCode: 'Bei 500 ist die Verarbeitung der Anfrage fehlgeschlagen.',
+  fromProxy: (status) =>
+    `${status} kommt oft von einem Proxy: Der Server ist ausgefallen, überlastet oder zu langsam, oder er hat die Anfrage abgebrochen.`,
   recovery: {
     send: 'Nicht Zugestelltes senden',
     enable: 'Einschalten und senden',

@@ -242,14 +242,16 @@ export const texts: Texts = {
     },
     'server-error': {
       title: 'El endpoint responde con un error del servidor',
-      advice:
-        'Un 500 indica un fallo al procesar la solicitud. Un 502, 503, 504 o 52x suele venir de un proxy: el servidor está caído, sobrecargado o tarda demasiado, o ha interrumpido la solicitud. Consulta los registros del servidor y del proxy.',
+      advice: 'Consulta los registros del servidor.',
     },
     other: {
       title: 'Los intentos están fallando',
       advice: 'Corrige el siguiente error y vuelve a intentarlo.',
     },
   },
+  fromCode: 'Un 500 indica un fallo al procesar la solicitud.',
+  fromProxy: (status) =>
+    `Un ${status} suele venir de un proxy: el servidor está caído, sobrecargado o tarda demasiado, o ha interrumpido la solicitud.`,
   recovery: {
     send: 'Enviar los no entregados',
     enable: 'Activar y enviar',

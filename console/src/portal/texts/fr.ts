@@ -244,11 +244,13 @@ export const texts: Texts = {
     },
     'server-error': {
       title: 'La réponse est une erreur de serveur',
-      advice:
-        'Un code 500 signifie que le traitement de la requête a échoué. Un code 502, 503, 504 ou 52x vient souvent d’un proxy. Le serveur est alors arrêté, surchargé ou trop lent, ou il a interrompu la requête. Consultez les journaux du serveur et du proxy.',
+      advice: 'Consultez les journaux du serveur.',
     },
     other: { title: 'Les tentatives échouent', advice: 'Corrigez l’erreur ci-dessous, puis réessayez.' },
   },
+  fromCode: 'Un code 500 signifie que le traitement de la requête a échoué.',
+  fromProxy: (status) =>
+    `Un code ${status} vient souvent d’un proxy. Le serveur est alors arrêté, surchargé ou trop lent, ou il a interrompu la requête.`,
   recovery: {
     send: 'Envoyer les événements non reçus',
     enable: 'Réactiver et envoyer',
