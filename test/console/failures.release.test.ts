@@ -162,7 +162,7 @@ describe.skipIf(!hasBrowser || !hasOpenssl)('a broken endpoint, in a browser', {
       /cus\/7[^]*server error/,
     )
     await search(String(site.world.receiver.requests.at(-1)?.headers['webhook-id']))
-    await page.getByRole('listitem').filter({ hasText: '/hooks' }).getByText('Dead').waitFor()
+    await page.getByRole('listitem').filter({ hasText: '/hooks' }).getByText('Given up').waitFor()
     await page
       .getByRole('list', { name: /^Events/ })
       .getByText('cus/7')

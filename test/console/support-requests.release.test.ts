@@ -181,7 +181,7 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     await site.client.stream(stream).publish({ type: 'a', tenant: 'mended', data: 1 })
     await expect.poll(() => site.client.webhooks.get(id)).toMatchObject({ failingSince: null, dead: 1 })
     const page = await site.open('/tenants/mended')
-    await page.getByText('Has dead letters').waitFor()
+    await page.getByText('Events given up').waitFor()
   })
 
   it("names a queue's failing target, shows its answer as text, and finds the message", async () => {

@@ -94,7 +94,7 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     const page = await site.open(`/webhooks/${id}`)
     for (const [skips, said] of [
       [false, /2 events still wait for a retry. The webhook continues/],
-      [true, /Earlier retries are dead letters now/],
+      [true, /Earlier retries were given up/],
     ] as const) {
       await button(page, 'More').click()
       await page.getByRole('menuitem', { name: 'Send again or skip…' }).click()

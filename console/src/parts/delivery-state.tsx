@@ -6,7 +6,7 @@ export const deliveryStates: Record<Delivery['state'], [Tone, string]> = {
   delivered: ['good', 'Delivered'],
   waiting: ['off', 'In line'],
   retrying: ['warn', 'Retrying'],
-  dead: ['bad', 'Dead'],
+  dead: ['bad', 'Given up'],
   skipped: ['off', 'Skipped'],
 }
 

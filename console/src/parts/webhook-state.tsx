@@ -22,7 +22,7 @@ export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?:
     )
   if (retrying > 0) return <Status tone="warn">Retrying {deliveryCount(webhook, 'retrying')}</Status>
   if (isLate(lagMs)) return <Status tone="warn">{span(lagMs)} behind</Status>
-  if (dead > 0) return <Status tone="warn">Delivering, {deliveryCount(webhook, 'dead')} dead</Status>
+  if (dead > 0) return <Status tone="warn">Delivering, {deliveryCount(webhook, 'dead')} given up</Status>
   if (isFlaky) return <Status tone="warn">Recent attempts failed</Status>
   return <Status tone="good">{lag > 100 ? 'Catching up' : 'Delivering'}</Status>
 }

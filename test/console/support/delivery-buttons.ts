@@ -124,7 +124,7 @@ export const buttons = {
     return {
       target: button(visit.page, 'Give up'),
       isOffered: event.fate === 'retrying',
-      says: visit.isPortal ? 'We have stopped trying.' : `Event ${event.offset} is a dead letter.`,
+      says: visit.isPortal ? 'We have stopped trying.' : `Event ${event.offset} was given up.`,
       sends: visit.isStopped ? [] : behind(visit, event),
       leaves: { dead: visit.having('dead').length + 1 },
     }

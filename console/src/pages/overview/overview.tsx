@@ -94,7 +94,6 @@ function Numbers({ overview, readAt }: { overview: Overview; readAt: number }) {
   const { webhooks, failing, failingQueues, deliveries, messages, runs, stuck, uses } = overview
   const deadLetters = overview.deadLetters - runs.dead
   const inProgress = messages.leased - runs.leased
-  const dead = deliveries.dead + deadLetters
   const shown = (value: number, field: string): string => atLeast(value, overview.capped.includes(field))
   // a webhook that was just paused needs no attention yet
   const readers = overview.readerProblems.filter(({ problem }) => problem !== 'waits')
@@ -140,38 +139,33 @@ function Numbers({ overview, readAt }: { overview: Overview; readAt: number }) {
               >
                 {capped(deliveries.retrying)}
               </Figure>
+              <Figure
+                label={
+                  <Link to="/webhooks" search={{ problem: 'dead' }}>
+                    Given up
+                  </Link>
+                }
+                tone={deliveries.dead > 0 ? 'bad' : undefined}
+              >
+                {capped(deliveries.dead)}
+              </Figure>
             </>
           )}
-          {(all > 0 || uses.queues) && (
-            <Figure
-              label={
-                deliveries.dead > 0 || !uses.queues ? (
-                  <Link to="/webhooks" search={{ problem: 'dead' }}>
-                    Dead letters
-                  </Link>
-                ) : (
-                  <Link to="/queues">Dead letters</Link>
-                )
-              }
-              hint={
-                deadLetters === 0
-                  ? undefined
-                  : deliveries.dead === 0
-                    ? 'in queues'
-                    : `including ${capped(deadLetters)} in queues`
-              }
-              tone={dead > 0 ? 'bad' : undefined}
-            >
-              {capped(dead)}
-            </Figure>
-          )}
           {uses.queues && (
-            <Figure
-              label={<Link to="/queues">Messages ready</Link>}
-              hint={inProgress > 0 ? `and ${shown(inProgress, 'messages.leased')} in progress` : undefined}
-            >
-              {capped(messages.ready - runs.ready)}
-            </Figure>
+            <>
+              <Figure
+                label={<Link to="/queues">Messages ready</Link>}
+                hint={inProgress > 0 ? `and ${shown(inProgress, 'messages.leased')} in progress` : undefined}
+              >
+                {capped(messages.ready - runs.ready)}
+              </Figure>
+              <Figure
+                label={<Link to="/queues">Dead letters</Link>}
+                tone={deadLetters > 0 ? 'bad' : undefined}
+              >
+                {capped(deadLetters)}
+              </Figure>
+            </>
           )}
           {uses.jobs && (
             <>

@@ -51,10 +51,10 @@ const problems: Record<Troubled['problem'], (since: string) => { state: ReactNod
     ),
   }),
   dead: (since) => ({
-    state: 'Has dead letters',
+    state: 'Events given up',
     detail: (
       <>
-        Last dead letter <When at={since} />
+        An event was given up <When at={since} />
       </>
     ),
   }),

@@ -102,7 +102,7 @@ function Numbers({ tenant }: { tenant: Tenant }): ReactNode {
       </p>
       <Figures>
         <Figure label="Webhooks">{capped(webhooks, mostCounted)}</Figure>
-        <Figure label="Dead letters" tone={dead > 0 ? 'bad' : undefined}>
+        <Figure label="Given up" tone={dead > 0 ? 'bad' : undefined}>
           {capped(dead, mostCounted)}
         </Figure>
         <Figure label="API keys">{capped(keys, mostCounted)}</Figure>

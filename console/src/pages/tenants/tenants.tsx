@@ -54,7 +54,7 @@ function List({ tenants }: { tenants: Tenant[] }) {
           <th>Name</th>
           <th>State</th>
           <th className={`${table.number} ${table.wide}`}>Webhooks</th>
-          <th className={`${table.number} ${table.wide}`}>Dead</th>
+          <th className={`${table.number} ${table.wide}`}>Given up</th>
           <th className={`${table.narrow} ${table.wide}`}>Last event</th>
           {may('manage') && <th className={table.narrow}>Actions</th>}
         </tr>
@@ -95,5 +95,5 @@ export function TenantState({ tenant: { suspendedAt, erasingSince, failing, dead
   if (erasingSince !== null) return <Status tone="off">Being erased</Status>
   if (suspendedAt !== null) return <Status tone="off">Suspended</Status>
   if (failing > 0) return <Status tone="warn">{capped(failing, mostCounted)} failing</Status>
-  return dead > 0 ? <Status tone="warn">Has dead letters</Status> : <Status tone="good">Fine</Status>
+  return dead > 0 ? <Status tone="warn">Events given up</Status> : <Status tone="good">Fine</Status>
 }

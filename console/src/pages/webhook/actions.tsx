@@ -86,7 +86,7 @@ function Replay({ webhook, close }: { webhook: Webhook; close: () => void }) {
       const target = by === 'offset' ? { offset: Number(place) } : { time }
       const offset = await client.webhooks.seek(id, { ...target, skipRetries })
       const earlier = skipRetries
-        ? 'Earlier retries are dead letters now.'
+        ? 'Earlier retries were given up.'
         : stillWaiting(await client.webhooks.get(id))
       say(`${earlier} The webhook continues after offset ${count(offset)}. ${standstill ?? ''}`)
       close()
@@ -121,7 +121,7 @@ function Replay({ webhook, close }: { webhook: Webhook; close: () => void }) {
         )}
         <Checkbox
           label="Skip earlier retries"
-          description={`They become dead letters, which you can send later. ${stillWaiting(webhook)}`}
+          description={`They are given up, and you can send them later. ${stillWaiting(webhook)}`}
           checked={skipRetries}
           onChange={(event) => setSkipRetries(event.currentTarget.checked)}
         />
@@ -211,7 +211,9 @@ function Remove({ id, close }: { id: string; close: () => void }) {
   })
   return (
     <Stack gap="md">
-      <p>This also deletes its dead letters and its log. The events stay in the stream.</p>
+      <p>
+        This also deletes its log, and its list of events that were given up. The events stay in the stream.
+      </p>
       {error !== null && <p role="alert">{problemText(error)}</p>}
       <Group justify="flex-end" gap="xs">
         <Button variant="default" onClick={close}>

@@ -10,7 +10,7 @@ import css from './webhook.module.css'
 export const outcomes: Record<Attempt['outcome'], [Tone, string]> = {
   delivered: ['good', 'Delivered'],
   retry: ['warn', 'Failed'],
-  dead: ['bad', 'Gave up'],
+  dead: ['bad', 'Given up'],
   disabled: ['bad', 'Webhook disabled'],
 }
 

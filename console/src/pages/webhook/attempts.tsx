@@ -39,7 +39,7 @@ export function Attempts({ id }: { id: string }) {
             { value: '', label: 'All' },
             { value: 'delivered', label: 'Delivered' },
             { value: 'retry', label: 'Failed' },
-            { value: 'dead', label: 'Gave up' },
+            { value: 'dead', label: 'Given up' },
           ]}
         />
       </div>

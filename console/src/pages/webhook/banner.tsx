@@ -40,7 +40,7 @@ export function Banner({ webhook }: { webhook: Webhook }): ReactNode {
   if (state === 'active' && dead === 0) return null
   const cause = failure && (isChat(webhook) ? chatCause : causes[failure.cause])
   const titles = {
-    active: `Dead letters: ${deliveryCount(webhook, 'dead')}`,
+    active: `Events given up: ${deliveryCount(webhook, 'dead')}`,
     paused: 'This webhook is paused',
     disabled: stateReason === null ? 'Disabled' : `Disabled: ${stateReason}`,
   }
@@ -52,8 +52,8 @@ export function Banner({ webhook }: { webhook: Webhook }): ReactNode {
       <Group gap="sm">{buttons}</Group>
       {state === 'disabled' && (
         <p>
-          “Turn on and send” sends retries and dead letters now. “Resume” sends no dead letters, and retries
-          keep their time.
+          “Turn on and send” sends all undelivered events now. “Resume” leaves out those that were given up,
+          and retries keep their time.
         </p>
       )}
     </Notice>

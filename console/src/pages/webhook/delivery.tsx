@@ -146,10 +146,7 @@ function Details({ webhook, offset }: { webhook: Webhook; offset: number }) {
               </Action>
             )}
             {(state === 'retrying' || state === 'waiting') && (
-              <Action
-                run={() => client.webhooks.giveUp(id, offset)}
-                done={`Event ${offset} is a dead letter.`}
-              >
+              <Action run={() => client.webhooks.giveUp(id, offset)} done={`Event ${offset} was given up.`}>
                 Give up
               </Action>
             )}

@@ -21,12 +21,12 @@ export function SendButtons({ webhook }: { webhook: Webhook }): ReactNode {
     title: 'Send all undelivered events?',
     body:
       progress ??
-      `This includes the dead letters (${deliveryCount(webhook, 'dead')}), which get a new set of attempts.`,
+      `This includes the events that were given up (${deliveryCount(webhook, 'dead')}), which get a new set of attempts.`,
     confirm: 'Send',
   }
   const skipping = {
     title: 'Skip the waiting events?',
-    body: `Waiting events: ${waiting}. Only new events are sent, and retries become dead letters. You can send the others later, as long as the stream keeps them.`,
+    body: `Waiting events: ${waiting}. Only new events are sent, and retries are given up. You can send the others later, as long as the stream keeps them.`,
     confirm: 'Skip and resume',
     danger: true,
   }

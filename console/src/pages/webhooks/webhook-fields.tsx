@@ -69,7 +69,7 @@ export function WebhookFields({
         <TextInput
           name="maxAttempts"
           label="Attempts"
-          description="Before an event becomes a dead letter"
+          description="Before an event is given up"
           inputMode="numeric"
           defaultValue={of?.maxAttempts ?? 10}
           error={problemAt('maxAttempts')}
@@ -86,7 +86,7 @@ export function WebhookFields({
       <TextInput
         name="giveUpOn"
         label="Give up on"
-        description="Statuses that make a dead letter at once. 4xx leaves out 408, 410 and 429"
+        description="After these statuses, an event is given up at once. 4xx leaves out 408, 410 and 429"
         placeholder="413, 422"
         defaultValue={of?.giveUpOn?.join(', ') ?? ''}
         error={problemAt('giveUpOn')}

@@ -27,7 +27,7 @@ const problems = [
   { value: 'paused', label: 'Paused, events wait' },
   { value: 'flaky', label: 'Fails on and off' },
   { value: 'retrying', label: 'Has retries' },
-  { value: 'dead', label: 'Has dead letters' },
+  { value: 'dead', label: 'Events given up' },
 ] as const
 
 function useProblem(): (typeof problems)[number]['value'] | undefined {
@@ -189,7 +189,7 @@ function List({ webhooks }: { webhooks: Webhook[] }) {
           <th>Endpoint</th>
           <th className={table.narrow}>State</th>
           <th className={`${table.number} ${table.wide}`}>Waiting</th>
-          <th className={`${table.number} ${table.wide}`}>Dead</th>
+          <th className={`${table.number} ${table.wide}`}>Given up</th>
           <th className={table.wide}>Tenant</th>
           <th className={table.wide}>Stream</th>
         </tr>

@@ -9,7 +9,7 @@ export const webhookNotes = {
     "Only a 2xx counts as success, and redirects aren't followed. A 410 disables the webhook. " +
       'Everything else is retried on schedule, but not before the time in `Retry-After`.',
     'Changes of state are events on the stream `millrace.webhooks`, with the tenant of the webhook, and ' +
-      'its id as their ordering key: `webhook.failing` (for 30 minutes), `webhook.disabled`, `webhook.exhausted` (a dead letter), `webhook.recovered` ' +
+      'its id as their ordering key: `webhook.failing` (for 30 minutes), `webhook.disabled`, `webhook.exhausted` (an event was given up), `webhook.recovered` ' +
       '(the first success after failures) and `webhook.secret_rotated`. To prevent loops, a webhook on ' +
       'that stream only causes `webhook.disabled` and `webhook.secret_rotated`.',
   ],
