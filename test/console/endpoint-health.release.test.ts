@@ -34,7 +34,7 @@ describe.skipIf(!hasBrowser)('how an endpoint is doing', { timeout }, () => {
       await expectReadable(page)
     }
     await page.getByRole('region', { name: 'Needs attention' }).getByText('3 h behind').waitFor()
-    await page.getByRole('link', { name: 'Delivery lag' }).click()
+    await page.getByRole('link', { name: 'Longest wait' }).click()
     await expectHealth()
     await page.goto((await client.createPortalLink({ tenant: 'acme', stream: 'orders', language: 'en' })).url)
     await page.getByRole('link', { name: /127\.0\.0\.1/ }).click()

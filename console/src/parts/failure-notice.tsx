@@ -17,13 +17,15 @@ export function FailureNotice(props: {
   isChat?: boolean
   /** Other requests have succeeded since. */
   isPast?: boolean
+  /** Default: red, unless it is past. */
+  tone?: 'warn' | 'bad'
   children: ReactNode
 }): ReactNode {
-  const { failure, url, isChat, isPast, children } = props
+  const { failure, url, isChat, isPast, tone = isPast ? 'warn' : 'bad', children } = props
   const { cause, nextAttemptAt } = failure
   const { title, advice } = isChat ? chatCause : causes[cause]
   return (
-    <Notice title={isPast ? recoveryWords.earlier : title} tone={isPast ? 'warn' : 'bad'}>
+    <Notice title={isPast ? recoveryWords.earlier : title} tone={tone}>
       <p>{advice}</p>
       {url !== undefined && (
         <p style={{ overflowWrap: 'anywhere' }}>

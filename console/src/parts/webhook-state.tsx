@@ -1,4 +1,5 @@
 import type { Webhook } from '../api.ts'
+import { failingTone } from './failing-tone.ts'
 import { atLeast, span } from './format.ts'
 import { isLate } from './is-late.ts'
 import { Status } from './status.tsx'
@@ -7,7 +8,8 @@ import { Since, useNow } from './when.tsx'
 /** How a webhook does, in a few words. */
 export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?: boolean }) {
   const { state, suspended, failingSince, slowdown, retrying, dead, lag, lagMs } = webhook
-  const isDown = isLate(useNow() - Date.parse(failingSince ?? ''))
+  const now = useNow()
+  const isDown = isLate(now - Date.parse(failingSince ?? ''))
   if (state === 'disabled') return <Status tone="bad">Disabled</Status>
   if (state === 'paused') return <Status tone="off">Paused</Status>
   if (suspended) return <Status tone="off">Tenant suspended</Status>
@@ -16,7 +18,7 @@ export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?:
     return <Status tone="warn">Slowed {slowdown.cause === 'refused' ? 'by refusals' : 'on request'}</Status>
   if (failingSince !== null)
     return (
-      <Status tone="bad">
+      <Status tone={failingTone(webhook, now)}>
         Failing for <Since at={failingSince} />
       </Status>
     )

@@ -42,7 +42,7 @@ export function Disk({ disk }: Pick<Overview, 'disk'>): ReactNode {
       {disk.streams.length >= mostStreams && <LeftOut>These are the {mostStreams} largest streams.</LeftOut>}
       {unlimited !== undefined && (
         <div className={css.hint}>
-          <p>To delete old events of {unlimited}, choose it above, or run:</p>
+          <p>The stream “{unlimited}” keeps its events forever. To set a limit, choose it above, or run:</p>
           <code>npx millrace retention --days 30 --keep-unread {unlimited.replace(/^-/, '-- -')}</code>
         </div>
       )}

@@ -2,17 +2,19 @@ import { useQuery } from '@tanstack/react-query'
 import { Link, Navigate } from '@tanstack/react-router'
 import { lazy, Suspense } from 'react'
 import { client, type Overview } from '../../api.ts'
+import { failingTone } from '../../parts/failing-tone.ts'
 import { Figure, Figures } from '../../parts/figures.tsx'
-import { atLeast, capped, span, splitUrl } from '../../parts/format.ts'
+import { atLeast, capped } from '../../parts/format.ts'
 import { fromServer } from '../../parts/from-server.ts'
 import { isLate } from '../../parts/is-late.ts'
 import { Page, Panel } from '../../parts/page.tsx'
 import { Answer, Loading } from '../../parts/states.tsx'
 import { Status } from '../../parts/status.tsx'
-import { useNow, When } from '../../parts/when.tsx'
+import { When } from '../../parts/when.tsx'
 import { useMay, useOwnTenant } from '../../shell/grant.ts'
 import { ActivityPanel } from './activity.tsx'
 import { Disk } from './disk.tsx'
+import { LongestWait } from './longest-wait.tsx'
 import css from './overview.module.css'
 
 // most visits need none of these
@@ -100,6 +102,7 @@ function Numbers({ overview, readAt }: { overview: Overview; readAt: number }) {
   const troubled = overview.troubled.filter(
     ({ problem, since }) => problem !== 'late' || isLate(readAt - Date.parse(since)),
   )
+  const tones = failing.map((webhook) => failingTone(webhook, readAt))
   const all = webhooks.active + webhooks.paused + webhooks.disabled
   return (
     <>
@@ -119,11 +122,11 @@ function Numbers({ overview, readAt }: { overview: Overview; readAt: number }) {
                   </Link>
                 }
                 hint={`of ${shown(all, 'webhooks')}`}
-                tone={failing.length > 0 ? 'bad' : undefined}
+                tone={tones.includes('bad') ? 'bad' : tones[0]}
               >
                 {capped(failing.length, mostNamed)}
               </Figure>
-              <Waiting overview={overview} />
+              <LongestWait overview={overview} />
               <Figure
                 label={
                   <Link to="/webhooks" search={{ problem: 'retrying' }}>
@@ -196,35 +199,6 @@ function Numbers({ overview, readAt }: { overview: Overview; readAt: number }) {
         </div>
       </div>
     </>
-  )
-}
-
-/** The longest wait, and whose it is. */
-function Waiting({ overview }: { overview: Overview }) {
-  const since = overview.oldestWaitingAt
-  const now = useNow()
-  const ms = since === null ? 0 : Math.max(0, now - Date.parse(since))
-  const owner = ms < 1_000 ? undefined : overview.troubled.find(({ problem }) => problem === 'late')
-  const hints = [
-    owner && `for ${owner.tenant ?? splitUrl(owner.url).host}`,
-    overview.capped.includes('oldestWaitingAt') && 'among those checked',
-  ]
-  return (
-    <Figure
-      label={
-        owner ? (
-          <Link to="/webhooks/$id" params={{ id: owner.id }}>
-            Delivery lag
-          </Link>
-        ) : (
-          'Delivery lag'
-        )
-      }
-      hint={hints.filter(Boolean).join(', ') || undefined}
-      tone={isLate(ms) ? 'warn' : undefined}
-    >
-      {ms < 1_000 ? 'None' : span(ms)}
-    </Figure>
   )
 }
 

@@ -3,12 +3,14 @@ import { Fragment, type ReactNode } from 'react'
 import type { Overview } from '../../api.ts'
 import { causes } from '../../parts/causes.ts'
 import { chatCause } from '../../parts/chat-cause.ts'
+import { failingTone } from '../../parts/failing-tone.ts'
 import { splitUrl } from '../../parts/format.ts'
 import { slowdownAdvice } from '../../parts/slowdown-advice.ts'
 import { Status } from '../../parts/status.tsx'
 import { TenantName } from '../../parts/tenant-link.tsx'
 import { isChat } from '../../parts/webhook-formats.ts'
-import { Since, When } from '../../parts/when.tsx'
+import { Since, useNow, When } from '../../parts/when.tsx'
+import css from './overview.module.css'
 
 type Troubled = Overview['troubled'][number]
 
@@ -72,15 +74,17 @@ export function WebhookRows({ failing, troubled }: Pick<Overview, 'failing' | 't
       <li key={id}>
         <div>
           <Link to="/webhooks/$id" params={{ id }}>
-            {splitUrl(url).host}
-            {splitUrl(url).path}
-          </Link>
-          <small>
             {tenant !== null && (
               <>
-                <TenantName tenant={tenant} /> ·{' '}
+                <TenantName tenant={tenant} />{' '}
               </>
             )}
+            <span className={tenant === null ? undefined : css.address}>
+              {splitUrl(url).host}
+              {splitUrl(url).path}
+            </span>
+          </Link>
+          <small>
             {failure && (isChat({ url }) ? chatCause : causes[failure.cause]).title}
             {own.map(({ problem, detail }, place) => (
               <Fragment key={problem}>
@@ -98,9 +102,10 @@ export function WebhookRows({ failing, troubled }: Pick<Overview, 'failing' | 't
 }
 
 function Failing({ state, failingSince }: Overview['failing'][number]): ReactNode {
+  const now = useNow()
   if (state === 'disabled' || failingSince === null) return <Status tone="bad">Disabled</Status>
   return (
-    <Status tone="bad">
+    <Status tone={failingTone({ state, failingSince }, now)}>
       Failing for <Since at={failingSince} />
     </Status>
   )

@@ -3,6 +3,7 @@ import type { ReactNode } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { causes } from '../../parts/causes.ts'
 import { chatCause } from '../../parts/chat-cause.ts'
+import { failingTone } from '../../parts/failing-tone.ts'
 import { FailureNotice } from '../../parts/failure-notice.tsx'
 import { english, recoveryWords, slowdownWords } from '../../parts/health-words.ts'
 import { LastAnswer } from '../../parts/last-answer.tsx'
@@ -13,7 +14,7 @@ import { slowdownAdvice } from '../../parts/slowdown-advice.ts'
 import { usePause } from '../../parts/use-pause.ts'
 import { isChat } from '../../parts/webhook-formats.ts'
 import { deliveryCount } from '../../parts/webhook-state.tsx'
-import { When } from '../../parts/when.tsx'
+import { useNow, When } from '../../parts/when.tsx'
 import { Resumption } from '../tenants/tenant-actions.tsx'
 import { Actor } from './history.tsx'
 import { SendButtons } from './send-buttons.tsx'
@@ -22,6 +23,7 @@ import { SendButtons } from './send-buttons.tsx'
 export function Banner({ webhook }: { webhook: Webhook }): ReactNode {
   const { id, state, stateReason, suspended, tenant, dead } = webhook
   const failure = useFailure(client, webhook)
+  const now = useNow()
   const buttons = <SendButtons webhook={webhook} />
   if (suspended && tenant !== null)
     return (
@@ -32,7 +34,12 @@ export function Banner({ webhook }: { webhook: Webhook }): ReactNode {
     )
   if (state === 'active' && failure !== null)
     return (
-      <FailureNotice failure={failure} isChat={isChat(webhook)} isPast={webhook.failingSince === null}>
+      <FailureNotice
+        failure={failure}
+        isChat={isChat(webhook)}
+        isPast={webhook.failingSince === null}
+        tone={failingTone(webhook, now)}
+      >
         {buttons}
         {failure.changedSince && <b>{recoveryWords.changed}</b>}
       </FailureNotice>
