@@ -1,7 +1,7 @@
 import './portal.css'
 import { createRoot } from 'react-dom/client'
+import { catchFocus } from '../parts/catch-focus.ts'
 import { checkLink, queries } from './api.ts'
-import { catchFocus } from './catch-focus.ts'
 import { takeTokens } from './token.ts'
 import { Portal } from './portal.tsx'
 
