@@ -1,9 +1,10 @@
 import { ActionIcon, useComputedColorScheme, useMantineColorScheme } from '@mantine/core'
 import { useMutation, useQuery } from '@tanstack/react-query'
-import { Link, Outlet, type LinkProps } from '@tanstack/react-router'
+import { Link, Outlet, useLocation, type LinkProps } from '@tanstack/react-router'
 import IconBolt from '@tabler/icons-react/icons/IconBolt'
 import IconBuilding from '@tabler/icons-react/icons/IconBuilding'
 import IconCalendarTime from '@tabler/icons-react/icons/IconCalendarTime'
+import IconChevronRight from '@tabler/icons-react/icons/IconChevronRight'
 import IconInbox from '@tabler/icons-react/icons/IconInbox'
 import IconKey from '@tabler/icons-react/icons/IconKey'
 import IconLayoutDashboard from '@tabler/icons-react/icons/IconLayoutDashboard'
@@ -16,7 +17,7 @@ import IconServer from '@tabler/icons-react/icons/IconServer'
 import IconStack2 from '@tabler/icons-react/icons/IconStack2'
 import IconSun from '@tabler/icons-react/icons/IconSun'
 import IconTimeline from '@tabler/icons-react/icons/IconTimeline'
-import { lazy, Suspense, useContext, useState } from 'react'
+import { lazy, Suspense, useContext, useState, type ReactNode } from 'react'
 import { client, queries, type Scope } from '../api.ts'
 import { logoUrl } from '../base.ts'
 import { fromServer } from '../parts/from-server.ts'
@@ -26,6 +27,7 @@ import { Status, type Tone } from '../parts/status.tsx'
 import { GrantContext, useMay, useOwnTenant } from './grant.ts'
 import { SearchBox } from './search-box.tsx'
 import css from './shell.module.css'
+import { useUnused } from './use-unused.ts'
 
 // most have one database
 const DatabaseSelect = lazy(async () => ({
@@ -75,12 +77,7 @@ export function Shell() {
         </div>
         {!isBound && may('manage', 'read') && <SearchBox onSearch={() => setOpen(false)} />}
         <div className={css.nav}>
-          {shown.map(({ to, label, Icon }) => (
-            <Link key={to} to={to} activeOptions={{ exact: to === '/' }} onClick={() => setOpen(false)}>
-              <Icon size={17} stroke={1.75} aria-hidden />
-              {label}
-            </Link>
-          ))}
+          <Sections shown={shown} onChoose={() => setOpen(false)} />
           {!isBound && (
             <Hidden what="The search and some pages" needs={['manage', 'read']} className={css.hidden} />
           )}
@@ -96,6 +93,38 @@ export function Shell() {
       </nav>
       <Outlet />
     </div>
+  )
+}
+
+/** The menu's links. Sections with nothing in them share one entry. */
+function Sections({ shown, onChoose }: { shown: typeof places; onChoose: () => void }): ReactNode {
+  const current = useLocation({ select: ({ pathname }) => `/${pathname.split('/')[1]}` })
+  const unused = useUnused(
+    shown.map(({ to }) => to),
+    current,
+  )
+  const links = (areUnused: boolean): ReactNode =>
+    shown
+      .filter(({ to }) => unused.includes(to) === areUnused)
+      .map(({ to, label, Icon }) => (
+        <Link key={to} to={to} activeOptions={{ exact: to === '/' }} onClick={onChoose}>
+          <Icon size={17} stroke={1.75} aria-hidden />
+          {label}
+        </Link>
+      ))
+  return (
+    <>
+      {links(false)}
+      {unused.length > 0 && (
+        <details open={unused.includes(current)}>
+          <summary>
+            <IconChevronRight size={17} stroke={1.75} aria-hidden />
+            More features
+          </summary>
+          {links(true)}
+        </details>
+      )}
+    </>
   )
 }
 
