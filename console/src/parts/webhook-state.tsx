@@ -7,10 +7,11 @@ import { Since, useNow } from './when.tsx'
 
 /** How a webhook does, in a few words. */
 export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?: boolean }) {
-  const { state, suspended, failingSince, slowdown, retrying, dead, lag, lagMs } = webhook
+  const { state, suspended, failingSince, slowdown, retrying, dead, lag, lagMs, problems } = webhook
   const now = useNow()
   const isDown = isLate(now - Date.parse(failingSince ?? ''))
   if (state === 'disabled') return <Status tone="bad">Disabled</Status>
+  if (problems?.includes('paused')) return <Status tone="warn">Paused, events wait</Status>
   if (state === 'paused') return <Status tone="off">Paused</Status>
   if (suspended) return <Status tone="off">Tenant suspended</Status>
   // in a slowdown, the last attempt has often failed
@@ -24,8 +25,8 @@ export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?:
     )
   if (retrying > 0) return <Status tone="warn">Retrying {deliveryCount(webhook, 'retrying')}</Status>
   if (isLate(lagMs)) return <Status tone="warn">{span(lagMs)} behind</Status>
-  if (dead > 0) return <Status tone="warn">Delivering, {deliveryCount(webhook, 'dead')} given up</Status>
-  if (isFlaky) return <Status tone="warn">Recent attempts failed</Status>
+  if (dead > 0) return <Status tone="warn">{deliveryCount(webhook, 'dead')} given up</Status>
+  if (isFlaky || problems?.includes('flaky')) return <Status tone="warn">Recent attempts failed</Status>
   return <Status tone="good">{lag > 100 ? 'Catching up' : 'Delivering'}</Status>
 }
 

@@ -35,7 +35,7 @@ const problems: Record<Troubled['problem'], (since: string) => { state: ReactNod
       </>
     ),
   }),
-  flaky: () => ({ state: 'Fails on and off', detail: 'Both failures and successes in the last hour' }),
+  flaky: () => ({ state: 'Recent attempts failed', detail: 'Both failures and successes in the last hour' }),
   retrying: (since) => ({
     state: 'Retrying',
     detail: (

@@ -1,5 +1,5 @@
 import { Button, NativeSelect, SegmentedControl, TextInput } from '@mantine/core'
-import { useInfiniteQuery } from '@tanstack/react-query'
+import { useInfiniteQuery, useQueries } from '@tanstack/react-query'
 import { getRouteApi, Link } from '@tanstack/react-router'
 import IconBolt from '@tabler/icons-react/icons/IconBolt'
 import IconCircleCheck from '@tabler/icons-react/icons/IconCircleCheck'
@@ -25,7 +25,7 @@ const problems = [
   { value: 'slowed', label: 'Slowed down, events wait' },
   { value: 'late', label: 'Over a minute late' },
   { value: 'paused', label: 'Paused, events wait' },
-  { value: 'flaky', label: 'Fails on and off' },
+  { value: 'flaky', label: 'Recent attempts failed' },
   { value: 'retrying', label: 'Has retries' },
   { value: 'dead', label: 'Events given up' },
 ] as const
@@ -51,6 +51,7 @@ export function WebhooksPage() {
     initialPageParam: undefined as string | undefined,
     getNextPageParam: ({ next }) => next ?? undefined,
   })
+  const flaky = useFlaky(problem === undefined && failing === undefined ? webhooks.data?.pages : undefined)
   const addButton = may('manage', 'read') && (
     <Button
       leftSection={<IconPlus size={15} />}
@@ -79,7 +80,7 @@ export function WebhooksPage() {
         <Answer query={webhooks}>
           {({ pages }) => {
             const found = pages.flatMap((page) => page.webhooks)
-            if (found.length > 0) return <List webhooks={found} />
+            if (found.length > 0) return <List webhooks={found} flaky={flaky} />
             if (problem !== undefined || (failing !== undefined && (stream ?? tenant) !== undefined))
               return <Empty icon={<IconBolt size={20} />} title="No webhooks match these filters" />
             if (failing !== undefined)
@@ -117,6 +118,25 @@ export function WebhooksPage() {
       />
     </Page>
   )
+}
+
+/**
+ * The ids of the flaky webhooks on these pages, which only a list by problem names. It reads the last hour's attempts, so it is
+ * repeated seldom.
+ */
+function useFlaky(pages: { next: string | null }[] = []): string[] {
+  const { stream, tenant } = route.useSearch()
+  // both lists are ordered by id, so a page of flaky webhooks covers the page with the same cursor
+  const cursors = pages.map((_, place) => pages[place - 1]?.next ?? undefined)
+  const results = useQueries({
+    queries: cursors.map((cursor) => ({
+      queryKey: ['flaky webhooks', stream, tenant, cursor],
+      queryFn: ({ signal }: { signal: AbortSignal }) =>
+        client.webhooks.list({ stream, tenant, cursor, problem: 'flaky', limit: 100, signal }),
+      refetchInterval: 60_000,
+    })),
+  })
+  return results.flatMap(({ data }) => data?.webhooks.map(({ id }) => id) ?? [])
 }
 
 /** Which webhooks are shown stands in the address. */
@@ -175,12 +195,13 @@ function Filter() {
 }
 
 /** Those that somebody has to look after come first. */
-function List({ webhooks }: { webhooks: Webhook[] }) {
-  const trouble = ({ state, suspended, failingSince, slowdown, retrying, dead, lagMs }: Webhook): number => {
+function List({ webhooks, flaky }: { webhooks: Webhook[]; flaky: string[] }) {
+  const trouble = (webhook: Webhook): number => {
+    const { id, state, suspended, failingSince, slowdown, retrying, dead, lagMs } = webhook
     if (suspended || state === 'paused') return 0
     return state === 'disabled' || failingSince !== null
       ? 2
-      : Number(slowdown !== null || retrying + dead > 0 || isLate(lagMs))
+      : Number(slowdown !== null || retrying + dead > 0 || isLate(lagMs) || flaky.includes(id))
   }
   return (
     <table className={table.table}>
@@ -210,7 +231,7 @@ function List({ webhooks }: { webhooks: Webhook[] }) {
                   <small>{agent === null ? description : 'AI agent'}</small>
                 </td>
                 <td className={table.narrow}>
-                  <WebhookState webhook={webhook} />
+                  <WebhookState webhook={webhook} isFlaky={flaky.includes(id)} />
                 </td>
                 <td className={`${table.number} ${table.wide}`}>{orNone(atLeast(lag, lagCapped))}</td>
                 <td className={`${table.number} ${table.wide}`}>{orNone(deliveryCount(webhook, 'dead'))}</td>
