@@ -7,7 +7,7 @@ import { Since, useNow } from './when.tsx'
 
 /** How a webhook does, in a few words. */
 export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?: boolean }) {
-  const { state, suspended, failingSince, slowdown, retrying, dead, lag, lagMs, problems } = webhook
+  const { state, suspended, failingSince, slowdown, retrying, dead, lag, lagMs, resend, problems } = webhook
   const now = useNow()
   const isDown = isLate(now - Date.parse(failingSince ?? ''))
   if (state === 'disabled') return <Status tone="bad">Disabled</Status>
@@ -24,6 +24,8 @@ export function WebhookState({ webhook, isFlaky }: { webhook: Webhook; isFlaky?:
       </Status>
     )
   if (retrying > 0) return <Status tone="warn">Retrying {deliveryCount(webhook, 'retrying')}</Status>
+  // the events of a resend are old, so their lag says nothing about the endpoint
+  if (resend) return <Status tone="warn">Resending</Status>
   if (isLate(lagMs)) return <Status tone="warn">{span(lagMs)} behind</Status>
   if (dead > 0) return <Status tone="warn">{deliveryCount(webhook, 'dead')} given up</Status>
   if (isFlaky || problems?.includes('flaky')) return <Status tone="warn">Recent attempts failed</Status>

@@ -1,5 +1,5 @@
 import '@mantine/core/styles/Menu.layer.css'
-import { Button, Checkbox, Group, Menu, Modal, SegmentedControl, Stack, TextInput } from '@mantine/core'
+import { Button, Checkbox, Group, Menu, Modal, Stack } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { useNavigate } from '@tanstack/react-router'
 import IconChevronDown from '@tabler/icons-react/icons/IconChevronDown'
@@ -7,13 +7,14 @@ import { useState } from 'react'
 import { client, type Webhook } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import form from '../../parts/form.module.css'
-import { count, fullTime } from '../../parts/format.ts'
+import { fullTime } from '../../parts/format.ts'
 import { NewSecret } from '../../parts/new-secret.tsx'
 import { problemText } from '../../parts/states.tsx'
 import { say } from '../../parts/toast.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
 import { hasOwnFormat, isChat } from '../../parts/webhook-formats.ts'
 import { useMay } from '../../shell/grant.ts'
+import { Replay } from './replay.tsx'
 import { TestButton } from './test-button.tsx'
 
 /** Everything that can be done with a webhook. */
@@ -72,81 +73,6 @@ export function WebhookActions({ webhook }: { webhook: Webhook }) {
       </Modal>
     </>
   )
-}
-
-function Replay({ webhook, close }: { webhook: Webhook; close: () => void }) {
-  const { id } = webhook
-  const standstill = useStandstill(webhook)
-  const [by, setBy] = useState('time')
-  const [skipRetries, setSkipRetries] = useState(false)
-  const { mutate, isPending, error } = useMutation({
-    async mutationFn(place: string) {
-      // any future time means after the last event, whatever this browser's clock says
-      const time = new Date(by === 'now' ? '9999-01-01' : place)
-      const target = by === 'offset' ? { offset: Number(place) } : { time }
-      const offset = await client.webhooks.seek(id, { ...target, skipRetries })
-      const earlier = skipRetries
-        ? 'Earlier retries were given up.'
-        : stillWaiting(await client.webhooks.get(id))
-      say(`${earlier} The webhook continues after offset ${count(offset)}. ${standstill ?? ''}`)
-      close()
-    },
-  })
-  return (
-    <form
-      onSubmit={(event) => {
-        event.preventDefault()
-        mutate(String(new FormData(event.currentTarget).get('place')))
-      }}
-    >
-      <Stack gap="md">
-        <p>
-          Choose where to start. Every event after that is sent, even if it was delivered before. Receivers
-          can detect duplicates by their <code>webhook-id</code>. {standstill}
-        </p>
-        <SegmentedControl
-          value={by}
-          onChange={setBy}
-          data={[
-            { value: 'time', label: 'Since a time' },
-            { value: 'offset', label: 'After an offset' },
-            { value: 'now', label: 'From now on' },
-          ]}
-        />
-        {by === 'time' && (
-          <TextInput name="place" label="Published since" type="datetime-local" step={1} required />
-        )}
-        {by === 'offset' && (
-          <TextInput name="place" label="After offset" inputMode="numeric" pattern="\d+" required />
-        )}
-        <Checkbox
-          label="Skip earlier retries"
-          description={`They are given up, and you can send them later. ${stillWaiting(webhook)}`}
-          checked={skipRetries}
-          onChange={(event) => setSkipRetries(event.currentTarget.checked)}
-        />
-        {error !== null && (
-          <p className={form.problem} role="alert">
-            {problemText(error)}
-          </p>
-        )}
-        <Group justify="flex-end" gap="xs">
-          <Button variant="default" onClick={close}>
-            Cancel
-          </Button>
-          <Button type="submit" loading={isPending}>
-            Start from there
-          </Button>
-        </Group>
-      </Stack>
-    </form>
-  )
-}
-
-function stillWaiting({ retrying, blocked, deliveriesCapped }: Webhook): string {
-  const waiting = retrying + blocked
-  if (waiting === 0) return ''
-  return `${deliveriesCapped ? 'At least ' : ''}${count(waiting)} ${waiting === 1 ? 'event still waits' : 'events still wait'} for a retry.`
 }
 
 function Rotation({ id, isOwn }: { id: string; isOwn: boolean }) {

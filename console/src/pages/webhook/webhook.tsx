@@ -17,6 +17,7 @@ import { Banner, Slowdown } from './banner.tsx'
 import { Deliveries } from './deliveries.tsx'
 import { FormatTrouble } from './format-trouble.tsx'
 import { History } from './history.tsx'
+import { ResendProgress } from './resend-progress.tsx'
 import { Settings } from './settings.tsx'
 import css from './webhook.module.css'
 
@@ -65,6 +66,7 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
             </p>
             <FormatTrouble webhook={data} />
             <Banner webhook={data} />
+            {data.resend && <ResendProgress id={id} resend={data.resend} />}
             <Slowdown webhook={data} />
             <EndpointHealth client={client} webhook={data} />
             <Losses webhook={data} />

@@ -1,0 +1,39 @@
+import { useQuery } from '@tanstack/react-query'
+import type { ReactNode } from 'react'
+import { client, type Webhook } from '../../api.ts'
+import { Action } from '../../parts/action.tsx'
+import { atLeast, fullTime } from '../../parts/format.ts'
+import { Notice } from '../../parts/notice.tsx'
+import css from './webhook.module.css'
+
+type Resend = NonNullable<Webhook['resend']>
+
+/** How far a resend has come, and the button that stops it. */
+export function ResendProgress({ id, resend }: { id: string; resend: Resend }): ReactNode {
+  // the webhook's own count stops early, and would seem to stand still
+  const { data } = useQuery({
+    queryKey: ['resend', id, resend.startedAt],
+    queryFn: async ({ signal }) => (await client.webhooks.get(id, { countTo: 1_000_000, signal })).resend,
+    enabled: resend.leftCapped,
+    placeholderData: undefined,
+  })
+  const { startedAt, total, totalCapped, left, leftCapped } = (resend.leftCapped && data) || resend
+  return (
+    <Notice title="Events are being sent again" tone="warn">
+      <p aria-live="off">
+        {atLeast(left, leftCapped)} of {atLeast(total, totalCapped)} left. New events wait until the resend is
+        done. It started on {fullTime(new Date(startedAt))}.
+      </p>
+      {!leftCapped && !totalCapped && (
+        <progress className={css.progress} max={total} value={total - left} aria-label="Resend" />
+      )}
+      <Action
+        scopes={['manage', 'read']}
+        run={() => client.webhooks.stopResend(id)}
+        done="The resend has ended. The webhook continues where it was before."
+      >
+        Stop resending
+      </Action>
+    </Notice>
+  )
+}
