@@ -4,7 +4,7 @@ import type { ReactNode } from 'react'
 import { client, hasCode, type Tenant, type Webhook } from '../../api.ts'
 import { causes } from '../../parts/causes.ts'
 import { Figure, Figures } from '../../parts/figures.tsx'
-import { capped } from '../../parts/format.ts'
+import { capped, count } from '../../parts/format.ts'
 import { Hidden } from '../../parts/hidden.tsx'
 import { LeftOut } from '../../parts/left-out.tsx'
 import { Page, Panel } from '../../parts/page.tsx'
@@ -16,6 +16,7 @@ import { useMay } from '../../shell/grant.ts'
 import { RunList } from '../jobs/run-list.tsx'
 import css from '../overview/overview.module.css'
 import { OpenPortal } from '../webhooks/open-portal.tsx'
+import { EditTenant } from './edit-tenant.tsx'
 import { Erasure, Suspension } from './tenant-actions.tsx'
 import { TenantEvents } from './tenant-events.tsx'
 import { mostCounted, TenantState } from './tenants.tsx'
@@ -28,6 +29,8 @@ export function TenantPage(): ReactNode {
   const mayRead = useMay()('read')
   const found = useQuery({
     queryKey: ['tenant', tenant],
+    // the form must never start with another tenant's values
+    placeholderData: undefined,
     // a tenant that only has events or runs is not registered
     queryFn: ({ signal }) =>
       client.tenants
@@ -42,6 +45,7 @@ export function TenantPage(): ReactNode {
   const actions = (
     <>
       {mayRead && <OpenPortal tenant={tenant} stream={stream} />}
+      {found.data !== undefined && <EditTenant name={tenant} tenant={found.data} />}
       <Suspension name={tenant} isSuspended={Boolean(found.data?.suspendedAt)} size="xs" />
       <Erasure name={tenant} />
     </>
@@ -93,7 +97,7 @@ export function TenantPage(): ReactNode {
 }
 
 function Numbers({ tenant }: { tenant: Tenant }): ReactNode {
-  const { description, webhooks, dead, keys, lastEventAt } = tenant
+  const { description, webhooks, maxWebhooks, dead, keys, lastEventAt } = tenant
   return (
     <>
       <p>
@@ -101,7 +105,9 @@ function Numbers({ tenant }: { tenant: Tenant }): ReactNode {
         {description && ` · ${description}`}
       </p>
       <Figures>
-        <Figure label="Webhooks">{capped(webhooks, mostCounted)}</Figure>
+        <Figure label="Webhooks" hint={maxWebhooks === null ? undefined : `limit: ${count(maxWebhooks)}`}>
+          {capped(webhooks, mostCounted)}
+        </Figure>
         <Figure label="Given up" tone={dead > 0 ? 'bad' : undefined}>
           {capped(dead, mostCounted)}
         </Figure>

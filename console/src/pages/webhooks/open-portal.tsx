@@ -1,4 +1,6 @@
-import { Autocomplete, Button, Group, Modal, Stack } from '@mantine/core'
+import '@mantine/core/styles/Pill.layer.css'
+import '@mantine/core/styles/PillsInput.layer.css'
+import { Autocomplete, Button, Group, Modal, Stack, TagsInput, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import IconExternalLink from '@tabler/icons-react/icons/IconExternalLink'
 import { useState } from 'react'
@@ -7,6 +9,7 @@ import { Snippet } from '../../parts/copy.tsx'
 import form from '../../parts/form.module.css'
 import { problemText } from '../../parts/states.tsx'
 import { useStreamNames } from '../../parts/use-stream-names.ts'
+import { useOwnTenant } from '../../shell/grant.ts'
 
 /** Makes a link to what a customer sees of its webhooks, to open or to send. */
 export function OpenPortal({ tenant, stream }: { tenant: string; stream: string | undefined }) {
@@ -27,8 +30,17 @@ function Link({ tenant, stream: given }: { tenant: string; stream: string | unde
   const streams = useStreamNames()
   const [chosen, choose] = useState(given)
   const stream = chosen ?? streams[0] ?? ''
+  const [user, setUser] = useState('')
+  const [types, setTypes] = useState<string[]>([])
+  const isBound = useOwnTenant() !== null
   const { mutate, isPending, data, error, reset } = useMutation({
-    mutationFn: (stream: string) => client.createPortalLink({ tenant, stream }),
+    mutationFn: (stream: string) =>
+      client.createPortalLink({
+        tenant,
+        stream,
+        user: user.trim() || undefined,
+        types: types.length > 0 ? types : undefined,
+      }),
   })
   return (
     <Stack gap="md">
@@ -40,6 +52,29 @@ function Link({ tenant, stream: given }: { tenant: string; stream: string | unde
         value={stream}
         onChange={(name) => {
           choose(name)
+          reset()
+        }}
+      />
+      {!isBound && (
+        <TextInput
+          label="User"
+          description="Who opens the link. The history shows this name, also to the customer"
+          placeholder="Kim (u_42)"
+          value={user}
+          onChange={(event) => {
+            setUser(event.currentTarget.value)
+            reset()
+          }}
+        />
+      )}
+      <TagsInput
+        label="Event types"
+        description="The portal hides the others, but still delivers them. Empty: all types"
+        placeholder="invoice.*"
+        splitChars={[',', ' ']}
+        value={types}
+        onChange={(next) => {
+          setTypes(next)
           reset()
         }}
       />
