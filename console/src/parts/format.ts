@@ -68,12 +68,14 @@ export function parseDays(text: string): number {
 const clock = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit', second: '2-digit' })
 const minutes = new Intl.DateTimeFormat('en-GB', { hour: '2-digit', minute: '2-digit' })
 const day = new Intl.DateTimeFormat('en-GB', { day: 'numeric', month: 'short' })
+const date = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium' })
 const full = new Intl.DateTimeFormat('en-GB', { dateStyle: 'medium', timeStyle: 'long' })
 
-/** A time for a list: the day only where it is not today. */
+/** A time for a list: the day only where it is not today, and the year only where it is another. */
 export function shortTime(at: Date, time = clock): string {
-  const today = at.toDateString() === new Date().toDateString()
-  return today ? time.format(at) : `${day.format(at)}, ${time.format(at)}`
+  const now = new Date()
+  if (at.toDateString() === now.toDateString()) return time.format(at)
+  return `${(at.getFullYear() === now.getFullYear() ? day : date).format(at)}, ${time.format(at)}`
 }
 
 /** The same, without seconds. */

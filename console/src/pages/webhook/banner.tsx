@@ -5,6 +5,7 @@ import { causes } from '../../parts/causes.ts'
 import { chatCause } from '../../parts/chat-cause.ts'
 import { failingTone } from '../../parts/failing-tone.ts'
 import { FailureNotice } from '../../parts/failure-notice.tsx'
+import { fullTime } from '../../parts/format.ts'
 import { english, recoveryWords, slowdownWords } from '../../parts/health-words.ts'
 import { LastAnswer } from '../../parts/last-answer.tsx'
 import { Notice } from '../../parts/notice.tsx'
@@ -83,7 +84,7 @@ function PausedBy({ id }: { id: string }): ReactNode {
   if (pause === undefined) return null
   return (
     <p aria-live="off">
-      Paused <When at={pause.at} /> by: <Actor by={pause.by} />
+      Paused <When at={pause.at} /> ({fullTime(new Date(pause.at))}) by: <Actor by={pause.by} />
     </p>
   )
 }

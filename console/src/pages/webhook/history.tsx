@@ -1,29 +1,35 @@
-import { useQuery } from '@tanstack/react-query'
+import { useInfiniteQuery } from '@tanstack/react-query'
+import { Link } from '@tanstack/react-router'
 import IconHistory from '@tabler/icons-react/icons/IconHistory'
 import type { ReactNode } from 'react'
 import { client } from '../../api.ts'
 import { fullTime, shortTime } from '../../parts/format.ts'
 import { describeChange, historyWords, type HistoryEntry } from '../../parts/history-words.ts'
+import { More } from '../../parts/more.tsx'
 import { Panel } from '../../parts/page.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
+import { useOwnTenant } from '../../shell/grant.ts'
 import css from './history.module.css'
 
 const kinds = { key: 'API key', portal: 'Portal link', login: 'Login', library: 'Application code' }
 
 /** Who has changed the webhook, and when. */
 export function History({ id }: { id: string }): ReactNode {
-  const history = useQuery({
+  const history = useInfiniteQuery({
     queryKey: ['webhook', id, 'history'],
-    queryFn: ({ signal }) => client.webhooks.history(id, { signal }),
+    queryFn: ({ pageParam, signal }) => client.webhooks.history(id, { cursor: pageParam, signal }),
+    initialPageParam: undefined as number | undefined,
+    getNextPageParam: (page) => page.at(-1)?.next ?? undefined,
   })
+  const isBound = useOwnTenant() !== null
   return (
     <>
       <Panel>
         <Answer query={history}>
-          {(entries) =>
-            entries.length > 0 ? (
-              <List entries={entries} />
+          {({ pages }) =>
+            pages[0]!.length > 0 ? (
+              <List entries={pages.flat()} />
             ) : (
               <Empty icon={<IconHistory size={20} />} title={historyWords.none}>
                 A new URL, a pause or a new secret shows up here, with who made the change.
@@ -31,8 +37,16 @@ export function History({ id }: { id: string }): ReactNode {
             )
           }
         </Answer>
+        <More query={history} label="Show older changes" />
       </Panel>
-      <p className={table.quiet}>{historyWords.help}</p>
+      {!isBound && (
+        <p className={table.quiet}>
+          The stream millrace.audit keeps these changes.{' '}
+          <Link className={css.link} to="/streams/$stream/settings" params={{ stream: 'millrace.audit' }}>
+            Choose for how long
+          </Link>
+        </p>
+      )}
     </>
   )
 }
@@ -42,18 +56,19 @@ function List({ entries }: { entries: HistoryEntry[] }): ReactNode {
     <table className={`${table.table} ${css.history}`}>
       <thead>
         <tr>
-          <th className={table.narrow}>Time</th>
+          <th>Time</th>
           <th>Change</th>
           <th>By</th>
         </tr>
       </thead>
       <tbody>
         {entries.map((entry) => (
-          <tr key={JSON.stringify(entry)}>
-            <td className={table.narrow} title={fullTime(new Date(entry.at))}>
-              {shortTime(new Date(entry.at))}
+          <tr key={entry.next}>
+            <td title={fullTime(new Date(entry.at))}>{shortTime(new Date(entry.at))}</td>
+            <td>
+              {describeChange(entry, historyWords, (field) => field)}
+              {entry.url && <UrlChange {...entry.url} />}
             </td>
-            <td>{describeChange(entry, historyWords, (field) => field)}</td>
             <td>
               <Actor by={entry.by} />
             </td>
@@ -61,6 +76,21 @@ function List({ entries }: { entries: HistoryEntry[] }): ReactNode {
         ))}
       </tbody>
     </table>
+  )
+}
+
+function UrlChange({ from, to }: NonNullable<HistoryEntry['url']>): ReactNode {
+  return (
+    <div className={css.urls}>
+      {from !== null && (
+        <div>
+          From <code>{from}</code>
+        </div>
+      )}
+      <div>
+        {from === null ? 'With' : 'To'} <code>{to}</code>
+      </div>
+    </div>
   )
 }
 
