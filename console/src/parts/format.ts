@@ -32,6 +32,11 @@ export function firstLine(text: string | null | undefined): string {
     .slice(0, 200)
 }
 
+/** The {@link firstLine} of a response, to stand behind its status. Error pages often begin with that status, which is left out. */
+export function answerLine(status: number | null | undefined, text: string | null | undefined): string {
+  return firstLine(text).replace(/^(\d{3})(?: |$)/, (start, code) => (Number(code) === status ? '' : start))
+}
+
 /** The error of a queue's message. It includes a target's response, which may be HTML; a handler's error stays as it is. */
 export function errorLine(error: string): string {
   return /^answered \d{3}.*</.test(error) && !locationIn(error) ? firstLine(error).replace(/:$/, '') : error

@@ -4,7 +4,7 @@ import { getRouteApi, Link } from '@tanstack/react-router'
 import IconHistory from '@tabler/icons-react/icons/IconHistory'
 import { useState } from 'react'
 import { client, type Attempt } from '../../api.ts'
-import { firstLine, fullTime, locationIn, shortTime, span } from '../../parts/format.ts'
+import { answerLine, fullTime, locationIn, shortTime, span } from '../../parts/format.ts'
 import { More } from '../../parts/more.tsx'
 import { Panel } from '../../parts/page.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
@@ -100,7 +100,7 @@ function List({ id, attempts }: { id: string; attempts: Attempt[] }) {
                   </button>
                 </td>
                 <td className={`${table.cut} ${table.wide} ${table.quiet}`}>
-                  {locationIn(error) ?? firstLine(answer)}
+                  {locationIn(error) ?? answerLine(status, answer)}
                 </td>
                 <td className={`${table.number} ${table.wide}`}>{span(durationMs)}</td>
                 <td className={`${table.number} ${table.wide}`}>{offset}</td>

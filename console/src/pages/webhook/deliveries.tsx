@@ -6,7 +6,7 @@ import { client, type Delivery, type Webhook } from '../../api.ts'
 import { Bulk } from '../../parts/bulk.tsx'
 import { DeliveryState, deliveryStates } from '../../parts/delivery-state.tsx'
 import { findDeliveries, restOf } from '../../parts/find-deliveries.ts'
-import { firstLine, fullTime, locationIn, shortTime } from '../../parts/format.ts'
+import { answerLine, fullTime, locationIn, shortTime } from '../../parts/format.ts'
 import { recoveryWords } from '../../parts/health-words.ts'
 import { More } from '../../parts/more.tsx'
 import { Panel } from '../../parts/page.tsx'
@@ -218,7 +218,8 @@ function List(props: { webhook: Webhook; isSending: boolean; deliveries: Deliver
               <td className={`${table.cut} ${table.wide}`}>
                 {trouble?.status ?? trouble?.error}{' '}
                 <span className={table.quiet}>
-                  {locationIn(trouble?.error) ?? firstLine(trouble?.formatError ?? trouble?.answer)}
+                  {locationIn(trouble?.error) ??
+                    answerLine(trouble?.status, trouble?.formatError ?? trouble?.answer)}
                 </span>
               </td>
               <td className={`${table.number} ${table.wide}`}>{attempts > 0 && attempts}</td>
