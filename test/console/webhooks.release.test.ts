@@ -323,7 +323,7 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     const { id } = await site.client.webhooks.create(input)
     await site.client.stream('held').publish({ type: 'note', tenant: 'late-payer', data: 1 })
     const page = await site.open(`/webhooks/${id}`)
-    const retryAll = button(page, 'Send undelivered events')
+    const retryAll = button(page, /^Send undelivered events/)
     await retryAll.waitFor()
     await site.client.tenants.suspend('late-payer')
     await page.getByRole('heading', { name: 'The tenant late-payer is suspended' }).waitFor()

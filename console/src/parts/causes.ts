@@ -58,8 +58,20 @@ export const causes: Record<Failure['cause'], { title: string; advice: string }>
   },
   'server-error': {
     title: 'The endpoint answers with a server error',
-    advice:
-      'Look in the server’s log. A 500 usually means that its code has thrown an error. A 502, 503, 504 or 52x often comes from a proxy: the server is down or too slow, or it dropped the request.',
+    advice: 'Look in the server’s log.',
   },
   other: { title: 'Attempts are failing', advice: 'Fix the error below, then try again.' },
+}
+
+export const statusWords = {
+  fromCode: 'A 500 usually means that its code has thrown an error.',
+  fromProxy: (status: string): string =>
+    `A ${status} often comes from a proxy: the server is down or too slow, or it dropped the request.`,
+}
+
+/** What the status of a server error usually means, after a space. */
+export function explainStatus(words: typeof statusWords, error: string): string {
+  const status = /^answered (50[0234]|52\d)/.exec(error)?.[1]
+  if (status === undefined) return ''
+  return ` ${status === '500' ? words.fromCode : words.fromProxy(status)}`
 }

@@ -1,7 +1,7 @@
 import { Group } from '@mantine/core'
 import type { ReactNode } from 'react'
 import type { Failure } from '../api.ts'
-import { causes } from './causes.ts'
+import { causes, explainStatus, statusWords } from './causes.ts'
 import { chatCause } from './chat-cause.ts'
 import { recoveryWords } from './health-words.ts'
 import { LastAnswer } from './last-answer.tsx'
@@ -26,7 +26,10 @@ export function FailureNotice(props: {
   const { title, advice } = isChat ? chatCause : causes[cause]
   return (
     <Notice title={isPast ? recoveryWords.earlier : title} tone={tone}>
-      <p>{advice}</p>
+      <p>
+        {advice}
+        {!isChat && explainStatus(statusWords, failure.error)}
+      </p>
       {url !== undefined && (
         <p style={{ overflowWrap: 'anywhere' }}>
           Target: <code>{url}</code>

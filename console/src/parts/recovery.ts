@@ -21,6 +21,15 @@ export function isHeldUp({ state, suspended, retrying, dead }: Webhook): boolean
   return !suspended && (state !== 'active' || retrying + dead > 0)
 }
 
+/** How many events "Send undelivered events" would queue, to follow its label: ` (12)`. */
+export function undeliveredCount(
+  { retrying, blocked, dead, deliveriesCapped }: Webhook,
+  language = 'en',
+): string {
+  const count = retrying + blocked + dead
+  return count > 0 ? ` (${count.toLocaleString(language)}${deliveriesCapped ? '+' : ''})` : ''
+}
+
 /** Whether an event that is sent by hand, or a retry that its success releases, can pass a dead letter. */
 export function mayPassDead({ dead, ordering }: Webhook): boolean {
   return dead > 0 && ordering !== 'none'

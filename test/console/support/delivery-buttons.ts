@@ -39,7 +39,7 @@ function send({ page, state, isPortal, having }: Visit, within: Page | Locator =
     within,
     isPortal && state === 'paused'
       ? 'Resume'
-      : isPortal && state !== 'disabled' && state !== 'healthy'
+      : state !== 'disabled' && state !== 'healthy'
         ? `Send undelivered events (${having('dead', 'retrying', 'blocked').length})`
         : /^(Send undelivered events|Turn on and send|Resume deliveries)$/,
   )

@@ -1,7 +1,7 @@
 import { Group } from '@mantine/core'
 import type { ReactNode } from 'react'
 import { client, type Webhook } from '../../api.ts'
-import { causes } from '../../parts/causes.ts'
+import { causes, explainStatus, statusWords } from '../../parts/causes.ts'
 import { chatCause } from '../../parts/chat-cause.ts'
 import { failingTone } from '../../parts/failing-tone.ts'
 import { FailureNotice } from '../../parts/failure-notice.tsx'
@@ -55,7 +55,12 @@ export function Banner({ webhook }: { webhook: Webhook }): ReactNode {
   return (
     <Notice title={titles[state]} tone={state === 'disabled' ? 'bad' : 'warn'}>
       {state === 'paused' && <PausedBy id={id} />}
-      {cause && <p>{`${cause.title}. ${cause.advice}`}</p>}
+      {cause && (
+        <p>
+          {`${cause.title}. ${cause.advice}`}
+          {!isChat(webhook) && explainStatus(statusWords, failure.error)}
+        </p>
+      )}
       {failure && <LastAnswer failure={failure} />}
       <Group gap="sm">{buttons}</Group>
       {state === 'disabled' && (

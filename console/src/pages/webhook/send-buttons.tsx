@@ -2,7 +2,7 @@ import { useState, type ReactNode } from 'react'
 import { client, type Scope, type Webhook } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { english, recoveryWords } from '../../parts/health-words.ts'
-import { recover } from '../../parts/recovery.ts'
+import { recover, undeliveredCount } from '../../parts/recovery.ts'
 import { say } from '../../parts/toast.ts'
 import { useStandstill } from '../../parts/use-standstill.ts'
 import { useWaiting } from '../../parts/use-waiting.ts'
@@ -52,7 +52,7 @@ export function SendButtons({ webhook }: { webhook: Webhook }): ReactNode {
           }
           ask={dead > 0 ? withDead : undefined}
         >
-          {state === 'disabled' ? recoveryWords.enable : recoveryWords.send}
+          {state === 'disabled' ? recoveryWords.enable : recoveryWords.send + undeliveredCount(webhook)}
         </Action>
       )}
       {dead === 0 && progress}

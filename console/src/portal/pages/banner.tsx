@@ -1,4 +1,5 @@
 import { useState, type ReactNode } from 'react'
+import { explainStatus } from '../../parts/causes.ts'
 import { LastAnswer } from '../../parts/last-answer.tsx'
 import { isHeldUp, useFailure } from '../../parts/recovery.ts'
 import { SlowdownReason } from '../../parts/slowdown.tsx'
@@ -92,13 +93,6 @@ function Pause({ id, action }: { id: string; action: ReactNode }): ReactNode {
       <p>{t.pausedHelp}</p>
     </Notice>
   )
-}
-
-/** What the status of a server error usually means, after a space. */
-function explainStatus(t: Texts, error: string): string {
-  const status = /^answered (50[0234]|52\d)/.exec(error)?.[1]
-  if (status === undefined) return ''
-  return ` ${status === '500' ? t.fromCode : t.fromProxy(status)}`
 }
 
 /** Translates the server's reason. One that this page doesn't know is shown as it is. */

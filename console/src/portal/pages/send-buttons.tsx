@@ -1,6 +1,6 @@
 import { useMutation } from '@tanstack/react-query'
 import { useState, type ReactNode } from 'react'
-import { recover } from '../../parts/recovery.ts'
+import { recover, undeliveredCount } from '../../parts/recovery.ts'
 import { useWaiting } from '../../parts/use-waiting.ts'
 import { refresh, useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
@@ -13,7 +13,7 @@ import css from './endpoint.module.css'
 /** Lets an endpoint go on: with all that is undelivered or, if it stands still, without the waiting events. */
 export function SendButtons(props: { endpoint: Endpoint; tell: (notice: NoticeProps) => void }): ReactNode {
   const { endpoint, tell } = props
-  const { id, state, unread, retrying, blocked, dead, deliveriesCapped } = endpoint
+  const { id, state, unread } = endpoint
   const t = useTexts()
   const { client } = useAccess()
   const waiting = useWaiting(client, endpoint, t.language)
@@ -32,8 +32,7 @@ export function SendButtons(props: { endpoint: Endpoint; tell: (notice: NoticePr
     mutationFn: () => client.webhooks.resume(id, { skipWaiting: true }),
     onSuccess: refresh,
   })
-  const count = retrying + blocked + dead
-  const amount = count > 0 ? ` (${count.toLocaleString(t.language)}${deliveriesCapped ? '+' : ''})` : ''
+  const amount = undeliveredCount(endpoint, t.language)
   return (
     <div className={css.buttons}>
       <Button look="main" isBusy={send.isPending} onClick={() => send.mutate()}>

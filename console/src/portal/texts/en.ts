@@ -1,4 +1,4 @@
-import { causes } from '../../parts/causes.ts'
+import { causes, statusWords } from '../../parts/causes.ts'
 import { credentialWords } from '../../parts/credential-words.ts'
 import { healthWords, recoveryWords, slowdownWords } from '../../parts/health-words.ts'
 import { requestWords } from '../../parts/request-words.ts'
@@ -133,10 +133,8 @@ export const en = {
     'Events wait here for as long as we store them. Check your server, then turn the endpoint on again.',
   health: healthWords,
   slowdown: slowdownWords,
-  causes: { ...causes, 'server-error': { ...causes['server-error'], advice: 'Look in the server’s log.' } },
-  fromCode: 'A 500 usually means that its code has thrown an error.',
-  fromProxy: (status: string) =>
-    `A ${status} often comes from a proxy: the server is down or too slow, or it dropped the request.`,
+  causes,
+  ...statusWords,
   recovery: recoveryWords,
   deadCount: (count: string) => `Events that were given up: ${count}.`,
   pausedHelp:
