@@ -31,17 +31,18 @@ describe.skipIf(!hasBrowser)("an endpoint's history, in a browser", { timeout },
   })
 
   it('shows an operator who has done what', async () => {
+    const { url } = site.world.receiver
     const page = await site.open(`/webhooks/${id}`)
     await page.getByRole('link', { name: 'History' }).press('Enter')
     await expect
       .poll(() => page.locator('td + td').allInnerTexts())
       .toEqual(
         [
-          ['Changed: url, types', 'Portal link (customer)'],
+          [`Changed: url, types\nFrom ${url}\nTo ${url}/new`, 'Portal link (customer)'],
           ['Resumed', 'Portal link (customer)'],
           ['Paused', `API key ${keyName}`],
           [expect.stringContaining('rateLimit'), 'API key root'],
-          ['Created', 'Portal link (customer)'],
+          [`Created\nWith ${url}`, 'Portal link (customer)'],
         ].flat(),
       )
     await expectAccessible(page)

@@ -70,6 +70,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
   it('waits for a server that restarts, and then shows the page that was asked for', async () => {
     const page = await site.open('/streams')
     await page.getByRole('heading', { name: 'Streams' }).waitFor()
+    await page.getByText('More features').click()
     let isDown = true
     await page.route(/\/assets\/|favicon/, async (route) => {
       if (!isDown) return route.continue()
@@ -87,6 +88,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     await site.client.stream('visits').publish({ type: 'visit', data: 1 })
     const page = await site.open('/streams/visits/settings')
     await page.getByLabel('Days').fill('7')
+    await page.getByText('More features').click()
     const missing = /\/assets\/locks/
     await page.route(missing, (route) => route.fulfill({ status: 404 }))
     const looked = page.waitForResponse(

@@ -1,0 +1,65 @@
+import type { Page } from 'playwright-core'
+import { describe, expect, it } from 'vitest'
+import { button, expectClean, expectReadable, hasBrowser, timeout } from './support/browser.ts'
+import { useConsole, type TestConsole } from './support/console.ts'
+
+describe.skipIf(!hasBrowser)('a resend in the console', { timeout }, () => {
+  let site: TestConsole
+  let id: string
+
+  async function openDialog(): Promise<Page> {
+    const page = await site.open(`/webhooks/${id}`)
+    await button(page, 'More').press('Enter')
+    await page.getByRole('menuitem', { name: 'Send again or skip' }).press('Enter')
+    return page
+  }
+
+  useConsole(async (started) => {
+    site = started
+    const { client, world } = site
+    ;({ id } = await world.webhook({ tenant: 'acme' }))
+    await world.publishFor(Array.from({ length: 600 }, () => 'acme'))
+    await expect.poll(() => client.webhooks.get(id)).toMatchObject({ unread: 0 })
+    await client.webhooks.update(id, { rateLimit: 1 })
+  })
+
+  it('says what it costs, shows its progress, and lets a new event through after a stop', async () => {
+    const { client, world } = site
+    const page = await openDialog()
+    await page.getByLabel('Published since').fill('2020-01-01T00:00')
+    await page
+      .getByText(/sends 600 events again\. New events wait .*about 10\sminutes.*drops known ids/)
+      .waitFor()
+    expect((await client.webhooks.get(id)).resend).toBeNull()
+    await expectReadable(page)
+    await button(page, 'Start from there').press('Enter')
+    await page.getByText(/\d+ of 600 left/).waitFor()
+    await page.getByRole('progressbar', { name: 'Resend' }).waitFor()
+    await expectReadable(page)
+
+    await client.stream('orders').publish({ type: 'invoice.new', tenant: 'acme', data: 1 })
+    await button(page, 'Stop resending').press('Enter')
+    await page.getByText('Events are being sent again').waitFor({ state: 'detached' })
+    await expect.poll(() => page.evaluate(() => document.activeElement!.closest('main') !== null)).toBe(true)
+    await expect
+      .poll(() => world.receiver.requests.some(({ body }) => body.includes('invoice.new')))
+      .toBe(true)
+    expect(world.receiver.requests.length).toBeLessThan(1_200)
+    expectClean(page)
+  })
+
+  it("says if counting has stopped or the pace is unknown, and can't start before the count", async () => {
+    const page = await openDialog()
+    let estimate: object = { count: 100_000, capped: true, waitMs: 5_000_000 }
+    await page.route('**/seek', (route) => route.fulfill({ json: { offset: 0, waiting: 0, estimate } }))
+    expect(await button(page, 'Start from there').isDisabled()).toBe(true)
+    await page.getByLabel('Published since').fill('2020-01-01T00:00')
+    await page
+      .getByText(/more than 100,000 events again\. Counting has stopped.*more than 83\sminutes/)
+      .waitFor()
+    estimate = { count: 1, capped: false, waitMs: null }
+    await page.getByLabel('Published since').fill('2021-01-01T00:00')
+    await page.getByText(/sends 1 event again\. New events wait.*no estimate/).waitFor()
+    expectClean(page)
+  })
+})
