@@ -8,6 +8,7 @@ import {
   button,
   expectAccessible,
   expectClean,
+  figure,
   hasBrowser,
   openPage,
   openProfile,
@@ -192,7 +193,7 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     await queue.send({ type: 'print', data: 1, maxAttempts: 1 })
     await expect.poll(() => queue.stats()).toMatchObject({ dead: 1 })
     const page = await site.open('/')
-    await page.getByText('including 1 in queues').waitFor()
+    await figure(page, 'Dead letters', '1').waitFor()
     await search(page, 'msg_1_77')
     await page.getByText('Message 77 is not in this database').waitFor()
     await search(page, String(receiver.requests.at(-1)?.headers['webhook-id']))
