@@ -38,11 +38,11 @@ describe.skipIf(!hasBrowser)("an endpoint's history, in a browser", { timeout },
       .poll(() => page.locator('td + td').allInnerTexts())
       .toEqual(
         [
-          [`Changed: url, types\nFrom ${url}\nTo ${url}/new`, 'Portal link (customer)'],
+          [`Changed: url, types\nFrom ${url}/\nTo ${url}/new`, 'Portal link (customer)'],
           ['Resumed', 'Portal link (customer)'],
           ['Paused', `API key ${keyName}`],
           [expect.stringContaining('rateLimit'), 'API key root'],
-          [`Created\nWith ${url}`, 'Portal link (customer)'],
+          [`Created\nWith ${url}/`, 'Portal link (customer)'],
         ].flat(),
       )
     await expectAccessible(page)

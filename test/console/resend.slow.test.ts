@@ -1,5 +1,5 @@
 import type { Page } from 'playwright-core'
-import { describe, expect, it } from 'vitest'
+import { describe, expect, it, vi } from 'vitest'
 import { button, expectClean, expectReadable, hasBrowser, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
 
@@ -19,7 +19,7 @@ describe.skipIf(!hasBrowser)('a resend in the console', { timeout }, () => {
     const { client, world } = site
     ;({ id } = await world.webhook({ tenant: 'acme' }))
     await world.publishFor(Array.from({ length: 600 }, () => 'acme'))
-    await expect.poll(() => client.webhooks.get(id)).toMatchObject({ unread: 0 })
+    await vi.waitUntil(async () => (await client.webhooks.get(id)).unread === 0, { timeout })
     await client.webhooks.update(id, { rateLimit: 1 })
   })
 

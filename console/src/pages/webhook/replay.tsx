@@ -51,8 +51,8 @@ export function Replay({ webhook, close }: { webhook: Webhook; close: () => void
           setPlace('')
         }}
         data={[
-          { value: 'time', label: 'Since a time' },
-          { value: 'offset', label: 'After an offset' },
+          { value: 'time', label: 'By time' },
+          { value: 'offset', label: 'By offset' },
           { value: 'now', label: 'From now on' },
         ]}
       />
