@@ -10,7 +10,7 @@ import { localSpan } from './local-span.ts'
 import { useWaiting } from './use-waiting.ts'
 import { useNow } from './when.tsx'
 
-/** An endpoint's four figures and its last attempts, for the console and the portal. */
+/** An endpoint's figures and its last attempts, for the console and the portal. */
 export function EndpointHealth(props: { client: Client; webhook: Webhook; words?: Wording }): ReactNode {
   const { client, webhook, words = english } = props
   const { language, health } = words
@@ -43,12 +43,11 @@ export function EndpointHealth(props: { client: Client; webhook: Webhook; words?
         <Figure label={health.waiting} hint={isLate(lagMs) && health.oldest(localSpan(lagMs, language))}>
           {waiting}
         </Figure>
-        <Figure
-          label={health.deadline}
-          hint={deadline !== null && (disables ? health.disables : health.deletes)}
-        >
-          {deadline === null ? '–' : dateOf(deadline, language)}
-        </Figure>
+        {deadline !== null && (
+          <Figure label={health.deadline} hint={disables ? health.disables : health.deletes}>
+            {dateOf(deadline, language)}
+          </Figure>
+        )}
       </dl>
       {attempts.length > 0 && <Chart attempts={attempts} words={words} />}
     </section>
@@ -63,14 +62,18 @@ function Chart({
   attempts: Attempt[]
   words: Wording
 }): ReactNode {
-  // a few attempts get narrow bars too
-  const slot = 84 / Math.max(30, attempts.length)
+  // a few attempts get narrow bars too, and the first and the last stand above their times
+  const width = 63 / Math.max(30, attempts.length)
+  const step = (84 - width) / Math.max(1, attempts.length - 1)
+  const times = [...new Set([attempts[0]!, attempts.at(-1)!].map(({ at }) => dateOf(at, language)))]
   const failures = attempts.map(hasFailed)
   const endsFailed = failures.at(-1)!
   const streak = failures.length - 1 - failures.lastIndexOf(!endsFailed)
   return (
     <figure className={css.chart}>
-      <figcaption>{health.lastAttempts}</figcaption>
+      <figcaption>
+        {health.lastAttempts} {failures.includes(true) && <span className={css.legend}>{health.failed}</span>}
+      </figcaption>
       <svg role="img" aria-label={health.chart(streak, endsFailed)}>
         {[100, 1_000, 10_000].map((ms) => (
           <g key={ms} transform={`translate(0 ${baseline - heightOf(ms)})`}>
@@ -79,7 +82,7 @@ function Chart({
           </g>
         ))}
         {attempts.map(({ id, at, durationMs }, place) => {
-          const column = { x: `${16 + place * slot}%`, width: `${slot * 0.75}%` }
+          const column = { x: `${16 + place * step}%`, width: `${width}%` }
           return (
             <g key={id} className={failures[place] ? css.bad : undefined}>
               <title>{`${dateOf(at, language)} · ${localSpan(durationMs, language)}`}</title>
@@ -89,6 +92,11 @@ function Chart({
           )
         })}
       </svg>
+      <p className={css.times}>
+        {times.map((time) => (
+          <span key={time}>{time}</span>
+        ))}
+      </p>
     </figure>
   )
 }
