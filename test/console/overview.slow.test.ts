@@ -50,9 +50,8 @@ describe.skipIf(!hasBrowser)('the console of somebody who only sends webhooks', 
   it.for(['/webhooks', '/webhooks?problem=any'])(
     'names the problem of a flaky webhook on %s',
     async (path) => {
-      await row(await site.open(path), 'initech')
-        .getByText('Recent attempts failed')
-        .waitFor()
+      const flaky = row(await site.open(path), 'initech')
+      await expect.poll(() => flaky.innerText()).toContain('Recent attempts failed')
     },
   )
 

@@ -55,7 +55,7 @@ describe.skipIf(!hasBrowser)('a large recovery, in a browser', { timeout }, () =
     await page.route('**/recover', (route) =>
       ++requests === 2 ? cut.opened.then(() => route.abort()) : route.continue(),
     )
-    const send = button(page, tenant === 'console' ? 'Send' : 'Send undelivered events (10,000+)')
+    const send = button(page, tenant === 'console' ? 'Send' : /^Send undelivered events/)
     await send.click()
     const progress = page.getByText('queued for sending: 10,000. Keep this page open.')
     await progress.waitFor()
