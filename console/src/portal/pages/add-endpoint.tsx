@@ -6,6 +6,7 @@ import { ButtonLink } from '../parts/button.tsx'
 import { Page } from '../parts/page.tsx'
 import { isFull, LimitReached } from '../parts/quota.tsx'
 import { Loading } from '../parts/states.tsx'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { EndpointForm } from './endpoint-form.tsx'
 import { SecretPanel } from './secret-panel.tsx'
@@ -13,6 +14,7 @@ import { SecretPanel } from './secret-panel.tsx'
 /** Adds an endpoint, and shows its secret this once. */
 export function AddEndpoint() {
   const t = useTexts()
+  const words = useEndpointTexts()
   const { client, stream } = useAccess()
   const [made, setMade] = useState<Endpoint & { secret: string }>()
   // asked once, so that no later answer takes away what the customer has typed
@@ -41,11 +43,11 @@ export function AddEndpoint() {
     )
   }
   return (
-    <Page key="made" title={t.added} back={back}>
-      {isChat(made) ? <p>{t.chatAdded}</p> : <SecretPanel endpoint={made} secret={made.secret} isNew />}
+    <Page key="made" title={words.added} back={back}>
+      {isChat(made) ? <p>{words.chatAdded}</p> : <SecretPanel endpoint={made} secret={made.secret} isNew />}
       <div>
         <ButtonLink look="main" href={`#/endpoints/${made.id}`}>
-          {t.toEndpoint}
+          {words.toEndpoint}
         </ButtonLink>
       </div>
     </Page>

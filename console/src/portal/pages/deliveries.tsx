@@ -13,6 +13,7 @@ import list from '../parts/list.module.css'
 import { PeriodFields, type Period } from '../parts/period.tsx'
 import { Answer, Empty, Found, More } from '../parts/states.tsx'
 import { Time } from '../parts/time.tsx'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { DeliveryDetails, useDelivery } from './delivery-details.tsx'
 import css from './endpoint.module.css'
@@ -45,6 +46,7 @@ export function Deliveries(props: {
   const { endpoint, isSending, action } = props
   const { id } = endpoint
   const t = useTexts()
+  const words = useEndpointTexts()
   const { client } = useAccess()
   const [state, setState] = useState<'' | State>('')
   const [type, setType] = useState('')
@@ -75,7 +77,7 @@ export function Deliveries(props: {
         <h2>{t.deliveries}</h2>
         {action}
       </div>
-      <Fold label={t.searchAndFilter}>
+      <Fold label={words.searchAndFilter}>
         <Choices
           label={t.deliveries}
           value={state}
@@ -112,10 +114,10 @@ export function Deliveries(props: {
               ))
             ) : isFiltered || deliveries.hasNextPage ? (
               <Empty title={t.noneFound}>
-                {deliveries.hasNextPage ? t.olderLeft : search !== '' && t.noneFoundHelp}
+                {deliveries.hasNextPage ? words.olderLeft : search !== '' && words.noneFoundHelp}
               </Empty>
             ) : (
-              <Empty title={t.noDeliveries}>{t.noDeliveriesHelp}</Empty>
+              <Empty title={t.noDeliveries}>{words.noDeliveriesHelp}</Empty>
             )
           }
         </Answer>
@@ -172,6 +174,7 @@ function TypeFilter(props: {
 
 function Search({ onSearch }: { onSearch: (text: string) => void }) {
   const t = useTexts()
+  const words = useEndpointTexts()
   return (
     <form
       className={css.search}
@@ -185,8 +188,8 @@ function Search({ onSearch }: { onSearch: (text: string) => void }) {
         className={fields.input}
         type="search"
         name="q"
-        aria-label={t.idOrKey}
-        placeholder={t.idOrKey}
+        aria-label={words.idOrKey}
+        placeholder={words.idOrKey}
         maxLength={1024}
         autoComplete="off"
         onChange={({ target }) => target.value === '' && onSearch('')}

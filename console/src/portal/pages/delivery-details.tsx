@@ -9,10 +9,12 @@ import { hasOwnFormat } from '../../parts/webhook-formats.ts'
 import { refresh, useAccess, type Attempt, type Delivery, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import list from '../parts/list.module.css'
+import { NextAttempt } from '../parts/next-attempt.tsx'
 import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Snippet } from '../parts/snippet.tsx'
 import { Answer, tellProblem } from '../parts/states.tsx'
-import { NextAttempt, Time } from '../parts/time.tsx'
+import { Time } from '../parts/time.tsx'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { DeliveryAsCurl } from './copy-as-curl.tsx'
 import css from './endpoint.module.css'
@@ -54,6 +56,7 @@ export function DeliveryDetails(props: {
   const isOwn = hasOwnFormat(endpoint)
   const { offset, messageId, state, trouble } = delivery
   const t = useTexts()
+  const words = useEndpointTexts()
   const { client, readOnly } = useAccess()
   const details = useDelivery(id, offset)
   const { data } = details
@@ -65,7 +68,7 @@ export function DeliveryDetails(props: {
         : client.webhooks.giveUp(id, offset),
     onMutate: onAction,
     onSuccess(_, call) {
-      tell({ title: call === 'retry' ? t.recovery.queued('1') : t.givenUp })
+      tell({ title: call === 'retry' ? t.recovery.queued('1') : words.givenUp })
       refresh()
     },
     onError: tellProblem(t, tell),
@@ -77,13 +80,13 @@ export function DeliveryDetails(props: {
     <div className={list.open}>
       {trouble?.formatError !== undefined && (
         <Notice tone="warn" title={t.notPrepared}>
-          <p>{t.keptTrying}</p>
+          <p>{words.keptTrying}</p>
         </Notice>
       )}
       {(state === 'waiting' || (state === 'retrying' && !isSending)) && (
         <WaitsFor endpoint={endpoint} delivery={delivery} />
       )}
-      {state === 'skipped' && <Notice tone="warn" title={t.skippedHelp} />}
+      {state === 'skipped' && <Notice tone="warn" title={words.skippedHelp} />}
       {!isOwn && messageId !== null && (
         <section>
           <h3>webhook-id</h3>
@@ -100,16 +103,16 @@ export function DeliveryDetails(props: {
       {data.type !== null && <DeliveryAsCurl endpoint={endpoint} offset={offset} />}
       <section>
         <h3>{t.attempts}</h3>
-        {data.log.length === 0 && <p className={list.quiet}>{t.noAttempts}</p>}
+        {data.log.length === 0 && <p className={list.quiet}>{words.noAttempts}</p>}
         <ul className={css.attempts}>
           {data.log.map((attempt, index) => (
             <li key={attempt.id}>
               <AttemptLine attempt={attempt} />
-              {attempt.afterTakeover && <p className={list.quiet}>{t.afterTakeover}</p>}
+              {attempt.afterTakeover && <p className={list.quiet}>{words.afterTakeover}</p>}
               {locationIn(attempt.error) && <code>{locationIn(attempt.error)}</code>}
               {attempt.answer && <pre tabIndex={0}>{attempt.answer}</pre>}
               {attempt.answer === '' && attempt.outcome === 'delivered' && (
-                <p className={list.quiet}>{t.emptyAnswer}</p>
+                <p className={list.quiet}>{words.emptyAnswer}</p>
               )}
               {attempt.request && (
                 <SentRequest request={attempt.request} isOpen={index === 0} words={t.sent} />
@@ -117,7 +120,7 @@ export function DeliveryDetails(props: {
             </li>
           ))}
         </ul>
-        {data.isLogCut && <p className={list.quiet}>{t.onlyLatest(data.log.length)}</p>}
+        {data.isLogCut && <p className={list.quiet}>{words.onlyLatest(data.log.length)}</p>}
       </section>
       {isSending && trouble?.nextRequestAt && (
         <p className={list.quiet}>
@@ -146,6 +149,7 @@ export function DeliveryDetails(props: {
 
 function AttemptLine({ attempt }: { attempt: Attempt }) {
   const t = useTexts()
+  const words = useEndpointTexts()
   const { outcome, status, error, durationMs, at, attempt: number } = attempt
   const seconds = new Intl.NumberFormat(t.language, {
     style: 'unit',
@@ -159,7 +163,7 @@ function AttemptLine({ attempt }: { attempt: Attempt }) {
         {t.after(seconds.format(durationMs < 1000 ? durationMs : durationMs / 1000))}
       </Status>
       <span>
-        {attempt.early ? t.earlyTry : t.attempt(number)}, <Time at={at} />
+        {attempt.early ? words.earlyTry : t.attempt(number)}, <Time at={at} />
       </span>
     </div>
   )

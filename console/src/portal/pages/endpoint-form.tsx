@@ -8,6 +8,7 @@ import { EndpointFilter } from '../parts/endpoint-filter.tsx'
 import { Checkbox, TextField } from '../parts/fields.tsx'
 import { Problem, problemText } from '../parts/states.tsx'
 import { useDeveloperTexts } from '../texts/developer-texts.ts'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { AuthField, HeadersField } from './credential-fields.tsx'
 import css from './endpoint-form.module.css'
@@ -34,6 +35,7 @@ export function EndpointForm(props: {
 }) {
   const { of, submit, save, cancel } = props
   const t = useTexts()
+  const words = useEndpointTexts()
   const [types, setTypes] = useState(of?.types ?? null)
   const { formats } = useAccess()
   const [format, setFormat] = useState(of === undefined ? formats[0] : undefined)
@@ -88,7 +90,10 @@ export function EndpointForm(props: {
         type="url"
         inputMode="url"
         placeholder={service ? chatUrls[service] : 'https://example.com/webhooks'}
-        help={[isHidden && t.hiddenUrl, service && t.chatUrl[service]].filter(Boolean).join(' ') || undefined}
+        help={
+          [isHidden && words.hiddenUrl, service && words.chatUrl[service]].filter(Boolean).join(' ') ||
+          undefined
+        }
         // a browser must not offer the secret URL again
         autoComplete={isHidden || service ? 'off' : undefined}
         defaultValue={isHidden ? '' : shown?.url}
@@ -112,7 +117,7 @@ export function EndpointForm(props: {
       )}
       <Checkbox
         label={t.logAnswers}
-        help={t.logAnswersHelp}
+        help={words.logAnswersHelp}
         isChecked={logAnswers ?? of?.logAnswers ?? false}
         onChange={setLogAnswers}
       />

@@ -8,6 +8,7 @@ import { Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
 import { Answer, tellProblem } from '../parts/states.tsx'
 import { goTo } from '../route.ts'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { Banner } from './banner.tsx'
 import { EndpointForm } from './endpoint-form.tsx'
@@ -32,6 +33,7 @@ export function EndpointSettings({ id }: { id: string }) {
 function Settings({ endpoint }: { endpoint: Endpoint }) {
   const { id, state } = endpoint
   const t = useTexts()
+  const words = useEndpointTexts()
   const { client } = useAccess()
   const [notice, tell] = useState<NoticeProps>()
   const [sent, tellSent] = useState<NoticeProps>()
@@ -80,7 +82,7 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
       <section className={css.part}>
         <div>
           <h2>{t.delete}</h2>
-          <p>{t.deleteHelp}</p>
+          <p>{words.deleteHelp}</p>
         </div>
         <Button look="danger" onClick={() => setDeleting(true)}>
           {t.delete}
@@ -95,7 +97,7 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
           onSubmit={() => remove.mutateAsync()}
           onClose={() => setDeleting(false)}
         >
-          <p>{t.deleteHelp}</p>
+          <p>{words.deleteHelp}</p>
         </Dialog>
       )}
     </>
@@ -105,6 +107,7 @@ function Settings({ endpoint }: { endpoint: Endpoint }) {
 /** How requests are signed, and a way to replace the secret. */
 function Signing({ endpoint }: { endpoint: Endpoint }) {
   const t = useTexts()
+  const words = useEndpointTexts()
   const { client } = useAccess()
   const [isAsking, setAsking] = useState(false)
   const rotate = useMutation({
@@ -113,10 +116,10 @@ function Signing({ endpoint }: { endpoint: Endpoint }) {
   })
   const [title, action, overlap] =
     endpoint.signature === 'v1'
-      ? [t.secret, t.newSecret, t.newSecretHelp]
-      : [t.newKeys, t.newKeys, t.newKeysHelp]
+      ? [t.secret, t.newSecret, words.newSecretHelp]
+      : [t.newKeys, t.newKeys, words.newKeysHelp]
   // the app's code decides which secrets sign
-  const help = hasOwnFormat(endpoint) ? t.mayChangeAtOnce : overlap
+  const help = hasOwnFormat(endpoint) ? words.mayChangeAtOnce : overlap
   return (
     <>
       {rotate.data === undefined && (
@@ -142,7 +145,7 @@ function Signing({ endpoint }: { endpoint: Endpoint }) {
           onClose={() => setAsking(false)}
         >
           <p>
-            {help} {t.switchInTime}
+            {help} {words.switchInTime}
           </p>
         </Dialog>
       )}

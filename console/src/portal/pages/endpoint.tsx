@@ -12,6 +12,7 @@ import type { NoticeProps } from '../parts/notice.tsx'
 import { Page } from '../parts/page.tsx'
 import { Answer } from '../parts/states.tsx'
 import { useRoute } from '../route.ts'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { Banner } from './banner.tsx'
 import { Deliveries } from './deliveries.tsx'
@@ -45,6 +46,7 @@ export function EndpointPage({ id }: { id: string }) {
 
 function Shown({ endpoint }: { endpoint: Endpoint }) {
   const t = useTexts()
+  const words = useEndpointTexts()
   const { client, readOnly } = useAccess()
   const { id, description, state, suspended, missed, filter } = endpoint
   const isSending = state === 'active' && !suspended
@@ -81,7 +83,9 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
         <EndpointHealth client={client} webhook={endpoint} words={t} />
       </Fold>
       {/* a filter might have left out some of them */}
-      {missed > 0 && <p>{t.missed(`${filter === null ? '' : '≤ '}${missed.toLocaleString(t.language)}`)}</p>}
+      {missed > 0 && (
+        <p>{words.missed(`${filter === null ? '' : '≤ '}${missed.toLocaleString(t.language)}`)}</p>
+      )}
       <EndpointFilter endpoint={endpoint} />
       <Deliveries endpoint={endpoint} isSending={isSending} action={resend} />
       {isResending && <ResendDialog endpoint={endpoint} tell={tell} onClose={() => setResending(false)} />}

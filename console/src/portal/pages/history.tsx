@@ -7,6 +7,7 @@ import list from '../parts/list.module.css'
 import { Page } from '../parts/page.tsx'
 import { Answer, More } from '../parts/states.tsx'
 import { Time } from '../parts/time.tsx'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import css from './history.module.css'
 
@@ -59,7 +60,7 @@ export function History({ endpoint }: { endpoint: Endpoint }): ReactNode {
 }
 
 function UrlChange({ from, to }: NonNullable<HistoryEntry['url']>): ReactNode {
-  const t = useTexts()
+  const t = useEndpointTexts()
   return (
     <dl className={css.urls}>
       {from !== null && (

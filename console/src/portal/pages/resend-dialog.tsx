@@ -9,6 +9,7 @@ import type { NoticeProps } from '../parts/notice.tsx'
 import { hoursAgo, PeriodFields, type Period } from '../parts/period.tsx'
 import { Problem } from '../parts/states.tsx'
 import type { Texts } from '../texts/en.ts'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 
 type Estimate = Awaited<ReturnType<typeof estimate>>
@@ -22,6 +23,7 @@ export function ResendDialog(props: {
   const { endpoint, tell, onClose } = props
   const { id } = endpoint
   const t = useTexts()
+  const words = useEndpointTexts()
   const { client } = useAccess()
   const [period, setPeriod] = useState<Period>(() => ({ since: hoursAgo(1) }))
   const { since } = period
@@ -50,11 +52,11 @@ export function ResendDialog(props: {
     >
       <PeriodFields value={period} onChange={setPeriod} />
       <div aria-live="polite">
-        {cost.isLoading && <p>{t.resending.counting}</p>}
+        {cost.isLoading && <p>{words.resend.counting}</p>}
         {cost.data && <Cost endpoint={endpoint} cost={cost.data} />}
         <Problem error={cost.error} />
       </div>
-      <p className={fields.help}>{t.resendHelp}</p>
+      <p className={fields.help}>{words.resendHelp}</p>
     </Dialog>
   )
 }
@@ -62,7 +64,7 @@ export function ResendDialog(props: {
 function Cost({ endpoint, cost }: { endpoint: Endpoint; cost: Estimate }): ReactNode {
   const { capped, waitMs } = cost
   const t = useTexts()
-  const words = t.resending
+  const words = useEndpointTexts().resend
   const wait = capped ? words.waitAtLeast : words.waitAbout
   return (
     <>

@@ -4,6 +4,7 @@ import { refresh, useAccess, type Endpoint } from '../api.ts'
 import { Button } from '../parts/button.tsx'
 import { Notice, type NoticeProps } from '../parts/notice.tsx'
 import { tellProblem } from '../parts/states.tsx'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 
 /** How far a running resend has come, and the button that stops it. */
@@ -15,7 +16,7 @@ export function ResendProgress(props: {
   const { endpoint, resend, tell } = props
   const { id, unread } = endpoint
   const t = useTexts()
-  const words = t.resending
+  const words = useEndpointTexts().resend
   const { client, readOnly } = useAccess()
   // a large resend would seem to stand still; the key is that of `useWaiting`, so that the server counts once for both
   const { data } = useQuery({
@@ -38,8 +39,8 @@ export function ResendProgress(props: {
     </Button>
   )
   return (
-    <Notice title={words.title} action={action}>
-      {!leftCapped && !totalCapped && <progress aria-label={words.title} max={total} value={total - left} />}
+    <Notice title={t.resending} action={action}>
+      {!leftCapped && !totalCapped && <progress aria-label={t.resending} max={total} value={total - left} />}
       <p aria-live="off">
         {words.left(amount(left, leftCapped), amount(total, totalCapped))} {words.delays}
       </p>

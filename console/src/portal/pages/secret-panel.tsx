@@ -3,6 +3,7 @@ import { hasOwnFormat } from '../../parts/webhook-formats.ts'
 import type { Endpoint } from '../api.ts'
 import { Choices } from '../parts/fields.tsx'
 import { Snippet } from '../parts/snippet.tsx'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import css from './secret-panel.module.css'
 import { publicKeyCode, secretCode } from './verify-code.ts'
@@ -20,11 +21,14 @@ export function SecretPanel(props: {
   const { endpoint, secret, isNew } = props
   const { id, signature, publicKey } = endpoint
   const t = useTexts()
+  const words = useEndpointTexts()
   const hasCode = !hasOwnFormat(endpoint)
   if (signature === 'v1') {
     return (
       <>
-        {secret !== undefined && <Value title={t.secret} help={t.secretHelp} text={secret} isNew={isNew} />}
+        {secret !== undefined && (
+          <Value title={t.secret} help={words.secretHelp} text={secret} isNew={isNew} />
+        )}
         {hasCode && <VerifyCode code={secretCode} />}
       </>
     )
@@ -32,9 +36,9 @@ export function SecretPanel(props: {
   return (
     <>
       {publicKey !== undefined && (
-        <Value title={t.publicKey} help={t.publicKeyHelp} text={publicKey} isNew={isNew} />
+        <Value title={t.publicKey} help={words.publicKeyHelp} text={publicKey} isNew={isNew} />
       )}
-      {signature === 'v2a' && <Value title={t.endpointId} text={id} />}
+      {signature === 'v2a' && <Value title={words.endpointId} text={id} />}
       {hasCode && <VerifyCode code={publicKeyCode(id, signature)} />}
     </>
   )
@@ -60,14 +64,14 @@ function Value(props: { title: string; help?: string; text: string; isNew?: bool
 
 /** How a server makes sure that a request is genuine, by language. */
 function VerifyCode({ code }: { code: Record<string, string> }) {
-  const t = useTexts()
+  const words = useEndpointTexts()
   const [language, setLanguage] = useState('JavaScript')
   const languages = Object.keys(code).map((one) => [one, one] as const)
   return (
     <section className={css.part}>
-      <h2>{t.verify}</h2>
+      <h2>{words.verify}</h2>
       {languages.length > 1 && (
-        <Choices label={t.verify} value={language} onChange={setLanguage} of={languages} />
+        <Choices label={words.verify} value={language} onChange={setLanguage} of={languages} />
       )}
       <Snippet key={language} text={code[language] ?? ''} label={language} isCode />
     </section>

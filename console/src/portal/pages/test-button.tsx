@@ -12,6 +12,7 @@ import fields from '../parts/fields.module.css'
 import type { NoticeProps } from '../parts/notice.tsx'
 import { tellProblem } from '../parts/states.tsx'
 import type { Texts } from '../texts/en.ts'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { useEventTypes } from './types-field.tsx'
 
@@ -19,6 +20,7 @@ import { useEventTypes } from './types-field.tsx'
 export function TestButton(props: { endpoint: Endpoint; tell: (notice: NoticeProps) => void }): ReactNode {
   const { endpoint, tell } = props
   const t = useTexts()
+  const words = useEndpointTexts()
   const { client } = useAccess()
   const catalogue = useEventTypes()
   const types = typesOf(endpoint, catalogue.data).filter(({ example }) => example !== null)
@@ -47,14 +49,14 @@ export function TestButton(props: { endpoint: Endpoint; tell: (notice: NoticePro
           onClose={() => setAsking(false)}
         >
           <Select label={t.eventType} value={type} onChange={setType}>
-            <option value="">{t.plainTest}</option>
+            <option value="">{words.plainTest}</option>
             {types.map((one) => (
               <option key={one.type}>{one.type}</option>
             ))}
           </Select>
           {chosen !== undefined && (
             <>
-              <p className={fields.help}>{t.exampleHelp}</p>
+              <p className={fields.help}>{words.exampleHelp}</p>
               <Json text={JSON.stringify(chosen.example)} />
             </>
           )}

@@ -6,6 +6,7 @@ import { TextField } from '../parts/fields.tsx'
 import { Found, Loading } from '../parts/states.tsx'
 import fields from '../parts/fields.module.css'
 import list from '../parts/list.module.css'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import css from './types-field.module.css'
 
@@ -30,6 +31,7 @@ export function TypesField(props: {
 }) {
   const { value, onChange, problem } = props
   const t = useTexts()
+  const words = useEndpointTexts()
   const { data, errorUpdateCount } = useEventTypes()
   // another failure or attempt must not replace a field that has input
   const catalogue = data ?? (errorUpdateCount > 0 ? [] : undefined)
@@ -38,11 +40,11 @@ export function TypesField(props: {
       <legend>{t.events}</legend>
       <label className={css.choice}>
         <input type="radio" name="which" checked={value === null} onChange={() => onChange(null)} />
-        {t.everything}
+        {words.everything}
       </label>
       <label className={css.choice}>
         <input type="radio" name="which" checked={value !== null} onChange={() => onChange(value ?? [])} />
-        {t.chosen}
+        {words.chosen}
       </label>
       {value !== null &&
         (catalogue === undefined ? (
@@ -55,7 +57,7 @@ export function TypesField(props: {
             rows={3}
             name="types"
             defaultValue={value.join('\n')}
-            help={t.typesHelp}
+            help={words.typesHelp}
           />
         ))}
       {problem !== null && (

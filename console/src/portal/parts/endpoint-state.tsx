@@ -30,7 +30,7 @@ export function EndpointState({ endpoint }: { endpoint: Endpoint }) {
   if (failingSince !== null && retrying + dead > 0) return <Status tone="warn">{t.lastFailed}</Status>
   if (retrying > 0) return <Status tone="warn">{t.retrying}</Status>
   // the age of resent events says nothing about the endpoint
-  if (endpoint.resend) return <Status tone="busy">{t.resending.title}</Status>
+  if (endpoint.resend) return <Status tone="busy">{t.resending}</Status>
   if (isLate(lagMs)) return <Status tone="warn">{t.health.behind(localSpan(lagMs, t.language))}</Status>
   if (dead > 0) return <Status tone="warn">{t.hasDead}</Status>
   if (isFlaky(attempts)) return <Status tone="warn">{t.lastFailed}</Status>

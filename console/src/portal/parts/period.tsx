@@ -1,4 +1,5 @@
 import { useState, type ReactNode } from 'react'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import { useTexts } from '../texts/texts.ts'
 import { Select, TextField } from './fields.tsx'
 
@@ -27,6 +28,7 @@ export function PeriodFields(props: {
 }): ReactNode {
   const { value, onChange, isFilter = false } = props
   const t = useTexts()
+  const words = useEndpointTexts()
   const [choice, setChoice] = useState(isFilter ? '' : '1')
   const exact = (name: keyof Period): ReactNode => (
     <TextField
@@ -57,7 +59,7 @@ export function PeriodFields(props: {
         {isFilter && <option value="">{t.anyTime}</option>}
         {presetHours.map((hours, at) => (
           <option key={hours} value={hours}>
-            {t.presets[at]}
+            {words.presets[at]}
           </option>
         ))}
         <option value="exact">{t.exactTime}</option>

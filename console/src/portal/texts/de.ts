@@ -48,11 +48,8 @@ export const texts: Texts = {
   description: 'Beschreibung',
   optional: 'optional',
   events: 'Ereignisse',
-  everything: 'Alle Ereignisse, auch künftige Typen',
-  chosen: 'Nur ausgewählte Typen',
   findType: 'Typ suchen',
   noTypes: 'Kein Ereignistyp passt dazu.',
-  typesHelp: 'Einer pro Zeile. Ein * am Ende steht für beliebigen Text: order.*',
   chooseOne: 'Wählen Sie mindestens einen Typ aus.',
   example: 'Beispiel',
   fields: 'Felder der Ereignisdaten',
@@ -79,15 +76,6 @@ export const texts: Texts = {
     cloudevents: 'CloudEvents',
     'cloudevents-binary': 'CloudEvents, binär',
   },
-  chatUrl: {
-    slack:
-      'So erhalten Sie eine: Öffnen Sie Ihre Slack-App unter api.slack.com/apps, aktivieren Sie „Incoming Webhooks“ und fügen Sie einen Webhook für einen Channel hinzu.',
-    discord:
-      'So erhalten Sie eine: Öffnen Sie in Discord die Servereinstellungen, dann „Integrationen“ und „Webhooks“. Erstellen Sie einen Webhook und kopieren Sie seine URL.',
-  },
-  hiddenUrl:
-    'Die gespeicherte URL ist geheim und wird nicht angezeigt. Lassen Sie das Feld leer, um sie zu behalten.',
-  chatAdded: 'Neue Ereignisse erscheinen jetzt in Ihrem Kanal.',
   chat: {
     disabledHelp:
       'Nachrichten warten hier, solange wir sie speichern. Prüfen Sie den Kanal oder geben Sie eine neue URL ein, und schalten Sie den Endpunkt wieder ein.',
@@ -106,7 +94,6 @@ export const texts: Texts = {
     cut: (kib) => `Der ganze Inhalt wurde gesendet. Gespeichert sind nur die ersten ${kib} KiB.`,
   },
   notPrepared: 'Wir konnten die Anfrage nicht erstellen. Das liegt an uns, nicht an Ihnen.',
-  keptTrying: 'Wir versuchen es weiter.',
 
   credentials: {
     auth: 'Authentifizierung',
@@ -132,15 +119,8 @@ export const texts: Texts = {
   badHeaders:
     'Schreiben Sie jeden Header als Name: Wert, in ASCII. Namen wie Host, Content-Type und webhook-id sind reserviert.',
 
-  added: 'Ihr Endpunkt ist bereit',
   secret: 'Signaturschlüssel',
-  endpointId: 'Endpunkt-ID zum Prüfen der Signaturen',
   publicKey: 'Öffentlicher Schlüssel',
-  publicKeyHelp: 'Ihr Server prüft damit, dass Anfragen von uns stammen. Sie müssen ihn nicht geheim halten.',
-  secretHelp:
-    'Kopieren Sie ihn jetzt, er wird nur einmal angezeigt. Ihr Server prüft damit, dass Anfragen von uns stammen.',
-  verify: 'Signatur prüfen',
-  toEndpoint: 'Zum Endpunkt',
 
   active: 'Aktiv',
   paused: 'Pausiert',
@@ -151,7 +131,6 @@ export const texts: Texts = {
   failing: 'Schlägt fehl',
   suspended: 'Ausgesetzt',
   suspendedHelp: 'Die Zustellung ist ausgesetzt. Ihre Ereignisse warten, solange wir sie speichern.',
-  missed: (amount) => `Ereignisse, die vor der Zustellung gelöscht wurden: ${amount}`,
   disabledGone:
     'Ihr Server hat mit 410 Gone geantwortet. Das heißt: Dorthin soll nichts mehr geschickt werden.',
   disabledFailing: (time) => `${time} lang ist jeder Versuch fehlgeschlagen.`,
@@ -283,8 +262,6 @@ export const texts: Texts = {
   resumedWithNew: 'Neue Ereignisse werden wieder gesendet.',
 
   sendTest: 'Testereignis senden',
-  plainTest: 'Ein einfaches Testereignis',
-  exampleHelp: 'Dieses Beispiel ist wie ein echtes Ereignis signiert. Ihr Server könnte es also verarbeiten.',
   testWorked: 'Es funktioniert: Ihr Server hat das Testereignis angenommen.',
   testFailed: 'Ihr Server hat das Testereignis nicht angenommen.',
   answered: (status) => `Antwort ${status}`,
@@ -299,68 +276,26 @@ export const texts: Texts = {
   dead: 'Aufgegeben',
   skipped: 'Übersprungen',
   noDeliveries: 'Noch keine Ereignisse',
-  noDeliveriesHelp:
-    'Ereignisse erscheinen hier, sobald sie eintreten. Mit einem Testereignis sehen Sie, ob Ihr Server antwortet.',
-  idOrKey: 'webhook-id oder Schlüssel',
   search: 'Suchen',
-  searchAndFilter: 'Suchen und filtern',
   found: (count) => `Treffer: ${count}`,
   noneFound: 'Keine Ereignisse gefunden',
-  noneFoundHelp:
-    'Geben Sie den ganzen Header webhook-id oder das Ende eines Schlüssels ein. Testereignisse und gelöschte Ereignisse lassen sich nicht finden.',
-  olderLeft: 'Ältere Ereignisse wurden noch nicht durchsucht.',
   eventType: 'Ereignistyp',
   period: 'Zeitraum',
   anyTime: 'Beliebig',
-  presets: ['Letzte Stunde', 'Letzte 24 Stunden', 'Letzte 7 Tage', 'Letzte 30 Tage'],
   exactTime: 'Zeit wählen',
   until: 'Bis',
-  waitsFor: {
-    suspended: 'Es wartet, bis die Zustellung nicht mehr ausgesetzt ist.',
-    paused: 'Es wartet, bis der Endpunkt fortgesetzt wird.',
-    disabled: 'Es wartet, bis der Endpunkt wieder eingeschaltet wird.',
-    earlier: 'Es wartet auf dieses frühere Ereignis, das wiederholt wird:',
-    sameKey: 'Es wartet auf dieses frühere Ereignis mit demselben Schlüssel, das wiederholt wird:',
-    turn: 'Es ist noch nicht an der Reihe: Frühere Ereignisse gehen vor.',
-    rate: (limit) => `Es ist noch nicht an der Reihe: Das Limit des Endpunkts ist ${limit} pro Sekunde.`,
-  },
   data: 'Daten des Ereignisses',
   attempts: 'Versuche',
   attempt: (number) => `Versuch ${number}`,
-  earlyTry: 'Zusätzlicher Versuch außer Plan (zählt nicht mit)',
-  onlyLatest: (count) => `Nur die letzten ${count} werden angezeigt.`,
-  afterTakeover:
-    'Der Absender wurde vor diesem Versuch unterbrochen. Ihr Endpunkt hat dieses Ereignis daher möglicherweise zweimal erhalten.',
   nextAttempt: 'Nächster Versuch',
-  noAttempts: 'Zu diesem Ereignis ist kein Versuch gespeichert.',
   logAnswers: 'Erfolgreiche Antworten protokollieren',
-  logAnswersHelp:
-    'Zustellungen zeigen dann bis zu 7 Tage lang den Anfang der Antwort Ihres Servers. Antworten auf Fehlversuche und Wiederholungen werden immer protokolliert.',
-  emptyAnswer: 'Die Antwort war leer.',
   trimmed: 'Das Ereignis ist nicht mehr gespeichert.',
   sendAgain: 'Erneut senden',
-  skippedHelp: 'Dieses Ereignis wurde übersprungen. Es wird nur auf Wunsch gesendet.',
   sendNow: 'Jetzt senden',
   giveUp: 'Aufgeben',
-  givenUp:
-    'Es gibt keine weiteren Versuche. Spätere Ereignisse warten nicht mehr darauf, und es lässt sich erneut senden.',
 
   resend: 'Ereignisse erneut senden',
-  resendHelp:
-    'Auch schon zugestellte Ereignisse kommen noch einmal, mit derselben webhook-id. Verwirft Ihr Server bekannte IDs, ignoriert er diese Ereignisse.',
-  resending: {
-    counting: 'Ereignisse werden gezählt …',
-    count: (count) => `Erneut zu sendende Ereignisse: ${count}.`,
-    capped: 'Die Zählung wurde vorzeitig beendet, es sind also mehr.',
-    delays: 'Neue Ereignisse warten, bis das erneute Senden beendet ist.',
-    waitAbout: (time) => `Geschätzte Dauer: ${time}.`,
-    waitAtLeast: (time) => `Geschätzte Dauer: mehr als ${time}.`,
-    title: 'Ereignisse werden erneut gesendet',
-    left: (left, total) => `Verbleibende Ereignisse: ${left} von ${total}.`,
-    stop: 'Erneutes Senden stoppen',
-    stopHelp: 'Wenn Sie es stoppen, werden neue Ereignisse trotzdem zugestellt.',
-    stopped: 'Das erneute Senden wurde gestoppt.',
-  },
+  resending: 'Ereignisse werden erneut gesendet',
   since: 'Seit',
 
   history: {
@@ -381,19 +316,8 @@ export const texts: Texts = {
     byCustomer: 'Über die API',
     byOperator: 'Vom Absender',
   },
-  oldUrl: 'Alte URL',
-  newUrl: 'Neue URL',
   settings: 'Einstellungen',
   newSecret: 'Neuer Schlüssel',
-  newSecretHelp:
-    'Anfragen sind 24 Stunden lang mit dem alten und dem neuen Schlüssel signiert, damit Sie in Ruhe wechseln können.',
   newKeys: 'Neues Schlüsselpaar',
-  newKeysHelp:
-    'Anfragen sind 24 Stunden lang mit dem alten und dem neuen Schlüssel signiert, damit Sie in Ruhe wechseln können.',
-  mayChangeAtOnce:
-    'Anfragen können sofort nur noch mit dem neuen Schlüssel signiert sein oder bis zu 24 Stunden lang mit dem alten. Ihr Server sollte so lange beide akzeptieren.',
-  switchInTime: 'Danach lehnt Ihr Server unsere Anfragen ab, wenn Sie nicht gewechselt haben.',
   delete: 'Endpunkt löschen',
-  deleteHelp:
-    'Er bekommt ab sofort nichts mehr. Nicht zugestellte Ereignisse lassen sich dann nicht mehr senden.',
 }

@@ -53,11 +53,8 @@ export const en = {
   description: 'Description',
   optional: 'optional',
   events: 'Events',
-  everything: 'All events, including types added later',
-  chosen: 'Only the types that I choose',
   findType: 'Find a type',
   noTypes: 'No event types match.',
-  typesHelp: 'One per line. Use * at the end to match several: order.*',
   chooseOne: 'Choose at least one type.',
   example: 'Example',
   fields: 'Fields of the event data',
@@ -78,14 +75,6 @@ export const en = {
   format: 'Format',
   inFormat: (name: string) => `Format: ${name}`,
   formats: { ...formatWords, standard: 'Standard: type, time and data' },
-  chatUrl: {
-    slack:
-      'To get one, open your Slack app at api.slack.com/apps, turn on Incoming Webhooks, and add a webhook for a channel.',
-    discord:
-      'To get one, open Server Settings in Discord, then Integrations and Webhooks. Create a webhook and copy its URL.',
-  },
-  hiddenUrl: 'The saved URL is secret, so it is not shown. Leave this empty to keep it.',
-  chatAdded: 'New events are now posted to your channel.',
   chat: {
     disabledHelp:
       'Messages wait here for as long as we store them. Check the channel or enter a new URL, then turn the endpoint on again.',
@@ -96,7 +85,6 @@ export const en = {
   },
   sent: requestWords,
   notPrepared: 'We could not prepare the request. The problem is on our side, not yours.',
-  keptTrying: 'We keep trying.',
 
   credentials: credentialWords,
   credentialsAgain:
@@ -106,15 +94,8 @@ export const en = {
   badHeaders:
     'Write each header as name: value, in ASCII. Names such as Host, Content-Type and webhook-id are reserved.',
 
-  added: 'Your endpoint is ready',
   secret: 'Signing secret',
-  endpointId: 'Endpoint ID for verifying signatures',
   publicKey: 'Public key',
-  publicKeyHelp:
-    'Your server uses it to check that requests come from us. It doesn’t have to be kept secret.',
-  secretHelp: 'Copy it now: it is shown only once. Your server uses it to check that requests come from us.',
-  verify: 'Check the signature',
-  toEndpoint: 'Go to the endpoint',
 
   active: 'Active',
   paused: 'Paused',
@@ -125,7 +106,6 @@ export const en = {
   failing: 'Failing',
   suspended: 'Suspended',
   suspendedHelp: 'Deliveries are suspended. Your events wait for as long as we store them.',
-  missed: (amount: string) => `Events that were deleted before we could deliver them: ${amount}`,
   disabledGone: 'Your server answered 410 Gone, which tells us to stop sending.',
   disabledFailing: (time: string) => `Every attempt failed for ${time}.`,
   disabledRefused: (answer: string) => `The service refused this URL, with the response ${answer}`,
@@ -149,8 +129,6 @@ export const en = {
   resumedWithNew: 'New events are being sent again.',
 
   sendTest: 'Send test event',
-  plainTest: 'A plain test event',
-  exampleHelp: 'This example is signed like a real event, so your server may act on it.',
   testWorked: 'It works: your server accepted the test event.',
   testFailed: 'Your server did not accept the test event.',
   answered: (status: number) => `Response ${status}`,
@@ -165,84 +143,33 @@ export const en = {
   dead: 'Given up',
   skipped: 'Skipped',
   noDeliveries: 'No events yet',
-  noDeliveriesHelp:
-    'Events show up here as they happen. Send a test event to see whether your server answers.',
-  idOrKey: 'webhook-id or event key',
   search: 'Search',
-  searchAndFilter: 'Search and filter',
   found: (count: string) => `Results: ${count}`,
   noneFound: 'No events found',
-  noneFoundHelp:
-    'Enter the whole webhook-id header or the end of a key. Test events and deleted events can’t be found.',
-  olderLeft: 'Older events have not been searched yet.',
   eventType: 'Event type',
   period: 'Time',
   anyTime: 'Any time',
-  presets: ['Last hour', 'Last 24 hours', 'Last 7 days', 'Last 30 days'],
   exactTime: 'Choose a time',
   until: 'Until',
-  waitsFor: {
-    suspended: 'It waits until deliveries are no longer suspended.',
-    paused: 'It waits until the endpoint is resumed.',
-    disabled: 'It waits until the endpoint is turned on again.',
-    earlier: 'It waits for this earlier event, which is being retried:',
-    sameKey: 'It waits for this earlier event with the same key, which is being retried:',
-    turn: 'It waits for its turn: earlier events are sent first.',
-    rate: (limit: number) => `It waits for its turn: the endpoint’s limit is ${limit} per second.`,
-  },
   data: 'Event data',
   attempts: 'Attempts',
   attempt: (number: number) => `Attempt ${number}`,
-  earlyTry: 'Early try (ahead of schedule, uses up no attempt)',
-  onlyLatest: (count: number) => `Only the latest ${count} are shown.`,
-  afterTakeover:
-    'The sender was interrupted before this attempt, so your endpoint may have received this event twice.',
   nextAttempt: 'Next attempt',
-  noAttempts: 'The log has no attempts for this event.',
   logAnswers: 'Log successful responses',
-  logAnswersHelp:
-    'Deliveries then show the start of your server’s response, for up to 7 days. Responses to failures and retries are always logged.',
-  emptyAnswer: 'The response was empty.',
   trimmed: 'The event is no longer stored.',
   sendAgain: 'Send again',
-  skippedHelp: 'This event was skipped. It is only sent if you ask for it.',
   sendNow: 'Send now',
   giveUp: 'Give up',
-  givenUp: 'We have stopped trying. Later events no longer wait for it, and you can still send it again.',
 
   resend: 'Resend events',
-  resendHelp:
-    'Events that already arrived are sent again, with the same webhook-id. If your server drops ids that it already knows, it will ignore them.',
-  resending: {
-    counting: 'Counting the events…',
-    count: (count: string) => `Events to resend: ${count}.`,
-    capped: 'Counting stopped early, so there are more.',
-    delays: 'New events wait until the resend has ended.',
-    waitAbout: (time: string) => `That takes about ${time}.`,
-    waitAtLeast: (time: string) => `That takes more than ${time}.`,
-    title: 'Resending events',
-    left: (left: string, total: string) => `Events left: ${left} of ${total}.`,
-    stop: 'Stop resending',
-    stopHelp: 'If you stop it, new events are still delivered.',
-    stopped: 'The resend has stopped.',
-  },
+  resending: 'Resending events',
   since: 'Since',
 
   history: historyWords,
-  oldUrl: 'Old URL',
-  newUrl: 'New URL',
   settings: 'Settings',
   newSecret: 'New secret',
-  newSecretHelp:
-    'Requests are signed with the old and the new secret for 24 hours, so that you have time to switch.',
   newKeys: 'New key pair',
-  newKeysHelp:
-    'Requests are signed with the old and the new key for 24 hours, so that you have time to switch.',
-  mayChangeAtOnce:
-    'Requests may be signed with only the new secret at once, or with the old one for up to 24 hours. Let your server accept both for that time.',
-  switchInTime: 'After that, your server rejects our requests unless you have switched.',
   delete: 'Delete endpoint',
-  deleteHelp: 'It receives nothing from now on. Undelivered events can no longer be sent.',
 }
 
 export type Texts = typeof en

@@ -47,11 +47,8 @@ export const texts: Texts = {
   description: 'Descripción',
   optional: 'opcional',
   events: 'Eventos',
-  everything: 'Todos los eventos, también los tipos que se añadan después',
-  chosen: 'Solo los tipos que elija',
   findType: 'Buscar un tipo',
   noTypes: 'Ningún tipo de evento coincide.',
-  typesHelp: 'Uno por línea. Un * al final equivale a cualquier texto: order.*',
   chooseOne: 'Elige al menos un tipo.',
   example: 'Ejemplo',
   fields: 'Campos de los datos del evento',
@@ -78,14 +75,6 @@ export const texts: Texts = {
     cloudevents: 'CloudEvents',
     'cloudevents-binary': 'CloudEvents, binario',
   },
-  chatUrl: {
-    slack:
-      'Para obtener una, abre tu app de Slack en api.slack.com/apps, activa «Incoming Webhooks» y añade un webhook para un canal.',
-    discord:
-      'Para obtener una, abre los ajustes del servidor en Discord, luego «Integraciones» y «Webhooks». Crea un webhook y copia su URL.',
-  },
-  hiddenUrl: 'La URL guardada es secreta y no se muestra. Deja el campo vacío para conservarla.',
-  chatAdded: 'Los eventos nuevos se publicarán en tu canal.',
   chat: {
     disabledHelp:
       'Los mensajes esperan aquí mientras los conservemos. Revisa el canal o escribe una URL nueva, y vuelve a activar el endpoint.',
@@ -104,7 +93,6 @@ export const texts: Texts = {
     cut: (kib) => `Se envió el cuerpo entero. Solo se guardan los primeros ${kib} KiB.`,
   },
   notPrepared: 'No pudimos preparar la petición. El problema es nuestro, no tuyo.',
-  keptTrying: 'Seguimos intentándolo.',
 
   credentials: {
     auth: 'Autenticación',
@@ -130,16 +118,8 @@ export const texts: Texts = {
   badHeaders:
     'Escribe cada cabecera como nombre: valor, en ASCII. Nombres como Host, Content-Type y webhook-id están reservados.',
 
-  added: 'Tu endpoint está listo',
   secret: 'Secreto de firma',
-  endpointId: 'ID del endpoint para verificar las firmas',
   publicKey: 'Clave pública',
-  publicKeyHelp:
-    'Tu servidor la necesita para comprobar que las peticiones son nuestras. No hace falta mantenerla en secreto.',
-  secretHelp:
-    'Cópialo ahora: solo se muestra una vez. Tu servidor lo necesita para comprobar que las peticiones son nuestras.',
-  verify: 'Comprobar la firma',
-  toEndpoint: 'Ir al endpoint',
 
   active: 'Activo',
   paused: 'En pausa',
@@ -150,7 +130,6 @@ export const texts: Texts = {
   failing: 'Fallando',
   suspended: 'Suspendido',
   suspendedHelp: 'Los envíos están suspendidos. Tus eventos esperan mientras los conservemos.',
-  missed: (amount) => `Eventos eliminados antes de que pudiéramos entregarlos: ${amount}`,
   disabledGone: 'Tu servidor respondió 410 Gone, es decir, que no hay que enviarle nada más.',
   disabledFailing: (time) => `Todos los intentos fallaron durante ${time}.`,
   disabledRefused: (answer) => `El servicio rechazó esta URL con la respuesta ${answer}`,
@@ -278,8 +257,6 @@ export const texts: Texts = {
   resumedWithNew: 'Los eventos nuevos vuelven a enviarse.',
 
   sendTest: 'Enviar evento de prueba',
-  plainTest: 'Un evento de prueba simple',
-  exampleHelp: 'Este ejemplo se firma como un evento real, así que tu servidor podría procesarlo.',
   testWorked: 'Funciona: tu servidor aceptó el evento de prueba.',
   testFailed: 'Tu servidor no aceptó el evento de prueba.',
   answered: (status) => `Respuesta ${status}`,
@@ -294,67 +271,26 @@ export const texts: Texts = {
   dead: 'Abandonado',
   skipped: 'Omitido',
   noDeliveries: 'Aún no hay eventos',
-  noDeliveriesHelp:
-    'Los eventos aparecen aquí cuando ocurren. Envía uno de prueba para ver si tu servidor responde.',
-  idOrKey: 'webhook-id o clave del evento',
   search: 'Buscar',
-  searchAndFilter: 'Buscar y filtrar',
   found: (count) => `Resultados: ${count}`,
   noneFound: 'No se encontraron eventos',
-  noneFoundHelp:
-    'Escribe la cabecera webhook-id completa o el final de una clave. Los eventos de prueba y los eliminados no se pueden encontrar.',
-  olderLeft: 'Aún no se ha buscado en los eventos más antiguos.',
   eventType: 'Tipo de evento',
   period: 'Periodo',
   anyTime: 'Cualquiera',
-  presets: ['Última hora', 'Últimas 24 horas', 'Últimos 7 días', 'Últimos 30 días'],
   exactTime: 'Elegir fecha',
   until: 'Hasta',
-  waitsFor: {
-    suspended: 'Espera a que termine la suspensión de los envíos.',
-    paused: 'Espera a que se reanude el endpoint.',
-    disabled: 'Espera a que se vuelva a activar el endpoint.',
-    earlier: 'Espera a este evento anterior, que se está reintentando:',
-    sameKey: 'Espera a este evento anterior con la misma clave, que se está reintentando:',
-    turn: 'Espera su turno: los eventos anteriores salen primero.',
-    rate: (limit) => `Espera su turno: el límite del endpoint es de ${limit} por segundo.`,
-  },
   data: 'Datos del evento',
   attempts: 'Intentos',
   attempt: (number) => `Intento ${number}`,
-  earlyTry: 'Envío anticipado (no gasta ningún intento)',
-  onlyLatest: (count) => `Solo se muestran los últimos ${count}.`,
-  afterTakeover:
-    'El remitente sufrió una interrupción antes de este intento, así que tu endpoint puede haber recibido este evento dos veces.',
   nextAttempt: 'Próximo intento',
-  noAttempts: 'No hay intentos registrados de este evento.',
   logAnswers: 'Registrar las respuestas correctas',
-  logAnswersHelp:
-    'Los envíos mostrarán el inicio de la respuesta de tu servidor durante un máximo de 7 días. Las respuestas a los intentos fallidos y a los reintentos se registran siempre.',
-  emptyAnswer: 'La respuesta estaba vacía.',
   trimmed: 'El evento ya no se conserva.',
   sendAgain: 'Volver a enviar',
-  skippedHelp: 'Este evento se omitió. Solo se envía si se solicita.',
   sendNow: 'Enviar ahora',
   giveUp: 'Abandonar',
-  givenUp: 'No habrá más intentos. Los eventos posteriores ya no lo esperan, y se puede volver a enviar.',
 
   resend: 'Reenviar eventos',
-  resendHelp:
-    'Los eventos que ya llegaron se envían otra vez, con el mismo webhook-id. Si tu servidor descarta los identificadores que ya conoce, los ignorará.',
-  resending: {
-    counting: 'Contando los eventos…',
-    count: (count) => `Eventos que se reenviarán: ${count}.`,
-    capped: 'El recuento se detuvo antes de terminar, así que hay más.',
-    delays: 'Los eventos nuevos esperan hasta que termine el reenvío.',
-    waitAbout: (time) => `Duración estimada: ${time}.`,
-    waitAtLeast: (time) => `Duración estimada: más de ${time}.`,
-    title: 'Reenviando eventos',
-    left: (left, total) => `Eventos restantes: ${left} de ${total}.`,
-    stop: 'Detener el reenvío',
-    stopHelp: 'Si lo detienes, los eventos nuevos se entregan igualmente.',
-    stopped: 'El reenvío se ha detenido.',
-  },
+  resending: 'Reenviando eventos',
   since: 'Desde',
 
   history: {
@@ -375,18 +311,8 @@ export const texts: Texts = {
     byCustomer: 'Mediante la API',
     byOperator: 'Por el remitente',
   },
-  oldUrl: 'URL anterior',
-  newUrl: 'URL nueva',
   settings: 'Ajustes',
   newSecret: 'Nuevo secreto',
-  newSecretHelp:
-    'Las peticiones se firman con el secreto antiguo y el nuevo durante 24 horas, para que puedas cambiarlo con calma.',
   newKeys: 'Nuevo par de claves',
-  newKeysHelp:
-    'Las peticiones se firman con la clave antigua y la nueva durante 24 horas, para que puedas cambiarla con calma.',
-  mayChangeAtOnce:
-    'Las peticiones pueden firmarse de inmediato solo con el secreto nuevo, o con el antiguo durante un máximo de 24 horas. Haz que tu servidor acepte ambos durante ese tiempo.',
-  switchInTime: 'Después, tu servidor rechazará nuestras peticiones si no has hecho el cambio.',
   delete: 'Eliminar endpoint',
-  deleteHelp: 'Dejará de recibir eventos. Los no entregados ya no se podrán enviar.',
 }

@@ -47,11 +47,8 @@ export const texts: Texts = {
   description: 'Description',
   optional: 'facultatif',
   events: 'Événements',
-  everything: 'Tous les événements, y compris les types ajoutés plus tard',
-  chosen: 'Seulement les types que je choisis',
   findType: 'Chercher un type',
   noTypes: 'Aucun type ne correspond.',
-  typesHelp: 'Un par ligne. Un * à la fin remplace n’importe quelle suite : order.*',
   chooseOne: 'Choisissez au moins un type.',
   example: 'Exemple',
   fields: 'Champs des données de l’événement',
@@ -78,14 +75,6 @@ export const texts: Texts = {
     cloudevents: 'CloudEvents',
     'cloudevents-binary': 'CloudEvents, binaire',
   },
-  chatUrl: {
-    slack:
-      'Pour en obtenir une, ouvrez votre application Slack sur api.slack.com/apps, activez « Incoming Webhooks » et ajoutez un webhook pour un canal.',
-    discord:
-      'Pour en obtenir une, ouvrez les paramètres du serveur dans Discord, puis « Intégrations » et « Webhooks ». Créez un webhook et copiez son URL.',
-  },
-  hiddenUrl: 'L’URL enregistrée est secrète et n’est pas affichée. Laissez ce champ vide pour la conserver.',
-  chatAdded: 'Les nouveaux événements sont désormais publiés dans votre canal.',
   chat: {
     disabledHelp:
       'Les messages attendent ici tant que nous les conservons. Vérifiez le canal ou saisissez une nouvelle URL, puis réactivez le point de terminaison.',
@@ -104,7 +93,6 @@ export const texts: Texts = {
     cut: (kib) => `Le corps a été envoyé en entier. Seuls les ${kib} premiers Kio sont conservés.`,
   },
   notPrepared: 'Nous n’avons pas pu préparer la requête. Le problème vient de chez nous, pas de chez vous.',
-  keptTrying: 'Nous continuons d’essayer.',
 
   credentials: {
     auth: 'Authentification',
@@ -130,16 +118,8 @@ export const texts: Texts = {
   badHeaders:
     'Écrivez chaque en-tête sous la forme nom: valeur, en ASCII. Les noms tels que Host, Content-Type et webhook-id sont réservés.',
 
-  added: 'Votre point de terminaison est prêt',
   secret: 'Secret de signature',
-  endpointId: 'ID du point de terminaison pour vérifier les signatures',
   publicKey: 'Clé publique',
-  publicKeyHelp:
-    'Votre serveur en a besoin pour vérifier que les requêtes viennent de nous. Elle n’a pas à rester secrète.',
-  secretHelp:
-    'Copiez-le maintenant : il n’est affiché qu’une fois. Votre serveur en a besoin pour vérifier que les requêtes viennent de nous.',
-  verify: 'Vérifier la signature',
-  toEndpoint: 'Voir le point de terminaison',
 
   active: 'Actif',
   paused: 'En pause',
@@ -150,7 +130,6 @@ export const texts: Texts = {
   failing: 'En échec',
   suspended: 'Suspendu',
   suspendedHelp: 'Les envois sont suspendus. Vos événements attendent tant que nous les conservons.',
-  missed: (amount) => `Événements supprimés avant d’avoir pu être envoyés : ${amount}`,
   disabledGone: 'Votre serveur a répondu 410 Gone : il ne faut plus rien lui envoyer.',
   disabledFailing: (time) => `Toutes les tentatives ont échoué pendant ${time}.`,
   disabledRefused: (answer) => `Le service a refusé cette URL, avec la réponse ${answer}`,
@@ -278,8 +257,6 @@ export const texts: Texts = {
   resumedWithNew: 'L’envoi reprend avec les nouveaux événements.',
 
   sendTest: 'Envoyer un test',
-  plainTest: 'Un simple événement de test',
-  exampleHelp: 'Cet exemple est signé comme un vrai événement. Votre serveur pourrait donc le traiter.',
   testWorked: 'Tout fonctionne : votre serveur a accepté l’événement de test.',
   testFailed: 'Votre serveur n’a pas accepté l’événement de test.',
   answered: (status) => `Réponse ${status}`,
@@ -294,68 +271,26 @@ export const texts: Texts = {
   dead: 'Abandonné',
   skipped: 'Ignoré',
   noDeliveries: 'Aucun événement',
-  noDeliveriesHelp:
-    'Les événements apparaissent ici dès qu’ils se produisent. Envoyez un test pour voir si votre serveur répond.',
-  idOrKey: 'webhook-id ou clé',
   search: 'Chercher',
-  searchAndFilter: 'Chercher et filtrer',
   found: (count) => `Résultats : ${count}`,
   noneFound: 'Aucun événement trouvé',
-  noneFoundHelp:
-    'Saisissez l’en-tête webhook-id en entier ou la fin d’une clé. Les événements de test et les événements supprimés sont introuvables.',
-  olderLeft: 'Les événements plus anciens n’ont pas encore été parcourus.',
   eventType: 'Type d’événement',
   period: 'Période',
   anyTime: 'Toutes',
-  presets: ['Dernière heure', 'Dernières 24 heures', '7 derniers jours', '30 derniers jours'],
   exactTime: 'Choisir une date',
   until: 'Jusqu’à',
-  waitsFor: {
-    suspended: 'Il attend la fin de la suspension des envois.',
-    paused: 'Il attend la reprise de l’endpoint.',
-    disabled: 'Il attend la réactivation de l’endpoint.',
-    earlier: 'Il attend cet événement antérieur, qui sera renvoyé :',
-    sameKey: 'Il attend cet événement antérieur de même clé, qui sera renvoyé :',
-    turn: 'Il attend son tour : les événements antérieurs partent d’abord.',
-    rate: (limit) => `Il attend son tour : la limite de l’endpoint est de ${limit} par seconde.`,
-  },
   data: 'Données de l’événement',
   attempts: 'Tentatives',
   attempt: (number) => `Tentative ${number}`,
-  earlyTry: 'Essai anticipé (ne consomme aucune tentative)',
-  onlyLatest: (count) => `Seules les ${count} dernières sont affichées.`,
-  afterTakeover:
-    'L’expéditeur a été interrompu avant cette tentative. Votre serveur a donc pu recevoir cet événement deux fois.',
   nextAttempt: 'Prochaine tentative',
-  noAttempts: 'Aucune tentative n’est enregistrée pour cet événement.',
   logAnswers: 'Conserver les réponses en cas de succès',
-  logAnswersHelp:
-    'Les envois affichent alors le début de la réponse de votre serveur, pendant 7 jours au plus. En cas d’échec ou de nouvelle tentative, la réponse est toujours conservée.',
-  emptyAnswer: 'La réponse était vide.',
   trimmed: 'L’événement n’est plus conservé.',
   sendAgain: 'Renvoyer',
-  skippedHelp: 'Cet événement a été ignoré. Il n’est envoyé que sur demande.',
   sendNow: 'Envoyer maintenant',
   giveUp: 'Abandonner',
-  givenUp:
-    'Il n’y aura plus de tentatives. Les événements suivants ne l’attendent plus, et il peut encore être renvoyé.',
 
   resend: 'Renvoyer des événements',
-  resendHelp:
-    'Les événements déjà reçus arrivent à nouveau, avec le même webhook-id. Si votre serveur écarte les identifiants qu’il connaît déjà, il les ignorera.',
-  resending: {
-    counting: 'Comptage des événements…',
-    count: (count) => `Événements à renvoyer : ${count}.`,
-    capped: 'Le comptage s’est arrêté avant la fin, il y en a donc plus.',
-    delays: 'Les nouveaux événements attendent la fin du renvoi.',
-    waitAbout: (time) => `Durée estimée : ${time}.`,
-    waitAtLeast: (time) => `Durée estimée : plus de ${time}.`,
-    title: 'Renvoi en cours',
-    left: (left, total) => `Événements restants : ${left} sur ${total}.`,
-    stop: 'Arrêter le renvoi',
-    stopHelp: 'Si vous l’arrêtez, les nouveaux événements sont tout de même envoyés.',
-    stopped: 'Le renvoi est arrêté.',
-  },
+  resending: 'Renvoi en cours',
   since: 'Depuis',
 
   history: {
@@ -376,18 +311,8 @@ export const texts: Texts = {
     byCustomer: 'Via l’API',
     byOperator: 'Par l’expéditeur',
   },
-  oldUrl: 'Ancienne URL',
-  newUrl: 'Nouvelle URL',
   settings: 'Paramètres',
   newSecret: 'Nouveau secret',
-  newSecretHelp:
-    'Les requêtes sont signées avec l’ancien et le nouveau secret pendant 24 heures, le temps de faire le changement.',
   newKeys: 'Nouvelle paire de clés',
-  newKeysHelp:
-    'Les requêtes sont signées avec l’ancienne et la nouvelle clé pendant 24 heures, le temps de faire le changement.',
-  mayChangeAtOnce:
-    'Les requêtes peuvent être signées aussitôt avec le seul nouveau secret, ou avec l’ancien pendant 24 heures au plus. Votre serveur doit accepter les deux pendant ce temps.',
-  switchInTime: 'Ensuite, votre serveur refusera nos requêtes si vous n’avez pas fait le changement.',
   delete: 'Supprimer le point de terminaison',
-  deleteHelp: 'Il ne recevra plus rien. Les événements non reçus ne pourront plus être envoyés.',
 }
