@@ -107,16 +107,16 @@ for (const way of Object.keys(ways))
   })
 
 /** D6 doesn't cover these: see "What a refusal holds up" in the guarantees. */
-const limitsOfDrains = [
+const limitsOfDrains = new Set([
   'a trigger that refuses rows in backlog',
   'an open delete in events',
   'an open delete in runs',
-]
+])
 
 const combine = (troubles: readonly Trouble[]): [Trouble, string][] =>
   troubles
     .flatMap((trouble) => Object.keys(ways).map((way): [Trouble, string] => [trouble, way]))
-    .filter(([{ name }, way]) => way !== 'drains' || !limitsOfDrains.includes(name))
+    .filter(([{ name }, way]) => way !== 'drains' || !limitsOfDrains.has(name))
 
 function sample(count: number): [Trouble, string][] {
   const random = createRandom(seed)
