@@ -18,7 +18,7 @@ let site: TestConsole
 
 async function inConsole(id: string): Promise<Page> {
   const page = await site.open(`/webhooks/${id}`)
-  await button(page, /^Send undelivered events/).click()
+  await button(page, 'Send undelivered events').click()
   return page
 }
 
@@ -55,7 +55,7 @@ describe.skipIf(!hasBrowser)('a large recovery, in a browser', { timeout }, () =
     await page.route('**/recover', (route) =>
       ++requests === 2 ? cut.opened.then(() => route.abort()) : route.continue(),
     )
-    const send = button(page, tenant === 'console' ? 'Send' : /^Send undelivered events/)
+    const send = button(page, tenant === 'console' ? 'Send' : /^Send undelivered events \(1\d,000\+?\)$/)
     await send.click()
     const progress = page.getByText('queued for sending: 10,000. Keep this page open.')
     await progress.waitFor()

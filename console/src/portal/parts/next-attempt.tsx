@@ -18,8 +18,11 @@ export function NextAttempt({ at }: { at: string }): ReactNode {
   const words = new Intl.RelativeTimeFormat(language, { numeric: 'auto', style: 'short' })
   return (
     <>
-      {nextAttempt}: {words.format(Math.trunc(away / size), unit)}
-      {away > 0 && ` (${exactTime(at, language)})`}
+      {nextAttempt}:{' '}
+      <time dateTime={at}>
+        {words.format(Math.trunc(away / size), unit)}
+        {away > 0 && ` (${exactTime(at, language)})`}
+      </time>
     </>
   )
 }
