@@ -5,7 +5,6 @@ export type HistoryEntry = Awaited<ReturnType<Client['webhooks']['history']>>[nu
 /** What the console and the portal call an endpoint's changes, in English. */
 export const historyWords = {
   title: 'History',
-  help: 'The last 50 changes, from the past 30 days.',
   none: 'No recent changes',
   created: 'Created',
   deleted: 'Deleted',

@@ -300,7 +300,6 @@ export const texts: Texts = {
 
   history: {
     title: 'Änderungsverlauf',
-    help: 'Die letzten 50 Änderungen aus den vergangenen 30 Tagen.',
     none: 'Keine Änderungen in letzter Zeit',
     created: 'Erstellt',
     deleted: 'Gelöscht',

@@ -295,7 +295,6 @@ export const texts: Texts = {
 
   history: {
     title: 'Historial de cambios',
-    help: 'Los 50 cambios más recientes de los últimos 30 días.',
     none: 'No hay cambios recientes',
     created: 'Creado',
     deleted: 'Eliminado',

@@ -295,7 +295,6 @@ export const texts: Texts = {
 
   history: {
     title: 'Historique des modifications',
-    help: 'Les 50 modifications les plus récentes des 30 derniers jours.',
     none: 'Aucune modification récente',
     created: 'Créé',
     deleted: 'Supprimé',
