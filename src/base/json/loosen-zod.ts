@@ -4,7 +4,15 @@
 type Json = Record<string, unknown>
 
 interface Zod {
-  _zod: { def: Definition }
+  _zod: {
+    def: Definition
+    run(parsed: Parsed, context: object): Parsed | Promise<Parsed>
+  }
+}
+
+interface Parsed {
+  value: unknown
+  issues: unknown[]
 }
 
 interface Definition {
@@ -72,8 +80,20 @@ function mayBeUndefined(schema: Zod | undefined): boolean {
   if (schema === undefined) return false
   const { type = '', options = [], innerType, out } = schema._zod.def
   if (['any', 'unknown', 'undefined', 'void', 'optional', 'transform'].includes(type)) return true
-  if (takesAnyType(schema._zod.def)) return true
+  if (takesAnyType(schema._zod.def)) return acceptsUndefined(schema)
   return type !== 'nonoptional' && type !== 'default' && [...options, innerType, out].some(mayBeUndefined)
+}
+
+/** Tries it, since only a conversion itself knows. One that answers later may accept it. */
+function acceptsUndefined(schema: Zod): boolean {
+  try {
+    const parsed = schema._zod.run({ value: undefined, issues: [] }, { async: true })
+    if (!(parsed instanceof Promise)) return parsed.issues.length === 0
+    parsed.catch(() => {})
+    return true
+  } catch {
+    return false
+  }
 }
 
 function keepOnly(json: Json, keywords: string[]): void {

@@ -123,6 +123,22 @@ it('keeps the rules that hold, and the descriptions', () => {
   expect(stored).toMatchObject({ properties: { name: { description: 'In full' } } })
 })
 
+it('requires a converted field that Zod requires', () => {
+  for (const value of [
+    z.coerce.number(),
+    z.coerce.date().nullable(),
+    z.iso.datetime().pipe(z.coerce.date()),
+    z.preprocess((given) => given, z.string()),
+    z.preprocess((given: string) => given.trim(), z.string()),
+  ])
+    expect.soft(compileSchema(describeSchema(z.object({ value }))[0]!)({})).not.toBeNull()
+})
+
+it('leaves no rejection unhandled if an asynchronous `preprocess` needs its value', () => {
+  const value = z.preprocess(async (given: string) => given.trim(), z.string())
+  expect(compileSchema(describeSchema(z.object({ value }))[0]!)({ value: 'a' })).toBeNull()
+})
+
 it('a schema for `eventTypes.set` allows what Zod accepts', () => {
   const { schema } = withJsonSchema({ schema: z.object({ a: forms['flag m']!, b: forms.catch! }) })
   expect(compileSchema(schema!)({ a: 'a\nb' })).toBeNull()
