@@ -3,7 +3,7 @@ import type { Matches } from '../../base/api/matches.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
-import { matchesSearch } from './key-search.ts'
+import { matchesSearch, searchRank } from './key-search.ts'
 import { storedEvents } from './stored-events.ts'
 
 /** How many events a search checks. Keys have no index, because every publish would pay for it. */
@@ -35,20 +35,20 @@ export async function findByKey(
         select s.id, s.name, s.starts_after, e."offset" as first from ${db.tables.streams} s
         cross join lateral (${eventsOfStream(db, tenant, sql`asc`)} limit 1) e where not starts_with(s.name, 'millrace.'::text)
       ), rounds as (
-        select s.*, ${Number.MAX_SAFE_INTEGER}::bigint as low, null::bigint as high, null::bigint[] as offsets, null::boolean[] as exact,
+        select s.*, ${Number.MAX_SAFE_INTEGER}::bigint as low, null::bigint as high, null::bigint[] as offsets, null::integer[] as ranks,
           greatest(${room}::bigint, count(*) over ()) as room, count(*) over () as unfinished from filled s
         union all
-        select s.id, s.name, s.starts_after, s.first, c.low, c.high, c.offsets, c.exact,
+        select s.id, s.name, s.starts_after, s.first, c.low, c.high, c.offsets, c.ranks,
           s.room - sum(c.count::integer) over (), count(*) filter (where c.low > s.first) over ()
         from rounds s cross join lateral (
           select count(*), min(e."offset") as low, max(e."offset") as high,
-            array_agg(e."offset") filter (where e.matches) as offsets, array_agg(e.key = ${key}::text) filter (where e.matches) as exact
+            array_agg(e."offset") filter (where e.matches) as offsets, array_agg(${searchRank(sql`e`, key)}) filter (where e.matches) as ranks
           from (select e."offset", e.key, ${matchesSearch(sql`e`, key)} as matches
             from (${eventsOfStream(db, tenant, sql`desc`, isUnchecked)} limit s.room / s.unfinished) e offset 0) e) c
         where s.low > s.first and s.room >= s.unfinished
       ), listed as materialized (
-        select m.id, m.name, m."offset", row_number() over (order by m.exact desc, m."offset" desc) as place
-        from (select r.id, r.name, unnest(r.offsets) as "offset", unnest(r.exact) as exact from rounds r) m
+        select m.id, m.name, m."offset", row_number() over (order by m.rank, m."offset" desc) as place
+        from (select r.id, r.name, unnest(r.offsets) as "offset", unnest(r.ranks) as rank from rounds r) m
       )
       select json_build_object(
         'events', array(select (

@@ -11,6 +11,14 @@ const maxWords = 16
 
 type Searched = Record<'key' | 'type' | 'tenant', string | null>
 
+interface Patterns {
+  text: string
+  ending: string | null
+  /** Like `ending`, but only after punctuation. */
+  wholeEnding: string | null
+  others: string[]
+}
+
 /** A text with spaces in place of the tabs, line breaks and invisible marks that come along when it is pasted. */
 export function pastedText(text: string): string {
   return text.replace(/[\t-\r\u2000-\u200b\u200e\u200f\u2028-\u202f\u2060\ufeff]/g, ' ')
@@ -21,7 +29,7 @@ export function pastedText(text: string): string {
  * end the key, and each word before it has to be in the key, the type or the tenant. Case and punctuation don't matter, and
  * a number is a word of its own. So `#1042` and `Acme order 1042` find `order_1042` and `ORDER1042`, but not `order_11042`.
  */
-function patternsOf(given: string): { text: string; ending: string | null; others: string[] } {
+function patternsOf(given: string): Patterns {
   const text = typeof given === 'string' ? pastedText(given) : given
   assertLabel(text, 'search', 256)
   const words = text
@@ -33,14 +41,15 @@ function patternsOf(given: string): { text: string; ending: string | null; other
   return {
     text,
     ending: last === undefined ? null : `${wordPattern(last)}${separator}*$`,
+    wholeEnding: last === undefined ? null : `${wordPattern(last, separator)}${separator}*$`,
     others: [...new Set(words.map((parts) => `${wordPattern(parts)}(?:$|${beside(parts.at(-1)!)})`))],
   }
 }
 
 /** Between a number and letters, a key may have punctuation or not. */
-function wordPattern(parts: string[]): string {
+function wordPattern(parts: string[], start = beside(parts[0]!)): string {
   const before = (part: string, at: number): string =>
-    at === 0 ? `(?:^|${beside(part)})` : separator + (isNumber(part) === isNumber(parts[at - 1]!) ? '+' : '*')
+    at === 0 ? `(?:^|${start})` : separator + (isNumber(part) === isNumber(parts[at - 1]!) ? '+' : '*')
   return parts.map((part, at) => before(part, at) + inAnyCase(part)).join('')
 }
 
@@ -84,4 +93,10 @@ export function matchesSearch(event: SQL, typed: string): SQL {
     (word) => sql` and concat_ws(' ', ${event}.key, ${event}.type, ${event}.tenant) ~ ${word}::text`,
   )
   return sql`(${event}.key = ${text}::text or ${event}.key ~ ${ending}::text${sql.join(words)})`
+}
+
+/** How well a matching event fits, in SQL: 0 is best. Many random ids end in `a7`, and would otherwise hide `order_7`. */
+export function searchRank(event: SQL, typed: string): SQL {
+  const { text, wholeEnding } = patternsOf(typed)
+  return sql`case when ${event}.key = ${text}::text then 0 when ${event}.key ~ ${wholeEnding}::text then 1 else 2 end`
 }

@@ -97,6 +97,12 @@ it('the search box, a stream and a webhook find the same events, and `key` stays
   await expect(stream.search({ search: 'a\0' })).rejects.toMatchObject({ code: 'INVALID_INPUT' })
 })
 
+it('lists `order_6` before newer random ids that happen to end in 6', async () => {
+  const keys = ['order_6', ...Array.from({ length: 25 }, (_, n) => `c0ffee${n}a6`)]
+  await client.stream('ids').publishMany(keys.map((key) => ({ type: 'a', key, data: 1 })))
+  expect((await found('#6')).slice(0, 2)).toEqual(['ids order_6', 'ids c0ffee24a6'])
+})
+
 it("takes a customer's name, and a name that is also a word hides nothing", async () => {
   const names = ['Initech Inc', 'Initech Europe', 'Order Desk']
   for (const [n, name] of names.entries()) {
