@@ -94,8 +94,10 @@ export function offsetAhead(last: string): MillraceError {
   })
 }
 
-/** @param most how many a customer may have on a stream */
-/** @param own the tenant's `maxWebhooks`, which replaces `most` */
+/**
+ * @param most how many a customer may have on a stream
+ * @param own the tenant's `maxWebhooks`, which replaces `most`
+ */
 export function tooManyWebhooks(most: number | undefined, own: number | null = null): MillraceError {
   if (own === null) return new MillraceError('FORBIDDEN', `a customer can have ${most} webhooks on a stream`)
   return new MillraceError('FORBIDDEN', `this customer has reached its limit of webhooks, which is ${own}`, {
