@@ -73,12 +73,16 @@ interface ListFlags {
   problem?: ProblemFilter
 }
 
-async function listAll(call: Call<ListFlags>): Promise<void> {
+function listAll(call: Call<ListFlags>): Promise<void> {
   const { client, flags, list, style } = call
-  const troubled = call.json || flags.problem !== undefined ? undefined : await problemsById(call)
+  let troubled: Map<string, Webhook['problems']> | undefined
   const paint = { active: style.green, paused: style.yellow, disabled: style.red }
   return list({
-    page: (range) => client.webhooks.list({ ...range, ...flags }),
+    async page(range) {
+      const page = await client.webhooks.list({ ...range, ...flags })
+      if (page.webhooks.length > 0 && !call.json && !flags.problem) troubled ??= await problemsById(call)
+      return page
+    },
     items: (page) => page.webhooks,
     head: ['id', 'stream', 'tenant', 'state', 'lag', 'retrying', 'dead', 'url', 'problems'],
     row: (webhook) => [

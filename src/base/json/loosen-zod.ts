@@ -79,7 +79,7 @@ function loosenChecks(def: Definition, json: Json): void {
 function mayBeUndefined(schema: Zod | undefined): boolean {
   if (schema === undefined) return false
   const { type = '', options = [], innerType, out } = schema._zod.def
-  if (['any', 'unknown', 'undefined', 'void', 'optional', 'transform'].includes(type)) return true
+  if (['any', 'unknown', 'undefined', 'void', 'optional'].includes(type)) return true
   if (takesAnyType(schema._zod.def)) return acceptsUndefined(schema)
   return type !== 'nonoptional' && type !== 'default' && [...options, innerType, out].some(mayBeUndefined)
 }

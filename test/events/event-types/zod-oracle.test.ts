@@ -65,7 +65,10 @@ const forms: Record<string, z.ZodType> = {
   'or undefined': z.union([z.string(), z.undefined()]),
   preprocess: z.preprocess((value) => Number(value ?? 0), z.number()),
   transform: length,
-  'transform to nothing': z.string().transform((text) => text || undefined),
+  'transform to nothing': z
+    .string()
+    .transform((text) => text || undefined)
+    .optional(),
   success: z.success(z.string()),
   'optional items': z.array(z.string().optional()),
   tuple: z.tuple([length], z.number()),
@@ -125,6 +128,7 @@ it('keeps the rules that hold, and the descriptions', () => {
 
 it('requires a converted field that Zod requires', () => {
   for (const value of [
+    length,
     z.coerce.number(),
     z.coerce.date().nullable(),
     z.iso.datetime().pipe(z.coerce.date()),
