@@ -1,7 +1,7 @@
 -- Moves a locked webhook to p_offset, with its spans and its deliveries. Returns how many earlier deliveries still wait.
 --
 -- A running resend ends first. So a second seek back has the first one's origin, and a seek forward skips no event that was delivered
--- before the resend (W23).
+-- before the resend (W23). With p_skip, it keeps none of its repeats, which would become dead letters.
 CREATE OR REPLACE FUNCTION "millrace"."seek_webhook"(p_id text, p_offset bigint, p_skip boolean) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
@@ -10,7 +10,7 @@ DECLARE
   v_resend jsonb;
   v_waiting bigint;
 BEGIN
-  PERFORM "millrace"."end_resend"(p_id, p_offset);
+  PERFORM "millrace"."end_resend"(p_id, CASE WHEN p_skip THEN 0 ELSE p_offset END);
   DELETE FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = p_id;
   SELECT w."offset", w.types, w.filter INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id;
   IF p_offset < v_webhook."offset" THEN

@@ -137,6 +137,17 @@ it('W23: a skip during a resend only skips the new events', async () => {
   expect(await states()).toBe('delivered dead delivered skipped')
 })
 
+it('W23: a skip drops the repeats that wait behind a failure, and makes no dead letters of them', async () => {
+  const { platform, webhooks, id, publish, states, arriving, pause } = await start(3, {}, [1])
+  platform.endpoints.answer = () => ({ status: 500 })
+  await webhooks.seek(id, { offset: 0 })
+  await arriving()
+  await pause()
+  await publish(3)
+  await webhooks.resume(id, { skipWaiting: true })
+  expect(await states()).toBe('delivered dead delivered skipped')
+})
+
 it("W23: a second seek keeps the first one's origin, also if it moves forward", async () => {
   const { webhooks, id, offsets, states, pause } = await start(4, {}, [0, 3])
   await pause()
