@@ -4,6 +4,8 @@ CREATE OR REPLACE FUNCTION "millrace"."begin_resend"(p_id text, p_offset bigint)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
 DECLARE
+  -- after a failover, a webhook can be beyond this, and a stop must not take it past new events
+  v_last CONSTANT bigint := "millrace"."last_offset"();
   v_covering CONSTANT bigint := (SELECT max(s.after) FROM "millrace"."webhook_spans" s WHERE s.webhook_id = p_id AND s.after <= p_offset);
   -- before its first span, a webhook has selected nothing, and no event has an empty type
   v_spans jsonb := CASE WHEN v_covering IS NULL
@@ -17,7 +19,8 @@ BEGIN
       'after', s.after, 'skipped', s.skipped, 'types', s.types, 'filter', s.filter::text, 'taken', s.taken)), '[]')
     INTO v_spans FROM "millrace"."webhook_spans" s WHERE s.webhook_id = p_id AND s.after >= coalesce(v_covering, p_offset);
   RETURN (
-    SELECT jsonb_build_object('after', p_offset, 'origin', w."offset", 'settled', w.settled, 'spans', v_spans,
+    SELECT jsonb_build_object('after', p_offset, 'origin', least(w."offset", v_last), 'spans', v_spans,
+        'settled', CASE WHEN w."offset" < v_last THEN w.settled END,
         'startedAt', to_char(clock_timestamp() AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'), 'total', c.o_count, 'totalCapped', c.o_capped)
       FROM "millrace"."webhooks" w CROSS JOIN LATERAL "millrace"."count_resent"(w.stream_id, w.tenant, w.types, p_offset, w."offset") c
       WHERE w.id = p_id);

@@ -205,6 +205,17 @@ it('W23: a stop keeps a retry by hand', async () => {
   expect(await arriving()).toEqual([0])
 })
 
+it('W23: a stop loses no new event after a seek from beyond the last offset, as after a failover', async () => {
+  const { platform, webhooks, id, publish, arriving, pause } = await start(2)
+  await pause()
+  await platform.sql('update millrace.webhooks set "offset" = 1000000')
+  await webhooks.seek(id, { offset: 0 })
+  await publish(2)
+  await webhooks.stopResend(id)
+  await webhooks.resume(id)
+  expect(await arriving()).toEqual([2])
+})
+
 it('a stop brings back nothing of an erased event', async () => {
   const { platform, webhooks, id, offsets, pause } = await start(3, {}, [0, 1])
   await pause()
