@@ -1,4 +1,6 @@
-import { expect, it } from 'vitest'
+import { randomUUID } from 'node:crypto'
+import pg from 'pg'
+import { expect, it, onTestFinished } from 'vitest'
 import type { WebhookInput } from '../../../src/base/api/webhook.ts'
 import { dataOf, numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
 
@@ -222,6 +224,24 @@ it('a stop brings back nothing of an erased event', async () => {
   await webhooks.seek(id, { offset: 0 })
   await platform.time.finish(platform.store.stream('orders').erase([offsets[0]!]))
   expect(await webhooks.stopResend(id)).toMatchObject({ dead: 1 })
+})
+
+it.for(['events', 'saved_deliveries'])('a role without grants on %s can still seek', async (table) => {
+  const { platform, id, offsets, pause } = await start(3, {}, [1])
+  await pause()
+  const tx = new pg.Client({ connectionString: platform.databaseUrl })
+  await tx.connect()
+  onTestFinished(() => tx.end())
+  const role = `"${randomUUID()}"`
+  await tx.query(`begin; create role ${role}; grant usage on schema millrace, public to ${role};
+    grant all on all tables in schema millrace to ${role}; grant all on all sequences in schema millrace, public to ${role};
+    grant execute on all routines in schema millrace to ${role}; revoke all on millrace.${table} from ${role}; set local role ${role}`)
+  try {
+    for (const offset of [0, offsets[2]!])
+      expect(await platform.quietStore.webhooks.seek(id, { offset }, { tx })).toBe(offset)
+  } finally {
+    await tx.query('rollback')
+  }
 })
 
 it('the clean-up deletes what a resend has saved once it is over, and not before', async () => {
