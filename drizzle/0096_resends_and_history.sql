@@ -336,6 +336,8 @@ SET enable_sort = off
 SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET enable_incremental_sort = off AS $$
 DECLARE
+  -- after a failover, a webhook can be beyond this, and a stop must not take it past new events
+  v_last CONSTANT bigint := "millrace"."last_offset"();
   v_covering CONSTANT bigint := (SELECT max(s.after) FROM "millrace"."webhook_spans" s WHERE s.webhook_id = p_id AND s.after <= p_offset);
   -- before its first span, a webhook has selected nothing, and no event has an empty type
   v_spans jsonb := CASE WHEN v_covering IS NULL
@@ -349,7 +351,8 @@ BEGIN
       'after', s.after, 'skipped', s.skipped, 'types', s.types, 'filter', s.filter::text, 'taken', s.taken)), '[]')
     INTO v_spans FROM "millrace"."webhook_spans" s WHERE s.webhook_id = p_id AND s.after >= coalesce(v_covering, p_offset);
   RETURN (
-    SELECT jsonb_build_object('after', p_offset, 'origin', w."offset", 'settled', w.settled, 'spans', v_spans,
+    SELECT jsonb_build_object('after', p_offset, 'origin', least(w."offset", v_last), 'spans', v_spans,
+        'settled', CASE WHEN w."offset" < v_last THEN w.settled END,
         'startedAt', to_char(clock_timestamp() AT TIME ZONE 'UTC', 'YYYY-MM-DD"T"HH24:MI:SS.MS"Z"'), 'total', c.o_count, 'totalCapped', c.o_capped)
       FROM "millrace"."webhooks" w CROSS JOIN LATERAL "millrace"."count_resent"(w.stream_id, w.tenant, w.types, p_offset, w."offset") c
       WHERE w.id = p_id);
@@ -1546,7 +1549,7 @@ $$;
 -- Moves a locked webhook to p_offset, with its spans and its deliveries. Returns how many earlier deliveries still wait.
 --
 -- A running resend ends first. So a second seek back has the first one's origin, and a seek forward skips no event that was delivered
--- before the resend (W23).
+-- before the resend (W23). With p_skip, it keeps none of its repeats, which would become dead letters.
 CREATE OR REPLACE FUNCTION "millrace"."seek_webhook"(p_id text, p_offset bigint, p_skip boolean) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET jit = off SET plan_cache_mode = force_generic_plan
@@ -1555,20 +1558,25 @@ SET enable_sort = off
 SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET enable_incremental_sort = off AS $$
 DECLARE
+  -- a role whose grants were written by hand may lack these, and then its seek can't be stopped
+  v_may_save CONSTANT boolean := has_table_privilege('"millrace"."saved_deliveries"', 'INSERT')
+    AND has_table_privilege('"millrace"."events"', 'SELECT');
   v_webhook record;
   v_resend jsonb;
   v_waiting bigint;
 BEGIN
-  PERFORM "millrace"."end_resend"(p_id, p_offset);
-  DELETE FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = p_id;
+  IF v_may_save THEN
+    PERFORM "millrace"."end_resend"(p_id, CASE WHEN p_skip THEN 0 ELSE p_offset END);
+    DELETE FROM "millrace"."saved_deliveries" s WHERE s.webhook_id = p_id;
+  END IF;
   SELECT w."offset", w.types, w.filter INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id;
-  IF p_offset < v_webhook."offset" THEN
+  IF p_offset < v_webhook."offset" AND v_may_save THEN
     v_resend := "millrace"."begin_resend"(p_id, p_offset);
   ELSIF p_offset > v_webhook."offset" THEN
     INSERT INTO "millrace"."webhook_spans" (webhook_id, after, skipped, types, filter, taken)
       VALUES (p_id, v_webhook."offset", true, v_webhook.types, v_webhook.filter, ARRAY(
         SELECT d."offset" FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" > v_webhook."offset" AND d."offset" <= p_offset
-        UNION ALL SELECT e.o_offset FROM "millrace"."sent_events"(p_id, v_webhook."offset", p_offset) e))
+        UNION ALL SELECT e.o_offset FROM "millrace"."sent_events"(p_id, v_webhook."offset", p_offset) e WHERE v_may_save))
       ON CONFLICT (webhook_id, after) DO UPDATE SET skipped = true, types = excluded.types, filter = excluded.filter, taken = excluded.taken;
   END IF;
   DELETE FROM "millrace"."webhook_spans" s WHERE s.webhook_id = p_id AND s.after >= p_offset;
