@@ -1,5 +1,6 @@
-import { expect, it } from 'vitest'
+import { expect, it, onTestFinished } from 'vitest'
 import { call, useApps } from '../../app/support/apps.ts'
+import { startReceiver } from '../../support/receiver.ts'
 import { recipeOf, runRecipe } from './support/run-recipe.ts'
 
 const apps = useApps()
@@ -26,6 +27,31 @@ it("pinned endpoints don't get an event's second shape, on any page of the list"
     const { deliveries } = await webhooks.deliveries(id!, { state: 'waiting' })
     expect(deliveries.map(({ type }) => type)).toEqual(n % 4 === 3 ? [] : ['invoice.paid'])
   }
+})
+
+it('the loop after an outage recovers the webhooks on every page, and leaves a disabled one off', async () => {
+  const receiver = await startReceiver()
+  onTestFinished(() => receiver.close())
+  receiver.answer(({ path }) => ({ status: path === '/gone' ? 410 : 500 }))
+  const app = apps.create()
+  const events = app.stream('outage')
+  const { webhooks } = app.store
+  const create = (path: string) =>
+    webhooks.create({ stream: 'outage', url: `${receiver.url}/${path}`, maxAttempts: 1 })
+  const gone = await create('gone')
+  for (let n = 0; n < 24; n++) await create(`${n}`)
+  await app.start()
+  await events.publish({ type: 'a', data: 1 })
+  const withDead = async () =>
+    (await webhooks.list({ stream: 'outage', problem: 'dead', limit: 100 })).webhooks
+  await expect.poll(withDead).toHaveLength(24)
+  await expect.poll(() => webhooks.get(gone.id)).toMatchObject({ state: 'disabled' })
+
+  receiver.answer({ status: 200 })
+  for (const _ of ['once', 'again'])
+    await runRecipe(recipeOf('webhooks/recover.md', "problem: 'any'"), { webhooks }, 'cursor')
+  await receiver.waitFor((all) => new Set(all.slice(25).map(({ path }) => path)).size === 24)
+  expect(await webhooks.get(gone.id)).toMatchObject({ state: 'disabled' })
 })
 
 it('a customer pulls its own events with their headers, and nothing else', async () => {

@@ -1,12 +1,12 @@
 import { spawnSync } from 'node:child_process'
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { Webhook } from 'standardwebhooks'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { createSigner } from '../../../src/webhooks/signing/sign.ts'
 import { canRun, isInstalled } from '../../support/installed.ts'
-import { blocksOf } from './support/code-blocks.ts'
+import { blocksOf, root } from './support/code-blocks.ts'
 import { recipeOf, runRecipe } from './support/run-recipe.ts'
 
 /** What makes a program of the function on the page: it reads a request as JSON and prints whether it is accepted. */
@@ -63,7 +63,9 @@ beforeAll(() => {
 })
 afterAll(() => rmSync(folder, { recursive: true }))
 
-const blocks = blocksOf('docs/webhooks/verify.md').filter(({ language }) => language in languages)
+const blocks = blocksOf('docs/webhooks/verify.md').filter(
+  ({ language, code }) => language in languages && /^(?:def|func|function) verify\(/im.test(code),
+)
 
 describe.each(blocks)('the receiver in $language', ({ language, code }) => {
   const { command, file, program } = languages[language]!
@@ -89,6 +91,20 @@ describe.each(blocks)('the receiver in $language', ({ language, code }) => {
     expect(await verdict({ at: new Date(Date.now() - 600_000) })).toBe('false')
   })
 })
+
+it.each(['index', 'verify'])(
+  'the request in %s.md is signed with the secret that verify.md names',
+  (page) => {
+    const [head, text] = recipeOf(`webhooks/${page}.md`, 'POST /hooks').trim().split('\n\n') as [
+      string,
+      string,
+    ]
+    const headers = Object.fromEntries(head.split('\n').map((line) => line.split(': ')))
+    const [named] = /whsec_[\w+/=]+/.exec(readFileSync(join(root, 'docs/webhooks/verify.md'), 'utf8'))!
+    const at = new Date(1000 * Number(headers['webhook-timestamp']))
+    expect(new Webhook(named).sign(headers['webhook-id'], at, text)).toBe(headers['webhook-signature'])
+  },
+)
 
 it('the receiver in JavaScript accepts a request with three signatures, and no changed one', async () => {
   const given = { Webhook, process: { env: { WEBHOOK_SECRET: secret } }, console: { log() {} } }

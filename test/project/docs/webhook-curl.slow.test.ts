@@ -25,7 +25,10 @@ it("each webhook guide has curl samples, which work against the guide's forwarde
   const publish = (tenant: string) =>
     client.stream('events').publish({ type: 'invoice.paid', tenant, key: '7', data: { id: 7 } })
 
-  const pages = pagesWithCode().filter((page) => page.startsWith('docs/webhooks/') && !page.endsWith(guide))
+  // verify.md is for receivers, who don't call the API
+  const pages = pagesWithCode().filter(
+    (page) => page.startsWith('docs/webhooks/') && !page.endsWith(guide) && !page.endsWith('verify.md'),
+  )
   for (const page of pages) {
     const samples = blocksOf(page).filter(({ code }) => code.startsWith('curl '))
     expect(samples, page).not.toEqual([])

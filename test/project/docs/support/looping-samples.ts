@@ -63,6 +63,7 @@ export const withoutScene: Record<string, Sample[]> = {
   ],
   'each of its calls can be repeated, and `customer-recipes.ci.test.ts` runs it twice': [
     ['events/schemas.md', 'const today'],
+    ['webhooks/recover.md', "problem: 'any'"],
   ],
   'the loop only reads and prints': [
     ['jobs/progress.md', 'answer.output('],
