@@ -269,7 +269,7 @@ export const sidebar: Section[] = [
       page(
         '/reference/modules',
         'Modules and bundlers',
-        'TypeScript, package managers, and installing from git',
+        'entry points, TypeScript, package managers, and installing from git',
       ),
       page('/reference/init', 'What init does', 'the files, scripts and settings that `init` writes'),
       page('/reference/glossary', 'Glossary', "Millrace's terms"),
