@@ -22,7 +22,9 @@ let world: World
 function expectAlerts(scrapes: string[], alerts: string[]): void {
   const samples = scrapes.map(
     (text) =>
-      new Map(Array.from(text.matchAll(/^(millrace\S+) (.+)$/gm), ([, name, value]) => [name!, value])),
+      new Map(
+        Array.from(text.matchAll(/^((?:millrace|up)\S+) (.+)$/gm), ([, name, value]) => [name!, value]),
+      ),
   )
   const test = {
     interval: '4m',
@@ -147,6 +149,8 @@ const scenes: [condition: string, alerts: string[], scrapes: () => Promise<strin
   ['a process gives up for the first time', ['MillraceDeadLetters'], () => deliver(1, 500, [0])],
   ['an event has waited for a minute', ['MillraceWebhooksLate'], () => leaveEvent(61)],
   ['an event has waited for three', ['MillraceStalled', 'MillraceWebhooksLate'], () => leaveEvent(180)],
+  // Prometheus adds `up` itself
+  ['the only process dies', ['MillraceDown'], async () => [await scrape(), 'up{job="millrace"} 0']],
   ['a run fails', ['MillraceRunsFail'], failRun],
   ['a snapshot stays open', ['MillraceOldSnapshot'], keepSnapshot],
   ['LISTEN cannot connect', ['MillraceNoNotifications'], refuseListen],
