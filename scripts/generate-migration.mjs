@@ -1,6 +1,7 @@
 // Writes one migration for all changes since the last one: to the tables in src/postgres/schema, to drizzle/tables.sql and to the
 // functions in drizzle/functions, and a second one for drizzle/views. It works on a copy, so a failure leaves nothing behind.
 // It also completes a migration that `drizzle-kit generate` wrote. The settings are in drizzle.config.ts.
+// It keeps the list of the migrations' names and docs/public/schema.sql up to date.
 //   --name NAME      what the migration does, for its file name
 //   --oldest NAME    needed if something is dropped: the first migration whose processes don't use it any more
 //   --check          write nothing, and fail if there are changes
@@ -12,6 +13,7 @@ import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { tsImport } from 'tsx/esm/api'
+import { schemaText } from './schema-file.mjs'
 import { breakpoint, changedParts, readSources } from './sql-sources.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -132,14 +134,19 @@ function keepLastSnapshot(folder) {
   for (const file of snapshots.slice(0, -1)) rmSync(join(meta, file))
 }
 
-/** Bundled apps have no migration files, so the code gets their names. Only for the package's own migrations. */
-function writeNames() {
-  const path = join(root, 'src/postgres/db/migrate/migration-names.ts')
-  const names = Object.keys(readJson(hashesOf(flags.folder))).map((name) => `  '${name}',\n`)
-  const text = `// Written by \`npm run db:generate\`.\n\n/** The migrations of this version, in order. */\nexport const migrationNames: readonly string[] = [\n${names.join('')}]\n`
+/** @type {(file: string, text: string) => void} With --check, it fails instead if the file has another text. */
+function writeGenerated(file, text) {
+  const path = join(root, file)
   if (!flags.check) writeFileSync(path, text)
   else if (readFileSync(path, 'utf8').replaceAll('\r\n', '\n') !== text)
-    throw new Error(`${relative(root, path)} is out of date: run \`npm run db:generate\``)
+    throw new Error(`${file} is out of date: run \`npm run db:generate\``)
+}
+
+/** Bundled apps have no migration files, so the code gets their names. Only for the package's own migrations. */
+function writeNames() {
+  const names = Object.keys(readJson(hashesOf(flags.folder))).map((name) => `  '${name}',\n`)
+  const text = `// Written by \`npm run db:generate\`.\n\n/** The migrations of this version, in order. */\nexport const migrationNames: readonly string[] = [\n${names.join('')}]\n`
+  writeGenerated('src/postgres/db/migrate/migration-names.ts', text)
 }
 
 // inside the package, since drizzle-kit only accepts a relative folder
@@ -162,7 +169,11 @@ try {
     keepLastSnapshot(flags.folder)
     for (const entry of written) console.log(`Wrote ${relative(process.cwd(), pathOf(flags.folder, entry))}`)
   }
-  if (flags.folder === join(root, config.out)) writeNames()
+  if (flags.folder === join(root, config.out)) {
+    writeNames()
+    const tables = await tsImport(`../${config.schema}`, import.meta.url)
+    writeGenerated('docs/public/schema.sql', await schemaText(flags.folder, tables))
+  }
 } catch (error) {
   console.error(error.message)
   process.exitCode = 1
