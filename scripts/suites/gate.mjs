@@ -3,12 +3,12 @@ import { readFileSync } from 'node:fs'
 import { firstSuiteOf, runsOf } from '../../test/suites.mjs'
 import { hashOf, usedBy } from './receipts.mjs'
 
-/** @type {{ source: string, failed: Record<string, string[]> }} `failed` has test files by seed */
+/** @type {{ source: string, failed: Record<string, { file?: string, name?: string, error?: string }[]> }} `failed` is by seed */
 export const lastHunt = JSON.parse(readFileSync('test/hunt.json', 'utf8'))
 export const source = hashOf((file) => /^(src|drizzle|workers)\//.test(file))
 
-/** @type {(runs: { file: string }[]) => string[]} */
-const filesOf = (runs) => [...new Set(runs.map(({ file }) => file))]
+/** @type {(runs: { file?: string }[]) => string[]} */
+const filesOf = (runs) => [...new Set(runs.flatMap(({ file }) => file ?? []))]
 const hunted = filesOf(runsOf('hunt'))
 const longer = runsOf('release').filter(
   (run) =>
@@ -23,8 +23,8 @@ export const testParts = {
   full: { mode: 'release', files: filesOf(longer).filter((file) => !hunted.includes(file)) },
   platforms: { mode: 'platforms', files: filesOf(runsOf('platforms')) },
 }
-for (const [seed, files] of Object.entries(lastHunt.failed))
-  testParts[`seed-${seed}`] = { mode: 'release', files, seed }
+for (const [seed, failures] of Object.entries(lastHunt.failed))
+  testParts[`seed-${seed}`] = { mode: 'release', files: filesOf(failures), seed }
 
 export const parts = ['checks', ...Object.keys(testParts), 'last-release']
 

@@ -24,15 +24,16 @@ const commands = {
     console.log(`To repeat a test: MILLRACE_TEST_SEED=${seed} npm run test:release -- PATH`)
     process.env.MILLRACE_TEST_MINUTES = minutes
     const results = runTests('.', ['--mode', 'hunt', '--coverage'], seed)
-    const found = new Set(results.flatMap(({ error, file }) => (error && file ? [file] : [])))
+    // A failure may never come back with its seed, and its error is then all that is known.
+    const found = results.flatMap(({ file, name, error }) => (error ? [{ file, name, error }] : []))
     const isCut = process.uptime() > minutes * 60 || results.some(({ file }) => !file) || !isAsBuilt()
-    if (found.size > 0) lastHunt.failed[seed] = [...found]
+    if (found.length > 0) lastHunt.failed[seed] = found
     writeFileSync(
       'test/hunt.json',
       `${JSON.stringify(isCut ? lastHunt : { ...lastHunt, source }, null, 2)}\n`,
     )
     if (isCut) console.log("This hunt broke off, so it doesn't count for a release.")
-    if (isCut || found.size > 0) process.exitCode = 1
+    if (isCut || found.length > 0) process.exitCode = 1
   },
 }
 

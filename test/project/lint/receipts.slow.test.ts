@@ -1,6 +1,6 @@
 // @internal tests the repository's own scripts
 import { execFileSync, spawnSync } from 'node:child_process'
-import { appendFileSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs'
+import { appendFileSync, chmodSync, cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { dirname, join, resolve } from 'node:path'
 import { beforeEach, expect, it } from 'vitest'
@@ -93,4 +93,33 @@ it('a run on the build of another commit writes no receipt', () => {
   commit({ 'src/shop.ts': '1' })
   run({ built })
   expect(run().ran).toEqual(tests)
+})
+
+it("the hunt keeps each failure's error beside its seed, and the gate repeats the failed files", () => {
+  const failures = [
+    { file: orders, name: 'ships', error: 'Error: no parcel' },
+    { file: orders, name: 'bills', error: 'Error: no invoice' },
+    { name: '(unhandled)', error: 'Error: out of memory' },
+  ]
+  const results = [
+    { file: refunds, state: 'passed' },
+    ...failures.map((one) => ({ ...one, state: 'failed' })),
+  ]
+  for (const path of ['scripts/suites', 'test/suites.mjs']) cpSync(path, join(cwd, path), { recursive: true })
+  commit({
+    '.gitignore': '\nnode_modules',
+    'test/hunt.json': '{ "failed": {} }',
+    'node_modules/npm': `#!/bin/sh\necho '${JSON.stringify(results)}' > "$MILLRACE_TEST_RESULTS"`,
+  })
+  chmodSync(join(cwd, 'node_modules/npm'), 0o755)
+  const PATH = `${join(cwd, 'node_modules')}:${process.env.PATH}`
+  const env = { ...process.env, PATH, MILLRACE_TEST_BUILT: git('rev-parse', 'HEAD') }
+  const node = (...args: string[]): string => spawnSync('node', args, { cwd, env, encoding: 'utf8' }).stdout
+
+  const [, seed] = /SEED=(\w+)/.exec(node('scripts/suites/main.mjs', 'hunt', '5'))!
+  expect(JSON.parse(readFileSync(join(cwd, 'test/hunt.json'), 'utf8')).failed).toEqual({ [seed]: failures })
+  const script = `
+    import { testParts } from './scripts/suites/gate.mjs'
+    console.log(JSON.stringify(testParts['seed-${seed}']))`
+  expect(JSON.parse(node('--input-type=module', '-e', script))).toMatchObject({ files: [orders], seed })
 })

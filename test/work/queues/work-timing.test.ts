@@ -75,6 +75,8 @@ async function handledAndWaiting(queue: string): Promise<{ seen: string[]; warne
   const batches = { ackBatchSize: 100, ackBatchMs: 100_000 }
   work(queue, ({ dataText }) => void seen.push(dataText), { ...byWakes, pollMs: null, ports, ...batches })
   await vi.waitFor(() => expect(seen).toHaveLength(1), 10_000)
+  // The worker claims again at once. If a test let the lease expire before that claim, the worker would take the message back.
+  await spied.waitForCalls('lease_messages', 2)
   return { seen, warned }
 }
 
