@@ -27,9 +27,16 @@ for file in .dev.vars .env.local .env; do
   for name in $(LC_ALL=C tr -d '\000' <"$file" | LC_ALL=C grep -aoE 'MILLRACE_[A-Z0-9_]+'); do export "$name="; done
 done
 
+longest=$(LC_ALL=C awk -F= '/^[A-Z]/ && length($0) > most { most = length($0); name = $1 } END { print name }' production.env)
+
 set -a
 . ./production.env
 set +a
+
+# With a variable that is too long, no program can start, so the check below would find every setting missing.
+env >/dev/null 2>&1 || refuse "$longest in production.env is too long: Linux allows 128 KiB for a variable.
+If it holds RDS's global bundle of certificates, use your region's bundle instead.
+Or remove that line, and name the bundle's file in both database addresses, with sslrootcert=PATH."
 
 for name in DATABASE_URL DATABASE_URL_UNPOOLED MILLRACE_ROOT_KEY MILLRACE_ENCRYPTION_KEY MILLRACE_ENVIRONMENT; do
   [ -n "$(printenv "$name")" ] || refuse "production.env doesn't set $name."

@@ -42,6 +42,25 @@ describe('deploy/production.sh', () => {
     )
   })
 
+  const withCertificates = (bytes: number): Files => ({
+    'production.env': `${sample}\nMILLRACE_DATABASE_CA='${'A'.repeat(bytes)}'\n`,
+  })
+
+  it('passes on certificates that just fit into a variable', async () => {
+    expect(parse(await run(withCertificates(131_000))).MILLRACE_DATABASE_CA).toHaveLength(131_000)
+  })
+
+  it.runIf(process.platform === 'linux')(
+    "says that RDS's global bundle is too long for a variable, and what to use instead",
+    async () => {
+      const failure = await run(withCertificates(180_000)).catch((error) => error)
+      expect(failure).toMatchObject({ code: 1, stdout: '' })
+      expect(failure.stderr).toMatch(
+        /^Nothing was run: MILLRACE_DATABASE_CA in production.env is too long.*\n.*region's bundle.*\n.*sslrootcert=PATH.\n$/,
+      )
+    },
+  )
+
   it('runs nothing without the file', async () => {
     await expect(run({})).rejects.toThrow('there is no production.env')
   })
