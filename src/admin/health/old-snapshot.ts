@@ -11,6 +11,9 @@ const remedies = {
   'prepared transaction': 'End it with `COMMIT PREPARED` or `ROLLBACK PREPARED`',
 }
 
+/** Neon's storage needs this slot, so nobody may be told to drop it. It holds the snapshots of Neon's read replicas. */
+const neonSlot = 'wal_proposer_slot'
+
 /** `age` is in transactions, because a slot has no time, and Postgres hides that of another role's session. */
 type Holder = { kind: keyof typeof remedies; name: string; age: number; minutes: number | null }
 
@@ -25,6 +28,8 @@ export async function readOldestSnapshot(db: Db): Promise<Holder | undefined> {
         where (x.writes or a.datid is null or a.datname = current_database()) and a.pid <> pg_backend_pid()
           and a.leader_pid is null and a.pid not in (select v.pid from pg_catalog.pg_stat_progress_vacuum v)
         union all select 'replication slot', s.xmin, false, null, format('"%s"', s.slot_name) from pg_catalog.pg_replication_slots s
+        where s.slot_name <> ${neonSlot}::name
+        union all select 'standby', s.xmin, false, null, 'on Neon' from pg_catalog.pg_replication_slots s where s.slot_name = ${neonSlot}::name
         union all select 'prepared transaction', p.transaction, true, p.prepared, format('"%s" (%s, %s)', p.gid, p.owner, p.database)
         from pg_catalog.pg_prepared_xacts p) h (kind, id, writes, since, name)
       where age(h.id) > 0 order by 3 desc, h.writes desc, h.since nulls first limit 1`,

@@ -87,7 +87,7 @@ it('another database only counts once it writes, and then the sessions that it h
   expect(holder).toMatchObject({ kind: 'prepared transaction', name: expect.stringMatching(/^"left"/) })
 })
 
-it('a standby with feedback is named, or its slot if it has one', async () => {
+it("a standby with feedback is named, or its slot if it has one that is not Neon's own", async () => {
   const standby = await holdSnapshot(cluster.servers.standby.url)
   async function reportWith(setting: string) {
     for (const text of [
@@ -104,6 +104,11 @@ it('a standby with feedback is named, or its slot if it has one', async () => {
   await admin.query(`select pg_create_physical_replication_slot('reports')`)
   await reportWith('primary_slot_name = reports')
   await expect.poll(oldest).toMatchObject({ kind: 'replication slot', name: '"reports"' })
+  await admin.query(`select pg_create_physical_replication_slot('wal_proposer_slot')`)
+  await reportWith('primary_slot_name = wal_proposer_slot')
+  await expect.poll(() => admin.query(`select pg_drop_replication_slot('reports')`)).toBeDefined()
+  await expect.poll(oldest).toMatchObject({ kind: 'standby', name: 'on Neon' })
+  expect(JSON.stringify(explainSnapshot({ ...(await oldest())!, age: 10_000 }))).not.toMatch(/slot/)
 })
 
 it('a scrape needs one session, so the pool keeps its warm ones', async () => {
