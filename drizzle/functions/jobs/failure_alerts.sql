@@ -6,7 +6,7 @@ BEGIN
   o_queue_id := 0;
   LOOP
     SELECT f.queue_id, greatest(f.at, (SELECT a.paused_until FROM "millrace"."job_alerts" a WHERE a.queue_id = f.queue_id),
-        (SELECT a.retry_at FROM "millrace"."set_aside" a WHERE a.kind = 'alerts' AND a.name = f.queue_id::text))
+        "millrace"."set_aside_until"('{alerts}', f.queue_id::text))
       INTO o_queue_id, o_due_at
       FROM "millrace"."unreported_failures" f WHERE f.queue_id > o_queue_id ORDER BY f.queue_id, f.at LIMIT 1;
     EXIT WHEN NOT FOUND;

@@ -51,7 +51,7 @@ export function explainHeldUp(alike: readonly HeldUp[], suspects: Suspects, sche
   // for these kinds, the worker keeps the time itself
   const sooner = ['texts', 'choices'].includes(first.kind)
     ? ''
-    : ` Once the cause is gone, this can shorten the wait: \`delete from "${schema}".set_aside where kind = '${first.kind}'\`.`
+    : ` Once the cause is gone, this lets the next worker that looks try at once, unless one still holds unsaved outcomes: \`delete from "${schema}".set_aside where kind = '${first.kind}'\`.`
   return {
     kind: first.ownerKind,
     name: first.owner,

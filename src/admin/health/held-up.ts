@@ -54,6 +54,7 @@ function listHeldUp(db: Db, scan: number): Promise<readonly HeldUp[]> {
         select * from ${setAside} a
         where a.retry_at > now() - case when a.kind in ('webhook', 'texts', 'choices') then interval '1 minute' else interval '24 hours' end
           and ((a.sql_state = ${lockNotAvailable}::text) is not true or a.refused_at >= a.since + interval '5 seconds')
+          and not (a.kind = 'texts' and exists (select from ${setAside} o where o.kind = 'webhook' and o.name = a.name and o.refused_at > a.refused_at))
         order by a.since, a.name limit ${scan}::integer
       ) a
       left join lateral (

@@ -422,7 +422,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('sweep_queue', 1, 10)
     await call('note_refusal', 'all', '', '23514', null, null)
     await call('has_refusals')
-    await call('set_aside_until', ['sweep'])
+    await call('set_aside_until', ['sweep'], null)
     await call('passes_alone', 'sweep', '1', 'select 1', null)
     await call('may_lease', 'w')
 

@@ -188,7 +188,6 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       expire_events: ['EXECUTE'],
       failed_events: all,
       scans: ['SELECT', 'UPDATE'],
-      set_aside: all,
       dedupe_tenants: hasRuns ? all : [],
       run_events: hasRuns && format < 4 ? ['SELECT', 'INSERT'] : [],
     }
@@ -206,6 +205,9 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       ...Object.fromEntries(functions.map((name) => [name, ['EXECUTE']])),
       ...(had('webhook_leases') &&
         !had('backlog') && { backlog: all, routed_streams: ['SELECT', 'INSERT', 'UPDATE'] }),
+      set_aside: all,
+      saved_deliveries: all,
+      webhook_changes: ['SELECT', 'INSERT'],
       ...(format < 7 && needed),
       ...(format < 8 && { ancestry: ['SELECT'] }),
     }).flatMap(([name, privileges]) =>

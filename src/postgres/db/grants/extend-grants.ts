@@ -195,6 +195,8 @@ const needsOf: Record<string, Needs> = {
     'INSERT successes': { successes: 'SELECT' },
   },
   '0094_set_aside': {
+    'SELECT webhooks': { set_aside: 'SELECT' },
+    'SELECT messages': { set_aside: 'SELECT' },
     'UPDATE webhooks': { set_aside: all },
     'UPDATE messages': { set_aside: all },
     'EXECUTE publish_event': { publish_on_commit: 'EXECUTE' },

@@ -65,6 +65,7 @@ export function webhookSuite(api: Api): void {
         disableAfterMs: 432_000_000,
         timeoutMs: 15_000,
         rateLimit: null,
+        resend: null,
         headers: {},
         eventHeaders: false,
         headerPrefix: null,
