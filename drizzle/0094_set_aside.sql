@@ -452,6 +452,10 @@ REVOKE ALL ON FUNCTION "millrace"."append"(text, text[], text[], text[], text[],
 CREATE OR REPLACE FUNCTION "millrace"."has_refusals"() RETURNS boolean
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
+  -- a role with the grants of an earlier release works on, and sets nothing aside
+  IF NOT has_table_privilege('"millrace"."set_aside"'::regclass::oid, 'UPDATE') THEN
+    RETURN false;
+  END IF;
   RETURN coalesce((SELECT max(a.retry_at) FROM "millrace"."set_aside" a) > now() - interval '2 minutes', false);
 END
 $$;
@@ -631,11 +635,15 @@ END
 $$;
 --> statement-breakpoint
 -- From drizzle/functions/base/set_aside_until.sql
--- When the first item of these kinds is due again; null: none is set aside. It is volatile, so that it sees what its caller has just noted.
-CREATE OR REPLACE FUNCTION "millrace"."set_aside_until"(p_kinds text[]) RETURNS timestamptz
+-- When the first item of these kinds, or the one with p_name, is due again; null: none is set aside.
+-- It is volatile, so that it sees what its caller has just noted.
+CREATE OR REPLACE FUNCTION "millrace"."set_aside_until"(p_kinds text[], p_name text DEFAULT NULL) RETURNS timestamptz
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
-  RETURN (SELECT min(a.retry_at) FROM "millrace"."set_aside" a WHERE a.retry_at > now() AND a.kind = ANY (p_kinds));
+  IF NOT "millrace"."has_refusals"() THEN
+    RETURN NULL;
+  END IF;
+  RETURN (SELECT min(a.retry_at) FROM "millrace"."set_aside" a WHERE a.retry_at > now() AND a.kind = ANY (p_kinds) AND a.name = coalesce(p_name, a.name));
 END
 $$;
 --> statement-breakpoint
@@ -1250,7 +1258,7 @@ BEGIN
   o_queue_id := 0;
   LOOP
     SELECT f.queue_id, greatest(f.at, (SELECT a.paused_until FROM "millrace"."job_alerts" a WHERE a.queue_id = f.queue_id),
-        (SELECT a.retry_at FROM "millrace"."set_aside" a WHERE a.kind = 'alerts' AND a.name = f.queue_id::text))
+        "millrace"."set_aside_until"('{alerts}', f.queue_id::text))
       INTO o_queue_id, o_due_at
       FROM "millrace"."unreported_failures" f WHERE f.queue_id > o_queue_id ORDER BY f.queue_id, f.at LIMIT 1;
     EXIT WHEN NOT FOUND;
