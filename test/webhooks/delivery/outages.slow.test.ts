@@ -46,7 +46,7 @@ describe('a worker whose lease is overdue', () => {
     expect(scene.repeats()).not.toEqual([])
   })
 
-  it('gives up outcomes that the database refuses, so that they block no later ones', async () => {
+  it('keeps outcomes that the database refuses for a while, and repeats nothing afterwards (D6)', async () => {
     await scene.start('holder', { leaseMs: 2_000 })
     const [stored] = await world.sql<{ offset: string }>('select "offset" from millrace.webhooks')
     await world.sql(
@@ -55,7 +55,7 @@ describe('a worker whose lease is overdue', () => {
     await scene.pass(3_000)
     await world.sql('alter table millrace.webhooks drop constraint stuck')
     expect(await sendersIn(4_000)).toEqual(['holder'])
-    expect(scene.repeats()).not.toEqual([])
+    expect(scene.repeats()).toEqual([])
   })
 })
 
