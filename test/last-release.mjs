@@ -137,6 +137,10 @@ const correctedResults = [
     'cli/doctor.slow.test.ts > millrace doctor > finds everything well where it is',
   ],
   [
+    'This expects repeated events after Postgres has refused their outcomes for three seconds. A forwarder now keeps the outcomes.',
+    'webhooks/delivery/outages.slow.test.ts > a worker whose lease is overdue > gives up outcomes that the database refuses, so that they block no later ones',
+  ],
+  [
     'These list all functions that a publisher may call, and lack `publish_on_commit`.',
     'postgres/db/restored-privileges.release.test.ts > a restored dump > gives no role more than its grants, and `migrate` closes it: pg_restore --no-acl',
     'postgres/db/restored-privileges.release.test.ts > a restored dump > gives no role more than its grants, and `migrate` closes it: pg_restore --no-acl --no-owner',

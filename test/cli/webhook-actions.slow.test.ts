@@ -181,7 +181,7 @@ describe('millrace webhooks', () => {
       '✓ 0 dead letters will be sent again\n',
     )
     expect((await webhooks('retry', id, String(offset))).out).toBe(`✓ offset ${offset} will be sent again\n`)
-    await until(async () => (await client.webhooks.get(id)).dead === 0)
+    await until(() => client.webhooks.get(id).then(({ dead, retrying }) => dead + retrying === 0))
     expect((await webhooks('redrive', id)).out).toBe('✓ 0 dead letters will be sent again\n')
     const sentBefore = receiver.requests.length
     expect((await webhooks('seek', id, 'start')).out).toBe(`✓ ${id} continues after offset 0\n`)

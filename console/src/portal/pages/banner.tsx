@@ -9,6 +9,7 @@ import { useAccess, type Endpoint } from '../api.ts'
 import { NextAttempt } from '../parts/next-attempt.tsx'
 import { Notice, Outcome, type NoticeProps } from '../parts/notice.tsx'
 import { Time } from '../parts/time.tsx'
+import { useEndpointTexts } from '../texts/endpoint-texts.ts'
 import type { Texts } from '../texts/en.ts'
 import { useTexts } from '../texts/texts.ts'
 import { describeActor } from './history.tsx'
@@ -83,12 +84,13 @@ function Reason({ endpoint, action }: { endpoint: Endpoint; action: ReactNode })
 
 function Pause({ id, action }: { id: string; action: ReactNode }): ReactNode {
   const t = useTexts()
+  const { history } = useEndpointTexts()
   const pause = usePause(useAccess().client, id)
   return (
     <Notice tone="warn" title={t.paused} action={action}>
       {pause && (
         <p aria-live="off">
-          {describeActor(pause.by, t.history)}, <Time at={pause.at} />
+          {describeActor(pause.by, history)}, <Time at={pause.at} />
         </p>
       )}
       <p>{t.pausedHelp}</p>

@@ -72,7 +72,7 @@ function Shown({ endpoint }: { endpoint: Endpoint }) {
           </span>
           <EndpointFormat endpoint={endpoint} />
           {description && <span>{description}</span>}
-          <a href={`#/endpoints/${id}/history`}>{t.history.title}</a>
+          <a href={`#/endpoints/${id}/history`}>{words.history.title}</a>
         </div>
       }
       actions={actions}

@@ -15,6 +15,7 @@ import css from './history.module.css'
 export function History({ endpoint }: { endpoint: Endpoint }): ReactNode {
   const { id } = endpoint
   const t = useTexts()
+  const words = useEndpointTexts().history
   const { client } = useAccess()
   const history = useInfiniteQuery({
     queryKey: ['history', id],
@@ -32,22 +33,20 @@ export function History({ endpoint }: { endpoint: Endpoint }): ReactNode {
     logAnswers: t.logAnswers,
   }
   return (
-    <Page title={t.history.title} back={{ to: `#/endpoints/${id}`, label: shownUrl(endpoint) }}>
+    <Page title={words.title} back={{ to: `#/endpoints/${id}`, label: shownUrl(endpoint) }}>
       <Answer query={history}>
         {() => (
-          <section className={css.history} aria-label={t.history.title}>
-            {entries.length === 0 && <p className={list.quiet}>{t.history.none}</p>}
+          <section className={css.history} aria-label={words.title}>
+            {entries.length === 0 && <p className={list.quiet}>{words.none}</p>}
             <ul className={list.list} hidden={entries.length === 0}>
               {entries.map((entry) => (
                 <li key={entry.next} className={`${list.row} ${list.timed}`}>
-                  <span>
-                    {describeChange(entry, t.history, (field) => names[field] ?? t.history.otherSettings)}
-                  </span>
+                  <span>{describeChange(entry, words, (field) => names[field] ?? words.otherSettings)}</span>
                   <span className={list.quiet}>
                     <Time at={entry.at} />
                   </span>
                   {entry.url && <UrlChange {...entry.url} />}
-                  <span className={list.quiet}>{describeActor(entry.by, t.history)}</span>
+                  <span className={list.quiet}>{describeActor(entry.by, words)}</span>
                 </li>
               ))}
             </ul>

@@ -3,7 +3,6 @@ import { credentialWords } from '../../parts/credential-words.ts'
 import { healthWords, recoveryWords, slowdownWords } from '../../parts/health-words.ts'
 import { requestWords } from '../../parts/request-words.ts'
 import { formatWords } from '../../parts/webhook-formats.ts'
-import { historyWords } from '../../parts/history-words.ts'
 
 /** What the portal says, in English. The other languages have the same members. */
 export const en = {
@@ -165,7 +164,6 @@ export const en = {
   resending: 'Resending events',
   since: 'Since',
 
-  history: historyWords,
   settings: 'Settings',
   newSecret: 'New secret',
   newKeys: 'New key pair',

@@ -1,6 +1,8 @@
+import { historyWords } from '../../parts/history-words.ts'
 import { useTexts } from './texts.ts'
 
 const en = {
+  history: historyWords,
   chatUrl: {
     slack:
       'To get one, open your Slack app at api.slack.com/apps, turn on Incoming Webhooks, and add a webhook for a channel.',
@@ -78,6 +80,23 @@ const en = {
 
 const others: Partial<Record<string, typeof en>> = {
   de: {
+    history: {
+      title: 'Änderungsverlauf',
+      none: 'Keine Änderungen in letzter Zeit',
+      created: 'Erstellt',
+      deleted: 'Gelöscht',
+      changed: (names) => `Geändert: ${names}`,
+      paused: 'Pausiert',
+      resumed: 'Fortgesetzt',
+      suspended: 'Ausgesetzt',
+      unsuspended: 'Aussetzung beendet',
+      secret: 'Signaturschlüssel ersetzt',
+      offset: 'Ereignisse erneut gesendet oder übersprungen',
+      otherSettings: 'Weitere Einstellungen',
+      byPortal: 'In diesem Portal',
+      byCustomer: 'Über die API',
+      byOperator: 'Vom Absender',
+    },
     chatUrl: {
       slack:
         'So erhalten Sie eine: Öffnen Sie Ihre Slack-App unter api.slack.com/apps, aktivieren Sie „Incoming Webhooks“ und fügen Sie einen Webhook für einen Channel hinzu.',
@@ -158,6 +177,23 @@ const others: Partial<Record<string, typeof en>> = {
       'Er bekommt ab sofort nichts mehr. Nicht zugestellte Ereignisse lassen sich dann nicht mehr senden.',
   },
   es: {
+    history: {
+      title: 'Historial de cambios',
+      none: 'No hay cambios recientes',
+      created: 'Creado',
+      deleted: 'Eliminado',
+      changed: (names) => `Modificado: ${names}`,
+      paused: 'Pausado',
+      resumed: 'Reanudado',
+      suspended: 'Suspendido',
+      unsuspended: 'Fin de la suspensión',
+      secret: 'Secreto de firma sustituido',
+      offset: 'Eventos reenviados u omitidos',
+      otherSettings: 'Otros ajustes',
+      byPortal: 'En este portal',
+      byCustomer: 'Mediante la API',
+      byOperator: 'Por el remitente',
+    },
     chatUrl: {
       slack:
         'Para obtener una, abre tu app de Slack en api.slack.com/apps, activa «Incoming Webhooks» y añade un webhook para un canal.',
@@ -234,6 +270,23 @@ const others: Partial<Record<string, typeof en>> = {
     deleteHelp: 'Dejará de recibir eventos. Los no entregados ya no se podrán enviar.',
   },
   fr: {
+    history: {
+      title: 'Historique des modifications',
+      none: 'Aucune modification récente',
+      created: 'Créé',
+      deleted: 'Supprimé',
+      changed: (names) => `Modifié : ${names}`,
+      paused: 'Mis en pause',
+      resumed: 'Réactivé',
+      suspended: 'Suspendu',
+      unsuspended: 'Fin de la suspension',
+      secret: 'Secret de signature remplacé',
+      offset: 'Événements renvoyés ou ignorés',
+      otherSettings: 'Autres paramètres',
+      byPortal: 'Dans ce portail',
+      byCustomer: 'Via l’API',
+      byOperator: 'Par l’expéditeur',
+    },
     chatUrl: {
       slack:
         'Pour en obtenir une, ouvrez votre application Slack sur api.slack.com/apps, activez « Incoming Webhooks » et ajoutez un webhook pour un canal.',
