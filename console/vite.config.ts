@@ -52,7 +52,7 @@ export default defineConfig({
             { name: 'queries', test: /react-query.*use(Infinite)?Query\.js$/ },
             {
               name: 'words',
-              test: /src.parts.((credential|health|history)-words|causes|format|is-late|local-span|webhook-formats)\.ts$/,
+              test: /src.parts.((credential|health)-words|causes|format|is-late|local-span|webhook-formats)\.ts$/,
             },
           ],
         },
