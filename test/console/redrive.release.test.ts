@@ -18,7 +18,7 @@ let site: TestConsole
 
 async function inConsole(id: string): Promise<Page> {
   const page = await site.open(`/webhooks/${id}`)
-  await button(page, 'Send undelivered events').click()
+  await button(page, /^Send undelivered events/).click()
   return page
 }
 
