@@ -4,6 +4,9 @@ import { miniSearch } from './search.ts'
 import { sidebar } from './sidebar.ts'
 import { markTables } from './tables.ts'
 
+// otherwise, a link to schema.sql counts as one to a page
+process.env.VITE_EXTRA_EXTENSIONS = 'sql'
+
 export default defineConfig({
   title: 'Millrace',
   description: 'Durable event streams in your own Postgres, delivered as signed webhooks.',

@@ -141,9 +141,11 @@ describe.skipIf(!hasBrowser)('what a portal tells its customer', { timeout }, ()
       await page.route('**/seek', (route) => route.fulfill({ json: { offset: 0, waiting: 0, estimate } }))
       await button(page, 'Resend events').click()
       await page.getByText('Events to resend: 100,000+. Counting stopped early').waitFor()
-      expect((await page.getByText('New events wait until the resend').textContent())!.trim()).toBe(
-        `New events wait until the resend has ended.${wait}`,
-      )
+      const warning = page.getByText('New events wait until the resend')
+      // a number and its unit have a no-break space between them
+      await expect
+        .poll(async () => (await warning.innerText()).replaceAll(/\s/g, ' ').trim())
+        .toBe(`New events wait until the resend has ended.${wait}`)
       await button(page, 'Cancel').click()
     }
   })
