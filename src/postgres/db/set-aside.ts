@@ -24,17 +24,20 @@ export async function setAside(db: Db, kind: string, name: string, error: unknow
  * Runs a statement that finds its items itself. If one of them makes it fail, it is repeated, and then tries each item alone
  * first: see drizzle/functions/base/passes_alone.sql.
  *
+ * @param spend is told how many more statements a repeat takes, in case the platform counts them
  * @param run gets a lock timeout, in case its statement can wait for a row. The repeat gets null, so that it outwaits a migration.
  */
 export async function passingRefused<T>(
   db: Db,
-  { log }: Pick<Ports, 'log'>,
+  { log, spend }: Pick<Ports, 'log'> & { spend?(statements: number): unknown },
   run: (timeoutMs: LockTimeout) => Promise<T>,
 ): Promise<T> {
   try {
     return await run(100)
   } catch (err) {
     if (!isOnesTrouble(err)) throw err
+    // the note, the repeat, and the list for the log
+    spend?.(3)
     await setAside(db, 'all', '', err)
     const result = await run(null)
     const named = sql`select a.kind, a.name from ${db.tables.setAside} a where a.kind <> 'all' and a.retry_at > now() order by a.since desc limit 20`

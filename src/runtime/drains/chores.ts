@@ -92,7 +92,8 @@ export class Chores {
   }
 
   async #cleanUp(task: CleanUpTask, db: Db): Promise<void> {
-    const bounds = { ...this.#ports, db, mayGoOn: () => this.#mayGoOn() }
+    const { spend } = this.#capacity.allowance
+    const bounds = { ...this.#ports, db, spend, mayGoOn: () => this.#mayGoOn() }
     const { removed, swept = 0 } = await task.run(bounds)
     this.counts.removed += removed
     this.counts.swept += swept

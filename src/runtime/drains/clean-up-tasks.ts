@@ -18,6 +18,8 @@ export interface CleanUpBounds {
   log: Ports['log']
   /** Asked before each statement but the first. */
   mayGoOn(): boolean
+  /** Counts statements that are sent without asking, if the platform limits their number. */
+  spend?(statements: number): unknown
 }
 
 /** What a clean-up task has done. */
@@ -44,7 +46,8 @@ export const cleanUpTasks = {
   alerts: {
     after: null,
     isDue: alertsAreDue,
-    run: ({ db, log }) => passingRefused(db, { log }, () => publishAlerts(db)).then(() => ({ removed: 0 })),
+    run: ({ db, log, spend }) =>
+      passingRefused(db, { log, spend }, () => publishAlerts(db)).then(() => ({ removed: 0 })),
   },
   retention: {
     after: 'streams',
@@ -87,10 +90,10 @@ export const cleanUpTasks = {
   },
 } satisfies Record<string, CleanUpTask>
 
-async function sweep({ db, log, mayGoOn }: CleanUpBounds): Promise<CleanedUp> {
+async function sweep({ db, log, mayGoOn, spend }: CleanUpBounds): Promise<CleanedUp> {
   const done = { removed: 0, swept: 0 }
   for (;;) {
-    const { released, died, removed, more } = await passingRefused(db, { log }, () => sweepQueues(db))
+    const { released, died, removed, more } = await passingRefused(db, { log, spend }, () => sweepQueues(db))
     done.removed += removed
     done.swept += released + died
     if (!more || !mayGoOn()) return done

@@ -342,11 +342,10 @@ class Drain {
     this.#isStale = false
     const bounds = { ms: this.#capacity.time.leftMs, what: 'the search for work' }
     const chores = isFirst && (cause === 'cron' || cause === 'chores') ? dueChores(db) : null
-    const look = passingRefused(db, ports, (lockTimeoutMs) => {
-      // the repeat, and the statements before and after it
-      if (lockTimeoutMs === null) this.#capacity.allowance.spend(3)
-      return this.#patience(findWork(db, { ...request, lockTimeoutMs }, chores))
-    })
+    const { spend } = this.#capacity.allowance
+    const look = passingRefused(db, { log: ports.log, spend }, (lockTimeoutMs) =>
+      this.#patience(findWork(db, { ...request, lockTimeoutMs }, chores)),
+    )
     const work = await within(ports.clock, bounds, look)
     if (!work.ours) return void (this.#foreign = { environment: work.environment })
     if (isFirst) work.chores ??= { erasures: work.erases }
