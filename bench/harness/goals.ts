@@ -175,9 +175,10 @@ export const goals: readonly Goal[] = [
   ]),
   // a quarter of what 0.5.0 takes
   figure('P114', '`/metrics`', 'metrics-50000', 'buffers', 22_900),
-  figure('P114', 'the overview', 'overview-50000', 'buffers', 23_200),
   figure('P114', '`doctor`', 'doctor-50000', 'buffers', 312_000),
   figure('P114', 'an idle poll of 1,000 streams', 'idle-streams-1000', 'buffers', 4_700),
+  // more than a quarter, because its lists let tenants take turns
+  figure('P114', 'the overview', 'overview-50000', 'buffers', 36_000),
   figure('P133', 'a delivery after 30 minutes of a snapshot', 'old-snapshot', 'during', 1_400),
   figure('P133', 'after its end and a vacuum, against the time before it', 'old-snapshot', 'lasting', 1.5),
   ...Object.entries({

@@ -22,6 +22,8 @@ export interface Lab {
   postgresVersion: string
   /** A database of its own for each part, so that none leaves work for another's autovacuum. */
   openBase(name: string, options?: BaseOptions): Promise<Base>
+  /** Sets `full_page_writes` for the whole server. It is on at first. */
+  setPageImages(isOn: boolean): Promise<void>
   close(): Promise<void>
 }
 
@@ -72,6 +74,10 @@ async function openIn(dataDir: string): Promise<Lab> {
     receiver,
     postgresVersion: rows[0]!.build,
     openBase: (name, options) => openBase(admin, server.url, name, options),
+    async setPageImages(isOn) {
+      await admin.query(`alter system set full_page_writes = ${isOn}`)
+      await admin.query('select pg_reload_conf()')
+    },
     async close() {
       receiver.stop()
       await admin.end().catch(lost)

@@ -10,6 +10,7 @@
 //   stream's start. Its deliveries count, too.
 // - A start follows a forwarder that has delivered 1,000 events, and was killed. Before the very first start, none has ever run.
 // - After the outage, four fifths of the customers have a due retry, but at most 20,000.
+// - The WAL has no page images. Postgres writes one at a page's first change after a checkpoint, so they depend on the time, not on the work.
 import { setTimeout as delay } from 'node:timers/promises'
 import { openMeter, printCostliest, totalOf, type Meter, type Statement } from '../harness/buffer-meter.ts'
 import type { Case, Part, Sample } from '../harness/case.ts'
@@ -181,6 +182,7 @@ export const buffers: Part = {
     const checkouts = await prepareCheckouts(options)
     const sizes = options.customers ? [options.customers] : options.quick ? [500] : [500, 50_000]
     const services: Service[] = []
+    await lab.setPageImages(false)
     const sites = new Map<string, Parameters<Scenario['measure']>>()
 
     async function measure(scenario: Scenario, checkout: string, population: Population): Promise<Sample> {
@@ -221,6 +223,7 @@ export const buffers: Part = {
       cases: sizes.flatMap((size) => scenarios.map((scenario) => caseOf(scenario, size))),
       async close() {
         for (const service of services) await service.close()
+        await lab.setPageImages(true)
       },
     }
   },

@@ -106,11 +106,16 @@ async function loseForwarder(scene: Scene, lose: (forwarder: Forwarder) => void)
   await scene.addCustomer('busy')
   scene.startTraffic('busy')
   await delay(3_000)
-  const { rows } = await scene.pool.query<{ worker: string }>(
-    `select s.worker from millrace.successes s join millrace.webhooks w on w.id = s.webhook_id
-       where w.tenant = 'busy' order by s.id desc limit 1`,
-  )
-  lose(scene.forwarders.find(({ name }) => name === rows[0]!.worker)!)
+  const lastSender = async (): Promise<Forwarder | undefined> => {
+    const { rows } = await scene.pool.query<{ worker: string }>(
+      `select s.worker from millrace.successes s join millrace.webhooks w on w.id = s.webhook_id
+         where w.tenant = 'busy' order by s.id desc limit 1`,
+    )
+    return scene.forwarders.find(({ name }) => name === rows[0]?.worker)
+  }
+  if (!(await holdsWithin(30_000, async () => (await lastSender()) !== undefined)))
+    throw new Error('no forwarder has saved a delivery')
+  lose((await lastSender())!)
   const lostAt = performance.now()
   // a forwarder that is cut off still sends what it has read
   await delay(1_000)
