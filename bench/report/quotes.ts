@@ -23,9 +23,7 @@ function webhooks(of: Medians): Quote[] {
   const delay = (load: string): number[] => of(`webhooks-${load}`, 'p50', ...all)
   return [
     ['to a local endpoint | # ms', ...of('webhooks-lone', 'p50')],
-    ['in one process | # ms; p99 # ms', ...of('latency', 'p50'), ...of('latency', 'p99')],
     ['from a forwarder | # a second, in # MB', ...of('internet', 'rate'), ...of('internet', 'rss')],
-    ['from a started app | # a second', ...of('formats', 'rate', 'standard format')],
     ['one local endpoint | # a second', ...of('deliver-1', 'rate')],
     ['10,000 local endpoints | # a second', ...of('customers', 'rate')],
     ['16 busy publishers | # ms | # ms', ...cpu('busy', withPgBoss)],
@@ -52,7 +50,6 @@ function growth(of: Medians): Quote[] {
     '`millrace doctor`': 'doctor',
     'the first start of a forwarder': 'first-start',
   }
-  const delays = (way: string): number[] => ['p50', 'p99'].flatMap((metric) => of(`bad-day-${way}`, metric))
   return [
     ...Object.entries(rows).map(([words, id]): Quote => [
       `${words} | # | # |`,
@@ -64,25 +61,10 @@ function growth(of: Medians): Quote[] {
       ...[10, 1000].flatMap((streams) => of(`idle-streams-${streams}`, 'buffers')),
     ],
     [
-      '# events a second from a stream of 1,000 events, and # from',
-      ...of('growth-stored', 'deliver', '1000', '10000000'),
-    ],
-    ['# ms (p99 # ms) with `LISTEN`, and # ms (p99 # ms)', ...delays('listening'), ...delays('polling')],
-    ['took # seconds and # MB', ...of('bad-day-catch-up', 'seconds'), ...of('bad-day-catch-up', 'rss')],
-    [
       'Postgres spends # ms of CPU time on an event at 300 events a second, and # ms',
       ...inMs([...of('webhooks-300', 'postgres'), ...of('webhooks-busy', 'postgres')]),
     ],
-    ['needs # µs of CPU time for each', ...of('retention-rate', 'cpu')],
-    [
-      'make # commits a second, against # with',
-      ...of('commits-forwarder-64-20ms', 'rate', 'Millrace', 'bare'),
-    ],
     ['carried # events a second', ...of('event', 'rate')],
-    [
-      'finished # jobs a second, and four finished #',
-      ...of('worker-processes', 'rate', 'one process', 'Millrace'),
-    ],
   ]
 }
 
@@ -119,24 +101,8 @@ function jobs(of: Medians): Quote[] {
     ['until then | # ms | # ms | # ms | # ms', ...of('first-job', 'cpu', ...all)],
     ['installed size | # MB | # MB | # MB | # MB', ...of('size', 'disk', ...all)],
     ['100,000 inputs needs # MB', ...of('small-container', 'rss')],
-    ['three steps takes # ms', ...of('steps-far', 'time')],
+    ['(../jobs/steps.md) takes # ms', ...of('steps-far', 'time')],
     ['takes # ms with OpenWorkflow 0.10, and # ms', ...of('steps-far', 'time', 'OpenWorkflow', 'DBOS')],
-  ]
-}
-
-function consumers(of: Medians): Quote[] {
-  const all = ['Millrace', 'bare', 'emmett']
-  return [
-    ['for each batch | # µs | # µs', ...of('consumer-catch-up', 'cpu', 'Millrace', 'bare')],
-    ['for each event | # µs | | # µs', ...of('consumer-each', 'cpu', 'Millrace', 'emmett')],
-    ['50 a second | # ms | # ms | # ms', ...inMs(of('consumer-steady', 'cpu', ...all))],
-    ['publish to write | # ms | # ms | # ms', ...of('consumer-steady', 'p50', ...all)],
-    [
-      'takes # seconds and # MB for 200,000 events, and # seconds and # MB',
-      ...['a tenth', 'Millrace'].flatMap((name) =>
-        ['time', 'rss'].flatMap((metric) => of('consumer-scale', metric, name)),
-      ),
-    ],
   ]
 }
 
@@ -152,8 +118,6 @@ export function quotesOf(results: readonly PartResult[]): Record<string, Quote[]
     })
   return {
     'README.md': readme(of),
-    'docs/choosing/performance.md': [webhooks, growth, transactions, jobs, consumers].flatMap((topic) =>
-      topic(of),
-    ),
+    'docs/choosing/performance.md': [webhooks, growth, transactions, jobs].flatMap((topic) => topic(of)),
   }
 }
