@@ -25,7 +25,7 @@ export const miniSearch: DefaultTheme.LocalSearchOptions['miniSearch'] = {
     // a call with many options is a long section, and no worse a result for that
     bm25: { k: 1.2, b: 0.4, d: 0.5 },
     boostDocument: (page: string) => {
-      if (/\/contributing\/|earlier-versions/.test(page)) return 0.2
+      if (page.includes('/contributing/')) return 0.2
       // most calls of the library are also a route and a command
       return /\/reference\/(?:endpoints|cli)/.test(page) ? 0.7 : 1
     },

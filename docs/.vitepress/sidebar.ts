@@ -281,12 +281,10 @@ export const sidebar: Section[] = [
 export const unlisted: Section = {
   text: 'Optional',
   items: [
-    page('/deploy/test-hosted', 'Test your services', 'check Millrace on your own database and platform'),
-    page('/advanced/earlier-versions', 'Earlier versions', 'further steps and limits for older releases'),
     page(
       '/reference/compatibility',
       'Compatibility',
-      'deprecated forms, and guarantees beside older releases',
+      'deprecated forms, old releases, and guarantees beside them',
     ),
     page('/reference/several-databases', 'Rules for several databases', 'order, moves and outages'),
   ],

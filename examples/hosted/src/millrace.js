@@ -1,4 +1,4 @@
-// The app that `npm run test:hosted` drives: see docs/deploy/test-hosted.md.
+// The app that `npm run test:hosted` drives: see docs/contributing/test-hosted.md.
 // It is JavaScript, so that no platform has to compile it.
 import { sql } from 'drizzle-orm'
 import { defineApp, seconds } from 'millrace/app'

@@ -1,4 +1,4 @@
-// `npm run test:hosted`: see docs/deploy/test-hosted.md. The report goes to standard output, all else to standard error.
+// `npm run test:hosted`: see docs/contributing/test-hosted.md. The report goes to standard output, all else to standard error.
 import { describeError } from '../../../src/base/errors/describe-error.ts'
 import { checkDatabase } from './check-database.ts'
 import { checkExample } from './check-example.ts'
@@ -42,7 +42,7 @@ function inputsOrExit(): Inputs {
     const given = readInputs(process.env)
     if (given.database || given.example) return given
     console.error(
-      'Nothing was checked: set HOSTED_DATABASE_URL or HOSTED_APP_URL. See docs/deploy/test-hosted.md.',
+      'Nothing was checked: set HOSTED_DATABASE_URL or HOSTED_APP_URL. See docs/contributing/test-hosted.md.',
     )
   } catch (error) {
     console.error(describeError(error))
