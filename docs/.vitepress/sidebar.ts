@@ -39,7 +39,7 @@ export const sidebar: Section[] = [
       page(
         '/webhooks/any-language',
         'Django, Rails or Go',
-        'publish in your transaction with SQL, test it, and join the deliveries',
+        'publish in your transaction with SQL, test it, join the deliveries, and read a stream',
       ),
       page('/webhooks/verify', 'Verify a webhook', 'check the signature in a receiver'),
       page('/webhooks/retries', 'Retries and order', 'the schedule, ordering keys, and disabled endpoints'),
@@ -67,7 +67,6 @@ export const sidebar: Section[] = [
       page('/events/live-updates', 'Live updates', 'subscribe to a stream from a web page'),
       page('/events/providers', 'Webhooks from providers', 'receive those of Stripe, GitHub and others'),
       page('/events/table-changes', 'Table changes', 'turn inserts, updates and deletes into events'),
-      page('/events/python-and-go', 'From Python or Go', 'send a job, consume a stream, verify a webhook'),
       page('/events/ai-agents', 'AI agents', 'let agents read and subscribe over MCP'),
     ],
   },

@@ -25,12 +25,12 @@ const programs = [
     code: `require "active_record"
       require "json"
       ActiveRecord::Base.establish_connection(ENV["DATABASE_URL"])
-      data, tenant = { name: "O'Neil" }, "org_123"
+      ${recipeOf(guide, 'module Events')}
       # as in a request, where select_value would answer a repeat from the cache
       ActiveRecord::Base.connection.enable_query_cache!
       3.times do |round|
         ActiveRecord::Base.transaction do
-          ${recipeOf(guide, 'ActiveRecord')}
+          offset = Events.publish("invoice.paid", { name: "O'Neil" }, "org_123", "7")
           raise ActiveRecord::Rollback if round == 0
           puts offset
         end
@@ -41,11 +41,12 @@ const programs = [
     command: ['go', 'run'],
     isHere: languages.find(({ name }) => name === 'Go')!.isHere,
     code: `package main
-      import ("context"; "database/sql"; "encoding/json"; "fmt"; "os"; _ "github.com/lib/pq")
+      import ("context"; "database/sql"; "encoding/json"; "fmt"; "os"; "strconv"; _ "github.com/lib/pq")
       func main() {
         db, _ := sql.Open("postgres", os.Getenv("DATABASE_URL"))
         data, _ := json.Marshal(map[string]string{"name": "O'Neil"})
-        ctx, tenant, offset := context.Background(), "org_123", int64(0)
+        ctx, offset := context.Background(), int64(0)
+        invoice := struct { ID int; Customer string }{7, "org_123"}
         for round := 0; round < 3; round++ {
           tx, err := db.Begin()
           if err != nil { panic(err) }
@@ -92,6 +93,7 @@ describe.for(programs)('$file', ({ file, command, isHere, code }) => {
         offset,
         type: 'invoice.paid',
         tenant: 'org_123',
+        key: '7',
         data: { name: "O'Neil" },
       })),
     )

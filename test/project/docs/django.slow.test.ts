@@ -14,7 +14,7 @@ import { isInstalled } from '../../support/installed.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { blocksOf } from './support/code-blocks.ts'
-import { startCopy } from './support/other-languages.ts'
+import { page as examplesReadme, startCopy } from './support/other-languages.ts'
 import { recipeOf } from './support/run-recipe.ts'
 import { guide, run, runCurl, untilReady } from './support/webhook-guides.ts'
 
@@ -26,6 +26,8 @@ const hasDjango = isInstalled(
 const django = [python, '-m', 'django']
 const settings = { DJANGO_SETTINGS_MODULE: 'settings' }
 const apps = useApps()
+/** The guide, and the pages that have its rarer recipes. */
+const pages = [`docs/${guide}`, 'docs/reference/sql.md', examplesReadme]
 
 const models = `from django.db import models
 class Invoice(models.Model):
@@ -63,7 +65,7 @@ TEMPLATES = [{"BACKEND": "django.template.backends.django.DjangoTemplates", "APP
 DATABASES = {"default": ${JSON.stringify(database)}}
 `,
   )
-  for (const { code } of blocksOf(`docs/${guide}`)) {
+  for (const { code } of pages.flatMap(blocksOf)) {
     const file = /^(?:#|<!--) (\S+\.(?:py|html))\s/.exec(code)?.[1]
     if (file !== undefined) add(file, code.replace('millrace_template', NAME))
   }
@@ -88,7 +90,7 @@ class Deferring(TestCase):
     def test_publishes_on_commit(self):
         with connection.cursor() as cursor:
             cursor.execute("select millrace.publish_on_commit('events', 'late', '1', tenant => 'org_123')")
-        self.assertEqual(new_events(), [("late", "org_123", 1)])
+        self.assertEqual(new_events(), [("late", "org_123", None, 1)])
 `,
   )
   expect(await run(['bash', '-c', `${django.join(' ')} test 2>&1 || true`], settings, folder)).toMatch(
@@ -138,11 +140,16 @@ it.runIf(hasDjango)(
     const PORT = String(await freePort())
     const url = `http://127.0.0.1:${PORT}`
     const millrace = `"${process.execPath}" "${compiled('src/cli/main.ts')}"`
-    const shell = (text: string): string =>
-      `cd "${folder}"\n${recipeOf(guide, text).replace('8787', PORT).replaceAll('npx millrace', millrace)}`
+    const shell = (text: string, from = guide): string =>
+      `cd "${folder}"\n${recipeOf(from, text).replace('8787', PORT).replaceAll('npx millrace', millrace)}`
     const start = shell('openssl').replace(/^.* serve /m, 'printf %s "$MILLRACE_ROOT_KEY" >root-key; exec $&')
     await untilReady(url, startCopy(['bash', '-ec', start], { DATABASE_URL: apps.url(), PORT }))
-    const steps = [...['/v1/keys', 'ops.example', '-X PUT'].map(shell), 'printf %s "$MILLRACE_KEY"']
+    const steps = [
+      shell('/v1/keys'),
+      shell('ops.example'),
+      shell('-X PUT', `../${examplesReadme}`),
+      'printf %s "$MILLRACE_KEY"',
+    ]
     const printed = await runCurl(steps.join('\n'), {
       RECEIVER: receiver.url,
       MILLRACE_ROOT_KEY: readFileSync(join(folder, 'root-key'), 'utf8'),
@@ -195,7 +202,7 @@ it.runIf(hasDjango)(
       .toMatchObject([{ type: 'webhook.disabled', tenant: 'org_123', data: { webhookId } }])
 
     await db.query(plainSql.replace('4200', '"42.00"'))
-    await expect(run(['bash', '-c', shell('types check')], env)).rejects.toMatchObject({
+    await expect(run(['bash', '-c', shell('types check', 'reference/sql.md')], env)).rejects.toMatchObject({
       code: 1,
       stdout: expect.stringContaining('/cents'),
     })

@@ -1,4 +1,4 @@
-// Runs the page's consumers in two copies at once. One is killed in the middle of a batch, and the other loses its server,
+// Runs the examples' consumers in two copies at once. One is killed in the middle of a batch, and the other loses its server,
 // gets a read-only session, and freezes.
 import { randomBytes } from 'node:crypto'
 import { mkdtempSync, rmSync } from 'node:fs'
@@ -29,7 +29,7 @@ async function place(app: App, numbers: number[]): Promise<number> {
   return (await app.store.stream('orders').publishMany(events)).offsets.at(-1)!
 }
 
-describe.for(languages)('the page in $name', { timeout: 180_000 }, ({ name: language, isHere, prepare }) => {
+describe.for(languages)('examples in $name', { timeout: 180_000 }, ({ name: language, isHere, prepare }) => {
   describe.runIf(isHere)('as the package ships it', () => {
     let folder: string
     let commandOf: (program: Program) => string[]

@@ -1,4 +1,4 @@
-// The programs of examples/python-and-go, which the page "From Python or Go" explains.
+// The programs of examples/python-and-go, which its README explains.
 import { execFile, execFileSync, spawn, spawnSync } from 'node:child_process'
 import { once } from 'node:events'
 import { cpSync, existsSync } from 'node:fs'
@@ -8,7 +8,7 @@ import { expect, onTestFailed, onTestFinished } from 'vitest'
 import { canRun, isInstalled } from '../../../support/installed.ts'
 import { root } from './code-blocks.ts'
 
-export const page = 'docs/events/python-and-go.md'
+export const page = 'examples/python-and-go/README.md'
 
 export type Program = 'invoices' | 'totals' | 'receive'
 

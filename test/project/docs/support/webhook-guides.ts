@@ -25,12 +25,12 @@ export function runCurl(code: string, env: Variables & { RECEIVER: string }): Pr
   return run(['bash', '-ec', `${strict}\n${code.replaceAll('https://', `${env.RECEIVER}/`)}`], env)
 }
 
-/** Starts the guide's `forwarder.mjs`. It is killed after the test. */
+/** Starts `forwarder.mjs` of the guide to formats. It is killed after the test. */
 export async function startForwarderFile(env: Variables): Promise<MillraceProcess & { url: string }> {
   // inside the repository, where it finds the packages that it imports
   const folder = mkdtempSync(join(root, '.docs-'))
   onTestFinished(() => rmSync(folder, { recursive: true }))
-  writeFileSync(join(folder, 'forwarder.mjs'), recipeOf(guide, '// forwarder.mjs'))
+  writeFileSync(join(folder, 'forwarder.mjs'), recipeOf('webhooks/formats.md', '// forwarder.mjs'))
   const script = bundle(join(folder, 'forwarder.mjs'), join(folder, 'built'))
   const PORT = String(await freePort())
   const child = startMillraceProcess({ script, env: { ...env, PORT, MILLRACE_ALLOW_INSECURE_TARGETS: '1' } })
