@@ -226,6 +226,22 @@ it('a stop brings back nothing of an erased event', async () => {
   expect(await webhooks.stopResend(id)).toMatchObject({ dead: 1 })
 })
 
+it('W23: a stop brings back no retry or dead letter of a trimmed event that the resend has sent', async () => {
+  const { platform, webhooks, id, publish, arriving } = await start(1, {}, [0])
+  const orders = platform.store.stream('orders')
+  platform.endpoints.answer = ({ data }) => ({ status: data === 1 ? 500 : 200 })
+  await publish(1)
+  await platform.publish([{ data: 2, key: 'other', tenant: 'acme' }])
+  await arriving()
+  platform.endpoints.answer = ({ data }) => ({ status: data === 2 ? 500 : 200 })
+  await webhooks.seek(id, { offset: 0 })
+  expect((await arriving()).toSorted((a, b) => a - b)).toEqual([0, 1, 2])
+  await platform.time.finish(orders.trim((await orders.read()).events[1]!.offset))
+  expect(await webhooks.stopResend(id)).toMatchObject({ dead: 0, retrying: 0 })
+  await publish(3)
+  expect(await arriving()).toEqual([3])
+})
+
 it.for(['events', 'saved_deliveries'])('a role without grants on %s can still seek', async (table) => {
   const { platform, id, offsets, pause } = await start(3, {}, [1])
   await pause()
