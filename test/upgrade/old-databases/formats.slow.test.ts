@@ -292,6 +292,33 @@ it('W1: lets a role with only some columns of the webhooks go on listing attempt
   expect((await listAttempts(support.db, String(id))).attempts).not.toEqual([])
 })
 
+it('lets a role with grants on columns of the webhooks go on seeking, changing a URL and reading the history', async () => {
+  const { db, addRole } = await createPlace()
+  await restore(db, 11)
+  const { name, db: limited } = await addRole('limited')
+  await grantAsIn(db, 11, name)
+  const [columns] = await select(
+    db,
+    `select string_agg(quote_ident(attname), ', ') from pg_attribute
+    where attrelid = 'millrace.webhooks'::regclass and attnum > 0 and not attisdropped`,
+  )
+  const support = await addRole('support')
+  await runScript(
+    db,
+    `revoke update on "millrace".webhooks from ${name}; grant update (${columns}) on "millrace".webhooks to ${name};
+    grant usage on schema "millrace" to ${support.name}; grant select on "millrace".streams, "millrace".events to ${support.name};
+    grant select (id, tenant, url, audit_offsets) on "millrace".webhooks to ${support.name}`,
+  )
+  await migrate(db, { files })
+  const { id } = await createMillrace({ db }).webhooks.create({ stream: 'later', url: 'https://a.example/' })
+  const { webhooks } = createMillrace({ db: limited })
+  expect(await webhooks.seek(id, { offset: 0 })).toBe(0)
+  expect(await webhooks.update(id, { url: 'https://b.example/' })).toMatchObject({
+    url: 'https://b.example/',
+  })
+  expect(await createMillrace({ db: support.db }).webhooks.history(id)).toHaveLength(1)
+})
+
 it('grants publish_on_commit to the roles that could call publish_event, and to no others', async () => {
   const { db, addRole } = await createPlace()
   await restore(db, 10)

@@ -96,7 +96,7 @@ export function extendGrants(
       files,
     ),
     ...applied.flatMap(({ name }) => grantsFor(needsOf[name] ?? {}, grants, schema)),
-    ...applied.flatMap(({ name }) => (columnOf[name] ? grantOfColumn(schema, ...columnOf[name]) : [])),
+    ...applied.flatMap(({ name }) => (columnNeedsOf[name] ?? []).map((need) => grantForColumn(schema, need))),
   ].map(ifItExists)
 }
 
@@ -126,21 +126,30 @@ function grantsOfNew(
   )
 }
 
-/** The table and the new column of each migration that needs {@link grantOfColumn}. */
-const columnOf: Record<string, [string, string]> = {
-  '0082_shared_commits': ['streams', 'starts_after'],
-  '0086_endpoints_pauses_and_takeovers': ['webhooks', 'takeovers'],
-  '0096_resends_and_history': ['webhooks', 'resend'],
+/** A privilege on one column, and what its holders now need too. */
+type ColumnNeed = [privilege: string, table: string, column: string, needed: string, on: string]
+
+/** Old calls now use new columns and tables, which a role with only some columns of a table would lack. */
+const columnNeedsOf: Record<string, ColumnNeed[]> = {
+  '0082_shared_commits': [['SELECT', 'streams', 'id', 'SELECT (starts_after)', 'streams']],
+  '0086_endpoints_pauses_and_takeovers': [['SELECT', 'webhooks', 'id', 'SELECT (takeovers)', 'webhooks']],
+  '0093_three_rules': [
+    ['UPDATE', 'webhooks', 'slowed_until', 'UPDATE (slowdown_ends_at, slowed_since)', 'webhooks'],
+  ],
+  '0096_resends_and_history': [
+    ['SELECT', 'webhooks', 'id', 'SELECT (resend)', 'webhooks'],
+    ['SELECT', 'webhooks', 'url', 'SELECT', 'webhook_changes'],
+    ['UPDATE', 'webhooks', 'offset', 'UPDATE (resend)', 'webhooks'],
+  ],
 }
 
-/** Reads now use a new column, which a role with only some columns of that table would lack. */
-function grantOfColumn(schema: string, name: string, column: string): string {
-  const table = `"${schema}"."${name}"`
+function grantForColumn(schema: string, [privilege, table, column, needed, on]: ColumnNeed): string {
   return `EXECUTE (
-    SELECT coalesce(${quotedText(`GRANT SELECT (${column}) ON ${table} TO `)}::text || pg_catalog.string_agg(
+    SELECT coalesce(${quotedText(`GRANT ${needed} ON "${schema}"."${on}" TO `)}::text || pg_catalog.string_agg(
         CASE WHEN g.grantee = 0::oid THEN 'PUBLIC' ELSE g.grantee::regrole::text END, ', '::text), '')
       FROM pg_catalog.pg_attribute a CROSS JOIN LATERAL pg_catalog.aclexplode(a.attacl) g
-      WHERE a.attrelid = ${quotedText(table)}::regclass::oid AND a.attname = 'id'::name AND g.privilege_type = 'SELECT'::text)`
+      WHERE a.attrelid = ${quotedText(`"${schema}"."${table}"`)}::regclass::oid AND a.attname = '${column}'::name
+        AND g.privilege_type = '${privilege}'::text)`
 }
 
 /** For each privilege on an object, what its holders now need too: tables or functions, and the privileges on them. */
