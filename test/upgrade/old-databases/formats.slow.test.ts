@@ -319,6 +319,22 @@ it('lets a role with grants on columns of the webhooks go on seeking, changing a
   expect(await createMillrace({ db: support.db }).webhooks.history(id)).toHaveLength(1)
 })
 
+it("lets a role that gets 0.8.0's grants after the migration go on cleaning up and recovering", async () => {
+  const { db, addRole } = await createPlace()
+  await migrate(db, { files })
+  const app = await addRole('app')
+  await grantAsIn(db, 11, app.name)
+  const store = createMillrace({ db })
+  await store.stream('orders').publish({ type: 'order.new', data: 1 })
+  const { id } = await store.webhooks.create({ stream: 'orders', url: 'https://a.example/', from: 'now' })
+  await store.webhooks.seek(id, { offset: 0 })
+  await runScript(db, `update "millrace".scans set due_at = now()`)
+  await select(app.db, 'select millrace.continue_scans(100)')
+  expect(await select(db, 'select name from millrace.scans where due_at <= now()')).toEqual([])
+  expect(await createMillrace({ db: app.db }).webhooks.redrive(id)).toBe(0)
+  expect(await createMillrace({ db: app.db }).webhooks.get(id)).toMatchObject({ resend: null })
+})
+
 it('grants publish_on_commit to the roles that could call publish_event, and to no others', async () => {
   const { db, addRole } = await createPlace()
   await restore(db, 10)
