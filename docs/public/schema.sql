@@ -14205,7 +14205,8 @@ BEGIN
   SELECT w.stream_id, w.tenant, w.types, w."offset", r.* INTO v_webhook FROM "millrace"."webhooks" w
     CROSS JOIN LATERAL jsonb_to_record(w.resend) AS r (after bigint, origin bigint, "startedAt" text, total bigint, "totalCapped" boolean)
     WHERE w.id = p_id AND w.resend IS NOT NULL;
-  IF NOT FOUND THEN
+  -- the grants of 0.8.0 lack this
+  IF NOT FOUND OR NOT has_table_privilege('"millrace"."saved_deliveries"', 'SELECT') THEN
     RETURN NULL;
   END IF;
   SELECT count(*) INTO v_waiting FROM (
@@ -14590,6 +14591,8 @@ CREATE OR REPLACE FUNCTION "millrace"."continue_scans"(p_limit integer, OUT o_re
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET jit = off AS $$
 DECLARE
+  -- the grants of 0.8.0 lack this, and such a role then keeps saved deliveries and `failed_events`
+  v_sees_saved CONSTANT boolean := has_table_privilege('"millrace"."saved_deliveries"', 'SELECT');
   v_scan record;
   v_position text[];
 BEGIN
@@ -14597,12 +14600,12 @@ BEGIN
   o_more := false;
   FOR v_scan IN SELECT s.name, s.position FROM "millrace"."scans" s WHERE s.due_at <= now() ORDER BY s.name FOR UPDATE SKIP LOCKED LOOP
     -- the scan of deliveries begins with the saved ones
-    IF (SELECT "millrace"."forget_resends"(p_limit) >= p_limit WHERE v_scan.name = 'deliveries' AND v_scan.position[1] IS NULL) THEN
+    IF (SELECT "millrace"."forget_resends"(p_limit) >= p_limit WHERE v_sees_saved AND v_scan.name = 'deliveries' AND v_scan.position[1] IS NULL) THEN
       v_position := '{}';
     ELSIF v_scan.name = 'deliveries' THEN
       SELECT t.o_position, t.o_removed INTO v_position, o_removed FROM "millrace"."tidy_deliveries"(v_scan.position, p_limit) t;
     ELSIF v_scan.name = 'failed events' THEN
-      v_position := CASE WHEN "millrace"."forget_failed_events"(p_limit) THEN '{}'::text[] END;
+      v_position := CASE WHEN NOT v_sees_saved THEN NULL WHEN "millrace"."forget_failed_events"(p_limit) THEN '{}'::text[] END;
     ELSIF v_scan.name = 'readers' THEN
       v_position := "millrace"."forget_readers"(v_scan.position, p_limit);
     ELSE
@@ -15975,14 +15978,17 @@ DECLARE
   v_undone_after bigint;
   v_offset bigint;
 BEGIN
-  SELECT w."offset", w.settled::jsonb AS settled, w.resend INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id FOR UPDATE;
+  SELECT w.stream_id, w."offset", w.settled::jsonb AS settled, w.resend INTO v_webhook FROM "millrace"."webhooks" w WHERE w.id = p_id FOR UPDATE;
   IF "millrace"."resend_of"(p_id, 1) IS NULL THEN
     RETURN false;
   END IF;
   SELECT * INTO v_resend FROM jsonb_to_record(v_webhook.resend) AS r (after bigint, origin bigint, settled jsonb, spans jsonb);
   DELETE FROM "millrace"."saved_deliveries" s
     WHERE s.webhook_id = p_id AND CASE WHEN "millrace"."is_past"(s."offset", v_webhook."offset", v_webhook.settled)
-      THEN EXISTS (SELECT FROM "millrace"."sent_events"(p_id, s."offset" - 1, s."offset")) END;
+      THEN EXISTS (SELECT FROM "millrace"."sent_events"(p_id, s."offset" - 1, s."offset"))
+        -- a deleted event without a row was sent, or counts as missed (U3)
+        OR coalesce((SELECT true FROM "millrace"."events" e WHERE e.stream_id = v_webhook.stream_id AND e."offset" = s."offset"),
+          (SELECT true FROM "millrace"."deliveries" d WHERE d.webhook_id = p_id AND d."offset" = s."offset")) IS NULL END;
   v_dropped := ARRAY(
     SELECT d."offset" FROM "millrace"."deliveries" d
       WHERE d.webhook_id = p_id AND d."offset" > greatest(v_resend.after, p_kept_through) AND coalesce(
@@ -20782,7 +20788,8 @@ DECLARE
   v_after bigint;
 BEGIN
   SELECT (w.resend ->> 'after')::bigint INTO v_after FROM "millrace"."webhooks" w WHERE w.id = p_id AND w.resend IS NOT NULL FOR UPDATE;
-  IF NOT FOUND THEN
+  -- the grants of 0.8.0 lack this
+  IF NOT FOUND OR NOT has_table_privilege('"millrace"."saved_deliveries"', 'INSERT') THEN
     RETURN;
   END IF;
   INSERT INTO "millrace"."saved_deliveries" AS s (webhook_id, "offset", is_owed)

@@ -133,13 +133,11 @@ type ColumnNeed = [privilege: string, table: string, column: string, needed: str
 const columnNeedsOf: Record<string, ColumnNeed[]> = {
   '0082_shared_commits': [['SELECT', 'streams', 'id', 'SELECT (starts_after)', 'streams']],
   '0086_endpoints_pauses_and_takeovers': [['SELECT', 'webhooks', 'id', 'SELECT (takeovers)', 'webhooks']],
-  '0093_three_rules': [
-    ['UPDATE', 'webhooks', 'slowed_until', 'UPDATE (slowdown_ends_at, slowed_since)', 'webhooks'],
-  ],
-  '0096_resends_and_history': [
-    ['SELECT', 'webhooks', 'id', 'SELECT (resend)', 'webhooks'],
+  '0096_resends_and_history': [['SELECT', 'webhooks', 'id', 'SELECT (resend)', 'webhooks']],
+  '0097_older_grants': [
     ['SELECT', 'webhooks', 'url', 'SELECT', 'webhook_changes'],
     ['UPDATE', 'webhooks', 'offset', 'UPDATE (resend)', 'webhooks'],
+    ['UPDATE', 'webhooks', 'slowed_until', 'UPDATE (slowdown_ends_at, slowed_since)', 'webhooks'],
   ],
 }
 
