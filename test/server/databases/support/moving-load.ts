@@ -11,20 +11,28 @@ import {
   startDelivery,
   type DeliverySetup,
 } from '../../../../src/runtime/node/start-delivery.ts'
-import { createSystemPorts } from '../../../../src/base/ports/system-ports.ts'
+import { createSystemPorts, silentLog } from '../../../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../../../src/admin/settings/settings.ts'
 import type { Sender } from '../../../../src/webhooks/sending/sender.ts'
 import type { Random } from '../../../support/random.ts'
 import { createInstallation } from './installation.ts'
 import { tenants, underTenantLoad, type LoadReport } from './tenant-load.ts'
 
-/** Moves tenants between three databases at random, so many times. */
-export async function moveUnderLoad(seed: string, moves: number): Promise<LoadReport> {
+/**
+ * Moves tenants between three databases at random, so many times.
+ *
+ * @returns also `mishaps`: the senders' warnings and their requests without a response, which may explain a violation
+ */
+export async function moveUnderLoad(
+  seed: string,
+  moves: number,
+): Promise<LoadReport & { mishaps: string[] }> {
+  const mishaps: string[] = []
   const installation = await createInstallation(['home', 'eu', 'us'])
   const { app, rootKey: key, databases, sealer } = installation
   const fetch = async (input: unknown, init?: RequestInit) => app.fetch(new Request(input as string, init))
   const client = createClient({ url: 'http://millrace.test', key, fetch: fetch as typeof globalThis.fetch })
-  const deliveries = Array.from(databases, ([name, db]) => deliverFrom(name, { db, sealer }))
+  const deliveries = Array.from(databases, ([name, db]) => deliverFrom(name, { db, sealer }, mishaps))
   try {
     const report = await underTenantLoad({
       client,
@@ -36,7 +44,7 @@ export async function moveUnderLoad(seed: string, moves: number): Promise<LoadRe
       trouble: (random) => moveAtRandom(databases, random, moves),
     })
     for (const db of databases.values()) await expect.poll(() => leasesIn(db), patience).toEqual([])
-    return report
+    return { ...report, mishaps }
   } finally {
     await Promise.all(deliveries.map(({ stop }) => stop()))
     await installation.close()
@@ -48,12 +56,25 @@ const patience = { timeout: 60_000 }
 const leasesIn = (db: Db) => runQuery(db, sql`select l.webhook_ids from ${db.tables.webhookLeases} l`)
 
 /** Each request says which database it comes from, so that a violation can, too. */
-function deliverFrom(name: string, setup: Pick<DeliverySetup, 'db' | 'sealer'>): { stop(): Promise<void> } {
-  const ports = createSystemPorts()
+function deliverFrom(
+  name: string,
+  setup: Pick<DeliverySetup, 'db' | 'sealer'>,
+  mishaps: string[],
+): { stop(): Promise<void> } {
+  const note = (text: string): void =>
+    void mishaps.push(`${Math.round(performance.now())} ms, ${name}: ${text}`)
+  const warn = ({ err }: { err?: unknown }, message: string): void => note(`${message} (${String(err)})`)
+  const ports = createSystemPorts({ ...silentLog, warn, error: warn })
   const settings = readSettings({ MILLRACE_ALLOW_INSECURE_TARGETS: '1' })
   const shared = createSharedDelivery({ settings, ports }, () => [])
-  const send: Sender['send'] = (request) =>
-    shared.sender.send({ ...request, headers: { ...request.headers, 'x-sent-by': name } })
+  const send: Sender['send'] = async (request) => {
+    const result = await shared.sender.send({
+      ...request,
+      headers: { ...request.headers, 'x-sent-by': name },
+    })
+    if (result.kind === 'error') note(`${result.reason} for ${new URL(request.url).pathname}`)
+    return result
+  }
   const sender = { ...shared.sender, send }
   // A move aborts requests that are still open after this time (backlog.slow.test.ts). The receiver shares this process,
   // so with the default, a stall of one second would repeat a request that the receiver counts as a success.

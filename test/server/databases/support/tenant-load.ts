@@ -86,7 +86,9 @@ async function createWebhooks({ client, history }: Run, receiver: ChaosReceiver)
       stream,
       url: receiver.urlOf(profile),
       from: 'start',
-      maxAttempts: 50,
+      maxAttempts: patient.maxAttempts,
+      // The receiver shares this process. If that stalls, a request times out which the receiver counts as a success.
+      timeoutMs: patient.timeoutMs,
       jitterPercent: 0,
     } as const
     const created = await client.webhooks.create({ ...input, tenant, scheduleMs: [0, 50, 100, 500] })
