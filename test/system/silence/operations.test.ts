@@ -4,6 +4,7 @@ import { basename } from 'node:path'
 import { expect, it } from 'vitest'
 import { operations } from './support/message-operations.ts'
 import { messageScenes } from './support/message-scenes.ts'
+import { webhookScene, webhookStates } from './support/webhook-scenes.ts'
 
 /** What locks or writes messages, and needs no operation of its own. */
 const excused: Record<string, string> = {
@@ -106,4 +107,10 @@ it('N6: everything that locks or writes messages is among the operations of the 
 it('N6: every operation is part of a scene', () => {
   const played = new Set(messageScenes.flatMap((scene) => scene.operations))
   expect(Object.values(operations).filter((operation) => !played.has(operation))).toEqual([])
+})
+
+// Only the hunt plays these scenes. Their file throws on import if it lacks a call.
+it('N6: the calls that change a webhook are part of its scenes', () => {
+  const names = webhookScene('acme', webhookStates).operations.map(({ name }) => name)
+  expect(names).toEqual(expect.arrayContaining(['webhooks.seek', 'webhooks.stopResend', 'tenants.suspend']))
 })

@@ -35,6 +35,7 @@ const ofWebhooks = operationsOf<Hook>('webhooks', storeCalls.webhooks.calls, {
   pause: ({ id }, { tx }, { store }) => store.webhooks.pause(id, { tx }),
   resume: ({ id }, { tx }, { store }) => store.webhooks.resume(id, { tx }),
   seek: ({ id, offset }, { tx }, { store }) => store.webhooks.seek(id, { offset }, { tx }),
+  stopResend: ({ id }, { tx }, { store }) => store.webhooks.stopResend(id, { tx }),
   redrive: ({ id }, { tx }, { store }) => store.webhooks.redrive(id, { tx }),
   retry: ({ id, offset }, { tx }, { store }) => store.webhooks.retry(id, offset, { tx }),
   giveUp: ({ id, offset }, { tx }, { store }) => store.webhooks.giveUp(id, offset, { tx }),
@@ -97,6 +98,10 @@ const states: Record<string, (hook: Hook, stage: Stage) => Promise<unknown>> = {
   'a due retry': (hook, stage) => addDelivery(hook, stage, 'retrying'),
   'a dead letter': (hook, stage) => addDelivery(hook, stage, 'dead'),
   'an event and a pause': ({ id }, { platform }) => platform.quietStore.webhooks.pause(id),
+  async 'a resend of a due retry'(hook, stage) {
+    await addDelivery(hook, stage, 'retrying')
+    await stage.platform.quietStore.webhooks.seek(hook.id, { offset: hook.offset - 1 })
+  },
 }
 
 function addDelivery({ id, offset }: Hook, { platform }: Stage, state: string): Promise<unknown> {
@@ -125,7 +130,7 @@ function left(_: Hook, { platform }: Stage): Promise<unknown[]> {
 }
 
 export const webhookStates: readonly string[] = Object.keys(states)
-/** To play each pair in each state, which takes four times as long. */
+/** To play each pair in each state, which takes five times as long. */
 export const eachStateAlone: (readonly string[])[] = webhookStates.map((state) => [state])
 
 /**
