@@ -149,13 +149,77 @@ const correctedResults = [
     'postgres/db/restored-privileges.release.test.ts > a restored dump > loses the internal functions that default privileges have given to a publisher',
     "postgres/db/restored-privileges.release.test.ts > a caller's cast never runs as the owner",
   ],
+  [
+    'These expect that a search for a number misses a key in which letters come right before that number.',
+    'server/http/search-by-key.ci.test.ts > the search box, a stream and a webhook find the same events, and `key` stays exact',
+    'server/http/search-by-key.ci.test.ts > gives a long stream the share that short ones leave',
+  ],
+  [
+    'This seeks while a retry may still wait, and expects the retry to be lost. A second seek now keeps it, and the command says so.',
+    'cli/webhook-actions.slow.test.ts > millrace webhooks > retries, redrives and moves',
+  ],
 ]
 
 /**
- * These test what docs/operate/upgrade.md lets change, and are gone, so they can't be marked as `@internal`.
+ * These test what docs/operate/upgrade.md lets change: internals, wording, or that a result has no further fields.
  *
  * @type {Explanation[]}
  */
-const internals = []
+const internals = [
+  [
+    'These compare whole objects. A webhook has gained `resend` and `slowdown`, and a delivery `trouble.nextRequestAt`.',
+    'server/http/node.ci.test.ts > the HTTP API in Node over neon-http > creating a webhook > answers with the defaults and, this once, the secret',
+    'server/http/node.ci.test.ts > the HTTP API in Node over neon-http > the deliveries of a webhook > tell what became of every event, the newest first, and what went wrong',
+    'postgres/db/http-suite.release.test.ts > the HTTP API with only the printed grants, unusual settings and planted functions > creating a webhook > answers with the defaults and, this once, the secret',
+    'postgres/db/http-suite.release.test.ts > the HTTP API with only the printed grants, unusual settings and planted functions > the deliveries of a webhook > tell what became of every event, the newest first, and what went wrong',
+    'runtime/workerd/hyperdrive.release.test.ts > the HTTP API in workerd over TCP, with a local Hyperdrive binding > creating a webhook > answers with the defaults and, this once, the secret',
+    'runtime/workerd/hyperdrive.release.test.ts > the HTTP API in workerd over TCP, with a local Hyperdrive binding > the deliveries of a webhook > tell what became of every event, the newest first, and what went wrong',
+    'runtime/workerd/workerd.release.test.ts > the HTTP API in workerd over neon-http > creating a webhook > answers with the defaults and, this once, the secret',
+    'runtime/workerd/workerd.release.test.ts > the HTTP API in workerd over neon-http > the deliveries of a webhook > tell what became of every event, the newest first, and what went wrong',
+    'server/databases/http-suite.release.test.ts > the HTTP API with its tenants in the second of two databases > creating a webhook > answers with the defaults and, this once, the secret',
+    'server/databases/http-suite.release.test.ts > the HTTP API with its tenants in the second of two databases > the deliveries of a webhook > tell what became of every event, the newest first, and what went wrong',
+    'server/http/node.release.test.ts > the HTTP API in Node, through a socket, over node-postgres > creating a webhook > answers with the defaults and, this once, the secret',
+    'server/http/node.release.test.ts > the HTTP API in Node, through a socket, over node-postgres > the deliveries of a webhook > tell what became of every event, the newest first, and what went wrong',
+  ],
+  [
+    'These compare whole entries of the history, which have gained `url` and `next`.',
+    'webhooks/history/audit.ci.test.ts > W21: each change by a library is one event without values, for the tenant acme',
+    'webhooks/history/audit.ci.test.ts > W21: each change by a library is one event without values, for the tenant null',
+    'webhooks/history/audit.ci.test.ts > W21: each change by a key is one event without values, for the tenant globex',
+    'webhooks/history/audit.ci.test.ts > W21: each change by a key is one event without values, for the tenant null',
+  ],
+  [
+    'These expect the end of a line in a table for people, which has gained columns there.',
+    "cli/webhook-actions.slow.test.ts > the history tells a customer's key named root from the operator's",
+    'cli/webhooks.slow.test.ts > millrace webhooks > lists all of them, over as many pages as there are, and deletes',
+    'cli/webhooks.slow.test.ts > millrace webhooks > lists only the webhooks that fail',
+  ],
+  [
+    "This expects an error's advice, which now says `drizzle({ client })`.",
+    'postgres/orms/lent-transactions.slow.test.ts > refuses `neon(url)` where it is given',
+  ],
+  [
+    'These name internal SQL functions, which have been replaced by `find_work_2` and `claim_backlog_3`.',
+    'app/adapters/setups.release.test.ts > a serverless app with a queue > N5: without LISTEN, the work for each kind of write is done by drains',
+    'app/adapters/setups.release.test.ts > a serverless app without a queue > N5: without LISTEN, the work for each kind of write is done by drains',
+    'app/adapters/setups.release.test.ts > a bare edge > N5: without LISTEN, the work for each kind of write is done by drains',
+    'runtime/drains/looks.slow.test.ts > with a job, two customers and a webhook for all events > right before claim_backlog_2 > N6: an event that commits does not wait for the earlier horizon',
+    'runtime/drains/looks.slow.test.ts > with a job, two customers and a webhook for all events > right before claim_backlog_2 > S1: no page passes a publish that begins and stays open',
+    'runtime/drains/looks.slow.test.ts > a look asks for the migration if the function is that of an earlier release',
+  ],
+  [
+    "These call or watch the engine's internal loading of deliveries, which has other functions now.",
+    'webhooks/delivery/backlog.slow.test.ts > a backlog of stored deliveries > takes a drain one claim, and is read once',
+    'webhooks/delivery/backlog.slow.test.ts > a backlog of stored deliveries > of large events is loaded a megabyte at a time, however many keys it has',
+  ],
+  [
+    'This gives the engine its formats through the internal option `keyIds`. They now have an option of their own.',
+    'webhooks/delivery/model/model.release.test.ts > under kills, outages, thefts of leases, trims, seeks, pauses, suspensions and erasures > several engines > deliver every event where it belongs or record why not, in the order of its unit, and the log says so (W1, W3, W5, W13 to W15)',
+  ],
+  [
+    'This passes an internal option, and expects a refused statement to be repeated for each call. It is now halved.',
+    "postgres/db/share-statement.test.ts > calls that share a statement > are run one by one when a failure is one's own fault, and nobody fails for another",
+  ],
+]
 
 export const explanations = [...correctedResults, ...internals]

@@ -67,6 +67,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     expectClean(page)
   })
 
+  // @internal finds things by their words for people
   it('waits for a server that restarts, and then shows the page that was asked for', async () => {
     const page = await site.open('/streams')
     await page.getByRole('heading', { name: 'Streams' }).waitFor()
@@ -84,6 +85,7 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     expectClean(page)
   })
 
+  // @internal finds things by their words for people
   it('keeps what was typed when a new version of the server lacks the page of a link', async () => {
     await site.client.stream('visits').publish({ type: 'visit', data: 1 })
     const page = await site.open('/streams/visits/settings')

@@ -175,6 +175,7 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     await expectWhole(portal.getByRole('link', { name }).locator('> :first-child'))
   })
 
+  // @internal finds things by their words for people
   it('does not call a tenant with dead letters fine', async () => {
     site.world.receiver.answer({ status: 500 })
     const { id } = await tried('mended', '/mended')
@@ -185,6 +186,7 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     await page.getByText('Events given up').waitFor()
   })
 
+  // @internal finds things by their words for people
   it("names a queue's failing target, shows its answer as text, and finds the message", async () => {
     const { receiver } = site.world
     receiver.answer({ status: 500, body: '<html><h1>No ink</h1></html>' })

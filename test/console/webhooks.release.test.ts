@@ -80,6 +80,7 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     expectClean(page)
   })
 
+  // @internal finds things by their words for people
   it('says how many retries a seek leaves, and skips them', async () => {
     const { client, world } = site
     world.receiver.answer({ status: 500 })
