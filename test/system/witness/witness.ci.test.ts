@@ -7,7 +7,7 @@ import { createRandom, testSeed } from '../../support/random.ts'
 import { onWrite, ownedRows, unusedTables } from './support/owned-rows.ts'
 import { retryMs, Scene } from './support/scene.ts'
 import { alterSchema, knownTroubles, largeTroubles, tableTroubles, type Trouble } from './support/troubles.ts'
-import { watchDatabase, type WatchedDatabase } from './support/watched-database.ts'
+import { usualPoolSize, watchDatabase, type WatchedDatabase } from './support/watched-database.ts'
 
 const seed = testSeed()
 const ways: Record<string, PlatformOptions> = {
@@ -35,7 +35,10 @@ async function expectNoHarm(trouble: Trouble, way: string): Promise<void> {
   const random = createRandom(`${seed} ${trouble.name}`)
   const scene = new Scene(database, ways[way]!)
   const { platform } = scene
-  onTestFinished(() => platform.close().then(database.empty))
+  onTestFinished(() => platform.close().finally(database.empty))
+  // D6 lets a locked run occupy a connection of each drain, and drains don't share a pool
+  const occupiesDrains = way === 'drains' && trouble.name === 'locked rows in runs'
+  database.maxWaiting = occupiesDrains ? 50 : usualPoolSize
   const explain = (): string => [`seed ${seed}`, ...scene.symptoms(), ''].join('\n')
   await scene.open()
 
@@ -130,5 +133,9 @@ for (const [trouble, way] of extent(
   [...combine(knownTroubles), ...sample(4)],
   combine([...tableTroubles, ...largeTroubles]),
 ))
-  test(`D6: a customer with ${trouble.name} harms no other and loses nothing, in ${way}`, () =>
-    expectNoHarm(trouble, way))
+  test(
+    `D6: a customer with ${trouble.name} harms no other and loses nothing, in ${way}`,
+    // a large trouble takes over a minute of CPU time
+    largeTroubles.includes(trouble) ? { timeout: 900_000 } : {},
+    () => expectNoHarm(trouble, way),
+  )

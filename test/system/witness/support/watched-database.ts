@@ -16,16 +16,17 @@ import { watchLockWaits, type LockWaits } from '../../silence/support/lock-waits
 export interface WatchedDatabase extends DrivenDatabase {
   /** How often Postgres has refused each statement, with the reason. */
   refusals: Map<string, number>
+  /** The test fails if so many statements wait for locks at once. */
+  maxWaiting: number
   begin(): Promise<{ sql(text: string): Promise<unknown>; rollBack(): Promise<void> }>
   /** Makes the statements that wait for a lock fail, so that `refusals` says where they waited. */
   cancelWaits(): Promise<void>
 }
 
+export const usualPoolSize = 10
 const lockTimeoutMs = 100
 /** A statement that has waited so long, in real time, has no time-out. */
 const endlessWaitMs = 1_500
-/** So many waiting statements fill a usual pool. */
-const maxWaiting = 10
 
 /** @param url of a migrated database, as a superuser */
 export async function watchDatabase(url: string): Promise<WatchedDatabase> {
@@ -55,15 +56,16 @@ export async function watchDatabase(url: string): Promise<WatchedDatabase> {
       throw error
     }
   }
-  return {
+  const watched: WatchedDatabase = {
     ...driven,
     refusals,
+    maxWaiting: usualPoolSize,
     follow(time) {
       refusals.clear()
       clock = time.clock
       waits = watchLockWaits(time, pool, endlessWaitMs)
       time.onRest(() => {
-        if (running.size < maxWaiting) return
+        if (running.size < watched.maxWaiting) return
         const texts = new Set([...running].map(({ text }) => text.replaceAll(/\s+/g, ' ').slice(0, 200)))
         throw new Error(`${running.size} statements wait for locks:\n${[...texts].join('\n')}`)
       })
@@ -91,6 +93,7 @@ export async function watchDatabase(url: string): Promise<WatchedDatabase> {
     },
     close: async () => void (await Promise.all([driven.close(), pool.end()])),
   }
+  return watched
 }
 
 /** The error, and the SQL functions in which it was raised, from the inside out. */
