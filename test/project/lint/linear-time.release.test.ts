@@ -39,11 +39,19 @@ async function patternsOf(file: string): Promise<RegExp[]> {
   return found
 }
 
+const printable = String.fromCodePoint(...Array.from({ length: 95 }, (_, n) => 32 + n))
+
+/** fast-check fills a negated class with printable ASCII, and searches for ever if the class has none. */
+function canGenerate({ source, flags }: RegExp): boolean {
+  const negated = source.match(/\[\^(?:\\.|[^\]\\])*\]/g) ?? []
+  return negated.every((characters) => new RegExp(characters, flags).test(printable))
+}
+
 /** Texts that match but for their end, with one of their characters repeated. */
 function attacksOn(pattern: RegExp): string[] {
-  const texts = ['a', ' ', '0', 'a b', '"a', '\\"', '{"', '//', '\n ']
+  const texts = ['a', ' ', '0', 'a b', '"a', '\\"', '{"', '//', '\n ', 'é']
   try {
-    texts.push(...fc.sample(fc.stringMatching(pattern), { numRuns: 6, seed: 7 }))
+    if (canGenerate(pattern)) texts.push(...fc.sample(fc.stringMatching(pattern), { numRuns: 6, seed: 7 }))
   } catch {
     // fast-check knows no look-around
   }
