@@ -34,12 +34,12 @@ const inDialog = (page: Page, name: string): Promise<void> => button(page.getByR
 const behind = ({ having }: Visit, { fate, key }: SentEvent): SentEvent[] =>
   fate === 'retrying' ? having('blocked').filter((event) => event.key === key) : []
 
-function send({ page, state, isPortal, having }: Visit, within: Page | Locator = page): Plan {
+function send({ page, state, isPortal, isStopped, having }: Visit, within: Page | Locator = page): Plan {
   const target = button(
     within,
     isPortal && state === 'paused'
       ? 'Resume'
-      : state !== 'disabled' && state !== 'healthy'
+      : !isStopped && state !== 'healthy'
         ? `Send undelivered events (${having('dead', 'retrying', 'blocked').length})`
         : /^(Send undelivered events|Turn on and send|Resume deliveries)$/,
   )
