@@ -33,7 +33,6 @@ function webhooks(of: Medians): Quote[] {
     ['delay at 300 events a second | # ms | # ms | # ms | # ms', ...delay('300')],
     ['delay at 20 events a second | # ms | # ms | # ms | # ms', ...delay('20')],
     ['whose earlier events are waiting | # s', ...of('delays-down-20min', 'next')],
-    ['that was tried just before | # s', ...of('delays-down-10s', 'next')],
     ['an event with another key | # s', ...of('delays-hang', 'other')],
     ['the slowest event | # s', ...of('delays-killed', 'worst')],
   ]

@@ -14,6 +14,16 @@ it.each(Object.entries(quotesOf(await readResults())))(
   },
 )
 
+it('quotes one machine and one version, and the page of figures names both', async () => {
+  const results = await readResults()
+  const { version, machine } = results.find(({ part }) => part === 'costs')!
+  const alike = results.filter((result) => result.version === version && result.machine.cpu === machine.cpu)
+  expect(quotesOf(alike)).toEqual(quotesOf(results))
+  const page = readFileSync(join(root, 'docs/choosing/performance.md'), 'utf8')
+  expect(page).toContain(`Millrace ${version}`)
+  expect(page).toContain(machine.cpu)
+})
+
 it('replaces the figures of a passage, and nothing around them', () => {
   const page = '| 16 callers (`pg`)   | 1,200 | 3.5 ms |\n\nOf 20, it\ntook 7.'
   expect(
