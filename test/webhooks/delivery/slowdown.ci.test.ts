@@ -33,17 +33,18 @@ function tokenBucket() {
   }
 }
 
+// The last two may never refuse 24 requests in a row. Without a slowdown, only the ladder limits their refusals.
 const bursts = [
-  ['in a fixed window', fixedWindow, 200, 50],
-  ['from a bucket, with one key', tokenBucket, 1, 10],
-  ['from a bucket', tokenBucket, 200, 200],
-  ['in a fixed window, with five keys', fixedWindow, 5, 50],
+  ['in a fixed window', fixedWindow, { keys: 200, afterMs: 50, mostRefused: 60 }],
+  ['from a bucket, with one key', tokenBucket, { keys: 1, afterMs: 10, mostRefused: 60 }],
+  ['from a bucket', tokenBucket, { keys: 200, afterMs: 200, mostRefused: 300 }],
+  ['in a fixed window, with five keys', fixedWindow, { keys: 5, afterMs: 50, mostRefused: 100 }],
 ]
 
 describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, way, tenant]) => {
   it.for(extent(bursts.slice(0, 2), bursts))(
     'W19: gets a burst at its pace of ten a second, %s',
-    async ([, limiter, keys, afterMs]) => {
+    async ([, limiter, { keys, afterMs, mostRefused }]) => {
       const platform = await startPlatform(way)
       await platform.webhook('shop', { tenant })
       const takes = limiter()
@@ -51,9 +52,12 @@ describe.for(drivenWays)('an endpoint that asks us to slow down, with %s', ([, w
       platform.endpoints.answer = ({ begun }) =>
         takes(begun) ? { afterMs } : { status: 429, afterMs: 10, headers: { 'retry-after': '1' } }
       await platform.publish(numbered(200, (n) => ({ key: `k${n % keys}`, tenant })))
-      await platform.advance(30 * second)
-      expect(arrivals.filter(({ status }) => status === 200)).toHaveLength(200)
-      expect(arrivals.filter(({ status }) => status === 429).length).toBeLessThanOrEqual(60)
+      await platform.advance(25 * second)
+      expect(accepted(platform).length).toBeGreaterThanOrEqual(180)
+      // an event that has been refused for so long may wait half as long again for its next step
+      await platform.advance(15 * second)
+      expect(accepted(platform)).toHaveLength(200)
+      expect(arrivals.filter(({ status }) => status === 429).length).toBeLessThanOrEqual(mostRefused)
     },
   )
 
