@@ -45,7 +45,8 @@ describe.for(drivenWays)('the ladder, with %s', ([, way, tenant]) => {
   )
 
   it('W18: leaves tries for coming forward at the end of a long outage', async () => {
-    const { platform, endpoints, publish, webhook } = await start()
+    // the times of the scheduled attempts decide how many steps fit between them
+    const { platform, endpoints, publish, webhook } = await start({ jitterPercent: 0 })
     endpoints.answer = () => ({ status: 502 })
     await publish(0, 1)
     await platform.advance(45 * hour)
