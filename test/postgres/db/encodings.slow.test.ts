@@ -61,13 +61,15 @@ describe.each(extent(encodings.slice(0, 3), encodings))('a database in %s', (enc
 
   it('finds events by a part of their key', async () => {
     const key = encoding === 'WIN1251' ? 'Жук_1042' : 'Müller_Haÿ_1042'
+    // EUC_JP has no non-breaking space
+    const space = encoding === 'EUC_JP' ? ' ' : '\u00a0'
     await createMillrace({ db })
       .stream('orders')
       .publishMany([key, `${key}1`].map((one) => ({ type: 'placed', key: one, data: 1 })))
     for (const typed of [
       '#1042',
       key.replace('_1042', '1042'),
-      `${key.slice(0, -5)}\u00a0\t1042`,
+      `${key.slice(0, -5)}${space}\t1042`,
       key.toLowerCase().replaceAll('_', ' '),
     ])
       expect(await findByKey(db, typed, null)).toMatchObject({ events: [{ key }] })

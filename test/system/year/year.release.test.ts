@@ -21,6 +21,8 @@ const neverFilled: Record<string, string> = {
   placements: 'only with several databases; a row for each tenant',
   queued_changes: 'no row outlives its transaction',
   truncations: 'likewise',
+  saved_deliveries:
+    'needs a resend of events that have failed; the clean-up deletes its rows after that resend',
   set_aside: 'needs a refusal; a row for each item, which a refusal on a later day deletes',
   sequence_marks: 'a row for each sequence',
 }

@@ -199,6 +199,8 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       ...(had('webhook_leases') ? ['has_old_snapshot'] : []),
       ...(had('wake_webhook') && format < 11 ? ['wake_stream'] : []),
       ...(had('lease_webhooks') ? ['fill_backlog_2', 'move_in_backlog'] : []),
+      ...(had('flush_outcomes') ? ['give_up_delivery', 'first_event'] : []),
+      ...(had('seek_deliveries') ? ['with_answer', 'selects_event', 'recover_delivery'] : []),
     ].filter((name) => !had(name))
     // from format 7 on, a role has had these from the start
     const added = Object.entries({
