@@ -98,11 +98,6 @@ const correctedResults = [
     'webhooks/delivery/early-tries.release.test.ts > a forwarder of 0.6.0 > W18: makes an early try in stream order, and uses up no attempt',
   ],
   [
-    'These expect a given-up event to disable its webhook with a 410 in a recovery.',
-    'console/buttons.release.test.ts > the buttons that change deliveries > in the console > takes back its confirmation after another 410',
-    'console/buttons.release.test.ts > the buttons that change deliveries > in the portal > takes back its confirmation after another 410',
-  ],
-  [
     'This expects a retry to go before a first attempt, which let failing retries starve other events.',
     'system/guarantees/guarantees.release.test.ts > drains with the fewest subrequests > W1: a retry whose success is saved is not repeated, though the offset is still before it',
   ],
