@@ -33,6 +33,8 @@ interface Scene {
   overHttp?: true
   /** The page says that every process gets every item. */
   inEveryProcess?: true
+  /** Its lock ends with its session, so the other process may begin the same item before the restart reaches it too. */
+  handsOverAtOnce?: true
   /** What it prints when its server is gone. */
   complaint?: string
   check?(world: World, items: number[]): Promise<void>
@@ -71,6 +73,7 @@ const scenes: Record<keyof typeof services, Scene> = {
       }`),
     feed: (world, item) =>
       publish(world, item).then(() => world.store.stream('orders').publish({ type: 'other', data: item })),
+    handsOverAtOnce: true,
     complaint: 'DATABASE_UNAVAILABLE',
     async check({ sql, store }, items) {
       await expect
@@ -216,7 +219,7 @@ it.each(Object.entries(scenes).filter(([name]) => !covered.includes(name)))(
       )
     await workOnSome()
 
-    const inOutage = add(copies(), 2)
+    const inOutage = add(copies(), 2, ...(scene.handsOverAtOnce ? [3] : []))
     const interrupted = await freezeIn(inOutage)
     const expireCutOff = await noteLeases(world)
     const startServer = await stopServer(world, scene)
