@@ -1,4 +1,5 @@
 import { readFileSync } from 'node:fs'
+import { setTimeout as delay } from 'node:timers/promises'
 import { sql } from 'drizzle-orm'
 import { describe, expect, it } from 'vitest'
 import { runQuery } from '../../../../src/postgres/db/run.ts'
@@ -102,15 +103,16 @@ export function fidelitySuite(api: Api): void {
       const whole = `[${Array.from({ length: 12 }, () => `{"type":"a","data":${jsonText(100 * 1024)}}`).join()}]`
       await expectProblem(await api.call('POST', path, whole), 'BODY_TOO_LARGE', 'body')
       // More than is let through and thrown away, and then silence: it has to be refused though its end never comes.
-      // Whoever still writes when the answer comes may lose it in the reset of the connection.
+      // Whoever still writes when the answer comes may lose it in the reset of the connection, so the last parts go slowly.
       const chunk = new TextEncoder().encode(' '.repeat(64 * 1024))
-      let left = 5.5 * mebibyte
+      let sent = 0
       const endless = new ReadableStream<Uint8Array>({
         async pull(controller) {
+          if (sent >= 5 * mebibyte) await delay(100)
           // a stream that is never short of data would leave this process no time to hear the answer
           await new Promise(setImmediate)
-          if (left <= 0) return new Promise(() => {})
-          left -= chunk.byteLength
+          if (sent >= 5.5 * mebibyte) return new Promise(() => {})
+          sent += chunk.byteLength
           controller.enqueue(chunk)
         },
       })
