@@ -7,7 +7,7 @@ import { createRandom, testSeed } from '../../support/random.ts'
 import { onWrite, ownedRows, unusedTables } from './support/owned-rows.ts'
 import { retryMs, Scene } from './support/scene.ts'
 import { alterSchema, knownTroubles, largeTroubles, tableTroubles, type Trouble } from './support/troubles.ts'
-import { usualPoolSize, watchDatabase, type WatchedDatabase } from './support/watched-database.ts'
+import { watchDatabase, type WatchedDatabase } from './support/watched-database.ts'
 
 const seed = testSeed()
 const ways: Record<string, PlatformOptions> = {
@@ -36,9 +36,6 @@ async function expectNoHarm(trouble: Trouble, way: string): Promise<void> {
   const scene = new Scene(database, ways[way]!)
   const { platform } = scene
   onTestFinished(() => platform.close().finally(database.empty))
-  // D6 lets a locked run occupy a connection of each drain, and drains don't share a pool
-  const occupiesDrains = way === 'drains' && trouble.name === 'locked rows in runs'
-  database.maxWaiting = occupiesDrains ? 50 : usualPoolSize
   const explain = (): string => [`seed ${seed}`, ...scene.symptoms(), ''].join('\n')
   await scene.open()
 

@@ -16,14 +16,13 @@ import { watchLockWaits, type LockWaits } from '../../silence/support/lock-waits
 export interface WatchedDatabase extends DrivenDatabase {
   /** How often Postgres has refused each statement, with the reason. */
   refusals: Map<string, number>
-  /** The test fails if so many statements wait for locks at once. */
-  maxWaiting: number
   begin(): Promise<{ sql(text: string): Promise<unknown>; rollBack(): Promise<void> }>
   /** Makes the statements that wait for a lock fail, so that `refusals` says where they waited. */
   cancelWaits(): Promise<void>
 }
 
-export const usualPoolSize = 10
+/** The test fails if so many statements of one process wait for locks at once. Each drain has a pool of its own. */
+const usualPoolSize = 10
 const lockTimeoutMs = 100
 /** A statement that has waited so long, in real time, has no time-out. */
 const endlessWaitMs = 1_500
@@ -36,15 +35,16 @@ export async function watchDatabase(url: string): Promise<WatchedDatabase> {
   // dropping the database ends its sessions
   pool.on('error', () => {})
   const refusals = new Map<string, number>()
-  const running = new Set<pg.QueryConfig>()
+  /** The statements under way, each with the route of the process that has sent it. */
+  const running = new Map<pg.QueryConfig, unknown>()
   let waits: LockWaits
   let clock: Clock
 
-  async function run(config: pg.QueryConfig, values: unknown[]): Promise<unknown> {
+  async function run(config: pg.QueryConfig, values: unknown[], sender?: unknown): Promise<unknown> {
     // `pool.query` would close the session after an error, and a new one has to plan everything again
     const query = async (): Promise<unknown> => {
       const client = await pool.connect()
-      running.add(config)
+      running.set(config, sender)
       return client.query(config, values).finally(() => (running.delete(config), client.release()))
     }
     try {
@@ -56,18 +56,20 @@ export async function watchDatabase(url: string): Promise<WatchedDatabase> {
       throw error
     }
   }
-  const watched: WatchedDatabase = {
+  return {
     ...driven,
     refusals,
-    maxWaiting: usualPoolSize,
     follow(time) {
       refusals.clear()
       clock = time.clock
       waits = watchLockWaits(time, pool, endlessWaitMs)
       time.onRest(() => {
-        if (running.size < watched.maxWaiting) return
-        const texts = new Set([...running].map(({ text }) => text.replaceAll(/\s+/g, ' ').slice(0, 200)))
-        throw new Error(`${running.size} statements wait for locks:\n${[...texts].join('\n')}`)
+        for (const sender of new Set(running.values())) {
+          const waiting = [...running.keys()].filter((config) => running.get(config) === sender)
+          if (waiting.length < usualPoolSize) continue
+          const texts = new Set(waiting.map(({ text }) => text.replaceAll(/\s+/g, ' ').slice(0, 200)))
+          throw new Error(`${waiting.length} statements wait for locks:\n${[...texts].join('\n')}`)
+        }
       })
       driven.follow({ ...time, hold: waits.hold })
     },
@@ -76,7 +78,7 @@ export async function watchDatabase(url: string): Promise<WatchedDatabase> {
       const query: typeof run = (config, values) =>
         route === undefined
           ? run(withoutLockTimeout(config), values)
-          : route(config.text, () => run(config, values))
+          : route(config.text, () => run(config, values, route))
       return { ...driven.open(route), drizzle: drizzle({ client: { query } as pg.Pool }) }
     },
     async begin() {
@@ -93,7 +95,6 @@ export async function watchDatabase(url: string): Promise<WatchedDatabase> {
     },
     close: async () => void (await Promise.all([driven.close(), pool.end()])),
   }
-  return watched
 }
 
 /** The error, and the SQL functions in which it was raised, from the inside out. */
