@@ -11,14 +11,19 @@ const mistakeOf = (schema: Schema, value: unknown) => {
   return mistake === null ? null : `${mistake.path} ${mistake.problem}`
 }
 
-/**
- * Beside another keyword that evaluates properties, Ajv forgets those that a reference has evaluated. With `patternProperties`,
- * it crashes where an `if` doesn't match.
- */
+/** Beside another keyword that evaluates properties, Ajv forgets those that a reference has evaluated. */
 function isMisjudged(schema: Schema): boolean {
   const text = JSON.stringify(schema)
-  const has = (...keywords: string[]): boolean => keywords.every((keyword) => text.includes(`"${keyword}"`))
-  return has('unevaluatedProperties', '$ref') || has('patternProperties', 'if')
+  return text.includes('"unevaluatedProperties"') && text.includes('"$ref"')
+}
+
+/** The code that Ajv generates crashes for a few schemas, and then there is nothing to compare with. */
+function verdictOf(validate: (value: unknown) => boolean, value: unknown): boolean | undefined {
+  try {
+    return validate(value)
+  } catch {
+    return undefined
+  }
 }
 
 describe('the check of a value against its schema', () => {
@@ -29,7 +34,11 @@ describe('the check of a value against its schema', () => {
         fc.pre(!isMisjudged(schema))
         const whole = { ...schema, ...shared }
         const [theirs, ours] = [ajv.compile(whole), compileSchema(whole)]
-        for (const one of values) expect([one, ours(one) === null]).toEqual([one, theirs(one)])
+        for (const one of values) {
+          const [isValid, verdict] = [ours(one) === null, verdictOf(theirs, one)]
+          fc.pre(verdict !== undefined)
+          expect([one, isValid]).toEqual([one, verdict])
+        }
       }),
       { numRuns: 500 },
     )
