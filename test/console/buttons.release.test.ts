@@ -43,7 +43,7 @@ describe.skipIf(!hasBrowser)('the buttons that change deliveries', { timeout }, 
         )
         await answered
         await settled(site, scene.id)
-        await page.locator('[aria-disabled=true], [data-loading]').waitFor({ state: 'detached' })
+        await page.locator('[aria-disabled=true], [data-loading]').first().waitFor({ state: 'detached' })
       }
       expect(scene.got().length).toBeGreaterThanOrEqual(20)
       expect(await plans()).toEqual(before)
