@@ -27,12 +27,12 @@ export async function moveUnderLoad(
   seed: string,
   moves: number,
 ): Promise<LoadReport & { mishaps: string[] }> {
-  const mishaps: string[] = []
+  const seen: SeenBySenders = { mishaps: [], timedOut: new Set() }
   const installation = await createInstallation(['home', 'eu', 'us'])
   const { app, rootKey: key, databases, sealer } = installation
   const fetch = async (input: unknown, init?: RequestInit) => app.fetch(new Request(input as string, init))
   const client = createClient({ url: 'http://millrace.test', key, fetch: fetch as typeof globalThis.fetch })
-  const deliveries = Array.from(databases, ([name, db]) => deliverFrom(name, { db, sealer }, mishaps))
+  const deliveries = Array.from(databases, ([name, db]) => deliverFrom(name, { db, sealer }, seen))
   try {
     const report = await underTenantLoad({
       client,
@@ -42,9 +42,10 @@ export async function moveUnderLoad(
         for (const name of databases.keys()) await shared.copyTo(name)
       },
       trouble: (random) => moveAtRandom(databases, random, moves),
+      hasTimedOut: ({ sender }) => seen.timedOut.has(sender),
     })
     for (const db of databases.values()) await expect.poll(() => leasesIn(db), patience).toEqual([])
-    return { ...report, mishaps }
+    return { ...report, mishaps: seen.mishaps }
   } finally {
     await Promise.all(deliveries.map(({ stop }) => stop()))
     await installation.close()
@@ -55,11 +56,20 @@ const patience = { timeout: 60_000 }
 /** A webhook that has moved leaves none behind. */
 const leasesIn = (db: Db) => runQuery(db, sql`select l.webhook_ids from ${db.tables.webhookLeases} l`)
 
-/** Each request says which database it comes from, so that a violation can, too. */
+interface SeenBySenders {
+  mishaps: string[]
+  /**
+   * The names of the requests that have timed out. The receiver shares this process, and Node accepts one connection
+   * in each turn of its event loop. On a busy machine, a burst of new connections can wait for longer than any timeout.
+   */
+  timedOut: Set<string>
+}
+
+/** Each request has a name, such as `eu #7`, so that a violation can say which database it came from. */
 function deliverFrom(
   name: string,
   setup: Pick<DeliverySetup, 'db' | 'sealer'>,
-  mishaps: string[],
+  { mishaps, timedOut }: SeenBySenders,
 ): { stop(): Promise<void> } {
   const note = (text: string): void =>
     void mishaps.push(`${Math.round(performance.now())} ms, ${name}: ${text}`)
@@ -67,12 +77,16 @@ function deliverFrom(
   const ports = createSystemPorts({ ...silentLog, warn, error: warn })
   const settings = readSettings({ MILLRACE_ALLOW_INSECURE_TARGETS: '1' })
   const shared = createSharedDelivery({ settings, ports }, () => [])
+  let sent = 0
   const send: Sender['send'] = async (request) => {
+    const sentBy = `${name} #${++sent}`
     const result = await shared.sender.send({
       ...request,
-      headers: { ...request.headers, 'x-sent-by': name },
+      headers: { ...request.headers, 'x-sent-by': sentBy },
     })
-    if (result.kind === 'error') note(`${result.reason} for ${new URL(request.url).pathname}`)
+    if (result.kind === 'answer') return result
+    note(`${result.reason} for ${sentBy}, to ${new URL(request.url).pathname}`)
+    if (result.reason === 'timeout') timedOut.add(sentBy)
     return result
   }
   const sender = { ...shared.sender, send }

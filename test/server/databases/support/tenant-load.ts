@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from 'millrace/client'
 import { isMillraceError } from 'millrace/errors'
 import { checkHistory } from '../../../system/chaos/check/check-history.ts'
-import { emptyHistory, type History, type Violation } from '../../../system/chaos/history.ts'
+import { emptyHistory, type Attempt, type History, type Violation } from '../../../system/chaos/history.ts'
 import { startChaosReceiver, type ChaosReceiver } from '../../../system/chaos/load/receiver.ts'
 import type { WebhookProfile } from '../../../system/chaos/load/webhook-profiles.ts'
 import { createRandom, type Random } from '../../../support/random.ts'
@@ -20,6 +20,8 @@ export interface TenantLoad {
   begun?: () => Promise<void>
   /** What happens meanwhile; the load ends with it, and what is left is then delivered. */
   trouble(random: Random, history: History): Promise<void>
+  /** Whether a request has timed out for its sender. It is then no delivery, whatever the receiver has answered. */
+  hasTimedOut?: (attempt: Attempt) => boolean
 }
 
 /** What came out: a history in which each tenant counts as a stream of its own. */
@@ -37,8 +39,10 @@ interface Run extends LoadReport {
 }
 
 /** Publishes, reads and receives for three tenants while something happens. */
-export async function underTenantLoad({ client, seed, begun, trouble }: TenantLoad): Promise<LoadReport> {
+export async function underTenantLoad(load: TenantLoad): Promise<LoadReport> {
+  const { client, seed, begun, trouble, hasTimedOut = () => false } = load
   const history = emptyHistory()
+  const inTime = (): Attempt[] => history.attempts.filter((attempt) => !hasTimedOut(attempt))
   const [quiet, over] = [new AbortController(), new AbortController()]
   const random = createRandom(seed)
   const signals = { quiet: quiet.signal, over: over.signal }
@@ -55,17 +59,14 @@ export async function underTenantLoad({ client, seed, begun, trouble }: TenantLo
     await Promise.all(publishing)
     over.abort()
     receiver.heal()
-    await until(history, () => isDelivered(history))
-    await until(history, () =>
-      history.readers.every(({ stream, seen }) => seen.length >= eventsOf(history, stream)),
-    )
     await Promise.all(reading)
+    await until(history, () => isDelivered({ ...history, attempts: inTime() }))
     // what is for all says whose it is, so that the same event has another body there
     const violations = ['of all', 'of'].flatMap((name) =>
       checkHistory({
         ...history,
         webhooks: named(history.webhooks, name),
-        attempts: named(history.attempts, name),
+        attempts: named(inTime(), name),
       }),
     )
     return { ...run, violations }
@@ -87,7 +88,6 @@ async function createWebhooks({ client, history }: Run, receiver: ChaosReceiver)
       url: receiver.urlOf(profile),
       from: 'start',
       maxAttempts: patient.maxAttempts,
-      // The receiver shares this process. If that stalls, a request times out which the receiver counts as a success.
       timeoutMs: patient.timeoutMs,
       jitterPercent: 0,
     } as const
