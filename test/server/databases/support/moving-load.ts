@@ -60,7 +60,7 @@ interface SeenBySenders {
   mishaps: string[]
   /**
    * The names of the requests that have timed out. The receiver shares this process, and Node accepts one connection
-   * in each turn of its event loop. On a busy machine, a burst of new connections can wait for longer than any timeout.
+   * in each turn of its event loop. On a busy machine, a burst of new connections can wait for longer than the timeout.
    */
   timedOut: Set<string>
 }
@@ -80,13 +80,14 @@ function deliverFrom(
   let sent = 0
   const send: Sender['send'] = async (request) => {
     const sentBy = `${name} #${++sent}`
+    const deadline = performance.now() + request.timeoutMs
     const result = await shared.sender.send({
       ...request,
       headers: { ...request.headers, 'x-sent-by': sentBy },
     })
     if (result.kind === 'answer') return result
     note(`${result.reason} for ${sentBy}, to ${new URL(request.url).pathname}`)
-    if (result.reason === 'timeout') timedOut.add(sentBy)
+    if (result.reason === 'timeout' && performance.now() >= deadline) timedOut.add(sentBy)
     return result
   }
   const sender = { ...shared.sender, send }

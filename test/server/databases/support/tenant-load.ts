@@ -60,6 +60,7 @@ export async function underTenantLoad(load: TenantLoad): Promise<LoadReport> {
     over.abort()
     receiver.heal()
     await Promise.all(reading)
+    // the last wait, because the checks only find the attempts that `isDelivered` has told apart
     await until(history, () => isDelivered({ ...history, attempts: inTime() }))
     // what is for all says whose it is, so that the same event has another body there
     const violations = ['of all', 'of'].flatMap((name) =>
