@@ -6,7 +6,7 @@ import { changedSince, slowTestsFor } from './suites/quick-check.mjs'
 const slowTests = slowTestsFor(changedSince(process.argv[2]))
 
 const results = await Promise.all([
-  runInTurn([['lint'], ['format:check'], ['typecheck'], ['db:check'], ['surface:check']]),
+  runInTurn([['lint'], ['format:check'], ['typecheck'], ['db:check']]),
   runInTurn([
     ['test'],
     ...(slowTests.length > 0 ? [['test:slow', '--', '--project=main', '--project=slow', ...slowTests]] : []),

@@ -26,7 +26,7 @@ export const testParts = {
 for (const [seed, failures] of Object.entries(lastHunt.failed))
   testParts[`seed-${seed}`] = { mode: 'release', files: filesOf(failures), seed }
 
-export const parts = ['checks', ...Object.keys(testParts), 'last-release']
+export const parts = ['checks', ...Object.keys(testParts)]
 
 /** @type {(part: string) => string} */
 export const keyOfPart = (part) => `${part} ${hashOf(() => true)}`

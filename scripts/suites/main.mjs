@@ -14,7 +14,7 @@ const commands = {
   ended: (part, failures) => note([[keyOfPart(part), failures === '0']]),
   run(part) {
     const { mode, files, seed } = testParts[part]
-    const run = (/** @type {string[]} */ left) => runTests('.', [...left, '--mode', mode], seed)
+    const run = (/** @type {string[]} */ left) => runTests([...left, '--mode', mode], seed)
     withReceipts(files, (file) => `${part} ${mode} ${keyOf(file)}`, run)
   },
   hunt(minutes) {
@@ -23,7 +23,7 @@ const commands = {
     const seed = randomBytes(4).toString('hex')
     console.log(`To repeat a test: MILLRACE_TEST_SEED=${seed} npm run test:release -- PATH`)
     process.env.MILLRACE_TEST_MINUTES = minutes
-    const results = runTests('.', ['--mode', 'hunt', '--coverage'], seed)
+    const results = runTests(['--mode', 'hunt', '--coverage'], seed)
     // A failure may never come back with its seed, and its error is then all that is known.
     const found = results.flatMap(({ file, name, error }) => (error ? [{ file, name, error }] : []))
     const isCut = process.uptime() > minutes * 60 || results.some(({ file }) => !file) || !isAsBuilt()

@@ -1,8 +1,8 @@
 // A receipt says that something has passed. Its name is a hash of what was tested, so it holds for every commit that has the same.
 import { hash } from 'node:crypto'
 import { existsSync, mkdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
-import { usesOf } from './changed-tests.mjs'
 import { git } from './git.mjs'
+import { usesOf } from './used-files.mjs'
 
 /** Every other file counts as the product. */
 const besideProduct = /^((test|docs|bench|scripts\/suites|\.github)\/|[^/]+\.md$|llms\.txt$)/
@@ -16,7 +16,7 @@ const named = usedBy('vitest.config.ts', ...files.filter((file) => file.endsWith
 
 /** @type {(isTested: (file: string) => boolean) => string} */
 export const hashOf = (isTested) => hash('sha256', tree.filter(([, file]) => isTested(file)).join())
-export const product = process.version + hashOf((file) => !besideProduct.test(file))
+const product = process.version + hashOf((file) => !besideProduct.test(file))
 
 /** @type {(test: string) => string} Any test may use a support file that none of them names. */
 export function keyOf(test) {

@@ -3,7 +3,7 @@ import { writeFileSync } from 'node:fs'
 import { relative } from 'node:path'
 
 /**
- * `broken`: a test that didn't finish, or an error that belongs to no test. Nothing can explain those.
+ * `broken`: a test that didn't finish, or an error that belongs to no test.
  *
  * @typedef {{ name: string, file?: string, state: 'passed' | 'skipped' | 'failed' | 'broken', error?: string }} Result
  * @typedef {import('vitest/node').TestModule} TestModule

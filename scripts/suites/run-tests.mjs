@@ -1,4 +1,4 @@
-// Runs Vitest for the gate, the hunt and the last release.
+// Runs Vitest for the gate and the hunt.
 import { spawnSync } from 'node:child_process'
 import { readFileSync, rmSync } from 'node:fs'
 import { resolve } from 'node:path'
@@ -9,11 +9,11 @@ import { hasPassed, isAsBuilt, note } from './receipts.mjs'
 /** @type {(result: Result) => boolean} */
 const isFailure = ({ state }) => state === 'failed' || state === 'broken'
 
-/** @type {(cwd: string, args: string[], seed?: string) => Result[]} It throws if Vitest doesn't finish. */
-export function runTests(cwd, args, seed) {
-  const file = resolve(cwd, `node_modules/.results-${process.pid}.json`)
+/** @type {(args: string[], seed?: string) => Result[]} It throws if Vitest doesn't finish. */
+export function runTests(args, seed) {
+  const file = resolve(`node_modules/.results-${process.pid}.json`)
   const env = { ...process.env, MILLRACE_TEST_RESULTS: file, MILLRACE_TEST_SEED: seed }
-  const { status } = spawnSync('npm', ['test', '--', ...args], { cwd, stdio: 'inherit', env })
+  const { status } = spawnSync('npm', ['test', '--', ...args], { stdio: 'inherit', env })
   const results = JSON.parse(readFileSync(file, 'utf8'))
   rmSync(file)
   return status === 0 || results.some(isFailure) ? results : [...results, { name: 'Vitest', state: 'broken' }]

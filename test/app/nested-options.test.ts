@@ -1,6 +1,7 @@
 import { readFileSync } from 'node:fs'
 import { expect, it, vi } from 'vitest'
 import { z } from 'zod'
+import { pages } from '../../scripts/reference/pages.ts'
 import type { App, Job } from '../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import type { Log } from '../../src/base/ports/ports.ts'
@@ -77,14 +78,16 @@ it.each(Object.entries(cases))('an unknown field in %s is refused, or logged', a
   }
 })
 
-it('has a case for each option of the app and the library that has fields', () => {
-  const surface = readFileSync(new URL('../../scripts/surface/public-surface.txt', import.meta.url), 'utf8')
-  const nested =
-    /^(?:shared App|millrace createMillrace)[\w.]*(?:\(\)[\w.]*)*\(\d\)(?:\[\])?\.(\w+)(?:\[\])?\.\w+: (?!function)/gm
-  const names = new Set(Array.from(surface.matchAll(nested), ([, name]) => name!))
-  // objects that may have more members
-  for (const name of ['db', 'jobs', 'ports', 'stream']) names.delete(name)
-  expect([...names].toSorted()).toEqual(Object.keys(cases).toSorted())
+it('has a case for each option that has fields in the reference', () => {
+  const text = pages
+    .map(({ file }) => readFileSync(new URL(`../../docs/reference/${file}`, import.meta.url), 'utf8'))
+    .join('\n')
+  const rows = text.matchAll(/^\| `(\w+)(?:(?:\[\]|\.\*)?\.\w|`.* has the same fields as )/gm)
+  const names = new Set(Array.from(rows, ([, name]) => name!))
+  // a stream's handle, which has more members
+  names.delete('stream')
+  expect(names).toContain('backoff')
+  expect([...names].filter((name) => !(name in cases))).toEqual([])
 })
 
 it("warns once of another product's backoff, names the fields, and still sends", async () => {

@@ -130,7 +130,7 @@ function describe(method: string, path: string, operation: Route, helps: Helps):
   }
 }
 
-/** Generated clients name their functions after it, so it is part of the public surface. */
+/** Generated clients name their functions after it, so a change breaks them. */
 function operationId(method: string, path: string): string {
   const words = path.split('/').flatMap((part) => part.replace(':', 'by-').split(/[-.]/))
   return [method.toLowerCase(), ...words.filter((word) => word !== '' && word !== 'v1')]
