@@ -164,7 +164,7 @@ function createStore(options: MillraceOptions, ports: Ports, tell?: TellingDb['t
     eventTypes: createEventTypes(db),
     webhooks: createWebhooks(db, ports, options.webhooks),
     tenants: createTenants(db, ports.clock),
-    keys: createKeys(db, ports.log),
+    keys: createKeys(db),
     sources: createSources(db, sealerOf),
     queue: (name) =>
       createQueueHandle(name, {

@@ -1,7 +1,6 @@
 import { isMillraceError } from '../base/errors/millrace-error.ts'
 import {
   warnOfMisplacedNext,
-  warnOfUndefinedTenant,
   warnOfUnknown,
   warnOnce,
   type Fields,
@@ -25,11 +24,6 @@ export function pageQuery<Cursor>(
 ): Pick<PageOptions<Cursor>, 'limit' | 'cursor'> {
   warnOfNext('cursor', options)
   return { limit: options.limit, cursor: options.cursor }
-}
-
-/** Warns once of `tenant: undefined`. Not in a browser, whose user can read all that its credentials allow anyway. */
-export function warnOfTenant(call: string, given: object | undefined): void {
-  if (!('document' in globalThis)) warnOfUndefinedTenant(consoleLog, `client: ${call}`, given)
 }
 
 /** For calls that outlast a proxy's answers: a wrong address looks the same. */

@@ -39,10 +39,10 @@ import type {
   StreamListOptions,
 } from './types.ts'
 import { createWebhooks, type WebhooksClient } from './webhooks.ts'
-import { warnOfTenant } from './check-options.ts'
 
 export type { ImportedEndpoint, ImportResult } from '../base/api/webhook-import.ts'
 export type { OutputChunk, OutputPage, OutputPart, OutputRestart } from '../base/api/output.ts'
+import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 export { applyOutput } from './apply-output.ts'
 
 /** A Millrace server, over HTTP. */
@@ -138,7 +138,7 @@ export function createClient(options: ClientOptions): Client {
     job: (name) => createJob(send, name),
     jobs: async ({ signal, ...query } = {}) => jsonOf(await send({ path: '/v1/jobs', query, signal })),
     async runs({ signal, ...query }) {
-      warnOfTenant('runs', query)
+      assertTenantOrAll(query)
       return jsonOf(await send({ path: '/v1/runs', query, signal }))
     },
     queue: (name) => createQueue(send, name),

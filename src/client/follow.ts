@@ -1,11 +1,11 @@
 import { isMillraceError, type MillraceError } from '../base/errors/millrace-error.ts'
-import { assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
+import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { createBackoff } from '../base/ports/backoff.ts'
 import { aborted, sleep } from '../base/ports/sleep.ts'
 import { systemClock } from '../base/ports/system-ports.ts'
 import type { EventPage, FollowOptions, ReadEvent, ReadOptions } from './types.ts'
 import { isHidden, onVisibility } from './visibility.ts'
-import { warnOfProxy, warnOfTenant } from './check-options.ts'
+import { warnOfProxy } from './check-options.ts'
 
 /** Less than the 30 s that the server allows, and less than the idle timeout of most proxies. */
 const defaultWaitSeconds = 25
@@ -28,8 +28,7 @@ export async function* follow<Events extends object>(
   read: ReadPage<Events>,
   options: FollowOptions,
 ): AsyncGenerator<ReadEvent<Events>, void, undefined> {
-  assertTenantSpelling(options)
-  warnOfTenant('stream.follow', options)
+  assertTenantOrAll(options)
   const { signal, pollMs = defaultPollMs } = options
   const ask = createAsking(read, options)
   let after: Place = options.from === undefined ? (options.after ?? 0) : undefined

@@ -22,13 +22,14 @@ import type {
 } from '../base/api/run.ts'
 import type { CreatedToken } from '../base/api/token.ts'
 import { invalidInput } from '../base/errors/millrace-error.ts'
+import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { systemClock } from '../base/ports/system-ports.ts'
 import type { Answer } from './answer-error.ts'
 import { bodyOf, objectWithData } from './data.ts'
 import { followOutput, type OutputOptions } from './follow-output.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions } from './types.ts'
-import { warnOfProxy, warnOfTenant } from './check-options.ts'
+import { warnOfProxy } from './check-options.ts'
 
 /** The options of a call about one run. */
 export interface RunOptions extends CallOptions {
@@ -166,7 +167,7 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
       ),
     get: async (run, options) => objectWithData(await call(run, '', options)),
     async list({ signal, after = '0', ...filter } = {}) {
-      warnOfTenant('job.list', filter)
+      assertTenantOrAll(filter)
       // a query leaves null out, and more runs would match
       for (const [field, value] of Object.entries({ ...filter, after }))
         if (value === null) throw invalidInput(field, 'must not be null')

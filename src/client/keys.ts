@@ -1,11 +1,11 @@
 import type { ApiKey, CreatedKey, NewKey } from '../base/api/key.ts'
-import { assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
-import { pageQuery, warnOfTenant } from './check-options.ts'
+import { pageQuery } from './check-options.ts'
 
 export type { ApiKey, CreatedKey, NewKey, Scope } from '../base/api/key.ts'
+import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 
 /** The API keys of the server. Requires the root key, or a key with the scope `manage`. */
 export interface KeysClient {
@@ -32,16 +32,14 @@ const collection = '/v1/keys'
 export function createKeys(send: Send): KeysClient {
   return {
     async create(input, options = {}) {
-      assertTenantSpelling(input, options)
-      warnOfTenant('keys.create', input)
+      assertTenantOrAll(input, options)
       const { signal, idempotencyKey } = options
       return jsonOf(
         await send({ method: 'POST', path: collection, body: bodyOf(input), signal, idempotencyKey }),
       )
     },
     async list(options = {}) {
-      assertTenantSpelling(options)
-      warnOfTenant('keys.list', options)
+      assertTenantOrAll(options)
       const { tenant, signal } = options
       return jsonOf(await send({ path: collection, query: { ...pageQuery(options), tenant }, signal }))
     },

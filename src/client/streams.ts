@@ -3,6 +3,7 @@ import type { PublishedMany, PublishedOne } from '../base/api/published.ts'
 import type { EventErasure } from '../base/api/tenant.ts'
 import { isMillraceError } from '../base/errors/millrace-error.ts'
 import { assertNoTenant, assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
+import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { bodyOf } from './data.ts'
 import {
   eventsOf,
@@ -31,7 +32,7 @@ import type {
   StreamListOptions,
   StreamSummary,
 } from './types.ts'
-import { pageQuery, warnOfNext, warnOfTenant } from './check-options.ts'
+import { pageQuery, warnOfNext } from './check-options.ts'
 
 /** A stream on the server. */
 export interface StreamClient<Events extends object = AnyEvents> {
@@ -145,7 +146,7 @@ export function createStream<Events extends object>(send: Send, name: string): S
       return toPublishedMany(await postEvents(send, name, body, options))
     },
     async read(options) {
-      warnOfTenant('stream.read', options)
+      assertTenantOrAll(options)
       return read(options)
     },
     follow: (options = {}) => follow(read, options),
@@ -161,9 +162,8 @@ export function createStream<Events extends object>(send: Send, name: string): S
       }
     },
     async search(options = {}) {
-      assertTenantSpelling(options)
+      assertTenantOrAll(options)
       warnOfNext('before', options)
-      warnOfTenant('stream.search', options)
       const { before, limit, types, key, search, tenant, signal } = options
       const query = { before, limit, type: typeList(types), key, search, tenant }
       const answer = await send({ path: `${path}/search`, query, signal })
@@ -211,8 +211,7 @@ function createConsumer<Events extends object>(
     name,
     offset: async ({ signal } = {}) => jsonOf<{ offset: number }>(await send({ path, signal })).offset,
     async read(options = {}) {
-      assertTenantSpelling(options)
-      warnOfTenant('consumer.read', options)
+      assertTenantOrAll(options)
       const { limit, types, tenant, waitSeconds, signal } = options
       const answer = await send({
         path: `${path}/events`,

@@ -1,9 +1,8 @@
 import type { CreatedToken, NewPortalLink, NewToken, PortalLink } from '../base/api/token.ts'
-import { assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
+import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, type Send } from './request.ts'
 import type { CreateOptions } from './types.ts'
-import { warnOfTenant } from './check-options.ts'
 
 export type { CreatedToken, NewPortalLink, NewToken, PortalLink }
 
@@ -12,8 +11,7 @@ export async function createToken(
   input: NewToken,
   options: CreateOptions = {},
 ): Promise<CreatedToken> {
-  assertTenantSpelling(input, options)
-  warnOfTenant('createToken', input)
+  assertTenantOrAll(input, options)
   const { signal, idempotencyKey } = options
   return jsonOf(
     await send({ method: 'POST', path: '/v1/tokens', body: bodyOf(input), signal, idempotencyKey }),

@@ -14,13 +14,14 @@ import type { HistoryEntry, HistoryRange } from '../base/api/history.ts'
 import type { EarlyOption, Recovered } from '../base/api/redrive.ts'
 import type { DryRunOption, ResendEstimate } from '../base/api/resend.ts'
 import type { ResumeOption, SeekTarget } from '../base/api/webhook.ts'
+import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { bodyOf, withDataText } from './data.ts'
 import { typeList } from './events.ts'
 import { getFailure } from './overview.ts'
 import { redriveInSteps, type WebhookRedriveOptions } from './redrive.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, Webhook } from './types.ts'
-import { pageQuery, warnOfOptions, warnOfTenant } from './check-options.ts'
+import { pageQuery, warnOfOptions } from './check-options.ts'
 
 export type { DeliveredEvent, EventDelivery, RotatedSecret, TestOutcome, WebhookAttempt, WebhookDelivery }
 
@@ -250,7 +251,7 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       return withDataText(await send({ path: `${item(id)}/deliveries/${offset}`, signal }))
     },
     async eventDeliveries(stream, offset, { signal, ...query } = {}) {
-      warnOfTenant('webhooks.eventDeliveries', query)
+      assertTenantOrAll(query)
       const path = `/v1/streams/${segment('stream', stream)}/events/${offset}/deliveries`
       return jsonOf(await send({ path, query, signal }))
     },

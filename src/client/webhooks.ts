@@ -1,6 +1,7 @@
 import type { ImportedEndpoint, ImportOptions, ImportResult } from '../base/api/webhook-import.ts'
 import type { CountOption } from '../base/api/webhook.ts'
-import { assertNoTenant, assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
+import { assertNoTenant } from '../base/errors/misspelled-tenant.ts'
+import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { bodyOf } from './data.ts'
 import { createWebhookActions, type WebhookActions } from './webhook-actions.ts'
 import { jsonOf, segment, type Send } from './request.ts'
@@ -14,7 +15,7 @@ import type {
   WebhookListOptions,
   WebhookPage,
 } from './types.ts'
-import { pageQuery, warnOfTenant } from './check-options.ts'
+import { pageQuery } from './check-options.ts'
 
 /** The webhooks of the server. */
 export interface WebhooksClient extends WebhookActions {
@@ -54,8 +55,7 @@ export function createWebhooks(send: Send): WebhooksClient {
   return {
     ...createWebhookActions(send, item),
     async create(input, options = {}) {
-      assertTenantSpelling(input, options)
-      warnOfTenant('webhooks.create', input)
+      assertTenantOrAll(input, options)
       const { signal, idempotencyKey } = options
       return jsonOf(
         await send({ method: 'POST', path: collection, body: bodyOf(input), signal, idempotencyKey }),
@@ -69,8 +69,7 @@ export function createWebhooks(send: Send): WebhooksClient {
       return jsonOf<{ results: ImportResult[] }>(answer).results
     },
     async list(options = {}) {
-      assertTenantSpelling(options)
-      warnOfTenant('webhooks.list', options)
+      assertTenantOrAll(options)
       const { stream, tenant, agents, failing, problem, signal } = options
       return jsonOf(
         await send({

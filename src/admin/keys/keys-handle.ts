@@ -1,16 +1,11 @@
 import type { Calls } from '../../postgres/db/calls.ts'
 import type { CreatedKey, NewKey } from '../../base/api/key.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
-import {
-  assertTenantSpelling,
-  undefinedTenantWarning,
-  type Warner,
-} from '../../base/errors/misspelled-tenant.ts'
 import { assertNoIdempotencyKey } from '../../base/errors/assert.ts'
+import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { createKey } from './create-key.ts'
 import { listKeys, type KeyPage, type KeyRange } from './list-keys.ts'
 import { revokeKey } from './revoke-key.ts'
-import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
 import { byLibrary } from '../../events/streams/audit.ts'
 
 /** The API keys of a database, for its HTTP API. */
@@ -30,19 +25,15 @@ export const keyCalls: Calls<Keys> = {
 }
 
 /** Sends no statement. */
-export function createKeys(db: Db, log: Warner): Keys {
-  const warnOfTenant = undefinedTenantWarning(log, 'key')
+export function createKeys(db: Db): Keys {
   return {
     async create(input, options) {
-      assertTenantSpelling(input, options)
+      assertTenantOrAll(input, options)
       assertNoIdempotencyKey(options)
-      const created = await createKey(db, input, options)
-      warnOfTenant(input, created.id)
-      return created
+      return createKey(db, input, options)
     },
     async list({ limit = 100, ...range } = {}) {
-      assertTenantSpelling(range)
-      warnOfUndefinedTenant(log, 'keys.list', range)
+      assertTenantOrAll(range)
       return listKeys(db, { ...range, limit })
     },
     revoke: (id, options) => revokeKey(db, id, byLibrary(options)),

@@ -11,7 +11,6 @@ import { assertSignalValue } from './job-signals.ts'
 import type { Outputs, Runs } from './job-types.ts'
 import { listJobRuns } from './list-runs.ts'
 import { assertNoTx } from './misplaced-tx.ts'
-import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
 
 type PlainRuns = PlainCalls<
@@ -49,10 +48,7 @@ export function createRuns(runtime: Runtime, db: Db, job: string): PlainRuns {
   const called = (): CalledJob => calledJob(runtime, job)
   return {
     get: (run, options) => findRun(runtime, job, run, options),
-    list(query, options) {
-      warnOfUndefinedTenant(runtime.ports.log, `${job}.list`, query)
-      return listJobRuns(db, job, query, options)
-    },
+    list: (query, options) => listJobRuns(db, job, query, options),
     async signal(run, name, value, options) {
       assertNoTx(value, 'value', 'signal(run, name, ')
       assertNoIdempotencyKey(options)

@@ -48,22 +48,3 @@ export function assertNoTenant(options: object | undefined, advice: string): voi
 export interface Warner {
   warn(facts: object, message: string): void
 }
-
-/**
- * Returns a check that warns once of `tenant: undefined`, which is usually a login without its customer. It can't
- * reject it, because correct programs pass an optional tenant on like that.
- */
-export function undefinedTenantWarning(
-  log: Warner,
-  kind: 'webhook' | 'key',
-): (given: { tenant?: unknown }, id: string) => void {
-  let hasWarned = false
-  return (given, id) => {
-    if (hasWarned || given.tenant !== undefined || !('tenant' in given)) return
-    hasWarned = true
-    log.warn(
-      { [kind]: id },
-      `A ${kind} was created with \`tenant: undefined\`, so it covers ALL tenants. If it is a customer's, remove it, and write \`tenant: id ?? ''\`, which fails without an id. For all tenants, leave \`tenant\` out`,
-    )
-  }
-}

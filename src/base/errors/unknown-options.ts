@@ -47,23 +47,6 @@ export function warnOfNested(log: Warner, call: string, given: unknown, known: F
   }
 }
 
-/**
- * For calls that cover all tenants if they get none: warns once of `tenant: undefined`, which is usually a login without its
- * customer. Correct programs pass an optional tenant on like that, too.
- */
-export function warnOfUndefinedTenant(
-  log: Warner | undefined,
-  call: string,
-  given: { tenant?: unknown } | undefined,
-): void {
-  if (log !== undefined && given?.tenant === undefined && 'tenant' in Object(given))
-    warnOnce(
-      log,
-      'tenant',
-      `${call} got \`tenant: undefined\`, so it covers ALL tenants. For a customer, write \`tenant: id ?? ''\`, which fails without an id. For all tenants, leave \`tenant\` out`,
-    )
-}
-
 /** The option in which a list takes the `next` of its previous page. */
 export type NextOption = 'after' | 'before' | 'cursor'
 

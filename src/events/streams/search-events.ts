@@ -6,7 +6,6 @@ import { fittingRows } from '../../postgres/db/page-of.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
-import { assertTenantSpelling } from '../../base/errors/misspelled-tenant.ts'
 import { assertTenant } from '../../base/names/labels.ts'
 import { assertReadableName } from '../../base/names/names.ts'
 import type { StoredEvent } from './event.ts'
@@ -51,7 +50,6 @@ export interface FoundEvents {
 export async function searchEvents(db: Db, stream: string, search: EventSearch = {}): Promise<FoundEvents> {
   assertReadableName('stream', stream)
   const { key = null, tenant, search: text } = search
-  assertTenantSpelling(search)
   if (tenant !== undefined) assertTenant(tenant)
   const limit = assertInteger(search.limit ?? mediumPage.default, 'limit', 1, mediumPage.max)
   const before = search.before === undefined ? null : assertInteger(search.before, 'before', 0)

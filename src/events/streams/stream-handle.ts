@@ -4,7 +4,8 @@ import type { ConsumerPlace } from '../../base/api/reader.ts'
 import type { EventErasure } from '../../base/api/tenant.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { assertFields } from '../../base/errors/assert.ts'
-import { assertNoTenant, assertTenantSpelling } from '../../base/errors/misspelled-tenant.ts'
+import { assertNoTenant } from '../../base/errors/misspelled-tenant.ts'
+import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import type { Clock, Log } from '../../base/ports/ports.ts'
 import { assertLocalName, assertReadableName } from '../../base/names/names.ts'
 import type { PublishOptions } from './append-events.ts'
@@ -36,7 +37,6 @@ import {
 import type { OwnSaves } from './track-offset.ts'
 import { trimStream } from './trim-stream.ts'
 import { assertEvent } from './validate-event.ts'
-import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
 import { byLibrary } from './audit.ts'
 
 /** Event types of a stream and the data of each: `{ 'order.created': { total: number } }`. */
@@ -281,7 +281,7 @@ export function createStreamHandle<Events extends EventMap>(
     },
     read: (range, options) => readDecoded<Events>(parts, name, range, options),
     async search(search) {
-      warnOfUndefinedTenant(log, 'stream.search', search)
+      assertTenantOrAll(search)
       const { events, next } = await searchEvents(db, name, search)
       return { events: events.map((event) => decode<Events>(event, codec)), next }
     },
@@ -348,14 +348,13 @@ function decode<Events extends EventMap>(event: StoredEvent, codec: Codec = json
 }
 
 async function readDecoded<Events extends EventMap>(
-  { db, log, codec, assertOpen }: StreamParts,
+  { db, codec, assertOpen }: StreamParts,
   stream: string,
   range?: ReadRange,
   options?: TxOption,
 ): Promise<PageOf<Events>> {
   assertOpen?.()
-  assertTenantSpelling(range, options)
-  warnOfUndefinedTenant(log, 'stream.read', range)
+  assertTenantOrAll(range, options)
   const page = await readEvents(db, stream, range, options)
   return { ...page, events: page.events.map((event) => decode<Events>(event, codec)) }
 }

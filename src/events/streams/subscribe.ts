@@ -1,7 +1,7 @@
 import { assertInteger } from '../../base/errors/assert.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
-import { assertTenantSpelling } from '../../base/errors/misspelled-tenant.ts'
+import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import type { Clock, Log } from '../../base/ports/ports.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { createTurns } from '../../base/ports/in-turn.ts'
@@ -16,7 +16,6 @@ import { readEvents, type ReadRange } from './read-events.ts'
 import { trackOffset, type OffsetTracker, type OwnSaves } from './track-offset.ts'
 import { eq } from 'drizzle-orm'
 import { translated } from '../../postgres/db/run.ts'
-import { warnOfUndefinedTenant } from '../../base/errors/unknown-options.ts'
 
 /** Options of {@link follow}. */
 export interface FollowOptions {
@@ -149,8 +148,7 @@ function begin(
   tracker?: OffsetTracker,
 ): State {
   assertStart(options)
-  assertTenantSpelling(options)
-  warnOfUndefinedTenant(parts.log, 'stream.subscribe', options)
+  assertTenantOrAll(options)
   const state: State = {
     ...{ parts, stream, options, tracker, stop: new AbortController(), storeClosed: false },
     ...{

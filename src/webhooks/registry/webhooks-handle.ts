@@ -16,11 +16,7 @@ import type {
 } from '../../base/api/webhook.ts'
 import type { Db, TxOption } from '../../postgres/db/port.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
-import {
-  assertNoTenant,
-  assertTenantSpelling,
-  undefinedTenantWarning,
-} from '../../base/errors/misspelled-tenant.ts'
+import { assertNoTenant } from '../../base/errors/misspelled-tenant.ts'
 import { assertNoIdempotencyKey } from '../../base/errors/assert.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { assertTenant } from '../../base/names/labels.ts'
@@ -51,9 +47,10 @@ import { stopResend } from './stop-resend.ts'
 import { pauseWebhook, resumeWebhook } from './set-state.ts'
 import { testWebhook, type ProbeParts } from './test-webhook.ts'
 import { updateWebhook } from './update-webhook.ts'
-import { warnOfUndefinedTenant, warnOfUnknown } from '../../base/errors/unknown-options.ts'
+import { warnOfUnknown } from '../../base/errors/unknown-options.ts'
 import { byLibrary } from '../../events/streams/audit.ts'
 import type { HistoryEntry, HistoryRange } from '../../base/api/history.ts'
+import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { getWebhookHistory } from './log/get-history.ts'
 
 /** How to create webhooks. Use the same settings as the processes that deliver. */
@@ -387,7 +384,6 @@ export const webhookCalls: Calls<Webhooks> = {
 export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {}): Webhooks {
   const { targets: policy = {}, sender, formats } = options
   const sealerOf = createSealers(options)
-  const warnOfTenant = undefinedTenantWarning(ports.log, 'webhook')
   // in a transaction, no worker can know about the change yet, so there is nothing to wait for
   const waiting = (given: TxOption = {}) => (given.tx === undefined ? { clock: ports.clock } : given)
   async function probeParts({ signal = new AbortController().signal } = {}): Promise<
@@ -405,12 +401,10 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
   }
   return {
     async create(input, given) {
-      assertTenantSpelling(input, given)
+      assertTenantOrAll(input, given)
       assertNoIdempotencyKey(given)
       const rules = { sealer: await sealerOf(), policy, formats }
-      const created = await createWebhook(db, input, rules, byLibrary(given)).catch(explainTarget)
-      warnOfTenant(input, created.id)
-      return created
+      return createWebhook(db, input, rules, byLibrary(given)).catch(explainTarget)
     },
     async import(stream, endpoints, given = {}) {
       assertNoTenant(given, 'give it to each endpoint')
@@ -423,8 +417,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
       )
     },
     async list(range) {
-      assertTenantSpelling(range)
-      warnOfUndefinedTenant(ports.log, 'webhooks.list', range)
+      assertTenantOrAll(range)
       return listWebhooks(db, range)
     },
     get: async (id, given) => withPublicKey(db, await getWebhook(db, id, given), sealerOf, given),
@@ -493,8 +486,7 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     deliveries: (id, range) => listDeliveries(db, id, range),
     delivery: (id, offset) => getDelivery(db, id, offset),
     async eventDeliveries(stream, offset, range) {
-      assertTenantSpelling(range)
-      warnOfUndefinedTenant(ports.log, 'webhooks.eventDeliveries', range)
+      assertTenantOrAll(range)
       if (range?.tenant !== undefined) assertTenant(range.tenant)
       return listEventDeliveries(db, stream, offset, range)
     },

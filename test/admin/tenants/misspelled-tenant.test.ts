@@ -3,7 +3,6 @@ import { createSystemPorts, silentLog } from '../../../src/base/ports/system-por
 import { createClient } from '../../../src/client/client.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
-import { appWith } from '../../app/support/apps.ts'
 import { envOf, run } from '../../cli/support/run.ts'
 import { startApiServer, type ApiServer } from '../../support/api-server.ts'
 
@@ -84,8 +83,6 @@ it('accepts other extra fields, and any field beside a tenant', async () => {
   const extra = { requestId: 'r', tenantId: undefined, event: 'e', attempt: 1, app: {} }
   expect(await tenantsOf(extra, { customerId: 'c' })).toEqual(['acme', 'globex'])
   expect(await tenantsOf({ tenant: 'acme', tenantId: 7 }, { tenant: 'acme' })).toEqual(['acme'])
-  const forAll = { ...key, tenant: null, tenantId: 7 }
-  expect(await store.keys.create(forAll)).toMatchObject({ tenant: null })
 })
 
 describe('the command line', () => {
@@ -107,50 +104,9 @@ describe('the command line', () => {
   })
 })
 
-it.each<[string, (store: Millrace, fields: object) => Promise<{ id: string }>]>([
-  ['webhook', ({ webhooks }, fields) => webhooks.create({ ...webhook, ...fields })],
-  ['key', ({ keys }, fields) => keys.create({ ...key, ...fields })],
-])('a %s with `tenant: undefined` is created, and the log names the first one', async (kind, create) => {
-  const warn = vi.fn<() => void>()
-  const env = { DATABASE_URL: server.databaseUrl, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
-  const app = appWith(env, { log: { ...silentLog, warn } })
-  await create(app.store, {})
-  await create(app.store, { tenant: 'acme' })
-  const { id } = await create(app.store, { tenant: undefined })
-  await create(app.store, { tenant: undefined })
-  expect(warn.mock.calls).toEqual([[{ [kind]: id }, expect.stringContaining('ALL tenants')]])
-})
-
-it('a read with `tenant: undefined` goes on, and warns once for each call', async () => {
-  const warn = vi.fn<(facts: object, message: string) => void>()
-  const app = appWith({ DATABASE_URL: server.databaseUrl }, { log: { ...silentLog, warn } })
-  const [job, stream] = [app.job('render', {}, () => {}), app.store.stream('orders')]
-  const reads: Calls = {
-    'render.list': job.list,
-    'stream.read': stream.read,
-    'stream.search': stream.search,
-    'stream.subscribe': async (fields) => stream.subscribe(fields).tryNext(),
-    'webhooks.list': app.store.webhooks.list,
-    'webhooks.eventDeliveries': (fields) => app.store.webhooks.eventDeliveries('orders', 1, fields),
-    'keys.list': app.store.keys.list,
-  }
-  for (const read of Object.values(reads)) await Promise.all([read({}), read({ tenant: 'acme' })])
-  expect(warn).not.toHaveBeenCalled()
-  for (const read of Object.values(reads))
-    await Promise.all([read({ tenant: undefined }), read({ tenant: undefined })])
-  expect(warn.mock.calls.map(([, message]) => message.split(' ')[0])).toEqual(Object.keys(reads))
-})
-
-it('so does the client, but not for the command line', async () => {
-  const warn = vi.spyOn(console, 'warn').mockReturnValue()
-  onTestFinished(() => warn.mockRestore())
+it('the command line leaves out a tenant that it was not given', async () => {
   for (const command of ['tail orders --no-follow', 'webhooks list', 'keys list', 'jobs runs --contains x'])
     expect(await run(command.split(' '), { env: envOf(server) })).toMatchObject({ code: 0 })
-  const stream = createClient({ url: server.url, key: server.rootKey }).stream('orders')
-  await stream.follow().next()
-  expect(warn).not.toHaveBeenCalled()
-  expect((await stream.read({ tenant: undefined })).events).toHaveLength(2)
-  expect(warn.mock.calls).toEqual([[expect.stringContaining('ALL tenants'), { option: 'tenant' }]])
 })
 
 it('a list warns of a `next` in the option of other lists, and returns its first page', async () => {

@@ -11,6 +11,7 @@ import { Notice } from '../../parts/notice.tsx'
 import { Page, Panel, Views } from '../../parts/page.tsx'
 import { runStates } from '../../parts/run-state.tsx'
 import { Answer } from '../../parts/states.tsx'
+import { tenantFilter } from '../../parts/tenant-filter.ts'
 import { PauseButton } from '../queue/pause-button.tsx'
 import facts from '../webhook/webhook.module.css'
 import css from '../webhooks/webhooks.module.css'
@@ -58,7 +59,7 @@ export function JobPage(): ReactNode {
             <States job={found} />
             <Filter key={[key, tenant, contains].join('\n')} job={job} />
             <Panel>
-              <RunList filter={{ job, state, key, tenant, contains, limit: 50 }} />
+              <RunList filter={{ job, state, key, ...tenantFilter(tenant), contains, limit: 50 }} />
             </Panel>
             <JobActivity job={job} />
           </>

@@ -14,6 +14,7 @@ import { useProblems } from '../../parts/use-problems.ts'
 import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
 import { When } from '../../parts/when.tsx'
+import { tenantFilter } from '../../parts/tenant-filter.ts'
 import { useMay } from '../../shell/grant.ts'
 
 const scopes: Record<Scope, string> = {
@@ -114,7 +115,7 @@ function CreateKey({ close }: { close: () => void }) {
         name: String(given.get('name')).trim(),
         scopes: given.getAll('scope') as Scope[],
         streamPrefix: String(given.get('streamPrefix')).trim() || null,
-        tenant: String(given.get('tenant')).trim() || null,
+        ...tenantFilter(String(given.get('tenant')).trim()),
       }),
   })
   const problems = useProblems(error, ['name', 'streamPrefix', 'tenant'])

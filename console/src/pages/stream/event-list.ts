@@ -1,6 +1,7 @@
 import { useEffect, useReducer, useRef } from 'react'
 import { client, type StoredEvent } from '../../api.ts'
 import { liveSearch } from './live-search.ts'
+import { tenantFilter } from '../../parts/tenant-filter.ts'
 
 /** Which events of a stream are wanted. */
 export interface EventFilter {
@@ -100,7 +101,14 @@ export function useEventList(filter: EventFilter, isRead: () => boolean) {
     if (fetching.current || typeof list.next !== 'number') return
     fetching.current = true
     try {
-      const range = { types: filter.types, key, search, tenant, before: list.next, limit: pageSize }
+      const range = {
+        types: filter.types,
+        key,
+        search,
+        ...tenantFilter(tenant),
+        before: list.next,
+        limit: pageSize,
+      }
       dispatch({ kind: 'page', ...(await client.stream(stream).search(range)) })
     } catch (error) {
       dispatch({ kind: 'failed', error })
@@ -126,12 +134,21 @@ async function begin(
   const { signal, dispatch } = following
   const stream = client.stream(name)
   const from = before ?? (await stream.head({ signal })) + 1
-  const page = await stream.search({ types, key, search, tenant, before: from, limit: pageSize, signal })
+  const page = await stream.search({
+    types,
+    key,
+    search,
+    ...tenantFilter(tenant),
+    before: from,
+    limit: pageSize,
+    signal,
+  })
   if (signal.aborted) return
   dispatch({ kind: 'page', ...page })
   if (before !== undefined) return
   const events = stream.follow({
-    ...{ after: from - 1, types, tenant, limit: 1000, signal },
+    ...{ after: from - 1, types, limit: 1000, signal },
+    ...tenantFilter(tenant),
     onInterrupted: () => dispatch({ kind: 'connected', isLive: false }),
     onResumed: () => dispatch({ kind: 'connected', isLive: true }),
   })

@@ -7,6 +7,7 @@ import form from '../../parts/form.module.css'
 import { NewSecret } from '../../parts/new-secret.tsx'
 import { useProblems } from '../../parts/use-problems.ts'
 import { isChat } from '../../parts/webhook-formats.ts'
+import { tenantFilter } from '../../parts/tenant-filter.ts'
 import { FormatField } from './format-field.tsx'
 import { changeOf, OrderingField, WebhookFields, webhookFields } from './webhook-fields.tsx'
 
@@ -25,7 +26,7 @@ export function AddWebhook(props: {
       client.webhooks.create({
         ...changeOf(given),
         stream: stream ?? String(given.get('stream')).trim(),
-        tenant: String(given.get('tenant')).trim() || null,
+        ...tenantFilter(String(given.get('tenant')).trim()),
         ordering: given.get('ordering') as Webhook['ordering'],
         from: given.get('from') as 'now' | 'start',
         format: given.get('format') as Webhook['format'],

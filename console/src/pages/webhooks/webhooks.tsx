@@ -12,6 +12,7 @@ import { Page, Panel } from '../../parts/page.tsx'
 import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
 import { deliveryCount, WebhookState } from '../../parts/webhook-state.tsx'
+import { tenantFilter } from '../../parts/tenant-filter.ts'
 import { useMay } from '../../shell/grant.ts'
 import { Erasure } from '../tenants/tenant-actions.tsx'
 import { AddWebhook } from './add-webhook.tsx'
@@ -45,7 +46,8 @@ export function WebhooksPage() {
     queryKey: ['webhooks', stream, tenant, failing, problem],
     queryFn: ({ pageParam, signal }) =>
       client.webhooks.list({
-        ...{ stream, tenant, problem, cursor: pageParam, limit: 100, signal },
+        ...{ stream, problem, cursor: pageParam, limit: 100, signal },
+        ...tenantFilter(tenant),
         failing: failing === undefined ? undefined : true,
       }),
     initialPageParam: undefined as string | undefined,
@@ -132,7 +134,14 @@ function useFlaky(pages: { next: string | null }[] = []): string[] {
     queries: cursors.map((cursor) => ({
       queryKey: ['flaky webhooks', stream, tenant, cursor],
       queryFn: ({ signal }: { signal: AbortSignal }) =>
-        client.webhooks.list({ stream, tenant, cursor, problem: 'flaky', limit: 100, signal }),
+        client.webhooks.list({
+          stream,
+          ...tenantFilter(tenant),
+          cursor,
+          problem: 'flaky',
+          limit: 100,
+          signal,
+        }),
       refetchInterval: 60_000,
     })),
   })

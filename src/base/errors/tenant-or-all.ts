@@ -1,0 +1,25 @@
+import { invalidInput } from './millrace-error.ts'
+import { assertTenantSpelling } from './misspelled-tenant.ts'
+
+/**
+ * For calls that cover all tenants if they get none. Only leaving `tenant` out means all: a missing value is usually a login
+ * without its customer. Rejects `null`, `undefined`, an empty text, a tenant under another name, and one in the wrong argument.
+ *
+ * @param given the argument that takes `tenant`, as the user wrote it
+ * @param options an argument that doesn't take it
+ * @throws INVALID_INPUT; `details.field` names the field
+ */
+export function assertTenantOrAll(given: object | undefined, options?: object): void {
+  const { tenant }: { tenant?: unknown } = given ?? {}
+  if ('tenant' in Object(given) && (tenant ?? '') === '')
+    throw invalidInput(
+      'tenant',
+      `must not be ${tenant === '' ? 'empty' : String(tenant)}: pass the customer's id, or leave \`tenant\` out for all tenants`,
+    )
+  assertTenantSpelling(given, options)
+}
+
+/** To spread into such a call, where no tenant is known to mean all, as for a flag that wasn't given. Never for a user's value. */
+export function tenantField(tenant: string | null | undefined): { tenant?: string } {
+  return tenant === undefined || tenant === null ? {} : { tenant }
+}

@@ -1,0 +1,32 @@
+import { afterAll, beforeAll, expect, it } from 'vitest'
+import { assertNoTenants } from '../../../src/events/streams/has-tenants.ts'
+import { createMillrace, type Millrace } from '../../../src/millrace.ts'
+import { startApiServer, type ApiServer } from '../../support/api-server.ts'
+
+let server: ApiServer
+let store: Millrace
+
+beforeAll(async () => {
+  server = await startApiServer()
+  store = createMillrace({ db: server.db })
+})
+afterAll(() => server.close())
+
+const refusal = { code: 'INVALID_INPUT', details: { field: 'allTenants' } }
+const event = { type: 'placed', data: 1 }
+
+it('finds the event of a tenant, however many others have followed, and only in its own stream', async () => {
+  await store.stream('before').publish({ ...event, tenant: 'globex' })
+  await store.stream('plain').publish(event)
+  await store.stream('orders').publish({ ...event, tenant: 'globex' })
+  await store
+    .stream('after')
+    .publishMany(['acme', 'globex', 'initech'].map((tenant) => ({ ...event, tenant })))
+  for (const more of [1, 1000]) {
+    for (const name of ['plain', 'orders'])
+      await store.stream(name).publishMany(Array.from({ length: more }, () => event))
+    await expect(assertNoTenants(server.db, 'orders')).rejects.toMatchObject(refusal)
+    await assertNoTenants(server.db, 'plain')
+  }
+  await assertNoTenants(server.db, 'unknown')
+})
