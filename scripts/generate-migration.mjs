@@ -1,9 +1,11 @@
 // Writes one migration for all changes since the last one: to the tables in src/postgres/schema, to drizzle/tables.sql and to the
 // functions in drizzle/functions, and a second one for drizzle/views. It works on a copy, so a failure leaves nothing behind.
 // It also completes a migration that `drizzle-kit generate` wrote. The settings are in drizzle.config.ts.
+// It delays drops by one release: see delayed-drops.mjs.
 // It keeps the list of the migrations' names and docs/public/schema.sql up to date.
 //   --name NAME      what the migration does, for its file name
-//   --oldest NAME    needed if something is dropped: the first migration whose processes don't use it any more
+//   --oldest NAME    the last migration of the last release (default: `oldestProcess`). Give it to confirm that its processes
+//                    survive a statement that could break them
 //   --check          write nothing, and fail if there are changes
 //   --folder FOLDER  default: `out` of the settings
 import { spawnSync } from 'node:child_process'
@@ -13,11 +15,13 @@ import { join, relative } from 'node:path'
 import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { tsImport } from 'tsx/esm/api'
+import { assertOptionalColumns, delayDrops, delayedDrops } from './delayed-drops.mjs'
 import { schemaText } from './schema-file.mjs'
 import { breakpoint, changedParts, readSources } from './sql-sources.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
 const { default: config } = await tsImport('../drizzle.config.ts', import.meta.url)
+const { oldestProcess } = await tsImport('../src/postgres/db/migrate/older-processes.ts', import.meta.url)
 
 const { values: flags } = parseArgs({
   options: {
@@ -28,12 +32,20 @@ const { values: flags } = parseArgs({
   },
 })
 
+const oldest = flags.oldest ?? oldestProcess.knows
+
 const journalOf = (folder) => join(folder, 'meta', '_journal.json')
 const hashesOf = (folder) => join(folder, 'meta', '_hashes.json')
 const readJson = (path) => JSON.parse(readFileSync(path, 'utf8'))
 const writeJson = (path, value) => writeFileSync(path, JSON.stringify(value, null, 2))
 const pathOf = (folder, { tag }) => join(folder, `${tag}.sql`)
 const textOf = (folder, entry) => readFileSync(pathOf(folder, entry), 'utf8').replaceAll('\r\n', '\n')
+const textsOf = (folder) => readJson(journalOf(folder)).entries.map((entry) => textOf(folder, entry))
+const snapshotsOf = (folder) =>
+  readdirSync(join(folder, 'meta'))
+    .filter((file) => file.endsWith('_snapshot.json'))
+    .toSorted()
+    .map((file) => join(folder, 'meta', file))
 const hashOf = (folder, entry) => createHash('sha256').update(textOf(folder, entry)).digest('hex')
 
 /** Databases store the hash of each migration, and Millrace refuses to run on them if the file is different. */
@@ -81,41 +93,42 @@ const breaking =
 /** Says which older processes can keep running; src/postgres/db/migrate/migration-file.ts reads it. */
 const compatibleLine = (name) => `-- Compatible with processes that know ${name}.`
 
-function oldestFor(previous, statements) {
-  if (flags.oldest !== undefined) {
-    if (readdirSync(flags.folder).includes(`${flags.oldest}.sql`)) return flags.oldest
-    throw new Error(`--oldest: there is no migration ${flags.oldest}`)
-  }
-  const lost = breaking.exec(statements)
-  if (lost !== null)
+function assertHarmless(parts) {
+  const lost = breaking.exec(parts.join('\n').replace(/AS \$\$[^]*?\$\$/g, ''))
+  if (lost !== null && flags.oldest === undefined)
     throw new Error(
-      `"${lost[0]}" may break older processes that are still running. Name the migration that a process must know to do without it: --oldest NAME`,
+      `"${lost[0]}" may break the last release's processes. If it doesn't, confirm that with --oldest ${oldest}`,
     )
-  return /^-- Compatible with processes that know (\w+)\.$/m.exec(previous)[1]
 }
 
-/** Adds our parts and the line about older processes to drizzle-kit's statements, and records the hash. */
+/** The drops that a release has delayed, and that its processes can therefore do without. */
+function dueDrops(folder) {
+  const released = readJson(journalOf(folder)).entries.findIndex(({ tag }) => tag === oldest)
+  if (released === -1) throw new Error(`--oldest: there is no migration ${oldest}`)
+  return [...delayedDrops(textsOf(folder))].flatMap(([drop, index]) => (index <= released ? drop : []))
+}
+
+/** Adds the due drops, our parts and the line about older processes to drizzle-kit's statements, and records the hash. */
 function complete(folder, entry, ours) {
-  const hashes = readJson(hashesOf(folder))
   const theirs = textOf(folder, entry).split(/\s*--> statement-breakpoint\s*/)
-  const parts = [...theirs, ...ours].map((part) => part.trim()).filter((part) => part !== '')
-  const previous = textOf(folder, { tag: Object.keys(hashes).at(-1) })
-  const oldest = oldestFor(previous, parts.join('\n').replace(/AS \$\$[^]*?\$\$/g, ''))
-  writeFileSync(pathOf(folder, entry), `${compatibleLine(oldest)}\n${parts.join(breakpoint)}\n`)
-  writeJson(hashesOf(folder), { ...hashes, [entry.tag]: hashOf(folder, entry) })
+  const parts = [...theirs, ...ours].map((part) => delayDrops(part.trim())).filter((part) => part !== '')
+  assertHarmless(parts)
+  assertOptionalColumns(parts, readJson(snapshotsOf(folder)[0]))
+  const text = [...dueDrops(folder), ...parts].join(breakpoint)
+  writeFileSync(pathOf(folder, entry), `${compatibleLine(oldest)}\n${text}\n`)
+  writeJson(hashesOf(folder), { ...readJson(hashesOf(folder)), [entry.tag]: hashOf(folder, entry) })
 }
 
 /** Brings the migrations in the folder up to date, and returns the entries of those that it wrote. */
 function addMigrations(folder, name) {
   const { entries } = readJson(journalOf(folder))
-  const earlier = entries.map((entry) => textOf(folder, entry))
-  const parts = changedParts(readSources(folder), earlier)
+  const parts = changedParts(readSources(folder), textsOf(folder))
   const views = parts.filter((part) => part.startsWith('-- From drizzle/views/'))
   const ours = parts.filter((part) => !views.includes(part))
   const drafts = entries.slice(Object.keys(readJson(hashesOf(folder))).length)
   const tables = generateTables(folder, entries.length, name)
   if (tables !== undefined) drafts.push(tables)
-  if (drafts.length === 0 && ours.length > 0) drafts.push(addEntry(folder, name))
+  if (drafts.length === 0 && ours.length + dueDrops(folder).length > 0) drafts.push(addEntry(folder, name))
   for (const entry of drafts) complete(folder, entry, entry === drafts.at(-1) ? ours : [])
   // Its readers hold the view while they wait for a table, so a migration that has locked one would hardly ever get it.
   if (views.length > 0) {
@@ -127,11 +140,7 @@ function addMigrations(folder, name) {
 
 /** drizzle-kit only compares with the last snapshot, and each is as long as all tables together. */
 function keepLastSnapshot(folder) {
-  const meta = join(folder, 'meta')
-  const snapshots = readdirSync(meta)
-    .filter((file) => file.endsWith('_snapshot.json'))
-    .toSorted()
-  for (const file of snapshots.slice(0, -1)) rmSync(join(meta, file))
+  for (const path of snapshotsOf(folder).slice(0, -1)) rmSync(path)
 }
 
 /** @type {(file: string, text: string) => void} With --check, it fails instead if the file has another text. */

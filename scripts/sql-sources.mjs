@@ -100,13 +100,18 @@ export const breakpoint = '\n--> statement-breakpoint\n'
 /** A function is known by its name, so moving its file to another folder changes nothing. */
 const keyOf = (path) => path.replace(/^functions\/.*\//, 'functions/')
 
-/** The path and the text of each file in the latest migration that contains it, unless it was dropped. */
+/**
+ * The path and the text of each file in the latest migration that contains it, unless it was dropped. `isGone` says that only
+ * the last release still needs it.
+ */
 function readMigrated(migrations) {
   const migrated = new Map()
   for (const part of migrations.flatMap((text) => text.split(breakpoint))) {
     const [, verb, path, text] = /^-- (From|Without) drizzle\/(\S+)\n([^]*)$/m.exec(part.trim()) ?? []
     if (verb === 'From') migrated.set(keyOf(path), { path, text })
-    if (verb === 'Without') migrated.delete(keyOf(path))
+    if (verb === 'Without') migrated.get(keyOf(path)).isGone = true
+    const dropped = /^DROP (?:FUNCTION|PROCEDURE) "millrace"\."(\w+)";$/m.exec(part)
+    if (dropped !== null && verb !== 'From') migrated.delete(`functions/${dropped[1]}.sql`)
   }
   return migrated
 }
@@ -125,15 +130,16 @@ const comparable = (text) =>
 /** The parts of the next migration that come from these files. */
 export function changedParts(sources, migrations) {
   const migrated = readMigrated(migrations)
-  const changed = [...sources].filter(
-    ([path, text]) => comparable(migrated.get(keyOf(path))?.text ?? '') !== comparable(text),
-  )
+  const changed = [...sources].filter(([path, text]) => {
+    const before = migrated.get(keyOf(path))
+    return before === undefined || before.isGone || comparable(before.text) !== comparable(text)
+  })
   const kept = new Set([...sources.keys()].map(keyOf))
-  const gone = [...migrated.values()].filter(({ path }) => !kept.has(keyOf(path)))
+  const gone = [...migrated.values()].filter(({ path, isGone }) => !isGone && !kept.has(keyOf(path)))
   for (const [path, text] of changed) assertSameSignature(path, migrated.get(keyOf(path))?.text, text)
   return [
     ...changed.map(([path, text]) => `-- From drizzle/${path}\n${text}`),
-    ...gone.map(({ path, text }) => `-- Without drizzle/${path}\n${dropOf(text)}`),
+    ...callersFirst(gone).map(({ path, text }) => `-- Without drizzle/${path}\n${dropOf(text)}`),
   ]
 }
 
@@ -147,8 +153,16 @@ function assertSameSignature(path, before, now) {
   const [old, wanted] = [before, now].map((text) => signature.exec(text ?? '')?.[0].replace(/\s+/g, ' '))
   if (old !== undefined && old !== wanted)
     throw new Error(
-      `drizzle/${path}: its arguments or its result have changed. Write a new function (append_2 after append) and leave this one as it is for one minor version`,
+      `drizzle/${path}: its arguments or its result have changed. Give it a new name: the old function then stays in the database for one release`,
     )
+}
+
+/** Postgres refuses to drop a function that a body without quotes still calls. */
+function callersFirst(files) {
+  const isCalled = ({ path }) =>
+    files.some((other) => other.path !== path && other.text.includes(`"${basename(path, '.sql')}"(`))
+  const first = files.filter((file) => !isCalled(file))
+  return first.length === 0 ? files : [...first, ...callersFirst(files.filter(isCalled))]
 }
 
 function dropOf(text) {

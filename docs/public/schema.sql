@@ -1,6 +1,7 @@
 -- Millrace's tables, functions and view, as this version's migrations leave them.
 -- This file is for reading. Don't install Millrace from it: run `npx millrace migrate`. That command also records the
 -- migrations and the installation, and Millrace can't start or upgrade without those records.
+-- What only the release before this one needs isn't shown. It stays in your database until the next release.
 --
 -- Part 1: tables, sequences and indexes
 -- Part 2: table settings and first rows

@@ -1,4 +1,5 @@
 import type { Command } from 'commander'
+import { oldestProcess } from '../postgres/db/migrate/older-processes.ts'
 import type { Cli } from './io.ts'
 import type { MigrateFlags } from './run-migrate.ts'
 
@@ -6,7 +7,7 @@ const notes = `
 It uses DATABASE_URL_UNPOOLED, or DATABASE_URL, and the schema MILLRACE_SCHEMA. Any number
 of processes can run it at once, also through a pooler. It never deletes data. With --role, it
 also grants what \`millrace grants\` prints. Roles that have those grants already get what
-the new version needs. Stop all processes older than 0.6.0 first.`
+the new version needs. Stop all processes older than ${oldestProcess.version} first.`
 
 /** `millrace migrate` */
 export function addMigrate(program: Command, cli: Cli): void {

@@ -3,6 +3,7 @@ import { sql } from 'drizzle-orm'
 import { fileURLToPath } from 'node:url'
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { delayedDrops } from '../../../scripts/delayed-drops.mjs'
 import { readFunctions } from '../../../scripts/sql-sources.mjs'
 import { checkJob } from '../../../src/work/jobs/declarations.ts'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
@@ -38,7 +39,9 @@ describe.each(['millrace', 'events_of_mine'])('the functions in schema %s', (sch
   })
 
   it('are all as the sources say', async () => {
-    const names = Array.from(routinesOf(files).keys(), (name) => name.split(' ')[1])
+    const drops = [...delayedDrops(files.map((file) => file.sql)).keys()].join('\n')
+    const left = routinesOf([...files, { name: 'next release', sql: drops }])
+    const names = Array.from(left.keys(), (name) => name.split(' ')[1])
     expect(names.toSorted()).toEqual(sources.map(({ name }) => name).toSorted())
     expect(await changedRoutines(db, files)).toEqual([])
   })

@@ -43,7 +43,7 @@ describe('npm run db:generate', { timeout: 120_000 }, () => {
       out: expect.stringContaining('  -- louder'),
     })
     const text = await generated('--name=louder')
-    expect(text).toMatch(/^-- Compatible with processes that know 0080_log_answers\.\n/)
+    expect(text).toMatch(/^-- Compatible with processes that know 0097_older_grants\.\n/)
     expect(objectsOf([{ name: '', sql: text }]).map(({ name }) => name)).toEqual([
       'zeta',
       'append',
@@ -110,24 +110,60 @@ describe('npm run db:generate', { timeout: 120_000 }, () => {
     expect(await sources.generate()).toMatchObject(refused)
   })
 
-  it('drops a function whose source is gone, once it is said which processes do without it', async () => {
-    sources.copy('offset_at', 'offset_at_2')
-    await generated('--name=offset_at_2')
-    const { name } = (await readMigrationFiles(sources.folder)).at(-1)!
-    sources.drop('offset_at')
-    const refused = {
-      code: 1,
-      out: expect.stringMatching(/DROP FUNCTION "millrace"\."offset_at";" may break .*--oldest/),
+  const lastName = async (): Promise<string> => (await readMigrationFiles(sources.folder)).at(-1)!.name
+
+  /** Makes drizzle-kit see a column that has left the schema. */
+  function hadColumn(column: object): void {
+    const path = join(sources.folder, 'meta', snapshots()[0]!)
+    const snapshot = JSON.parse(readFileSync(path, 'utf8'))
+    snapshot.tables['millrace.locks'].columns.old = {
+      name: 'old',
+      type: 'text',
+      primaryKey: false,
+      ...column,
     }
-    expect(await sources.generate()).toMatchObject(refused)
-    expect(await sources.generate('--oldest=0001_typo')).toMatchObject({ code: 1 })
-    expect((await generated(`--oldest=${name}`)).split('\n')).toEqual([
-      `-- Compatible with processes that know ${name}.`,
-      '-- Without drizzle/functions/events/offset_at.sql',
+    writeFileSync(path, JSON.stringify(snapshot))
+  }
+
+  it('keeps a function and a column that have left the source for one release, and then drops them', async () => {
+    const drops = [
+      'ALTER TABLE "millrace"."locks" DROP COLUMN "old";',
       'DROP FUNCTION "millrace"."offset_at";',
-      '',
-    ])
-    expect(await sources.generate('--check')).toMatchObject({ code: 0 })
+    ]
+    const dropsIn = (text: string): string[] => text.split('\n').filter((line) => drops.includes(line))
+    sources.drop('offset_at')
+    hadColumn({ notNull: false })
+    const first = await generated()
+    expect(dropsIn(first)).toEqual([])
+    expect(first).toContain(`-- The next release runs: ${drops[0]}`)
+    sources.edit('wake_stream', ['BEGIN\n', 'BEGIN\n  -- louder\n'])
+    expect(dropsIn(await generated())).toEqual([])
+
+    const released = await lastName()
+    expect(await sources.generate('--oldest=0001_typo')).toMatchObject({ code: 1 })
+    const next = await generated(`--oldest=${released}`)
+    expect(next.split('\n', 1)).toEqual([`-- Compatible with processes that know ${released}.`])
+    expect(dropsIn(next)).toEqual(drops)
+    expect(await sources.generate('--check', `--oldest=${await lastName()}`)).toMatchObject({ code: 0 })
+  })
+
+  it('does not drop a function that has come back', async () => {
+    const path = sources.pathOf('offset_at')
+    const text = readFileSync(path)
+    sources.drop('offset_at')
+    await generated()
+    writeFileSync(path, text)
+    expect(await generated()).toContain('CREATE OR REPLACE FUNCTION "millrace"."offset_at"(')
+    sources.edit('wake_stream', ['BEGIN\n', 'BEGIN\n  -- louder\n'])
+    expect(await generated(`--oldest=${await lastName()}`)).not.toContain(
+      'DROP FUNCTION "millrace"."offset_at"',
+    )
+  })
+
+  it('refuses to remove a column that inserts have to fill', async () => {
+    hadColumn({ notNull: true })
+    const refused = { code: 1, out: expect.stringContaining('locks.old stays until the next release') }
+    expect(await sources.generate()).toMatchObject(refused)
   })
 
   it('refuses to go on from a migration that was changed', async () => {

@@ -2,6 +2,8 @@
 import { readFileSync } from 'node:fs'
 import pg from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
+import { delayedDrops } from '../../../scripts/delayed-drops.mjs'
+import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { createTestDatabase, type TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 
@@ -43,10 +45,12 @@ async function linesOf(client: pg.Client, query: string): Promise<string[]> {
   return rows.map(({ line }) => line).toSorted()
 }
 
-it('schema.sql creates in an empty database what the migrations create', async () => {
+it('schema.sql creates in an empty database what the migrations create, without what only the last release needs', async () => {
   const migrated = await connect(await createMigratedDatabase())
   const loaded = await connect(await createTestDatabase())
   await loaded.query(schemaFile)
+  const migrations = (await readMigrationFiles()).map(({ sql }) => sql)
+  for (const drop of delayedDrops(migrations).keys()) await migrated.query(drop)
   for (const [kind, query] of Object.entries(catalogs)) {
     const wanted = await linesOf(migrated, query)
     expect(wanted, kind).not.toEqual([])

@@ -20,15 +20,15 @@ it('`migrate` refuses while a process that is too old shows signs of life', asyn
     `insert into millrace.workers (name, kind, version, jobs, database_identity, seen_at, polls_until, sleeps_until)
       select name, split_part(name, ':', 1), version, '{}', case name when 'drain:original' then 'other' else millrace.database_identity() end,
         now() - minutes * interval '1 minute', case when name ~ 'polls' then now() + '1 hour' end, case when name ~ 'sleeps' then now() + '1 day' end
-      from (values ('app:listens', '0.5.0', 600), ('app:polls', '0.4.0', 0), ('app:sleeps', '0.5.1', 0), ('drain:busy', '0.5.0', 0),
+      from (values ('app:listens', '0.5.0', 600), ('app:polls', '0.4.0', 0), ('app:sleeps', '0.5.1', 0), ('drain:busy', '0.8.0', 0),
         ('app:crashed', '0.5.0', 0), ('app:sleeps-long', '0.5.0', 3), ('drain:idle', '0.5.0', 3), ('drain:original', '0.5.0', 0),
-        ('drain:supported', '0.6.0', 0), ('drain:later', '0.10.0', 0)) w (name, version, minutes);
+        ('drain:supported', '0.9.0', 0), ('drain:later', '0.10.0', 0)) w (name, version, minutes);
     select pg_advisory_lock_shared(millrace.worker_lock('app:listens'))`,
   )
   await expect(migrate(db, { files })).rejects.toMatchObject({
     code: 'DATABASE_BUSY',
     message: expect.stringContaining(
-      ': app:listens (0.5.0), app:polls (0.4.0), app:sleeps (0.5.1), drain:busy (0.5.0). Stop',
+      ': app:listens (0.5.0), app:polls (0.4.0), app:sleeps (0.5.1), drain:busy (0.8.0). Stop',
     ),
   })
   await session.execute(

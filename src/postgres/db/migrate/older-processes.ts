@@ -1,7 +1,7 @@
 import type { Migrator } from './apply.ts'
 
-/** The oldest release whose processes can run on this version's schema, and the last migration that it knows. */
-export const oldestProcess = { version: '0.6.0', knows: '0080_log_answers' }
+/** The last release, whose processes are the oldest that can run on this version's schema, and its last migration. */
+export const oldestProcess = { version: '0.9.0', knows: '0097_older_grants' }
 
 /**
  * Names the running processes that are older than that, and says what to do; null: there are none.
@@ -26,5 +26,5 @@ export async function olderProcessesText({ connection, schema }: Migrator): Prom
     .map(({ name, version }) => `${String(name)} (${String(version)})`)
   if (older.length === 0) return null
   const names = older.slice(0, 5).join(', ') + (older.length > 5 ? ` and ${older.length - 5} more` : '')
-  return `the migration would break processes older than ${oldestProcess.version} that use schema "${schema}": ${names}. Stop all old processes, also those that only publish, and migrate again. A stopped one can count for two more minutes. To avoid downtime, first migrate and deploy with Millrace 0.7.0`
+  return `the migration would break processes older than ${oldestProcess.version} that use schema "${schema}": ${names}. Stop all old processes, also those that only publish, and migrate again. A stopped one can count for two more minutes. To avoid downtime, first migrate and deploy with Millrace ${oldestProcess.version}`
 }
