@@ -50,6 +50,7 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
     const done = await migrate(db, {
       ...{ files, dryRun, environment, signal: io.signal, ...(role && { grantTo: role }) },
       onWait: (text) => io.stderr.write(`${printable(text)}\n`),
+      onReview: (text) => io.stdout.write(`${style.yellow('review')} ${printable(text)}\n`),
     }).catch(async (error: unknown) => {
       // Postgres doesn't know why a statement fails on half a schema
       if (isMillraceError(error) && error.code === 'DATABASE_ERROR')

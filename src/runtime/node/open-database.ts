@@ -43,7 +43,7 @@ export function openDatabase(settings: GivenSettings, options: OpenOptions): Pro
 export async function migrateDatabase(
   db: Db,
   settings: GivenSettings,
-  options: Pick<MigrateOptions, 'signal' | 'onWait'> = {},
+  options: Pick<MigrateOptions, 'signal' | 'onWait' | 'onReview'> = {},
 ): Promise<Migrated> {
   const { newDatabaseEnvironment: environment = settings.environment } = settings
   return migrate(db, { ...options, files: await readMigrationFiles(), environment })

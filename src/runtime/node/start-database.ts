@@ -74,6 +74,7 @@ async function prepareTables(
   const { applied } = await migrateDatabase(db, settings, {
     signal,
     onWait: (text) => ports.log.warn({}, text),
+    onReview: (text) => ports.log.warn({}, text),
   })
   if (applied.length > 0) progress?.('The tables are up to date.')
 }

@@ -16,6 +16,7 @@ import { assertComplete, isView } from './objects.ts'
 import { olderProcessesText } from './older-processes.ts'
 import { assertCompatible } from './plan.ts'
 import { readApplied, readState, stateAfter, type CheckedMigrations } from './read-state.ts'
+import { reviewedAfter, reviewUpgrade } from './review/review.ts'
 import { isSchemaOnly, rebuildSchemaOnly } from './schema-only.ts'
 import { locksOf } from './table-locks.ts'
 import { watchedLocks } from './watched-locks.ts'
@@ -34,6 +35,8 @@ export interface MigrateOptions {
   signal?: AbortSignal | undefined
   /** @internal Gets a line that says which session it waits for. */
   onWait?: ((text: string) => void) | undefined
+  /** @internal Gets a line for each stored thing that will behave differently, before the migration that changes it. */
+  onReview?: ((text: string) => void) | undefined
 }
 
 /** The result of {@link migrate}. */
@@ -166,6 +169,12 @@ async function run(
     ...(refusal !== null && { refusal }),
   }
   const rebuild = schemaOnly ? await rebuildSchemaOnly(connection, files, { schema, grants: held }) : null
+  const reviewed = files.find(({ name }) => name > reviewedAfter)?.name
+  async function review(next: readonly string[]): Promise<void> {
+    if (options.onReview === undefined || !upgrades || !next.some((name) => name === reviewed)) return
+    for (const line of await reviewUpgrade(migrator)) options.onReview(line)
+  }
+  if (options.dryRun === true || format === 1) await review(missing)
   if (options.dryRun === true) return { ...result, ...revokesOf(await openFunctions(db, files)) }
   if (repairs.length > 0) await repair(migrator, found, options, held)
   async function applyStep(step: Omit<Step, 'locks'>, names: string[], recorded: number): Promise<void> {
@@ -182,12 +191,14 @@ async function run(
   if (format === 1) await applyAll('from format 1', await bridgeFromFormat1(files, schema, held))
   else if (rebuild !== null) await applyAll('of a schema-only copy', rebuild)
   else
-    for (const file of files.filter(({ name }) => missing.includes(name)))
+    for (const file of files.filter(({ name }) => missing.includes(name))) {
+      await review([file.name])
       await applyStep(
         await fileStep(file, migrator, extendGrants(before, schema, [file], files)),
         [file.name],
         migrator.recorded + 1,
       )
+    }
   await guardCitusCommits(db, migrator)
   const closing = revokesOf(await openFunctions(db, files))
   const statements = [

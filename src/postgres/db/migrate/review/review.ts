@@ -1,0 +1,30 @@
+import { isMillraceError } from '../../../../base/errors/millrace-error.ts'
+import type { Migrator } from '../apply.ts'
+
+/**
+ * Names what is stored and behaves differently after the upgrade, a line for each thing, with what to do about it. It reads the
+ * tables as {@link reviewedAfter} leaves them.
+ */
+export type Review = (migrator: Pick<Migrator, 'connection' | 'schema'>) => Promise<string[]>
+
+/** The last migration before those that need a review. */
+export const reviewedAfter = '0097_older_grants'
+
+/** Each review, by its subject in words. */
+const reviews: Record<string, Review> = {}
+
+/** A missing table, column or function, and a missing privilege. */
+const unreadable = new Set<unknown>(['42P01', '42703', '42883', '42501'])
+
+/** The lines of all reviews. A dry run may find older tables than they read, or lack the privileges. */
+export async function reviewUpgrade(migrator: Migrator): Promise<string[]> {
+  const lines: string[][] = []
+  for (const [subject, review] of Object.entries(reviews))
+    lines.push(
+      await review(migrator).catch((error: unknown) => {
+        if (!isMillraceError(error) || !unreadable.has(error.details.sqlState)) throw error
+        return [`${subject} may behave differently, and can't be listed here: read Millrace's CHANGELOG.md`]
+      }),
+    )
+  return lines.flat()
+}
