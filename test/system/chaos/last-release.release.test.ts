@@ -1,7 +1,7 @@
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { PlatformOptions } from '../../runtime/edge/support/driven-platform.ts'
 import { withQueue } from '../../runtime/edge/support/ways.ts'
-import { checkOut, runningFormats, type Release } from '../../upgrade/old-databases/support/releases.ts'
+import { checkOut, lastFormat, type Release } from '../../upgrade/old-databases/support/releases.ts'
 import { extent } from '../../support/extent.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { testSeed } from '../../support/random.ts'
@@ -20,13 +20,13 @@ async function newDatabase(): Promise<string> {
   return database.url
 }
 
-describe.each(runningFormats)('beside the release of format %i', (format) => {
+describe('beside the last release', () => {
   let release: Release
   let way: PlatformOptions
   let forwarders: PlatformOptions
 
   beforeAll(async () => {
-    release = checkOut(format)
+    release = checkOut(lastFormat)
     const { createEdge } = await import(`${release.folder}/src/runtime/edge/create-edge.ts`)
     way = { ...withQueue, createEarlierEdge: createEdge }
     forwarders = {

@@ -6,7 +6,6 @@ import { extent } from '../../support/extent.ts'
 import { migrateDatabase } from '../../support/migrated.ts'
 import { createRandom, testSeed } from '../../support/random.ts'
 import { startThrowawayPostgres } from '../../support/throwaway-postgres.ts'
-import { checkOut } from '../../upgrade/old-databases/support/releases.ts'
 import { victimOf } from './chaos.ts'
 import { checkHistory } from './check/check-history.ts'
 import { emptyHistory, type History } from './history.ts'
@@ -21,13 +20,9 @@ const timeout = 900_000
 const seed = testSeed()
 
 /** Load with trouble, and then silent rounds that each begin just after a relay was killed. Returns the violations. */
-async function run(
-  url: string,
-  trouble: (services: Services, history: History) => Promise<void>,
-  earlierScript?: string,
-) {
+async function run(url: string, trouble: (services: Services, history: History) => Promise<void>) {
   const history = emptyHistory()
-  const services = await startServices(url, history.failures, earlierScript, earlierScript)
+  const services = await startServices(url, history.failures)
   onTestFinished(services.close)
   await runUnderLoad({ seed, services, history, trouble: () => trouble(services, history) })
 
@@ -40,20 +35,19 @@ async function run(
     rest: () => loseRelay(url),
     // the last outlasts the relay that takes over
     openMs: [0, 0, 30, 2_500],
-    // after a long offer, only their second poll finds the work
-    watch: earlierScript === undefined ? watch : { ...watch, withinMs: watch.withinMs + 60_000 },
+    watch,
   })
   expect(history.published.length).toBeGreaterThan(0)
   expect(await orphans()).toBeGreaterThan(0)
   const violations = checkHistory(history)
-  if (violations.length === 0 && earlierScript === undefined)
+  if (violations.length === 0)
     await expect
       .poll(() => query(url, 'select millrace.relay_state()'), { timeout: watch.withinMs })
       .toEqual([{ relay_state: 'off' }])
   return violations
 }
 
-async function runWithKills(earlierScript?: string) {
+async function runWithKills() {
   const postgres = await startThrowawayPostgres(slowCommits)
   onTestFinished(postgres.close)
   await migrateDatabase(postgres.url)
@@ -63,7 +57,7 @@ async function runWithKills(earlierScript?: string) {
     do await loseRelay(postgres.url)
     while (!(await Promise.race([over, delay(1_000)])))
   }
-  return run(postgres.url, trouble, earlierScript)
+  return run(postgres.url, trouble)
 }
 
 it(
@@ -73,12 +67,6 @@ it(
     expect(await runWithKills(), `seed ${seed}`).toEqual([])
   },
 )
-
-it('N6 N7: all holds if only listeners of 0.6.0 are left', { timeout }, async () => {
-  const release = checkOut(9)
-  onTestFinished(release.remove)
-  expect(await runWithKills(release.script), `seed ${seed}`).toEqual([])
-})
 
 it('N6 N7: all holds if a standby takes over while the relay runs', { timeout }, async () => {
   const postgres = await startReplicatedPostgres({ synchronous: true, settings: slowCommits })

@@ -3,7 +3,7 @@
 import { writeFileSync } from 'node:fs'
 import { parseArgs } from 'node:util'
 import { withCron, withObjects, withQueue } from '../../runtime/edge/support/ways.ts'
-import { checkOut, formats } from '../../upgrade/old-databases/support/releases.ts'
+import { checkOut, lastFormat } from '../../upgrade/old-databases/support/releases.ts'
 import { anySeed } from '../../support/random.ts'
 import { chaos, serverlessChaos, workerdChaos } from './chaos.ts'
 import { summaryOf } from './summary.ts'
@@ -41,7 +41,7 @@ else {
     throw new Error('--serverless must be queue, objects or cron')
   if (values['last-release'] && (way !== undefined || values.workerd))
     throw new Error('--last-release needs processes: leave out --serverless and --workerd')
-  const release = values['last-release'] ? checkOut(formats.at(-1)!) : undefined
+  const release = values['last-release'] ? checkOut(lastFormat) : undefined
   console.log(`Killing ${way ? `${kills} invocations` : `for ${seconds} s`}, seed ${seed} …`)
   const report = await (
     way

@@ -1,7 +1,7 @@
 // @internal lists all calls
 import { afterAll, beforeAll, describe } from 'vitest'
 import type { PlatformOptions } from '../../runtime/edge/support/driven-platform.ts'
-import { checkOut, runningFormats, type Release } from '../../upgrade/old-databases/support/releases.ts'
+import { checkOut, lastFormat, type Release } from '../../upgrade/old-databases/support/releases.ts'
 import { extent } from '../../support/extent.ts'
 import { testPairs } from './support/pairs.ts'
 import { useStage } from './support/stage.ts'
@@ -9,13 +9,13 @@ import { webhookScene, webhookStates } from './support/webhook-scenes.ts'
 
 const start = useStage()
 
-describe.each(runningFormats)('beside the release of format %i', (format) => {
+describe('beside the last release', () => {
   let release: Release
   let drains: PlatformOptions
   let forwarder: PlatformOptions
 
   beforeAll(async () => {
-    release = checkOut(format)
+    release = checkOut(lastFormat)
     const { createEdge } = await import(`${release.folder}/src/runtime/edge/create-edge.ts`)
     drains = { queue: {}, createEarlierEdge: createEdge }
     forwarder = {

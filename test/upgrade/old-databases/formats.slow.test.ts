@@ -207,9 +207,7 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       ...Object.fromEntries(functions.map((name) => [name, ['EXECUTE']])),
       ...(had('webhook_leases') &&
         !had('backlog') && { backlog: all, routed_streams: ['SELECT', 'INSERT', 'UPDATE'] }),
-      set_aside: all,
-      saved_deliveries: all,
-      webhook_changes: ['SELECT', 'INSERT'],
+      ...(format < 12 && { set_aside: all, saved_deliveries: all, webhook_changes: ['SELECT', 'INSERT'] }),
       ...(format < 7 && needed),
       ...(format < 8 && { ancestry: ['SELECT'] }),
     }).flatMap(([name, privileges]) =>

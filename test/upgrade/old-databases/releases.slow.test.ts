@@ -23,7 +23,7 @@ import { declarePools } from './support/pools.ts'
 import {
   checkOut,
   formats,
-  runningFormats,
+  lastFormat,
   runCommand,
   startServer,
   startShopOf,
@@ -37,7 +37,7 @@ const timeout = 400_000
 const files = await readMigrationFiles()
 
 /** The short form has the one that is converted, and the last. */
-const tried = extent<Format[]>([1, formats.at(-1)!], formats)
+const tried = extent<Format[]>([1, lastFormat], formats)
 
 let present: BuiltProgram
 let releases: Record<Format, Release>
@@ -115,20 +115,18 @@ describe('a busy app of format 1', { timeout }, () => {
   })
 })
 
-const running = runningFormats.filter((format) => tried.includes(format))
-
-describe.each(running)('a process of format %i, with the grants it had', { timeout }, (format) => {
+describe('a process of the last release, with the grants it had', { timeout }, () => {
   it("starts on this version's schema, and does every kind of work there", async () => {
     const receiver = await startReceiver()
     onTestFinished(receiver.close)
     const { db, url, addRole } = await createPlace()
     const app = await addRole('app')
-    const filled = await restore(db, format, receiver.url)
-    await grantAsIn(db, format, app.name)
+    const filled = await restore(db, lastFormat, receiver.url)
+    await grantAsIn(db, lastFormat, app.name)
     await migrate(db, { files })
-    await runCommand(releases[format], ['migrate'], { DATABASE_URL: url })
+    await runCommand(releases[lastFormat], ['migrate'], { DATABASE_URL: url })
     await expectToGoOn(
-      (await start(releases[format], 'serve', { DATABASE_URL: app.url })).api,
+      (await start(releases[lastFormat], 'serve', { DATABASE_URL: app.url })).api,
       receiver,
       filled,
     )
@@ -139,8 +137,8 @@ describe.each(running)('a process of format %i, with the grants it had', { timeo
     onTestFinished(receiver.close)
     const { db, url, addRole } = await createPlace()
     const app = await addRole('app')
-    await runCommand(releases[format], ['migrate', '--role', app.name], { DATABASE_URL: url })
-    const old = await start(releases[format], 'serve', { DATABASE_URL: app.url })
+    await runCommand(releases[lastFormat], ['migrate', '--role', app.name], { DATABASE_URL: url })
+    const old = await start(releases[lastFormat], 'serve', { DATABASE_URL: app.url })
     const webhook = {
       stream: 'mixed',
       tenant: 'acme',
@@ -149,7 +147,7 @@ describe.each(running)('a process of format %i, with the grants it had', { timeo
       format: 'raw',
     }
     const { id } = await old.api<{ id: string }>('POST /webhooks', webhook)
-    const traffic = await startTraffic(releases[format], { DATABASE_URL: app.url })
+    const traffic = await startTraffic(releases[lastFormat], { DATABASE_URL: app.url })
     onTestFinished(traffic.kill)
 
     let count = 0
@@ -176,22 +174,22 @@ describe.each(running)('a process of format %i, with the grants it had', { timeo
   })
 })
 
-describe.each(running)('an app of format %i, with the grants it had', { timeout }, (format) => {
+describe('an app of the last release, with the grants it had', { timeout }, () => {
   it("continues its runs on this version's schema", async () => {
     const receiver = await startReceiver()
     onTestFinished(receiver.close)
     const { db, addRole } = await createPlace()
     const app = await addRole('app')
-    await restore(db, format, receiver.url)
-    await grantAsIn(db, format, app.name)
+    await restore(db, lastFormat, receiver.url)
+    await grantAsIn(db, lastFormat, app.name)
     await migrate(db, { files })
-    const shop = await startShopOf(releases[format], 'after', { DATABASE_URL: app.url })
+    const shop = await startShopOf(releases[lastFormat], 'after', { DATABASE_URL: app.url })
     onTestFinished(shop.kill)
     await expectShopToGoOn(shop.port, db)
   })
 })
 
-describe.each(extent<Format[]>([8], [5, 6, 7, 8]))('a process of format %i', { timeout }, (format) => {
+describe.each(extent<Format[]>([11], [5, 8, 11]))('a process of format %i', { timeout }, (format) => {
   it('keeps `migrate` from changing anything until it is killed, and then refuses to start', async () => {
     const { db, url } = await createPlace()
     const env = { DATABASE_URL: url }
@@ -202,7 +200,7 @@ describe.each(extent<Format[]>([8], [5, 6, 7, 8]))('a process of format %i', { t
     const states = (): Promise<unknown[]> => select(db, 'select o_state from millrace.present_workers()')
     await expect.poll(states).toEqual(['listening'])
     const before = await describeSchema(db)
-    const advice = /older than 0\.6\.0 .* forwarder:.* Stop all old processes/
+    const advice = /older than 0\.9\.0 .* forwarder:.* Stop all old processes/
     expect(await runCommand(present, ['migrate', '--dry-run'], env)).toMatch(advice)
     await expect(runCommand(present, ['migrate'], env)).rejects.toThrow(advice)
     expect(await describeSchema(db)).toEqual(before)
@@ -220,11 +218,11 @@ it(
     const { db, addRole } = await createPlace()
     const role = await addRole('app')
     await migrate(db, { files })
-    await grantAsIn(db, formats.at(-1)!, role.name)
+    await grantAsIn(db, lastFormat, role.name)
     const script = compiled('test/upgrade/old-databases/support/pools-process.ts')
     const old = startMillraceProcess({
       script,
-      args: [releases[formats.at(-1)!].library],
+      args: [releases[lastFormat].library],
       env: { DATABASE_URL: role.url },
     })
     onTestFinished(old.kill)

@@ -1,7 +1,5 @@
-import { afterAll, beforeAll, describe, expect, it } from 'vitest'
+import { expect, it } from 'vitest'
 import { numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
-import { checkOut } from '../../upgrade/old-databases/support/releases.ts'
-import { beginPause } from './support/begin-pause.ts'
 
 const second = 1_000
 const minute = 60 * second
@@ -43,66 +41,4 @@ it('W18: once 1,000 events wait, a dead endpoint gets one early try a second, ho
   await publish(1)
   await platform.advance(5 * second)
   expect(endpoints.arrivals.filter(({ status }) => status === 200)).toHaveLength(1_401)
-})
-
-describe('a forwarder of 0.6.0', () => {
-  let release
-  beforeAll(() => void (release = checkOut(9)), 900_000)
-  afterAll(() => release.remove())
-
-  async function startBoth(input) {
-    const earlierDelivery = await import(`${release.folder}/src/runtime/node/start-delivery.ts`)
-    const platform = await startPlatform({})
-    const { id } = await platform.webhook('shop', input)
-    const today = platform.serve()
-    const deployEarlier = () => {
-      today.end()
-      platform.serve(undefined, earlierDelivery)
-    }
-    return { platform, id, deployEarlier }
-  }
-
-  it.for(['key', 'stream'])(
-    'W18: makes an early try in %s order, and uses up no attempt',
-    async (ordering) => {
-      const { platform, id, deployEarlier } = await startBoth({ ordering })
-      const { endpoints, quietStore } = platform
-      const publish = (data) => quietStore.stream('orders').publish({ type: 'made', key: 'a', data })
-      const head = async () => ({
-        ...(await quietStore.webhooks.deliveries(id)).deliveries.at(-1).trouble,
-        nextRequestAt: null,
-        // 0.6.0 has other words for a 530
-        error: null,
-      })
-      endpoints.answer = () => ({ status: 530 })
-      await publish(0)
-      await platform.advance(10 * second)
-      const before = await head()
-      deployEarlier()
-      await publish(1)
-      await platform.advance(minute)
-      expect([endpoints.arrivals.length, await head()]).toEqual([3, before])
-      const claims = () => platform.statements.filter((text) => text.includes('claim_webhooks')).length
-      const claimsBefore = claims()
-      await platform.advance(minute)
-      expect(claims()).toBe(claimsBefore)
-      endpoints.answer = () => ({})
-      await platform.advance(4 * minute)
-      expect(endpoints.arrivals.slice(3).map(({ data }) => data)).toEqual([0, 1])
-    },
-  )
-
-  it('W19: keeps to a pause that an endpoint has asked for', async () => {
-    const { platform, deployEarlier } = await startBoth({})
-    const { endpoints, quietStore } = platform
-    const publish = (data) => quietStore.stream('orders').publish({ type: 'made', data })
-    await beginPause(platform, undefined)
-    const { length } = endpoints.arrivals
-    deployEarlier()
-    await publish(1)
-    await platform.advance(26 * second)
-    expect(endpoints.arrivals).toHaveLength(length)
-    await platform.advance(4 * second)
-    expect(endpoints.arrivals).toHaveLength(length + 1)
-  })
 })

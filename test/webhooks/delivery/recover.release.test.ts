@@ -8,7 +8,6 @@ import { recoverWebhook } from '../../../src/webhooks/registry/recover.ts'
 import { addDeadLetters } from '../../support/dead-letters.ts'
 import { startMillraceProcess } from '../../support/millrace-process.ts'
 import { startReceiver } from '../../support/receiver.ts'
-import { checkOut } from '../../upgrade/old-databases/support/releases.ts'
 import { createWorld, type World } from './support/world.ts'
 
 const count = 100_000
@@ -22,17 +21,11 @@ afterEach(() => world.close())
 
 const envOf = () => ({ DATABASE_URL: world.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1' })
 
-async function startForwarder(script?: string) {
-  const started = startMillraceProcess({ script, args: ['forward'], env: envOf(), reportMemory: true })
+async function startForwarder() {
+  const started = startMillraceProcess({ args: ['forward'], env: envOf(), reportMemory: true })
   world.onClose(() => started.kill())
   await started.said('Listening for notifications')
   return started
-}
-
-function startRelease(format) {
-  const release = checkOut(format)
-  world.onClose(release.remove)
-  return startForwarder(release.script)
 }
 
 function startDrains() {
@@ -49,7 +42,6 @@ it.for([
   ['a forwarder', 50_000, 200, startForwarder],
   ['a forwarder', 100, 200, startForwarder],
   ['a forwarder', count, 500, startForwarder],
-  ['a forwarder of 0.7.0', 50_000, 200, () => startRelease(10)],
   ['drains', 50_000, 200, startDrains],
 ])(
   'W22 W4: with %s, the events of %i keys reach an endpoint that answers %i',
@@ -103,8 +95,6 @@ it.for([
 
 it.for([
   ['a forwarder', startForwarder],
-  ['a forwarder of 0.7.0', () => startRelease(10)],
-  ['a forwarder of 0.8.0', () => startRelease(11)],
   ['drains', startDrains],
 ])(
   'W22: with %s, given-up events get one try each, and hold up no key',

@@ -24,13 +24,11 @@ export const leaseMs = 10_000
 /**
  * @param databaseUrl of a migrated database
  * @param earlierScript the command of an earlier release, for the second API process and the second forwarder
- * @param firstScript the same for the first ones
  */
 export async function startServices(
   databaseUrl: string,
   failures: Failure[],
   earlierScript?: string,
-  firstScript?: string,
 ): Promise<Services> {
   const program = await buildProgram()
   const { script } = program
@@ -41,9 +39,9 @@ export async function startServices(
     MILLRACE_LEASE_MS: String(leaseMs),
   }
   const [firstApi, secondApi, ...forwarders] = await Promise.all([
-    startApi('api 1', { script: firstScript ?? script, env }, failures),
+    startApi('api 1', { script, env }, failures),
     startApi('api 2', { script: earlierScript ?? script, env }, failures),
-    startForwarder('forwarder 1', { script: firstScript ?? script, env }, failures),
+    startForwarder('forwarder 1', { script, env }, failures),
     startForwarder('forwarder 2', { script: earlierScript ?? script, env }, failures),
   ])
   const apis = [firstApi, secondApi]

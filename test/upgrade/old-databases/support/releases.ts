@@ -23,12 +23,15 @@ const commits = {
   9: 'cd497e7bf5441ac89b67ac3d1a89f000cf6cb0de',
   10: '7dee4793cf6c1e952893f5e1b3ec9f05e7179d5d',
   11: 'e5eaf20c84ba5f17a1bde292f5632d95c40542b3',
+  12: '4509638ec9150421bf5f3e98b06bd57e0bb2569f',
 }
 
 export type Format = keyof typeof commits
-export const formats: Format[] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11]
-/** Those whose processes can run on this version's schema. */
-export const runningFormats: Format[] = formats.filter((format) => format >= 9)
+export const formats: Format[] = [1, 2, 3, 4, 5, 6, 7, 8, 9, 10, 11, 12]
+/** That of the last release, whose processes are the only older ones that run on this version's schema. */
+export const lastFormat: Format = formats.at(-1)!
+/** The commit of the last release. */
+export const lastRelease: string = commits[lastFormat]
 /** Those whose fixture has the jobs, sources and watched table of the shop. */
 export const formatsWithShop: Format[] = formats.filter((format) => format >= 3)
 
