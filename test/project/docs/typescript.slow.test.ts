@@ -1,43 +1,16 @@
-import { execFile } from 'node:child_process'
-import {
-  cpSync,
-  existsSync,
-  mkdirSync,
-  mkdtempSync,
-  readdirSync,
-  readFileSync,
-  rmSync,
-  symlinkSync,
-  writeFileSync,
-} from 'node:fs'
+import { cpSync, existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync } from 'node:fs'
 import { createRequire } from 'node:module'
-import { dirname, join } from 'node:path'
-import { promisify } from 'node:util'
+import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { isInstalled } from '../../support/installed.ts'
-import { folderOf, pagesWithCode, programsOf, root } from './support/code-blocks.ts'
-
-const run = promisify(execFile)
-
-/** In a Next.js app, `@/` is the root of the app, which is here the folder of the page. */
-const fromRootOfApp = (code: string, name: string): string =>
-  code.replaceAll(
-    / from '@\/([^']+)'/g,
-    (_all, path) => ` from '${'../'.repeat(name.split('/').length - 1)}${path}.ts'`,
-  )
+import { pagesWithCode, root } from './support/code-blocks.ts'
+import { compile, writeProgramsOf } from './support/compile-samples.ts'
 
 const hono5 = join(root, '.ci/provider-sdks/node_modules/hono-5')
 const hasHono5 = isInstalled('Hono 5 (npm ci --prefix .ci/provider-sdks)', existsSync(hono5))
 
 function writePrograms(folder: string): string[] {
-  return pagesWithCode().flatMap((page) =>
-    programsOf(page).map(({ name, code }) => {
-      const file = join(folder, folderOf(page), name.replace(/\.m?js$/, '.ts'))
-      mkdirSync(dirname(file), { recursive: true })
-      writeFileSync(file, `${fromRootOfApp(code, name)}\nexport {}\n`)
-      return file
-    }),
-  )
+  return pagesWithCode().flatMap((page) => writeProgramsOf(page, folder))
 }
 
 /** Makes a project with Hono 5, while Millrace keeps its own Hono 4. Returns the pages' programs and the examples that use Hono. */
@@ -67,21 +40,7 @@ it('every piece of TypeScript in the documentation fits the real types, and with
   const folder = mkdtempSync(join(root, '.docs-'))
   try {
     const files = [...writePrograms(folder), ...(hasHono5 ? writeWithHono5(join(folder, 'hono-5')) : [])]
-    const config = {
-      extends: '../tsconfig.json',
-      compilerOptions: {
-        ...{ noUnusedLocals: false, noUnusedParameters: false, erasableSyntaxOnly: false },
-        jsx: 'react-jsx',
-      },
-      files,
-      include: [],
-    }
-    writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(config))
-    const tsc = join(root, 'node_modules/typescript/bin/tsc')
-    const { stdout } = await run(process.execPath, [tsc, '-p', folder, '--singleThreaded'], {
-      cwd: folder,
-    }).catch((error: { stdout: string }) => error)
-    expect(stdout).toBe('')
+    expect(await compile(folder, files)).toBe('')
   } finally {
     rmSync(folder, { recursive: true, force: true })
   }

@@ -15,8 +15,8 @@ export interface CodeBlock {
 }
 
 /** The pages with code that a reader may copy, from the root of the repository. */
-export function pagesWithCode(): string[] {
-  const docs = readdirSync(join(root, 'docs'), { recursive: true, encoding: 'utf8' })
+export function pagesWithCode(from: string = root): string[] {
+  const docs = readdirSync(join(from, 'docs'), { recursive: true, encoding: 'utf8' })
   const pages = docs.filter((name) => name.endsWith('.md') && !name.includes('node_modules'))
   return ['README.md', ...pages.map((name) => join('docs', name))]
 }
@@ -44,8 +44,8 @@ export interface Program {
  * rest of the comment as code that the reader doesn't see. A block whose first line is `// name.ts` is a file of that name.
  * Copies of examples are left out, because the examples are checked where they are.
  */
-export function programsOf(page: string): Program[] {
-  const text = readFileSync(join(root, page), 'utf8').replaceAll(/^<!-- examples\/[^]*?^```$/gm, (copy) =>
+export function programsOf(page: string, from: string = root): Program[] {
+  const text = readFileSync(join(from, page), 'utf8').replaceAll(/^<!-- examples\/[^]*?^```$/gm, (copy) =>
     copy.replaceAll(/[^\n]/g, ''),
   )
   const programs: Program[] = []
