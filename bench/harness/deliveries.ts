@@ -24,8 +24,8 @@ export async function addWebhooks(
   count: number,
   ofCustomers = false,
 ): Promise<void> {
-  const tenant = ofCustomers ? customer(1) : null
-  const { id } = await createWebhook(db, { stream, url, from: 'start', tenant }, rules)
+  const recipient = ofCustomers ? { tenant: customer(1) } : { allTenants: true }
+  const { id } = await createWebhook(db, { stream, url, from: 'start', ...recipient }, rules)
   await pool.query(
     `with copied as (
        insert into millrace.webhooks (id, stream_id, url, types, ordering, format, signature, state, max_attempts,

@@ -5,6 +5,7 @@ import { hasNull, type Schema } from '../base/api/json-schema.ts'
 import {
   webhookBeginning,
   webhookChoices,
+  webhookConfirmation,
   webhookSettings,
   type Webhook,
   type WebhookInput,
@@ -24,8 +25,9 @@ Examples:
   $ millrace webhooks redrive wh_… --since 2026-01-15T12:00:00Z`
 
 const { stream: _, ...choices } = webhookChoices
-const changeable = { ...webhookSettings, ...webhookCredentials }
-const { url: __, ...defaulted } = changeable
+const settings = { ...webhookSettings, ...webhookCredentials }
+const changeable = { ...settings, ...webhookConfirmation }
+const { url: __, ...defaulted } = settings
 const creation = { ...choices, ...defaulted, ...webhookBeginning }
 
 /** `millrace webhooks …` */

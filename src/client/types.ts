@@ -112,7 +112,7 @@ export interface ReadOptions extends CallOptions {
   /** Only these types. `*` at the end matches everything that begins like this. Default: all. */
   types?: readonly string[] | undefined
   /** Only the events of this tenant. Default: all tenants. */
-  tenant?: string | undefined
+  tenant?: string
   /** How many seconds the server waits for the first event, at most 30. Default: 0. */
   waitSeconds?: number | undefined
 }
@@ -139,7 +139,7 @@ export interface SearchOptions extends CallOptions {
   /** Only events whose key a person would mean by this text: `Order #1042` finds `order_1042`. Default: all. */
   search?: string | undefined
   /** Only the events of this tenant. */
-  tenant?: string | undefined
+  tenant?: string
 }
 
 /** The events that were found, newest first. */
@@ -197,7 +197,7 @@ export interface WebhookListOptions extends CallOptions {
   cursor?: string | undefined
   stream?: string | undefined
   /** Only the webhooks of this tenant. */
-  tenant?: string | undefined
+  tenant?: string
   /** Only webhooks of AI agents, or only the others. Default: both. */
   agents?: boolean | undefined
   /**

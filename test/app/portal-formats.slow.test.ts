@@ -8,6 +8,7 @@ import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { removeOldAttempts } from '../../src/webhooks/registry/attempt-retention.ts'
 import { createWorld, type World } from '../webhooks/delivery/support/world.ts'
 import { rootKey } from './support/apps.ts'
+import { orAllTenants } from '../support/or-all-tenants.ts'
 
 let world: World
 let app: App
@@ -53,7 +54,9 @@ async function portalOf(tenant: string, options: Parameters<App['portalLink']>[1
 
 async function hook(tenant: string | null, input: Partial<WebhookInput> = {}): Promise<string> {
   const url = `${world.receiver.url}/${tenant}`
-  return (await app.store.webhooks.create({ stream, tenant, url, format: 'legacy', secret, ...input })).id
+  return (
+    await app.store.webhooks.create(orAllTenants({ stream, tenant, url, format: 'legacy', secret, ...input }))
+  ).id
 }
 
 async function publish(tenant: string, type = 'paid'): Promise<number> {

@@ -90,7 +90,11 @@ async function openScene({ hasFailures = false } = {}) {
     type: 'tick',
     data: 1,
   })
-  const webhook = await client.webhooks.create({ stream: '1', url: 'http://127.0.0.1:9/hook' })
+  const webhook = await client.webhooks.create({
+    stream: '1',
+    url: 'http://127.0.0.1:9/hook',
+    allTenants: true,
+  })
   if (hasFailures) {
     await app.start()
     await expect

@@ -239,7 +239,7 @@ it.each([[[]], [['--dry-run']]])('calls an invalid field what the file calls it 
 
 it("names the webhook through which an earlier import sends everybody's events to an endpoint", async () => {
   const metadata = { importedFrom: 'svix:ep_open' }
-  const { id } = await client.webhooks.create({ stream: 'events', url: svix.url, metadata })
+  const { id } = await client.webhooks.create({ stream: 'events', url: svix.url, metadata, allTenants: true })
   const line = { ...svix, id: 'ep_open' }
   const file = save('earlier.ndjson', [line, { ...line, app: undefined }])
   const named = { result: 'failed', problem: expect.stringContaining(`webhooks delete ${id}`) }

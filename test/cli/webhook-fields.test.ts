@@ -20,6 +20,8 @@ const samples: { [Name in keyof (WebhookChoices & WebhookSettings)]: [string[], 
   stream: [[], 'sampled'],
   url: [[], 'https://example.com/sampled'],
   tenant: [['--tenant', 'acme'], 'acme'],
+  // not beside a tenant
+  allTenants: [[], false],
   ordering: [['--ordering', 'none'], 'none'],
   format: [['--format', 'raw'], 'raw'],
   signature: [['--signature', 'v1a'], 'v1a'],
@@ -51,8 +53,8 @@ const samples: { [Name in keyof (WebhookChoices & WebhookSettings)]: [string[], 
 const shown = Object.fromEntries(Object.entries(samples).map(([name, [, value]]) => [name, value]))
 
 const fields = Object.keys({ ...webhookChoices, ...webhookSettings })
-/** Only a format of the app reads the others. */
-const ofEngine = fields.filter((name) => !['description', 'metadata'].includes(name))
+/** Only `doctor` or a format of the app reads the others. */
+const ofEngine = fields.filter((name) => !['allTenants', 'description', 'metadata'].includes(name))
 const notInForm = ['scheduleMs', 'jitterPercent', 'timeoutMs', 'eventHeaders', 'metadata']
 
 let server: ApiServer

@@ -72,7 +72,11 @@ describe.skipIf(!hasBrowser)('credentials of endpoints, in a browser', { timeout
   })
 
   it('lets an operator set and remove them', async () => {
-    const { id } = await site.client.webhooks.create({ stream: 'orders', url: site.world.receiver.url })
+    const { id } = await site.client.webhooks.create({
+      stream: 'orders',
+      url: site.world.receiver.url,
+      allTenants: true,
+    })
     const page = await site.open(`/webhooks/${id}`)
     await page.getByRole('link', { name: 'Settings' }).click()
     const choose = (label: string) => page.getByLabel('Authentication').selectOption({ label })

@@ -112,7 +112,7 @@ async function fill({ client, world }: TestConsole): Promise<string> {
     maxAttempts: 1,
     filter: { key: keys },
   }
-  const { id } = await client.webhooks.create(orders)
+  const { id } = await client.webhooks.create({ ...orders, allTenants: true })
   await client
     .stream('orders')
     .publishMany(keys.map((key, data) => ({ type: 'order.created', key, tenant: 'acme', data })))

@@ -189,6 +189,9 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     await dialog.getByLabel('Format').click()
     await page.getByRole('option', { name: 'discord' }).click()
     await button(dialog, 'Add webhook').click()
+    await dialog.getByText('Either enter a tenant, or tick this box.').waitFor()
+    await dialog.getByLabel('Send the events of all tenants').check()
+    await button(dialog, 'Add webhook').click()
     await dialog.getByText('Its URL is a secret').waitFor()
 
     const { deliveries } = await site.client.webhooks.deliveries(id)

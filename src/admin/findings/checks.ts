@@ -29,6 +29,7 @@ import {
   stuck,
 } from './state-findings.ts'
 import { watchedTables } from './table-findings.ts'
+import { unconfirmedWebhooks } from './tenant-findings.ts'
 import { forgottenWaits } from './wait-findings.ts'
 
 /** A database, and who checks it. */
@@ -72,6 +73,7 @@ export const tableChecks: readonly Check[] = [
   ['tables', ({ db }) => watchedTables(db)],
   ['encryption', async ({ db, sealer }) => (sealer === undefined ? [] : encryption(db, await sealer()))],
   ['targets', async ({ db, settings }) => (settings?.allowInsecureTargets ? insecureTargets(db) : [])],
+  ['tenants', ({ db }) => unconfirmedWebhooks(db)],
   ['jobs', ({ db }) => declaredJobs(db)],
   ['jobs', ({ db }) => forgottenWaits(db)],
   ['formats', ({ db }) => formats(db)],

@@ -14,12 +14,11 @@ import { byLibrary } from '../../events/streams/audit.ts'
  * gets its tenant from `send`, or from the event or schedule that starts it. Jobs, queues and locks are shared by all
  * tenants. Publishing stays fast with many tenants, because only the webhooks that match an event are processed.
  *
- * A webhook, a key or a read without a tenant covers all tenants. So these mistakes throw INVALID_INPUT:
- * - an empty tenant, also from `--tenant "$UNSET"`;
+ * A webhook, a key or a read covers all tenants if you leave `tenant` out. On a stream that has tenants, a webhook then needs
+ * `allTenants: true`. These mistakes throw INVALID_INPUT:
+ * - a `tenant` that is `null`, `undefined` or empty, also from `--tenant "$UNSET"`;
  * - another name in place of `tenant`, such as `tenantId`, `tennant` or `customerId`;
  * - `tenant` beside `tx` in the options of `read`, `trim`, `webhooks.create` or `keys.create`, where it has no effect.
- *
- * `tenant: undefined` is the same as none. The log warns of the first webhook or key that the library creates with it.
  */
 export interface Tenants {
   /**

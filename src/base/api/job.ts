@@ -195,7 +195,7 @@ export interface RunReference {
 /** Which runs to list. `job`, `tenant`, `contains` or an event is required. */
 export interface RunFilter {
   job?: string | undefined
-  tenant?: string | undefined
+  tenant?: string
   /** With `offset`: the runs that this event has started. */
   stream?: string | undefined
   offset?: number | undefined

@@ -62,7 +62,7 @@ export interface RunQuery {
   /** Only runs with this ordering key. Default: all. */
   key?: string | undefined
   /** Only the runs of this tenant. Default: all. */
-  tenant?: string | undefined
+  tenant?: string
   /** Only runs in this state. Default: all. */
   state?: RunState | undefined
   /**

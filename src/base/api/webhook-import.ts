@@ -18,11 +18,11 @@ import type { WebhookInput } from './webhook.ts'
 export const maxImported = 1000
 
 /** An endpoint of your earlier sender. It has the fields of a new webhook, except the stream. */
-export interface ImportedEndpoint extends Omit<WebhookInput, 'stream' | 'tenant'> {
+export interface ImportedEndpoint extends Omit<WebhookInput, 'stream'> {
   /** Your own id for the endpoint. It is stored as `metadata.importedFrom`, so that a repeated import finds the webhook. */
   id: string
-  /** The customer whose events it gets. Pass null for the events of all tenants. */
-  tenant: string | null
+  /** The customer whose events it gets. Each endpoint needs this or `allTenants: true`, also on a stream without tenants. */
+  tenant?: string
   /** Accept that another tenant has an endpoint with this id and URL, which is usually a mistake. Default: `false`. */
   shared?: boolean | null
 }

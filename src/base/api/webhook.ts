@@ -123,8 +123,15 @@ export interface WebhookSettings {
 export interface WebhookChoices {
   /** The stream to deliver; created if it does not exist. */
   stream: string
-  /** Only deliver this tenant's events: 1 to 128 characters. Default: all tenants. */
+  /** The tenant whose events it gets; null: it gets those of all. */
   tenant: string | null
+  /**
+   * Deliver the events of all tenants, to an endpoint of your own. A webhook without a `tenant` needs it once the stream has a
+   * tenant's event or webhook, except on Millrace's own streams. Default: `false`.
+   *
+   * A webhook that was created without either gets all events too. `doctor` lists it until an update sets `allTenants`.
+   */
+  allTenants: boolean
   /** What is delivered in order: the whole `stream`, the events of each ordering `key`, or `none`. Default: `key`. */
   ordering: 'stream' | 'key' | 'none'
   /**
@@ -237,9 +244,11 @@ type OrDefault<Fields> = { [Name in keyof Fields]?: Fields[Name] | null }
 
 /** The settings of a new webhook. */
 export interface WebhookInput
-  extends OrDefault<Omit<WebhookChoices & WebhookSettings, 'stream' | 'url'>>, WebhookCredentials {
+  extends OrDefault<Omit<WebhookChoices & WebhookSettings, 'stream' | 'tenant' | 'url'>>, WebhookCredentials {
   /** The stream whose events it gets. It is created if it doesn't exist. */
   stream: string
+  /** Only deliver this tenant's events: 1 to 128 characters. `null` and `undefined` are refused. Default: all, see `allTenants`. */
+  tenant?: string
   /**
    * Where to send events: at most 2048 characters. It has to be `https` and a public address, unless the server allows
    * others. `user:password@` is moved to `auth`.
@@ -263,6 +272,8 @@ export interface WebhookInput
 export interface WebhookChange extends OrDefault<Omit<WebhookSettings, 'url'>>, WebhookCredentials {
   /** The new URL. If it has another origin, pass the webhook's `auth` and `secretHeaders` again. Default: unchanged. */
   url?: string
+  /** Confirms that a webhook without a tenant is meant to get the events of all tenants. Default: unchanged. */
+  allTenants?: true
 }
 
 /** A new webhook with its secret, which is returned only once. */
@@ -377,6 +388,11 @@ export const webhookSettings = {
 export const webhookChoices = {
   stream: { ...text, description: 'the stream to deliver; created if it does not exist' },
   tenant: { ...text, maxLength: 128, default: null, description: "deliver this tenant's events only" },
+  allTenants: {
+    ...boolean,
+    default: false,
+    description: 'deliver the events of all tenants; without a tenant, a stream that has tenants requires it',
+  },
   ordering: {
     ...oneOf('stream', 'key', 'none'),
     default: 'key',
@@ -435,17 +451,28 @@ export const webhookStatus = {
   createdAt: time,
 } satisfies Fields<WebhookStatus>
 
+const { default: _, ...givenTenant } = webhookChoices.tenant
 /** The request body that creates a webhook. */
-export const webhookInput: Schema<WebhookInput> = body(
-  optional({ ...webhookChoices, ...webhookSettings, ...webhookCredentials, ...webhookBeginning }),
-) as Schema<never>
+export const webhookInput: Schema<WebhookInput> = body({
+  ...optional({ ...webhookChoices, ...webhookSettings, ...webhookCredentials, ...webhookBeginning }),
+  'tenant?': givenTenant,
+}) as Schema<never>
+
+/** The field that only an update has in this meaning, as data. */
+export const webhookConfirmation = {
+  allTenants: {
+    ...boolean,
+    description: 'confirm that this webhook, which has no tenant, is meant to get the events of all tenants',
+  },
+}
 
 const { url, ...rest } = webhookSettings
 /** The request body that changes a webhook. */
 export const webhookChange: Schema<WebhookChange> = body({
   ...optional({ ...rest, ...webhookCredentials }),
   'url?': url,
-})
+  'allTenants?': webhookConfirmation.allTenants,
+}) as Schema<never>
 
 /** A webhook as the server returns it. */
 export const shownWebhook = {

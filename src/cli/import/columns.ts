@@ -5,7 +5,8 @@ import { webhookBeginning, webhookChoices, webhookSettings } from '../../base/ap
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { adviceFor, plain, switchOf } from './unknown-columns.ts'
 
-const { stream: _, ...choices } = webhookChoices
+// `--allow-no-tenant` sets `allTenants`
+const { stream: _, allTenants: __, ...choices } = webhookChoices
 /** The fields that a table can have. */
 export const tableFields: Record<string, Schema> = {
   ...{ id: text, active: boolean },

@@ -65,7 +65,7 @@ export function readEndpoint(value: unknown, allowNoTenant: boolean): ForeignEnd
     if (problem) return { ...failed, problem }
     return {
       ...failed,
-      input: { ...input, tenant, format: 'raw' },
+      input: { ...input, format: 'raw' },
       problem: null,
       warnings: [
         ...tenantWarnings(entry, tenant, input.metadata),

@@ -58,13 +58,14 @@ export function createImporter(
     if (before !== undefined && before !== settings) return failed(conflict)
     const rounded = endpoint.isOwn ? roundedId(origin) : undefined
     // without a URL, it is only looked up
-    const misread = rounded && (await send({ id: `svix:${rounded}`, tenant, url: '' })).id
+    const misread = rounded && (await send({ id: `svix:${rounded}`, ...recipientOf(tenant), url: '' })).id
     if (misread) return failed(importedRounded(misread))
     const twin = twins.find(twinKey, tenant)
     // a file that lists it for both tenants may mean it
     const shared = !endpoint.hasUniqueId || twin !== undefined || undefined
     const held = call.flags.paused ? heldBack(input) : undefined
-    const answer = await send(Object.assign({ id: origin, shared }, input, { tenant }, held))
+    const { tenant: _, ...fields } = input
+    const answer = await send(Object.assign({ id: origin, shared }, fields, recipientOf(tenant), held))
     const outcome = resultOf(endpoint, answer, twin)
     if (outcome.result === 'failed') return outcome
     if (allowNoTenant && tenant !== null && settingsInFile.get(placeOf(null, origin)) !== undefined)
@@ -79,7 +80,7 @@ export function createImporter(
   /** A service's endpoint that can't be imported may have been, or was created by hand. Without a URL, it is only looked up. */
   async function findRefused({ origin, tenant, url, problem, warnings }: ForeignEndpoint): Promise<Result> {
     if (!url) return failed(problem!)
-    const { id, error } = await send({ id: origin, tenant, url: '' })
+    const { id, error } = await send({ id: origin, ...recipientOf(tenant), url: '' })
     const forAll = tenant === null && !allowNoTenant ? id : error?.details.webhook
     if (typeof forAll === 'string') return failed(importedForAll(forAll))
     if (id === undefined) return failed(problem!)
@@ -111,6 +112,11 @@ export function createImporter(
       for (const key of turns) if (latest.get(key) === turn) latest.delete(key)
     }
   }
+}
+
+/** Without `--allow-no-tenant`, a line without a tenant has already failed, and is only looked up. */
+function recipientOf(tenant: string | null): { tenant: string } | { allTenants: true } {
+  return tenant === null ? { allTenants: true } : { tenant }
 }
 
 /** With `--paused`, only `importedState` tells which webhooks to resume. Invalid metadata is left for the server to refuse. */

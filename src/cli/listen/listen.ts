@@ -137,7 +137,7 @@ async function registerSelf(io: Io, flags: ListenFlags, ownUrl: string): Promise
   const input: WebhookInput = {
     stream,
     url: flags.publicUrl ?? ownUrl,
-    ...(tenant === undefined ? {} : { tenant }),
+    ...(tenant === undefined ? { allTenants: true } : { tenant }),
     ...(types === undefined ? {} : { types }),
     ...(from === undefined ? {} : { from }),
     ...(ordering === undefined ? {} : { ordering }),

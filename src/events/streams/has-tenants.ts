@@ -1,5 +1,5 @@
 import { sql, type SQL } from 'drizzle-orm'
-import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { invalidInput, type MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Executor } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import { storedEvents } from './stored-events.ts'
@@ -9,14 +9,15 @@ const sampleSize = 1000
 
 /**
  * An SQL condition: whether the stream `s` has a tenant's event or webhook. A tenant in another database counts for every
- * stream, because its events can't be seen from here.
+ * stream, because its events can't be seen from here. Millrace's own streams are the operator's, and never count.
  *
  * No index leads from a stream to its tenants' events. The newest events usually settle it. Only for a longer stream without a
  * tenant among them does it step through `events_tenant`, with two look-ups for each tenant that has events.
  */
-function hasTenants(on: Executor): SQL<boolean> {
+export function hasTenants(on: Executor): SQL<boolean> {
   const { events, placements, webhooks } = on.tables
-  return sql`(exists (select from ${webhooks} w where w.stream_id = s.id and w.tenant is not null)
+  return sql`(not starts_with(s.name, 'millrace.') and (
+    exists (select from ${webhooks} w where w.stream_id = s.id and w.tenant is not null)
     or exists (select from ${placements} p where p.away)
     or (select case when count(n.tenant) > 0 then true when count(*) < ${sampleSize}::bigint then false else exists (
           with recursive known (tenant) as (
@@ -26,24 +27,28 @@ function hasTenants(on: Executor): SQL<boolean> {
               from known k where k.tenant is not null)
           select from known k where (select e.stream_id from ${events} e
             where e.tenant = k.tenant and e.stream_id >= s.id order by e.stream_id limit 1) = s.id) end
-        from (select e.tenant from ${storedEvents(on)} order by e."offset" desc limit ${sampleSize}::bigint) n))`
+        from (select e.tenant from ${storedEvents(on)} order by e."offset" desc limit ${sampleSize}::bigint) n)))`
+}
+
+/** The same for a stream's name. A stream that doesn't exist has none. */
+export function streamHasTenants(on: Executor, stream: string): SQL<boolean> {
+  return sql`exists (select from ${on.tables.streams} s where s.name = ${stream}::text and ${hasTenants(on)})`
+}
+
+/** The refusal of a new webhook or token that has neither a tenant nor `allTenants`, on a stream that has tenants. */
+export function tenantRequired(stream: string): MillraceError {
+  return invalidInput(
+    'allTenants',
+    `or \`tenant\` is required, because the stream "${stream}" has tenants: pass the customer's \`tenant\`, or \`allTenants: true\` for the events of all customers (in a command, --tenant or --all-tenants)`,
+  )
 }
 
 /**
- * For a new webhook or token that has neither a tenant nor `allTenants`: refuses it if its stream has tenants, see
- * {@link hasTenants}. Millrace's own streams are the operator's, and always pass. At most one statement.
+ * Refuses a stream that has tenants. One statement.
  *
  * @throws INVALID_INPUT; `details.field` is `allTenants`
  */
 export async function assertNoTenants(on: Executor, stream: string): Promise<void> {
-  if (stream.startsWith('millrace.')) return
-  const rows = await runQuery(
-    on,
-    sql`select 1 as found from ${on.tables.streams} s where s.name = ${stream}::text and ${hasTenants(on)}`,
-  )
-  if (rows.length > 0)
-    throw invalidInput(
-      'allTenants',
-      `or \`tenant\` is required, because the stream "${stream}" has tenants: pass the customer's \`tenant\`, or \`allTenants: true\` for the events of all customers`,
-    )
+  const rows = await runQuery(on, sql`select 1 as found where ${streamHasTenants(on, stream)}`)
+  if (rows.length > 0) throw tenantRequired(stream)
 }

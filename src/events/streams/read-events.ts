@@ -27,7 +27,7 @@ export interface ReadRange {
   /** Only events of these types, or of patterns such as `order.*`. Default: all. */
   types?: readonly string[]
   /** Only the events of this tenant. Default: all. */
-  tenant?: string | undefined
+  tenant?: string
 }
 
 /** The result of {@link readEvents}. */

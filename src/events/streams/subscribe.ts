@@ -1,7 +1,7 @@
 import { assertInteger } from '../../base/errors/assert.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
-import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
+import { tenantField, assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import type { Clock, Log } from '../../base/ports/ports.ts'
 import { createBackoff } from '../../base/ports/backoff.ts'
 import { createTurns } from '../../base/ports/in-turn.ts'
@@ -24,7 +24,7 @@ export interface FollowOptions {
   /** Only events of these types, or of patterns such as `order.*`. Default: all. */
   types?: readonly string[]
   /** Only the events of this tenant. Default: all. */
-  tenant?: string | undefined
+  tenant?: string
   /** Start after this offset. Default: 0, or a reader's saved offset. */
   after?: number | undefined
   /** Instead of `after`: start with the events that are published after you ask for the first one. */
@@ -300,7 +300,7 @@ async function fill(state: State): Promise<void> {
   state.after ??= state.done = options.after ?? (await answerTo(state, startOf(state)))
   let more = true
   while (more && state.buffer.length === 0 && !state.stop.signal.aborted) {
-    const range: ReadRange = { after: state.after, limit, types: options.types, tenant: options.tenant }
+    const range: ReadRange = { after: state.after, limit, types: options.types, ...tenantField(options.tenant) }
     const page = await answerTo(state, readEvents(parts.db, stream, range))
     if (state.stop.signal.aborted) return
     state.buffer = page.events

@@ -29,6 +29,8 @@ export function webhookTables(schema: PgSchema) {
       streamId: integer('stream_id').notNull(),
       /** The tenant whose events the webhook receives; null: the events of all. */
       tenant: text('tenant'),
+      /** Somebody has said that it is meant for all tenants. Null, like false, in a row from a database without this column. */
+      allTenants: boolean('all_tenants').default(false),
       url: text('url').notNull(),
       /** Event types to deliver, with `*` allowed at the end; null: all. */
       types: text('types').array(),

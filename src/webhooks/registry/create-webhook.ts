@@ -9,7 +9,9 @@ import { formatFinder } from './known-format.ts'
 import { newWebhook, type NewWebhook, type WebhookRules } from './new-webhook.ts'
 import { ownLimit } from './quota.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
+import { lacksAllTenants } from './all-tenants.ts'
 import { audited, type ByOption } from '../../events/streams/audit.ts'
+import { tenantRequired } from '../../events/streams/has-tenants.ts'
 
 /**
  * If another request creates the same stream at the same time, one retry is enough, because then the stream exists.
@@ -42,10 +44,11 @@ export async function createWebhook(
     const { row, made: shown } = await runOnce<CreateRow, { secret: string }>(
       on,
       createStatement(on, webhook, { agent, most, by }),
-      { made: webhook.shown, when: sql`r.view is not null`, tenant: webhook.input.tenant },
+      { made: webhook.shown, when: sql`r.view is not null`, tenant: webhook.input.tenant ?? null },
     )
     if (row === undefined) throw new Error('the creation returned no row')
     if (!row.legal) throw offsetAhead(row.last)
+    if (row.lacksAllTenants) throw tenantRequired(input.stream)
     if (row.isFull) throw tooManyWebhooks(most, row.ownLimit)
     if (row.view !== null) {
       return { ...toWebhook({ view: row.view }), ...shown }
@@ -69,6 +72,7 @@ export interface NewSubscription extends Omit<AgentSubscription, 'expiresAt'> {
 interface CreateRow {
   last: string
   legal: boolean
+  lacksAllTenants: boolean
   isFull: boolean
   ownLimit: number | null
   view: string | null
@@ -95,17 +99,19 @@ function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
       where b.legal and not exists (select from found)
       on conflict (name) do nothing returning id),
     origin as materialized (
-      select t.id as stream_id, h.o_horizon as horizon, ${isFull(on, input, terms)} as is_full
+      select t.id as stream_id, h.o_horizon as horizon, ${isFull(on, input, terms)} as is_full,
+        ${lacksAllTenants(on, input)} as lacks_all_tenants
       from bounds b, (select id from found union all select id from founded) t
       cross join lateral ${qualified(on, 'horizon')}(t.id) h
       where b.legal),
     admitted as materialized (
       select g.*, o.stream_id, o.horizon, ${isSuspended(on, input.tenant)} as suspended
-      from given g, origin o where not o.is_full),
+      from given g, origin o where not o.is_full and not o.lacks_all_tenants),
     ${inserted},
     page as (select i.*, ${input.stream}::text as stream_name from inserted i),
     ${headsCte(on)}
     select b.last::text, b.legal, (${viewSelect(on)}) as view,
+      exists (select from origin o where o.lacks_all_tenants) as "lacksAllTenants",
       exists (select from origin o where o.is_full) as "isFull",
       ${terms.most === undefined || terms.agent ? sql`null::integer` : ownLimit(on, input.tenant ?? null)} as "ownLimit",
       (select ${qualified(on, 'wake_webhook')}(i.id) from inserted i),
@@ -113,7 +119,8 @@ function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
     from bounds b`
 }
 
-function isFull(on: Executor, { tenant = null }: NewWebhook['input'], { agent, most }: Terms): SQL {
+function isFull(on: Executor, input: NewWebhook['input'], { agent, most }: Terms): SQL {
+  const tenant = input.tenant ?? null
   if (most === undefined) return sql`false`
   if (agent === undefined)
     return sql`(select q.o_used >= q.o_max from ${qualified(on, 'webhook_quota')}(t.id, ${tenant}::text, ${most}::integer, true) q)`

@@ -50,7 +50,7 @@ function checkedAuth(auth: WebhookAuth, policy: TargetPolicy): WebhookAuth {
 export async function credentialValues(
   sealer: Sealer | null,
   id: string,
-  { auth, secretHeaders }: WithSecretUrl<WebhookChange>,
+  { auth, secretHeaders }: WithSecretUrl<Pick<WebhookChange, 'auth' | 'secretHeaders'>>,
 ): Promise<Columns> {
   const values: Columns = {}
   if (auth !== undefined) {

@@ -4,6 +4,7 @@ import { parseBody } from '../../base/api/parse-body.ts'
 import type { ImportedEndpoint } from '../../base/api/webhook-import.ts'
 import type { WebhookInput } from '../../base/api/webhook.ts'
 import { invalidInput, isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
+import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { assertTenantSpelling } from '../../base/errors/misspelled-tenant.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { assertTenant, assertText, assertTextMap } from '../../base/names/labels.ts'
@@ -79,9 +80,12 @@ async function candidateOf(endpoint: unknown, { stream, own, prepare }: Preparat
 }
 
 function tenantOf(input: WebhookInput): string | null {
-  assertTenantSpelling(input)
-  const { tenant } = input
-  if (tenant === undefined) throw invalidInput('tenant', 'is required: null means the events of all tenants')
-  if (tenant !== null) assertTenant(tenant)
-  return tenant
+  const { tenant, allTenants } = input
+  if ((tenant ?? null) === null && allTenants !== true) {
+    assertTenantSpelling(input)
+    throw invalidInput('tenant', "is required: pass the customer's id, or instead `allTenants: true` for the events of all tenants")
+  }
+  assertTenantOrAll(input)
+  if (tenant !== undefined) assertTenant(tenant)
+  return tenant ?? null
 }

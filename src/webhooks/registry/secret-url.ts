@@ -55,7 +55,7 @@ function hiding(url: string): { url: string; auth: SecretUrl } {
   return { url: hiddenUrl(url), auth: { type: 'url', url } }
 }
 
-function assertNoAuth({ auth }: WebhookChange): void {
+function assertNoAuth({ auth }: Pick<WebhookChange, 'auth'>): void {
   if (auth)
     throw invalidInput('auth', 'or credentials in the URL do not apply to Slack and Discord: remove them')
 }

@@ -16,6 +16,7 @@ import { isWebhookId } from './webhook-id.ts'
 import { columnOf, storedValue, type Column, type StoredField } from './stored-fields.ts'
 import { checkedChange, type WithSecretUrl } from './secret-url.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
+import { assertWithoutTenant } from './all-tenants.ts'
 import { audited, type ByOption } from '../../events/streams/audit.ts'
 
 /**
@@ -23,7 +24,7 @@ import { audited, type ByOption } from '../../events/streams/audit.ts'
  * requests and starts again with the new settings. If the URL, the credentials or the headers have changed, it aborts
  * those that take longer than a second, and sends their events again.
  * Retries that are waiting longer than a new `scheduleMs` says are brought forward. One statement, and
- * another for `url` or `auth`.
+ * another for `url` or `auth`, and for `allTenants`.
  *
  * @throws NOT_FOUND, INVALID_INPUT, TARGET_FORBIDDEN
  */
@@ -37,6 +38,7 @@ export async function updateWebhook(
   if (!isWebhookId(id)) throw noWebhook()
   const on = executorFor(db, options)
   const checked = await checkedChange(on, id, change, rules.policy)
+  if (checked.allTenants) await assertWithoutTenant(on, id)
   const { auth: _, secretHeaders: __, metadata, ...settings } = checked
   const assignments = Object.entries(settings).flatMap(([name, value]) => {
     const field = name as StoredField
@@ -130,7 +132,7 @@ function bringRetriesForward({ tables: { webhooks, deliveries } }: Executor): SQ
 }
 
 /** Fields that no delivery in a built-in format depends on. */
-const notes = new Set(['description', 'metadata'])
+const notes = new Set(['description', 'metadata', 'allTenants'])
 
 /** Whether a setting is part of a request. A form sends those even if they haven't changed. */
 const ofRequest: Record<keyof WebhookSettings, boolean> = {

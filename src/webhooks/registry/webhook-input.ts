@@ -9,6 +9,7 @@ import {
   type WebhookInput,
 } from '../../base/api/webhook.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { assertTenant } from '../../base/names/labels.ts'
 import { assertReadableName } from '../../base/names/names.ts'
 import { auditStream } from '../../events/streams/audit.ts'
@@ -24,9 +25,12 @@ import { checkedCredentials } from './credentials.ts'
  * @throws INVALID_INPUT, INVALID_NAME, TARGET_FORBIDDEN; `details.field` names the field
  */
 export function parseWebhookInput(value: unknown, policy: TargetPolicy): WebhookInput {
+  assertTenantOrAll(value as object)
   const input = parseBody(webhookInput, value)
   assertReadableName('stream', input.stream)
   if (typeof input.tenant === 'string') assertTenant(input.tenant)
+  if (typeof input.tenant === 'string' && input.allTenants)
+    throw invalidInput('allTenants', 'cannot be combined with a tenant: pass only one of them')
   if (typeof input.tenant === 'string' && input.stream === auditStream)
     throw invalidInput(
       'tenant',
@@ -46,15 +50,19 @@ export function parseWebhookChange(value: unknown, policy: TargetPolicy): Webhoo
     if (name === 'secret') throw invalidInput(name, 'cannot be changed here: use rotate-secret')
     if (name === 'paused') throw invalidInput(name, 'cannot be changed here: use pause or resume')
     // another order or format wouldn't fit the deliveries in progress
-    if (name in webhookChoices || name in webhookBeginning)
+    if ((name in webhookChoices && name !== 'allTenants') || name in webhookBeginning)
       throw invalidInput(name, 'cannot be changed: create another webhook')
   }
   const input = parseBody(webhookChange, value)
+  if ((input.allTenants as boolean) === false)
+    throw invalidInput('allTenants', 'can only be set to true: for one tenant, create another webhook')
   return { ...input, ...checkedSettings(input, policy) }
 }
 
+type Settings = Omit<WebhookChange, 'allTenants'>
+
 /** Checks what a schema can't express. Returns the settings that are stored in another form. */
-function checkedSettings(input: WebhookChange, policy: TargetPolicy): WebhookChange {
+function checkedSettings(input: Settings, policy: TargetPolicy): Settings {
   const { url, types, filter, scheduleMs, headers, headerPrefix } = input
   if (types) assertTypeFilter(types)
   if (filter) assertFilter(filter)

@@ -139,7 +139,8 @@ export interface Webhooks {
   get(id: string, options?: TxOption & CountOption): Promise<Webhook>
   /**
    * Changes the settings that you pass, such as the URL or the rate limit, and returns the webhook. Null restores a
-   * default, except for `disableAfterMs`. You can't change `stream`, `tenant`, `ordering`, `format` or `signature`.
+   * default, except for `disableAfterMs`. You can't change `stream`, `tenant`, `ordering`, `format` or `signature`, or remove
+   * a tenant.
    *
    * With `{ tx }`, an empty change locks the webhook and returns its settings, so that concurrent edits lose nothing.
    *

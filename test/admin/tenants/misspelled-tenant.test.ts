@@ -86,7 +86,7 @@ it('accepts other extra fields, and any field beside a tenant', async () => {
 })
 
 describe('the command line', () => {
-  const creations = [`webhooks create orders ${url} --paused`, 'keys create reader --scopes read']
+  const creations = [`webhooks create other ${url} --paused`, 'keys create reader --scopes read']
 
   it.each([...creations, 'webhooks list', 'tail orders', 'publish orders 1 --type placed'])(
     'refuses an empty --tenant: %s',

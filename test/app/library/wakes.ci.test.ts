@@ -156,7 +156,11 @@ const cases: Record<string, Case> = {
   }),
   'webhooks.import': async (stream) => ({
     call: (tx) =>
-      store.webhooks.import(stream, [{ id: '1', tenant: null, url: world.receiver.url, from: 'start' }], tx),
+      store.webhooks.import(
+        stream,
+        [{ id: '1', allTenants: true, url: world.receiver.url, from: 'start' }],
+        tx,
+      ),
     subject: async () => `w${(await store.webhooks.list({ stream })).webhooks[0]?.id}`,
   }),
   'webhooks.update': onWebhook(({ id }, tx) => store.webhooks.update(id, { rateLimit: 100 }, tx)),

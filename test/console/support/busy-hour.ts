@@ -1,5 +1,6 @@
 import type { WebhookInput } from '../../../src/base/api/webhook.ts'
 import type { TestConsole } from './console.ts'
+import { orAllTenants } from '../../support/or-all-tenants.ts'
 
 const hourMs = 3_600_000
 const minutes = 60
@@ -37,7 +38,7 @@ export async function fillBusyHour(site: TestConsole): Promise<number> {
   const { client, world } = site
   const stream = 'orders'
   const add = (input: Omit<WebhookInput, 'stream'>) =>
-    client.webhooks.create({ stream, from: 'start', paused: true, ...input })
+    client.webhooks.create(orAllTenants({ stream, from: 'start', paused: true, ...input }))
   const failing = await Promise.all(troubled.map(({ tenant, url }) => add({ tenant, url })))
   for (const tenant of customers) {
     // so few that the picture of an event that failed shows all of them

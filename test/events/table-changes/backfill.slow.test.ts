@@ -125,8 +125,8 @@ describe('a backfill', () => {
     await create('asked', 30)
     const { webhooks } = world.store
     const url = 'https://endpoint.example/'
-    const { id } = await webhooks.create({ stream: 'asked', url, types: ['asked.*'] })
-    await webhooks.create({ stream: 'asked', url, types: ['asked.updated'] })
+    const { id } = await webhooks.create({ stream: 'asked', url, types: ['asked.*'], allTenants: true })
+    await webhooks.create({ stream: 'asked', url, types: ['asked.updated'], allTenants: true })
     for (const tenant of 'abcde') await webhooks.create({ stream: 'asked', url, tenant })
     await world.store.stream('asked').consumer('export').save(0)
     await run(`select millrace.backfill_rows('asked', 10)`)

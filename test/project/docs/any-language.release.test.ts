@@ -117,6 +117,7 @@ describe('forwarder.mjs', () => {
         url: receiver.url,
         format: 'legacy',
         ordering: 'stream',
+        allTenants: true,
       })
       receiver.answerNext({ until: createGate().opened })
       await client.stream('events').publish({ type: 'invoice.paid', data: { id: 7 } })

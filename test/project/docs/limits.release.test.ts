@@ -73,7 +73,8 @@ async function call(route: string, body?: object | string, headers = {}): Promis
 const publish = (fields: object) => call('POST /streams/s/events', { ...event, ...fields })
 const send = (fields: object) => call('POST /queues/q/messages', { data: 1, ...fields })
 const configure = (fields: object) => call('PATCH /queues/configured', fields)
-const hook = (fields: object) => client.webhooks.create({ stream: 'hooked', url, ...fields })
+const hook = (fields: object) =>
+  client.webhooks.create({ stream: 'hooked', url, ...fields, allTenants: true })
 const filterOf = (bytes: number): object => ({ data: { a: [text(bytes - '{"data":{"a":[""]}}'.length)] } })
 
 async function fill(count: number, dataText = '1', stream = fresh()): Promise<string> {

@@ -203,6 +203,7 @@ describe('npm start', { timeout }, () => {
     await client.webhooks.create({
       stream: 'orders',
       url: `${server.url.replace('localhost', '127.0.0.1')}/receiver`,
+      allTenants: true,
     })
     for (let round = 0; round < 3; round++) {
       const { offset } = await client.stream('orders').publish({ type: 'order.created', data: {} })

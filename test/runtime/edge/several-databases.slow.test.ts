@@ -3,6 +3,7 @@ import { urlOf } from './support/driven-endpoints.ts'
 import { publicUrl, type DrivenPlatform, type PlatformOptions } from './support/driven-platform.ts'
 import { expectEachOnce, numbered, usePlatform } from './support/use-platform.ts'
 import { withObjects, withQueue } from './support/ways.ts'
+import { orAllTenants } from '../../support/or-all-tenants.ts'
 
 const startPlatform = usePlatform(['home', 'eu', 'us'])
 
@@ -14,11 +15,15 @@ async function start(way: PlatformOptions): Promise<DrivenPlatform> {
 }
 
 const hook = (platform: DrivenPlatform, tenant?: string) =>
-  platform.call<{ id: string }>('POST', '/v1/webhooks', {
-    stream: 'orders',
-    url: urlOf(tenant ?? 'all'),
-    tenant,
-  })
+  platform.call<{ id: string }>(
+    'POST',
+    '/v1/webhooks',
+    orAllTenants({
+      stream: 'orders',
+      url: urlOf(tenant ?? 'all'),
+      tenant,
+    }),
+  )
 const publish = (platform: DrivenPlatform, tenant: string, count = 1) =>
   platform.call(
     'POST',

@@ -75,7 +75,7 @@ describe('a Worker over TCP', () => {
     const { proxy, client, worker } = await startCounted()
     const receiver = await startReceiver()
     onTestFinished(() => receiver.close())
-    await client.webhooks.create({ stream: 'orders', url: receiver.url })
+    await client.webhooks.create({ stream: 'orders', url: receiver.url, allTenants: true })
     const before = proxy.accepted()
     await Promise.all(
       Array.from({ length: 8 }, (_, data) => client.stream('orders').publish({ type: 'a', data })),

@@ -36,7 +36,13 @@ it('W1: a retry for all customers goes on where the tenant has moved, though not
   const { databases, receiver, ports, client, close } = await startTwo()
   try {
     const url = `${receiver.url}/all`
-    await client.webhooks.create({ stream: 'orders', from: 'start', url, scheduleMs: [0, 4_000] })
+    await client.webhooks.create({
+      stream: 'orders',
+      from: 'start',
+      url,
+      scheduleMs: [0, 4_000],
+      allTenants: true,
+    })
     await createSharedSettings(databases).copyTo('eu')
     receiver.answerNext({ status: 500 })
     await client.stream('orders').publish({ type: 't', tenant: 'acme', data: {} })
@@ -59,7 +65,7 @@ it('W1: what waits for a tenant that moves is delivered, though its new database
     await createClient({ ...options, database: 'eu' }).tenants.put('acme')
     const webhook = { stream: 'orders', from: 'start' } as const
     const { id } = await client.webhooks.create({ ...webhook, url: `${receiver.url}/own`, tenant: 'acme' })
-    await client.webhooks.create({ ...webhook, url: `${receiver.url}/all` })
+    await client.webhooks.create({ ...webhook, url: `${receiver.url}/all`, allTenants: true })
     await createSharedSettings(databases).copyTo('eu')
     await publish(null, 1)
     await publish('acme', 1)
@@ -88,7 +94,13 @@ it('W2: a move aborts a slow request to a webhook for all customers, and repeats
   try {
     await createClient({ ...options, database: 'eu' }).tenants.put('globex')
     const patient = { scheduleMs: [0, 600_000], timeoutMs: 30_000 }
-    await client.webhooks.create({ stream: 'orders', from: 'start', url: receiver.url, ...patient })
+    await client.webhooks.create({
+      stream: 'orders',
+      from: 'start',
+      url: receiver.url,
+      ...patient,
+      allTenants: true,
+    })
     await createSharedSettings(databases).copyTo('eu')
     // acme brings a retry along, so the worker in eu has to claim the webhook again
     receiver.answerNext({ status: 500 }, { until: createGate().opened })

@@ -58,7 +58,7 @@ it('W1, W3: a move that is killed at any point keeps nothing waiting, and can be
   }))
   const hook = { stream: 'orders', scheduleMs: [0, 50], maxAttempts: 50, jitterPercent: 0 }
   try {
-    await client.webhooks.create({ ...hook, url: `${receiver.url}/all` })
+    await client.webhooks.create({ ...hook, url: `${receiver.url}/all`, allTenants: true })
     await createSharedSettings(databases).copyTo('eu')
     await client.tenants.put('there')
     await moveTenant(databases, ports, { tenant: 'there', to: 'eu' })

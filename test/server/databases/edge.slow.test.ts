@@ -5,6 +5,7 @@ import { createEdge } from '../../../src/runtime/edge/node-edge.ts'
 import { createSystemPorts, systemClock } from '../../../src/base/ports/system-ports.ts'
 import { createWebhook } from '../../../src/webhooks/registry/create-webhook.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
+import { orAllTenants } from '../../support/or-all-tenants.ts'
 import { createInstallation, type Installation } from './support/installation.ts'
 
 let installation: Installation
@@ -47,7 +48,7 @@ async function call(method: string, path: string, body?: object): Promise<unknow
   return answer.json()
 }
 const hook = (path: string, tenant?: string) =>
-  call('POST', '/v1/webhooks', { stream: 's', url: receiver.url + path, tenant })
+  call('POST', '/v1/webhooks', orAllTenants({ stream: 's', url: receiver.url + path, tenant }))
 const publish = (tenant: string) => call('POST', '/v1/streams/s/events', { type: 'a', data: 1, tenant })
 const came = (): string[] => receiver.requests.map(({ path }) => path).toSorted()
 
@@ -61,10 +62,14 @@ it('an edge app of several databases delivers from the one that was published to
 it('looks after as many databases at a time as its requests allow, all of them in turns', async () => {
   for (const database of ['eu', 'us']) await call('PUT', `/v1/tenants/of-${database}?database=${database}`)
   const input = { stream: 's', url: `${receiver.url}/all` }
-  await createWebhook(installation.databases.get('home')!, input, {
-    sealer: null,
-    policy: { allowInsecure: true },
-  })
+  await createWebhook(
+    installation.databases.get('home')!,
+    { ...input, allTenants: true },
+    {
+      sealer: null,
+      policy: { allowInsecure: true },
+    },
+  )
   // it wasn't created through the app, so the other databases learn of it when it is their turn
   for (const database of ['eu', 'us']) await publish(`of-${database}`)
   expect(came()).toEqual([])

@@ -14,6 +14,7 @@ import {
 } from '../../console/support/browser.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
+import { orAllTenants } from '../../support/or-all-tenants.ts'
 
 const rootKey = 'Root-key-0123456789'
 const patience = { timeout: 20_000, interval: 50 }
@@ -67,7 +68,7 @@ describe('a process with several databases', () => {
     const { command, call } = await serve()
     expect((await call('PUT', '/v1/tenants/acme?database=eu')).status).toBe(200)
     const hook = (path: string, more = {}) =>
-      call('POST', '/v1/webhooks', { stream: 's', url: receiver.url + path, ...more })
+      call('POST', '/v1/webhooks', orAllTenants({ stream: 's', url: receiver.url + path, ...more }))
     expect((await hook('/acme', { tenant: 'acme' })).status).toBe(201)
     expect((await hook('/all')).status).toBe(201)
     for (const tenant of ['acme', 'globex'])

@@ -326,7 +326,12 @@ it("lets a role that gets 0.8.0's grants after the migration go on cleaning up a
   await grantAsIn(db, 11, app.name)
   const store = createMillrace({ db })
   await store.stream('orders').publish({ type: 'order.new', data: 1 })
-  const { id } = await store.webhooks.create({ stream: 'orders', url: 'https://a.example/', from: 'now' })
+  const { id } = await store.webhooks.create({
+    stream: 'orders',
+    url: 'https://a.example/',
+    from: 'now',
+    allTenants: true,
+  })
   await store.webhooks.seek(id, { offset: 0 })
   await runScript(db, `update "millrace".scans set due_at = now()`)
   await select(app.db, 'select millrace.continue_scans(100)')

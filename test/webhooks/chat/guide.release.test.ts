@@ -67,7 +67,11 @@ it('W12: failed jobs and disabled webhooks are alerts, and an alert that fails s
     await test.advance(7_200_000)
   }
   await failOnce()
-  const { id } = await app.store.webhooks.create({ stream: 'orders', url: 'https://gone.test/' })
+  const { id } = await app.store.webhooks.create({
+    stream: 'orders',
+    url: 'https://gone.test/',
+    allTenants: true,
+  })
   await app.store.stream('orders').publish({ type: 'made', data: null })
   await test.advance(1000)
   expect(channel.shown.map(textOf)).toEqual([

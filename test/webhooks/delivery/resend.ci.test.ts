@@ -3,6 +3,7 @@ import pg from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
 import type { WebhookInput } from '../../../src/base/api/webhook.ts'
 import { dataOf, numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
+import { orAllTenants } from '../../support/or-all-tenants.ts'
 
 const startPlatform = usePlatform()
 const hour = 3_600_000
@@ -281,7 +282,7 @@ it('the clean-up deletes what a resend has saved once it is over, and not before
 it('a second webhook backfills with the same ids, and delays no new event', async () => {
   const { platform, webhooks, id, publish } = await start(30, { rateLimit: 2 })
   const { stream, tenant, url, types, filter } = await webhooks.get(id)
-  const copy = await webhooks.create({ stream, tenant, url, types, filter, rateLimit: 2 })
+  const copy = await webhooks.create(orAllTenants({ stream, tenant, url, types, filter, rateLimit: 2 }))
   await webhooks.seek(copy.id, { time: new Date(0) })
   await publish(30)
   await platform.advance(1_000)

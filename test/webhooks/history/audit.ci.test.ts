@@ -9,6 +9,7 @@ import { getWebhookHistory } from '../../../src/webhooks/registry/log/get-histor
 import { appWith, rootKey } from '../../app/support/apps.ts'
 import { checkedClient } from '../../server/http/support/checked-client.ts'
 import { createRuntimeRole } from '../../support/runtime-role.ts'
+import { orAllTenants } from '../../support/or-all-tenants.ts'
 import { createWorld, type World } from '../delivery/support/world.ts'
 
 let world: World
@@ -267,7 +268,8 @@ it('lets a role that may not publish change webhooks as before', async () => {
 
 it('reads a history without the events of 50,000 other webhooks, whatever the statistics say', async () => {
   const ids: string[] = []
-  for (const tenant of ['quiet', null]) ids.push((await store.webhooks.create({ stream, tenant, url })).id)
+  for (const tenant of ['quiet', null])
+    ids.push((await store.webhooks.create(orAllTenants({ stream, tenant, url }))).id)
   await world.sql(`analyze millrace.events;
     insert into millrace.events (stream_id, "offset", type, key, tenant, data, published_at)
     select s.id, nextval('millrace.event_offset'), 'webhook.created', n, case when n % 2 = 0 then n end, '{}', now()

@@ -8,6 +8,7 @@ import { countStatements, type CountingDb } from '../delivery/support/counting-d
 import { freshName } from '../../server/http/suite/target.ts'
 import { startApiServer, type ApiServer } from '../../support/api-server.ts'
 import { stubNetwork } from '../../support/stub-network.ts'
+import { orAllTenants } from '../../support/or-all-tenants.ts'
 
 const encryptionKey = 'a key for the tests of imports'
 let server: ApiServer
@@ -107,11 +108,16 @@ it('gives each endpoint its own result, and a dry run the same', async () => {
     server.db,
     sql`update ${server.db.tables.tenants} set erasing_since = now() where name = 'erased'`,
   )
-  await store.webhooks.import(stream, [endpoint('for all', { tenant: null }), endpoint('of acme')])
+  await store.webhooks.import(stream, [
+    orAllTenants(endpoint('for all', { tenant: null })),
+    endpoint('of acme'),
+  ])
   const cases: [string, unknown][] = [
     ['created', endpoint('a')],
     ['TARGET_FORBIDDEN', endpoint('b', { url: 'https://10.0.0.1/' })],
     ['INVALID_INPUT', endpoint('c', { tenant: undefined })],
+    ['INVALID_INPUT', endpoint('c', { tenant: null })],
+    ['INVALID_INPUT', endpoint('c', { allTenants: true })],
     ['INVALID_INPUT', endpoint('d', { tenant: undefined, teamId: 'acme' })],
     ['INVALID_INPUT', endpoint('e', { types: [] })],
     ['INVALID_INPUT', endpoint('f', { metadata: 'text' })],
@@ -171,7 +177,10 @@ it('suspends the webhooks of a suspended tenant', async () => {
 
 it("holds a tenant's key to its tenant and its limit, and tells it nothing about others", async () => {
   const stream = freshName()
-  await store.webhooks.import(stream, [endpoint('e0', { tenant: null }), endpoint('e1', { tenant: 'other' })])
+  await store.webhooks.import(stream, [
+    orAllTenants(endpoint('e0', { tenant: null })),
+    endpoint('e1', { tenant: 'other' }),
+  ])
   const { key } = await store.keys.create({ name: 'own', scopes: ['read', 'manage'], tenant: 'bound' })
   const { webhooks } = createClient({ url: server.url, key })
   const own = many(501).map((one) => ({ ...one, tenant: null }))
@@ -193,6 +202,6 @@ it('keeps importedFrom when metadata is replaced, so a repeat creates nothing', 
   }
   const renamed = { importedFrom: '8' }
   expect((await store.webhooks.update(id, { metadata: renamed })).metadata).toEqual(renamed)
-  const other = await store.webhooks.create({ stream, url, metadata: { a: 'b' } })
+  const other = await store.webhooks.create({ stream, url, metadata: { a: 'b' }, allTenants: true })
   expect((await store.webhooks.update(other.id, { metadata: { c: 'd' } })).metadata).toEqual({ c: 'd' })
 })

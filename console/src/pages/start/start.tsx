@@ -8,7 +8,7 @@ import { baseUrl, isInApp } from '../../base.ts'
 import { Snippet } from '../../parts/copy.tsx'
 import { Page } from '../../parts/page.tsx'
 import { sayProblem } from '../../parts/toast.ts'
-import { useMay } from '../../shell/grant.ts'
+import { useOwnTenant, useMay } from '../../shell/grant.ts'
 import { Arrivals } from './arrivals.tsx'
 import { useArrivals, type Arrival } from './use-arrivals.ts'
 import css from './start.module.css'
@@ -91,8 +91,9 @@ function AddWebhook(props: { done: boolean; hasReceiver: boolean; onSecret: (sec
   const { done, hasReceiver, onSecret } = props
   const may = useMay()
   const url = `${baseUrl}/receiver`
+  const allTenants = useOwnTenant() === null
   const { mutate, isPending } = useMutation({
-    mutationFn: () => client.webhooks.create({ stream, url }),
+    mutationFn: () => client.webhooks.create({ stream, url, allTenants }),
     onSuccess: ({ secret }) => onSecret(secret),
     onError: sayProblem,
   })

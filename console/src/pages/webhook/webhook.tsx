@@ -57,6 +57,7 @@ function WebhookPage({ id, children }: { id: string; children: (webhook: Webhook
                   Tenant <TenantLink tenant={data.tenant} />
                 </span>
               )}
+              {data.allTenants && <span>All tenants</span>}
               <span>
                 {typesOf(data)}
                 {data.filter !== null && ', filtered'}

@@ -1,4 +1,4 @@
-import { Button, Group, Modal, Select, Stack, TextInput } from '@mantine/core'
+import { Button, Checkbox, Group, Modal, Select, Stack, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
 import { useNavigate } from '@tanstack/react-router'
 import { useState } from 'react'
@@ -10,6 +10,7 @@ import { isChat } from '../../parts/webhook-formats.ts'
 import { tenantFilter } from '../../parts/tenant-filter.ts'
 import { FormatField } from './format-field.tsx'
 import { changeOf, OrderingField, WebhookFields, webhookFields } from './webhook-fields.tsx'
+import { useOwnTenant } from '../../shell/grant.ts'
 
 /** Adds a webhook, and then shows its secret, this once. */
 export function AddWebhook(props: {
@@ -20,6 +21,7 @@ export function AddWebhook(props: {
 }) {
   const { opened, stream, tenant, close } = props
   const navigate = useNavigate()
+  const isBound = useOwnTenant() !== null
   const [typed, setTyped] = useState('')
   const { mutate, isPending, error, data, reset } = useMutation({
     mutationFn: async (given: FormData) =>
@@ -33,7 +35,7 @@ export function AddWebhook(props: {
         signature: given.get('signature') as Webhook['signature'],
       }),
   })
-  const problems = useProblems(error, ['stream', 'tenant', 'format', ...webhookFields])
+  const problems = useProblems(error, ['stream', 'tenant', 'allTenants', 'format', ...webhookFields])
   const leave = (): void => {
     reset()
     if (data === undefined) close()
@@ -80,11 +82,19 @@ export function AddWebhook(props: {
             <TextInput
               name="tenant"
               label="Tenant"
-              description="Empty: the events of all tenants"
+              description="The customer whose events are sent"
               defaultValue={tenant}
               error={problems.at('tenant')}
             />
           </div>
+          {!isBound && (
+            <Checkbox
+              name="allTenants"
+              label="Send the events of all tenants"
+              description="Only for an endpoint of your own"
+              error={problems.at('allTenants') && 'Either enter a tenant, or tick this box.'}
+            />
+          )}
           <WebhookFields problemAt={problems.at} />
           <div className={form.pair}>
             <OrderingField />

@@ -126,6 +126,13 @@ export function WebhookFields({
         description="Responses to failures and retries are always logged"
         defaultChecked={of?.logAnswers}
       />
+      {of?.tenant === null && !of.allTenants && (
+        <Checkbox
+          name="allTenants"
+          label="Confirm that it is meant for all tenants"
+          description="It has no tenant, so it gets every customer's events"
+        />
+      )}
     </>
   )
 }
@@ -167,5 +174,6 @@ export function changeOf(given: FormData) {
     ...credentialsIn(given),
     headerPrefix: text('headerPrefix') || null,
     logAnswers: given.has('logAnswers'),
+    ...(given.has('allTenants') && { allTenants: true as const }),
   }
 }

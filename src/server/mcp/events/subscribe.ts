@@ -214,7 +214,7 @@ async function begin(call: Call, wanted: Wanted): Promise<string> {
     secret,
     types,
     filter,
-    tenant: view.tenant,
+    ...(view.tenant === null ? { allTenants: true } : { tenant: view.tenant }),
     from: cursor === null ? 'now' : place.after,
     format: 'mcp',
     ordering: 'stream',

@@ -25,7 +25,7 @@ export interface EventDeliveryRange {
    * Only webhooks of this tenant, and only if the event belongs to it. Default: all webhooks that can receive the
    * event.
    */
-  tenant?: string | undefined
+  tenant?: string
 }
 
 /**

@@ -74,7 +74,13 @@ export async function expectUsualDelivery(db: Db, by: 'drain' | 'forwarder'): Pr
   const store = createMillrace({ db, webhooks: { targets: policy } })
   const receiver = await startReceiver()
   receiver.answerNext({ status: 500 })
-  await store.webhooks.create({ stream, url: receiver.url, scheduleMs: [0, 0], ordering: 'stream' })
+  await store.webhooks.create({
+    stream,
+    url: receiver.url,
+    scheduleMs: [0, 0],
+    ordering: 'stream',
+    allTenants: true,
+  })
   await store.stream(stream).publishMany(items)
   const sender = createNodeSender({ policy })
   const delivery = createDelivery({ sender, createSigner: createNodeSigner, sealer: null, ports })

@@ -20,6 +20,7 @@ import { loadCalendar } from '../../../../src/work/schedules/timing.ts'
 import { loadSender } from '../../../../src/webhooks/sending/node-lazy-sender.ts'
 import type { Environment } from '../../../../src/admin/settings/settings.ts'
 import { createRandom } from '../../../support/random.ts'
+import { orAllTenants } from '../../../support/or-all-tenants.ts'
 import { serverlessApp, startApp, type AppSetup, type Declare, type Handlers } from './driven-app.ts'
 import type { DrivenDatabase } from './driven-database.ts'
 import { DrivenEndpoints, urlOf } from './driven-endpoints.ts'
@@ -169,7 +170,7 @@ export class DrivenPlatform implements Surroundings {
   /** A webhook of the stream `orders` at the endpoint of this name, without jitter. */
   webhook(name: string, input: Partial<WebhookInput> = {}): Promise<CreatedWebhook> {
     const usual = { stream: 'orders', url: urlOf(name), from: 'start', jitterPercent: 0 } as const
-    return this.quietStore.webhooks.create({ ...usual, ...input })
+    return this.quietStore.webhooks.create(orAllTenants({ ...usual, ...input }))
   }
 
   /** A queue whose target is the endpoint of the same name. */

@@ -14,6 +14,7 @@ import { DrivenEndpoints, urlOf } from '../../edge/support/driven-endpoints.ts'
 import { rootKey, type DrivenPlatform } from '../../edge/support/driven-platform.ts'
 import type { Activity } from './objects-worker.ts'
 import { startWorkerd, withObjects } from './workerd.ts'
+import { orAllTenants } from '../../../support/or-all-tenants.ts'
 
 /** What a load needs of a platform, in driven or in real time. */
 export interface LoadedPlatform extends Pick<
@@ -67,13 +68,15 @@ export async function startObjectsPlatform(url: string): Promise<ObjectsPlatform
     advance: (ms) => delay(ms),
     sql: async (statement) => (await db.drizzle.execute(sql.raw(statement))).rows as never,
     webhook: (name, input) =>
-      store.webhooks.create({
-        stream: 'orders',
-        url: urlOf(name),
-        from: 'start',
-        jitterPercent: 0,
-        ...input,
-      }),
+      store.webhooks.create(
+        orAllTenants({
+          stream: 'orders',
+          url: urlOf(name),
+          from: 'start',
+          jitterPercent: 0,
+          ...input,
+        }),
+      ),
     async target(name, timeoutMs = 10_000, change = {}) {
       await store.queue(name).configure({ ...change, target: { url: urlOf(name), timeoutMs } })
       return store.queue(name)

@@ -6,6 +6,7 @@ import { emptyHistory, type Attempt, type History, type Violation } from '../../
 import { startChaosReceiver, type ChaosReceiver } from '../../../system/chaos/load/receiver.ts'
 import type { WebhookProfile } from '../../../system/chaos/load/webhook-profiles.ts'
 import { createRandom, type Random } from '../../../support/random.ts'
+import { orAllTenants } from '../../../support/or-all-tenants.ts'
 
 export const tenants = ['acme', 'globex', 'initech']
 const stream = 'orders'
@@ -92,7 +93,9 @@ async function createWebhooks({ client, history }: Run, receiver: ChaosReceiver)
       timeoutMs: patient.timeoutMs,
       jitterPercent: 0,
     } as const
-    const created = await client.webhooks.create({ ...input, tenant, scheduleMs: [0, 50, 100, 500] })
+    const created = await client.webhooks.create(
+      orAllTenants({ ...input, tenant, scheduleMs: [0, 50, 100, 500] }),
+    )
     receiver.expect(profile, created.secret)
     for (const stream of tenant === null ? tenants : [tenant])
       history.webhooks.push({ webhook: `${name} ${stream}`, stream, ...patient, answersInTime: true })

@@ -49,6 +49,7 @@ export function webhookSuite(api: Api): void {
         types: null,
         filter: null,
         tenant: null,
+        allTenants: false,
         ordering: 'key',
         format: 'standard',
         signature: 'v1',

@@ -20,6 +20,7 @@ import type { SendResult } from '../../../../src/webhooks/sending/sender.ts'
 import { createInstallation } from '../../databases/support/installation.ts'
 import { createMigratedDatabase } from '../../../support/migrated.ts'
 import { rowsWith } from '../../../support/rows-with.ts'
+import { orAllTenants } from '../../../support/or-all-tenants.ts'
 import { expectJson } from '../suite/answers.ts'
 import { createApi, type Api, type HttpTarget } from '../suite/target.ts'
 import { giveSameId, recognizable, retire, troubled, troubles } from './troubled-webhooks.ts'
@@ -240,7 +241,7 @@ async function populate(api: Api): Promise<typeof nobody> {
   await api.call('POST', '/v1/streams/orders/events', { type: 'a', data: 'globex', tenant: 'globex' }, key)
   const hook = { url, tenant: 'globex', description: 'globex' }
   const { id } = await make<CreatedWebhook>(api, '/v1/webhooks', { ...hook, stream: 'orders' })
-  await make(api, '/v1/webhooks', { ...hook, stream: 'globex', tenant: null })
+  await make(api, '/v1/webhooks', orAllTenants({ ...hook, stream: 'globex', tenant: null }))
   await troubled(api.db, id, 'globex')
   const granted = { name: 'globex', scopes: ['read'], tenant: 'globex' }
   const made = await make<CreatedKey>(api, '/v1/keys', granted)

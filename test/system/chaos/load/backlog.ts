@@ -8,6 +8,7 @@ import { deleteWebhook } from '../../../../src/webhooks/registry/delete-webhook.
 import { pauseWebhook } from '../../../../src/webhooks/registry/set-state.ts'
 import { backlogGaps } from '../../../support/backlog-gaps.ts'
 import { startReceiver } from '../../../support/receiver.ts'
+import { orAllTenants } from '../../../support/or-all-tenants.ts'
 import { attemptOnce, persist, type Run } from './run.ts'
 
 const stream = 'customers'
@@ -27,7 +28,9 @@ export async function watchBacklog(run: Run): Promise<void> {
     (await store.webhooks.list({ stream, limit: 100 })).webhooks.map(({ id }) => id)
   const add = (tenant: string | null): Promise<object> => {
     const id = `${tenant}-${random.whole(1, 4)}`
-    return store.webhooks.import(stream, [{ id, tenant, url: `${receiver.url}/${id}`, from: 'start' }])
+    return store.webhooks.import(stream, [
+      orAllTenants({ id, tenant, url: `${receiver.url}/${id}`, from: 'start' }),
+    ])
   }
   // the store's own pause and suspension would wait for a frozen forwarder
   const changes: ((id: string, offset: number) => Promise<unknown>)[] = [

@@ -1,5 +1,6 @@
 import type { TxOption } from '../../../../src/postgres/db/port.ts'
 import type { Random } from '../../../support/random.ts'
+import { orAllTenants } from '../../../support/or-all-tenants.ts'
 import { checkSilence } from '../check/check-silence.ts'
 import type { Silence } from '../history.ts'
 import { queue, stream, tenants, type Scene, type Write, type Writer } from './scenes.ts'
@@ -50,14 +51,16 @@ async function prepare({ store, url }: SilentInstallation): Promise<string[]> {
   for (const tenant of tenants)
     ids.push(
       (
-        await store.webhooks.create({
-          stream,
-          tenant,
-          url,
-          timeoutMs: 5_000,
-          maxAttempts: 3,
-          scheduleMs: [0, 100, 100],
-        })
+        await store.webhooks.create(
+          orAllTenants({
+            stream,
+            tenant,
+            url,
+            timeoutMs: 5_000,
+            maxAttempts: 3,
+            scheduleMs: [0, 100, 100],
+          }),
+        )
       ).id,
     )
   return ids

@@ -5,6 +5,7 @@ import { urlOf } from '../../../runtime/edge/support/driven-endpoints.ts'
 import { leftAlone, operationsOf } from './calls.ts'
 import type { Operation, Scene } from './pairs.ts'
 import type { Stage } from './stage.ts'
+import { orAllTenants } from '../../../support/or-all-tenants.ts'
 
 /** A webhook of the stream `orders`, and the offset of its event. */
 interface Hook {
@@ -25,10 +26,13 @@ const formatKeys = ['format orders legacy']
 
 const ofWebhooks = operationsOf<Hook>('webhooks', storeCalls.webhooks.calls, {
   create: ({ tenant, format }, { tx }, { store }) =>
-    store.webhooks.create({ stream: 'orders', url: urlOf('new'), from: 'start', tenant, format }, { tx }),
-  async import({ tenant = null, format }, { tx }, { store }) {
+    store.webhooks.create(
+      orAllTenants({ stream: 'orders', url: urlOf('new'), from: 'start', tenant, format }),
+      { tx },
+    ),
+  async import({ tenant, format }, { tx }, { store }) {
     const endpoint = { id: crypto.randomUUID(), url: urlOf('new'), from: 'start', tenant, format } as const
-    const [imported] = await store.webhooks.import('orders', [endpoint], { tx })
+    const [imported] = await store.webhooks.import('orders', [orAllTenants(endpoint)], { tx })
     if (imported?.result !== 'created') throw new Error(JSON.stringify(imported))
   },
   update: ({ id }, { tx }, { store }) => store.webhooks.update(id, { scheduleMs: [0, 100] }, { tx }),

@@ -18,8 +18,14 @@ const url = (status: number): string => `https://endpoint.example/${status}`
 /** One of the operator's endpoints refuses every event, and one logs its answers. A subscriber of the topic never starts, and metrics are only scraped once. */
 export async function setUp({ shop, db }: Installation): Promise<void> {
   const { store } = shop().app
-  await store.webhooks.create({ stream: 'orders', url: url(400), maxAttempts: 1, format: 'legacy' })
-  await store.webhooks.create({ stream: 'orders', url: url(200), logAnswers: true })
+  await store.webhooks.create({
+    stream: 'orders',
+    url: url(400),
+    maxAttempts: 1,
+    format: 'legacy',
+    allTenants: true,
+  })
+  await store.webhooks.create({ stream: 'orders', url: url(200), logAnswers: true, allTenants: true })
   await store.queue('exports').configure({ retainFinishedMs: days(settings['finished messages of a queue']) })
   await store.topic('news').bind('exports')
   await store.topic('news').bind('retired')
@@ -79,7 +85,13 @@ async function serveCustomer(installation: Installation, week: number): Promise<
   await store.webhooks.update(id, { types: ['order.*'], logAnswers: true })
   // this one is disabled by its first answer, and keeps its retries
   await store.webhooks.create({ stream: visits.name, tenant, url: url(410) })
-  await store.webhooks.create({ stream: visits.name, url: url(400), maxAttempts: 1, description: 'trial' })
+  await store.webhooks.create({
+    stream: visits.name,
+    url: url(400),
+    maxAttempts: 1,
+    description: 'trial',
+    allTenants: true,
+  })
 
   await orders.publish({ type: placed, tenant, key, data }, { idempotencyKey: key })
   await visits.publishMany([1, 2].map(() => ({ type: 'visit', tenant, key, data })))

@@ -10,6 +10,7 @@ import { startMember, type Member } from '../support/fleet.ts'
 import { createScriptedFormat } from './scripted-format.ts'
 import { createScriptedEndpoint, type ScriptedEndpoint } from '../support/script.ts'
 import type { World } from '../support/world.ts'
+import { orAllTenants } from '../../../support/or-all-tenants.ts'
 
 /** Those who deliver in a run, and the ways to break one of them. */
 export interface Crew
@@ -31,7 +32,7 @@ export interface Crew
 }
 
 export async function importOne(db: Db, stream: string, input: Partial<WebhookInput>): Promise<string> {
-  const endpoints = [{ id: crypto.randomUUID(), from: 'start', jitterPercent: 0, ...input }]
+  const endpoints = [orAllTenants({ id: crypto.randomUUID(), from: 'start', jitterPercent: 0, ...input })]
   const [imported] = await importWebhooks(
     db,
     { stream, endpoints },

@@ -13,6 +13,7 @@ import { createWebhook } from '../../../../src/webhooks/registry/create-webhook.
 import { createDrivenClock, type DrivenClock } from '../../../support/clock.ts'
 import { createMigratedDatabase } from '../../../support/migrated.ts'
 import { startReceiver, type ReceivedRequest, type Receiver } from '../../../support/receiver.ts'
+import { orAllTenants } from '../../../support/or-all-tenants.ts'
 import { publishEvents } from '../../../../src/events/streams/publish-events.ts'
 import { loadSender } from '../../../../src/webhooks/sending/node-lazy-sender.ts'
 
@@ -68,7 +69,13 @@ export async function createWorld(): Promise<World> {
     webhook: ({ path = '/', ...input } = {}) =>
       createWebhook(
         db,
-        { stream: 'orders', url: `${receiver.url}${path}`, from: 'start', jitterPercent: 0, ...input },
+        orAllTenants({
+          stream: 'orders',
+          url: `${receiver.url}${path}`,
+          from: 'start',
+          jitterPercent: 0,
+          ...input,
+        }),
         { sealer: null, policy: { allowInsecure: true } },
       ),
     async publish(keys, stream = 'orders') {

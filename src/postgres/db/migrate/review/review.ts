@@ -1,5 +1,6 @@
 import { isMillraceError } from '../../../../base/errors/millrace-error.ts'
 import type { Migrator } from '../apply.ts'
+import { reviewWebhooksForAll } from './webhooks-for-all.ts'
 
 /**
  * Names what is stored and behaves differently after the upgrade, a line for each thing, with what to do about it. It reads the
@@ -11,7 +12,9 @@ export type Review = (migrator: Pick<Migrator, 'connection' | 'schema'>) => Prom
 export const reviewedAfter = '0097_older_grants'
 
 /** Each review, by its subject in words. */
-const reviews: Record<string, Review> = {}
+const reviews: Record<string, Review> = {
+  'webhooks without a tenant': reviewWebhooksForAll,
+}
 
 /** A missing table, column or function, and a missing privilege. */
 const unreadable = new Set<unknown>(['42P01', '42703', '42883', '42501'])

@@ -74,7 +74,7 @@ export function webhookFields(): RouteHelps {
     'POST /v1/webhooks/import': {
       stream: 'the stream of all these webhooks',
       endpoints:
-        'each has your own `id`, a `tenant` (null for all tenants), and the [fields of a webhook](#post-v1webhooks) except `stream`. `shared: true` accepts that another tenant has the same id and URL',
+        'each has your own `id`, a `tenant` or `allTenants: true`, and the [fields of a webhook](#post-v1webhooks) except `stream`. `shared: true` accepts that another tenant has the same id and URL',
       dryRun: 'check everything, and create nothing',
     },
     'POST /v1/portal-links': {
