@@ -904,6 +904,7 @@ CREATE TABLE "millrace"."webhooks" (
 	"id" text PRIMARY KEY NOT NULL,
 	"stream_id" integer NOT NULL,
 	"tenant" text,
+	"all_tenants" boolean DEFAULT false,
 	"url" text NOT NULL,
 	"types" text[],
 	"filter" json,
