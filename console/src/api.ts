@@ -33,6 +33,7 @@ type Queue = ReturnType<typeof client.queue>
 
 export type Grant = Answer<typeof client.session.get>
 export type Scope = Grant['scopes'][number]
+export type ApiKey = Answer<typeof client.keys.update>
 export type Activity = Answer<typeof client.activity>
 export type Overview = Answer<typeof client.overview>
 export type StreamInfo = Answer<Stream['info']>

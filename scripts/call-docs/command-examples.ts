@@ -129,6 +129,11 @@ export const commandExamples: Record<string, string[]> = {
     'locks show report',
     'notify prices changed',
   ],
-  'API keys': ['keys create shop --scopes publish,read', 'keys list', 'keys revoke key_…'],
+  'API keys': [
+    'keys create shop --scopes publish,read',
+    'keys list',
+    'keys update key_… --scopes read',
+    'keys revoke key_…',
+  ],
   'AI agents': ['agents open orders', 'agents list', 'agents close orders'],
 }

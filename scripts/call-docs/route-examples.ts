@@ -265,6 +265,7 @@ export const sections: Section[] = [
     examples: {
       'POST /v1/keys': { body: { name: 'shop', scopes: ['publish', 'read'] } },
       'GET /v1/keys': {},
+      'PATCH /v1/keys/:id': { body: { scopes: ['read'] } },
       'DELETE /v1/keys/:id': {},
       'POST /v1/tokens': { body: { stream: 'orders', tenant: 'acme' } },
       'POST /v1/session': { headers: ['Origin: $MILLRACE_URL'], body: { key: 'your API key' } },

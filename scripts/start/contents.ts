@@ -26,7 +26,7 @@ export async function readContents(db: Db): Promise<Contents> {
       or exists (select from ${schedules} where ${isOther})
       or exists (select from ${locks} where ${isOther})
       or exists (select from ${topicBindings})
-      or exists (select from ${apiKeys} where name <> 'tokens')
+      or exists (select from ${apiKeys} where cardinality(scopes) > 0)
       or exists (select from ${tenants} where name <> 'acme') as "hasOtherData"`,
   )
   return contents!

@@ -1,10 +1,12 @@
 import { rightsFindings } from '../admin/findings/table-findings.ts'
 import { listWatchedTables } from '../events/table-changes/watched-tables.ts'
 import { joinDatabases } from '../server/databases/join-databases.ts'
+import { homeOf } from '../server/databases/placements.ts'
 import { isTakenByPreview, readOwner } from '../postgres/db/environment.ts'
 import type { GrantedRole } from '../postgres/db/grants/extend-grants.ts'
 import { findCitusProblem } from '../postgres/db/migrate/citus-state.ts'
 import { connectedProcesses } from '../postgres/db/migrate/format-1/sessions.ts'
+import { nameKeyStreams } from '../postgres/db/migrate/key-streams.ts'
 import { findLostData, findLostSchema } from '../postgres/db/migrate/lost-data.ts'
 import { migrate, type Migrated } from '../postgres/db/migrate/migrate.ts'
 import type { MigrationFile } from '../postgres/db/migrate/migration-file.ts'
@@ -50,7 +52,7 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
     const done = await migrate(db, {
       ...{ files, dryRun, environment, signal: io.signal, ...(role && { grantTo: role }) },
       onWait: (text) => io.stderr.write(`${printable(text)}\n`),
-      onReview: (text) => io.stdout.write(`${style.yellow('review')} ${printable(text)}\n`),
+      onReview: (text) => printReview(io, text),
     }).catch(async (error: unknown) => {
       // Postgres doesn't know why a statement fails on half a schema
       if (isMillraceError(error) && error.code === 'DATABASE_ERROR')
@@ -152,9 +154,17 @@ function roleText({ name, kind }: GrantedRole): string {
     : `role ${name} keeps its grants, and gets those that this version needs to ${kind === 'runtime' ? 'run' : 'publish'}`
 }
 
+function printReview(io: Io, text: string): void {
+  io.stdout.write(`${createStyle(io.stdout, io.env).yellow('review')} ${printable(text)}\n`)
+}
+
 async function join(io: Io): Promise<void> {
   await withDatabases(io, 'millrace migrate', async ({ databases, description }) => {
     await joinDatabases(databases)
+    await nameKeyStreams(homeOf(databases)[1], {
+      others: databases,
+      onReview: (text) => printReview(io, text),
+    })
     io.stdout.write(`${createStyle(io.stdout, io.env).green('✓')} one installation of ${description}\n`)
   })
 }

@@ -1,24 +1,29 @@
-import type { ApiKey, CreatedKey, NewKey } from '../base/api/key.ts'
+import type { ApiKey, CreatedKey, KeyChange, NewKey } from '../base/api/key.ts'
+import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 import { pageQuery } from './check-options.ts'
 
-export type { ApiKey, CreatedKey, NewKey, Scope } from '../base/api/key.ts'
-import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
+export type { ApiKey, CreatedKey, KeyChange, NewKey, Scope } from '../base/api/key.ts'
 
 /** The API keys of the server. Requires the root key, or a key with the scope `manage`. */
 export interface KeysClient {
   /**
    * Creates a key. It is returned only once.
    *
-   * @throws INVALID_INPUT, FORBIDDEN for scopes that your own key doesn't have
+   * @throws INVALID_INPUT, FORBIDDEN for scopes or streams that your own key doesn't have
    */
   create(input: NewKey, options?: CreateOptions): Promise<CreatedKey>
   /** A page of keys by id, of all or of one tenant. */
-  list(
-    options?: PageOptions & { tenant?: string | undefined },
-  ): Promise<{ keys: ApiKey[]; next: string | null }>
+  list(options?: PageOptions & { tenant?: string }): Promise<{ keys: ApiKey[]; next: string | null }>
+  /**
+   * Changes a key's streams or scopes, without replacing it. All servers follow within 10 seconds. A tenant's key can't
+   * do this.
+   *
+   * @throws INVALID_INPUT, INVALID_NAME, NOT_FOUND, FORBIDDEN for scopes that your own key doesn't have
+   */
+  update(id: string, change: KeyChange, options?: CallOptions): Promise<ApiKey>
   /**
    * Revokes a key. All servers reject it within 10 seconds.
    *
@@ -42,6 +47,10 @@ export function createKeys(send: Send): KeysClient {
       assertTenantOrAll(options)
       const { tenant, signal } = options
       return jsonOf(await send({ path: collection, query: { ...pageQuery(options), tenant }, signal }))
+    },
+    async update(id, change, { signal } = {}) {
+      const path = `${collection}/${segment('key', id)}`
+      return jsonOf(await send({ method: 'PATCH', path, body: bodyOf(change), signal }))
     },
     async revoke(id, { signal } = {}) {
       await send({ method: 'DELETE', path: `${collection}/${segment('key', id)}`, signal })

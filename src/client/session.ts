@@ -7,6 +7,8 @@ import type { CallOptions } from './types.ts'
 /** What a key or a session can do. */
 export interface Grant {
   scopes: Scope[]
+  /** It can only use these streams; null: it has a `streamPrefix`, or no tenant. */
+  streams: string[] | null
   /** It can only use streams whose names begin with this; null: everything. */
   streamPrefix: string | null
   /** It can only use what belongs to this tenant; null: everything. */
@@ -31,7 +33,7 @@ export interface SessionClient {
   begin(credentials: { key: string } | { code: string }, options?: CallOptions): Promise<Grant>
   /** What this key or session can do. @throws UNAUTHORIZED */
   get(options?: CallOptions): Promise<Grant>
-  /** Logs out. */
+  /** Logs out. All servers reject the cookie within 10 seconds. */
   end(options?: CallOptions): Promise<void>
 }
 

@@ -31,7 +31,8 @@ describe('what `authorize` returns', () => {
     const app = apps.create({ authorize: async () => isAdmin })
     const session = await send(app, '/v1/session')
     expect(await session.json()).toEqual({
-      scopes: ['publish', 'read', 'manage'],
+      scopes: ['publish', 'read', 'work', 'manage'],
+      streams: null,
       streamPrefix: null,
       tenant: null,
       appLogin: true,
@@ -121,7 +122,12 @@ describe('other callers', () => {
   it('keys and tokens keep their own access, and broken ones get none', async () => {
     const authorize = vi.fn<Authorize>(() => true)
     const app = apps.create({ authorize })
-    const { key } = await app.store.keys.create({ name: 'acme', scopes: ['read'], tenant: 'acme' })
+    const { key } = await app.store.keys.create({
+      name: 'acme',
+      scopes: ['read'],
+      tenant: 'acme',
+      streams: ['orders'],
+    })
     const portal = (await app.portalLink('acme', { stream: 'orders' })).url.split('#token=')[1]!
     for (const own of [key, portal])
       expect(await (await call(app, '/v1/session', undefined, own)).json()).toMatchObject({ tenant: 'acme' })

@@ -20,7 +20,10 @@ it('H3: any key gets the document, and only the operator the event types, even w
   const { info, paths, webhooks } = await documentOf(app)
   expect([info.version, Object.keys(webhooks!)]).toEqual([version, ['orders/placed']])
   expect(paths['/openapi.json']!.get!.security).toEqual([{ key: [] }])
-  for (const grant of [{ scopes: ['publish'] }, { scopes: ['read'], tenant: 'acme' }] as const) {
+  for (const grant of [
+    { scopes: ['publish'] },
+    { scopes: ['read'], tenant: 'acme', streams: ['orders'] },
+  ] as const) {
     const { key } = await app.store.keys.create({ name: 'k', ...grant, scopes: [...grant.scopes] })
     expect(await documentOf(app, key)).not.toHaveProperty('webhooks')
   }

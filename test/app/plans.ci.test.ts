@@ -16,7 +16,14 @@ it("binds a tenant's links and keys on all streams, but not the operator", async
   const [operator, portal, tenant] = [clientOf(app), await portalOf(app, 'acme', { stream }), 'acme']
   const own = clientOf(
     app,
-    (await app.store.keys.create({ name: 'own', scopes: ['read', 'manage'], tenant })).key,
+    (
+      await app.store.keys.create({
+        name: 'own',
+        scopes: ['read', 'manage'],
+        tenant,
+        streams: [stream, 'other', 'third'],
+      })
+    ).key,
   )
   const quota = async () => (await portal.webhooks.list()).quota
   expect(await quota()).toEqual({ max: 500, used: 0 })
@@ -51,7 +58,12 @@ it.for(['create-create-create', 'import-import-import', 'create-import-create'])
   "lets no requests at once pass a tenant's limit on any stream: %s",
   async (tenant) => {
     const app = apps.create()
-    const { key } = await app.store.keys.create({ name: 'own', scopes: ['read', 'manage'], tenant })
+    const { key } = await app.store.keys.create({
+      name: 'own',
+      scopes: ['read', 'manage'],
+      tenant,
+      streamPrefix: tenant,
+    })
     await app.store.tenants.put(tenant, { maxWebhooks: 1 })
     const endpoints = [{ id: '1', tenant, url: input.url }]
     await overlapping(apps.url(), 'select from millrace.tenants for update', () =>

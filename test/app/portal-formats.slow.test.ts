@@ -102,7 +102,12 @@ describe('the formats that a customer may choose', () => {
 
   it('are the built-in ones for a key of the tenant, also in the links that it creates', async () => {
     const tenant = 'choosy'
-    const { key } = await app.store.keys.create({ name: 'api', scopes: ['read', 'manage'], tenant })
+    const { key } = await app.store.keys.create({
+      name: 'api',
+      scopes: ['read', 'manage'],
+      tenant,
+      streams: [stream],
+    })
     const client = clientOf(key)
     expect(await add(client, 'raw')).toBe('raw')
     for (const format of ['audit', 'unknown']) {
@@ -257,6 +262,7 @@ describe('a format that fails', () => {
       name: 'api',
       scopes: ['read', 'manage'],
       tenant: 'patient',
+      streams: [stream],
     })
     for (const { webhooks } of [await portalOf('patient'), clientOf(key)]) {
       const { deliveries } = await webhooks.deliveries(id)

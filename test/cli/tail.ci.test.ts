@@ -138,7 +138,12 @@ describe('millrace tail', () => {
 
   it('prints each event once to a customer, whose key gets offsets without an order', async () => {
     const client = createClient({ url: server.url, key: server.rootKey })
-    const { key } = await client.keys.create({ name: 'acme', scopes: ['read'], tenant: 'acme' })
+    const { key } = await client.keys.create({
+      name: 'acme',
+      scopes: ['read'],
+      tenant: 'acme',
+      streams: ['own'],
+    })
     const env = { MILLRACE_KEY: key }
     const numbers = (out: string) => out.split('\n').flatMap((line) => /\d$/.exec(line) ?? [])
     const add = (data: number) => client.stream('own').publish({ type: 'a', tenant: 'acme', data })

@@ -275,7 +275,12 @@ describe('millrace webhooks', () => {
 
 it("the history tells a customer's key named root from the operator's", async () => {
   const { id } = await client.webhooks.create({ stream: 'audited', tenant: 'acme', url: receiver.url })
-  const { key } = await client.keys.create({ name: 'root', tenant: 'acme', scopes: ['read', 'manage'] })
+  const { key } = await client.keys.create({
+    name: 'root',
+    tenant: 'acme',
+    streams: ['audited'],
+    scopes: ['read', 'manage'],
+  })
   await createClient({ url: server.url, key }).webhooks.pause(id)
   expect((await webhooks('history', id)).out).toMatch(
     /paused +customer's key +root +– +–\n.*– +key +root +– +http/,

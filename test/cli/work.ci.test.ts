@@ -306,6 +306,16 @@ describe('millrace keys', () => {
     expect(await cli(['keys', 'create', 'x', '--scopes', 'all'])).toMatchObject({ code: 1 })
     expect(await cli(['keys', 'create', 'x'])).toMatchObject({ code: 2 })
   })
+
+  it("changes the streams and scopes of a tenant's key", async () => {
+    const create = ['keys', 'create', 'own', '--scopes', 'read,manage', '--tenant', 'acme']
+    expect(await cli(create)).toMatchObject({ code: 1, err: expect.stringContaining('streams') as string })
+    const id = /key_\w{20}/.exec((await cli([...create, '--streams', 'a'])).out)![0]
+    expect((await cli(['keys', 'update', id, '--streams', 'a,b', '--scopes', 'read'])).out).toBe(
+      `✓ updated ${id} (read) for the tenant acme, on a,b\n`,
+    )
+    expect((await cli(['keys', 'list'])).out).toMatch(new RegExp(`${id} +own +read +a,b +acme`))
+  })
 })
 
 describe('millrace types', () => {

@@ -76,7 +76,8 @@ async function customer(input: Partial<WebhookInput> = {}) {
   await root.webhooks.pause(webhook.id)
   const portal = await portalOf(tenant)
   const key = clientOf(
-    (await app.store.keys.create({ name: tenant, tenant, scopes: ['read', 'manage'] })).key,
+    (await app.store.keys.create({ name: tenant, tenant, streams: [stream], scopes: ['read', 'manage'] }))
+      .key,
   )
   /** Returns the offset that the customer sees, and the real one. */
   async function publish(data: unknown, type = 'paid'): Promise<{ offset: number; real: number }> {

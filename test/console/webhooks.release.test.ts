@@ -337,7 +337,12 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
       expect(await page.getByRole('button', { name, includeHidden: true }).count()).toBe(0)
     await page.keyboard.press('Escape')
     const scopes = ['read', 'manage'] as const
-    const { key } = await site.client.keys.create({ name: 'Theirs', scopes, tenant: 'late-payer' })
+    const { key } = await site.client.keys.create({
+      name: 'Theirs',
+      scopes,
+      tenant: 'late-payer',
+      streams: ['held'],
+    })
     const theirs = await openPage(await openProfile(site.browser))
     await theirs.goto(site.url)
     await theirs.getByLabel('API key').fill(key)

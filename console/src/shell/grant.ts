@@ -2,7 +2,12 @@ import { createContext, useContext } from 'react'
 import type { Grant, Scope } from '../api.ts'
 
 /** What the session may do. */
-export const GrantContext = createContext<Grant>({ scopes: [], streamPrefix: null, tenant: null })
+export const GrantContext = createContext<Grant>({
+  scopes: [],
+  streams: null,
+  streamPrefix: null,
+  tenant: null,
+})
 
 /** The tenant that the session's key is bound to; null: it sees everything. */
 export function useOwnTenant(): string | null {

@@ -26,6 +26,7 @@ import { Hidden } from '../parts/hidden.tsx'
 import { Status, type Tone } from '../parts/status.tsx'
 import { GrantContext, useMay, useOwnTenant } from './grant.ts'
 import { SearchBox } from './search-box.tsx'
+import { sayProblem } from '../parts/toast.ts'
 import css from './shell.module.css'
 import { useUnused } from './use-unused.ts'
 
@@ -182,6 +183,7 @@ function LogOut() {
   const { mutate } = useMutation({
     mutationFn: () => client.session.end(),
     onSuccess: () => queries.resetQueries({ queryKey: ['session'] }),
+    onError: sayProblem,
   })
   // only the app can end its own login
   if (appLogin) return null

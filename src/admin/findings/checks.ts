@@ -5,6 +5,7 @@ import type { Clock } from '../../base/ports/ports.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Sealer } from '../../webhooks/sealing/seal.ts'
 import { explainSnapshot, readOldestSnapshot } from '../health/old-snapshot.ts'
+import { keysWithoutStreams } from './api-key-findings.ts'
 import { foreignBindings } from './binding-findings.ts'
 import { citusCommits } from './citus-findings.ts'
 import { missingCleanUp } from './clean-up-findings.ts'
@@ -74,6 +75,7 @@ export const tableChecks: readonly Check[] = [
   ['encryption', async ({ db, sealer }) => (sealer === undefined ? [] : encryption(db, await sealer()))],
   ['targets', async ({ db, settings }) => (settings?.allowInsecureTargets ? insecureTargets(db) : [])],
   ['tenants', ({ db }) => unconfirmedWebhooks(db)],
+  ['keys', ({ db }) => keysWithoutStreams(db)],
   ['jobs', ({ db }) => declaredJobs(db)],
   ['jobs', ({ db }) => forgottenWaits(db)],
   ['formats', ({ db }) => formats(db)],

@@ -9,10 +9,16 @@ export interface Grant {
   /** @internal For `millrace.audit`. Absent: the access doesn't come from a key. */
   keyName?: string
   scopes: readonly Scope[]
+  /** Only these streams; null or absent: there is no such list. */
+  streams?: readonly string[] | null
   /** Only streams whose names begin with this, and nothing else; null: everything. */
   streamPrefix: string | null
   /** Only what belongs to this tenant; null: everything. */
   tenant: BoundTenant | null
+  /** @internal How often its key, or the key that created its token, was changed. Absent: never. */
+  revision?: number
+  /** @internal The hash of the console's session that it comes from. */
+  session?: string
   /** Set for a token, which can do less than a key: see `callers` in src/base/api/routes. */
   token?: TokenClaims
   /** Set if the access comes from the app's `authorize`. */

@@ -2,6 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 import type { Executor } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import type { BoundTenant, Grant } from './api-key.ts'
+import { limitsOfRow } from './key-row.ts'
 
 /**
  * What the key with this SHA-256 hash (in hex) gives access to; null: there is no such key. Uses the unique index.
@@ -9,7 +10,7 @@ import type { BoundTenant, Grant } from './api-key.ts'
 export async function findGrant(db: Executor, hash: string): Promise<Grant | null> {
   const [row] = await runQuery<{ found: string }>(
     db,
-    sql`select json_build_object('keyId', k.id, 'keyName', k.name, 'scopes', to_json(k.scopes), 'streamPrefix', k.stream_prefix,
+    sql`select json_build_object('keyId', k.id, 'keyName', k.name, ${limitsOfRow()}, 'revision', coalesce(k.revision, 0),
         'tenant', case when k.tenant is not null then ${boundTenant(db, sql`k.tenant`)} end)::text as found
       from ${db.tables.apiKeys} k cross join ${db.tables.installation} i where k.hash = ${hash}::text`,
   )

@@ -110,9 +110,12 @@ export const scheduleBody = body({
 export const keyBody = body({
   name: text,
   scopes: list(oneOf(...scopes)),
+  'streams?': orNull(list(text)),
   'streamPrefix?': orNull(text),
-  'tenant?': orNull(text),
+  'tenant?': text,
 })
+
+export const keyChangeBody = body({ 'streams?': list(text), 'scopes?': list(oneOf(...scopes)) })
 
 /** One of the two. */
 export const sessionBody = body({ 'key?': text, 'code?': text })

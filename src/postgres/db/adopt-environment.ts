@@ -154,7 +154,7 @@ type Changes = Omit<Adopted, 'before' | 'after'>
 async function detach(tx: Executor, keepsSending: boolean): Promise<Changes> {
   for (const key of tablesWhere((rule) => rule.adopt === 'clear'))
     await runQuery(tx, sql`delete from ${tx.tables[key]} where true`)
-  // tokens depend on their tenant's key without scopes, and the next token creates a new one
+  // tenants' tokens and the console's sessions depend on rows without scopes, and the next one creates a new row
   await runQuery(tx, sql`delete from ${tx.tables.apiKeys} k where cardinality(k.scopes) = 0`)
   // a forwarder of the copy must not wake the original's app
   await runQuery(tx, sql`update ${tx.tables.deployments} set url = null where url is not null`)

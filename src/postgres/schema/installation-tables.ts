@@ -80,6 +80,7 @@ export function installationTables(schema: PgSchema) {
       .default(sql`clock_timestamp()`),
   })
 
+  /** Rows without scopes are no keys: tenants' tokens and the console's sessions last as long as theirs exists. */
   const apiKeys = schema.table(
     'api_keys',
     {
@@ -88,10 +89,14 @@ export function installationTables(schema: PgSchema) {
       /** SHA-256 of the key, in hex. The key itself is shown once and never stored. */
       hash: text('hash').notNull().unique(),
       scopes: text('scopes').array().notNull(),
-      /** The key only reaches streams whose names begin with this; null: all. */
+      /** The key only reaches streams whose names begin with this. It doesn't count if the key has `streams`. */
       streamPrefix: text('stream_prefix'),
       /** The key only reaches what belongs to this tenant; null: everything. */
       tenant: text('tenant'),
+      /** The streams that a tenant's key reaches. With neither these nor a prefix, it reaches none. */
+      streams: text('streams').array(),
+      /** How often the key was changed. Null: an earlier release created it, in which `read` included `work`. */
+      revision: integer('revision'),
       createdAt: timestamptz('created_at')
         .notNull()
         .default(sql`clock_timestamp()`),

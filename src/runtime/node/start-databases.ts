@@ -1,3 +1,4 @@
+import { nameKeyStreams } from '../../postgres/db/migrate/key-streams.ts'
 import type { DatabaseApp } from '../../server/databases/front.ts'
 import { assertJoined, joinDatabases } from '../../server/databases/join-databases.ts'
 import { databaseNamed, homeOf, type Databases } from '../../server/databases/placements.ts'
@@ -67,12 +68,15 @@ export async function startDatabases(
   const tend = createTending(fleet)
   const [homeName] = homeOf(databases)
   if (migrate === true) {
+    const onReview = (text: string): void => ports.log.warn({}, text)
     for (const db of databases.values())
       await migrateDatabase(db, settings, {
         signal: starting.signal,
         onWait: (text) => ports.log.warn({}, text),
+        onReview,
       })
     await joinDatabases(databases)
+    await nameKeyStreams(homeOf(databases)[1], { others: databases, onReview })
   }
   if (deliver) startOthers(fleet, tend)
   const home = await startDatabase(options, { ...partsOf(fleet, homeName), ...starting, shared })

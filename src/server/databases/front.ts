@@ -14,6 +14,7 @@ import { crossOrigin } from '../http/cross-origin.ts'
 import { asMillraceError, logFailure, problemResponse } from '../http/problem.ts'
 import { fromUrlText } from '../http/signature.ts'
 import { assertReadablePath, contextOf, patternOf } from '../http/route-context.ts'
+import type { ApiKey } from '../../base/api/key.ts'
 import { methodAndPath } from '../../base/api/routes/route.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Ports } from '../../base/ports/ports.ts'
@@ -222,6 +223,12 @@ async function finish(
     case 'DELETE /v1/keys/:id':
       await endElsewhere(options, request.found.params.id!)
       return answer
+    case 'PATCH /v1/keys/:id': {
+      const { id, scopes, streams } = (await answer.clone().json()) as ApiKey
+      const kept = scopes.includes('read') ? streams : []
+      if (kept !== null) await endElsewhere(options, id, kept)
+      return answer
+    }
     case 'DELETE /v1/tenants/:tenant': {
       const atHome = await send(options, c, homeOf(options.databases)[0], request)
       if (!atHome.ok) return atHome
@@ -273,12 +280,19 @@ async function countKeys(databases: Databases, answer: Response): Promise<Respon
 }
 
 /** The subscriptions made with a key end by themselves in the home database, but not in the others. */
-async function endElsewhere({ databases, ports }: FrontOptions, key: string): Promise<void> {
+async function endElsewhere(
+  { databases, ports }: FrontOptions,
+  key: string,
+  kept?: readonly string[],
+): Promise<void> {
   const [, ...others] = databases
   await Promise.all(
     others.map(([database, db]) =>
-      endSubscriptionsOf(db, key).catch((error: unknown) =>
-        ports.log.error({ database, key, err: error }, 'Could not end the subscriptions of a revoked key'),
+      endSubscriptionsOf(db, key, kept).catch((error: unknown) =>
+        ports.log.error(
+          { database, key, err: error },
+          'Could not end the subscriptions of a revoked or changed key',
+        ),
       ),
     ),
   )

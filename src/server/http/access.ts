@@ -1,21 +1,23 @@
 import type { Route } from '../../base/api/routes/route.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Grant, TokenClaims } from '../../admin/keys/api-key.ts'
+import { assertReachesStream } from '../../admin/keys/stream-limits.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { isWebhookOf } from '../../webhooks/registry/is-webhook-of.ts'
 import { single } from './query.ts'
 import { noEndpoint, type RouteContext } from './route-context.ts'
-import { ownTenant, viewOf } from './tenant-view.ts'
+import { ownStreams, ownTenant, viewOf } from './tenant-view.ts'
 
 /**
- * Throws unless the caller is of a kind that the route admits, and has its scopes.
+ * Throws unless the caller is of a kind that the route admits, has its scopes, and reaches its stream.
  *
  * @throws FORBIDDEN; NOT_FOUND for a key that is bound to a tenant
  */
 export function assertMayCall(c: RouteContext, route: Route, query: URLSearchParams): void {
   const { callers, shows } = route
   if (typeof callers === 'string') throw noEndpoint()
-  const { token, tenant } = c.caller.grant
+  const { grant } = c.caller
+  const { token, tenant } = grant
   if (token !== undefined)
     assertToken(
       token,
@@ -24,17 +26,18 @@ export function assertMayCall(c: RouteContext, route: Route, query: URLSearchPar
     )
   else if (!callers.includes(tenant ? 'tenant keys' : 'keys')) throw noEndpoint()
   const stream = c.req.param('stream')
-  assertScopes(c.caller.grant, route, shows === 'streams by prefix' ? query.get('prefix') : stream)
-  if (!tenant) return
+  assertScopes(grant, route)
+  if (!tenant) return assertPrefix(grant, route, shows === 'streams by prefix' ? query.get('prefix') : stream)
   if (shows !== 'own data' && shows !== 'own webhook') throw noEndpoint()
   // Millrace's own streams contain real offsets
   if (stream?.startsWith('millrace.')) throw noEndpoint()
+  if (stream !== undefined) assertReachesStream(grant, stream)
 }
 
 /**
  * Limits the request of a caller that is bound to a tenant to what the route `shows`.
  *
- * @throws NOT_FOUND if the webhook is another's, FORBIDDEN if the query names another tenant
+ * @throws NOT_FOUND if the webhook is another's or on a stream beyond the caller's reach, FORBIDDEN if the query names another tenant
  */
 export async function keepToTenant(
   c: RouteContext,
@@ -43,9 +46,10 @@ export async function keepToTenant(
   db: Db,
 ): Promise<void> {
   const view = viewOf(c)
-  const { tenant, stream } = view
+  const { tenant } = view
   if (tenant === null) return
-  if (route.shows === 'own webhook' && !(await isWebhookOf(db, c.req.param('id') ?? '', { tenant, stream })))
+  const owner = { tenant, streams: ownStreams(view)! }
+  if (route.shows === 'own webhook' && !(await isWebhookOf(db, c.req.param('id') ?? '', owner)))
     throw noEndpoint()
   if (route.query?.tenant) query.set('tenant', ownTenant(view, single(query, 'tenant')) ?? tenant)
 }
@@ -57,16 +61,21 @@ function assertToken({ stream, portal }: TokenClaims, isOpen: boolean, { req }: 
     throw new MillraceError('FORBIDDEN', `this token only gives access to the stream "${stream}"`)
 }
 
-/** @param reached the stream of the request, or what the names of its streams begin with; undefined: the route has neither */
-function assertScopes(grant: Grant, route: Route, reached: string | null | undefined): void {
-  const { scopes } = route
+function assertScopes(grant: Grant, { scopes }: Route): void {
   const scope = scopes.find((one) => !grant.scopes.includes(one))
   if (scope !== undefined) {
     const caller = grant.isAppLogin ? 'your login' : 'the API key'
     throw new MillraceError('FORBIDDEN', `${caller} lacks the scope "${scope}"`, { details: { scope } })
   }
-  const { streamPrefix } = grant
-  if (streamPrefix === null || scopes.length === 0) return
+}
+
+/**
+ * A key with a prefix and no tenant reaches nothing besides streams.
+ *
+ * @param reached the stream of the request, or what the names of its streams begin with; undefined: the route has neither
+ */
+function assertPrefix({ streamPrefix }: Grant, route: Route, reached: string | null | undefined): void {
+  if (streamPrefix === null || route.scopes.length === 0) return
   if (reached?.startsWith(streamPrefix) === true) return
   throw new MillraceError('FORBIDDEN', explainPrefix(streamPrefix, route, reached), {
     details: { streamPrefix },

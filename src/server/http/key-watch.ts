@@ -3,7 +3,7 @@ import type { AttachWaker, Waker } from '../../base/ports/waker.ts'
 import type { AppOptions } from './context.ts'
 import type { KnownKeys } from './known-keys.ts'
 
-/** Calls `end` when the key with this hash is revoked, in any process. Returns a function that stops this. */
+/** Calls `end` when the key with this hash, as `versionOf` gives it, is revoked or changed, in any process. Returns a function that stops this. */
 export type WatchKey = (hash: string, end: () => void) => () => void
 
 /** Without wakes, each request looks this often at what the others have found. */

@@ -2,7 +2,7 @@ import type { Db } from '../../postgres/db/port.ts'
 import { canShare } from '../../postgres/db/share-statement.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Grant } from '../../admin/keys/api-key.ts'
-import { findChanged } from '../../admin/keys/find-changed.ts'
+import { findChanged, hashOf, versionOf } from '../../admin/keys/find-changed.ts'
 import { findGrant } from '../../admin/keys/find-grant.ts'
 import { endsWithin } from '../../base/ports/deadline.ts'
 import type { Clock } from '../../base/ports/ports.ts'
@@ -25,12 +25,13 @@ interface Entry {
   usedAt: number
 }
 
-/** The cache of API keys, and of the keys behind tenants' tokens. */
+/** The cache of API keys, and of the rows behind tenants' tokens and sessions. */
 export interface KnownKeys {
   /** What the key with this hash gives access to; null: there is no such key. */
   lookUp(hash: string): Promise<Grant | null>
   /**
-   * Checks these keys and all others that are in use. Returns those that were revoked or have changed; undefined if the
+   * Checks these versions of keys (see `versionOf`) and all keys that are in use. Returns the versions
+   * that were revoked or have changed; undefined if the
    * database doesn't answer. One statement.
    */
   confirm(watched: Iterable<string>): Promise<Set<string> | undefined>
@@ -57,16 +58,23 @@ export function createKnownKeys(db: Db, clock: Clock): KnownKeys {
 
   async function check(watched: Iterable<string>): Promise<Set<string> | undefined> {
     const now = (confirmedAt = clock.now())
-    const asked = new Map(Array.from(watched, (hash) => [hash, known.get(hash)]))
-    for (const [hash, entry] of known) if (now - entry.usedAt < inUseMs) asked.set(hash, entry)
-    const keys = Array.from(asked, ([hash, entry]) => ({ hash, secret: entry?.grant.tenant?.secret }))
+    const asked = new Map(Array.from(watched, (version) => [version, entryOf(version)]))
+    for (const [hash, entry] of known)
+      if (now - entry.usedAt < inUseMs) asked.set(versionOf(hash, entry.grant), entry)
+    const keys = Array.from(asked, ([version, entry]) => ({ version, secret: entry?.grant.tenant?.secret }))
     const changed = await findChanged(db, keys).catch(() => undefined)
     if (changed === undefined) return undefined
-    for (const [hash, entry] of asked) {
-      if (changed.has(hash)) known.delete(hash)
+    for (const [version, entry] of asked) {
+      if (changed.has(version)) known.delete(hashOf(version))
       else if (entry !== undefined) entry.checkedAt = Math.max(entry.checkedAt, now)
     }
     return changed
+  }
+
+  function entryOf(version: string): Entry | undefined {
+    const hash = hashOf(version)
+    const entry = known.get(hash)
+    return entry && versionOf(hash, entry.grant) === version ? entry : undefined
   }
 
   async function lookUp(hash: string): Promise<Grant | null> {

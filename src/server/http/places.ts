@@ -1,3 +1,4 @@
+import { versionOf } from '../../admin/keys/find-changed.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import { systemClock } from '../../base/ports/system-ports.ts'
@@ -101,7 +102,7 @@ function tooMany(problem: string, limit: number): MillraceError {
  * Takes a place for a waiting request.
  *
  * @param forMs as in {@link Places.take}
- * @param onRevoked called when the request's key is revoked
+ * @param onRevoked called when the request's key is revoked or changed, or its session ends
  * @throws TOO_MANY_REQUESTS
  */
 export function takePlace(c: RouteContext, forMs: number, onRevoked: () => void): Place {
@@ -111,7 +112,8 @@ export function takePlace(c: RouteContext, forMs: number, onRevoked: () => void)
   const who = grant.isAppLogin ? 'app login' : tenant === undefined ? subject : `tenant ${tenant}`
   const place = places?.take(who, grant.token?.issuer, forMs)
   const { issuer = subject, tenantKey } = grant.token ?? {}
-  const unwatch = [issuer, tenantKey].map((key) => key && key !== 'root' && watchKey?.(key, onRevoked))
+  const watched = [issuer !== 'root' && versionOf(issuer, grant), tenantKey, grant.session]
+  const unwatch = watched.map((key) => key && watchKey?.(key, onRevoked))
   return {
     renew: () => place?.renew(),
     leave() {

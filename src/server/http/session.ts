@@ -1,12 +1,12 @@
 import type { Context } from 'hono'
 import { deleteCookie, getCookie, setCookie } from 'hono/cookie'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { sessionHours } from '../../admin/keys/stored-sessions.ts'
 import { pathOfPublicUrl } from './base-path.ts'
 import { sign, verifiedText } from './signature.ts'
 import { parseUrl } from '../../base/errors/parse-url.ts'
 
-/** Long enough to be convenient, and short enough that a forgotten browser doesn't stay logged in forever. */
-const sessionMs = 7 * 86_400_000
+const sessionMs = sessionHours * 3_600_000
 
 /** Where the app is, for itself and for browsers. */
 interface Site {
@@ -15,7 +15,7 @@ interface Site {
 }
 
 /**
- * What sessions need. They aren't stored: each is signed with the root key, and a new root key ends all of them.
+ * What sessions need. Each is signed with the root key, and a new root key ends all of them.
  */
 export interface SessionRules extends Site {
   rootKey: string
@@ -26,33 +26,45 @@ export interface SessionRules extends Site {
 /** The owner of a session: whoever has the root key, or the API key with this hash. */
 export type Subject = 'root' | (string & {})
 
+/** What a session's cookie says. */
+export interface Session {
+  subject: Subject
+  /** That of its row: see src/admin/keys/stored-sessions.ts. */
+  hash: string
+}
+
 /**
- * The owner of the request's session; undefined: it has no valid one. The caller has to check that the key still
- * exists.
+ * The sessions of a request that haven't expired: one for each name of the cookie. The caller has to check that their
+ * rows and keys still exist.
  *
  * @throws FORBIDDEN if a page on another origin uses it
  */
-export async function readSession(c: Context, rules: SessionRules): Promise<Subject | undefined> {
+export async function readSessions(c: Context, rules: SessionRules): Promise<Session[]> {
+  const sessions: Session[] = []
   for (const name of cookieNames(c, rules)) {
     const value = await verifiedText(getCookie(c, name) ?? '', 'session', rules.rootKey)
-    const [until, subject] = value?.split('.') ?? []
-    if (subject === undefined || Number(until) <= rules.now) continue
+    const [until, subject, hash] = value?.split('.') ?? []
+    if (subject === undefined || hash === undefined || Number(until) <= rules.now) continue
     assertOwnPage(c, rules)
     assertReadByOwnPage(c, rules)
-    return subject
+    sessions.push({ subject, hash })
   }
-  return undefined
+  return sessions
 }
 
 /** Creates a session in the browser. Other routes of an app that mounts the API don't get its cookie. */
-export async function beginSession(c: Context, subject: Subject, rules: SessionRules): Promise<void> {
+export async function beginSession(
+  c: Context,
+  { subject, hash }: Session,
+  rules: SessionRules,
+): Promise<void> {
   const { rootKey, now } = rules
   const name = cookieName(isFromPublicPage(c, rules) ? rules.publicUrl! : c.req.url)
   // one of the other name would be read first
   for (const other of cookieNames(c, rules))
     if (other !== name && getCookie(c, other) !== undefined)
       deleteCookie(c, other, { path: cookiePath(c, rules), secure: isSecure(c, rules) })
-  setCookie(c, name, await sign(`${now + sessionMs}.${subject}`, 'session', rootKey), {
+  setCookie(c, name, await sign(`${now + sessionMs}.${subject}.${hash}`, 'session', rootKey), {
     path: cookiePath(c, rules),
     httpOnly: true,
     sameSite: 'Strict',

@@ -1,3 +1,4 @@
+import { sql, type SQL } from 'drizzle-orm'
 import { isOwnFormat } from '../../base/api/webhook-format.ts'
 import type { Webhook, WebhookInput } from '../../base/api/webhook.ts'
 import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
@@ -9,6 +10,7 @@ import type { EventPage } from '../../events/streams/read-events.ts'
 import { notPrepared } from '../../webhooks/engine/attempt/format-failure.ts'
 import { opaqueNumbers } from '../../webhooks/signing/opaque-numbers.ts'
 import type { Grant } from '../../admin/keys/api-key.ts'
+import { assertReachesStream, reachesStream, type StreamLimits } from '../../admin/keys/stream-limits.ts'
 import { showsEntry } from './portal-types.ts'
 
 /**
@@ -20,6 +22,8 @@ export interface View {
   readonly tenant: string | null
   /** The only stream that its token gives access to; null: all. */
   readonly stream: string | null
+  /** The streams of its key, or of the key that has created its token; null: it is bound to no tenant. */
+  readonly limits: StreamLimits | null
   /**
    * The request comes from a customer in its portal, and only gets the fields of a webhook that the portal shows.
    */
@@ -44,6 +48,7 @@ export interface ShownNumbers {
 const asTheyAre: ShownNumbers = { show: (number) => number, find: (shown) => shown }
 const wholeView: View = {
   ...{ tenant: null, stream: null, isPortal: false, format: null, formats: [], types: null },
+  limits: null,
   ...{ offsets: asTheyAre, attempts: asTheyAre },
 }
 
@@ -54,6 +59,7 @@ export function viewOf({ caller: { grant } }: { caller: { grant: Grant } }): Vie
   return {
     tenant: name,
     stream: grant.token?.stream ?? null,
+    limits: grant,
     isPortal: grant.token?.portal !== undefined,
     format: grant.token?.portal?.format ?? null,
     formats: grant.token?.portal?.formats?.map((format) => format.name) ?? [],
@@ -91,9 +97,18 @@ export function ownTenant<Named extends string | null | undefined>(view: View, n
   return ownOf(view, 'tenant', named)
 }
 
-/** The stream of a request for webhooks, in the same way. @throws FORBIDDEN */
+/** The stream of a request for webhooks or tokens, in the same way. A tenant's key has to reach it. @throws FORBIDDEN */
 export function ownStream<Named extends string | null | undefined>(view: View, named: Named): string | Named {
-  return ownOf(view, 'stream', named)
+  const stream = ownOf(view, 'stream', named)
+  if (view.limits !== null && typeof stream === 'string') assertReachesStream(view.limits, stream)
+  return stream
+}
+
+/** An SQL condition: whether the caller may see webhooks on the stream `s`. A prefix must not open Millrace's own streams. Undefined: on all. */
+export function ownStreams({ stream, limits }: View): SQL | undefined {
+  if (limits === null) return undefined
+  return sql`${reachesStream(limits, sql`s.name`)} and not starts_with(s.name, 'millrace.')
+    and (${stream}::text is null or s.name = ${stream}::text)`
 }
 
 function ownOf<Named extends string | null | undefined>(

@@ -1,11 +1,12 @@
 import { sql, type SQL } from 'drizzle-orm'
+import { reachesStream } from '../../admin/keys/stream-limits.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 import type { Call } from './call.ts'
 import { RpcError } from './rpc-error.ts'
 
 /** An SQL condition: whether the stream in row `s` is open to agents, and within reach of the caller's key. */
 export function streamsOpenTo({ caller }: Call): SQL {
-  return sql`s.agents and starts_with(s.name, ${caller.grant.streamPrefix ?? ''}::text)`
+  return sql`s.agents and ${reachesStream(caller.grant, sql`s.name`)}`
 }
 
 /** The streams that are open to the caller, by name; with `after`, those that follow it. One statement. */

@@ -2,7 +2,7 @@ import type { ProblemFilter } from '../../base/api/overview.ts'
 import { shortPage } from '../../base/api/page-sizes.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
 import { fittingRows, pageOf } from '../../postgres/db/page-of.ts'
-import { sql } from 'drizzle-orm'
+import { sql, type SQL } from 'drizzle-orm'
 import type { Webhook, WebhookPage } from '../../base/api/webhook.ts'
 import { countLimit } from '../../postgres/db/count-limit.ts'
 import type { Db } from '../../postgres/db/port.ts'
@@ -44,9 +44,10 @@ export interface WebhookListRange {
  * Lists webhooks by id, one page at a time. If you follow `next`, you see each webhook that exists the whole time
  * exactly once. A page ends early if the filters are large. One statement.
  *
+ * @param within an SQL condition on their stream `s`. Default: all
  * @throws INVALID_INPUT, INVALID_NAME
  */
-export async function listWebhooks(db: Db, range: WebhookListRange = {}): Promise<WebhookPage> {
+export async function listWebhooks(db: Db, range: WebhookListRange = {}, within?: SQL): Promise<WebhookPage> {
   const { cursor = '', limit = shortPage.default, stream, tenant, agents, failing, problem } = range
   if (cursor !== '' && !isWebhookId(cursor)) throw invalidInput('cursor', 'must be the `next` of a page')
   assertInteger(limit, 'limit', 1, shortPage.max)
@@ -60,6 +61,7 @@ export async function listWebhooks(db: Db, range: WebhookListRange = {}): Promis
   const list = sql`select w.id, w.filter as data, null::json as headers from ${webhooks} w
     where w.id > ${cursor}::text ${stream === undefined ? sql`` : sql`and w.stream_id = (select s.id from ${streams} s where s.name = ${stream}::text)`}
       ${tenant === undefined ? sql`` : sql`and ${isOfTenant}`}
+      ${within === undefined ? sql`` : sql`and (select ${within} from ${streams} s where s.id = w.stream_id)`}
       ${agents === undefined ? sql`` : sql`and (w.owner is not null) = ${agents}::boolean`}
       ${failing === undefined ? sql`` : sql`and ${isFailing} = ${failing}::boolean`}
       ${problem === undefined ? sql`` : sql`and ${hasProblem(db, problem, tenant !== undefined)}`}

@@ -160,7 +160,7 @@ it('O2: what no time will move is named, and long waits that end by themselves a
   await platform.advance(10_000)
   expect(await named(platform)).not.toContainEqual(expect.stringContaining(' ask key'))
 
-  for (const limit of [{ tenant: 'acme' }, { streamPrefix: 'orders' }]) {
+  for (const limit of [{ tenant: 'acme', streams: ['orders'] }, { streamPrefix: 'orders' }]) {
     const { key } = await store.keys.create({ name: 'limited', scopes: ['read', 'manage'], ...limit })
     for (const path of ['/v1/overview', '/v1/doctor']) {
       const request = new Request(publicUrl + path, { headers: { authorization: `Bearer ${key}` } })

@@ -39,7 +39,7 @@ describe('erasing a tenant', () => {
   it('leaves nothing of it in any table, and all of the others', async () => {
     const { db } = world
     await putTenant(db, 'acme', { description: 'acme Ltd.' })
-    await createKey(db, { name: 'acme', scopes: ['read'], tenant: 'acme' })
+    await createKey(db, { name: 'acme', scopes: ['read'], tenant: 'acme', streams: ['orders'] })
     await publishEvents(db, 'orders', [event('acme')], { idempotencyKey: 'acme-1' })
     await publishEvents(db, 'orders', [event('globex')], { idempotencyKey: 'globex-1' })
     for (const stream of ['orders', 'invoices']) await publish('acme', 3, stream)

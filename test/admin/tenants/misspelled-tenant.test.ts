@@ -100,7 +100,14 @@ describe('the command line', () => {
   it.each(creations)('says which tenants it covers: %s', async (command) => {
     const env = envOf(server)
     expect((await run(command.split(' '), { env })).out).toContain('for all tenants')
-    expect((await run(`${command} --tenant acme`.split(' '), { env })).out).toContain('for the tenant acme')
+    expect(
+      (
+        await run(
+          `${command} --tenant acme${command.startsWith('keys') ? ' --streams orders' : ''}`.split(' '),
+          { env },
+        )
+      ).out,
+    ).toContain('for the tenant acme')
   })
 })
 

@@ -41,7 +41,12 @@ describe.each([
     await expect.poll(logged).toMatchObject([{ worker }, { worker }])
     const path = `/v1/webhooks/${id}/attempts`
     expect((await read(app, path)).attempts[0]).toMatchObject({ worker })
-    const { key } = await keys.create({ name: 'customer', scopes: ['manage', 'read'], tenant })
+    const { key } = await keys.create({
+      name: 'customer',
+      scopes: ['manage', 'read'],
+      tenant,
+      streams: [kind],
+    })
     const { attempts } = await read(app, path, undefined, key)
     expect(new Set(attempts.map((one) => one.worker))).toEqual(new Set([null]))
   })

@@ -142,6 +142,7 @@ const calls: Record<string, (...args: never[]) => unknown> = {
   'POST /v1/schedules/:name/run': schedules.runNow,
   'POST /v1/keys': keys.create,
   'GET /v1/keys': keys.list,
+  'PATCH /v1/keys/:id': keys.update,
   'DELETE /v1/keys/:id': keys.revoke,
 }
 

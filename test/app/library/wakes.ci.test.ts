@@ -189,6 +189,7 @@ const cases: Record<string, Case> = {
   'webhooks.rotateSecret': onWebhook(({ id }, tx) => store.webhooks.rotateSecret(id, tx), operational),
   'webhooks.pause': onAudited(({ id }, tx) => store.webhooks.pause(id, tx)),
   'webhooks.delete': onAudited(({ id }, tx) => store.webhooks.delete(id, tx)),
+  'keys.update': onAudited(({ keyId }, tx) => store.keys.update(keyId, { scopes: ['publish'] }, tx)),
   'keys.revoke': onAudited(({ keyId }, tx) => store.keys.revoke(keyId, tx)),
   'stream.openToAgents': onAudited(({ name }, tx) => store.stream(name).openToAgents(false, tx)),
   'tenants.suspend': onAudited(({ name }, tx) => store.tenants.suspend(name, tx)),

@@ -48,7 +48,7 @@ it('tells strangers and customers nothing of them, and a limited key those of it
     (await store.keys.create({ name: 'k', scopes: ['read'], ...limits })).key
   expect(await webhooksFor()).toBeUndefined()
   expect(await webhooksFor('mr_key_unknown')).toBeUndefined()
-  expect(await webhooksFor(await create({ tenant: 'acme' }))).toBeUndefined()
+  expect(await webhooksFor(await create({ tenant: 'acme', streams: ['shop.orders'] }))).toBeUndefined()
   expect(await webhooksFor(await create({ scopes: ['publish'] }))).toBeUndefined()
   expect(Object.keys((await webhooksFor(await create({ streamPrefix: 'shop.' })))!)).toEqual([
     'shop.orders/a',

@@ -93,7 +93,7 @@ describeOnEveryDriver('webhooks, keys and tenants of a store', (given) => {
       store.batch((tx) => [
         store.tenants.put(tenant, { description: 'new' }, { tx }),
         store.webhooks.create({ stream: 'hooked', url, tenant }, { tx }),
-        store.keys.create({ name: 'portal', scopes, tenant }, { tx }),
+        store.keys.create({ name: 'portal', scopes, tenant, streams: ['hooked'] }, { tx }),
       ])
     await expect(join('nobody', [])).rejects.toMatchObject({ code: 'INVALID_INPUT' })
     expect(await known(store, 'nobody')).toEqual([0, 0, false])
@@ -118,7 +118,7 @@ describeOnEveryDriver(
           const { id } = await store.webhooks.create({ stream: 'hooked', url, tenant }, { tx })
           await store.webhooks.pause(id, { tx })
           await store.webhooks.rotateSecret(id, { tx })
-          await store.keys.create({ name: 'portal', scopes: ['read'], tenant }, { tx })
+          await store.keys.create({ name: 'portal', scopes: ['read'], tenant, streams: ['hooked'] }, { tx })
           await store.tenants.suspend(tenant, { tx })
           if (fails) throw new Error('changed its mind')
           return store.webhooks.get(id, { tx })

@@ -133,7 +133,6 @@ describe('a role with the printed grants', () => {
     ['delete a stream', 'delete from millrace.streams'],
     ['take over another environment (W7)', `update millrace.installation set environment = 'mine'`],
     ['change what was migrated', 'delete from millrace.migrations'],
-    ['widen a key', `update millrace.api_keys set scopes = '{manage}'`],
   ])('cannot %s', async (_, statement) => {
     const client = new pg.Client({ connectionString: role.url })
     await client.connect()

@@ -1,3 +1,4 @@
+import { tenantField } from '../../../src/base/errors/tenant-or-all.ts'
 import { AsyncLocalStorage } from 'node:async_hooks'
 import { once } from 'node:events'
 import type { AddressInfo } from 'node:net'
@@ -152,9 +153,8 @@ async function keyOf(app: App, page: string, name: string): Promise<string> {
   const code = recipeOf(page, `keys create ${name} `)
   const flag = (word: string): string | undefined => new RegExp(`--${word} (\\S+)`).exec(code)?.[1]
   const scopes = flag('scopes')!.split(',') as NewKey['scopes']
-  return (
-    await app.store.keys.create({ name, scopes, tenant: flag('tenant'), streamPrefix: flag('stream-prefix') })
-  ).key
+  const limits = { streams: flag('streams')?.split(','), streamPrefix: flag('stream-prefix') }
+  return (await app.store.keys.create({ name, scopes, ...limits, ...tenantField(flag('tenant')) })).key
 }
 
 it('the keys of agents and programs do no more than their pages say', async () => {

@@ -74,7 +74,12 @@ it("all keys of a customer get 10,000 agents' subscriptions together", async () 
   await fetch(`${server.url}/v1/streams/orders/agents`, { method: 'PUT', headers })
   const { keys } = createClient({ url: server.url, key: server.rootKey })
   async function subscribe(): Promise<string> {
-    const { key } = await keys.create({ name: 'agent', scopes: ['read'], tenant: 'acme' })
+    const { key } = await keys.create({
+      name: 'agent',
+      scopes: ['read'],
+      tenant: 'acme',
+      streams: ['orders'],
+    })
     const delivery = { mode: 'webhook', url: receiver.url, secret }
     const wanted = { name: 'event.published', arguments: { stream: 'orders' }, delivery }
     const { error } = await rpc(`${server.url}/mcp`, 'events/subscribe', wanted, { key })

@@ -162,8 +162,13 @@ const refused: Record<string, (amount: number) => Promise<unknown>> = {
   'maxAttempts before the alert': (maxAttempts) => consume({ maxAttempts }),
   url: (n) => hook({ url: url.padEnd(n, 'x') }),
   async 'webhooks of a customer on a stream'(n) {
-    const { key } = await client.keys.create({ name: 'own', scopes: ['read', 'manage'], tenant: fresh() })
     const stream = await fill(1)
+    const { key } = await client.keys.create({
+      name: 'own',
+      scopes: ['read', 'manage'],
+      tenant: fresh(),
+      streams: [stream],
+    })
     for (let made = 0; made < n; made++)
       await call('POST /webhooks', { stream, url }, { authorization: `Bearer ${key}` })
   },
@@ -184,8 +189,14 @@ const refused: Record<string, (amount: number) => Promise<unknown>> = {
   types: (n) => hook({ types: times(n, (index) => `t${index}`) }),
   filter: (n) => hook({ filter: filterOf(n) }),
   async "a filter from a customer's key"(n) {
-    const { key } = await client.keys.create({ name: 'own', scopes: ['read', 'manage'], tenant: fresh() })
-    const body = { stream: await fill(1), url, filter: filterOf(n) }
+    const stream = await fill(1)
+    const { key } = await client.keys.create({
+      name: 'own',
+      scopes: ['read', 'manage'],
+      tenant: fresh(),
+      streams: [stream],
+    })
+    const body = { stream, url, filter: filterOf(n) }
     await call('POST /webhooks', body, { authorization: `Bearer ${key}` })
   },
   'headers of a webhook': (n) => hook({ headers: entries(n) }),

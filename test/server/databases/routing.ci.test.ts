@@ -125,7 +125,7 @@ describe('a request', () => {
 
   it('with a key that is bound to a tenant stays in its database, whatever it names', async () => {
     const [stream, acme] = [freshName(), await place('eu')]
-    const input = { name: 'acme', scopes: ['publish', 'read'], tenant: acme }
+    const input = { name: 'acme', scopes: ['publish', 'read'], tenant: acme, streams: [stream] }
     const { key } = await expectJson<CreatedKey>(await api.call('POST', '/v1/keys', input), 201)
     const authorization = { authorization: `Bearer ${key}` }
     const path = `/v1/streams/${stream}/events`
@@ -142,7 +142,7 @@ describe('a request', () => {
     const [stream, acme] = [freshName(), await place('eu')]
     await openToAgents(installation.db('eu'), stream, true)
     await expectJson(await publish(stream, event(acme)), 201)
-    const input = { name: 'agent', scopes: ['read'], tenant: acme }
+    const input = { name: 'agent', scopes: ['read'], tenant: acme, streams: [stream] }
     const { key } = await expectJson<CreatedKey>(await api.call('POST', '/v1/keys', input), 201)
     const call = {
       jsonrpc: '2.0',
@@ -234,7 +234,7 @@ describe('a tenant', () => {
 
   it('is found at once after a move, with its webhooks and the positions of its consumers', async () => {
     const [stream, acme] = [freshName(), await place('eu')]
-    const input = { name: 'acme', scopes: ['publish', 'read', 'manage'], tenant: acme }
+    const input = { name: 'acme', scopes: ['publish', 'read', 'manage'], tenant: acme, streams: [stream] }
     const { key } = await expectJson<CreatedKey>(await api.call('POST', '/v1/keys', input), 201)
     const authorization = { authorization: `Bearer ${key}` }
     const call = async <T>(method: string, path: string, body?: unknown) =>
@@ -268,7 +268,12 @@ describe('a tenant', () => {
   it('is shown with its keys, which are in the home database', async () => {
     const acme = await place('eu')
     await expectJson(
-      await api.call('POST', '/v1/keys', { name: 'acme', scopes: ['read'], tenant: acme }),
+      await api.call('POST', '/v1/keys', {
+        name: 'acme',
+        scopes: ['read'],
+        tenant: acme,
+        streams: ['orders'],
+      }),
       201,
     )
     const shown = await api.call('GET', `/v1/tenants/${acme}`)
@@ -280,7 +285,12 @@ describe('a tenant', () => {
   it('is erased with its keys, which are in the home database', async () => {
     const acme = await place('eu')
     const { id } = await expectJson<CreatedKey>(
-      await api.call('POST', '/v1/keys', { name: 'acme', scopes: ['read'], tenant: acme }),
+      await api.call('POST', '/v1/keys', {
+        name: 'acme',
+        scopes: ['read'],
+        tenant: acme,
+        streams: ['orders'],
+      }),
       201,
     )
     await expectJson(await publish(freshName(), event(acme)), 201)
@@ -389,7 +399,7 @@ it('what an agent subscribed to ends in every database: with its key, and when i
   await api.call('PUT', `/v1/streams/${stream}/agents`)
   await shared.refresh()
   await shared.copyTo('eu')
-  const input = { name: 'agent', scopes: ['read'], tenant: acme }
+  const input = { name: 'agent', scopes: ['read'], tenant: acme, streams: [stream] }
   const { id: owner } = await expectJson<CreatedKey>(await api.call('POST', '/v1/keys', input), 201)
   const subscribe = async (of: string): Promise<string> => {
     const key = {
@@ -406,6 +416,11 @@ it('what an agent subscribed to ends in every database: with its key, and when i
   const ids = [await subscribe(owner), await subscribe('root')]
   const left = async () => (await listWebhooks(eu, { stream })).webhooks.map(({ id }) => id)
   expect((await left()).toSorted()).toEqual(ids.toSorted())
+  await api.call('PATCH', `/v1/keys/${owner}`, { streams: [stream, 'other'] })
+  expect(await left()).toHaveLength(2)
+  await api.call('PATCH', `/v1/keys/${owner}`, { streams: ['other'] })
+  expect(await left()).toEqual([ids[1]])
+  await subscribe(owner)
   await api.call('DELETE', `/v1/keys/${owner}`)
   expect(await left()).toEqual([ids[1]])
   await api.call('DELETE', `/v1/streams/${stream}/agents`)

@@ -110,7 +110,12 @@ async function moveDuring(tenant: string, step: string, write: () => Promise<unk
 describe.each(['end_departure', 'settle_tenant'])('a move keeps what is written just before %s:', (step) => {
   it('S3: the offset of a consumer', async () => {
     const { tenant, stream } = await createTenant()
-    const { key } = await ok<{ key: string }>('POST', '/v1/keys', { name: tenant, tenant, scopes: ['read'] })
+    const { key } = await ok<{ key: string }>('POST', '/v1/keys', {
+      name: tenant,
+      tenant,
+      streams: [tenant],
+      scopes: ['read'],
+    })
     const bound = { authorization: `Bearer ${key}` }
     const { events } = await ok<{ events: { offset: number }[] }>('GET', `${stream}/events`, undefined, bound)
     const { offset } = events[1]!

@@ -5,6 +5,8 @@ import type { Db } from '../../../src/postgres/db/port.ts'
 import { createApp } from '../../../src/server/http/app.ts'
 import { createKey } from '../../../src/admin/keys/create-key.ts'
 import { revokeKey } from '../../../src/admin/keys/revoke-key.ts'
+import { tenantKeyOf } from '../../../src/admin/keys/tenant-key.ts'
+import { updateKey } from '../../../src/admin/keys/update-key.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { createDeferred } from '../../../src/postgres/wakes/deferred.ts'
 import type { TestDatabase } from '../../support/database.ts'
@@ -44,6 +46,12 @@ function appAt(own: Db) {
       const body = JSON.stringify({ name: 'n', scopes: ['manage'] })
       return (await app.request('/v1/keys', { method: 'POST', headers, body })).status
     },
+    session: (method: string, cookie = '') =>
+      app.request('/v1/session', {
+        method,
+        headers: { cookie, 'sec-fetch-site': 'same-origin', 'content-type': 'application/json' },
+        ...(method === 'POST' && { body: '{"key":"a-root-key-for-these-tests"}' }),
+      }),
     async ask(key: string): Promise<number> {
       const headers = { authorization: `Bearer ${key}` }
       return (await app.request('/v1/streams/s/events?limit=0', { headers })).status
@@ -70,6 +78,44 @@ describe('the gate', () => {
     expect(await app.createKey(key)).toBe(201)
     await revokeKey(db, id)
     expect(await app.createKey(key)).toBe(401)
+  })
+
+  it('H6: follows a change that was made elsewhere within ten seconds, also while it confirms other keys', async () => {
+    const input = { name: 'n', scopes: ['read', 'manage'], tenant: 'acme', streams: ['s'] } as const
+    const [changed, other] = [await createKey(db, input), await createKey(db, input)]
+    const app = appAt(db)
+    const ask = async (): Promise<number[]> => [await app.ask(changed.key), await app.ask(other.key)]
+    expect(await ask()).toEqual([200, 200])
+    await updateKey(db, changed.id, { streams: ['other'] })
+    // the new key would get the old streams
+    expect(await app.createKey(changed.key)).toBe(401)
+    app.advance(8_000)
+    expect(await ask()).toEqual([403, 200])
+    expect(await app.createKey(changed.key)).toBe(201)
+  })
+
+  it('H5: refuses a cookie within ten seconds of its logout on another server', async () => {
+    const [one, other] = [appAt(db), appAt(db)]
+    const cookie = (await one.session('POST')).headers.get('set-cookie')!.split(';')[0]
+    expect((await other.session('GET', cookie)).status).toBe(200)
+    await one.session('DELETE', cookie)
+    expect((await appAt(db).session('GET', cookie)).status).toBe(401)
+    other.advance(10_000)
+    expect((await other.session('GET', cookie)).status).toBe(401)
+  })
+
+  it('deletes the rows of expired sessions at a login, and no others', async () => {
+    const app = appAt(db)
+    await app.session('POST')
+    await tenantKeyOf(db, 'acme')
+    const { key } = await createKey(db, { name: 'n', scopes: ['read'] })
+    await db.drizzle.execute(`update millrace.api_keys set created_at = now() - interval '169 hours'`)
+    await app.session('POST')
+    await app.session('POST')
+    const rows = await db.drizzle.select().from(db.tables.apiKeys)
+    const names = rows.flatMap(({ name, scopes }) => (scopes.length === 0 ? name : []))
+    expect(names.toSorted()).toEqual(['session', 'session', 'tokens'])
+    expect(await app.ask(key)).toBe(200)
   })
 
   it('forgets what it looked up while the key was being revoked', async () => {

@@ -32,7 +32,12 @@ function setUp() {
 function createKeys(count: number): Promise<{ id: string; hash: string }[]> {
   return Promise.all(
     Array.from({ length: count }, async (_, at) => {
-      const { id, key } = await createKey(open().db, { name: 'n', scopes: ['read'], tenant: `t${at}` })
+      const { id, key } = await createKey(open().db, {
+        name: 'n',
+        scopes: ['read'],
+        tenant: `t${at}`,
+        streams: ['orders'],
+      })
       return { id, hash: await sha256Hex(key) }
     }),
   )

@@ -140,8 +140,14 @@ describe('server-sent events', () => {
   })
 
   it('give a key that is bound to a tenant its own events, by numbers that resume', async () => {
-    const path = `/v1/streams/${freshName()}/events`
-    const made = await api.call('POST', '/v1/keys', { name: 'n', scopes: ['read'], tenant: 'acme' })
+    const stream = freshName()
+    const path = `/v1/streams/${stream}/events`
+    const made = await api.call('POST', '/v1/keys', {
+      name: 'n',
+      scopes: ['read'],
+      tenant: 'acme',
+      streams: [stream],
+    })
     const { key } = (await made.json()) as { key: string }
     const events = ['acme', 'globex', 'acme'].map((tenant, data) => ({ type: 't', data, tenant }))
     await api.call('POST', path, events)
@@ -299,7 +305,7 @@ describe('an event stream that was opened with a token', () => {
 
 describe('a request that waits', () => {
   const start = async () => {
-    const { id, key } = await createKey(db, { name: 'n', scopes: ['read'] })
+    const { id, key } = await createKey(db, { name: 'n', scopes: ['read', 'work'] })
     const headers = { authorization: `Bearer ${key}` }
     const path = `/v1/streams/${freshName()}/events`
     const messages = messagesOf(await api.raw(path, { headers: { ...headers, ...sse } }))

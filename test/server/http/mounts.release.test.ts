@@ -19,7 +19,12 @@ const versions: [name: string, Host: typeof Hono][] = [['hono', Hono]]
 for (const name of hasOthers ? ['hono-4.7', 'hono-5'] : [])
   versions.push([name, (await import(new URL(`${name}/dist/index.js`, folder).href)).Hono])
 
-const everything = { keyId: null, scopes: ['read', 'publish', 'manage'], streamPrefix: null, tenant: null }
+const everything = {
+  keyId: null,
+  scopes: ['read', 'publish', 'work', 'manage'],
+  streamPrefix: null,
+  tenant: null,
+}
 
 /** The path below which requests go, and how the host gets the API. */
 const mounts: [kind: string, base: string, mount: (Host: typeof Hono, api: Hono) => Pick<Hono, 'fetch'>][] = [
@@ -95,7 +100,8 @@ describe.each(versions)('in an app of %s', (_, Host) => {
       key: rootKey,
       fetch: async (url, init) => api.request(url, init),
     })
-    for (const tenant of ['keep', 'gone']) await client.keys.create({ name: 'n', scopes: ['read'], tenant })
+    for (const tenant of ['keep', 'gone'])
+      await client.keys.create({ name: 'n', scopes: ['read'], tenant, streams: ['orders'] })
     const host = new Host().route('/:tenant/millrace', api)
     await host.request('/keep/millrace/v1/tenants/gone', { method: 'DELETE', headers })
     const statusOf = async (tenant: string): Promise<number> =>

@@ -31,7 +31,12 @@ async function portalOf(stream: string, more: Partial<NewPortalLink> = {}): Prom
 async function arrange(stream: string, keys: string[], input: Partial<WebhookInput> = {}) {
   const { id } = await world.webhook({ stream, tenant, ...input })
   await client.stream(stream).publishMany(keys.map((key) => ({ type: key, key, tenant, data: { key } })))
-  const { key } = await client.keys.create({ name: stream, scopes: ['read', 'manage'], tenant })
+  const { key } = await client.keys.create({
+    name: stream,
+    scopes: ['read', 'manage'],
+    tenant,
+    streams: [stream],
+  })
   const bound = webhooksOf(key)
   const { deliveries } = await bound.deliveries(id)
   const offsets = Object.fromEntries(deliveries.map((one) => [one.key!, one.offset]))

@@ -103,7 +103,11 @@ it('H2: each caller has its own keys', async () => {
   const options = freshKey()
   const ids = new Set([(await client.webhooks.create({ stream: 's', url }, options)).id])
   for (const tenant of [undefined, 'acme', 'acme', 'globex']) {
-    const { key } = await client.keys.create({ name: 'caller', scopes: ['manage', 'read'], tenant })
+    const { key } = await client.keys.create({
+      name: 'caller',
+      scopes: ['manage', 'read'],
+      ...(tenant && { tenant, streams: ['s'] }),
+    })
     ids.add((await clientOf(app, key).webhooks.create({ stream: 's', url }, options)).id)
   }
   expect(ids.size).toBe(5)

@@ -57,6 +57,7 @@ describe('with several databases', () => {
       name: 'own',
       scopes: ['manage', 'read'],
       tenant: 'full',
+      streams: ['s'],
     })
     const create = (idempotencyKey: string): Promise<unknown> =>
       clientOf(app, key).webhooks.create({ stream: 's', url }, { idempotencyKey })

@@ -127,7 +127,12 @@ it('answers as send does, keeps the trace, and needs no data for a job without i
 it("a tenant's key starts no run, whichever tenant it names", async () => {
   const app = apps.create({ name: 'bound' })
   const job = app.job('bound', {}, () => {})
-  const { key } = await clientOf(app).keys.create({ name: 'k', scopes: ['publish'], tenant: 'acme' })
+  const { key } = await clientOf(app).keys.create({
+    name: 'k',
+    scopes: ['publish'],
+    tenant: 'acme',
+    streams: ['orders'],
+  })
   for (const run of [
     {},
     { tenant: 'acme' },

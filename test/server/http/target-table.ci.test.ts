@@ -45,7 +45,7 @@ it('names the settings for a forbidden address to an operator, but not to a cust
   const input = { stream: freshName(), url: 'http://other.example/' }
   await create('https://other.example/', input.stream)
   expect(await (await create(input.url)).text()).toContain('MILLRACE_ALLOWED_TARGETS')
-  const bound = { name: 'acme', scopes: ['read', 'manage'], tenant: 'acme' }
+  const bound = { name: 'acme', scopes: ['read', 'manage'], tenant: 'acme', streams: [input.stream] }
   const { key } = await expectJson(await api.call('POST', '/v1/keys', bound), 201)
   const refusal = await createApi(() => ({ ...target, rootKey: key })).call('POST', '/v1/webhooks', input)
   expect(await refusal.clone().text()).not.toContain('MILLRACE_')

@@ -66,7 +66,7 @@ beforeAll(async () => {
   const message = await client.queue('mail').send({ data: mark('message'), delayMs: 3_600_000 })
   const target = { kind: 'queue', name: 'mail' } as const
   await client.schedules.put('yearly', { target, cron: '@yearly', data: mark('schedule') })
-  await client.keys.create({ name: mark('key'), scopes: ['read'], tenant })
+  await client.keys.create({ name: mark('key'), scopes: ['read'], tenant, streams: ['orders'] })
   await client.keys.create({ name: mark('other-key'), scopes: ['read'] })
   await world.until('select from millrace.job_runs where ended_at is not null', (rows) => rows.length === 2)
   await world.until(
@@ -74,7 +74,7 @@ beforeAll(async () => {
     (rows) => rows.length > 0,
   )
   // a customer has other offsets than the operator
-  const pages = [rootKey, await key(['read', 'manage'], { tenant })()].map((one) =>
+  const pages = [rootKey, await key(['read', 'manage'], { tenant, streams: ['orders'] })()].map((one) =>
     clientOf(one).webhooks.deliveries(hooks[0]!),
   )
   const offsets = (await Promise.all(pages)).flatMap(({ deliveries }) =>
@@ -120,12 +120,13 @@ const callers: [caller: string, create: () => Promise<string>, sees: string][] =
   ['a read-only portal link', portal(true), 'event types webhook'],
   [
     "a tenant's key",
-    key(['publish', 'read', 'manage'], { tenant }),
-    `${events} other-stream webhook webhook-notes key`,
+    key(['publish', 'read', 'manage'], { tenant, streams: ['orders'] }),
+    `${events} webhook webhook-notes key`,
   ],
   ['a key with a prefix', key(['publish', 'read', 'manage'], { streamPrefix: 'ord' }), ofStream],
   ['the scope publish', key(['publish']), ''],
   ['the scope read', key(['read']), readable],
+  ['the scope work', key(['work']), ''],
   ['the scope manage', key(['manage']), `${managed} schedule`],
   ['the root key', async () => rootKey, `${readable} ${managed}`],
 ]

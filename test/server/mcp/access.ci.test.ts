@@ -126,7 +126,7 @@ it('keeps a key in the address out of the log', async () => {
 })
 
 it('shows a customer’s key that customer’s events only', async () => {
-  const key = await keyWith(['read'], { tenant: 'acme' })
+  const key = await keyWith(['read'], { tenant: 'acme', streams: ['orders'] })
   const { events } = JSON.parse(await use(key, 'read_events', { stream: 'orders' })) as {
     events: { offset: number }[]
   }
@@ -147,7 +147,7 @@ it('finds a customer’s events however many of others came after them', async (
   await call('POST', '/v1/streams/busy/events', { type: 'made', tenant: 'acme', data: 'acme' })
   const ofOthers = Array.from({ length: 10_000 }, () => ({ type: 'made', tenant: 'globex', data: 0 }))
   await call('POST', '/v1/streams/busy/events', ofOthers)
-  const key = await keyWith(['read'], { tenant: 'acme' })
+  const key = await keyWith(['read'], { tenant: 'acme', streams: ['busy'] })
   for (const narrowed of [{}, { types: ['made'] }])
     expect(JSON.parse(await use(key, 'search_events', { stream: 'busy', ...narrowed }))).toMatchObject({
       events: [{ data: 'acme' }],
@@ -156,7 +156,7 @@ it('finds a customer’s events however many of others came after them', async (
 })
 
 it('sends a customer who is suspended neither a verification nor a test', async () => {
-  const key = await keyWith(['read'], { tenant: 'initech' })
+  const key = await keyWith(['read'], { tenant: 'initech', streams: ['orders'] })
   const { id } = await call('POST', '/v1/webhooks', { stream: 'orders', url: issuer, tenant: 'initech' })
   await call('POST', '/v1/tenants/initech/suspend')
   const delivery = { url: issuer, secret }

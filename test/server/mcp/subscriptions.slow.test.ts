@@ -253,7 +253,7 @@ it('is not made with a key that was revoked while the endpoint was asked', async
 })
 
 it('of a customer’s key concerns that customer alone, and tells nothing of the others', async () => {
-  const made = { name: 'acme', scopes: ['read'], tenant: 'acme' }
+  const made = { name: 'acme', scopes: ['read'], tenant: 'acme', streams: ['customers'] }
   const { key } = (await host.call('POST', '/v1/keys', made)) as { key: string }
   const stream = await openStream('customers', key)
   const publish = (tenant: string, n: number) =>
@@ -283,7 +283,12 @@ it('of a customer’s key concerns that customer alone, and tells nothing of the
 
 it('of a customer’s keys are 10,000 at most together, and leave its webhooks room', async () => {
   const keys = [1, 2].map(() =>
-    host.call('POST', '/v1/keys', { name: 'many', scopes: ['read', 'manage'], tenant: 'many' }),
+    host.call('POST', '/v1/keys', {
+      name: 'many',
+      scopes: ['read', 'manage'],
+      tenant: 'many',
+      streamPrefix: 'm',
+    }),
   )
   const [one, other] = (await Promise.all(keys)) as { key: string }[]
   await (await openStream('many', one!.key)).subscribe()

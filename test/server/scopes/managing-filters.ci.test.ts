@@ -30,7 +30,12 @@ async function createMany(count: number): Promise<string[]> {
 it('takes 1,000 ids over HTTP, but not from a customer, and never an empty list', async () => {
   const created = (await (await call(app, '/v1/webhooks', { ...endpoint, filter })).json()) as Webhook
   expect((await app.store.webhooks.get(created.id)).filter).toEqual(filter)
-  const { key } = await app.store.keys.create({ name: 'own', scopes: ['read', 'manage'], tenant: 'acme' })
+  const { key } = await app.store.keys.create({
+    name: 'own',
+    scopes: ['read', 'manage'],
+    tenant: 'acme',
+    streams: [endpoint.stream],
+  })
   const patch = (change: object): Promise<Response> =>
     app.fetch(
       new Request(`http://app.test/millrace/v1/webhooks/${created.id}`, {

@@ -76,7 +76,12 @@ describe('the deprecated forms', () => {
   })
 
   it("don't let a customer try the ids of attempts", async () => {
-    const { key } = await client.keys.create({ name: 'acme', scopes: ['read', 'manage'], tenant: 'acme' })
+    const { key } = await client.keys.create({
+      name: 'acme',
+      scopes: ['read', 'manage'],
+      tenant: 'acme',
+      streams: ['orders'],
+    })
     const attempts = createClient({ url: server.url, key }).webhooks.attempts(id, { cursor: 2000 })
     await expect(attempts).rejects.toMatchObject({ code: 'INVALID_INPUT' })
   })

@@ -187,7 +187,15 @@ it('W21: a change that waits for another is compared with the result of that one
 it("W21: a customer sees its own history, without the names of the operator's keys", async () => {
   const tenant = 'initech'
   const withKey = async (name: string, of: string | null): Promise<Client> =>
-    clientOf((await store.keys.create({ name, scopes: ['read', 'manage'], tenant: of })).key)
+    clientOf(
+      (
+        await store.keys.create({
+          name,
+          scopes: ['read', 'manage'],
+          ...(of && { tenant: of, streams: [stream] }),
+        })
+      ).key,
+    )
   const [support, own] = [await withKey('support', null), await withKey('deploys', tenant)]
   const link = await support.createPortalLink({ tenant, stream })
   const portal = clientOf(/mr_token_[\w.-]+/.exec(link.url)![0])

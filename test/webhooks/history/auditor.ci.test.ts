@@ -89,7 +89,12 @@ it.for(['acme', null])(
 
 it("W21: a customer's key can't name a link's user, and a name is one line", async () => {
   const app = apps.create()
-  const { key } = await app.store.keys.create({ name: 'own', scopes: ['read', 'manage'], tenant: 'acme' })
+  const { key } = await app.store.keys.create({
+    name: 'own',
+    scopes: ['read', 'manage'],
+    tenant: 'acme',
+    streams: [stream],
+  })
   const link = { tenant: 'acme', stream }
   await clientOf(app, key).createPortalLink({ ...link, user: null })
   await expect(clientOf(app, key).createPortalLink({ ...link, user: 'Kim' })).rejects.toMatchObject({

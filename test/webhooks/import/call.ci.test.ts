@@ -181,7 +181,12 @@ it("holds a tenant's key to its tenant and its limit, and tells it nothing about
     orAllTenants(endpoint('e0', { tenant: null })),
     endpoint('e1', { tenant: 'other' }),
   ])
-  const { key } = await store.keys.create({ name: 'own', scopes: ['read', 'manage'], tenant: 'bound' })
+  const { key } = await store.keys.create({
+    name: 'own',
+    scopes: ['read', 'manage'],
+    tenant: 'bound',
+    streams: [stream],
+  })
   const { webhooks } = createClient({ url: server.url, key })
   const own = many(501).map((one) => ({ ...one, tenant: null }))
   const results = await webhooks.import(stream, [endpoint('x', { tenant: 'other' }), ...own])

@@ -67,7 +67,12 @@ describe.each(['started', 'in drains'])('%s', (mode) => {
     app.job(`${name}-whole`, { on: whole.on() }, note(ran.whole))
     await open(app)
 
-    const { key } = await app.store.keys.create({ name, scopes: ['publish'], tenant: 'acme' })
+    const { key } = await app.store.keys.create({
+      name,
+      scopes: ['publish'],
+      tenant: 'acme',
+      streams: [name],
+    })
     const path = `/v1/streams/${name}/events`
     const claims = { 'source-id': 'evt_1', 'millrace-origin': `source:${name}`, source: 'crm' }
     expect((await call(app, path, { type, data: { id: 'key' }, headers: claims }, key)).ok).toBe(true)

@@ -344,6 +344,7 @@ describe('a test event', () => {
       name: 'acme',
       scopes: ['read', 'manage'],
       tenant: 'acme',
+      streams: ['orders'],
     })
     await place(1, { tenant: 'acme' })
     const paths = ['', '/deliveries', '/attempts', '/failure']

@@ -200,7 +200,9 @@ describe('over HTTP', () => {
   it("a tenant's key has a consumer of its own under the same name, and rebuilds nothing", async () => {
     const { name, stream, info } = await open()
     await stream.publish({ type: 'paid', tenant: 'acme', data: 1 })
-    const own = (await withKey({ tenant: 'acme', scopes: ['read', 'manage'] })).stream(name).consumer(name)
+    const own = (await withKey({ tenant: 'acme', streams: [name], scopes: ['read', 'manage'] }))
+      .stream(name)
+      .consumer(name)
     const { next } = await own.read()
     expect(await own.save(next)).toBe(next)
     await expect(own.rebuild()).rejects.toMatchObject(refusal('NOT_FOUND'))

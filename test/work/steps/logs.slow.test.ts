@@ -150,7 +150,12 @@ describeBothWays((open) => {
     await expect.poll(hookLines).toMatchObject([{ level: 'warn', message: 'in the hook' }])
 
     const { token } = await job.token(id, { showError: true })
-    const { key } = await client.keys.create({ name: uniqueName(), scopes: ['read'], tenant: 'secretive' })
+    const { key } = await client.keys.create({
+      name: uniqueName(),
+      scopes: ['read'],
+      tenant: 'secretive',
+      streams: ['orders'],
+    })
     for (const caller of [token, key])
       for (const part of ['logs', 'attempts'])
         expect(

@@ -1,9 +1,9 @@
-import { Button, Checkbox, Group, Modal, Stack, TextInput } from '@mantine/core'
+import { Button, Group, Modal, Stack, TextInput } from '@mantine/core'
 import { useInfiniteQuery, useMutation } from '@tanstack/react-query'
 import IconKey from '@tabler/icons-react/icons/IconKey'
 import IconPlus from '@tabler/icons-react/icons/IconPlus'
 import { useState } from 'react'
-import { client, type Scope } from '../../api.ts'
+import { client, type ApiKey } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { Snippet } from '../../parts/copy.tsx'
 import { DialogForm } from '../../parts/dialog-form.tsx'
@@ -15,13 +15,9 @@ import { Answer, Empty } from '../../parts/states.tsx'
 import table from '../../parts/table.module.css'
 import { When } from '../../parts/when.tsx'
 import { tenantFilter } from '../../parts/tenant-filter.ts'
-import { useMay } from '../../shell/grant.ts'
-
-const scopes: Record<Scope, string> = {
-  publish: 'Publish events, send messages, acquire locks',
-  read: 'Read streams, process messages, see everything except webhooks',
-  manage: 'Webhooks, keys, schedules, retention',
-}
+import { useMay, useOwnTenant } from '../../shell/grant.ts'
+import { EditKey } from './edit-key.tsx'
+import { ScopesField, scopesIn, StreamsField, streamsIn } from './key-fields.tsx'
 
 /** Who may call the API. */
 export function KeysPage() {
@@ -62,7 +58,8 @@ export function KeysPage() {
   )
 }
 
-function List({ keys }: { keys: Awaited<ReturnType<typeof client.keys.list>>['keys'] }) {
+function List({ keys }: { keys: ApiKey[] }) {
+  const mayEdit = useOwnTenant() === null
   return (
     <table className={table.table}>
       <thead>
@@ -76,29 +73,32 @@ function List({ keys }: { keys: Awaited<ReturnType<typeof client.keys.list>>['ke
         </tr>
       </thead>
       <tbody>
-        {keys.map(({ id, name, scopes, streamPrefix, tenant, createdAt }) => (
-          <tr key={id}>
-            <td>{name}</td>
-            <td className={table.words}>{scopes.join(', ')}</td>
-            <td className={table.wide}>{streamPrefix === null ? 'All' : `${streamPrefix}…`}</td>
-            <td className={table.wide}>{tenant ?? 'All'}</td>
+        {keys.map((key) => (
+          <tr key={key.id}>
+            <td>{key.name}</td>
+            <td className={table.words}>{key.scopes.join(', ')}</td>
+            <td className={table.wide}>{streamsText(key)}</td>
+            <td className={table.wide}>{key.tenant ?? 'All'}</td>
             <td className={`${table.wide} ${table.narrow}`}>
-              <When at={createdAt} />
+              <When at={key.createdAt} />
             </td>
             <td className={table.narrow}>
-              <Action
-                size="compact-xs"
-                run={() => client.keys.revoke(id)}
-                done="Revoked."
-                ask={{
-                  title: `Revoke “${name}”?`,
-                  body: 'It stops working within 10 seconds.',
-                  confirm: 'Revoke',
-                  danger: true,
-                }}
-              >
-                Revoke
-              </Action>
+              <Group gap="xs" wrap="nowrap">
+                {mayEdit && <EditKey apiKey={key} />}
+                <Action
+                  size="compact-xs"
+                  run={() => client.keys.revoke(key.id)}
+                  done="Revoked."
+                  ask={{
+                    title: `Revoke “${key.name}”?`,
+                    body: 'It stops working within 10 seconds.',
+                    confirm: 'Revoke',
+                    danger: true,
+                  }}
+                >
+                  Revoke
+                </Action>
+              </Group>
             </td>
           </tr>
         ))}
@@ -107,18 +107,26 @@ function List({ keys }: { keys: Awaited<ReturnType<typeof client.keys.list>>['ke
   )
 }
 
+function streamsText({ streams, streamPrefix }: ApiKey): string {
+  if (streams !== null) return streams.join(', ') || 'None yet, so it is refused'
+  return streamPrefix === null ? 'All' : `${streamPrefix}…`
+}
+
 function CreateKey({ close }: { close: () => void }) {
-  const may = useMay()
+  const ownTenant = useOwnTenant()
+  const [tenant, setTenant] = useState('')
+  const hasTenant = ownTenant !== null || tenant !== ''
   const { mutate, isPending, error, data } = useMutation({
     mutationFn: (given: FormData) =>
       client.keys.create({
         name: String(given.get('name')).trim(),
-        scopes: given.getAll('scope') as Scope[],
+        scopes: scopesIn(given),
+        streams: streamsIn(given),
         streamPrefix: String(given.get('streamPrefix')).trim() || null,
-        ...tenantFilter(String(given.get('tenant')).trim()),
+        ...tenantFilter(tenant),
       }),
   })
-  const problems = useProblems(error, ['name', 'streamPrefix', 'tenant'])
+  const problems = useProblems(error, ['name', 'streams', 'streamPrefix', 'tenant'])
   if (data !== undefined) {
     return (
       <Stack gap="md">
@@ -140,32 +148,25 @@ function CreateKey({ close }: { close: () => void }) {
         error={problems.at('name')}
         data-autofocus
       />
-      <Checkbox.Group label="Permissions" defaultValue={['publish']}>
-        <Stack gap="xs" mt="xs">
-          {Object.entries(scopes).map(([scope, description]) => (
-            <Checkbox
-              key={scope}
-              name="scope"
-              value={scope}
-              label={scope}
-              description={description}
-              disabled={!may(scope as Scope)}
-            />
-          ))}
-        </Stack>
-      </Checkbox.Group>
+      <ScopesField initial={['publish']} />
+      <TextInput
+        name="tenant"
+        label="Only this tenant"
+        description={ownTenant === null ? 'Empty: all tenants' : 'Empty: your own'}
+        onChange={(event) => setTenant(event.currentTarget.value.trim())}
+        error={problems.at('tenant')}
+      />
       <div className={form.pair}>
+        <StreamsField
+          description="For a tenant’s key, separated by commas"
+          disabled={!hasTenant}
+          error={problems.at('streams')}
+        />
         <TextInput
           name="streamPrefix"
           label="Only streams that begin with"
-          description="Empty: all streams"
+          description={hasTenant ? 'Instead of their names' : 'Empty: all streams'}
           error={problems.at('streamPrefix')}
-        />
-        <TextInput
-          name="tenant"
-          label="Only this tenant"
-          description="Empty: all tenants"
-          error={problems.at('tenant')}
         />
       </div>
     </DialogForm>

@@ -1,3 +1,4 @@
+import { keyChangeBody } from '../bodies.ts'
 import { named, text } from '../json-schema.ts'
 import { none, ok, page, pageOf, type Routes } from './route.ts'
 
@@ -22,6 +23,16 @@ export const keyRoutes = {
     wakes: 'nothing',
     query: { ...page, tenant: text },
     answers: ok(pageOf('keys', named('Key'))),
+  },
+  'PATCH /v1/keys/:id': {
+    summary: 'Change the streams or scopes of an API key',
+    scopes: ['manage'],
+    callers: ['keys'],
+    database: 'home only',
+    wakes: 'all work',
+    repeat: 'no effect',
+    body: keyChangeBody,
+    answers: ok(named('Key')),
   },
   'DELETE /v1/keys/:id': {
     summary: 'Revoke an API key',

@@ -53,7 +53,7 @@ export const queueMessageRoutes = {
   },
   'POST /v1/queues/:queue/claim': {
     summary: 'Claim messages',
-    scopes: ['read'],
+    scopes: ['work'],
     callers: ['keys'],
     database: 'home',
     wakes: 'nothing',
@@ -64,7 +64,7 @@ export const queueMessageRoutes = {
   },
   'POST /v1/queues/:queue/ack': {
     summary: 'Acknowledge messages: they are done',
-    scopes: ['read'],
+    scopes: ['work'],
     callers: ['keys'],
     database: 'home',
     // a message that leaves frees its key, and its place within the concurrency
@@ -75,7 +75,7 @@ export const queueMessageRoutes = {
   },
   'POST /v1/queues/:queue/return': {
     summary: 'Return messages that were not started',
-    scopes: ['read'],
+    scopes: ['work'],
     callers: ['keys'],
     database: 'home',
     wakes: 'queue targets',
@@ -85,7 +85,7 @@ export const queueMessageRoutes = {
   },
   'POST /v1/queues/:queue/retry': {
     summary: 'Retry messages later',
-    scopes: ['read'],
+    scopes: ['work'],
     callers: ['keys'],
     database: 'home',
     wakes: 'queue targets',
@@ -95,7 +95,7 @@ export const queueMessageRoutes = {
   },
   'POST /v1/queues/:queue/extend': {
     summary: 'Extend leases',
-    scopes: ['read'],
+    scopes: ['work'],
     callers: ['keys'],
     database: 'home',
     wakes: 'nothing',
@@ -106,7 +106,7 @@ export const queueMessageRoutes = {
   },
   'POST /v1/queues/:queue/fail': {
     summary: 'Give up on messages: they become dead letters',
-    scopes: ['read'],
+    scopes: ['work'],
     callers: ['keys'],
     database: 'home',
     wakes: 'queue targets',

@@ -16,7 +16,7 @@ export const tablePrivileges: Record<TableKey, TablePrivilege[]> = {
   // written by mark_sequences, which runs with its owner's privileges
   sequenceMarks: ['SELECT'],
   migrations: ['SELECT'],
-  apiKeys: ['SELECT', 'INSERT', 'DELETE'],
+  apiKeys: all,
   timers: ['SELECT', 'INSERT', 'DELETE'],
   backfills: all,
   truncations: ['SELECT', 'INSERT', 'DELETE'],

@@ -10,6 +10,7 @@ import { apply, runLocked, type Migrator, type Step } from './apply.ts'
 import { assertCitusPlacement, guardCitusCommits } from './citus-commits.ts'
 import { isSchemaProvided, withoutCreateSchema } from './create-schema.ts'
 import { bridgeFromFormat1 } from './format-1/bridge.ts'
+import { nameKeyStreams } from './key-streams.ts'
 import { followsLoss } from './lost-data.ts'
 import { recordOf, sqlFor, type MigrationFile } from './migration-file.ts'
 import { assertComplete, isView } from './objects.ts'
@@ -214,6 +215,7 @@ async function run(
     ...(missing.length > 0 ? [`select pg_catalog.pg_notify(${quotedText(`${schema}.wake`)}, 't')`] : []),
   ]
   await runLocked(migrator, { statements, locks: await watchedLocks(connection, schema) })
+  await nameKeyStreams(db, { onReview: options.onReview })
   return { ...result, ...closing }
 }
 

@@ -1,61 +1,98 @@
-import { keyBody } from '../../../base/api/bodies.ts'
+import { keyBody, keyChangeBody } from '../../../base/api/bodies.ts'
+import type { NewKey, Scope } from '../../../base/api/key.ts'
 import { parseBody } from '../../../base/api/parse-body.ts'
 import type { keyRoutes } from '../../../base/api/routes/keys.ts'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
+import { assertTenantOrAll, tenantField } from '../../../base/errors/tenant-or-all.ts'
+import type { Grant } from '../../../admin/keys/api-key.ts'
 import { createKey } from '../../../admin/keys/create-key.ts'
+import { versionOf } from '../../../admin/keys/find-changed.ts'
 import { listKeys } from '../../../admin/keys/list-keys.ts'
 import { revokeKey } from '../../../admin/keys/revoke-key.ts'
+import { assertReachesStream } from '../../../admin/keys/stream-limits.ts'
+import { noSuchKey, updateKey } from '../../../admin/keys/update-key.ts'
 import type { Gate } from '../auth.ts'
 import { readJsonObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import { pageLimit, single } from '../query.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
-import { ownTenant, viewOf } from '../tenant-view.ts'
+import { ownTenant, viewOf, type View } from '../tenant-view.ts'
 import { actorOf } from '../actor.ts'
 
 export function keyHandlers(options: AppOptions, gate: Gate): Handlers<typeof keyRoutes> {
   return {
     'POST /v1/keys': create(options),
     'GET /v1/keys': list(options),
+    'PATCH /v1/keys/:id': update(options, gate),
     'DELETE /v1/keys/:id': revoke(options, gate),
   }
 }
 
-/** A key can only create keys with scopes that it has itself. */
 function create({ db }: AppOptions): Handler<'POST /v1/keys'> {
   return async (c) => {
-    const wanted = parseBody(keyBody, await readJsonObject(c.req.raw))
-    const own = c.caller.grant.scopes
-    const scope = wanted.scopes.find((one) => !own.includes(one))
-    if (scope !== undefined) {
-      throw new MillraceError(
-        'FORBIDDEN',
-        `a key can only create keys with its own scopes, and "${scope}" is not one of them`,
-        {
-          details: { scope },
-        },
-      )
-    }
-    const tenant = ownTenant(viewOf(c), wanted.tenant)
-    const subject = c.caller.subject
-    // a key that was revoked a moment ago in another process leaves none behind
-    const by = subject === 'root' ? null : subject
-    return c.json(await createKey(dbOf(c, db), { ...wanted, tenant }, { by }), 201)
+    const body = await readJsonObject(c.req.raw)
+    assertTenantOrAll(body)
+    const wanted = parseBody(keyBody, body)
+    const { grant, subject } = c.caller
+    assertOwnScopes(grant, wanted.scopes)
+    // a key that was revoked or changed a moment ago in another process leaves none behind
+    const by = subject === 'root' ? null : versionOf(subject, grant)
+    return c.json(await createKey(dbOf(c, db), ownKey(viewOf(c), wanted), { by }), 201)
   }
+}
+
+/** A key can only pass on scopes that it has itself. */
+function assertOwnScopes(grant: Grant, scopes: readonly Scope[]): void {
+  const scope = scopes.find((one) => !grant.scopes.includes(one))
+  if (scope === undefined) return
+  const problem = `a key can only give others its own scopes, and "${scope}" is not one of them`
+  throw new MillraceError('FORBIDDEN', problem, { details: { scope } })
+}
+
+/** A tenant's key creates keys for its own tenant and streams, or for fewer streams. */
+function ownKey(view: View, wanted: NewKey): NewKey {
+  const { limits } = view
+  if (limits === null) return wanted
+  const own = { ...wanted, ...tenantField(ownTenant(view, wanted.tenant)) }
+  const { streams = null, streamPrefix = null } = wanted
+  if (streams === null && streamPrefix === null)
+    return { ...own, streams: limits.streams ?? null, streamPrefix: limits.streamPrefix }
+  if (streamPrefix !== null && limits.streams)
+    throw new MillraceError(
+      'FORBIDDEN',
+      'a key that names its streams cannot set streamPrefix: pass streams',
+      {
+        details: { field: 'streamPrefix' },
+      },
+    )
+  for (const stream of streams ?? [streamPrefix!]) assertReachesStream(limits, stream)
+  return own
 }
 
 function list({ db }: AppOptions): Handler<'GET /v1/keys'> {
   return async (c, query) => {
-    const tenant = single(query, 'tenant')
-    return c.json(await listKeys(db, { after: single(query, 'cursor'), limit: pageLimit(query), tenant }))
+    const ofTenant = tenantField(single(query, 'tenant'))
+    assertTenantOrAll(ofTenant)
+    const range = { after: single(query, 'cursor'), limit: pageLimit(query), ...ofTenant }
+    return c.json(await listKeys(db, range, viewOf(c).limits))
+  }
+}
+
+function update({ db }: AppOptions, gate: Gate): Handler<'PATCH /v1/keys/:id'> {
+  return async (c) => {
+    const change = parseBody(keyChangeBody, await readJsonObject(c.req.raw))
+    assertOwnScopes(c.caller.grant, change.scopes ?? [])
+    const key = await updateKey(db, c.req.param('id'), change, { by: actorOf(c) })
+    gate.forget()
+    return c.json(key)
   }
 }
 
 function revoke({ db }: AppOptions, gate: Gate): Handler<'DELETE /v1/keys/:id'> {
   return async (c) => {
-    if (!(await revokeKey(db, c.req.param('id'), { tenant: viewOf(c).tenant, by: actorOf(c) })))
-      throw new MillraceError('NOT_FOUND', 'there is no API key with this id')
+    const { tenant, limits: within } = viewOf(c)
+    if (!(await revokeKey(db, c.req.param('id'), { tenant, within, by: actorOf(c) }))) throw noSuchKey()
     gate.forget()
     return c.body(null, 204)
   }

@@ -3,25 +3,36 @@ import { parseBody } from '../../../base/api/parse-body.ts'
 import type { sessionRoutes } from '../../../base/api/routes/sessions.ts'
 import { invalidInput, MillraceError } from '../../../base/errors/millrace-error.ts'
 import type { Grant } from '../../../admin/keys/api-key.ts'
+import { deleteSessions, storeSession } from '../../../admin/keys/stored-sessions.ts'
 import type { Gate } from '../auth.ts'
 import { readJsonObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
 import type { Handlers } from '../resource.ts'
-import { assertOwnPage, beginSession, endSession, isLoginCode, type SessionRules } from '../session.ts'
+import {
+  assertOwnPage,
+  beginSession,
+  endSession,
+  isLoginCode,
+  readSessions,
+  type SessionRules,
+} from '../session.ts'
 
 export function sessionHandlers(options: AppOptions, gate: Gate): Handlers<typeof sessionRoutes> {
+  const { db, rootKey, basePath, publicUrl, ports } = options
+  const rulesNow = (): SessionRules => ({ rootKey, basePath, publicUrl, now: ports.clock.date().getTime() })
   return {
     'POST /v1/session': async (c) => {
       assertOwnPage(c.hono, options)
-      const { rootKey, basePath, publicUrl } = options
-      const rules = { rootKey, basePath, publicUrl, now: options.ports.clock.date().getTime() }
+      const rules = rulesNow()
       const { subject, grant } = await identify(await readJsonObject(c.req.raw), gate, rules)
-      await beginSession(c.hono, subject, rules)
+      await beginSession(c.hono, { subject, hash: await storeSession(db) }, rules)
       return c.json(shown(grant))
     },
     'GET /v1/session': (c) => c.json(shown(c.caller.grant)),
-    'DELETE /v1/session': (c) => {
+    'DELETE /v1/session': async (c) => {
       assertOwnPage(c.hono, options)
+      const hashes = (await readSessions(c.hono, rulesNow())).map(({ hash }) => hash)
+      if (hashes.length > 0 && (await deleteSessions(db, hashes))) gate.forget()
       endSession(c.hono, options)
       return c.body(null, 204)
     },
@@ -29,8 +40,8 @@ export function sessionHandlers(options: AppOptions, gate: Gate): Handlers<typeo
 }
 
 /** Everything except the tenant's secret, and who created a token. */
-function shown({ scopes, streamPrefix, tenant, token, isAppLogin }: Grant): object {
-  const grant = { scopes, streamPrefix, tenant: tenant === null ? null : tenant.name }
+function shown({ scopes, streams = null, streamPrefix, tenant, token, isAppLogin }: Grant): object {
+  const grant = { scopes, streams, streamPrefix, tenant: tenant === null ? null : tenant.name }
   if (isAppLogin) return { ...grant, appLogin: true }
   if (token === undefined) return grant
   const { stream, until, portal } = token

@@ -9,7 +9,7 @@ import { namedFormats } from '../portal-formats.ts'
 import { publicUrlOf } from '../public-url.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handlers } from '../resource.ts'
-import { assertMayChoose, ownTenant, viewOf } from '../tenant-view.ts'
+import { assertMayChoose, ownStream, ownTenant, viewOf } from '../tenant-view.ts'
 import type { RouteContext } from '../route-context.ts'
 
 /**
@@ -22,6 +22,7 @@ export function tokenHandlers(options: AppOptions): Handlers<typeof tokenRoutes>
       const given = parseBody(tokenBody, await readJsonObject(c.req.raw))
       const { stream = null, expiresInSeconds } = given
       const tenant = ownTenant(viewOf(c), given.tenant ?? null)
+      ownStream(viewOf(c), stream)
       if (stream === null && tenant === null) throw invalidInput('stream', 'or tenant must be given')
       return c.json(await issueToken(issuerOf(c), { stream, tenant }, expiresInSeconds), 201)
     },
@@ -29,6 +30,7 @@ export function tokenHandlers(options: AppOptions): Handlers<typeof tokenRoutes>
       const body = parseBody(portalLinkBody, await readJsonObject(c.req.raw))
       const view = viewOf(c)
       const tenant = ownTenant(view, body.tenant)
+      ownStream(view, body.stream)
       // the history would show a name that the customer has made up
       if (view.tenant !== null && typeof body.user === 'string')
         throw new MillraceError(

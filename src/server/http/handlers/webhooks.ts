@@ -18,7 +18,15 @@ import { withHiddenTypes } from '../portal-types.ts'
 import { boolean, single, integer } from '../query.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
-import { assertOwnFields, ownStream, ownWebhook, shownError, shownWebhook, viewOf } from '../tenant-view.ts'
+import {
+  assertOwnFields,
+  ownStream,
+  ownStreams,
+  ownWebhook,
+  shownError,
+  shownWebhook,
+  viewOf,
+} from '../tenant-view.ts'
 import { actorOf } from '../actor.ts'
 
 /** On one stream, for a tenant without `maxWebhooks`. Each webhook costs a request for every event, and the customer chooses the URL. */
@@ -79,15 +87,19 @@ function list(options: AppOptions): Handler<'GET /v1/webhooks'> {
     const view = viewOf(c)
     const stream = ownStream(view, single(query, 'stream'))
     const tenant = single(query, 'tenant')
-    const page = await listWebhooks(options.db, {
-      ...(limit === undefined ? {} : { limit }),
-      ...(cursor === undefined ? {} : { cursor }),
-      ...(stream === undefined ? {} : { stream }),
-      ...(tenant === undefined ? {} : { tenant }),
-      agents: boolean(query, 'agents'),
-      failing: boolean(query, 'failing'),
-      problem: single(query, 'problem') as ProblemFilter | undefined,
-    })
+    const page = await listWebhooks(
+      options.db,
+      {
+        ...(limit === undefined ? {} : { limit }),
+        ...(cursor === undefined ? {} : { cursor }),
+        ...(stream === undefined ? {} : { stream }),
+        ...(tenant === undefined ? {} : { tenant }),
+        agents: boolean(query, 'agents'),
+        failing: boolean(query, 'failing'),
+        problem: single(query, 'problem') as ProblemFilter | undefined,
+      },
+      ownStreams(view),
+    )
     const quota = view.isPortal && {
       quota: await readQuota(options.db, view.stream!, view.tenant!, maxOfCustomer),
     }

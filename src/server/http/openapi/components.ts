@@ -70,6 +70,7 @@ export const components: Record<string, Schema> = {
   EventTypeInput: eventTypeBody,
   Grant: object({
     scopes: list(oneOf(...scopes)),
+    streams: orNull(list(text)),
     streamPrefix: orNull(text),
     tenant: orNull(text),
     'stream?': orNull(text),
@@ -197,6 +198,7 @@ export const components: Record<string, Schema> = {
     id: text,
     name: text,
     scopes: list(oneOf(...scopes)),
+    streams: orNull(list(text)),
     streamPrefix: orNull(text),
     tenant: orNull(text),
     createdAt: time,

@@ -89,7 +89,7 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
   const event = { type: 'placed', tenant, data: 1 }
   const { offset } = await store.stream('orders').publish(event, { idempotencyKey: tenant })
   const { id } = await store.webhooks.create({ stream: 'orders', tenant, url })
-  await store.keys.create({ name: 'reader', scopes: ['read'], tenant })
+  await store.keys.create({ name: 'reader', scopes: ['read'], tenant, streams: ['orders'] })
   await store.sources.put(tenant, { provider: 'stripe', secret: 'secret', stream: 'orders', tenant })
   await tenantKeyOf(db, tenant)
   await fillRuns(store, tenant)

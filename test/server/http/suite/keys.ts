@@ -59,7 +59,7 @@ export function keySuite(api: Api): void {
       await expectProblem(await api.call('DELETE', `/v1/keys/${made.id}`), 'NOT_FOUND')
     })
 
-    it.each(['publish', 'read', 'manage'] as const)(
+    it.each(['publish', 'read', 'work', 'manage'] as const)(
       'with the scope %s opens what needs it and nothing else',
       async (own) => {
         const key = await create({ scopes: [own] })
@@ -163,7 +163,7 @@ export function keySuite(api: Api): void {
 
     it("that is bound to a tenant reads and publishes what is the tenant's, by numbers of its own", async () => {
       const [stream, tenant] = [freshName(), freshName('tenant')]
-      const key = await create({ scopes: ['publish', 'read', 'manage'], tenant })
+      const key = await create({ scopes: ['publish', 'read', 'manage'], tenant, streams: [stream] })
       expect(key).toMatchObject({ tenant })
       const path = `/v1/streams/${stream}/events`
       const event = (data: number, of?: string) => ({ type: 'a', data, ...(of && { tenant: of }) })
@@ -204,9 +204,9 @@ export function keySuite(api: Api): void {
     })
 
     it('that is bound to a tenant manages the webhooks and keys of the tenant alone', async () => {
-      const tenant = freshName('tenant')
-      const key = await create({ scopes: ['read', 'manage'], tenant })
-      const input = { stream: freshName(), url: 'https://example.com/' }
+      const [stream, tenant] = [freshName(), freshName('tenant')]
+      const key = await create({ scopes: ['read', 'manage'], tenant, streams: [stream] })
+      const input = { stream, url: 'https://example.com/' }
       const theirs = await expectJson<Created>(await api.call('POST', '/v1/webhooks', input), 201)
       const mine = await expectJson<Created>(await as(key, 'POST', '/v1/webhooks', input), 201)
       expect(mine).toMatchObject({ tenant })
@@ -233,7 +233,7 @@ export function keySuite(api: Api): void {
       const [stream, tenant] = [freshName(), freshName('tenant')]
       const path = `/v1/streams/${stream}/types`
       await expectJson(await api.call('PUT', `${path}/a`, {}), 200)
-      const key = await create({ scopes: ['read', 'manage'], tenant })
+      const key = await create({ scopes: ['read', 'manage'], tenant, streams: [stream] })
       const { token } = await expectJson<{ token: string }>(
         await as(key, 'POST', '/v1/tokens', { stream }),
         201,
@@ -265,6 +265,10 @@ export function keySuite(api: Api): void {
       [{ scopes: ['everything'] }, 'scopes'],
       [{ scopes: ['read'], streamPrefix: '' }, 'streamPrefix'],
       [{ scopes: ['read'], tenant: '' }, 'tenant'],
+      [{ scopes: ['read'], tenant: null }, 'tenant'],
+      [{ scopes: ['read'], tenantId: 'acme' }, 'tenantId'],
+      [{ scopes: ['read'], tenant: 'acme' }, 'streams'],
+      [{ scopes: ['read'], streams: ['a'] }, 'streams'],
       [{ scopes: ['read'], expires: 1 }, 'expires'],
     ])('is not made of %j', async (input, field) => {
       const problem = await expectProblem(

@@ -5,7 +5,12 @@ import { freshName, type Api } from './target.ts'
 
 /** What a browser sends along with a request of a page that came from the server itself. */
 const ownPage = { 'sec-fetch-site': 'same-origin' }
-const everything = { scopes: ['publish', 'read', 'manage'], streamPrefix: null, tenant: null }
+const everything = {
+  scopes: ['publish', 'read', 'work', 'manage'],
+  streams: null,
+  streamPrefix: null,
+  tenant: null,
+}
 
 /** Sessions of browsers over HTTP. */
 export function sessionSuite(api: Api): void {
@@ -37,6 +42,14 @@ export function sessionSuite(api: Api): void {
       await expectProblem(await logIn({}), 'INVALID_INPUT', 'key')
     })
 
+    it('H5: ends with its logout, also for a copy of its cookie, while other sessions go on', async () => {
+      const [ended, other] = [await sessionOf({ key: api.rootKey }), await sessionOf({ key: api.rootKey })]
+      await expectJson(await send('GET', '/v1/session', { cookie: ended.cookie }), 200)
+      expect((await send('DELETE', '/v1/session', { cookie: ended.cookie, ...ownPage })).status).toBe(204)
+      await expectProblem(await send('GET', '/v1/session', { cookie: ended.cookie }), 'UNAUTHORIZED')
+      await expectJson(await send('GET', '/v1/session', { cookie: other.cookie }), 200)
+    })
+
     it('ends with its API key', async () => {
       const input = { name: 'for a session', scopes: ['read'] }
       const key = await expectJson<{ id: string; key: string }>(
@@ -44,7 +57,7 @@ export function sessionSuite(api: Api): void {
         201,
       )
       const { cookie } = await sessionOf({ key: key.key })
-      const grant = { scopes: ['read'], streamPrefix: null, tenant: null }
+      const grant = { scopes: ['read'], streams: null, streamPrefix: null, tenant: null }
       expect(await expectJson(await send('GET', '/v1/session', { cookie }), 200)).toEqual(grant)
       await expectProblem(
         await send('POST', '/v1/keys', { cookie, ...ownPage }, { name: 'x', scopes: [] }),

@@ -54,7 +54,7 @@ export function tokenSuite(api: Api): void {
       const path = `/v1/streams/${stream}/events`
       const events = [tenant, 'other', tenant].map((of, data) => ({ type: 'a', data, tenant: of }))
       const { offsets } = await expectJson<{ offsets: number[] }>(await api.call('POST', path, events), 201)
-      const key = await createKey({ scopes: ['read'], tenant })
+      const key = await createKey({ scopes: ['read'], tenant, streams: [stream] })
       for (const token of [await issue({ tenant }), await issue({ stream }, key.key)]) {
         const page = await expectJson<{ events: { data: number; offset: number }[] }>(
           await as(token, 'GET', path),
@@ -226,7 +226,11 @@ export function tokenSuite(api: Api): void {
         const { key } = await createKey({ scopes })
         await expectProblem(await as(key, 'POST', '/v1/portal-links', input), 'FORBIDDEN')
       }
-      const { key } = await createKey({ scopes: ['read', 'manage'], tenant: 'globex' })
+      const { key } = await createKey({
+        scopes: ['read', 'manage'],
+        tenant: 'globex',
+        streams: [input.stream],
+      })
       await expectProblem(await as(key, 'POST', '/v1/portal-links', input), 'FORBIDDEN', 'tenant')
       expect(await link({ ...input, tenant: 'globex' }, key)).toMatch(/^mr_token_/)
     })

@@ -443,10 +443,14 @@ export function webhookActionSuite(api: Api): void {
     /** The log of a tenant's webhook, as a key of the tenant sees it. */
     async function loggedForTenant() {
       const tenant = freshName('tenant')
-      const wanted = { name: tenant, scopes: ['read', 'manage'], tenant }
+      const id = await logged({ tenant })
+      const { stream } = await expectJson<{ stream: string }>(
+        await api.call('GET', `/v1/webhooks/${id}`),
+        200,
+      )
+      const wanted = { name: tenant, scopes: ['read', 'manage'], tenant, streams: [stream] }
       const { key } = await expectJson<CreatedKey>(await api.call('POST', '/v1/keys', wanted), 201)
       const headers = { authorization: `Bearer ${key}` }
-      const id = await logged({ tenant })
       const { attempts: all } = await attempts(id, '', headers)
       return { id, headers, all }
     }

@@ -10,7 +10,7 @@ const own = { stream: 'orders', tenant: 'acme' }
 
 /** A key or token of each kind, by the heading of its column. */
 async function createCallers(client: Client): Promise<Record<string, string | null>> {
-  const all: Scope[] = ['publish', 'read', 'manage']
+  const all: Scope[] = ['publish', 'read', 'work', 'manage']
   const key = async (scopes: Scope[], limits = {}): Promise<string> =>
     (await client.keys.create({ name: 'a caller', scopes, ...limits })).key
   const portal = async (readOnly: boolean): Promise<string> =>
@@ -20,12 +20,14 @@ async function createCallers(client: Client): Promise<Record<string, string | nu
     root: rootKey,
     publish: await key(['publish']),
     read: await key(['read']),
+    work: await key(['work']),
     manage: await key(['manage']),
     'manage+read': await key(['manage', 'read']),
     'manage+publish': await key(['manage', 'publish']),
     prefix: await key(all, { streamPrefix: 'ord' }),
-    tenant: await key(all, { tenant: own.tenant }),
-    'other-tenant': await key(all, { tenant: 'globex' }),
+    tenant: await key(all, { tenant: own.tenant, streams: [own.stream] }),
+    'other-stream': await key(all, { tenant: own.tenant, streams: ['invoices'] }),
+    'other-tenant': await key(all, { tenant: 'globex', streams: [own.stream] }),
     token: (await client.createToken({ stream: own.stream })).token,
     'tenant-token': (await client.createToken({ tenant: own.tenant })).token,
     portal: await portal(false),

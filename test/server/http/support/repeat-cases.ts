@@ -43,7 +43,7 @@ export const repeatCases: Partial<Record<RouteName, Case>> = {
     return (options) => client.webhooks.rotateSecret(id, options)
   },
   'POST /v1/keys': async (client, name) => (options) =>
-    client.keys.create({ name, tenant: name, scopes: ['read'] }, options),
+    client.keys.create({ name, tenant: name, streams: [name], scopes: ['read'] }, options),
   async 'POST /v1/tokens'(client, tenant) {
     await client.createToken({ tenant })
     return (options) => client.createToken({ tenant }, options)

@@ -77,7 +77,12 @@ export async function createTenantWorld(crowded: boolean, by: Access): Promise<T
   let turn = 0
   /** Acme's ids are the same in every world, and so is their order. */
   const asAcme = <T>(work: () => Promise<T>): Promise<T> => predictably(turn++, work)
-  const wanted = { name: 'acme', scopes: ['publish', 'read', 'manage'], tenant: 'acme' }
+  const wanted = {
+    name: 'acme',
+    scopes: ['publish', 'read', 'manage'],
+    tenant: 'acme',
+    streams: ['orders', 'globex', 'nowhere'],
+  }
   const { key } = await asAcme(() => make<CreatedKey>(api, '/v1/keys', wanted))
   const link = { tenant: 'acme', stream: 'orders' }
   const { url: portal } = await make<PortalLink>(api, '/v1/portal-links', link)
@@ -243,7 +248,7 @@ async function populate(api: Api): Promise<typeof nobody> {
   const { id } = await make<CreatedWebhook>(api, '/v1/webhooks', { ...hook, stream: 'orders' })
   await make(api, '/v1/webhooks', orAllTenants({ ...hook, stream: 'globex', tenant: null }))
   await troubled(api.db, id, 'globex')
-  const granted = { name: 'globex', scopes: ['read'], tenant: 'globex' }
+  const granted = { name: 'globex', scopes: ['read'], tenant: 'globex', streams: ['orders'] }
   const made = await make<CreatedKey>(api, '/v1/keys', granted)
   await make(api, '/v1/queues/globex/messages', { data: 'globex' })
   const rest: [string, string, object][] = [

@@ -78,7 +78,7 @@ async function serveCustomer(installation: Installation, week: number): Promise<
   const key = markerOf(tenant, week)
   const data = { note: key }
   await store.tenants.put(tenant, { description: key })
-  await store.keys.create({ name: key, scopes: ['read'], tenant })
+  await store.keys.create({ name: key, scopes: ['read'], tenant, streams: ['orders'] })
   await store.sources.put(tenant, { provider: 'svix', secret: sourceSecret, stream: 'payments', tenant })
   const { id } = await store.webhooks.create({ stream: 'orders', tenant, url: url(200), description: key })
   await store.webhooks.rotateSecret(id)

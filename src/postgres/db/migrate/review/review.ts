@@ -1,6 +1,8 @@
 import { isMillraceError } from '../../../../base/errors/millrace-error.ts'
 import type { Migrator } from '../apply.ts'
 import { reviewWebhooksForAll } from './webhooks-for-all.ts'
+import { reviewKeyScopes } from './key-scopes.ts'
+import { reviewKeyStreams } from './key-streams.ts'
 
 /**
  * Names what is stored and behaves differently after the upgrade, a line for each thing, with what to do about it. It reads the
@@ -14,6 +16,8 @@ export const reviewedAfter = '0097_older_grants'
 /** Each review, by its subject in words. */
 const reviews: Record<string, Review> = {
   'webhooks without a tenant': reviewWebhooksForAll,
+  "customers' API keys": reviewKeyStreams,
+  "API keys' scopes": reviewKeyScopes,
 }
 
 /** A missing table, column or function, and a missing privilege. */

@@ -8,8 +8,13 @@ export function serverFields(): RouteHelps {
     'POST /v1/keys': {
       name: 'what the API key is for',
       scopes: '[What it may do](http.md#keys)',
+      streams: "the streams that a tenant's key may use. With `tenant`, pass either this or `streamPrefix`",
       streamPrefix: 'allow only streams whose names begin with this',
-      tenant: "allow only this tenant's data",
+      tenant: "allow only this tenant's data. Leave it out for a key of your own",
+    },
+    'PATCH /v1/keys/:id': {
+      streams: "replaces the streams or the prefix of a tenant's key",
+      scopes: 'replaces [what it may do](http.md#keys)',
     },
     'GET /v1/keys': { ...limit(longPage), ...ofTenant },
     'POST /v1/tokens': {

@@ -1,0 +1,88 @@
+// An earlier release stored tenants' keys that name no streams. They reach none until `migrate` has named theirs.
+import { sql } from 'drizzle-orm'
+import { textArray } from '../array-literal.ts'
+import type { Executor } from '../port.ts'
+import { runQuery } from '../run.ts'
+import { reviewedAfter } from './review/review.ts'
+import { keyStreamsText, streamsOfTenants, type UnnamedKey } from './review/key-streams.ts'
+
+interface StoredKey extends UnnamedKey {
+  /** An earlier release created it after the upgrade, so the review didn't list it. */
+  isLate: boolean
+}
+
+/** The options of {@link nameKeyStreams}. */
+export interface Naming {
+  /** The other databases of the installation, by name. The keys of their tenants wait until these are given. */
+  others?: ReadonlyMap<string, Executor>
+  /** Gets a line for each key whose streams the review before the upgrade couldn't tell. */
+  onReview?: ((text: string) => void) | undefined
+}
+
+/**
+ * Gives each such key the streams in which its tenant has events or webhooks. A late key only gets those that other keys
+ * name too, or it would bring back a stream that the operator has taken from all of them.
+ */
+export async function nameKeyStreams(home: Executor, { others, onReview }: Naming): Promise<void> {
+  const unnamed = (await mayName(home)) ? await findUnnamed(home) : []
+  const places = new Map<string | null, Executor>([[null, home], ...(others ?? [])])
+  for (const isLate of [false, true])
+    for (const [database, db] of places) {
+      const keys = unnamed.filter((key) => key.isLate === isLate && key.database === database)
+      if (keys.length === 0) continue
+      const named = await storeStreams(home, keys, await usedStreams(db, keys), isLate)
+      if (isLate || database !== null) for (const key of named) onReview?.(keyStreamsText(key))
+    }
+}
+
+/** A role that only checks the tables may lack the privilege, and a caller may have applied only some migrations. */
+async function mayName(db: Executor): Promise<boolean> {
+  const rows = await runQuery(
+    db,
+    sql`select 1 as found from pg_catalog.pg_attribute a
+      where a.attrelid = to_regclass(${`"${db.schema}"."api_keys"`}::text)::oid and a.attname = 'streams'::name
+        and has_table_privilege(a.attrelid, 'UPDATE'::text)`,
+  )
+  return rows.length > 0
+}
+
+function findUnnamed(db: Executor): Promise<StoredKey[]> {
+  const { apiKeys, migrations, placements } = db.tables
+  return runQuery<StoredKey>(
+    db,
+    sql`select k.id, k.name, k.tenant, p.database, k.created_at > (
+          select min(m.applied_at) from ${migrations} m where m.name collate "C" > ${reviewedAfter}::text) as "isLate"
+      from ${apiKeys} k left join ${placements} p on p.tenant = k.tenant and p.away
+      where k.tenant is not null and k.stream_prefix is null and k.streams is null and cardinality(k.scopes) > 0`,
+  )
+}
+
+async function usedStreams(db: Executor, keys: readonly UnnamedKey[]): Promise<Map<string, string>> {
+  const rows = await runQuery<{ tenant: string; streams: string }>(
+    db,
+    sql`with recursive wanted (tenant) as (select distinct unnest(${textArray(keys.map(({ tenant }) => tenant))})),
+      ${sql.raw(streamsOfTenants(db.schema))}
+      select u.tenant, u.streams from used u`,
+  )
+  return new Map(rows.map(({ tenant, streams }) => [tenant, streams]))
+}
+
+/** Leaves out a key that somebody has changed meanwhile. */
+async function storeStreams(
+  db: Executor,
+  keys: readonly UnnamedKey[],
+  used: ReadonlyMap<string, string>,
+  isLate: boolean,
+): Promise<UnnamedKey[]> {
+  const { apiKeys } = db.tables
+  const [ids, lists] = [keys.map(({ id }) => id), keys.map(({ tenant }) => used.get(tenant) ?? '')]
+  const isAllowed = isLate ? sql`n.name in (select unnest(o.streams) from ${apiKeys} o)` : sql`true`
+  return runQuery<UnnamedKey>(
+    db,
+    sql`update ${apiKeys} k set revision = coalesce(k.revision, 0) + 1,
+        streams = array(select n.name from unnest(string_to_array(u.streams, ',')) as n (name) where ${isAllowed})
+      from rows from (unnest(${textArray(ids)}), unnest(${textArray(lists)})) as u (id, streams)
+      where k.id = u.id and k.streams is null
+      returning k.id, k.name, k.tenant, null::text as database, array_to_string(k.streams, ',') as streams`,
+  )
+}

@@ -1,0 +1,55 @@
+import type { Review } from './review.ts'
+
+/** A tenant's key that an earlier release stored without streams. */
+export interface UnnamedKey {
+  id: string
+  name: string
+  tenant: string
+  /** Where its tenant lives; null: in the home database. */
+  database: string | null
+  /** The streams that it gets, separated by commas. */
+  streams?: string | null
+}
+
+/**
+ * Common table expressions that follow `wanted (tenant)`. `used` has the streams in which each of those tenants has events
+ * or webhooks, except Millrace's own. It steps through `events_tenant`, with one look-up for each tenant and stream.
+ */
+export function streamsOfTenants(schema: string): string {
+  return `seen (tenant, stream_id) as (
+      select t.tenant, 0 from wanted t
+      union all
+      select n.tenant, (select e.stream_id from "${schema}"."events" e
+          where e.tenant = n.tenant and e.stream_id > n.stream_id order by e.stream_id limit 1)
+        from seen n where n.stream_id is not null
+    ), used as (
+      select u.tenant, pg_catalog.string_agg(s.name, ','::text order by s.name) as streams
+      from (select * from seen union select w.tenant, w.stream_id from "${schema}"."webhooks" w join wanted t on t.tenant = w.tenant) u
+      join "${schema}"."streams" s on s.id = u.stream_id
+      where not pg_catalog.starts_with(s.name, 'millrace.'::text) group by u.tenant
+    )`
+}
+
+/** Says which streams a key gets, and how to change that. */
+export function keyStreamsText({ id, name, tenant, database, streams }: UnnamedKey): string {
+  const key = `the API key "${name}" of the tenant "${tenant}"`
+  const command = `millrace keys update ${id} --streams NAME`
+  if (database !== null)
+    return `${key} only keeps the streams in which that tenant has events or webhooks in the database "${database}". To choose others: ${command}`
+  if (!streams) return `${key} gets no streams, and is refused on all until you name them: ${command}`
+  return `${key} only keeps the streams ${streams.replaceAll(',', ', ')}. If one of them is internal, name the others: ${command}`
+}
+
+/** Tenants' keys without a prefix, which reached every stream. */
+export const reviewKeyStreams: Review = async ({ connection, schema }) => {
+  const rows = await connection.query(
+    `with recursive unnamed as (
+        select k.id, k.name, k.tenant from "${schema}"."api_keys" k
+        where k.tenant is not null and k.stream_prefix is null and pg_catalog.cardinality(k.scopes) > 0
+      ), wanted as (select distinct k.tenant from unnamed k), ${streamsOfTenants(schema)}
+      select k.*, p.database, u.streams from unnamed k left join used u on u.tenant = k.tenant
+        left join "${schema}"."placements" p on p.tenant = k.tenant and p.away
+      order by k.tenant, k.id`,
+  )
+  return (rows as unknown as UnnamedKey[]).map(keyStreamsText)
+}

@@ -1,0 +1,118 @@
+// API keys as 0.9.0 stores them, before the upgrade and during it.
+import { expect, it, onTestFinished } from 'vitest'
+import { keysWithoutStreams } from '../../../src/admin/findings/api-key-findings.ts'
+import { createKeys } from '../../../src/admin/keys/keys-handle.ts'
+import { createSystemPorts, silentLog } from '../../../src/base/ports/system-ports.ts'
+import { nameKeyStreams } from '../../../src/postgres/db/migrate/key-streams.ts'
+import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
+import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
+import { reviewedAfter } from '../../../src/postgres/db/migrate/review/review.ts'
+import type { Db } from '../../../src/postgres/db/port.ts'
+import { createGate } from '../../../src/server/http/auth.ts'
+import { createInstallation } from '../../server/databases/support/installation.ts'
+import { createPlace } from './support/database.ts'
+
+const files = await readMigrationFiles()
+const secretOf = (id: string): string => `mr_key_${Buffer.from(id).toString('hex').padEnd(48, '0')}`
+
+function storeKey(db: Db, id: string, scopes: string, tenant = '', prefix = ''): Promise<unknown> {
+  return db.drizzle.execute(`insert into millrace.api_keys (id, name, hash, scopes, stream_prefix, tenant)
+    values ('${id}', '${id}', encode(sha256('${secretOf(id)}'), 'hex'), '{${scopes}}', nullif('${prefix}', ''), nullif('${tenant}', ''))`)
+}
+
+function publish(db: Db, tenant: string, ...streams: string[]): Promise<unknown> {
+  return db.drizzle.execute(
+    `select millrace.publish_event(s, 'a', '1', tenant => '${tenant}') from unnest('{${streams.join()}}'::text[]) s`,
+  )
+}
+
+async function reviewOf(db: Db, dryRun = false): Promise<string[]> {
+  const lines: string[] = []
+  await migrate(db, { files, dryRun, onReview: (line) => line.includes('API key') && lines.push(line) })
+  return lines
+}
+
+async function limitsOf(db: Db): Promise<Record<string, unknown>> {
+  const { keys } = await createKeys(db).list()
+  return Object.fromEntries(keys.map((key) => [key.id, [key.scopes.join(), key.streams ?? key.streamPrefix]]))
+}
+
+it('keys keep what they used, `migrate` lists them, and one that gets nothing is reported', async () => {
+  const { db } = await createPlace()
+  await migrate(db, { files: files.filter(({ name }) => name <= reviewedAfter) })
+  await publish(db, 'acme', 'events', 'internal')
+  await publish(db, 'globex', 'hooked', 'theirs')
+  await db.drizzle
+    .execute(`insert into millrace.webhooks (id, stream_id, tenant, url, "offset", ordering, format, signature, state, max_attempts, timeout_ms)
+    select 'wh_' || s.id, s.id, 'acme', 'https://example.com/', 0, 'none', 'standard', 'hmac', 'paused', 1, 1000
+    from millrace.streams s where s.name in ('hooked', 'millrace.webhooks')`)
+  await storeKey(db, 'acme', 'read,manage', 'acme')
+  await storeKey(db, 'prefix', 'read,manage', 'acme', 'ev')
+  await storeKey(db, 'new', 'read', 'initech')
+  await storeKey(db, 'tokens', '', 'acme')
+  await storeKey(db, 'worker', 'publish,read')
+  await storeKey(db, 'agent', 'read', '', 'ev')
+  const asStored = async (): Promise<unknown> =>
+    (
+      await db.drizzle.execute(
+        'select id, hash, scopes, stream_prefix, tenant from millrace.api_keys order by id',
+      )
+    ).rows
+  const before = await asStored()
+
+  const planned = await reviewOf(db, true)
+  expect(planned).toEqual([
+    expect.stringMatching(/"acme" only keeps the streams events, hooked, internal\..*update acme --streams/),
+    expect.stringMatching(/"initech" gets no streams.*update new --streams/),
+    expect.stringMatching(/gets the scope work.*: millrace keys update worker --scopes publish,read$/),
+    expect.stringMatching(/within its prefix.*: millrace keys update prefix --scopes read$/),
+  ])
+  expect(await reviewOf(db)).toEqual(planned)
+  expect(await limitsOf(db)).toEqual({
+    acme: ['read,manage', ['events', 'hooked', 'internal']],
+    prefix: ['read,manage', 'ev'],
+    new: ['read', []],
+    worker: ['publish,read,work', null],
+    agent: ['read', 'ev'],
+  })
+
+  const keys = createKeys(db)
+  for (const id of ['acme', 'prefix']) await keys.update(id, { streams: ['events'] })
+  await keys.update('worker', { scopes: ['publish', 'read'] })
+  await expect(keys.update('tokens', { scopes: ['read'] })).rejects.toMatchObject({ code: 'NOT_FOUND' })
+  // after a rollback, they are what they were
+  expect(await asStored()).toEqual(before)
+
+  await storeKey(db, 'late', 'read', 'acme')
+  await storeKey(db, 'late-worker', 'read')
+  const warnings: string[] = []
+  const log = { ...silentLog, warn: (_: object, text: string) => void warnings.push(text) }
+  const gate = createGate({ db, rootKey: 'a root key', ports: { ...createSystemPorts(), log } })
+  for (const _ of [1, 2]) expect((await gate.identify(secretOf('late')))?.grant.streams).toEqual([])
+  expect(warnings).toEqual([expect.stringContaining('keys update late --streams')])
+  expect(await keysWithoutStreams(db)).toMatchObject(
+    ['late', 'new'].map((id) => ({ level: 'warn', text: expect.stringContaining(`update ${id} --streams`) })),
+  )
+  expect(await reviewOf(db)).toEqual([expect.stringMatching(/"late" .* only keeps the streams events\./)])
+  expect(await limitsOf(db)).toMatchObject({
+    late: ['read', ['events']],
+    'late-worker': ['read,work', null],
+    worker: ['publish,read', null],
+  })
+  expect(await reviewOf(db)).toEqual([])
+})
+
+it('the key of a tenant in another database gets the streams that it uses there', async () => {
+  const { databases, db, app, rootKey, close } = await createInstallation(['home', 'eu'])
+  onTestFinished(close)
+  const headers = { authorization: `Bearer ${rootKey}` }
+  await app.fetch(new Request('http://millrace.test/v1/tenants/acme?database=eu', { method: 'PUT', headers }))
+  await publish(db('eu'), 'acme', 'events')
+  await storeKey(db('home'), 'acme', 'read', 'acme')
+  await db('home').drizzle.execute(`update millrace.api_keys set created_at = '2020-01-01'`)
+  expect(await reviewOf(db('home'))).toEqual([])
+  const lines: string[] = []
+  await nameKeyStreams(db('home'), { others: databases, onReview: (line) => lines.push(line) })
+  expect(lines).toEqual([expect.stringContaining('only keeps the streams events.')])
+  expect(await limitsOf(db('home'))).toEqual({ acme: ['read', ['events']] })
+})
