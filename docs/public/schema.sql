@@ -42,6 +42,8 @@ CREATE TABLE "millrace"."api_keys" (
 	"scopes" text[] NOT NULL,
 	"stream_prefix" text,
 	"tenant" text,
+	"streams" text[],
+	"revision" integer,
 	"created_at" timestamp with time zone DEFAULT clock_timestamp() NOT NULL,
 	CONSTRAINT "api_keys_hash_unique" UNIQUE("hash")
 );
