@@ -3,6 +3,7 @@ import { fileURLToPath } from 'node:url'
 import { defineConfig, type ViteUserConfig } from 'vitest/config'
 import { costReporter } from './test/support/cost-reporter.ts'
 import { sequencerFor } from './test/support/cost-sequencer.ts'
+import { withKey } from './test/support/encryption.ts'
 import { isInstalled } from './test/support/installed.ts'
 import { findOldestPostgres } from './test/support/oldest-postgres.ts'
 import { summaryReporter } from './test/support/summary-reporter.ts'
@@ -58,6 +59,7 @@ export function configOf(options: ViteUserConfig['test']): ViteUserConfig {
     esbuild: { tsconfigRaw: { compilerOptions: { experimentalDecorators: true } } },
     test: {
       globalSetup,
+      env: withKey,
       setupFiles: [
         // first, so that it measures the others too
         'test/support/measure-cpu.ts',

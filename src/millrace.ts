@@ -6,6 +6,7 @@ import type { StoreTransaction } from './postgres/db/transaction-aliases.ts'
 import type { EventTypes } from './events/event-types/event-types-handle.ts'
 import type { Sources } from './webhooks/inbound/sources-handle.ts'
 import type { Keys } from './admin/keys/keys-handle.ts'
+import { readEncryptionKeys } from './admin/settings/settings.ts'
 import type { LockHandle } from './work/locks/lock-handle.ts'
 import type { LockState } from './work/locks/read-lock.ts'
 import { warnOfNested } from './base/errors/unknown-options.ts'
@@ -67,7 +68,7 @@ export interface MillraceOptions extends PollOptions {
   deliver?: Deliver
   /**
    * How to create webhooks and targets of queues. Use the same settings as the processes that deliver. Default:
-   * secrets are stored unencrypted.
+   * the key in `MILLRACE_ENCRYPTION_KEY`, and only https and public addresses.
    */
   webhooks?: WebhookOptions
   /** @internal Stops the workers, with its reason. */
@@ -173,14 +174,26 @@ const nestedOptions = {
   },
 } as const satisfies { webhooks: Record<keyof WebhookOptions, unknown> }
 
+/** Without a key in the options, the store uses the same variables as the processes that deliver. */
+function withEncryptionKeys(given: WebhookOptions | undefined): WebhookOptions {
+  if (given?.encryptionKey !== undefined) return given
+  const { encryptionKey, previousEncryptionKeys } = readEncryptionKeys(globalThis.process?.env ?? {})
+  return {
+    ...given,
+    encryptionKey: encryptionKey ?? undefined,
+    previousEncryptionKeys: given?.previousEncryptionKeys ?? previousEncryptionKeys,
+  }
+}
+
 /**
  * Creates a Millrace store on a database. It connects with the first call, and starts to listen with the first
  * subscription or `listen`.
  *
- * @throws INVALID_INPUT if a poll interval is invalid, or if `db` doesn't come from a driver of Millrace
+ * @throws INVALID_INPUT if a poll interval is invalid, or if `db` doesn't come from a driver of Millrace;
+ *   INVALID_SETTING if `MILLRACE_ENCRYPTION_KEY` is too short, or easy to guess
  */
 export function createMillrace(options: MillraceOptions): Millrace {
-  const opened = openStore(options)
+  const opened = openStore({ ...options, webhooks: withEncryptionKeys(options.webhooks) })
   warnOfNested(opened.ports.log, 'createMillrace', options, nestedOptions)
   const { db, notifier, forwarder } = opened.store
   const path: CallPath<OpenedStore> = {

@@ -5,9 +5,10 @@ import { createSystemPorts } from '../../src/base/ports/system-ports.ts'
 import { createWebhook } from '../../src/webhooks/registry/create-webhook.ts'
 import type { Base } from './lab.ts'
 import { payloadText } from './load.ts'
+import { unencrypted } from '../../test/support/encryption.ts'
 
-/** Receivers run on this machine. */
-const rules = { sealer: null, policy: { allowInsecure: true } }
+/** Receivers run on this machine. An encrypted secret couldn't be copied to other webhooks. */
+const rules = { sealer: unencrypted, policy: { allowInsecure: true } }
 
 /** The name of a customer, from 1. */
 export const customer = (n: number): string => `customer-${n}`

@@ -3,6 +3,7 @@ import { readFile, rm } from 'node:fs/promises'
 import { fileURLToPath } from 'node:url'
 import { bundleProcesses } from '../../scripts/bundle-processes.mjs'
 import { cpuMsOf } from './cpu-time.ts'
+import { withKey } from '../../test/support/encryption.ts'
 
 /** The forwarder as deploy/ starts it on a VM, in a process of its own. */
 export interface ForwarderProcess {
@@ -51,6 +52,7 @@ export async function startForwarderProcess(
   return startSendingProcess([...options, `${checkout}/dist/workers/forwarder.js`], {
     ...variables,
     DATABASE_URL: url,
+    ...withKey,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
     ...env,
   })

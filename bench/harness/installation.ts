@@ -3,6 +3,7 @@ import { promisify } from 'node:util'
 import type pg from 'pg'
 import { deployedNode, startSendingProcess, type ForwarderProcess } from './forwarder-process.ts'
 import type { Lab } from './lab.ts'
+import { withKey } from '../../test/support/encryption.ts'
 
 /** A migrated database, and the `millrace` command of one checkout, with the options in `deploy/`. */
 export interface Installation {
@@ -27,6 +28,7 @@ export async function openInstallation(lab: Lab, checkout: string): Promise<Inst
     DATABASE_URL: url,
     DATABASE_URL_UNPOOLED: url,
     MILLRACE_ROOT_KEY: rootKey,
+    ...withKey,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
     MILLRACE_DOORBELL_PORT: '0',
   }

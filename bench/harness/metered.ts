@@ -9,6 +9,7 @@ import { declarePriced } from '../priced-app.ts'
 import { addDistance } from './distance.ts'
 import { workerdCpuMs } from './workerd-cpu.ts'
 import { roundTripMs } from './worker.ts'
+import { withKey } from '../../test/support/encryption.ts'
 
 /** Totals since the start, without the requests of the app's users. */
 export interface Meters {
@@ -28,7 +29,11 @@ export interface Metered {
   close(): Promise<void>
 }
 
-const settings = { MILLRACE_ALLOW_INSECURE_TARGETS: '1', MILLRACE_ROOT_KEY: 'a-root-key-for-the-bench' }
+const settings = {
+  ...withKey,
+  MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+  MILLRACE_ROOT_KEY: 'a-root-key-for-the-bench',
+}
 /** As a page's `EventSource` sends them. The app's own routes ignore them. */
 const headers = { accept: 'text/event-stream' }
 /** Vercel Queues: send, notify, receive and delete. */

@@ -21,6 +21,7 @@ import { startEndpoints, type Endpoints } from '../harness/endpoints.ts'
 import type { Base } from '../harness/lab.ts'
 import { spread } from '../harness/stats.ts'
 import { roundTripMs, startWorker, type Worker } from '../harness/worker.ts'
+import { withKey } from '../../test/support/encryption.ts'
 
 /** A database with its customers' endpoints. */
 interface Site {
@@ -96,7 +97,7 @@ function contestant(
 
 function backlogs(own: Site, edge: Site, worker: Worker, far: Pick<Base, 'db' | 'url'>, load: Load): Case[] {
   const app = createEdge(createSystemPorts())
-  const env = { DATABASE_URL: far.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
+  const env = { DATABASE_URL: far.url, ...withKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
   const forwarder: Contestant = {
     name: 'forwarder',
     settings: 'its defaults, timed from its start',

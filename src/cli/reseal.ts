@@ -16,7 +16,9 @@ export function addReseal(program: Command, cli: Cli): void {
   program
     .command('reseal')
     .summary('re-encrypt webhook secrets with the current key')
-    .description('Re-encrypts webhook secrets that are stored under an earlier key, or unencrypted.')
+    .description(
+      'Re-encrypts webhook secrets that are stored under an earlier key, or unencrypted, such as an authorization header in `headers`.',
+    )
     .addHelpText('after', notes)
     .action(async () => {
       // the drivers take a while to load, and commands without a database don't need them

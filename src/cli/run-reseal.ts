@@ -1,4 +1,5 @@
 import { refuseSetting } from '../postgres/db/address/read-address.ts'
+import { encryptionKeyFile, readLocalKey } from '../runtime/node/local-keys.ts'
 import { resealSecrets } from '../webhooks/sealing/reseal-secrets.ts'
 import { createSealer } from '../webhooks/sealing/seal.ts'
 import type { Io } from './io.ts'
@@ -15,6 +16,8 @@ export async function runReseal(io: Io): Promise<number> {
   await withDatabase(io, 'millrace reseal', async ({ db, description }, settings) => {
     const current =
       settings.encryptionKey ??
+      // `millrace dev` keeps the key of the embedded database in its folder
+      (settings.databaseUrl === null ? await readLocalKey(settings.dataDir, encryptionKeyFile) : null) ??
       refuseSetting('MILLRACE_ENCRYPTION_KEY', 'is not set: use the key that your running processes have')
     const { previousEncryptionKeys: previous } = settings
     const report = await resealSecrets(db, await createSealer({ current, previous }), { signal: io.signal })

@@ -10,6 +10,7 @@ import { createClient } from '../../src/client/client.ts'
 import { run } from '../cli/support/run.ts'
 import { createMigratedDatabase } from '../support/migrated.ts'
 import { appWith, call, rootKey } from './support/apps.ts'
+import { withKey } from '../support/encryption.ts'
 
 const patience = { timeout: 30_000 }
 const url = 'http://app.test/millrace'
@@ -25,7 +26,7 @@ beforeEach(async () => {
 /** The address has its name, so that it doesn't replace the others as a hot reload would. */
 function processOf<Name extends string>(name: string, names: Name[], env: object = {}) {
   const warn = vi.fn<(fields: object, text: string) => void>()
-  const settings = { MILLRACE_ROOT_KEY: rootKey, MILLRACE_ENCRYPTION_KEY: `e${rootKey}`, ...env }
+  const settings = { MILLRACE_ROOT_KEY: rootKey, ...withKey, ...env }
   const DATABASE_URL = `${databaseUrl}?application_name=${name}`
   const app = appWith({ DATABASE_URL, ...settings }, { log: { ...silentLog, warn } })
   const declare = (job: string): Job => app.job(job, { cron: '0 0 1 1 *' }, () => name)

@@ -10,11 +10,11 @@ import { extent } from '../support/extent.ts'
 import { startReceiver } from '../support/receiver.ts'
 import { rootKey } from './support/apps.ts'
 import { calls, declareShop, routeCalls, stripe, type Call } from './support/first-calls.ts'
+import { encryptionKey } from '../support/encryption.ts'
 
 const shared = useDatabase()
 const receiver = await startReceiver()
 afterAll(() => receiver.close())
-const encryptionKey = `e${rootKey}`
 const settings = {
   ...{ MILLRACE_ROOT_KEY: rootKey, MILLRACE_ENCRYPTION_KEY: encryptionKey },
   ...{ MILLRACE_ALLOW_INSECURE_TARGETS: '1', MILLRACE_ALLOWED_TARGETS: '127.0.0.1/32' },

@@ -9,6 +9,7 @@ import { removeOldAttempts } from '../../src/webhooks/registry/attempt-retention
 import { createWorld, type World } from '../webhooks/delivery/support/world.ts'
 import { rootKey } from './support/apps.ts'
 import { orAllTenants } from '../support/or-all-tenants.ts'
+import { withKey } from '../support/encryption.ts'
 
 let world: World
 let app: App
@@ -20,7 +21,12 @@ const secret = 'my own "secret" text'
 beforeAll(async () => {
   world = await createWorld()
   app = defineApp({ log: silentLog })
-  const env = { DATABASE_URL: world.url, MILLRACE_ROOT_KEY: rootKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
+  const env = {
+    DATABASE_URL: world.url,
+    MILLRACE_ROOT_KEY: rootKey,
+    ...withKey,
+    MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+  }
   runtimeOf(app).setHost(() => ({ env }))
   app.stream(stream, {
     formats: {

@@ -24,7 +24,7 @@ describe('startWithServer', () => {
     await startWithServer(kept!)
     expect(error).toHaveBeenCalledTimes(2)
     await expect.poll(() => error.mock.calls.length).toBeGreaterThan(2)
-    Object.assign(env, { DATABASE_URL: apps.url(), MILLRACE_ENCRYPTION_KEY: 'ef3a9c1e7b5d2084661ce' })
+    Object.assign(env, { DATABASE_URL: apps.url() })
     await expect.poll(() => isRunning(kept!)).toBe(true)
     expect(start).not.toHaveBeenCalled()
   })

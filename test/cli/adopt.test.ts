@@ -5,6 +5,7 @@ import { createWebhook } from '../../src/webhooks/registry/create-webhook.ts'
 import type { TestDatabase } from '../support/database.ts'
 import { createMigratedDatabase } from '../support/migrated.ts'
 import { run, type CommandResult } from './support/run.ts'
+import { sealer } from '../support/encryption.ts'
 
 let database: TestDatabase
 let db: Db
@@ -12,7 +13,7 @@ beforeAll(async () => {
   database = await createMigratedDatabase()
   db = createNodePostgresDb({ url: database.url })
   const input = { stream: 'orders', url: 'https://example.com/hook' }
-  await createWebhook(db, input, { sealer: null, policy: {} })
+  await createWebhook(db, input, { sealer, policy: {} })
 })
 afterAll(async () => {
   await db.close()

@@ -10,6 +10,7 @@ import { appWith } from '../app/support/apps.ts'
 import { startApiServer } from '../support/api-server.ts'
 import { advisedCommands, blank } from './support/advised-commands.ts'
 import { envOf, run, type CommandResult } from './support/run.ts'
+import { withKey } from '../support/encryption.ts'
 
 /** Names and prose that only look like commands. */
 const notCommands = new Set([
@@ -71,7 +72,7 @@ async function openScene({ hasFailures = false } = {}) {
   const env = {
     ...envOf(server),
     DATABASE_URL: server.databaseUrl,
-    MILLRACE_ENCRYPTION_KEY: 'f3a9c1e7b5d2084661ce',
+    ...withKey,
   }
   const app = appWith(env)
   const fail = (): Promise<never> => Promise.reject(new Error('out of order'))

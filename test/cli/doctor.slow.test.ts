@@ -100,7 +100,7 @@ describe('millrace doctor', () => {
     const env = { ...envOf(server), DATABASE_URL: server.databaseUrl, MILLRACE_DATA_DIR: dataDir }
     const { out, err } = await run(['doctor'], { env })
     expect(out).toMatch(/^✓ migrations {4}all/m)
-    expect(out).toMatch(/^! encryption {4}MILLRACE_ENCRYPTION_KEY is not set/m)
+    expect(out).not.toContain('encryption')
     expect(out + err).not.toContain(new URL(server.databaseUrl).password)
   })
 

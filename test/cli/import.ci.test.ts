@@ -7,6 +7,7 @@ import { createClient, type Client } from '../../src/client/client.ts'
 import { migrationScript } from '../project/docs/support/run-recipe.ts'
 import { startApiServer, type ApiServer } from '../support/api-server.ts'
 import { envOf, run } from './support/run.ts'
+import { sealer } from '../support/encryption.ts'
 
 let server: ApiServer
 let client: Client
@@ -93,7 +94,9 @@ it('imports the endpoints of Svix with all that they have, and a repeat only wha
   })
   expect(second).toMatchObject({ types: null, state: 'paused' })
   const sealed = await server.db.drizzle.select().from(server.db.tables.webhookSecrets)
-  expect(sealed.map((one) => one.sealed)).toEqual([0, 1].map(() => expect.stringContaining(secret) as string))
+  expect(sealed.map((one) => sealer.open(one.sealed, one.webhookId))).toEqual(
+    [0, 1].map(() => expect.stringContaining(secret) as string),
+  )
   const again = await runImport(save('more.ndjson', [svix, disabled, { ...svix, id: 'ep_3' }]), '--paused')
   expect(again.lines.map(({ result }) => result)).toEqual(['exists', 'exists', 'created'])
   expect((await client.webhooks.get(again.lines[2]!.id!)).state).toBe('paused')

@@ -12,6 +12,7 @@ import { rootKey } from '../app/support/apps.ts'
 import { createWorld, type World } from '../webhooks/delivery/support/world.ts'
 import { hasCurl } from '../webhooks/support/curl.ts'
 import { paste } from './support/shell.ts'
+import { withKey } from '../support/encryption.ts'
 
 const stream = 'events'
 const tricky = `'"; $(touch a) \`touch b\` '$(touch c)' \\' \\n \\c %s 100% !! {a,b} [1-3] & > d | é`
@@ -31,7 +32,12 @@ const clientOf = (key: string): Client =>
 beforeAll(async () => {
   world = await createWorld()
   app = defineApp({ log: silentLog })
-  const env = { DATABASE_URL: world.url, MILLRACE_ROOT_KEY: rootKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
+  const env = {
+    DATABASE_URL: world.url,
+    MILLRACE_ROOT_KEY: rootKey,
+    ...withKey,
+    MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+  }
   runtimeOf(app).setHost(() => ({ env }))
   app.stream(stream, {
     formats: {

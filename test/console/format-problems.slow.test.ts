@@ -3,6 +3,7 @@ import { defineApp } from '../../src/app/entries/node-app.ts'
 import { silentLog } from '../../src/base/ports/system-ports.ts'
 import { expectAccessible, expectClean, hasBrowser, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'
+import { withKey } from '../support/encryption.ts'
 
 describe.skipIf(!hasBrowser)("the console of a forwarder, beside an app's formats", { timeout }, () => {
   let site: TestConsole
@@ -12,7 +13,7 @@ describe.skipIf(!hasBrowser)("the console of a forwarder, beside an app's format
   it('W11: says that a format fails, that nobody runs it, and that it is missing', async () => {
     const { world, client } = site
     const app = defineApp({
-      env: { DATABASE_URL: world.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1' },
+      env: { DATABASE_URL: world.url, ...withKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1' },
       log: silentLog,
     })
     onTestFinished(() => app.close())

@@ -16,6 +16,7 @@ import {
   startBrowser,
   timeout,
 } from './support/browser.ts'
+import { withKey } from '../support/encryption.ts'
 
 const rootKey = 'Root-key-0123456789'
 let browser: Browser
@@ -34,6 +35,7 @@ describe.skipIf(!hasBrowser)('a live list, in a page of another origin', { timeo
   it('shows what is published from now on, survives a restart of the server, and misses nothing', async () => {
     const shop = await startShop()
     const env = {
+      ...withKey,
       DATABASE_URL: world.url,
       MILLRACE_ROOT_KEY: rootKey,
       MILLRACE_ALLOWED_ORIGINS: shop.origin,

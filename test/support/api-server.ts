@@ -8,6 +8,7 @@ import { startHttp } from '../../src/runtime/node/start-http.ts'
 import { readSettings } from '../../src/admin/settings/settings.ts'
 import { createSystemPorts } from '../../src/base/ports/system-ports.ts'
 import { createMigratedDatabase } from './migrated.ts'
+import { sealer } from './encryption.ts'
 
 /** The real API on a port and a database of its own. */
 export interface ApiServer {
@@ -40,13 +41,13 @@ export async function startApiServer(
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
     ...options.env,
   })
-  const delivery = options.deliver === true ? startDelivery({ db, settings, sealer: null, ports }) : null
+  const delivery = options.deliver === true ? startDelivery({ db, settings, sealer, ports }) : null
   const app = createApp({
     db,
     rootKey,
     ports,
     targetPolicy: { allowInsecure: true },
-    sealer: null,
+    sealer,
     workRoutes,
     mcpRoutes: mcpRoutes(settings.mcp),
     ...(delivery === null ? {} : { delivery: delivery.delivery }),

@@ -2,11 +2,12 @@ import { Webhook } from 'standardwebhooks'
 import { expect, onTestFinished } from 'vitest'
 import { createClient } from '../../src/client/client.ts'
 import { startReceiver } from './receiver.ts'
+import { withKey } from './encryption.ts'
 
 /** What an app needs for {@link doMainJob}, besides its database. */
 export const appSettings = {
   MILLRACE_ROOT_KEY: 'Root-key-0123456789',
-  MILLRACE_ENCRYPTION_KEY: 'a passphrase that is long enough',
+  ...withKey,
   MILLRACE_ALLOW_INSECURE_TARGETS: '1',
 }
 

@@ -2,6 +2,7 @@ import { runProcess, type ProcessOptions } from '../../src/runtime/node/run-proc
 import { createDeferred } from '../../src/postgres/wakes/deferred.ts'
 import { createSystemPorts } from '../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../src/admin/settings/settings.ts'
+import { withKey } from './encryption.ts'
 
 /**
  * Runs Millrace in this process, by default as `millrace forward` does; resolves once it is ready.
@@ -16,7 +17,12 @@ export async function startProcess(
   const { promise: ready, resolve, reject } = createDeferred<number>()
   const ended = runProcess(
     {
-      ...{ name: 'test', settings: readSettings(env), ports: createSystemPorts(), deliver: true },
+      ...{
+        name: 'test',
+        settings: readSettings({ ...withKey, ...env }),
+        ports: createSystemPorts(),
+        deliver: true,
+      },
       onReady: ({ port }) => resolve(port ?? 0),
       ...options,
     },

@@ -3,6 +3,7 @@ import { readDiskUse } from '../health/disk.ts'
 import type { Finding } from '../../base/api/diagnosis.ts'
 import { countUnreadable } from '../../webhooks/sealing/readable-secrets.ts'
 import type { Sealer } from '../../webhooks/sealing/seal.ts'
+import { nameUnencrypted } from '../../webhooks/sealing/unencrypted-secrets.ts'
 import type { FormatProblem } from '../../base/api/format-problem.ts'
 import { maxAffected, readFormatProblems } from '../health/format-problems.ts'
 import { counted, megabytes } from '../../base/errors/text.ts'
@@ -63,8 +64,13 @@ export async function encryption(db: Db, sealer: Sealer | null): Promise<Finding
     const text = `MILLRACE_ENCRYPTION_KEY ${key}. Signing secrets that cannot be decrypted: ${unreadable}; nothing is delivered to their webhooks and queue targets, and their sources accept nothing`
     return [{ level: 'fail', topic, text }]
   }
-  if (sealer !== null) return []
-  const text = 'MILLRACE_ENCRYPTION_KEY is not set: webhook secrets are stored unencrypted'
+  const owners = await nameUnencrypted(db)
+  if (owners === null) return []
+  const first =
+    sealer === null
+      ? 'Make a key with `openssl rand -hex 24`, and set MILLRACE_ENCRYPTION_KEY'
+      : 'Check that MILLRACE_ENCRYPTION_KEY is set'
+  const text = `Secrets are stored unencrypted: ${owners}. ${first} in every process. Then run \`millrace reseal\``
   return [{ level: 'warn', topic, text }]
 }
 

@@ -163,8 +163,7 @@ export function readSettings(env: Environment): Settings {
     dataDir: text(env, 'MILLRACE_DATA_DIR') ?? '.millrace',
     schema,
     rootKey: secretKey(env, 'MILLRACE_ROOT_KEY'),
-    encryptionKey: secretKey(env, 'MILLRACE_ENCRYPTION_KEY'),
-    previousEncryptionKeys: previousKeys(env),
+    ...readEncryptionKeys(env),
     environment,
     newDatabaseEnvironment: mayName ? environment : named,
     allowedOrigins: list(env, 'MILLRACE_ALLOWED_ORIGINS').map(origin),
@@ -182,6 +181,16 @@ export function readSettings(env: Environment): Settings {
     // 50 is the limit of Cloudflare's free plan; a run needs 20 to get anything done
     subrequests: wholeNumber(env, 'MILLRACE_SUBREQUESTS', { otherwise: 50, min: 20, max: maxSubrequests }),
     mcp: mcpSettings(env),
+  }
+}
+
+/** @throws INVALID_SETTING if the key is too short, or easy to guess */
+export function readEncryptionKeys(
+  env: Environment,
+): Pick<Settings, 'encryptionKey' | 'previousEncryptionKeys'> {
+  return {
+    encryptionKey: secretKey(env, 'MILLRACE_ENCRYPTION_KEY'),
+    previousEncryptionKeys: previousKeys(env),
   }
 }
 

@@ -68,8 +68,8 @@ export interface WebhookCredentials {
   /**
    * Like `headers`, for values such as API keys, which no call returns. They replace `headers` of the same name.
    *
-   * They have the same limits, and a change replaces all of them. `auth` wins over them. They win over an event's
-   * headers.
+   * They have the same limits, and a change replaces all of them, also an `authorization` or `cookie` that was given in
+   * `headers`. `auth` wins over them. They win over an event's headers.
    */
   secretHeaders?: Record<string, string> | null
 }

@@ -93,7 +93,7 @@ export interface WebhookSettings {
    * limit.
    */
   rateLimit: number | null
-  /** Headers to send with each request: at most 32, 4 KiB in total. Put credentials into `secretHeaders`. */
+  /** Headers to send with each request: at most 32, 4 KiB in total. `authorization` and `cookie` become `secretHeaders`. Put other credentials there yourself. */
   headers: Record<string, string>
   /**
    * Also sends the `headers` that each event was published with, as HTTP headers: up to 32, and 4 KiB. It skips
@@ -364,7 +364,11 @@ export const webhookSettings = {
     default: null,
     description: 'the rate limit, in requests per second',
   },
-  headers: { ...textMap, default: {}, description: 'headers to send with each request' },
+  headers: {
+    ...textMap,
+    default: {},
+    description: 'headers to send with each request; authorization and cookie become secret headers',
+  },
   eventHeaders: { ...boolean, default: false, description: "send the event's own headers, too" },
   headerPrefix: {
     ...text,

@@ -16,7 +16,7 @@ export interface Resources {
   settings: Settings
   ports: Ports
   db: Db
-  /** Null: secrets are stored unencrypted. The first call imports the keys, which takes longer than all the rest. */
+  /** Null: there is no encryption key. The first call imports the keys, which takes longer than all the rest. */
   sealer(): Promise<Sealer | null>
   /** Opens a sender that follows the target policy of the settings. */
   openSender(): Sender

@@ -30,7 +30,7 @@ export interface AppOptions {
   basePath?: string
   /** Which webhook URLs are allowed. */
   targetPolicy: TargetPolicy
-  /** Encrypts webhook secrets; null stores them unencrypted. */
+  /** Encrypts webhook secrets; with null, none can be stored. */
   sealer: Sealer | null
   /**
    * The maximum size of one event's data in bytes of UTF-8, at least 1. Default: 1,048,576 (1 MiB). A whole publish

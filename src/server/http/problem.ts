@@ -18,8 +18,9 @@ const retryAfterSeconds = 1
  */
 export function problemResponse(error: MillraceError, headers: Record<string, string> = {}): Response {
   const { title } = errorCodes[error.code]
-  // a run that isn't there yet is no secret, and the title wouldn't explain it
-  const ours = error.status >= 500 && error.details.reason !== 'unrouted'
+  // a run that isn't there yet and a missing encryption key are no secrets, and the title wouldn't explain them
+  const { reason } = error.details
+  const ours = error.status >= 500 && reason !== 'unrouted' && reason !== 'no-key'
   const problem: { [key: string]: JsonSafe } = {
     ...(ours ? publicDetails(error) : error.details),
     type: `/errors/${error.code}`,

@@ -14,7 +14,8 @@ import { getSource, noSource } from './read-sources.ts'
 /**
  * Creates or replaces a source. Two statements.
  *
- * @throws INVALID_NAME, INVALID_INPUT; CONFLICT if it is declared in code, or its tenant is being erased
+ * @throws INVALID_NAME, INVALID_INPUT; CONFLICT if it is declared in code, or its tenant is being erased;
+ *   INVALID_SETTING for a new secret without an encryption key
  */
 export async function putSource(
   db: Db,
@@ -25,7 +26,8 @@ export async function putSource(
   const { secret, verifyToken, ...settings } = parseBody(sourceInput, input)
   const source = defineSource(name, settings)
   await openSource(source, { secret, verifyToken })
-  const sealed = await sealSecret(sealer, JSON.stringify({ secret, verifyToken }), `source ${name}`)
+  const stored = sealer === null ? await storedSecret(db, name) : undefined
+  const sealed = await sealSecret(sealer, JSON.stringify({ secret, verifyToken }), `source ${name}`, stored)
   const [row] = await runQuery<{ put: boolean }>(
     db,
     sql`select ${qualified(db, 'put_source')}(${JSON.stringify(source)}::text::json, ${sealed}::text) as put`,
@@ -49,6 +51,14 @@ export async function deleteSource(db: Db, name: string): Promise<void> {
   )
   if (row === undefined) throw noSource()
   if (row.declared) throw declaredInCode()
+}
+
+async function storedSecret(db: Db, name: string): Promise<string | null | undefined> {
+  const [row] = await runQuery<{ sealed: string | null }>(
+    db,
+    sql`select s.sealed from ${db.tables.sources} s where s.name = ${name}::text`,
+  )
+  return row?.sealed
 }
 
 function declaredInCode(): MillraceError {

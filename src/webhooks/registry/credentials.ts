@@ -7,9 +7,10 @@ import type {
 } from '../../base/api/webhook-auth.ts'
 import type { WebhookChange } from '../../base/api/webhook.ts'
 import type { Executor } from '../../postgres/db/port.ts'
-import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
+import { storesCredentials } from '../sealing/credential-headers.ts'
 import type { Sealer } from '../sealing/seal.ts'
-import { sealCredentials } from '../sealing/stored-credentials.ts'
+import { originOf, sealCredentials } from '../sealing/stored-credentials.ts'
 import { checkedBasicAuth } from '../sending/basic-auth.ts'
 import { validateCustomHeaders } from '../sending/custom-headers.ts'
 import type { SecretUrl } from '../sending/secret-url.ts'
@@ -89,17 +90,23 @@ function shownAuth(auth: WebhookAuth | SecretUrl): ShownCredentials['auth'] {
   return shown
 }
 
-/** The origin of a URL as it is stored, and a slash. */
-export function originOf(url: string | SQL): SQL {
-  return sql`substring(${url}::text, '^[^/]*//[^/]*/'::text)`
-}
-
 /**
  * The field of a webhook whose stored credentials a change would send to another origin; null: none. Otherwise, whoever
  * can change the URL could read them.
  */
 export function exposedField({ url, auth, secretHeaders }: WithSecretUrl<WebhookChange>): SQL {
-  return sql`case when credentials_origin <> ${originOf(url ?? sql`url`)} then case
+  return sql`case when ${originOf(sql`url`)} <> ${originOf(url ?? sql`url`)} then case
     when ${auth === undefined}::boolean and sealed_auth is not null then 'auth'
-    when ${secretHeaders === undefined}::boolean and sealed_headers is not null then 'secretHeaders' end end`
+    when ${secretHeaders === undefined}::boolean and ${hasSecretHeaders()} then 'secretHeaders' end end`
+}
+
+/** An SQL condition: the webhook has secret headers, encrypted or not. */
+export function hasSecretHeaders(): SQL {
+  return sql`(sealed_headers is not null or ${storesCredentials(sql`headers`)})`
+}
+
+/** The error for credentials that a change would send to another origin. */
+export function otherOrigin(field: string): MillraceError {
+  const message = `${field} must be given again or removed, because the URL has another origin`
+  return new MillraceError('INVALID_INPUT', message, { details: { field, reason: 'origin' } })
 }

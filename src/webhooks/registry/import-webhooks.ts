@@ -10,9 +10,9 @@ import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
 import { translateError } from '../../postgres/db/translate-error.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { assertReadableName } from '../../base/names/names.ts'
-import type { Sealer } from '../sealing/seal.ts'
+import { createSealer, type Sealer } from '../sealing/seal.ts'
 import { openCredentials } from '../sealing/stored-credentials.ts'
-import { openSecret } from '../sealing/stored-secret.ts'
+import { noEncryptionKey, openSecret } from '../sealing/stored-secret.ts'
 import type { SecretUrl } from '../sending/secret-url.ts'
 import { secretText } from '../signing/secrets.ts'
 import { candidatesOf } from './import-candidates.ts'
@@ -36,7 +36,8 @@ export interface ImportTerms extends ByOption {
  * Creates a webhook for each endpoint that has none yet, like `createWebhook`, and returns what became of each. One
  * statement, which also wakes delivery, and one before it for formats that this process lacks. Imports to one stream take turns in the database, so none creates what another has.
  *
- * @throws INVALID_INPUT, INVALID_NAME if the stream or the list is invalid; ISOLATION_LEVEL
+ * @throws INVALID_INPUT, INVALID_NAME if the stream or the list is invalid; ISOLATION_LEVEL; INVALID_SETTING if an endpoint
+ *   is new, and there is no encryption key
  */
 export async function importWebhooks(
   db: Db,
@@ -48,10 +49,15 @@ export async function importWebhooks(
   assertReadableName('stream', stream)
   const on = executorFor(db, options)
   const findFormat = formatFinder(on, rules.formats)
-  const prepare = (input: WebhookInput): Promise<NewWebhook> => newWebhook(input, rules, findFormat)
+  // Without a key, the endpoints are only looked up, so that a program that imports the same ones at each start still starts.
+  const hasKey = rules.sealer !== null
+  const sealer = rules.sealer ?? (await createSealer({ current: crypto.randomUUID() }))
+  const prepare = (input: WebhookInput): Promise<NewWebhook> =>
+    newWebhook(input, { ...rules, sealer }, findFormat)
   const candidates = await candidatesOf(endpoints, { stream, own, prepare })
-  const isReal = dryRun !== true
+  const isReal = hasKey && dryRun !== true
   const verdicts = await storeImports(on, candidates, { stream, most, isReal, by: options.by })
+  if (!hasKey && [...verdicts.values()].some(({ is }) => is === 'new')) throw noEncryptionKey()
   return Promise.all(
     candidates.map(async (candidate): Promise<ImportResult> => {
       const verdict = verdicts.get(candidate) ?? { is: 'invalid' }

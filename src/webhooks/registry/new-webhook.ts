@@ -6,6 +6,7 @@ import type { LocalFormats } from '../sending/formats/own-format.ts'
 import type { TargetPolicy } from '../sending/targets/target-url.ts'
 import { credentialValues } from './credentials.ts'
 import type { FindFormat } from './known-format.ts'
+import { withSecretHeaders } from './secret-headers.ts'
 import { forChat, type WithSecretUrl } from './secret-url.ts'
 import { signingSecret } from './signing-secret.ts'
 import { storedFields, type Columns } from './stored-fields.ts'
@@ -14,7 +15,7 @@ import { parseWebhookInput } from './webhook-input.ts'
 
 /** The rules for creating and changing webhooks. */
 export interface WebhookRules {
-  /** Null: secrets are stored unencrypted. */
+  /** Null: there is no encryption key, so no secret can be stored. */
   sealer: Sealer | null
   policy: TargetPolicy
   /** The formats of this process. Default: none. */
@@ -37,7 +38,7 @@ export interface NewWebhook {
  * Checks the fields of a new webhook, and encrypts its secrets.
  *
  * @param givenId default: a random one
- * @throws INVALID_INPUT, INVALID_NAME, TARGET_FORBIDDEN; `details.field` names the field
+ * @throws INVALID_INPUT, INVALID_NAME, TARGET_FORBIDDEN; `details.field` names the field. INVALID_SETTING without an encryption key
  */
 export async function newWebhook(
   value: unknown,
@@ -45,7 +46,7 @@ export async function newWebhook(
   findFormat: FindFormat,
   givenId?: string,
 ): Promise<NewWebhook> {
-  const checked = parseWebhookInput(value, rules.policy)
+  const checked = withSecretHeaders(parseWebhookInput(value, rules.policy))
   const { chat } = await findFormat(checked.stream, checked.format ?? 'standard')
   const input = chat === null ? checked : forChat(checked)
   const { version, secret, stored, publicKey } = await signingSecret(checked)

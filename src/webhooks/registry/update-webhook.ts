@@ -4,16 +4,17 @@ import { builtInFormats } from '../../base/api/webhook-format.ts'
 import { bigintArray, textArray } from '../../postgres/db/array-literal.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
-import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { defaultScheduleMs } from '../engine/attempt/retry-policy.ts'
 import { harmlessStep } from '../engine/claim/versions.ts'
+import { storesCredentials } from '../sealing/credential-headers.ts'
 import type { Sealer } from '../sealing/seal.ts'
-import { credentialAssignments, exposedField } from './credentials.ts'
+import { credentialAssignments, exposedField, hasSecretHeaders, otherOrigin } from './credentials.ts'
 import { forgetSpans } from './forget-spans.ts'
 import { noWebhook } from './get-webhook.ts'
 import type { TargetPolicy } from '../sending/targets/target-url.ts'
 import { isWebhookId } from './webhook-id.ts'
 import { columnOf, storedValue, type Column, type StoredField } from './stored-fields.ts'
+import { headersAfter, keepingSecretHeaders } from './secret-headers.ts'
 import { checkedChange, type WithSecretUrl } from './secret-url.ts'
 import { headsCte, toWebhook, viewSelect } from './webhook-view.ts'
 import { assertWithoutTenant } from './all-tenants.ts'
@@ -24,9 +25,9 @@ import { audited, type ByOption } from '../../events/streams/audit.ts'
  * requests and starts again with the new settings. If the URL, the credentials or the headers have changed, it aborts
  * those that take longer than a second, and sends their events again.
  * Retries that are waiting longer than a new `scheduleMs` says are brought forward. One statement, and
- * another for `url` or `auth`, and for `allTenants`.
+ * another each for `url` or `auth`, for `allTenants`, and for a credential in `headers`.
  *
- * @throws NOT_FOUND, INVALID_INPUT, TARGET_FORBIDDEN
+ * @throws NOT_FOUND, INVALID_INPUT, TARGET_FORBIDDEN; INVALID_SETTING for credentials without an encryption key
  */
 export async function updateWebhook(
   db: Db,
@@ -37,15 +38,19 @@ export async function updateWebhook(
 ): Promise<Webhook> {
   if (!isWebhookId(id)) throw noWebhook()
   const on = executorFor(db, options)
-  const checked = await checkedChange(on, id, change, rules.policy)
+  const { policy, sealer = null } = rules
+  const given = await checkedChange(on, id, change, policy)
+  const { change: checked, isCurrent } = await keepingSecretHeaders(on, id, given, sealer)
   if (checked.allTenants) await assertWithoutTenant(on, id)
-  const { auth: _, secretHeaders: __, metadata, ...settings } = checked
+  const { auth: _, secretHeaders, headers, metadata, ...settings } = checked
   const assignments = Object.entries(settings).flatMap(([name, value]) => {
     const field = name as StoredField
     return value === undefined ? [] : [sql`${columnOf(on, field)} = ${storedValue(on, field, value)}`]
   })
+  if (headers !== undefined || secretHeaders !== undefined)
+    assignments.push(sql`headers = ${headersAfter(on, checked)}`)
   if (metadata !== undefined) assignments.push(sql`metadata = ${withImportedFrom(on, metadata ?? {})}`)
-  assignments.push(...(await credentialAssignments(on, rules.sealer ?? null, id, checked)))
+  assignments.push(...(await credentialAssignments(on, sealer, id, checked)))
   const reschedules = checked.scheduleMs !== undefined
   // The endpoint that has asked us to slow down may be another one now. The pause between a recovery's steps keeps the order.
   if (checked.url !== undefined)
@@ -63,7 +68,7 @@ export async function updateWebhook(
         select * from ${webhooks} where id = ${id}::text for no key update
       ), updated as (
         update ${webhooks} set ${sql.join([...assignments, outdating(on, checked), sql`updated_at = clock_timestamp()`], sql`, `)}
-        where id = (select l.id from locked l) and ${exposedField(checked)} is null returning *
+        where id = (select l.id from locked l) and ${exposedField(checked)} is null and ${isCurrent ?? sql`true`} returning *
       ), taking as (
         insert into ${webhookSpans} (webhook_id, after, types, filter)
         select u.id, u."offset", u.types, u.filter from updated u where ${checked.types !== undefined || checked.filter !== undefined}::boolean
@@ -76,8 +81,11 @@ export async function updateWebhook(
         ${audited(on, 'webhook.updated', 'updated', options.by, changedFields(on, checked), sql`l.url`)} as audited
       from (${viewSelect(on)}) v cross join updated u cross join locked l`,
   )
-  if (row === undefined) throw await whyUnchanged(on, id, checked)
-  return toWebhook(row)
+  if (row !== undefined) return toWebhook(row)
+  const field = await refusedField(on, id, checked)
+  // somebody else has changed the secret headers that this change keeps
+  if (field === null && isCurrent !== undefined) return updateWebhook(db, id, change, rules, options)
+  throw otherOrigin(field ?? 'auth')
 }
 
 /** Compares the webhook before (`l`) and after (`u`), because a form sends all its fields. Encrypted values always differ. */
@@ -93,6 +101,8 @@ function changedFields(on: Executor, change: WithSecretUrl<WebhookChange>): Reco
     const column = columnOf(on, sealed[name] ?? (name as StoredField))
     fields[name] = sql`l.${column}::text is distinct from u.${column}::text`
   }
+  if (fields.secretHeaders)
+    fields.secretHeaders = sql`(${fields.secretHeaders} or ${storesCredentials(sql`l.headers`)})`
   return fields
 }
 
@@ -105,15 +115,18 @@ function withImportedFrom(on: Executor, metadata: Record<string, string>): SQL {
   return sql`coalesce((${start}::text || ${stored} || '}'::text)::json, ${given})`
 }
 
-async function whyUnchanged(on: Executor, id: string, change: WithSecretUrl<WebhookChange>): Promise<Error> {
+/** @throws NOT_FOUND */
+async function refusedField(
+  on: Executor,
+  id: string,
+  change: WithSecretUrl<WebhookChange>,
+): Promise<string | null> {
   const [row] = await runQuery<{ field: string | null }>(
     on,
     sql`select ${exposedField(change)} as field from ${on.tables.webhooks} where id = ${id}::text`,
   )
-  if (row === undefined) return noWebhook()
-  const field = row.field ?? 'auth'
-  const message = `${field} must be given again or removed, because the URL has another origin`
-  return new MillraceError('INVALID_INPUT', message, { details: { field, reason: 'origin' } })
+  if (row === undefined) throw noWebhook()
+  return row.field
 }
 
 /** A part of the statement above, which still sees the webhook as it was. Early tries end with the default schedule. */
@@ -156,17 +169,17 @@ const ofRequest: Record<keyof WebhookSettings, boolean> = {
 
 /** An SQL condition: the change makes requests in flight wrong. Encrypted credentials can't be compared. */
 function changesRequest(on: Executor, change: WithSecretUrl<WebhookChange>): SQL {
-  const { sealedAuth, sealedHeaders } = on.tables.webhooks
+  const { sealedAuth } = on.tables.webhooks
   const { auth, secretHeaders } = change
   const differences = (Object.keys(ofRequest) as (keyof WebhookSettings)[])
     .filter((field) => ofRequest[field] && change[field] !== undefined)
-    .map(
-      (field) =>
-        sql`${columnOf(on, field)}::text is distinct from ${storedValue(on, field, change[field])}::text`,
-    )
+    .map((field) => {
+      const after = field === 'headers' ? headersAfter(on, change) : storedValue(on, field, change[field])
+      return sql`${columnOf(on, field)}::text is distinct from ${after}::text`
+    })
   if (auth || Object.keys(secretHeaders ?? {}).length > 0) return sql`true`
   if (auth !== undefined) differences.push(sql`${sealedAuth} is not null`)
-  if (secretHeaders !== undefined) differences.push(sql`${sealedHeaders} is not null`)
+  if (secretHeaders !== undefined) differences.push(hasSecretHeaders())
   return sql.join([sql`false`, ...differences], sql` or `)
 }
 

@@ -6,6 +6,7 @@ import type { Executor } from '../../postgres/db/port.ts'
 import { qualified } from '../../postgres/db/run.ts'
 import { isAhead } from '../../events/streams/continue-offsets.ts'
 import { expiryOf, lagMs, missedBy, readerOfWebhook } from '../../events/streams/unread.ts'
+import { splitHeaders } from '../sealing/credential-headers.ts'
 import { failingSince } from './is-failing.ts'
 import { slowdownJson } from './is-slowed.ts'
 import { columnOf, storedFields } from './stored-fields.ts'
@@ -70,7 +71,10 @@ export function viewSelect(on: Executor, countTo: number = countLimit(1)): SQL {
     order by p.id`
 }
 
-/** Converts a row of {@link viewSelect} to a {@link Webhook}. */
+/** Converts a row of {@link viewSelect} to a {@link Webhook}. Of an unencrypted credential in `headers`, it only shows the name. */
 export function toWebhook(row: { view: string }): Webhook {
-  return JSON.parse(row.view) as Webhook
+  const webhook = JSON.parse(row.view) as Webhook
+  const { credentials, ordinary } = splitHeaders(webhook.headers)
+  const secretHeaderNames = [...new Set([...Object.keys(credentials), ...webhook.secretHeaderNames])]
+  return { ...webhook, headers: ordinary, secretHeaderNames }
 }

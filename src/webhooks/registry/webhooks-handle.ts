@@ -56,12 +56,12 @@ import { getWebhookHistory } from './log/get-history.ts'
 /** How to create webhooks. Use the same settings as the processes that deliver. */
 export interface WebhookOptions {
   /**
-   * The MILLRACE_ENCRYPTION_KEY of the processes that deliver. Default: secrets are stored unencrypted.
+   * The key of the processes that deliver. Without one, no secret can be stored. Default: `MILLRACE_ENCRYPTION_KEY`.
    *
-   * With `millrace dev`, use the key that `init` has written, or none.
+   * With `millrace dev`, use the key that `init` has written, or the one in `.millrace/encryption-key`.
    */
   encryptionKey?: string | undefined
-  /** Earlier keys, for secrets that are still encrypted with one of them. Default: none. */
+  /** Earlier keys, for secrets that are still encrypted with one of them. Default: without `encryptionKey`, `MILLRACE_PREVIOUS_ENCRYPTION_KEYS`. */
   previousEncryptionKeys?: readonly string[]
   /** Which URLs are allowed. Default: https and public addresses. */
   targets?: TargetPolicy

@@ -2,8 +2,14 @@ import { sql, type SQLWrapper } from 'drizzle-orm'
 import { toNumber } from '../../postgres/db/decode.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
+import {
+  openSecretHeaders,
+  splitHeaders,
+  storesCredentials,
+  type StoredHeaders,
+} from './credential-headers.ts'
 import type { Sealer } from './seal.ts'
-import { credentialsContext, type CredentialKind } from './stored-credentials.ts'
+import { credentialsContext, originOf, sealCredentials, type CredentialKind } from './stored-credentials.ts'
 import { openSecret, sealSecret } from './stored-secret.ts'
 
 /** The result of {@link resealSecrets}. */
@@ -21,8 +27,9 @@ const stepRows = 200
 
 /**
  * Encrypts all signing secrets and credentials of webhooks, queue targets and sources again that use a previous master key
- * or are unencrypted. Two statements per step, and one for each changed credential. You can stop and repeat it, and run
- * it while workers deliver, as long as they know the current key, too.
+ * or are unencrypted, and moves credentials from webhooks' `headers` to their secret headers. Two statements per step, and
+ * one for each changed credential. You can stop and repeat it, and run it while workers deliver, as long as they know the
+ * current key, too.
  */
 export async function resealSecrets(
   db: Db,
@@ -42,7 +49,43 @@ export async function resealSecrets(
       after = last.id
     }
   }
+  report.resealed += await moveCredentialHeaders(db, sealer, options.signal)
   return report
+}
+
+/** Returns how many webhooks it has changed. It skips those whose secret headers can't be decrypted. */
+async function moveCredentialHeaders(db: Db, sealer: Sealer, signal?: AbortSignal): Promise<number> {
+  let count = 0
+  let after = ''
+  while (signal?.aborted !== true) {
+    const rows = await runQuery<StoredHeaders>(
+      db,
+      sql`select id, headers::text as headers, sealed_headers as sealed from ${db.tables.webhooks}
+        where id > ${after}::text and ${storesCredentials(sql`headers`)} order by id limit ${stepRows}::integer`,
+    )
+    for (const row of rows) count += await moveHeadersOf(db, sealer, row)
+    if (rows.length < stepRows) break
+    after = rows.at(-1)!.id
+  }
+  return count
+}
+
+/** If somebody else has changed the headers in the meantime, they stay as they are. */
+async function moveHeadersOf(db: Db, sealer: Sealer, stored: StoredHeaders): Promise<number> {
+  const { id, headers, sealed } = stored
+  const secret = await openSecretHeaders(sealer, stored).catch(() => null)
+  if (secret === null) return 0
+  const { ordinary } = splitHeaders(JSON.parse(headers) as Record<string, string>)
+  const rows = await runQuery(
+    db,
+    sql`update ${db.tables.webhooks} set headers = ${JSON.stringify(ordinary)}::text::json,
+        secret_header_names = ${JSON.stringify(Object.keys(secret))}::text::json,
+        sealed_headers = ${await sealCredentials(sealer, secret, id, 'headers')}::text,
+        credentials_origin = ${originOf(sql`url`)}
+      where id = ${id}::text and headers::text = ${headers}::text and sealed_headers is not distinct from ${sealed}::text
+      returning 1 as moved`,
+  )
+  return rows.length
 }
 
 /** A place that holds secrets. */

@@ -62,7 +62,7 @@ const keyIdBytes = 6
 /** `v1.KEYID.IV.CIPHERTEXT`, the parts in base64. */
 const sealedPattern = /^v1\.([^.]+)\.([^.]+)\.([^.]+)$/
 
-/** Whether a stored text is encrypted. Without a master key, texts are stored unencrypted. */
+/** Whether a stored text is encrypted. Others stay unencrypted until `millrace reseal`. */
 export function isSealed(text: string): boolean {
   return sealedPattern.test(text)
 }

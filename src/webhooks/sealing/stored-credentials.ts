@@ -1,3 +1,4 @@
+import { sql, type SQL } from 'drizzle-orm'
 import type { Sealer } from './seal.ts'
 import { openSecret, sealSecret } from './stored-secret.ts'
 
@@ -9,13 +10,20 @@ export function credentialsContext(owner: string, kind: CredentialKind): string 
   return `${owner} ${kind}`
 }
 
+/** The origin of a URL as it is stored, and a slash. Credentials are only sent there. */
+export function originOf(url: string | SQL): SQL {
+  return sql`substring(${url}::text, '^[^/]*//[^/]*/'::text)`
+}
+
+/** @throws like {@link sealSecret} */
 export async function sealCredentials(
   sealer: Sealer | null,
   value: object | null,
   owner: string,
   kind: CredentialKind,
+  stored?: string | null,
 ): Promise<string | null> {
-  return value && sealSecret(sealer, JSON.stringify(value), credentialsContext(owner, kind))
+  return value && sealSecret(sealer, JSON.stringify(value), credentialsContext(owner, kind), stored)
 }
 
 /** @throws like {@link openSecret} */

@@ -1,9 +1,30 @@
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { isSealed, type Sealer } from './seal.ts'
 
-/** Prepares a secret for storage: encrypted for its webhook, or unencrypted if there is no master key. */
-export function sealSecret(sealer: Sealer | null, secret: string, webhookId: string): Promise<string> {
-  return sealer === null ? Promise.resolve(secret) : sealer.seal(secret, webhookId)
+/**
+ * Encrypts a secret for its owner.
+ *
+ * @param stored what the owner has now. Without a key, an unencrypted secret can be given again, as programs do when they start.
+ * @throws INVALID_SETTING without a key
+ */
+export async function sealSecret(
+  sealer: Sealer | null,
+  secret: string,
+  owner: string,
+  stored?: string | null,
+): Promise<string> {
+  if (sealer !== null) return sealer.seal(secret, owner)
+  if (secret === stored) return stored
+  throw noEncryptionKey()
+}
+
+/** The error for a secret that would have to be stored unencrypted. */
+export function noEncryptionKey(): MillraceError {
+  return new MillraceError(
+    'INVALID_SETTING',
+    'MILLRACE_ENCRYPTION_KEY is not set, and Millrace only stores secrets encrypted. Make a key with `openssl rand -hex 24`, and set it in every process, first in those that deliver. With `millrace dev`, use the key in .millrace/encryption-key',
+    { details: { setting: 'MILLRACE_ENCRYPTION_KEY', reason: 'no-key' } },
+  )
 }
 
 /**

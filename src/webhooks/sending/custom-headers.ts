@@ -1,4 +1,5 @@
 import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { credentialHeaders } from '../sealing/credential-headers.ts'
 
 /** Receivers commonly limit all headers together to 8 KiB. */
 const limits = { count: 32, bytes: 4096 } as const
@@ -72,12 +73,9 @@ function asRead(name: string): string {
   return name.replace(/[^a-z0-9]/g, '-')
 }
 
-/** Credentials can only come from the settings of a webhook, and not from whoever publishes events. */
-const credentials = new Set(['authorization', 'cookie'])
-
 /**
  * The headers of an event that are sent with its delivery. Skips invalid headers, those that the sender or the
- * webhook sets, and anything beyond 4 KiB.
+ * webhook sets, and anything beyond 4 KiB. Credentials can only come from the webhook, not from whoever publishes events.
  */
 export function requestHeadersOf(
   headers: Readonly<Record<string, string>>,
@@ -92,7 +90,13 @@ export function requestHeadersOf(
   for (const [given, value] of Object.entries(headers)) {
     const name = given.toLowerCase()
     const read = asRead(name)
-    if (!token.test(name) || !isOpen(read) || credentials.has(read) || taken.has(read) || isSigned(read))
+    if (
+      !token.test(name) ||
+      !isOpen(read) ||
+      credentialHeaders.includes(read) ||
+      taken.has(read) ||
+      isSigned(read)
+    )
       continue
     if (!printable.test(value) || value !== value.trim()) continue
     bytes += name.length + value.length + ': \r\n'.length

@@ -3,12 +3,12 @@ import { parseBody } from '../../base/api/parse-body.ts'
 import { queueChange, queueLimits, type ConfiguredQueue, type QueueChange } from '../../base/api/queue.ts'
 import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
 import { runOnce } from '../../postgres/db/run-once.ts'
-import { qualified } from '../../postgres/db/run.ts'
+import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { assertSharedName } from '../../base/names/names.ts'
-import { originOf } from '../../webhooks/registry/credentials.ts'
 import { signingSecret } from '../../webhooks/registry/signing-secret.ts'
 import type { Sealer } from '../../webhooks/sealing/seal.ts'
+import { originOf } from '../../webhooks/sealing/stored-credentials.ts'
 import { sealSecret } from '../../webhooks/sealing/stored-secret.ts'
 import { readTarget, type TargetPolicy } from '../../webhooks/sending/targets/target-url.ts'
 import { secretContext, settingsColumns, toSettings, type SettingsRow } from './queue-settings.ts'
@@ -16,7 +16,7 @@ import { sealTargetAuth } from './target-auth.ts'
 
 /** The rules for targets, and how their secrets are stored. */
 export interface TargetRules {
-  /** Encrypts secrets; null stores them unencrypted. */
+  /** Encrypts secrets. Null: there is no encryption key, so a target can only keep those that it has. */
   sealer: Sealer | null
   /** Which URLs are allowed. */
   policy: TargetPolicy
@@ -26,10 +26,10 @@ const defaultRules: TargetRules = { sealer: null, policy: {} }
 
 /**
  * Changes some settings of a queue, and creates the queue if needed. They apply to all waiting messages. Messages that
- * are being processed or sent aren't affected. One statement.
+ * are being processed or sent aren't affected. One statement, and one more for a target without an encryption key.
  *
- * @param options `rules`: default https, public addresses and unencrypted secrets
- * @throws INVALID_NAME, INVALID_INPUT, TARGET_FORBIDDEN
+ * @param options `rules`: default https, public addresses and no encryption key
+ * @throws INVALID_NAME, INVALID_INPUT, TARGET_FORBIDDEN; INVALID_SETTING for a new secret without an encryption key
  */
 export async function configureQueue(
   db: Db,
@@ -41,11 +41,15 @@ export async function configureQueue(
   const { rules = defaultRules } = options
   const { target, ...limits } = parseBody(queueChange, change)
   const on = executorFor(db, options)
-  const made = target ? await signingSecret({ secret: target.secret }) : null
-  const sealed = made && (await sealSecret(rules.sealer, made.secret, secretContext(queue)))
   const read = target ? readTarget(target.url, rules.policy, 'target.url') : null
+  const stored = target && rules.sealer === null ? await storedSecrets(on, queue) : undefined
+  const keepsSecret = stored !== undefined && target?.secret === undefined
+  const made = target && !keepsSecret ? await signingSecret({ secret: target.secret }) : null
+  const sealed = made
+    ? await sealSecret(rules.sealer, made.secret, secretContext(queue), stored?.secret)
+    : (stored?.secret ?? null)
   const keepsAuth = read?.auth?.username === '***' && read.auth.password === ''
-  const auth = read && !keepsAuth ? await sealTargetAuth(rules.sealer, queue, read) : null
+  const auth = read && !keepsAuth ? await sealTargetAuth(rules.sealer, queue, read, stored?.auth) : null
   const values = {
     ...limitValues(on, splitRates(limits)),
     ...(target === undefined ? {} : targetValues(read && { ...target, url: read.url }, sealed, auth)),
@@ -90,6 +94,19 @@ export async function configureQueue(
   if (shown === null || !row.is_new) return settings
   const { secret, publicKey } = shown
   return { ...settings, secret, ...(publicKey === null ? {} : { publicKey }) }
+}
+
+/** Those of a queue's target; undefined: it has no target. */
+async function storedSecrets(
+  on: Executor,
+  queue: string,
+): Promise<{ secret: string; auth: string | null } | undefined> {
+  const [row] = await runQuery<{ secret: string; auth: string | null }>(
+    on,
+    sql`select q.target_secret as secret, q.target_auth as auth from ${on.tables.queues} q
+      where q.name = ${queue}::text and q.target_secret is not null`,
+  )
+  return row
 }
 
 function hasAuthFor(on: Executor, queue: string, url: string): SQL {

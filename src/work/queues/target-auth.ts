@@ -11,17 +11,19 @@ import { secretContext } from './queue-settings.ts'
 /** Earlier releases change a target's URL and leave its credentials, so these name the origin that they are for. */
 type TargetAuth = BasicAuth & { origin: string }
 
-/** The credentials of a queue's target as they are stored; null: it has none. */
+/** The credentials of a queue's target as they are stored; null: it has none. @param stored as for `sealSecret` */
 export function sealTargetAuth(
   sealer: Sealer | null,
   queue: string,
   { url, auth }: Target,
+  stored?: string | null,
 ): Promise<string | null> {
   return sealCredentials(
     sealer,
     auth ? { ...auth, origin: new URL(url).origin } : null,
     secretContext(queue),
     'auth',
+    stored,
   )
 }
 

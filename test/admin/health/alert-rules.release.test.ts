@@ -14,6 +14,7 @@ import { migrateDatabase } from '../../support/migrated.ts'
 import { startThrowawayPostgres } from '../../support/throwaway-postgres.ts'
 import { holdSnapshot, passTransactions } from '../../support/old-snapshot.ts'
 import { hasPgBouncer, startPgBouncer } from '../../support/pgbouncer.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const rules = /^groups:[^`]*/m.exec(readFileSync('docs/operate/monitoring.md', 'utf8'))![0]
 let world: World
@@ -97,7 +98,7 @@ async function leaveEvent(seconds: number): Promise<string[]> {
 }
 
 async function failRun(): Promise<string[]> {
-  const app = defineApp({ env: { DATABASE_URL: world.url }, log: silentLog })
+  const app = defineApp({ env: { ...withKey, DATABASE_URL: world.url }, log: silentLog })
   onTestFinished(() => app.close())
   const job = app.job('bill', {}, () => Promise.reject(giveUp('no')))
   await app.start()

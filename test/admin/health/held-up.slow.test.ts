@@ -10,6 +10,7 @@ import { createEdge } from '../../../src/runtime/edge/create-edge.ts'
 import { readOverview } from '../../../src/server/http/handlers/read-overview.ts'
 import { randomHex } from '../../../src/admin/keys/api-key.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const refuse = `create function public.refuse() returns trigger language plpgsql as $$ begin raise 'a secret value'; end $$`
 const commandsOf = (advice: string): string[] => advice.split('`').filter((_, index) => index % 2 === 1)
@@ -20,7 +21,7 @@ describe('a webhook', () => {
   afterEach(() => world.close())
 
   function drain(): Promise<unknown> {
-    const env = { DATABASE_URL: world.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
+    const env = { DATABASE_URL: world.url, ...withKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
     return createEdge(createSystemPorts(), { openDb: () => world.db }).drainAll(env, 60_000)
   }
 

@@ -16,6 +16,7 @@ import {
   type ReplicatedPostgres,
 } from '../../postgres/failover/replicated-postgres.ts'
 import { holdSnapshot, passTransactions } from '../../support/old-snapshot.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const ports = createSystemPorts()
 let cluster: ReplicatedPostgres
@@ -41,7 +42,7 @@ afterAll(async () => {
 
 it("both forms of doctor name another role's backup without failing, and the gauge has its age", async () => {
   const rootKey = 'mr_root_for_these_tests'
-  const app = createApp({ db, rootKey, ports, sealer: null })
+  const app = createApp({ db, rootKey, ports, sealer })
   const http = await startHttp(app, { port: 0, hostname: '127.0.0.1' })
   onTestFinished(() => http.stop({ withinMs: 0 }))
   const url = `http://127.0.0.1:${http.port}`

@@ -11,6 +11,7 @@ import { tickSchedules } from '../../../src/work/schedules/tick-schedules.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
 import { passInDatabase } from '../../support/pass-in-database.ts'
 import { rowsTouched } from '../../support/rows-touched.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const ports = createSystemPorts()
 const minute = 60_000
@@ -42,7 +43,12 @@ async function stalled(db = world.db): Promise<string[]> {
 }
 
 function runCron(): Promise<unknown> {
-  const env = { DATABASE_URL: world.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1', MILLRACE_MAX_DRAINS: '2' }
+  const env = {
+    DATABASE_URL: world.url,
+    ...withKey,
+    MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+    MILLRACE_MAX_DRAINS: '2',
+  }
   return createEdge(ports, { openDb: () => world.db }).drainAll(env, minute)
 }
 

@@ -27,6 +27,7 @@ import { copyDatabase } from '../../support/database.ts'
 import { startMillraceProcess } from '../../support/millrace-process.ts'
 import { hasPgBouncer, startPgBouncer } from '../../support/pgbouncer.ts'
 import { createRuntimeRole, type RuntimeRole } from '../../support/runtime-role.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const minute = 60_000
 const patience = { timeout: 30_000 }
@@ -76,7 +77,7 @@ function forwarder(
 ): RunningDelivery & { end(): Promise<void> } {
   const settings = readSettings(env)
   const db = createNodePostgresDb({ url, environment: settings.environment })
-  const running = startDelivery({ db, settings, sealer: null, ports: createSystemPorts() })
+  const running = startDelivery({ db, settings, sealer, ports: createSystemPorts() })
   let ended: Promise<void> | undefined
   const end = (): Promise<void> => (ended ??= running.stop({ withinMs: 100 }).then(() => db.close()))
   onTestFinished(end)

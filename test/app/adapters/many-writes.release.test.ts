@@ -8,6 +8,7 @@ import { compiled } from '../../support/compiled.ts'
 import { folderWith } from '../../support/folder-with.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { createInvocation, hostedApp } from './support/host.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const shop = useShop()
 const writes = 600
@@ -51,7 +52,7 @@ it.each(['accepts', 'refuses'])(
   async (kind) => {
     const receiver = await startReceiver()
     onTestFinished(() => receiver.close())
-    const env = { MILLRACE_ALLOW_INSECURE_TARGETS: '1', MILLRACE_ALLOWED_TARGETS: '127.0.0.1/32' }
+    const env = { ...withKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1', MILLRACE_ALLOWED_TARGETS: '127.0.0.1/32' }
     const app = hostedApp({ name: kind, databaseUrl: shop.url(), env })
     const { waitUntil, ended } = createInvocation()
     async function send(wake: unknown, { delaySeconds = 0 } = {}): Promise<void> {

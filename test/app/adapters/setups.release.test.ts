@@ -14,6 +14,7 @@ import { createTestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { createGround, setups, type Running, type Setup } from './support/setups.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const secret = 'a-secret-of-both-ends-0123456789'
 const github = await createSender('github', 'events')
@@ -21,6 +22,7 @@ const event = { type: 'made', data: 1 }
 const env = {
   MILLRACE_ROOT_KEY: rootKey,
   MILLRACE_DOORBELL_SECRET: secret,
+  ...withKey,
   MILLRACE_ALLOW_INSECURE_TARGETS: '1',
   // no poll repairs a lost wake
   MILLRACE_POLL_MIN_MS: '3600000',

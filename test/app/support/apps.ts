@@ -4,11 +4,13 @@ import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { silentLog } from '../../../src/base/ports/system-ports.ts'
 import type { TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
+import { encryptionKey } from '../../support/encryption.ts'
 
 export const rootKey = 'f3a9c1e7b5d2084661ce'
 
-/** An app with these variables instead of the process's. It is closed after the test. */
+/** An app with these variables instead of the process's, and by default the tests' encryption key. It is closed after the test. */
 export function appWith(env: Record<string, unknown>, options: AppOptions = {}): App {
+  env.MILLRACE_ENCRYPTION_KEY ??= encryptionKey
   const app = defineApp({ log: silentLog, ...options })
   runtimeOf(app).setHost(() => ({ env }))
   onTestFinished(() => app.close())
@@ -22,7 +24,6 @@ export function useApps(): { url(): string; create(options?: AppOptions, env?: o
   afterAll(() => database.drop())
   const settings = {
     MILLRACE_ROOT_KEY: rootKey,
-    MILLRACE_ENCRYPTION_KEY: `e${rootKey}`,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
     MILLRACE_ALLOWED_TARGETS: '127.0.0.1/32',
   }

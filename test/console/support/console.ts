@@ -7,6 +7,7 @@ import { createSystemPorts, systemClock } from '../../../src/base/ports/system-p
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
 import { startProcess } from '../../support/start-process.ts'
 import { closePages, openPage, openProfile, startBrowser } from './browser.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const rootKey = 'Root-key-0123456789'
 
@@ -49,6 +50,7 @@ async function startConsole(settings: Record<string, string>): Promise<TestConso
   const env = {
     DATABASE_URL: world.url,
     MILLRACE_ROOT_KEY: rootKey,
+    ...withKey,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
     ...settings,
   }

@@ -7,6 +7,7 @@ import type { OpenApi } from '../../../src/server/http/openapi/document.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const rootKey = 'a-root-key-for-these-tests'
 let store: Millrace
@@ -16,7 +17,7 @@ beforeAll(async () => {
   const database = await createMigratedDatabase()
   const db = createNodePostgresDb({ url: database.url })
   ;[store, drop] = [createMillrace({ db }), database.drop]
-  const options = { db, rootKey, ports: createSystemPorts(), targetPolicy: {}, sealer: null }
+  const options = { db, rootKey, ports: createSystemPorts(), targetPolicy: {}, sealer }
   app = createApp({ ...options, docRoutes: docRoutes('1') })
 })
 afterAll(async () => {

@@ -13,6 +13,7 @@ import { streamInfo } from '../../../src/events/streams/stream-info.ts'
 import { createWebhook } from '../../../src/webhooks/registry/create-webhook.ts'
 import { getWebhook } from '../../../src/webhooks/registry/get-webhook.ts'
 import { createTestDatabase, type TestDatabase } from '../../support/database.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const reader = { stream: 'orders', consumer: 'reader' }
 
@@ -36,9 +37,8 @@ beforeEach(async () => {
   db = createNodePostgresDb({ url: database.url })
   await migrate(db, { files: await readMigrationFiles() })
   const url = 'http://127.0.0.1:9/'
-  webhook = (
-    await createWebhook(db, { stream: 'orders', url }, { sealer: null, policy: { allowInsecure: true } })
-  ).id
+  webhook = (await createWebhook(db, { stream: 'orders', url }, { sealer, policy: { allowInsecure: true } }))
+    .id
   saved = (await publish(20)).at(-1)!
   await saveOffset(db, reader, saved)
   await db.drizzle.update(db.tables.webhooks).set({ offset: saved })

@@ -23,6 +23,7 @@ import { createWebhook } from '../../../src/webhooks/registry/create-webhook.ts'
 import { getWebhook } from '../../../src/webhooks/registry/get-webhook.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { createRuntimeRole, type RuntimeRole } from '../../support/runtime-role.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const within = { timeout: 20_000, interval: 20 }
 
@@ -50,7 +51,7 @@ describe('a role with the printed grants', () => {
   it('delivers: what succeeds, what is tried again, and what dies', async () => {
     const receiver = await startReceiver()
     const settings = readSettings({ MILLRACE_ALLOW_INSECURE_TARGETS: '1' })
-    const delivery = startDelivery({ db, settings, sealer: null, ports })
+    const delivery = startDelivery({ db, settings, sealer, ports })
     receiver.answer((request) => ({ status: String(request.body).includes('fails') ? 500 : 200 }))
     receiver.answerNext({ status: 503 })
     const { id } = await createWebhook(
@@ -63,7 +64,7 @@ describe('a role with the printed grants', () => {
         scheduleMs: [0, 0],
         jitterPercent: 0,
       },
-      { sealer: null, policy: { allowInsecure: true } },
+      { sealer, policy: { allowInsecure: true } },
     )
     await store.stream('orders').publish({ type: 'a', data: 'retried' })
     await receiver.waitFor(2, 20_000)

@@ -51,6 +51,7 @@ import { startReceiver } from '../../support/receiver.ts'
 import { checkedClient } from '../../server/http/support/checked-client.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { plantTraps } from './support/traps.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const ports = createSystemPorts()
 const policy = { allowInsecure: true }
@@ -83,7 +84,7 @@ it('the jobs of an app run into no trap', async () => {
   const setup = { db, ports: { ...ports, log: { ...ports.log, warn } } }
   const jobs = [{ name: 'job', on: [{ stream: 'orders' }], handler }]
   const deployment = await createDeployment({ jobs, streams: [], ports, env: {} })
-  const delivery = startDelivery({ ...setup, settings: readSettings({}), sealer: null })
+  const delivery = startDelivery({ ...setup, settings: readSettings({}), sealer })
   const running = await startJobs({ ...setup, notifier: delivery.notifier, deployment })
   await publishEvents(db, 'orders', [{ type: 'made', dataText: '1' }])
   await vi.waitFor(() => expect(handler).toHaveBeenCalled(), 20_000)
@@ -184,12 +185,8 @@ describeOnEveryDriver(
       await expect(trapped.drizzle.execute(sql`select unnest('{a}'::text[])`)).rejects.toThrow()
       const receiver = await startReceiver()
       const sender = createNodeSender({ policy })
-      const delivery = createDelivery({ sender, createSigner: createNodeSigner, sealer: null, ports })
-      await createWebhook(
-        trapped,
-        { stream: 's', url: receiver.url, scheduleMs: [0, 0] },
-        { sealer: null, policy },
-      )
+      const delivery = createDelivery({ sender, createSigner: createNodeSigner, sealer, ports })
+      await createWebhook(trapped, { stream: 's', url: receiver.url, scheduleMs: [0, 0] }, { sealer, policy })
       receiver.answerNext({ status: 500 })
       const event = { type: 'a', key: 'k', dataText: '1' }
       const { offsets } = await publishEvents(trapped, 's', [event, event], { idempotencyKey: 'once' })

@@ -26,6 +26,7 @@ import { startReceiver, type Receiver } from '../../support/receiver.ts'
 import { waysToCopy } from './support/copies.ts'
 import { createOriginal, drainOnce, openFor, production, type Original } from './support/original.ts'
 import { startProcess } from '../../support/start-process.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const preview = 'preview-12'
 const rootKey = 'Root-key-0123456789'
@@ -139,7 +140,7 @@ describe.each(await waysToCopy())('%s, and a worker with its own environment', (
   it('W7: publishes and reads over HTTP, and says why it claims, tests and is ready for nothing', async () => {
     const policy = { allowInsecure: true }
     const delivery = (): never => expect.unreachable('a test event was about to be sent')
-    const app = createApp({ db, rootKey, ports, targetPolicy: policy, sealer: null, workRoutes, delivery })
+    const app = createApp({ db, rootKey, ports, targetPolicy: policy, sealer, workRoutes, delivery })
     const call = async (method: string, path: string, body?: unknown) => {
       const headers = { authorization: `Bearer ${rootKey}`, 'content-type': 'application/json' }
       const response = await app.request(path, { method, headers, body: JSON.stringify(body) })

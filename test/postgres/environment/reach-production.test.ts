@@ -8,6 +8,7 @@ import { copyDatabase, type TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
 import { drainOnce, openFor } from './support/original.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const ports = createSystemPorts()
 const policy = { allowInsecure: true }
@@ -18,7 +19,7 @@ function storeOn(database: TestDatabase, environment: string | null): Millrace {
 }
 
 function clientOf({ db }: Millrace, key: string = rootKey): Client {
-  const app = createApp({ db, rootKey, ports, targetPolicy: policy, sealer: null })
+  const app = createApp({ db, rootKey, ports, targetPolicy: policy, sealer })
   return createClient({ url: receiver.url, key, fetch: async (url, init) => app.request(url, init) })
 }
 

@@ -9,6 +9,7 @@ import {
 import { send, transact } from '../../work/steps/support/clients.ts'
 import { createGate } from '../../support/receiver.ts'
 import { rootKey } from '../../app/support/apps.ts'
+import { withKey } from '../../support/encryption.ts'
 
 /** Longer than any bound of D3 on a busy machine, and shorter than the five minutes after a failed self-test. */
 export const patience = { timeout: 90_000, interval: 200 }
@@ -50,7 +51,7 @@ export function createWatchedApp(url: string, { db, client, inDrains = false }: 
   const env = {
     DATABASE_URL: url,
     MILLRACE_ROOT_KEY: rootKey,
-    MILLRACE_ENCRYPTION_KEY: `e${rootKey}`,
+    ...withKey,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
     MILLRACE_ALLOWED_TARGETS: '127.0.0.1/32',
     // only wakes can pass a test

@@ -20,6 +20,7 @@ import type { NeonGateway } from '../../../src/postgres/gateway/neon-gateway.ts'
 import { useApps } from '../../app/support/apps.ts'
 import { startGateway, useGateway } from '../../support/gateway.ts'
 import { watchedStore, type WatchedStore } from './support/watched-store.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const apps = useApps()
 const orders = pgSchema('shop').table('orders', { id: integer('id').primaryKey() })
@@ -62,7 +63,11 @@ describe.each(['serverless functions', 'a started app'])("Drizzle's db.batch in 
     const app = apps.create()
     const left: Promise<unknown>[] = []
     if (where === 'serverless functions') {
-      const env = { DATABASE_URL: apps.url(), MILLRACE_NEON_GATEWAY: `${gateway.host}:${gateway.port}` }
+      const env = {
+        ...withKey,
+        DATABASE_URL: apps.url(),
+        MILLRACE_NEON_GATEWAY: `${gateway.host}:${gateway.port}`,
+      }
       runtimeOf(app).setHost(() => ({ env, waitUntil: (work) => void left.push(work) }))
       onTestFinished(async () => {
         while (left.length > 0) await left.pop()

@@ -19,6 +19,7 @@ import { startGateway } from '../../support/gateway.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { hasPgBouncer, startPgBouncer, type PgBouncer } from '../../support/pgbouncer.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const patience = { timeout: 20_000, interval: 20 }
 
@@ -180,11 +181,11 @@ describe.skipIf(!hasPgBouncer)('through a PgBouncer in transaction mode', () => 
         from: 'start',
         ordering: 'stream',
       } as const
-      await createWebhook(millrace.db, input, { sealer: null, policy: { allowInsecure: true } })
+      await createWebhook(millrace.db, input, { sealer, policy: { allowInsecure: true } })
       const events = Array.from({ length: 50 }, (_, n) => ({ type: 'made', data: n }))
       await millrace.stream(input.stream).publishMany(events)
       const settings = readSettings({ MILLRACE_ALLOW_INSECURE_TARGETS: '1', MILLRACE_LISTEN: '0' })
-      const delivery = startDelivery({ db: millrace.db, settings, sealer: null, ports: createSystemPorts() })
+      const delivery = startDelivery({ db: millrace.db, settings, sealer, ports: createSystemPorts() })
       try {
         await receiver.waitFor(50, 30_000)
         const order = receiver.requests.map(({ body }) => (JSON.parse(String(body)) as { data: number }).data)

@@ -4,6 +4,7 @@ import { rootKey, useApps } from '../../app/support/apps.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { recipeOf } from './support/run-recipe.ts'
 import { guide, runCurl, startForwarderFile } from './support/webhook-guides.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const apps = useApps()
 
@@ -14,7 +15,7 @@ it("the guide's alerts reach the operator, and a customer can't read, change or 
   const { url } = await startForwarderFile({
     DATABASE_URL: apps.url(),
     MILLRACE_ROOT_KEY: rootKey,
-    MILLRACE_ENCRYPTION_KEY: `e${rootKey}`,
+    ...withKey,
   })
   const samples = [
     recipeOf(guide, '/v1/keys').replace('http://127.0.0.1:8787', url),

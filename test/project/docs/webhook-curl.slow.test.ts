@@ -5,6 +5,7 @@ import { rootKey, useApps } from '../../app/support/apps.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { blocksOf, pagesWithCode } from './support/code-blocks.ts'
 import { guide, runCurl, startForwarderFile } from './support/webhook-guides.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const apps = useApps()
 
@@ -12,7 +13,7 @@ it("each webhook guide has curl samples, which work against the guide's forwarde
   const receiver = await startReceiver()
   onTestFinished(() => receiver.close())
   receiver.answer(({ path }) => ({ status: path === '/down' ? 500 : 200 }))
-  const keys = { MILLRACE_ROOT_KEY: rootKey, MILLRACE_ENCRYPTION_KEY: `e${rootKey}` }
+  const keys = { MILLRACE_ROOT_KEY: rootKey, ...withKey }
   const forwarder = await startForwarderFile({ ...keys, DATABASE_URL: apps.url() })
   const client = createClient({ url: forwarder.url, key: rootKey })
   const { key } = await client.keys.create({ name: 'shop', scopes: ['publish', 'read', 'manage'] })

@@ -9,6 +9,7 @@ import { rootKey, useApps } from '../../app/support/apps.ts'
 import { root } from '../docs/support/code-blocks.ts'
 import { startWorkerd, withObjects } from '../../runtime/workerd/support/workerd.ts'
 import { overNeon } from '../../support/database-routes.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const folder = 'examples/hono-drizzle-neon'
 const apps = useApps()
@@ -28,7 +29,7 @@ it('C1: the shop counts an order once, if it comes twice at once, and again when
   // as on Neon; the tests' databases have none
   await db.query(`alter database ${db.database} set search_path to public; set search_path to public`)
   await db.query(await tablesOfExample())
-  const secrets = { JWT_SECRET: 'test', MILLRACE_ROOT_KEY: rootKey, MILLRACE_ENCRYPTION_KEY: `e${rootKey}` }
+  const secrets = { JWT_SECRET: 'test', MILLRACE_ROOT_KEY: rootKey, ...withKey }
   const bindings = { ...secrets, ...(await overNeon(apps.url())) }
   const entry = `${folder}/src/index.ts`
   const worker = await startWorkerd({ entry, name: 'shop', bindings, options: withObjects })

@@ -4,6 +4,7 @@ import { afterEach, expect, it, vi } from 'vitest'
 import { createTestDatabase } from '../../support/database.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { compiled } from '../../support/compiled.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const rootKey = 'Root-key-0123456789'
 const open: (() => Promise<unknown>)[] = []
@@ -32,7 +33,7 @@ it('the example for Node makes its tables, serves, delivers and ends by SIGTERM'
   const { child, said } = start({
     DATABASE_URL: database.url,
     MILLRACE_ROOT_KEY: rootKey,
-    MILLRACE_ENCRYPTION_KEY: 'a passphrase that is long enough',
+    ...withKey,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
     PORT: '0',
   })

@@ -8,6 +8,7 @@ import { freePort } from '../../support/free-port.ts'
 import { freshExample } from './support/fresh-project.ts'
 import { withNewerNode } from './support/newer-node.ts'
 import { build, deployShop, link } from './support/vercel/project.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const secret = 'root-key-of-the-example'
 let cwd: string
@@ -22,7 +23,7 @@ async function newSettings(): Promise<Record<string, string>> {
   return {
     DATABASE_URL: url,
     MILLRACE_ROOT_KEY: secret,
-    MILLRACE_ENCRYPTION_KEY: 'encryption-key-of-the-example',
+    ...withKey,
   }
 }
 

@@ -11,6 +11,7 @@ import { passInDatabase } from '../../support/pass-in-database.ts'
 import { freshProject } from './support/fresh-project.ts'
 import { startApiServer, type ApiServer } from './support/kubernetes/api-server.ts'
 import { runPod, type Pod, type PodSpec } from './support/kubernetes/pod.ts'
+import { withKey } from '../../support/encryption.ts'
 
 interface Resource {
   apiVersion: string
@@ -105,7 +106,7 @@ function podOf(name: string): PodSpec {
 }
 
 function run(name: string, databaseUrl: string): Promise<Pod> {
-  const keys = { MILLRACE_ROOT_KEY: rootKey, MILLRACE_ENCRYPTION_KEY: `e${rootKey}` }
+  const keys = { MILLRACE_ROOT_KEY: rootKey, ...withKey }
   const app = { DATABASE_URL: databaseUrl, MILLRACE_ENVIRONMENT: 'production', ...keys }
   return runPod(podOf(name), image, { app })
 }

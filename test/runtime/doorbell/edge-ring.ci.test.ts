@@ -8,6 +8,7 @@ import { createWorld, type World } from '../../webhooks/delivery/support/world.t
 import { startGateway } from '../../support/gateway.ts'
 import { createGate } from '../../support/receiver.ts'
 import { createDoorbell } from './support/bell.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const secret = 'a-secret-of-both-ends-0123456789'
 const rootKey = 'Root-key-0123456789'
@@ -36,6 +37,7 @@ describe('an edge app with a doorbell', () => {
       DATABASE_URL: world.url,
       MILLRACE_NEON_GATEWAY: `${gateway.host}:${gateway.port}`,
       MILLRACE_ROOT_KEY: rootKey,
+      ...withKey,
       MILLRACE_ALLOW_INSECURE_TARGETS: '1',
       MILLRACE_DOORBELL_SECRET: secret,
       MILLRACE_DOORBELL_URL: 'https://forwarder.example',

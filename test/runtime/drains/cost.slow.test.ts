@@ -6,6 +6,7 @@ import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
 import { countServerStatements, trackServerStatements } from '../../support/server-statements.ts'
 import { stoppedClock } from '../../support/stopped-clock.ts'
+import { withKey } from '../../support/encryption.ts'
 
 trackServerStatements()
 
@@ -28,7 +29,7 @@ async function grow(count: number): Promise<void> {
       select 'wh_' || e.tenant, e.stream_id, e.tenant, '${world.receiver.url}', 'key', 'standard', 'v1', 'active', 10, 15000, e."offset"
       from millrace.events e where e.tenant like 't%';
     insert into millrace.queues (name, target_url, target_timeout_ms, target_secret)
-      select 'idle-' || n, q.target_url, 1000, q.target_secret from millrace.queues q, generate_series(1, ${count}) n;
+      select 'idle-' || n, q.target_url, 1000, 'whsec_${btoa('a secret for all these queues')}' from millrace.queues q, generate_series(1, ${count}) n;
     update millrace.routed_streams set through = (select max("offset") from millrace.events)`)
 }
 
@@ -42,7 +43,7 @@ it.for(['never', 'while small', 'after growing'])(
     const edge = createEdge({ ...ports, clock: stoppedClock(ports.clock) }, { openDb: () => db })
     const wakes: unknown[] = []
     const MILLRACE_QUEUE = { send: async (wake: unknown) => wakes.push(wake) }
-    const env = { DATABASE_URL: world.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1', MILLRACE_QUEUE }
+    const env = { DATABASE_URL: world.url, ...withKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1', MILLRACE_QUEUE }
     const left: Promise<unknown>[] = []
     const deliver = edge.deliver(env, (work) => void left.push(work))
     const store = createMillrace({ db, deliver, webhooks: { targets: { allowInsecure: true } } })

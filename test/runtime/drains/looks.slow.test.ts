@@ -6,6 +6,7 @@ import { findWork, requestOf, type Work, type WorkRequest } from '../../../src/r
 import { createDeployment } from '../../../src/work/jobs/deployment.ts'
 import { holdTransaction, type Held } from '../../postgres/contract/support/held.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
+import { keyIds, keyIdsInSql } from '../../support/encryption.ts'
 
 let world: World
 beforeEach(async () => {
@@ -17,7 +18,7 @@ const drain = crypto.randomUUID()
 
 function look(request: Partial<WorkRequest> = {}): Promise<Work> {
   const usual = {
-    ...{ environment: null, keyIds: [], streamIds: null, drain, maxDrains: 4, busy: false, readyCount: 5 },
+    ...{ environment: null, keyIds, streamIds: null, drain, maxDrains: 4, busy: false, readyCount: 5 },
     ...{ cronTimeoutMs: null, token: crypto.randomUUID(), leaseMs: 600_000, limit: 10, timeoutMs: 60_000 },
     ...{ pageEvents: 10, pageBytes: 100_000, webhookIds: [], wakesApps: true },
   }
@@ -132,7 +133,7 @@ describe('with a job, two customers and a webhook for all events', () => {
     await world.sql('insert into millrace.backlog (webhook_id) select id from millrace.webhooks')
     const horizons = await countHorizons()
     const claimed = await world.sql(
-      `select o_ids, o_held from millrace.claim_backlog_3(gen_random_uuid(), 1000, 5, 60000, '{}', array[''], '{}')`,
+      `select o_ids, o_held from millrace.claim_backlog_3(gen_random_uuid(), 1000, 5, 60000, ${keyIdsInSql}, array[''], '{}')`,
     )
     await open.rollback()
     expect(claimed).toEqual([{ o_ids: [], o_held: true }])

@@ -2,6 +2,7 @@ import { expect, it } from 'vitest'
 import { mostAtOnce } from '../edge/support/driven-endpoints.ts'
 import { expectEachOnce, numbered, usePlatform } from '../edge/support/use-platform.ts'
 import { warmEdge } from '../edge/support/warm-edge.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const start = usePlatform()
 const supabase = (port: number): string => `postgres://u:p@aws-0-eu.pooler.supabase.com:${port}/d`
@@ -16,7 +17,7 @@ it.for([
 ])("Q9: $drains of 4 drains work through Supabase's pooler $when", async ({ port, most, drains }) => {
   const platform = await start()
   const edge = warmEdge(platform)
-  const env = { DATABASE_URL: supabase(port), MILLRACE_MAX_DRAINS: most }
+  const env = { ...withKey, DATABASE_URL: supabase(port), MILLRACE_MAX_DRAINS: most }
   const drain = (): Promise<unknown> => edge.drainWakes(env, [{ all: true }], 50_000)
   platform.endpoints.answer = () => ({ afterMs: 1_000 })
   await platform.target('target')

@@ -12,6 +12,7 @@ import { apiUrl } from '../edge/support/driven-process.ts'
 import { expectEachOnce, numbered, usePlatform } from '../edge/support/use-platform.ts'
 import { warmEdge } from '../edge/support/warm-edge.ts'
 import { withObjects, withQueue } from '../edge/support/ways.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const start = usePlatform()
 const paid = { subrequests: 2_000, budgetMs: 870_000 }
@@ -116,7 +117,10 @@ it('the drains that several writes of one request start share its connections', 
   platform.endpoints.answer = () => ({ afterMs: 3_000 })
   await platform.target('target')
   await platform.quietStore.queue('target').sendMany(numbered(12))
-  const deliver = warmEdge(platform, 2_000).deliver({ DATABASE_URL: platform.databaseUrl }, () => {})
+  const deliver = warmEdge(platform, 2_000).deliver(
+    { ...withKey, DATABASE_URL: platform.databaseUrl },
+    () => {},
+  )
   const write = async (afterMs: number): Promise<void> => {
     if (afterMs > 0) await sleep(platform.time.clock, afterMs)
     await inDrain(async () => deliver({ streamIds: 'all' }))

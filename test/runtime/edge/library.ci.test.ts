@@ -4,6 +4,7 @@ import { createEdge } from '../../../src/runtime/edge/create-edge.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
+import { withKey } from '../../support/encryption.ts'
 
 let world: World
 let store: Millrace
@@ -13,7 +14,7 @@ beforeEach(async () => {
   left = []
   const { db } = world
   const edge = createEdge(createSystemPorts(), { openDb: () => ({ ...db, close: async () => {} }) })
-  const env = { DATABASE_URL: world.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
+  const env = { DATABASE_URL: world.url, ...withKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
   const deliver = edge.deliver(env, (promise) => void left.push(promise))
   store = createMillrace({ db: { ...db, close: async () => {} }, deliver })
   await world.webhook()

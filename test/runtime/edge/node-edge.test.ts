@@ -4,6 +4,7 @@ import { createEdge, type EdgeOptions } from '../../../src/runtime/edge/node-edg
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
 import { stubDns } from '../../support/stub-network.ts'
+import { withKey } from '../../support/encryption.ts'
 
 let world: World
 beforeEach(async () => {
@@ -31,7 +32,7 @@ it.each([
     ...options,
     openDb: () => ({ ...db, close: async () => {} }),
   } as EdgeOptions)
-  await edge.drainAll({ DATABASE_URL: world.url }, 10_000)
+  await edge.drainAll({ ...withKey, DATABASE_URL: world.url }, 10_000)
   const attempts = await world.sql('select status, error from millrace.attempts')
   expect(attempts).toEqual([{ status: null, error: expect.stringMatching(/^forbidden: /) }])
   expect(world.receiver.requests).toEqual([])

@@ -10,6 +10,7 @@ import { countStatements } from '../../webhooks/delivery/support/counting-db.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
 import { startGateway } from '../../support/gateway.ts'
 import { passTime } from '../../work/queues/support.ts'
+import { withKey } from '../../support/encryption.ts'
 
 let world: World
 let gateway: NeonGateway
@@ -34,7 +35,11 @@ beforeAll(async () => {
   const counted = countStatements(createNeonHttpDb({ url: world.url, gateway }))
   counted.before(() => void statements++)
   const edge = createEdge({ ...ports, fetch }, { openDb: () => counted.db, limits: { connections: 6 } })
-  const env = { DATABASE_URL: world.url, MILLRACE_NEON_GATEWAY: `${gateway.host}:${gateway.port}` }
+  const env = {
+    ...withKey,
+    DATABASE_URL: world.url,
+    MILLRACE_NEON_GATEWAY: `${gateway.host}:${gateway.port}`,
+  }
   const deliver = edge.deliver(env, (promise) => void left.push(promise))
   store = createMillrace({ db: createNeonHttpDb({ url: world.url, gateway }), deliver })
   const configured = await store.queue('emails').configure({ target: { url: 'https://app.example/emails' } })

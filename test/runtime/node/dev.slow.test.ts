@@ -6,6 +6,7 @@ import { runQuery } from '../../../src/postgres/db/run.ts'
 import { createSystemPorts, systemClock } from '../../../src/base/ports/system-ports.ts'
 import { startProcess } from '../../support/start-process.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const rootKey = 'Root-key-0123456789'
 
@@ -16,7 +17,7 @@ beforeEach(async () => {
 afterEach(() => world.close())
 
 it('ends open streams and answers long polls when it stops, instead of cutting them', async () => {
-  const env = { DATABASE_URL: world.url, MILLRACE_ROOT_KEY: rootKey }
+  const env = { ...withKey, DATABASE_URL: world.url, MILLRACE_ROOT_KEY: rootKey }
   const ports = { ...createSystemPorts(), clock: { ...systemClock } }
   const waits = vi.spyOn(ports.clock, 'setTimeout')
   const dev = await startProcess(env, { ports, api: { port: 0, hostname: '127.0.0.1' } })
@@ -37,7 +38,7 @@ it('ends open streams and answers long polls when it stops, instead of cutting t
 })
 
 it("lets apps use its database with Neon's driver, and stops while they are connected", async () => {
-  const env = { DATABASE_URL: world.url, MILLRACE_ROOT_KEY: rootKey }
+  const env = { ...withKey, DATABASE_URL: world.url, MILLRACE_ROOT_KEY: rootKey }
   const dev = await startProcess(env, { local: true, api: { port: 0, hostname: '127.0.0.1' } })
   const gateway = `127.0.0.1:${dev.port}`
   const [http, ws] = [createNeonFetchDb, createNodeNeonWsDb].map((open) => open({ url: world.url, gateway }))

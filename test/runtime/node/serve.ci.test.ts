@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
 import { run, start } from '../../cli/support/run.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const rootKey = 'Root-key-0123456789'
 const patience = { timeout: 40_000, interval: 50 }
@@ -13,7 +14,12 @@ describe('millrace serve', () => {
   afterEach(() => world.close())
 
   function serve(args: string[], env: Record<string, string> = {}) {
-    const own = { DATABASE_URL: world.url, MILLRACE_ROOT_KEY: rootKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
+    const own = {
+      DATABASE_URL: world.url,
+      MILLRACE_ROOT_KEY: rootKey,
+      ...withKey,
+      MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+    }
     const given = ['serve', '--port', '0', '--host', '127.0.0.1', ...args]
     const command = start(given, { env: { ...own, ...env } })
     world.onClose(async () => {

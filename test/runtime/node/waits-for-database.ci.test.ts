@@ -3,6 +3,7 @@ import { start } from '../../cli/support/run.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
 import { createTcpProxy } from '../../support/tcp-proxy.ts'
 import { freePort } from '../../support/free-port.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const rootKey = 'Root-key-0123456789'
 const patience = { timeout: 20_000, interval: 50 }
@@ -25,7 +26,12 @@ describe('a process that starts while Postgres is down', () => {
       world.onClose(() => proxy.close())
       proxy.refuse()
       const own = String(await freePort())
-      const env = { DATABASE_URL: proxy.through(world.url), MILLRACE_ROOT_KEY: rootKey, [name]: own }
+      const env = {
+        ...withKey,
+        DATABASE_URL: proxy.through(world.url),
+        MILLRACE_ROOT_KEY: rootKey,
+        [name]: own,
+      }
       const command = start(args, { env })
       world.onClose(async () => {
         command.interrupt()

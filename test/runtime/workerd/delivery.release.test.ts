@@ -4,8 +4,9 @@ import { startReceiver, type Receiver } from '../../support/receiver.ts'
 import { countServerStatements, trackServerStatements } from '../../support/server-statements.ts'
 import { expectInOrder, failTwice } from './support/deliveries.ts'
 import type { MeasuredInvocation } from './support/measure.ts'
-import { encryptionKey, startSite, type Site, type SiteOptions } from './support/site.ts'
+import { startSite, type Site, type SiteOptions } from './support/site.ts'
 import { startProcess } from '../../support/start-process.ts'
+import { withKey } from '../../support/encryption.ts'
 
 trackServerStatements()
 
@@ -111,7 +112,7 @@ it('W3 W5: two edges and a forwarder at once send nothing twice', async () => {
   await createWebhook(edges, 'orders')
   const env = {
     DATABASE_URL: edges.databaseUrl,
-    MILLRACE_ENCRYPTION_KEY: encryptionKey,
+    ...withKey,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
   }
   const forwarder = await startProcess(env)

@@ -9,6 +9,7 @@ import { isInstalled } from '../../support/installed.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { startMillraceProcess } from '../../support/millrace-process.ts'
 import { startReceiver } from '../../support/receiver.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const rootKey = 'Root-key-0123456789'
 const offline = { DENO_NO_UPDATE_CHECK: '1', DO_NOT_TRACK: '1' }
@@ -28,7 +29,7 @@ async function startExample(example: string, runtime: (port: string) => string[]
       DATABASE_URL: database.url,
       MILLRACE_NEON_GATEWAY: `${gateway.host}:${gateway.port}`,
       MILLRACE_ROOT_KEY: rootKey,
-      MILLRACE_ENCRYPTION_KEY: 'a passphrase that is long enough',
+      ...withKey,
       MILLRACE_ALLOW_INSECURE_TARGETS: '1',
       ...offline,
     },

@@ -7,6 +7,7 @@ import { startGateway } from '../../support/gateway.ts'
 import { extent } from '../../support/extent.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { startWorkerd } from './support/workerd.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const rootKey = 'Root-key-0123456789'
 
@@ -20,7 +21,7 @@ httpSuite('the HTTP API in workerd over neon-http', async () => {
       DATABASE_URL: database.url,
       MILLRACE_NEON_GATEWAY: `${gateway.host}:${gateway.port}`,
       MILLRACE_ROOT_KEY: rootKey,
-      MILLRACE_ENCRYPTION_KEY: 'a passphrase that is long enough',
+      ...withKey,
     },
     // what is published wakes a queue that nobody consumes: a drain would deliver between the steps of a test
     options: { queueProducers: { MILLRACE_QUEUE: 'wakes' } },

@@ -7,6 +7,7 @@ import { createWebhook } from '../../../src/webhooks/registry/create-webhook.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
 import { orAllTenants } from '../../support/or-all-tenants.ts'
 import { createInstallation, type Installation } from './support/installation.ts'
+import { sealer, withKey } from '../../support/encryption.ts'
 
 let installation: Installation
 let receiver: Receiver
@@ -27,6 +28,7 @@ beforeEach(async () => {
   env = {
     MILLRACE_DATABASES: Array.from(installation.urls, ([name, url]) => `${name}=${url}`).join(','),
     MILLRACE_ROOT_KEY: installation.rootKey,
+    ...withKey,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
   }
   after = []
@@ -66,7 +68,7 @@ it('looks after as many databases at a time as its requests allow, all of them i
     installation.databases.get('home')!,
     { ...input, allTenants: true },
     {
-      sealer: null,
+      sealer,
       policy: { allowInsecure: true },
     },
   )

@@ -13,6 +13,7 @@ import { getWebhook } from '../../../src/webhooks/registry/get-webhook.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { startProcess } from '../../support/start-process.ts'
 import { createInstallation } from './support/installation.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const closing: (() => Promise<void>)[] = []
 afterEach(async () => {
@@ -90,7 +91,7 @@ describe('joining databases', () => {
     await joinDatabases(databases)
     const home = databases.get('home')!
     const input = { stream: 's', url: 'https://example.com/' }
-    const { id } = await createWebhook(home, input, { sealer: null, policy: {} })
+    const { id } = await createWebhook(home, input, { sealer, policy: {} })
     const reversed = listed(databases, { eu: 'eu', home: 'home' })
     await expect(createSharedSettings(reversed).copyTo('home')).rejects.toMatchObject({ code: 'CONFLICT' })
     expect((await getWebhook(home, id)).url).toBe(input.url)

@@ -18,6 +18,7 @@ import { extent } from '../../support/extent.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { startMillraceProcess } from '../../support/millrace-process.ts'
 import { startReceiver } from '../../support/receiver.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const { count, settleMs, idleMs, ringMs } = extent(
   { count: 8, settleMs: 0, idleMs: 2_000, ringMs: Infinity },
@@ -59,7 +60,7 @@ it(`one forwarder serves ${count} databases: idle without a statement, and awake
   for (const database of chosen) {
     await placeTenant(databases, ports.clock, { tenant: database, database })
     const input = { stream: 's', url: `${receiver.url}/${database}`, tenant: database }
-    await createWebhook(databases.get(database)!, input, { sealer: null, policy: { allowInsecure: true } })
+    await createWebhook(databases.get(database)!, input, { sealer, policy: { allowInsecure: true } })
   }
   const forwarder = startMillraceProcess({
     script: program.script,

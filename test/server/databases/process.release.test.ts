@@ -15,6 +15,7 @@ import {
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
 import { orAllTenants } from '../../support/or-all-tenants.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const rootKey = 'Root-key-0123456789'
 const patience = { timeout: 20_000, interval: 50 }
@@ -33,6 +34,7 @@ describe('a process with several databases', () => {
     env = {
       MILLRACE_DATABASES: join(folder, 'databases'),
       MILLRACE_ROOT_KEY: rootKey,
+      ...withKey,
       MILLRACE_ALLOW_INSECURE_TARGETS: '1',
     }
   })

@@ -22,6 +22,7 @@ import { subscriptionIds } from '../../../src/webhooks/registry/subscriptions.ts
 import { tenantTag } from '../../../src/webhooks/registry/webhook-id.ts'
 import { createApi, freshName, type Api } from '../http/suite/target.ts'
 import { createInstallation, type Installation } from './support/installation.ts'
+import { sealer } from '../../support/encryption.ts'
 
 let installation: Installation
 let api: Api
@@ -411,7 +412,7 @@ it('what an agent subscribed to ends in every database: with its key, and when i
     }
     const agent = { ...key, ...(await subscriptionIds(key)), ttlMs: null }
     const made = { stream, url: key.url, tenant: acme, format: 'mcp' as const }
-    return (await createWebhook(eu, made, { sealer: null, policy: {} }, { agent })).id
+    return (await createWebhook(eu, made, { sealer, policy: {} }, { agent })).id
   }
   const ids = [await subscribe(owner), await subscribe('root')]
   const left = async () => (await listWebhooks(eu, { stream })).webhooks.map(({ id }) => id)

@@ -12,6 +12,7 @@ import { createTestDatabase, type TestDatabase } from '../../support/database.ts
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { expectJson, expectProblem } from './suite/answers.ts'
 import { createApi, freshName, type Api } from './suite/target.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const rootKey = 'a-root-key-for-these-tests'
 let database: TestDatabase
@@ -43,7 +44,7 @@ function appWith(options: Partial<AppOptions>): { api: Api; lines: Line[] } {
     rootKey,
     ports: createSystemPorts(log),
     targetPolicy: {},
-    sealer: null,
+    sealer,
     ...options,
   })
   const target = { fetch: async (request: Request) => app.fetch(request), db, rootKey, close: async () => {} }
@@ -222,16 +223,15 @@ describe('the settings of the app', () => {
     )
   })
 
-  it('store secrets in the clear only where no sealer is given', async () => {
+  it('store no secret where no sealer is given, and say how to set a key', async () => {
     const { api } = appWith({ sealer: null })
     const input = { stream: freshName(), url: 'https://example.com/' }
     const answer = await api.call('POST', '/v1/webhooks', input)
-    const { id, secret } = await expectJson<{ id: string; secret: string }>(answer, 201)
-    const rows = await runQuery(
-      db,
-      sql`select sealed from ${db.tables.webhookSecrets} k where k.webhook_id = ${id}`,
-    )
-    expect(rows).toEqual([{ sealed: secret }])
+    expect(await expectProblem(answer, 'INVALID_SETTING')).toMatchObject({
+      detail: expect.stringMatching(/MILLRACE_ENCRYPTION_KEY is not set.*openssl rand/),
+    })
+    const listed = await api.call('GET', `/v1/webhooks?stream=${input.stream}`)
+    expect(await expectJson(listed, 200)).toMatchObject({ webhooks: [] })
   })
 })
 

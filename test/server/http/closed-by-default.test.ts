@@ -18,6 +18,7 @@ import { asMillraceError, problemResponse } from '../../../src/server/http/probl
 import { workRoutes } from '../../../src/server/http/work-routes.ts'
 import { siteOf, useDatabase } from '../../webhooks/inbound/support/site.ts'
 import { rootKey, wholeApp } from './support/whole-app.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const shared = useDatabase()
 const ports = createSystemPorts()
@@ -66,7 +67,7 @@ it('H3: without any middleware, each route refuses a stranger, unless it is decl
 
 it('`workRoutes` checks keys in an app of your own', async () => {
   const app = new Hono()
-  workRoutes(app, { db: shared.db, rootKey, ports, targetPolicy: {}, sealer: null })
+  workRoutes(app, { db: shared.db, rootKey, ports, targetPolicy: {}, sealer })
   for (const name of Object.keys(routesOfWork)) expect([name, await statusOf(app, name)]).toEqual([name, 401])
   const { key } = await createKey(shared.db, { name: 'n', scopes: ['publish'] })
   expect((await app.request('/v1/queues', bearer(key))).status).toBe(403)

@@ -8,6 +8,7 @@ import { createSystemPorts, systemClock } from '../../../src/base/ports/system-p
 import { findStream } from '../../../src/events/streams/subscribe.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
 import { rootKey } from './support/whole-app.ts'
+import { sealer } from '../../support/encryption.ts'
 
 let world: World
 beforeAll(async () => void (world = await createWorld()))
@@ -20,7 +21,7 @@ function clientWith(options: Partial<DeprecatedOptions>): Client {
     rootKey,
     ports,
     targetPolicy: {},
-    sealer: null,
+    sealer,
     workRoutes,
     ...options,
   })

@@ -6,6 +6,7 @@ import { createWaker, type Waker } from '../../../src/base/ports/waker.ts'
 import { publishEvents } from '../../../src/events/streams/publish-events.ts'
 import { spyOn } from '../../work/queues/spied-db.ts'
 import { openDb, type OpenDb } from '../../work/queues/support.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const rootKey = 'a-root-key-for-these-tests'
 const ports = createSystemPorts()
@@ -40,7 +41,7 @@ describe('many who follow a stream', () => {
       wakers.add(waker)
       return waker
     }
-    const app = createApp({ db, rootKey, ports, targetPolicy: {}, sealer: null, attach })
+    const app = createApp({ db, rootKey, ports, targetPolicy: {}, sealer, attach })
     const follow = (query: string, accept: string) =>
       app.request(`/v1/streams/followed/events?${query}`, {
         headers: { authorization: `Bearer ${rootKey}`, accept },
@@ -76,7 +77,7 @@ describe('many who follow a stream', () => {
 describe('requests that wait', () => {
   it('are bounded for each key and in all, and leave their places when they end', async () => {
     const waitLimits = { perKey: 2, inAll: 3 }
-    const app = createApp({ db: open.db, rootKey, ports, targetPolicy: {}, sealer: null, waitLimits })
+    const app = createApp({ db: open.db, rootKey, ports, targetPolicy: {}, sealer, waitLimits })
     const [one, two] = [
       await createKey(open.db, { name: 'a', scopes: ['read'] }),
       await createKey(open.db, { name: 'b', scopes: ['read'] }),
@@ -105,7 +106,7 @@ describe('requests that wait', () => {
 
   it('leave room for others, however many tokens an API key issues', async () => {
     const waitLimits = { perKey: 1, inAll: 4 }
-    const app = createApp({ db: open.db, rootKey, ports, targetPolicy: {}, sealer: null, waitLimits })
+    const app = createApp({ db: open.db, rootKey, ports, targetPolicy: {}, sealer, waitLimits })
     const { key } = await createKey(open.db, { name: 'issuer', scopes: ['read'] })
     const follow = async (bearer: string) =>
       app.request('/v1/streams/s/events', {

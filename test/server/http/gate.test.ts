@@ -11,6 +11,7 @@ import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { createDeferred } from '../../../src/postgres/wakes/deferred.ts'
 import type { TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
+import { sealer } from '../../support/encryption.ts'
 
 let database: TestDatabase
 let db: Db
@@ -33,7 +34,7 @@ function appAt(own: Db) {
     rootKey: 'a-root-key-for-these-tests',
     ports,
     targetPolicy: {},
-    sealer: null,
+    sealer,
   })
   return {
     advance: (ms: number) => void (now += ms),

@@ -17,6 +17,7 @@ import { envOf, run, type CommandResult } from '../../cli/support/run.ts'
 import { startApiServer, type ApiServer } from '../../support/api-server.ts'
 import { checkedClient } from './support/checked-client.ts'
 import { startOrderJobs, type OrderJobs } from './support/order-jobs.ts'
+import { withKey } from '../../support/encryption.ts'
 
 let server: ApiServer
 let jobs: OrderJobs
@@ -356,6 +357,7 @@ it('N5: in a serverless app, a signal over HTTP continues the run, and its token
   const env = {
     DATABASE_URL: server.databaseUrl,
     MILLRACE_ROOT_KEY: key,
+    ...withKey,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
   }
   const { transaction, batch } = createMillrace({ db })

@@ -16,6 +16,7 @@ import type { TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { expectProblem } from './suite/answers.ts'
 import { createApi, freshName, type Api } from './suite/target.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const rootKey = 'a-root-key-for-these-tests'
 const clock = createDrivenClock()
@@ -63,7 +64,7 @@ beforeAll(async () => {
   db = createNodePostgresDb({ url: database.url })
   const ports = { ...createSystemPorts(), clock }
   const settings = readSettings({ MILLRACE_ROOT_KEY: rootKey })
-  const resources = processResources({ db: tellingOfClaims(db), settings, ports, sealer: null })
+  const resources = processResources({ db: tellingOfClaims(db), settings, ports, sealer })
   const listener = startListener(resources)
   notifier = listener.notifier
   await notifier.waitFor('listening')

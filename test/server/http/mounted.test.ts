@@ -10,6 +10,7 @@ import { startHttp, type RunningHttp } from '../../../src/runtime/node/start-htt
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import type { TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const key = 'a-root-key-for-these-tests'
 const authorization = `Bearer ${key}`
@@ -22,7 +23,7 @@ function millrace(basePath: string): Hono {
   const ports = createSystemPorts()
   const docs = docRoutes('1')
   return createApp({
-    ...{ db, rootKey: key, ports, basePath, targetPolicy: {}, sealer: null, workRoutes, docRoutes: docs },
+    ...{ db, rootKey: key, ports, basePath, targetPolicy: {}, sealer, workRoutes, docRoutes: docs },
   })
 }
 

@@ -14,6 +14,7 @@ import { createWorld, type World } from '../../webhooks/delivery/support/world.t
 import { secret } from '../mcp/support/rpc.ts'
 import { freshName } from './suite/target.ts'
 import { rootKey, wholeApp } from './support/whole-app.ts'
+import { sealer, withKey } from '../../support/encryption.ts'
 
 type Fetch = (request: Request) => Promise<Response> | Response
 
@@ -27,7 +28,12 @@ interface Host {
 const origin = 'http://millrace.test'
 const hourMs = 3_600_000
 const ports = createSystemPorts()
-const env = { MILLRACE_ROOT_KEY: rootKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1', MILLRACE_MCP_TOOLS: 'send' }
+const env = {
+  MILLRACE_ROOT_KEY: rootKey,
+  ...withKey,
+  MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+  MILLRACE_MCP_TOOLS: 'send',
+}
 
 function edgeHost(world: World, hasQueue: boolean): Host {
   const edge = createEdge(ports, { openDb: () => world.db, mcpRoutes })
@@ -52,7 +58,7 @@ async function nodeHost(world: World, isApart: boolean): Promise<Host> {
     MILLRACE_DOORBELL_URL: 'https://forwarder.test',
     MILLRACE_DOORBELL_SECRET: 'a-secret-of-both-ends-0123456789',
   })
-  const resources = processResources({ db: world.db, settings, ports, sealer: null })
+  const resources = processResources({ db: world.db, settings, ports, sealer })
   const delivery = world.start({ settings: { ...settings, sleep: { ...settings.sleep!, afterMs: 100 } } })
   const running = processOf(resources, delivery, async () => {})
   const forwarder = createForwarderApp(resources, running)
@@ -210,7 +216,7 @@ it('N5: an ack that frees a place wakes a forwarder that listens, although the d
   const world = await openWorld()
   const scene = sceneOf(world, (request) => api.app.fetch(request))
   const held = await heldMessage(scene)
-  const resources = processResources({ db: world.db, settings: readSettings(env), ports, sealer: null })
+  const resources = processResources({ db: world.db, settings: readSettings(env), ports, sealer })
   const running = processOf(resources, world.start(), async () => {})
   const api = await createApiApp(resources, running)
   // once another target has its message, the forwarder has seen that this queue is full

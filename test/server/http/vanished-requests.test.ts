@@ -11,6 +11,7 @@ import { createApp } from '../../../src/server/http/app.ts'
 import { createPlaces } from '../../../src/server/http/places.ts'
 import { createDrivenClock } from '../../support/clock.ts'
 import { openDb, type OpenDb } from '../../work/queues/support.ts'
+import { sealer } from '../../support/encryption.ts'
 
 let open: OpenDb
 beforeAll(async () => void (open = await openDb()))
@@ -34,7 +35,7 @@ it('an event stream keeps its place while it is open, and loses it 25 seconds af
     rootKey: 'a-root-key-for-these-tests',
     ports,
     targetPolicy: {},
-    sealer: null,
+    sealer,
     waitLimits: { perKey: 1, inAll: 1 },
     attach: () => createWaker({ ports }),
   })

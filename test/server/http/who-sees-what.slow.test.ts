@@ -9,6 +9,7 @@ import { createClient, type Client } from '../../../src/client/client.ts'
 import { openApiDocument } from '../../../src/server/http/openapi/document.ts'
 import { rootKey } from '../../app/support/apps.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
+import { withKey } from '../../support/encryption.ts'
 
 /** A value that shows in a response wherever it goes. */
 const mark = (name: string): string => `~${name}~`
@@ -29,7 +30,12 @@ const clientOf = (key: string): Client =>
 beforeAll(async () => {
   world = await createWorld()
   app = defineApp({ log: silentLog })
-  const env = { DATABASE_URL: world.url, MILLRACE_ROOT_KEY: rootKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
+  const env = {
+    DATABASE_URL: world.url,
+    MILLRACE_ROOT_KEY: rootKey,
+    ...withKey,
+    MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+  }
   runtimeOf(app).setHost(() => ({ env }))
   const report = app.job('report', { maxAttempts: 1 }, async ({ data, step, emit, progress, log }) => {
     await step.run(mark('step-name'), async () => {

@@ -11,6 +11,7 @@ import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../../src/admin/settings/settings.ts'
 import { startApiServer, type ApiServer } from '../../support/api-server.ts'
 import { rpc, secret, type RpcAnswer } from './support/rpc.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const publicUrl = 'https://hooks.example.com'
 const pair = (await crypto.subtle.generateKey({ name: 'ECDSA', namedCurve: 'P-256' }, true, [
@@ -111,7 +112,7 @@ it('keeps a key in the address out of the log', async () => {
     rootKey: 'a-root-key',
     ports,
     targetPolicy: {},
-    sealer: null,
+    sealer,
     mcpRoutes: routes,
   })
   const key = `mr_key_${'7'.repeat(48)}`

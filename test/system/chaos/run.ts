@@ -7,6 +7,10 @@ import { checkOut, lastFormat } from '../../upgrade/old-databases/support/releas
 import { anySeed } from '../../support/random.ts'
 import { chaos, serverlessChaos, workerdChaos } from './chaos.ts'
 import { summaryOf } from './summary.ts'
+import { withKey } from '../../support/encryption.ts'
+
+// as in vitest.config.ts
+Object.assign(process.env, withKey)
 
 const usage = `Usage: npm run chaos -- [--seconds N [--workerd | --last-release] | --serverless queue|objects|cron [--kills N]] [--rounds N] [--seed TEXT] [--history FILE]
   --seconds N  how long things are killed, 60 by default; what is left is then delivered, which takes a while

@@ -8,6 +8,10 @@ import { anySeed } from '../../support/random.ts'
 import { startThrowawayPostgres } from '../../support/throwaway-postgres.ts'
 import { curlOf } from './fault-book.ts'
 import { fuzz, type FuzzReport } from './fuzz.ts'
+import { withKey } from '../../support/encryption.ts'
+
+// as in vitest.config.ts
+Object.assign(process.env, withKey)
 
 const usage = `Usage: npm run fuzz -- [--requests N] [--parsers N] [--seed TEXT] [--session N]
   --requests N  how many, 20000 by default

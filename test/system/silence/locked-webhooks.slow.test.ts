@@ -6,6 +6,7 @@ import { numbered } from '../../runtime/edge/support/use-platform.ts'
 import type { OpenTransaction } from './support/contended-database.ts'
 import { startsWithinMs } from './support/pairs.ts'
 import { useStage, type Stage } from './support/stage.ts'
+import { keyIds } from '../../support/encryption.ts'
 
 const start = useStage()
 
@@ -131,7 +132,7 @@ describe('a forwarder', () => {
       await stage.unheard(async () => {
         await platform.webhook('shop', { tenant })
         await publish(stage, 0, tenant)
-        const claim = { token: crypto.randomUUID(), leaseMs, limit: 1, environment: null }
+        const claim = { token: crypto.randomUUID(), leaseMs, limit: 1, environment: null, keyIds }
         await claimWebhooks(platform.quietStore.db, { ...claim, scope: { streams: 'all' } })
       })
       await stage.wake()

@@ -8,6 +8,7 @@ import { createMigratedDatabase, migrateDatabase } from '../../support/migrated.
 import { hasPgBouncer, startPgBouncer } from '../../support/pgbouncer.ts'
 import { createTcpProxy } from '../../support/tcp-proxy.ts'
 import { turnOffAnnouncements } from './support/no-announcements.ts'
+import { withKey } from '../../support/encryption.ts'
 
 /** Once an app has noticed that it hears nothing, it polls in time. */
 const quickPolls = { MILLRACE_POLL_MAX_MS: '1000' }
@@ -26,6 +27,7 @@ async function openWorld({ onTestFinished }: TestContext) {
     /** Each has its own address, or it would replace the others as in a hot reload. */
     app(more: Record<string, string> = {}): App {
       const env = {
+        ...withKey,
         DATABASE_URL: `${url}?application_name=app${++apps}`,
         MILLRACE_ROOT_KEY: rootKey,
         ...more,

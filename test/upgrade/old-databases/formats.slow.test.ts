@@ -35,6 +35,7 @@ import { createPlace, describeSchema, expectLikeNew, select, type Login } from '
 import { grantAsIn, restore, runScript } from './support/fixture.ts'
 import { expectToGoOn } from './support/goes-on.ts'
 import { formats } from './support/releases.ts'
+import { keyIds } from '../../support/encryption.ts'
 
 const files = await readMigrationFiles()
 const withLater = (text: string): MigrationFile[] => [...files, { name: '9000_later', sql: text }]
@@ -436,7 +437,7 @@ it('lets roles of format 8 with hand-picked grants go on delivering and monitori
   await drainOnce(drainer.db)
   expect(receiver.requests.filter(({ path }) => path === '/new')).toHaveLength(1)
   await publish()
-  const request = { token: crypto.randomUUID(), leaseMs: 60_000, limit: 10, environment: null }
+  const request = { token: crypto.randomUUID(), leaseMs: 60_000, limit: 10, environment: null, keyIds }
   expect(await claimWebhooks(forwarder.db, { ...request, scope: { streams: 'all' } })).toMatchObject({
     webhooks: [{ id }],
   })

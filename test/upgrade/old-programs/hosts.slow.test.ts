@@ -15,6 +15,7 @@ import { startGateway } from '../../support/gateway.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
 import { throughGateway } from '../../../src/postgres/db/drivers/gateway-address.ts'
 import { useGatewayForHttp } from '../../../src/postgres/db/drivers/neon-gateway.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const rootKey = 'Root-key-0123456789'
 const headers = { authorization: `Bearer ${rootKey}`, 'content-type': 'application/json' }
@@ -39,7 +40,6 @@ beforeAll(async () => {
   vi.stubEnv('DATABASE_URL', throughGateway(database.url, gateway))
   vi.stubEnv('MILLRACE_NEON_GATEWAY', `${gateway.host}:${gateway.port}`)
   vi.stubEnv('MILLRACE_ROOT_KEY', rootKey)
-  vi.stubEnv('MILLRACE_ENCRYPTION_KEY', 'a passphrase that is long enough')
   vi.stubEnv('MILLRACE_ALLOW_INSECURE_TARGETS', '1')
   vi.stubEnv('CRON_SECRET', 'cron-secret')
   vi.stubEnv('VERCEL', '1')
@@ -189,7 +189,7 @@ it('the Vercel example ties wakes to their deployment in previews, but not in pr
 it('in the Vercel example, what a route publishes with the library is delivered, too', async () => {
   const { store } = await import('./hosts/vercel/lib/edge.ts')
   const policy = { allowInsecure: true }
-  await createWebhook(db, { stream: 'library', url: `${receiver.url}/` }, { sealer: null, policy })
+  await createWebhook(db, { stream: 'library', url: `${receiver.url}/` }, { sealer, policy })
   await store.stream('library').publish({ type: 'made', data: 1 })
   await receiver.waitFor(1, 20_000)
   await Promise.all(left)

@@ -9,6 +9,7 @@ import { afterAll, beforeAll, describe, expect, expectTypeOf, it, onTestFinished
 import { createTestDatabase, type TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 import { startReceiver } from '../../support/receiver.ts'
+import { encryptionKey } from '../../support/encryption.ts'
 
 const event = { type: 'order.paid', data: 1 }
 let database: TestDatabase
@@ -139,7 +140,7 @@ class ClockOf2001 {
 function settingsFor(databaseUrl: string): Parameters<typeof openDatabase>[0] {
   return {
     ...{ databaseUrl, directUrl: null, embedded: 'postgres', dataDir: '.millrace', schema: 'millrace' },
-    ...{ rootKey: null, encryptionKey: null, previousEncryptionKeys: [], environment: 'staging' },
+    ...{ rootKey: null, encryptionKey, previousEncryptionKeys: [], environment: 'staging' },
     ...{ allowInsecureTargets: true, allowedTargets: [], port: 0, listen: true, leaseMs: 30_000 },
     ...{ poll: { minMs: 1_000, maxMs: 60_000 }, sleep: null, subrequests: 50 },
     doorbell: { secret: null, url: null, port: null, host: '127.0.0.1' },

@@ -1,9 +1,11 @@
 import { expect, it } from 'vitest'
 import type { Webhook } from '../../../src/base/api/webhook.ts'
+import { sealCredentials } from '../../../src/webhooks/sealing/stored-credentials.ts'
 import { urlOf, type Answer } from '../../runtime/edge/support/driven-endpoints.ts'
 import { expectEachOnce, numbered, usePlatform } from '../../runtime/edge/support/use-platform.ts'
 import { withQueue } from '../../runtime/edge/support/ways.ts'
 import { oauth, provideTokens } from './support/oauth.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const start = usePlatform()
 const forwarder = { forwarders: 1 }
@@ -141,9 +143,13 @@ it('says why there is no token, and calls no token URL that is forbidden (W6)', 
     ids[name] = (
       await platform.webhook('hook', { auth: { ...oauth, tokenUrl: urlOf(name) }, timeoutMs: 1000 })
     ).id
-  await platform.sql(
-    `update millrace.webhooks set sealed_auth = replace(sealed_auth, 'internal.example', '[::1]')`,
+  const internal = await sealCredentials(
+    sealer,
+    { ...oauth, tokenUrl: 'https://[::1]/' },
+    ids.internal!,
+    'auth',
   )
+  await platform.sql(`update millrace.webhooks set sealed_auth = '${internal}' where id = '${ids.internal}'`)
   await platform.publish(numbered(1))
   await platform.advance(4_000)
   for (const [name, [, words]] of Object.entries(cases))
@@ -155,7 +161,7 @@ it('says why there is no token, and calls no token URL that is forbidden (W6)', 
 })
 
 it('authenticates tests, challenges and deliveries with encrypted credentials', async () => {
-  const platform = await start({ env: { MILLRACE_ENCRYPTION_KEY: btoa('0123456789abcdefghijklmnopqrstuv') } })
+  const platform = await start()
   provideTokens(platform)
   const { id } = await platform.webhook('hook')
   await platform.call<Webhook>('PATCH', `/v1/webhooks/${id}`, {

@@ -5,12 +5,14 @@ import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import { findTargets, type TargetQueue } from '../../../src/work/queues/push/find-targets.ts'
 import { withTargetAuth } from '../../../src/work/queues/target-auth.ts'
 import { captureWebhooks, type DeliveredWebhook } from '../../../src/app/testing/capture-webhooks.ts'
+import { createWebhook } from '../../../src/webhooks/registry/create-webhook.ts'
 import { countUnreadable } from '../../../src/webhooks/sealing/readable-secrets.ts'
 import { resealSecrets } from '../../../src/webhooks/sealing/reseal-secrets.ts'
 import { createSealer } from '../../../src/webhooks/sealing/seal.ts'
 import { readTarget } from '../../../src/webhooks/sending/targets/target-url.ts'
 import { createWorld, type World } from '../delivery/support/world.ts'
 import { oauth } from './support/oauth.ts'
+import { unencrypted } from '../../support/encryption.ts'
 
 const [key, newKey] = ['the first key of these tests', 'the second key of these tests']
 const guarded = {
@@ -23,7 +25,7 @@ const sent: DeliveredWebhook[] = []
 const sender = captureWebhooks(sent)
 let world: World
 let store: Millrace
-const storeWith = (encryptionKey?: string): Millrace =>
+const storeWith = (encryptionKey: string): Millrace =>
   createMillrace({ db: world.db, webhooks: { encryptionKey, sender } })
 
 beforeAll(async () => {
@@ -133,7 +135,11 @@ it.each([
   ],
   [`o_ids <> '{}' as given from millrace.claim_backlog_2(gen_random_uuid(), 1000, 5, 30000, $1, '{}')`],
 ])('gives a webhook only to workers that have the key of its credentials (%#)', async (claim) => {
-  const { id } = await storeWith().webhooks.create({ stream: 'orders', url: guarded.url })
+  const { id } = await createWebhook(
+    world.db,
+    { stream: 'orders', url: guarded.url },
+    { sealer: unencrypted, policy: {} },
+  )
   await store.webhooks.update(id, { auth: oauth })
   await world.sql(`update millrace.webhooks set due_at = now() - interval '1 hour'`)
   const { keyIds } = await createSealer({ current: key })

@@ -8,11 +8,12 @@ import { runQuery } from '../../../src/postgres/db/run.ts'
 import { resealSecrets } from '../../../src/webhooks/sealing/reseal-secrets.ts'
 import { createSealer } from '../../../src/webhooks/sealing/seal.ts'
 import { hideUrl } from '../../../src/webhooks/sending/secret-url.ts'
-import { call, rootKey, useApps } from '../../app/support/apps.ts'
+import { call, useApps } from '../../app/support/apps.ts'
 import { startReceiver, type Receiver } from '../../support/receiver.ts'
 import { rowsWith } from '../../support/rows-with.ts'
 import { stubDns } from '../../support/stub-network.ts'
 import { slackToken } from './support/slack.ts'
+import { encryptionKey } from '../../support/encryption.ts'
 
 const apps = useApps()
 const path = `/services/T1/B1/${slackToken}`
@@ -112,7 +113,7 @@ it('W6, W12: the URL lasts through a new key and the move of its tenant, and is 
   const { id } = await app.store.webhooks.create({ ...input, tenant: 'moved' })
   await app.close()
   const current = 'a-new-key-for-these-tests-0123456789'
-  await resealSecrets(dbOf(app), await createSealer({ current, previous: [`e${rootKey}`] }))
+  await resealSecrets(dbOf(app), await createSealer({ current, previous: [encryptionKey] }))
   await runQuery(dbOf(app), sql`select millrace.import_tenant('moved', millrace.export_tenant('moved'))`)
   await runQuery(dbOf(app), sql`update millrace.webhooks set suspended = false`)
   const webhooksWith = (env: object) =>

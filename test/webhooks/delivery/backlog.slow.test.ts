@@ -13,6 +13,7 @@ import { drain } from './support/drain.ts'
 import { startMember, type Member } from './support/fleet.ts'
 import { createScriptedEndpoint, type ScriptedEndpoint } from './support/script.ts'
 import { createWorld, type World } from './support/world.ts'
+import { keyIds } from '../../support/encryption.ts'
 
 const ports = createSystemPorts()
 let world: World
@@ -157,7 +158,7 @@ describe('a backlog of stored deliveries', () => {
     const allowance = createAllowance(100, 20)
     const engine = new Engine({
       ...{ db: counting.db, ports: { ...ports, clock: stoppedClock(ports.clock) }, allowance },
-      ...{ delivery: deliveryFor('drain'), settings: defaultEngineSettings, environment: null },
+      ...{ delivery: deliveryFor('drain'), settings: defaultEngineSettings, environment: null, keyIds },
     })
     onTestFinished(() => engine.close())
     const reads = createGate()

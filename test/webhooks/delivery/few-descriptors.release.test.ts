@@ -12,6 +12,7 @@ import { createMillrace } from '../../../src/millrace.ts'
 import { compiled } from '../../support/compiled.ts'
 import type { TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
+import { withKey } from '../../support/encryption.ts'
 
 describe.runIf(process.platform === 'linux')('drains in a process with 128 descriptors', () => {
   let database: TestDatabase
@@ -42,7 +43,12 @@ describe.runIf(process.platform === 'linux')('drains in a process with 128 descr
 
   async function runDrains(...args: string[]): Promise<{ warnings: string[]; firstResults: object }> {
     const program = [process.execPath, compiled('test/webhooks/delivery/support/drains-process.ts'), ...args]
-    const env = { PATH: process.env.PATH, DATABASE_URL: database.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
+    const env = {
+      PATH: process.env.PATH,
+      DATABASE_URL: database.url,
+      ...withKey,
+      MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+    }
     const { stdout } = await promisify(execFile)(
       'sh',
       ['-c', 'ulimit -n 128 && exec "$@"', 'sh', ...program],

@@ -14,6 +14,7 @@ import { startReceiver, type ReceivedRequest, type Receiver } from '../../suppor
 import { stoppedClock } from '../../support/stopped-clock.ts'
 import { kindOf, countStatements } from './support/counting-db.ts'
 import { offsetOf } from './support/world.ts'
+import { sealer } from '../../support/encryption.ts'
 
 interface PayloadCase {
   json: string
@@ -32,7 +33,7 @@ const policy = { allowInsecure: true }
 describeOnEveryDriver('deliveries', (given) => {
   let receiver: Receiver
   const sender = createNodeSender({ policy })
-  const delivery = createDelivery({ sender, createSigner: createNodeSigner, sealer: null, ports })
+  const delivery = createDelivery({ sender, createSigner: createNodeSigner, sealer, ports })
   beforeAll(async () => {
     receiver = await startReceiver()
   })
@@ -47,7 +48,7 @@ describeOnEveryDriver('deliveries', (given) => {
     return createWebhook(
       given().db,
       { stream, url, from: 'start', scheduleMs: [0, 0, 0], jitterPercent: 0 },
-      { sealer: null, policy },
+      { sealer, policy },
     )
   }
 
@@ -97,7 +98,7 @@ describeOnEveryDriver('deliveries', (given) => {
       from: 'start',
       headerPrefix: 'Svix',
     } as const
-    const { secret } = await createWebhook(db, input, { sealer: null, policy })
+    const { secret } = await createWebhook(db, input, { sealer, policy })
     await publishEvents(db, 'renamed', [{ type: 't', dataText: '1' }])
     await drain({ db, ports, delivery, environment: null, budgetMs: 10_000 })
     const { body, headers } = at('/renamed')[0]!

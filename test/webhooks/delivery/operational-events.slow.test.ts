@@ -17,6 +17,7 @@ import { flushPart } from './support/flush-part.ts'
 import { heldUp } from './support/held-up.ts'
 import { createScriptedEndpoint, type Act } from './support/script.ts'
 import { createWorld, type World } from './support/world.ts'
+import { keyIds, sealer } from '../../support/encryption.ts'
 
 interface Told {
   type: string
@@ -53,7 +54,13 @@ describe('operational events', () => {
 
   async function leased(): Promise<string> {
     const token = crypto.randomUUID()
-    const request = { scope: { streams: 'all' }, leaseMs: 30_000, limit: 10, environment: null } as const
+    const request = {
+      scope: { streams: 'all' },
+      leaseMs: 30_000,
+      limit: 10,
+      environment: null,
+      keyIds,
+    } as const
     await claimWebhooks(world.db, { ...request, token })
     return token
   }
@@ -167,8 +174,8 @@ describe('operational events', () => {
 
   it('tell of each rotation of a secret, and until when both sign', async () => {
     const { id } = await world.webhook()
-    const first = await rotateSecret(world.db, id, {}, { sealer: null, clock: systemClock })
-    const second = await rotateSecret(world.db, id, { overlapMs: 0 }, { sealer: null, clock: systemClock })
+    const first = await rotateSecret(world.db, id, {}, { sealer, clock: systemClock })
+    const second = await rotateSecret(world.db, id, { overlapMs: 0 }, { sealer, clock: systemClock })
     const notice = (overlapUntil: string) => {
       return {
         type: 'webhook.secret_rotated',
@@ -259,7 +266,7 @@ describe('operational events', () => {
     expect(deaths).toHaveLength(3)
     // once it works again, that is not told either, but that it is gone for good is
     world.receiver.answer(({ path }) => ({ status: path === '/b' ? 410 : 200 }))
-    await rotateSecret(world.db, id, {}, { sealer: null, clock: systemClock })
+    await rotateSecret(world.db, id, {}, { sealer, clock: systemClock })
     const events = await world.until<Told>(toldQuery, (rows) => rows.length >= 3)
     await allDone()
     expect(await told()).toEqual(events)

@@ -7,6 +7,7 @@ import { drain } from './support/drain.ts'
 import { createOutageScene, type OutageScene } from './support/outage-scene.ts'
 import { createScriptedEndpoint } from './support/script.ts'
 import { ageLeases, createWorld, type World } from './support/world.ts'
+import { keyIdsInSql } from '../../support/encryption.ts'
 
 let world: World
 let scene: OutageScene
@@ -117,7 +118,7 @@ describe('a short lease', () => {
     network.refuse()
     await scene.pass(7_000)
     await world.sql('update millrace.webhooks set due_at = now()')
-    const claim = `select o_ids as ids from millrace.claim_backlog_2(gen_random_uuid(), 30000, 1, null, '{}', '{}')`
+    const claim = `select o_ids as ids from millrace.claim_backlog_2(gen_random_uuid(), 30000, 1, null, ${keyIdsInSql}, '{}')`
     expect(await world.sql(claim)).toEqual([{ ids: [] }])
     await scene.pass(2_000)
     expect(await world.sql(claim)).toEqual([{ ids: [expect.any(String)] }])

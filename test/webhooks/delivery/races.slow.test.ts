@@ -12,6 +12,7 @@ import { heldUp } from './support/held-up.ts'
 import { startMember } from './support/fleet.ts'
 import { createScriptedEndpoint, type Act } from './support/script.ts'
 import { ageLeases, createWorld, type World } from './support/world.ts'
+import { keyIds, keyIdsInSql } from '../../support/encryption.ts'
 
 const ports = createSystemPorts()
 
@@ -29,6 +30,7 @@ describe('races at the database', () => {
       leaseMs: 30_000,
       limit: 10,
       environment: null,
+      keyIds,
       ...request,
     })
 
@@ -192,7 +194,7 @@ describe('races at the database', () => {
   it("a drain's claim takes no webhook that another worker has leased since it was found (W3)", async () => {
     await world.webhook()
     await world.publish(['k'])
-    const look = `select o_ids, o_held from millrace.claim_backlog_2(gen_random_uuid(), 1000, 5, 60000, '{}', '{}')`
+    const look = `select o_ids, o_held from millrace.claim_backlog_2(gen_random_uuid(), 1000, 5, 60000, ${keyIdsInSql}, '{}')`
     const { rows } = await heldUp(
       world,
       (db) => db.drizzle.execute(look),

@@ -9,6 +9,7 @@ import { addDeadLetters } from '../../support/dead-letters.ts'
 import { startMillraceProcess } from '../../support/millrace-process.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { createWorld, type World } from './support/world.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const count = 100_000
 const megabyte = 2 ** 20
@@ -19,7 +20,7 @@ beforeEach(async () => {
 })
 afterEach(() => world.close())
 
-const envOf = () => ({ DATABASE_URL: world.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1' })
+const envOf = () => ({ DATABASE_URL: world.url, ...withKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1' })
 
 async function startForwarder() {
   const started = startMillraceProcess({ args: ['forward'], env: envOf(), reportMemory: true })

@@ -11,8 +11,9 @@ import { createGate, type ReceivedRequest } from '../../support/receiver.ts'
 import { streamIdOf } from './support/customers.ts'
 import { heldUp } from './support/held-up.ts'
 import { createWorld, offsetOf, type World } from './support/world.ts'
+import { keyIds, sealer } from '../../support/encryption.ts'
 
-const rules = { sealer: null, clock: systemClock }
+const rules = { sealer, clock: systemClock }
 /** Longer than any test: what is claimed once would stay claimed. */
 const engine = { lingerMs: 600_000, spillAfterMs: 50 }
 
@@ -109,6 +110,7 @@ describe('rotation of a secret', () => {
       leaseMs: 30_000,
       limit: 10,
       environment: null,
+      keyIds,
     }
     const claim = (db = world.db) => claimWebhooks(db, { ...request, token: crypto.randomUUID() })
     const overtaken = await heldUp(
@@ -140,7 +142,7 @@ describe('rotation of a secret', () => {
     const current = 'select sealed from millrace.webhook_secrets where expires_at is null'
     const rows = await world.sql<{ sealed: string }>(current)
     expect(rows).toHaveLength(1)
-    expect(rotated.map(({ secret }) => secret)).toContain(rows[0]!.sealed)
+    expect(rotated.map(({ secret }) => secret)).toContain(sealer.open(rows[0]!.sealed, id))
   })
 
   it('thirty times leaves what ours and the independent verifier take, the youngest secrets only', async () => {
@@ -182,6 +184,7 @@ describe('a seek', () => {
       leaseMs: 30_000,
       limit: 10,
       environment: null,
+      keyIds,
     }
     const claim = (db = world.db) => claimWebhooks(db, { ...request, token: crypto.randomUUID() })
     const overtaken = await heldUp(

@@ -14,6 +14,7 @@ import { countStatements, kindOf } from './support/counting-db.ts'
 import { startMember } from './support/fleet.ts'
 import { createScriptedEndpoint } from './support/script.ts'
 import { createWorld, type World } from './support/world.ts'
+import { keyIds } from '../../support/encryption.ts'
 
 describe('events of many tenants', () => {
   let world: World
@@ -30,7 +31,7 @@ describe('events of many tenants', () => {
   const tenantsOf = (count: number) => Array.from({ length: count }, (_, n) => `t${n}`)
   let newToken = tokensOfWorker()
   const claim = async (scope: ClaimScope, routed?: Claim['routed'], limit = 100) => {
-    const lease = { token: newToken(), leaseMs: 30_000, limit, environment: null }
+    const lease = { token: newToken(), leaseMs: 30_000, limit, environment: null, keyIds }
     const read = { events: 32, bytes: 1_000_000, positions: {} }
     const claimed = await claimWebhooks(world.db, { scope, ...(routed && { routed }), ...lease, read })
     return { ...claimed, tenants: claimed.webhooks.map(({ tenant }) => tenant) }

@@ -4,6 +4,7 @@ import { createWebhook } from '../../../src/webhooks/registry/create-webhook.ts'
 import { countUnreadable } from '../../../src/webhooks/sealing/readable-secrets.ts'
 import { createSealer, type Sealer } from '../../../src/webhooks/sealing/seal.ts'
 import { createWorld, type World } from './support/world.ts'
+import { unencrypted } from '../../support/encryption.ts'
 
 const [right, wrong] = ['the key that it was sealed with', 'a key of somebody else']
 
@@ -32,7 +33,11 @@ describe('a webhook whose secret cannot be opened', () => {
       { stream: 'orders', url: `${world.receiver.url}/sealed`, from: 'start', maxAttempts: 1 },
       { sealer: await createSealer({ current: right }), policy: { allowInsecure: true } },
     )
-    await world.webhook({ path: '/clear' })
+    await createWebhook(
+      world.db,
+      { stream: 'orders', url: `${world.receiver.url}/clear`, from: 'start' },
+      { sealer: unencrypted, policy: { allowInsecure: true } },
+    )
     const sealer = key === null ? null : await createSealer({ current: key })
     const errors = start(sealer)
     for (let n = 1; n <= 3; n++) {

@@ -11,6 +11,7 @@ import { checkedClient } from '../../server/http/support/checked-client.ts'
 import { createRuntimeRole } from '../../support/runtime-role.ts'
 import { orAllTenants } from '../../support/or-all-tenants.ts'
 import { createWorld, type World } from '../delivery/support/world.ts'
+import { withKey } from '../../support/encryption.ts'
 
 let world: World
 let store: Millrace
@@ -32,7 +33,7 @@ async function eventsOf(key: string) {
 function createApp(): ReturnType<typeof appWith> {
   const env = {
     MILLRACE_ROOT_KEY: rootKey,
-    MILLRACE_ENCRYPTION_KEY: `e${rootKey}`,
+    ...withKey,
     MILLRACE_ALLOW_INSECURE_TARGETS: '1',
   }
   return appWith({ DATABASE_URL: world.url, ...env }, { authorize: () => true })

@@ -3,21 +3,20 @@ import { afterAll, beforeAll, expect, it } from 'vitest'
 import { createClient, type ImportedEndpoint, type ImportResult } from '../../../src/client/client.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
-import { createSealer } from '../../../src/webhooks/sealing/seal.ts'
 import { countStatements, type CountingDb } from '../delivery/support/counting-db.ts'
 import { freshName } from '../../server/http/suite/target.ts'
 import { startApiServer, type ApiServer } from '../../support/api-server.ts'
 import { stubNetwork } from '../../support/stub-network.ts'
 import { orAllTenants } from '../../support/or-all-tenants.ts'
+import { sealer } from '../../support/encryption.ts'
 
-const encryptionKey = 'a key for the tests of imports'
 let server: ApiServer
 let counting: CountingDb
 let store: Millrace
 beforeAll(async () => {
   server = await startApiServer()
   counting = countStatements(server.db)
-  store = createMillrace({ db: counting.db, webhooks: { encryptionKey } })
+  store = createMillrace({ db: counting.db })
 })
 afterAll(() => server.close())
 
@@ -66,7 +65,6 @@ it('stores what create stores, with sealed secrets', async () => {
     sql`select k.sealed, w.sealed_auth as auth, w.credentials_origin as origin, s.types::text from ${webhooks} w
       join ${webhookSecrets} k on k.webhook_id = w.id join ${webhookSpans} s on s.webhook_id = w.id where w.id = ${id}`,
   )
-  const sealer = await createSealer({ current: encryptionKey })
   expect(await sealer.open(row!.sealed!, id)).toBe(secret)
   expect(await sealer.open(row!.auth!, `${id} auth`)).toContain('"pw"')
   expect(row).toMatchObject({ origin: url, types: String.raw`{a.*,"b \"c\""}` })

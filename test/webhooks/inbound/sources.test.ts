@@ -15,6 +15,7 @@ import { createDrivenClock } from '../../support/clock.ts'
 import { createTcpProxy } from '../../support/tcp-proxy.ts'
 import { createSender } from './support/senders.ts'
 import { siteOf, useDatabase, type Site } from './support/site.ts'
+import { encryptionKey } from '../../support/encryption.ts'
 
 const shared = useDatabase()
 /** Stands for another process. */
@@ -209,7 +210,8 @@ it('secrets are encrypted, reported if their key is missing, and resealed', asyn
     await site.client.sources.list(),
   ])
   for (const secret of [input.secret, 'my-token']) expect(shown).not.toContain(secret)
-  const sealer = await createSealer({ current })
+  // the sources of the other tests have the usual key
+  const sealer = await createSealer({ current, previous: [encryptionKey] })
   const renewed = open({ sealer })
   expect(await send({}, renewed)).toBe(500)
   expect(await countUnreadable(shared.db, sealer.keyIds)).toBe(1)

@@ -16,6 +16,7 @@ import {
   webhookIn,
   withFormats,
 } from './support/deploys.ts'
+import { keyIds } from '../../support/encryption.ts'
 
 const start = usePlatform()
 const hourMs = 3_600_000
@@ -210,14 +211,14 @@ it('W11: the claims of the previous release, and those for another stream, get n
   await publishQuietly(platform, 1, 'acme')
   await platform.quietStore.stream('refunds').publish({ type: 'made', data: 0 })
   await platform.sql(`update millrace.webhooks set due_at = now() + interval '1 minute'`)
-  const lease = { token: crypto.randomUUID(), leaseMs: 1_000, limit: 10, environment: null }
+  const lease = { token: crypto.randomUUID(), leaseMs: 1_000, limit: 10, environment: null, keyIds }
   const drain = { drain: lease.token, maxDrains: 1, busy: false, cronTimeoutMs: null, timeoutMs: 60_000 }
   const reads = { streamIds: null, pageEvents: 1, pageBytes: 1_000, webhookIds: [], readyCount: 1 }
   const nothing = { webhooks: [], unreadable: [], more: false, held: false, nextDueInMs: null }
   for (const formatKeys of [[], ['format refunds legacy', 'format orders other']]) {
     const claim = await claimWebhooks(db, { ...lease, formatKeys, scope: { streams: 'all', webhooks: [id] } })
     expect(claim).toMatchObject({ ...nothing, elsewhere: [], busy: [] })
-    expect(await findWork(db, { ...lease, ...drain, ...reads, keyIds: [], formatKeys }, null)).toMatchObject({
+    expect(await findWork(db, { ...lease, ...drain, ...reads, formatKeys }, null)).toMatchObject({
       ...nothing,
       waiting: 0,
     })

@@ -14,7 +14,7 @@ beforeAll(async () => {
 })
 afterAll(() => world.close())
 
-const withKeys = (encryptionKey?: string, ...previousEncryptionKeys: string[]) =>
+const withKeys = (encryptionKey: string, ...previousEncryptionKeys: string[]) =>
   createMillrace({
     db: world.db,
     ports,
@@ -37,7 +37,6 @@ it('a rotation warns of a secret whose key is lost, and its advice lets waiting 
 it.for([
   [previousKey, newKey],
   [newKey, previousKey],
-  [newKey, undefined],
 ])(
   'the old secret still signs if the forwarder has its key, and the process that rotates does not (%#)',
   async ([creating, rotating]) => {

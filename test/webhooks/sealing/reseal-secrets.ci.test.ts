@@ -10,6 +10,7 @@ import { systemClock } from '../../../src/base/ports/system-ports.ts'
 import { createSealer, type Sealer } from '../../../src/webhooks/sealing/seal.ts'
 import { openSecret } from '../../../src/webhooks/sealing/stored-secret.ts'
 import { verifyWebhook } from '../../../src/webhooks/signing/verify.ts'
+import { unencrypted } from '../../support/encryption.ts'
 
 const [oldKey, newKey] = ['the first key is long enough', 'the second key is long enough']
 
@@ -26,7 +27,7 @@ describe('changing the master key', () => {
   }
   const stored = () =>
     world.sql<Stored>('select webhook_id, sealed from millrace.webhook_secrets order by id')
-  const make = async (sealer: Sealer | null) =>
+  const make = async (sealer: Sealer) =>
     createWebhook(
       world.db,
       { stream: 'orders', url: `${world.receiver.url}/`, from: 'start' },
@@ -37,7 +38,7 @@ describe('changing the master key', () => {
 
   it('seals anew what lies under the old key or in the clear, and the secrets stay the same', async () => {
     const before = await createSealer({ current: oldKey })
-    const [a, b, clear] = [await make(before), await make(before), await make(null)]
+    const [a, b, clear] = [await make(before), await make(before), await make(unencrypted)]
     const rotated = await rotateSecret(world.db, a.id, {}, { sealer: before, clock: systemClock })
     const both = await createSealer({ current: newKey, previous: [oldKey] })
     expect(await resealSecrets(world.db, both)).toEqual({ resealed: 4, current: 0, unreadable: [] })
@@ -103,7 +104,7 @@ describe('changing the master key', () => {
   })
 
   it('goes through more than a step holds', async () => {
-    const { id } = await make(null)
+    const { id } = await make(unencrypted)
     await world.sql(
       `insert into millrace.webhook_secrets (id, webhook_id, sealed)
        select 'extra-' || n, $1, 'whsec_' || n from generate_series(1, 450) n`,

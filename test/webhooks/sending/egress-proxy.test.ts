@@ -16,6 +16,7 @@ import { freePort } from '../../support/free-port.ts'
 import { startReceiver } from '../../support/receiver.ts'
 import { stubDns } from '../../support/stub-network.ts'
 import { startTunnelProxy } from '../support/tunnel-proxy.ts'
+import { withKey } from '../../support/encryption.ts'
 
 const proxyAt = (port: number): string => `http://me:s%40fe@127.0.0.1:${port}`
 
@@ -132,7 +133,7 @@ describe('an egress proxy', () => {
     onTestFinished(world.close)
     const { warnings, ports } = recordWarnings()
     vi.stubEnv('HTTPS_PROXY', proxyAt(proxy.port))
-    const direct = { DATABASE_URL: world.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
+    const direct = { ...withKey, DATABASE_URL: world.url, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
     const env = { ...direct, MILLRACE_EGRESS_PROXY: proxyAt(proxy.port) }
     const options = { openDb: () => world.db }
     await world.webhook({ maxAttempts: 1 })

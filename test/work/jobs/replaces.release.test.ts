@@ -48,10 +48,7 @@ async function startShop(options: PlatformOptions) {
     stop,
     settle,
     numbers: () => ran.map(([, n]) => n).toSorted((one, other) => one - other),
-    warnings: () =>
-      platform.logs
-        .filter(({ level, message }) => level !== 'info' && !message.includes('MILLRACE_ENCRYPTION_KEY'))
-        .map(({ message }) => message),
+    warnings: () => platform.logs.filter(({ level }) => level !== 'info').map(({ message }) => message),
     async deploy(next: Jobs) {
       stop()
       await platform.advance(500)

@@ -10,6 +10,7 @@ import { Memory, Places } from '../../../src/webhooks/engine/limits/limits.ts'
 import type { Sender, SendResult } from '../../../src/webhooks/sending/sender.ts'
 import { createDrivenClock } from '../../support/clock.ts'
 import type { OpenDb } from './support.ts'
+import { sealer } from '../../support/encryption.ts'
 
 /** How messages are processed: by a handler, or by a request to the queue's target. */
 export type Kind = 'work' | 'push'
@@ -73,7 +74,7 @@ export class Member {
       return
     }
     const pusher = createPusher({
-      ...{ db, ports, attach, sealer: null, sender: { send: this.#send, close: async () => {} } },
+      ...{ db, ports, attach, sealer, sender: { send: this.#send, close: async () => {} } },
       createSigner: async () => ({ sign: () => 'signed' }),
       bounds: { memory: new Memory(2 ** 30), places: new Places({ clock, total: places, perHost: places }) },
       settings: { ...defaultPushSettings, ...shared, maxConcurrency: concurrency },

@@ -300,9 +300,10 @@ describe('queues with a target', () => {
   async function fill(queues: number, each: number): Promise<void> {
     const { rows } = await open.pool.query<{ name: string }>(
       `insert into millrace.queues (name, target_url, target_timeout_ms, target_secret)
-        select name || '-' || n, target_url, target_timeout_ms, target_secret
+        select name || '-' || n, target_url, target_timeout_ms, $3
         from millrace.queues, generate_series(1, $2) n where name = $1 returning name`,
-      [crew.queue, queues],
+      // an encrypted secret only fits its own queue
+      [crew.queue, queues, `whsec_${btoa('a secret for all these queues')}`],
     )
     const messages = Array.from({ length: each }, () => ({ dataText: '1' }))
     await open.db.transaction(async ({ drizzle: tx }) => {

@@ -12,6 +12,7 @@ import {
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
 import { extent } from '../../support/extent.ts'
 import type { ReceivedRequest } from '../../support/receiver.ts'
+import { sealer, withKey } from '../../support/encryption.ts'
 
 const count = extent(600, 10_000)
 const keys = 100
@@ -27,7 +28,12 @@ afterEach(() => world.close())
 function startEdge(): void {
   const { db, url } = world
   const edge = createEdge(createSystemPorts(), { openDb: () => ({ ...db, close: async () => {} }) })
-  const env = { DATABASE_URL: url, MILLRACE_ALLOW_INSECURE_TARGETS: '1', MILLRACE_SUBREQUESTS: '1000' }
+  const env = {
+    DATABASE_URL: url,
+    ...withKey,
+    MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+    MILLRACE_SUBREQUESTS: '1000',
+  }
   let isOver = false
   const running = (async () => {
     while (!isOver) {
@@ -71,7 +77,7 @@ function busiestSecond(requests: readonly ReceivedRequest[]): number {
 }
 
 it('a target sees no more than its limits from two forwarders and two edge instances, and every message in order, though one is killed (Q1, Q2, Q7)', async () => {
-  const rules = { sealer: null, policy: { allowInsecure: true } }
+  const rules = { sealer, policy: { allowInsecure: true } }
   await configureQueue(world.db, 'work', { ...limits, target: { url: world.receiver.url } }, { rules })
   const longestPauseMs = watchPauses()
   let most = 0

@@ -9,6 +9,7 @@ import { Memory, Places } from '../../../src/webhooks/engine/limits/limits.ts'
 import type { Sender } from '../../../src/webhooks/sending/sender.ts'
 import { createSigner } from '../../../src/webhooks/signing/sign.ts'
 import { createWorld, type World } from '../../webhooks/delivery/support/world.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const mebibyte = 1024 * 1024
 const queues = 12
@@ -29,7 +30,7 @@ const hangs: Sender = {
 
 it('large messages for targets that hang are bounded for the process, those that wait for a place among them', async () => {
   const { db } = world
-  const rules = { sealer: null, policy: { allowInsecure: true } }
+  const rules = { sealer, policy: { allowInsecure: true } }
   for (let n = 0; n < queues; n++) {
     await configureQueue(db, `large-${n}`, { target: { url: 'http://one.example/' } }, { rules })
     const dataText = `"${'x'.repeat(mebibyte - 2)}"`
@@ -42,7 +43,7 @@ it('large messages for targets that hang are bounded for the process, those that
   const ports = createSystemPorts()
   const memory = new Memory(4 * mebibyte)
   const pusher = createPusher({
-    ...{ db, ports, sender: hangs, createSigner, sealer: null },
+    ...{ db, ports, sender: hangs, createSigner, sealer },
     bounds: { memory, places: new Places({ clock: ports.clock, total: 2, perHost: 2 }) },
     settings: { ...defaultPushSettings, stopGraceMs: 100 },
     attach: () => createWaker({ ports }),

@@ -14,6 +14,7 @@ import { appendEntries } from '../../../src/work/steps/append-entries.ts'
 import { countStatements } from '../../webhooks/delivery/support/counting-db.ts'
 import { createDrivenClock } from '../../support/clock.ts'
 import { useJobs } from './support/manual-job.ts'
+import { sealer } from '../../support/encryption.ts'
 
 const { open, define } = useJobs()
 const rootKey = 'k'.repeat(40)
@@ -24,7 +25,7 @@ async function setUp(given: Partial<AppOptions> = {}) {
   const ports = { ...createSystemPorts(), clock, log: silentLog }
   const { db, statements, underWay } = countStatements(open().db)
   const attach: AttachWaker = () => createWaker({ ports })
-  const app = createApp({ db, rootKey, ports, attach, workRoutes, sealer: null, ...given } as AppOptions)
+  const app = createApp({ db, rootKey, ports, attach, workRoutes, sealer, ...given } as AppOptions)
   const job = await define(() => {})
   const id = await job.send({ headers: { [tenantHeader]: job.name } })
   const message = (await job.claim())[0]!

@@ -104,7 +104,7 @@ export function WebhookFields({
       <Textarea
         name="headers"
         label="Custom headers"
-        description="One per line. Stored unencrypted"
+        description="One per line. Stored unencrypted, except Authorization and Cookie, which become secret headers"
         placeholder="x-team: billing"
         defaultValue={headers.join('\n')}
         autosize

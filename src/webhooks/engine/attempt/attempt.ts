@@ -15,6 +15,7 @@ import { opaqueNumbers } from '../../signing/opaque-numbers.ts'
 import { createSigners } from './signers.ts'
 import { sendTraced } from './traced-send.ts'
 import { decideOutcome, type Outcome } from './retry-policy.ts'
+import { hasCredentials } from '../../sealing/credential-headers.ts'
 import type { Sealer } from '../../sealing/seal.ts'
 import { brokenAttempt } from '../../sending/send-error.ts'
 import type { Sender, SendFailure, SendRequest, SendResult } from '../../sending/sender.ts'
@@ -74,7 +75,7 @@ export type AgentMessage =
 export interface DeliveryOptions {
   sender: Sender
   createSigner: CreateSigner
-  /** Decrypts the secrets; null if there is no master key, and they are stored unencrypted. */
+  /** Decrypts the secrets; null if there is no master key, so that only unencrypted ones can be used. */
   sealer: Sealer | null
   /** The app's formats. Default: none. */
   formats?: LocalFormats | undefined
@@ -230,7 +231,8 @@ function withCredentials(parts: AuthParts, delivery: Delivery): Delivery {
   return {
     ...delivery,
     attempt(webhook, event, cancel, at, allowance) {
-      if (webhook.credentials === undefined) return delivery.attempt(webhook, event, cancel, at)
+      if (webhook.credentials === undefined && !hasCredentials(webhook.headers))
+        return delivery.attempt(webhook, event, cancel, at)
       const send = (
         headers: Record<string, string>,
         timeoutMs: number,

@@ -1,5 +1,6 @@
 import type { OAuth2, WebhookAuth } from '../../../base/api/webhook-auth.ts'
 import type { Clock } from '../../../base/ports/ports.ts'
+import { splitHeaders } from '../../sealing/credential-headers.ts'
 import type { Sealer } from '../../sealing/seal.ts'
 import { openCredentials } from '../../sealing/stored-credentials.ts'
 import { basicHeader } from '../../sending/basic-auth.ts'
@@ -61,9 +62,10 @@ export async function sendAuthenticated(parts: AuthParts, attempt: AuthAttempt):
   const startedAt = parts.clock.now()
   const auth = await openCredentials<WebhookAuth | SecretUrl>(parts.sealer, credentials?.auth, id, 'auth')
   const own = await openCredentials<Record<string, string>>(parts.sealer, credentials?.headers, id, 'headers')
+  const unencrypted = splitHeaders(attempt.webhook.headers).credentials
   const login = auth?.type === 'basic' ? [auth.username, auth.password] : []
   const send: AuthAttempt['send'] = async (more, leftMs, url) => {
-    const headers = { ...own, ...more }
+    const headers = { ...unencrypted, ...own, ...more }
     return hideCredentials(await attempt.send(headers, leftMs, url), [...Object.values(headers), ...login])
   }
   if (auth?.type === 'url') return hideUrl(await send({}, timeoutMs, auth.url), auth.url)

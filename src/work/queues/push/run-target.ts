@@ -29,7 +29,7 @@ export interface PushParts {
   ports: Pick<Ports, 'clock' | 'random' | 'log'>
   sender: Sender
   createSigner: CreateSigner
-  /** Decrypts the secrets; null if there is no master key, and they are stored unencrypted. */
+  /** Decrypts the secrets; null if there is no master key, so that only unencrypted ones can be used. */
   sealer: Sealer | null
   /** The limits for all requests of the process, including those to webhooks. */
   bounds: EngineBounds

@@ -13,6 +13,7 @@ import { createNodeSigner } from '../../../../src/webhooks/signing/node-sign.ts'
 import { drain } from '../../../webhooks/delivery/support/drain.ts'
 import { freshName } from '../../../server/http/suite/target.ts'
 import { startReceiver } from '../../../support/receiver.ts'
+import { sealer } from '../../../support/encryption.ts'
 
 const text = `ä 😀 \\n '"`
 const items = [
@@ -83,9 +84,9 @@ export async function expectUsualDelivery(db: Db, by: 'drain' | 'forwarder'): Pr
   })
   await store.stream(stream).publishMany(items)
   const sender = createNodeSender({ policy })
-  const delivery = createDelivery({ sender, createSigner: createNodeSigner, sealer: null, ports })
+  const delivery = createDelivery({ sender, createSigner: createNodeSigner, sealer, ports })
   const settings = readSettings({ MILLRACE_ALLOW_INSECURE_TARGETS: '1' })
-  const forwarder = by === 'forwarder' ? startDelivery({ db, settings, sealer: null, ports }) : undefined
+  const forwarder = by === 'forwarder' ? startDelivery({ db, settings, sealer, ports }) : undefined
   try {
     await vi.waitFor(async () => {
       if (by === 'drain')

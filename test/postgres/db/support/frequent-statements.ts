@@ -33,6 +33,7 @@ import { loadDeliveries } from '../../../../src/webhooks/engine/read/load-delive
 import { readTenantPages } from '../../../../src/webhooks/engine/claim/tenant-pages.ts'
 import { fanOuts } from './fan-out-statements.ts'
 import { appRouting } from './routing-statements.ts'
+import { keyIds } from '../../../support/encryption.ts'
 
 /** Runs and measures some statements. */
 export type Step = <Result>(name: string, work: (on: Db) => Promise<Result>) => Promise<Result>
@@ -183,7 +184,7 @@ async function webhooks(db: Db, step: Step): Promise<void> {
   )
   const page = { streamId: stream!.id, tenant: 'zulu', after: 0, limit: 5 }
   await step('read several tenants', (on) => readTenantPages(on, [page, { ...page, tenant: 'none' }], 1000))
-  const lease = { token: '', leaseMs: 600_000, limit: 5, environment: null, keyIds: [] }
+  const lease = { token: '', leaseMs: 600_000, limit: 5, environment: null, keyIds }
   let version = 0
   const claim = async (name: string, changed: string[]): Promise<void> => {
     lease.token = crypto.randomUUID()

@@ -29,6 +29,7 @@ import { listQueues } from '../../../../src/work/queues/queue-stats.ts'
 import { tickSchedules } from '../../../../src/work/schedules/tick-schedules.ts'
 import { createScriptedEndpoint } from '../../../webhooks/delivery/support/script.ts'
 import { stoppedClock } from '../../../support/stopped-clock.ts'
+import { keyIds, sealer } from '../../../support/encryption.ts'
 
 const ports = createSystemPorts()
 const lastHour = () => ({ fromMs: Date.now() - 3_600_000, stepMs: 60_000, steps: 60 })
@@ -75,6 +76,7 @@ async function startForwarder(db: Db): Promise<void> {
     delivery,
     settings: defaultEngineSettings,
     environment: null,
+    keyIds,
   })
   await poll(db)
 }
@@ -89,7 +91,7 @@ async function poll(db: Db): Promise<void> {
 function look(db: Db): Promise<unknown> {
   const drain = {
     environment: null,
-    keyIds: [],
+    keyIds,
     drain: crypto.randomUUID(),
     maxDrains: 4,
     busy: false,
@@ -103,7 +105,7 @@ function look(db: Db): Promise<unknown> {
 function doctor(db: Db): Promise<void> {
   return runChecks(
     tableChecks,
-    { db, clock: ports.clock, sealer: async () => null, isDeployed: true },
+    { db, clock: ports.clock, sealer: async () => sealer, isDeployed: true },
     (findings) => expect(findings.filter(({ level }) => level === 'fail')).toEqual([]),
   )
 }

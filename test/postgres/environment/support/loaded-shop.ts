@@ -5,8 +5,9 @@ import { rootKey, type Installation } from '../../../system/year/support/install
 import { accountsTable, defineShop } from '../../../system/year/support/shop.ts'
 import { liveWeek, setUp } from '../../../system/year/support/traffic.ts'
 import { openFor } from './original.ts'
+import { withKey } from '../../../support/encryption.ts'
 
-export const keys = { MILLRACE_ROOT_KEY: rootKey, MILLRACE_ENCRYPTION_KEY: `other-${rootKey}` }
+export const keys = { MILLRACE_ROOT_KEY: rootKey, ...withKey }
 
 /** A database, and the name of the processes that use it. */
 export interface Place {

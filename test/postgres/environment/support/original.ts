@@ -20,6 +20,7 @@ import { createNodeSender } from '../../../../src/webhooks/sending/node-sender.t
 import { createNodeSigner } from '../../../../src/webhooks/signing/node-sign.ts'
 import { createTestDatabase, type TestDatabase } from '../../../support/database.ts'
 import type { Receiver } from '../../../support/receiver.ts'
+import { keyIds, sealer } from '../../../support/encryption.ts'
 
 export const production = 'production'
 const policy = { allowInsecure: true }
@@ -28,7 +29,7 @@ const policy = { allowInsecure: true }
 export async function drainOnce(db: Db, more: Partial<DrainOptions> = {}): Promise<DrainReport> {
   const ports = createSystemPorts()
   const sender = createNodeSender({ policy })
-  const delivery = createDelivery({ sender, createSigner: createNodeSigner, sealer: null, ports })
+  const delivery = createDelivery({ sender, createSigner: createNodeSigner, sealer, ports })
   try {
     return await drain({ db, ports, delivery, environment: db.environment, budgetMs: 20_000, ...more })
   } finally {
@@ -68,7 +69,7 @@ export async function createOriginal(
         jitterPercent: 0,
         maxAttempts: 2,
       },
-      { sealer: null, policy },
+      { sealer, policy },
     )
   const retrying = await hook('retrying')
   await publishEvents(db, 'retrying', [{ type: 'made', dataText: '1' }])
@@ -76,7 +77,7 @@ export async function createOriginal(
   await drainOnce(db)
   await hook('leased')
   const { streamId } = await publishEvents(db, 'leased', [{ type: 'made', dataText: '2' }])
-  const request = { token: crypto.randomUUID(), leaseMs: 600_000, limit: 1, environment }
+  const request = { token: crypto.randomUUID(), leaseMs: 600_000, limit: 1, environment, keyIds }
   await claimWebhooks(db, { ...request, scope: { streams: [streamId] } })
   for (const table of [db.tables.deliveries, db.tables.webhooks])
     await db.drizzle.execute(sql`update ${table} set due_at = now() where due_at is not null`)

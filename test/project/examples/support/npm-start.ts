@@ -25,7 +25,12 @@ export async function npmStart(
 ): Promise<NpmStart> {
   // for root, Postgres runs as another user, and would keep its data elsewhere
   chmodSync(folder, 0o755)
-  const env = { MILLRACE_DATA_DIR: join(folder, '.millrace'), DATABASE_URL: '', ...more }
+  const env = {
+    MILLRACE_DATA_DIR: join(folder, '.millrace'),
+    DATABASE_URL: '',
+    MILLRACE_ENCRYPTION_KEY: '',
+    ...more,
+  }
   const started = startMillraceProcess({ script, args: ['--port', '0'], env })
   await started.said('Press Ctrl-C', 180_000).catch(async (error: unknown) => {
     await started.stop()

@@ -8,6 +8,7 @@ import { targetPolicyOf } from '../../../../src/webhooks/sending/targets/allowed
 import type { DrivenDatabase } from './driven-database.ts'
 import type { DrivenProcess } from './driven-process.ts'
 import type { DrivenTime } from './driven-time.ts'
+import { sealer } from '../../../support/encryption.ts'
 
 /** What delivers in a forwarder of some release. */
 export interface DeliveryCode {
@@ -26,7 +27,7 @@ export function forwardIn(
 ): void {
   const settings = readSettings(env)
   const db = { ...connectListening(process, database, time), environment: settings.environment }
-  const setup = { settings, ports: process.ports, sealer: null }
+  const setup = { settings, ports: process.ports, sealer }
   const shared = {
     ...delivery.createSharedDelivery(setup, () => []),
     sender: process.openSender(targetPolicyOf(settings)),

@@ -30,6 +30,7 @@ import { DrivenObjects } from './driven-objects.ts'
 import { cloudflareConnections, DrivenProcess, oneWayMs, type Surroundings } from './driven-process.ts'
 import { DrivenQueue } from './driven-queue.ts'
 import { createDrivenTime } from './driven-time.ts'
+import { withKey } from '../../../support/encryption.ts'
 
 /** What a platform has and allows. By default, it has no queue, no cron, and only limits time. */
 export interface PlatformOptions {
@@ -305,6 +306,7 @@ export class DrivenPlatform implements Surroundings {
         return sleep(this.time.clock, this.queue.answerMs)
       })
     const env = {
+      ...withKey,
       ...{ DATABASE_URL: this.#databases[0]!.url, MILLRACE_ROOT_KEY: rootKey },
       ...(queue && { MILLRACE_QUEUE: { ...queue, send } }),
       ...(subrequests && { MILLRACE_SUBREQUESTS: String(subrequests) }),

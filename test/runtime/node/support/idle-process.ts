@@ -7,6 +7,7 @@ import { createSystemPorts, silentLog } from '../../../../src/base/ports/system-
 import { createWorld, type World } from '../../../webhooks/delivery/support/world.ts'
 import { createDrivenClock, type DrivenClock } from '../../../support/clock.ts'
 import { startStatementProxy, type StatementProxy } from './statement-proxy.ts'
+import { sealer } from '../../../support/encryption.ts'
 
 /** All loops of a forwarder on a clock that a test drives, behind a door that counts. */
 export interface IdleProcess {
@@ -35,7 +36,7 @@ export async function startIdleProcess(env: Record<string, string> = {}): Promis
   const log = { ...silentLog, warn: (_facts: object, message: string) => void warnings.push(message) }
   // the largest, so that polls come early rather than late
   const ports = { ...createSystemPorts(log), clock, random: () => 0 }
-  const delivery = startDelivery({ db, settings, sealer: null, ports })
+  const delivery = startDelivery({ db, settings, sealer, ports })
   const schedules = startSchedules({ db, notifier: delivery.notifier, ports, poll: settings.poll })
   return {
     world,

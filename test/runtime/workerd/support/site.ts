@@ -25,7 +25,6 @@ export interface Site {
 }
 
 const rootKey = 'Root-key-0123456789'
-export const encryptionKey = 'a passphrase that is long enough'
 
 /** How to start {@link startSite}. */
 export interface SiteOptions {
@@ -49,7 +48,6 @@ export async function startSite(given: SiteOptions = {}): Promise<Site> {
         DATABASE_URL: database.url,
         MILLRACE_NEON_GATEWAY: `${gateway.host}:${gateway.port}`,
         MILLRACE_ROOT_KEY: rootKey,
-        MILLRACE_ENCRYPTION_KEY: encryptionKey,
         MILLRACE_ALLOW_INSECURE_TARGETS: '1',
         ...given.bindings,
       },

@@ -3,6 +3,7 @@ import { subscribe, unsubscribe } from 'node:diagnostics_channel'
 import type { Socket } from 'node:net'
 import { readFile } from 'node:fs/promises'
 import { bundleEdge } from '../../../../scripts/bundle-edge.mjs'
+import { withKey } from '../../../support/encryption.ts'
 
 /** A worker to start in workerd. */
 export interface WorkerSetup {
@@ -38,7 +39,8 @@ export interface Workerd {
 export async function startWorkerd(...setups: WorkerSetup[]): Promise<Workerd> {
   const compatibility = await readCompatibility()
   const workers = await Promise.all(
-    setups.map(async ({ entry, name = entry, bindings = {}, options }) => {
+    setups.map(async ({ entry, name = entry, bindings: given, options }) => {
+      const bindings = { ...withKey, ...given }
       const script = await bundleOnce(entry)
       return { name, modules: true as const, script, ...compatibility, ...loopbackOnly, bindings, ...options }
     }),

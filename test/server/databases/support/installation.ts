@@ -13,9 +13,10 @@ import { workRoutes } from '../../../../src/server/http/work-routes.ts'
 import { mcpRoutes } from '../../../../src/server/mcp/mcp-routes.ts'
 import { createSystemPorts } from '../../../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../../../src/admin/settings/settings.ts'
-import { createSealer, type Sealer } from '../../../../src/webhooks/sealing/seal.ts'
+import type { Sealer } from '../../../../src/webhooks/sealing/seal.ts'
 import type { TargetPolicy } from '../../../../src/webhooks/sending/targets/target-url.ts'
 import { createMigratedDatabase } from '../../../support/migrated.ts'
+import { sealer } from '../../../support/encryption.ts'
 
 /** Several databases as one installation, and its API. */
 export interface Installation {
@@ -47,7 +48,6 @@ export async function createInstallation(
   const databases = new Map(names.map((name) => [name, createNodePostgresDb({ url: urls.get(name)! })]))
   await joinDatabases(databases)
   const ports = createSystemPorts()
-  const sealer = await createSealer({ current: 'a passphrase that is long enough' })
   const db = (name: string): Db => databases.get(name)!
   const gate = createGate({ db: db(names[0]!), rootKey, ports })
   const shared = {

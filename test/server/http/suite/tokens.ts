@@ -197,7 +197,7 @@ export function tokenSuite(api: Api): void {
 
     it('neither shows nor changes what the operator keeps with a webhook', async () => {
       const [stream, tenant] = [freshName(), freshName('tenant')]
-      const kept = { headers: { authorization: 'Bearer x' }, metadata: { plan: 'pro' }, rateLimit: 5 }
+      const kept = { headers: { 'x-team': 'billing' }, metadata: { plan: 'pro' }, rateLimit: 5 }
       const input = { stream, tenant, url: 'https://example.com/', ...kept }
       const { id } = await expectJson<{ id: string }>(await api.call('POST', '/v1/webhooks', input), 201)
       const path = `/v1/webhooks/${id}`

@@ -3,11 +3,10 @@ import type { Db } from '../../../../src/postgres/db/port.ts'
 import { createApp } from '../../../../src/server/http/app.ts'
 import { workRoutes } from '../../../../src/server/http/work-routes.ts'
 import { createSystemPorts } from '../../../../src/base/ports/system-ports.ts'
-import { createSealer } from '../../../../src/webhooks/sealing/seal.ts'
+import { sealer } from '../../../support/encryption.ts'
 
 export const rootKey = 'Root-key-0123456789'
 
 export async function appOn(db: Db): Promise<Hono> {
-  const sealer = await createSealer({ current: 'a passphrase that is long enough' })
   return createApp({ db, rootKey, ports: createSystemPorts(), targetPolicy: {}, sealer, workRoutes })
 }

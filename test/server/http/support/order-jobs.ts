@@ -13,6 +13,7 @@ import { tenantHeader } from '../../../../src/work/queues/run-headers.ts'
 import type { RunContext } from '../../../../src/work/steps/job-code.ts'
 import { createRunHandler } from '../../../../src/work/steps/run-handler.ts'
 import { callable } from '../../../../src/work/steps/step.ts'
+import { sealer, withKey } from '../../../support/encryption.ts'
 
 type RunOptions = Omit<NewMessage, 'dataText'> & { tenant?: string }
 
@@ -42,12 +43,17 @@ async function runOrder({ message, step, progress }: RunContext, broken: Set<num
 
 export async function startOrderJobs(databaseUrl: string, rootKey: string): Promise<OrderJobs> {
   const app = defineApp({ log: silentLog })
-  const env = { DATABASE_URL: databaseUrl, MILLRACE_ROOT_KEY: rootKey, MILLRACE_ALLOW_INSECURE_TARGETS: '1' }
+  const env = {
+    DATABASE_URL: databaseUrl,
+    MILLRACE_ROOT_KEY: rootKey,
+    ...withKey,
+    MILLRACE_ALLOW_INSECURE_TARGETS: '1',
+  }
   runtimeOf(app).setHost(() => ({ env }))
   const broken = new Set<number>()
   const { store, ports, settings } = runtimeOf(app).open()
   const { db, transaction, batch } = store
-  const delivery = startDelivery({ db, ports, settings, sealer: null })
+  const delivery = startDelivery({ db, ports, settings, sealer })
   const code = { invoice: () => ({ number: 'INV-1' }), order: (run: RunContext) => runOrder(run, broken) }
   const jobs = Object.entries(code).map(([name, run]) => ({
     name,

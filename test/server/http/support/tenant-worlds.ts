@@ -24,6 +24,7 @@ import { orAllTenants } from '../../../support/or-all-tenants.ts'
 import { expectJson } from '../suite/answers.ts'
 import { createApi, type Api, type HttpTarget } from '../suite/target.ts'
 import { giveSameId, recognizable, retire, troubled, troubles } from './troubled-webhooks.ts'
+import { sealer } from '../../../support/encryption.ts'
 
 /**
  * A request of the tenant acme. `{own}` and `{foreign}` stand for ids, `{7}` for the eighth number it was shown, and `#{7}` for
@@ -164,7 +165,7 @@ async function startOne(crowded: boolean): Promise<HttpTarget> {
   const db = createNodePostgresDb({ url: database.url })
   const rootKey = 'a-root-key-for-these-tests'
   const app = createApp({
-    ...{ db, rootKey, ports: createSystemPorts(), targetPolicy: {}, sealer: null, workRoutes },
+    ...{ db, rootKey, ports: createSystemPorts(), targetPolicy: {}, sealer, workRoutes },
     metrics: async () => `events_total ${crowded ? 100 : 1}\n`,
     channels: { notify: async () => {} },
     docRoutes: docRoutes('1'),

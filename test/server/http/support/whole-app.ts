@@ -7,6 +7,7 @@ import { workRoutes } from '../../../../src/server/http/work-routes.ts'
 import { mcpRoutes } from '../../../../src/server/mcp/mcp-routes.ts'
 import { createSystemPorts } from '../../../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../../../src/admin/settings/settings.ts'
+import { sealer } from '../../../support/encryption.ts'
 
 export const rootKey = 'a-root-key-for-these-tests'
 
@@ -16,7 +17,7 @@ export function wholeApp(options: Pick<AppOptions, 'db'> & Partial<AppOptions>):
     rootKey,
     ports: createSystemPorts(),
     targetPolicy: {},
-    sealer: null,
+    sealer,
     workRoutes,
     receiverRoutes,
     docRoutes: docRoutes('1.2.3'),

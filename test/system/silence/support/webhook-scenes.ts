@@ -6,6 +6,7 @@ import { leftAlone, operationsOf } from './calls.ts'
 import type { Operation, Scene } from './pairs.ts'
 import type { Stage } from './stage.ts'
 import { orAllTenants } from '../../../support/or-all-tenants.ts'
+import { keyIds } from '../../../support/encryption.ts'
 
 /** A webhook of the stream `orders`, and the offset of its event. */
 interface Hook {
@@ -70,7 +71,7 @@ const ofWorkers: Operation<Hook>[] = [
     run: (_, { db }) =>
       claimWebhooks(db, {
         ...{ scope: { streams: 'all' }, token: crypto.randomUUID() },
-        ...{ leaseMs, limit: 10, environment: null, keyIds: [], formatKeys },
+        ...{ leaseMs, limit: 10, environment: null, keyIds, formatKeys },
       }),
   },
   {
@@ -82,7 +83,7 @@ const ofWorkers: Operation<Hook>[] = [
         {
           ...{
             environment: null,
-            keyIds: [],
+            keyIds,
             formatKeys,
             streamIds: null,
             drain: crypto.randomUUID(),

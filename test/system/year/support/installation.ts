@@ -4,6 +4,7 @@ import { captureWebhooks, type CapturedWebhook } from '../../../../src/app/testi
 import { openTestDatabase } from '../../../../src/app/testing/test-database.ts'
 import type { Finding } from '../../../../src/base/api/diagnosis.ts'
 import { accountsTable, defineShop } from './shop.ts'
+import { withKey } from '../../../support/encryption.ts'
 
 export const rootKey = 'the root key of the shop, which is long enough'.replaceAll(/\W/g, '-')
 
@@ -34,7 +35,7 @@ export async function openInstallation() {
     const runtime = runtimeOf(shop.app)
     giveBack = runtime.standIn({
       db,
-      env: { MILLRACE_ROOT_KEY: rootKey, MILLRACE_ENCRYPTION_KEY: `other-${rootKey}` },
+      env: { MILLRACE_ROOT_KEY: rootKey, ...withKey },
       limits: { isTimeStopped: true },
       ports: { ...runtime.ports, log },
       openSender: () => captureWebhooks([], respond),

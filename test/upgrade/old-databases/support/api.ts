@@ -1,9 +1,12 @@
 import { setTimeout } from 'node:timers/promises'
+import { encryptionKey } from '../../../support/encryption.ts'
 
 /** The settings of every server in these tests. The secrets in the fixtures are encrypted with this key. */
 export const serverEnv = {
   MILLRACE_ROOT_KEY: 'root-key-of-the-format-fixtures',
   MILLRACE_ENCRYPTION_KEY: 'encryption-key-of-the-format-fixtures',
+  // for what a test stores through the library
+  MILLRACE_PREVIOUS_ENCRYPTION_KEYS: encryptionKey,
   MILLRACE_ALLOW_INSECURE_TARGETS: '1',
 }
 

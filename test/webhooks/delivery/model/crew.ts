@@ -11,6 +11,7 @@ import { createScriptedFormat } from './scripted-format.ts'
 import { createScriptedEndpoint, type ScriptedEndpoint } from '../support/script.ts'
 import type { World } from '../support/world.ts'
 import { orAllTenants } from '../../../support/or-all-tenants.ts'
+import { sealer } from '../../../support/encryption.ts'
 
 /** Those who deliver in a run, and the ways to break one of them. */
 export interface Crew
@@ -36,7 +37,7 @@ export async function importOne(db: Db, stream: string, input: Partial<WebhookIn
   const [imported] = await importWebhooks(
     db,
     { stream, endpoints },
-    { sealer: null, policy: { allowInsecure: true } },
+    { sealer, policy: { allowInsecure: true } },
   )
   if (imported?.result !== 'created') throw new Error(JSON.stringify(imported))
   return imported.id!

@@ -11,6 +11,10 @@ import { loadRelease } from './release-code.ts'
 import { scenes } from './scenes.ts'
 import { second } from './troubles.ts'
 import { groupsOf, ways, type Way } from './ways.ts'
+import { withKey } from '../../../support/encryption.ts'
+
+// as in vitest.config.ts
+Object.assign(process.env, withKey)
 
 const usage = `Usage: npm run population -- [OPTION…] [ENDPOINT…]
        npm run population -- --scenes [OPTION…] [NAME…]

@@ -2,6 +2,7 @@ import type { Claim, ClaimRequest } from '../../../../src/webhooks/engine/claim/
 import { createClaims } from '../../../../src/webhooks/engine/claim/small-claim.ts'
 import { streamIdOf } from './customers.ts'
 import type { World } from './world.ts'
+import { keyIds } from '../../../support/encryption.ts'
 
 /** The claim of a new forwarder with this position in `orders`, after a wake. */
 export async function claimFrom(
@@ -19,7 +20,7 @@ export async function claimFrom(
     limit: 100,
     tenantLimit: 300,
     environment: null,
-    keyIds: [],
+    keyIds,
     formatKeys: [],
     read: { events: 32, bytes: 1_000_000, positions: {} },
     ...changes,

@@ -7,6 +7,7 @@ import {
 } from '../../../../src/webhooks/engine/claim/claim.ts'
 import { Routed } from '../../../../src/webhooks/engine/claim/routed.ts'
 import type { World } from './world.ts'
+import { keyIds } from '../../../support/encryption.ts'
 
 /** So many webhooks with the ids `NAME1`, `NAME2` and so on. The other options are SQL, in which `n` is that number. */
 interface Group {
@@ -50,7 +51,7 @@ export function createClaimer(world: World, limit: number, request: Partial<Clai
     scope: ClaimScope = { streams: 'all' },
     db = world.db,
   ): Promise<Claim & { ids: string[] }> {
-    const lease = { token: newToken(), leaseMs: 600_000, limit, environment: null }
+    const lease = { token: newToken(), leaseMs: 600_000, limit, environment: null, keyIds }
     const claimed = await claimWebhooks(db, { scope, routed: routed.begin(), ...lease, ...request })
     routed.claimed(claimed.routed)
     return { ...claimed, ids: claimed.webhooks.map(({ id }) => id) }
@@ -69,11 +70,15 @@ export function createClaimer(world: World, limit: number, request: Partial<Clai
 }
 
 /** The ids that one look of a drain leases. */
-export async function claimAsDrain(world: World, limit: number, keyIds: string[] = []): Promise<string[]> {
+export async function claimAsDrain(
+  world: World,
+  limit: number,
+  known: readonly string[] = keyIds,
+): Promise<string[]> {
   await world.sql(`select millrace.fill_backlog(null, '36 hours')`)
   const [row] = await world.sql<{ ids: string[] }>(
     `select o_ids as ids from millrace.claim_backlog_3(gen_random_uuid(), 600000, $1, 60000, $2, millrace.known_formats_2($2), '{}')`,
-    [limit, keyIds],
+    [limit, known],
   )
   return row!.ids
 }

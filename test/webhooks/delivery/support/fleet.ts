@@ -10,6 +10,7 @@ import {
 } from '../../../../src/webhooks/engine/limits/settings.ts'
 import { claimInLoop } from '../../../../src/webhooks/engine/loop.ts'
 import { countStatements, kindOf, type CountingDb } from './counting-db.ts'
+import { keyIds } from '../../../support/encryption.ts'
 
 /** An engine at work, and the ways to break it. */
 export interface Member {
@@ -57,6 +58,7 @@ export function startMember({
     delivery,
     settings: { ...defaultEngineSettings, ...settings },
     environment: null,
+    keyIds,
     formatKeys,
   })
   let brokenUntil = 0

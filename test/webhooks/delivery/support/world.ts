@@ -16,6 +16,7 @@ import { startReceiver, type ReceivedRequest, type Receiver } from '../../../sup
 import { orAllTenants } from '../../../support/or-all-tenants.ts'
 import { publishEvents } from '../../../../src/events/streams/publish-events.ts'
 import { loadSender } from '../../../../src/webhooks/sending/node-lazy-sender.ts'
+import { sealer } from '../../../support/encryption.ts'
 
 // as a server does, so that no lease of a test runs out during the first request
 await loadSender()
@@ -76,7 +77,7 @@ export async function createWorld(): Promise<World> {
           jitterPercent: 0,
           ...input,
         }),
-        { sealer: null, policy: { allowInsecure: true } },
+        { sealer, policy: { allowInsecure: true } },
       ),
     async publish(keys, stream = 'orders') {
       const events = keys.map((key) => ({ type: 'order.created', key, dataText: `{"n":${published++}}` }))
@@ -88,7 +89,7 @@ export async function createWorld(): Promise<World> {
     },
     start(setup = {}) {
       const ports = createSystemPorts()
-      const delivery = startDelivery({ db, settings: insecureSettings, sealer: null, ports, ...setup })
+      const delivery = startDelivery({ db, settings: insecureSettings, sealer, ports, ...setup })
       closing.push(() => delivery.stop({ withinMs: 1_000 }))
       return delivery
     },

@@ -3,6 +3,7 @@ import { createEdge } from '../../../../src/runtime/edge/create-edge.ts'
 import { urlOf } from '../../../runtime/edge/support/driven-endpoints.ts'
 import { rootKey, type DrivenPlatform } from '../../../runtime/edge/support/driven-platform.ts'
 import { DrivenProcess } from '../../../runtime/edge/support/driven-process.ts'
+import { withKey } from '../../../support/encryption.ts'
 
 /** Declares the stream `orders` with these formats, which mark what they have made. */
 export function withFormats(...names: string[]): (app: App) => void {
@@ -49,7 +50,7 @@ export async function runWorker(platform: DrivenPlatform): Promise<void> {
     openSender: ({ policy }) => process.openSender(policy),
   })
   await platform.time.finish(
-    edge.drainAll({ DATABASE_URL: platform.databaseUrl, MILLRACE_ROOT_KEY: rootKey }, 50_000),
+    edge.drainAll({ ...withKey, DATABASE_URL: platform.databaseUrl, MILLRACE_ROOT_KEY: rootKey }, 50_000),
   )
   process.end()
 }

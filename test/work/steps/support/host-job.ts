@@ -10,6 +10,7 @@ import { createSystemPorts } from '../../../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../../../src/admin/settings/settings.ts'
 import type { JobCode } from '../../../../src/work/steps/job-code.ts'
 import { createRunHandler } from '../../../../src/work/steps/run-handler.ts'
+import { sealer } from '../../../support/encryption.ts'
 
 /** A job in this process, with the parts that an app puts together, and without a log. */
 export interface HostedJob {
@@ -41,7 +42,7 @@ export function hostJob(
   const deployment = createDeployment({ jobs, streams: [], ports, env: {} })
   async function start(): Promise<() => Promise<void>> {
     const db = createNodePostgresDb({ url, pool })
-    const delivery = startDelivery({ db, ports, settings: readSettings({}), sealer: null })
+    const delivery = startDelivery({ db, ports, settings: readSettings({}), sealer })
     const setup = { db, ports, notifier: delivery.notifier }
     const parts = [startSchedules(setup), await startJobs({ ...setup, deployment: await deployment })]
     return async () => {

@@ -3,6 +3,7 @@ import type { Migrator } from '../apply.ts'
 import { reviewWebhooksForAll } from './webhooks-for-all.ts'
 import { reviewKeyScopes } from './key-scopes.ts'
 import { reviewKeyStreams } from './key-streams.ts'
+import { reviewSecrets } from './secrets.ts'
 
 /**
  * Names what is stored and behaves differently after the upgrade, a line for each thing, with what to do about it. It reads the
@@ -18,6 +19,7 @@ const reviews: Record<string, Review> = {
   'webhooks without a tenant': reviewWebhooksForAll,
   "customers' API keys": reviewKeyStreams,
   "API keys' scopes": reviewKeyScopes,
+  secrets: reviewSecrets,
 }
 
 /** A missing table, column or function, and a missing privilege. */
