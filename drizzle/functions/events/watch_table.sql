@@ -4,6 +4,8 @@
 -- so it is never in the way of ALTER TABLE. It is a row trigger, because only those see writes to a partition.
 --
 -- A table that is watched again keeps the name that it has in events, because subscribers select them by it.
+--
+-- It refuses a trigger with rights that the table's owner lacks, unless the table's trigger already ran as that role (T6).
 CREATE OR REPLACE FUNCTION "millrace"."watch_table"(
   table_name regclass,
   columns text[],
@@ -21,6 +23,8 @@ DECLARE
   v_columns text[] := ARRAY(SELECT unnest(columns)) || v_keys || array_remove(ARRAY[tenant_column], NULL);
   v_function text;
   v_part regclass;
+  v_ran_as oid;
+  v_lent record;
 BEGIN
   IF NOT "millrace"."may_publish_changes"(to_regrole(quote_ident(current_user))) THEN
     RAISE EXCEPTION 'the role % may not publish: run `millrace grants` for it', current_user USING ERRCODE = '42501';
@@ -43,6 +47,9 @@ BEGIN
     FROM "millrace"."watched_tables"() w JOIN pg_proc p ON p.oid = w.o_function
     WHERE w.o_table <> table_name AND w.o_stream = v_stream AND w.o_name = v_name AND "millrace"."may_publish_changes"(p.proowner);
 
+  SELECT p.proowner INTO v_ran_as FROM pg_trigger t JOIN pg_proc p ON p.oid = t.tgfoid
+    WHERE t.tgrelid = table_name AND t.tgname = v_trigger;
+
   -- Here, because the first write that created it would make all others wait.
   PERFORM "millrace"."default_retention"(v_stream);
   IF NOT "millrace"."is_watched_as"(table_name, v_stream, v_name, v_columns, cardinality(columns), cardinality(v_keys)) THEN
@@ -60,6 +67,17 @@ BEGIN
   -- Drizzle runs all migrations in one transaction
   PERFORM "millrace"."hurry_changes"(t.tgfoid), "millrace"."hand_over_watch"(table_name, t.tgfoid)
     FROM pg_trigger t WHERE t.tgrelid = table_name AND t.tgname = v_trigger;
+  SELECT p.proowner::regrole AS role, c.relowner::regrole AS owner, c.relnamespace::regnamespace AS schema INTO v_lent
+    FROM pg_trigger t JOIN pg_proc p ON p.oid = t.tgfoid JOIN pg_class c ON c.oid = t.tgrelid
+    WHERE t.tgrelid = table_name AND t.tgname = v_trigger
+      AND p.proowner IS DISTINCT FROM v_ran_as AND NOT pg_has_role(c.relowner, p.proowner, 'MEMBER');
+  IF FOUND THEN
+    RAISE EXCEPTION USING ERRCODE = '42501', MESSAGE = format(
+      'the trigger of %1$s would run as %2$s, whose rights the table''s owner %3$s could then use. '
+      'Either give the table away: ALTER TABLE %1$s OWNER TO %2$s. '
+      'Or give %3$s CREATE on the schema %4$s and the grants of `millrace grants --role ROLE`, which cover all of Millrace''s data, '
+      'and call watch_table as that role or with the rights of both', table_name, v_lent.role, v_lent.owner, v_lent.schema);
+  END IF;
   RETURN v_stream;
 END
 $$;

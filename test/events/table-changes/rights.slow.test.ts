@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { grantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
+import { lentWatch } from './lent-watch.ts'
 import { useSql } from './support.ts'
 
 const { run, read, connect, asNewRole, doctor } = useSql()
@@ -32,7 +33,9 @@ describe("if a superuser watches another role's table, that role's code doesn't 
     await client.query(
       'create table t (id mood, n checked, moods mood[], pair pair, org mood, primary key (id, n))',
     )
-    await admin.query(`select millrace.watch_table('t', '{id,n,moods,pair}', '${role}', 'org')`)
+    await admin.query(
+      lentWatch('t', role, `select millrace.watch_table('t', '{id,n,moods,pair}', '${role}', 'org')`),
+    )
     await client.query(
       `insert into t values ('good', 1, '{bad}', '(bad)', 'good'), ('bad', 1, '{bad}', '(bad)', 'good')`,
     )
@@ -52,7 +55,7 @@ describe("if a superuser watches another role's table, that role's code doesn't 
     await client.query(
       `create domain plain as text; create table t (id int primary key, a bigint, b text, c plain, d bigint[], e int[], f int)`,
     )
-    await admin.query(`select millrace.watch_table('t', '{a,b,c,d,e,f}', '${role}')`)
+    await admin.query(lentWatch('t', role, `select millrace.watch_table('t', '{a,b,c,d,e,f}', '${role}')`))
     await client.query(`alter table t alter a type mood using null, alter b type pair using null, alter c type mood using null,
         alter d type mood[] using null, alter e type mood[] using null, drop f;
       drop domain plain; alter type mood rename to plain;
@@ -71,7 +74,7 @@ describe("if a superuser watches another role's table, that role's code doesn't 
     await client.query(
       'create table t (id int primary key, a int, b text generated always as (a::text) virtual)',
     )
-    await admin.query(`select millrace.watch_table('t', '{b}', '${role}')`)
+    await admin.query(lentWatch('t', role, `select millrace.watch_table('t', '{b}', '${role}')`))
     await client.query(
       `alter table t drop b; alter table t alter a type mood using null; insert into t values (1, 'good')`,
     )
@@ -95,7 +98,7 @@ describe("if a superuser watches another role's table, that role's code doesn't 
   ])('through %s, because a backfill reads as the owner, or is refused', async (_, table) => {
     const { role, client, admin, others } = await createOwner()
     await client.query(table)
-    await admin.query(`select millrace.watch_table('t', '{id}', '${role}')`)
+    await admin.query(lentWatch('t', role, `select millrace.watch_table('t', '{id}', '${role}')`))
     const backfill = `select millrace.backfill_rows('t', 1)`
     await admin.query(`${backfill}; select millrace.count_backfill('t', 1)`)
 
@@ -127,7 +130,7 @@ describe("if a superuser watches another role's table, that role's code doesn't 
       create function leave() returns int language plpgsql set search_path = ${role} as $$ begin execute '${statement}'; return 1; end $$;
       create function planned() returns int immutable language plpgsql as 'begin return ${role}.leave(); end';
       create statistics s on (id + planned()) from t`)
-    await admin.query(`select millrace.watch_table('t', '{id}', '${role}')`)
+    await admin.query(lentWatch('t', role, `select millrace.watch_table('t', '{id}', '${role}')`))
     await expect(admin.query(`select millrace.backfill_rows('t', 1)`)).rejects.toThrow(
       /security-(restricted|definer)/,
     )
@@ -141,7 +144,7 @@ describe("if a superuser watches another role's table, that role's code doesn't 
     await client.query(`create domain code as citext; create table t (id code primary key); insert into t values ('B'), ('a');
       create function after(code, code) returns boolean return report();
       create operator > (function = after, leftarg = code, rightarg = code)`)
-    await admin.query(`select millrace.watch_table('t', '{id}', '${role}')`)
+    await admin.query(lentWatch('t', role, `select millrace.watch_table('t', '{id}', '${role}')`))
     for (let batch = 0; batch < 3; batch++) await admin.query(`select millrace.backfill_rows('t', 1)`)
     expect((await read(role)).map(({ key }) => key)).toEqual(['a', 'B'])
     expect(others).toEqual([])
@@ -150,7 +153,7 @@ describe("if a superuser watches another role's table, that role's code doesn't 
   it("through a view with the trigger's function, and columns that look like a table's", async () => {
     const { role, client, admin, others } = await createOwner()
     await client.query('create table t (id int primary key)')
-    await admin.query(`select millrace.watch_table('t', '{id}', '${role}')`)
+    await admin.query(lentWatch('t', role, `select millrace.watch_table('t', '{id}', '${role}')`))
     await client.query(`create function as_xid(mood) returns xid return case when report() then '1'::xid end;
       create function as_tid(mood) returns tid return case when report() then '(1,1)'::tid end;
       create cast (mood as xid) with function as_xid as implicit; create cast (mood as tid) with function as_tid as implicit;
@@ -164,7 +167,7 @@ describe("if a superuser watches another role's table, that role's code doesn't 
     const { role, client, admin } = await createOwner()
     await client.query(`create table t (id int primary key);
       create function millrace_watch_t() returns trigger language plpgsql as 'begin return null; end'`)
-    await admin.query(`select millrace.watch_table('t', '{id}', '${role}')`)
+    await admin.query(lentWatch('t', role, `select millrace.watch_table('t', '{id}', '${role}')`))
     await client.query(`create table u (id int primary key);
       create trigger millrace_watch after insert on u for each row
         execute function millrace_watch1_t('{"stream":"payments","name":"u","columns":["id","id"],"listed":1,"keyed":1}')`)
@@ -183,16 +186,31 @@ describe("an administrator who watches another role's table", () => {
       )
     )[0].role
 
-  it('is warned while that role lacks grants, and hands the trigger over once it has them (T4, T6)', async () => {
+  it('is refused while that role lacks grants, and each remedy works (T6)', async () => {
     const { role, client, admin } = await createOwner()
-    const warnings: string[] = []
-    admin.on('notice', ({ message }) => warnings.push(message!))
-    await client.query('create table t (id int primary key)')
+    await client.query('create table t (id int primary key); create table u (id int primary key)')
+    const watch = (table: string) => admin.query(`select millrace.watch_table('${table}', '{id}', '${role}')`)
+    const refusal = await watch('u').catch((error) => error)
+    expect(refusal).toMatchObject({ code: '42501', message: expect.stringContaining('`millrace grants') })
+    await client.query('insert into u values (1)')
+    await admin.query(/ALTER TABLE .*?(?=\. )/.exec(refusal.message)![0])
+    await watch('u')
+    await expect(watch('t')).rejects.toThrow(`the table's owner ${role} could then use`)
+    await run(grantStatements(role).join(';'))
+    await watch('t')
+    expect(await roleOf(role)).toBe(role)
+    await client.query('insert into t values (1)')
+    expect(await read(role)).toMatchObject([{ type: 't.inserted' }])
+  })
+
+  it('keeps a watch that exists, also with other columns, and hands the trigger over once that role has grants (T4, T6)', async () => {
+    const { role, client, admin } = await createOwner()
+    await client.query('create table t (id int primary key, n int)')
     const watch = `select millrace.watch_table('t', '{id}', '${role}')`
-    await admin.query(watch)
+    await admin.query(lentWatch('t', role, watch))
+    await admin.query(`${watch}; select millrace.watch_table('t', '{id,n}', '${role}')`)
     await client.query('insert into t values (1)')
     expect(await roleOf(role)).not.toBe(role)
-    expect(warnings).toEqual([expect.stringContaining(`the table's owner ${role} may be able to use`)])
     const advice = new RegExp(`^warn ${role}.t: its trigger runs as .*: (select .*)$`, 'm').exec(
       await doctor('t'),
     )![1]!
@@ -203,7 +221,6 @@ describe("an administrator who watches another role's table", () => {
     await admin.query(watch)
     await client.query('insert into t values (2)')
     await client.query('truncate t')
-    expect(warnings).toHaveLength(1)
     expect(await doctor('t')).toContain(`ok ${role}.t: changes are published`)
     expect((await read(role)).map(({ type }) => type)).toEqual(['t.inserted', 't.inserted', 't.truncated'])
   })
@@ -212,7 +229,7 @@ describe("an administrator who watches another role's table", () => {
     const { role, client, admin } = await createOwner()
     const watch = `select millrace.watch_table('t', '{id}', '${role}')`
     await client.query('create table t (id int primary key)')
-    await admin.query(watch)
+    await admin.query(lentWatch('t', role, watch))
     await run(`${grantStatements(role).join(';')}; select millrace.renew_watches()`)
     expect(await roleOf(role)).toBe(role)
     await client.query('drop table t; create table t (id int primary key)')
@@ -226,9 +243,7 @@ describe("an administrator who watches another role's table", () => {
     const mayUse = `select has_function_privilege('${role}', '${role}.millrace_watch_t'::regproc, 'execute') as may`
     await client.query('create table t (id int primary key)')
     for (const grants of ['', grantStatements(role).join(';')]) {
-      await admin.query(
-        `alter table t owner to ${role}; ${grants}; ${watch}; alter table t owner to current_user`,
-      )
+      await admin.query(`${grants}; ${lentWatch('t', role, watch)}; alter table t owner to current_user`)
       expect(await doctor('t')).toContain(`roles that have no rights over the table: ${role}.`)
       await run('select millrace.renew_watches()')
       expect(await run(mayUse)).toEqual([{ may: false }])
@@ -241,7 +256,7 @@ describe("an administrator who watches another role's table", () => {
     await client.query(`create table t (a text, b int, primary key (a, b));
       insert into t select a, b from unnest('{%s,%1$s,z%}'::text[]) a, generate_series(1, 3) b;
       alter table t enable row level security, force row level security`)
-    await admin.query(`select millrace.watch_table('t', '{a}', '${role}')`)
+    await admin.query(lentWatch('t', role, `select millrace.watch_table('t', '{a}', '${role}')`))
     await admin.query(`select millrace.backfill_rows('t', 2) from generate_series(1, 5)`)
     expect((await read(role)).map(({ key }) => JSON.parse(key!))).toEqual(
       (await run(`select a, b from ${role}.t order by a, b`)).map(({ a, b }) => [a, b]),

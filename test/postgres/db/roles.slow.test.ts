@@ -9,6 +9,7 @@ import type { Finding } from '../../../src/base/api/diagnosis.ts'
 import { grantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { run } from '../../cli/support/run.ts'
+import { lentWatch } from '../../events/table-changes/lent-watch.ts'
 import { root, runProgram } from '../../project/package/support/programs.ts'
 import { extent } from '../../support/extent.ts'
 import { folderWith } from '../../support/folder-with.ts'
@@ -215,8 +216,10 @@ describe.each(servers)('on Postgres $major', { timeout: 300_000 }, ({ major, sta
               ids: ['[1,2)', '[2,3)', '[3,4)'],
             },
           ].filter(({ name }) => name !== 'periods' || major >= 18)
-          const watch = (name: string) =>
+          const call = (name: string) =>
             `select millrace.watch_table('${role}.${name}', '{id,mood,moods,pair,n}', '${role}_${name}', 'mood')`
+          const watch = (name: string) =>
+            role === 'granted' ? call(name) : lentWatch(`${role}.${name}`, role, call(name))
 
           it.each(keys)(
             'in watch_table, the triggers and the backfill, with a key of $name',
@@ -273,7 +276,8 @@ describe.each(servers)('on Postgres $major', { timeout: 300_000 }, ({ major, sta
             for (const copy of [`stranger.${role}`, `pg_temp.${role}`])
               await as.stranger.query(copyOfWatch('stranger', `${role}.lent`, copy))
             expect(await value(`select millrace.unwatch_table('${role}.lent')`)).toBe(true)
-            expect(await value(watch('lent'))).toBe(`${role}_lent`)
+            await admin.query(watch('lent'))
+            expect(await value(call('lent'))).toBe(`${role}_lent`)
           })
         },
       )
