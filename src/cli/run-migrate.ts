@@ -128,12 +128,13 @@ async function watchesLeft(db: Db): Promise<string[]> {
   return all.flatMap((watched) => rightsFindings(watched, db.schema)).map(({ text }) => printable(text))
 }
 
-/** A deploy that will run nothing says so. If that is production because of a preview, it fails. */
+/** A deploy that will run nothing says so. It fails if its database was moved or copied under its name, or a preview has named production's. */
 async function checkOwner(io: Io, db: Db): Promise<void> {
-  const { environment, problem } = await readOwner(db)
+  const { environment, problem, isElsewhere } = await readOwner(db)
   if (problem === null) return
   const details = { database: environment, process: db.environment }
-  if (isTakenByPreview(details)) throw new MillraceError('WRONG_ENVIRONMENT', problem, { details })
+  if (isElsewhere || isTakenByPreview(details))
+    throw new MillraceError('WRONG_ENVIRONMENT', problem, { details })
   io.stdout.write(`${createStyle(io.stdout, io.env).yellow('warning')} ${printable(problem)}\n`)
 }
 

@@ -1,7 +1,7 @@
 -- Whether a process of the environment p_environment may work on a database. The name and identity come from the
--- installation row. If the database has a name, it has to match. Without one, it belongs to production, but only in
--- the place where it was created or adopted. A copy without a name belongs to nobody, and neither does a database
--- into which another installation's rows were loaded.
+-- installation row. If the database has a name, it has to match. Without one, it belongs to production. Both only hold in
+-- the place where it was created or adopted. A copy belongs to nobody, and neither does a database into which another
+-- installation's rows were loaded.
 --
 -- `dev-or-preview` is a process that isn't live and has no name (J5). It gets a database that is named for development, or
 -- one that shows no sign of production: no other kind of process has declared anything, and no webhooks were there first.
@@ -15,15 +15,13 @@ BEGIN
       RETURN false;
     END IF;
   END IF;
-  IF p_name IS NOT NULL THEN
-    RETURN coalesce(p_name = p_environment OR p_environment = 'dev-or-preview' AND p_name = 'development', false);
-  END IF;
-  IF p_environment = 'dev-or-preview' THEN
+  IF p_name IS NULL AND p_environment = 'dev-or-preview' THEN
     RETURN coalesce(p_identity = "millrace"."database_identity"(), true) AND coalesce(
       (SELECT bool_and(d.versions = ARRAY[p_environment]) FROM "millrace"."deployments" d),
       NOT EXISTS (SELECT FROM "millrace"."webhooks"));
   END IF;
-  RETURN coalesce(p_environment, 'production') = 'production'
+  RETURN CASE WHEN p_name IS NULL THEN coalesce(p_environment, 'production') = 'production'
+      ELSE coalesce(p_name = p_environment OR p_environment = 'dev-or-preview' AND p_name = 'development', false) END
     AND (p_identity IS NULL
       -- uses the value that the session has already read, without calling the function
       OR p_identity = coalesce(current_setting('millrace.database_identity', true), '')

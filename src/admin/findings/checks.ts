@@ -10,7 +10,7 @@ import { foreignBindings } from './binding-findings.ts'
 import { citusCommits } from './citus-findings.ts'
 import { missingCleanUp } from './clean-up-findings.ts'
 import { queuedCommits } from './commit-findings.ts'
-import { insecureTargets, lostData, namedElsewhere } from './installation-findings.ts'
+import { insecureTargets, lostData } from './installation-findings.ts'
 import { keyHolders } from './key-findings.ts'
 import { clockSkew, horizonHolders, offsets, sequences } from './order-findings.ts'
 import { postgresSettings } from './postgres-findings.ts'
@@ -60,7 +60,6 @@ export const lossChecks: readonly Check[] = [
 
 /** These need Millrace's tables. */
 export const tableChecks: readonly Check[] = [
-  ['installation', ({ db }) => namedElsewhere(db)],
   ['installation', ({ db }) => foreignBindings(db)],
   ['offsets', ({ db }) => offsets(db)],
   ['sequences', ({ db }) => sequences(db)],

@@ -4,7 +4,7 @@ import { isLocalDatabase } from '../../postgres/db/address/is-local.ts'
 import { belongsToEnvironment, readOwner } from '../../postgres/db/environment.ts'
 import { findLostData } from '../../postgres/db/migrate/lost-data.ts'
 import type { Db } from '../../postgres/db/port.ts'
-import { qualified, runQuery } from '../../postgres/db/run.ts'
+import { runQuery } from '../../postgres/db/run.ts'
 import { insecureTargetsText } from '../../webhooks/sending/targets/insecure-targets.ts'
 
 /** Whether a dump or a restore has left something out. */
@@ -32,20 +32,6 @@ export async function unnamed(db: Db, url: string | null): Promise<Finding[]> {
     level: 'note',
     topic: 'environment',
     text: `the database has no name, so a copy can count as the original, and send real webhooks. ${namingAdvice}`,
-  }))
-}
-
-/** A named database works wherever it is (W7), so only a person can tell a move from a copy. */
-export async function namedElsewhere(db: Db): Promise<Finding[]> {
-  const rows = await runQuery<{ name: string }>(
-    db,
-    sql`select i.environment as name from ${db.tables.installation} i
-      where i.database_identity <> ${qualified(db, 'database_identity')}() and ${belongsToEnvironment(db)}`,
-  )
-  return rows.map(({ name }) => ({
-    level: 'note',
-    topic: 'installation',
-    text: `the database was moved or copied since it was named "${name}", and processes of that name send real webhooks from it. If it is a copy, give it and its processes another name: see \`millrace adopt --help\`. If it has replaced the original, nothing is wrong`,
   }))
 }
 

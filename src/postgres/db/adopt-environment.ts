@@ -70,8 +70,8 @@ const lockTimeout = '10s'
  * Offsets, retries, dead letters and schedules stay and continue from when the copy was made. Schedules catch up on
  * missed times by their own policy. Workers of this environment that are already waiting are woken.
  *
- * @throws INVALID_INPUT; CONFLICT if it already belongs to the environment, or is a copy that still has a
- *   subscription; NOT_MIGRATED; TRANSACTION_UNSUPPORTED with neon-http; DATABASE_BUSY if open writes don't finish within 10 s
+ * @throws INVALID_INPUT; CONFLICT if it already belongs to the environment, or is a copy that would keep its original's name or
+ *   still has a subscription; NOT_MIGRATED; TRANSACTION_UNSUPPORTED with neon-http; DATABASE_BUSY if open writes don't finish within 10 s
  */
 export async function adoptEnvironment(db: Db, options: AdoptOptions): Promise<Adopted> {
   if (options.environment !== undefined && !isEnvironmentName(options.environment))
@@ -103,6 +103,12 @@ async function adopt(db: Executor, options: AdoptOptions): Promise<Adopted> {
     throw new MillraceError('CONFLICT', `the database ${whose}`, { details: { environment } })
   }
   const keeps = options.keepIdentity === true || restored
+  // a copy would run the original's jobs under its name, and a moved original would lose its id and pause its webhooks
+  if (before.isElsewhere && !keeps && options.again !== true)
+    throw new MillraceError(
+      'CONFLICT',
+      `the database was moved or copied since it was named "${environment}". If it is a copy, pass --environment with another name. Only if it replaces the original, add --keep-identity`,
+    )
   if (!keeps && options.keepWebhooks !== true) await assertUnsubscribed(tx)
   await takeOver(tx, keeps)
   const changes: Changes = keeps

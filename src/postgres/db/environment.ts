@@ -31,6 +31,8 @@ export interface DatabaseOwner {
   environment: string | null
   /** Null: this process may work on it. Otherwise, the reason why not, and what to do about it. */
   problem: string | null
+  /** It has the name of this process, which is no preview, but was moved or copied. Only a person can say which. */
+  isElsewhere: boolean
 }
 
 /**
@@ -48,10 +50,12 @@ export async function readOwner(on: Executor): Promise<DatabaseOwner> {
   if (row === undefined)
     throw new MillraceError('NOT_MIGRATED', 'the installation row is missing: run `millrace migrate`')
   const { id, environment, ours, copied } = row
+  const names = { database: environment, process: on.environment, copied }
   return {
     installationId: id,
     environment,
-    problem: ours ? null : problemOf({ database: environment, process: on.environment, copied }, on.schema),
+    problem: ours ? null : problemOf(names, on.schema),
+    isElsewhere: isElsewhere(names),
   }
 }
 
@@ -74,10 +78,16 @@ interface Names {
   copied: boolean
 }
 
-/** Whether production finds a database with a name that platforms give to other deployments. */
+/** The names that platforms give to other deployments than production. Several previews can have the same one. */
+const ofPreviews = /^(?:preview|development|deploy-preview|branch-deploy|dev|git-branch-.*)$/
+
+/** Whether production finds a database with the name of a preview. */
 export function isTakenByPreview({ database, process }: Omit<Names, 'copied'>): boolean {
-  const ofPlatforms = /^(?:preview|development|deploy-preview|branch-deploy|dev|git-branch-.*)$/
-  return process === 'production' && ofPlatforms.test(database ?? '')
+  return process === 'production' && ofPreviews.test(database ?? '')
+}
+
+function isElsewhere({ database, process, copied }: Names): boolean {
+  return copied && database !== null && database === process && !ofPreviews.test(database)
 }
 
 const idle = 'nothing is delivered, fired or claimed'
@@ -87,8 +97,11 @@ function problemOf({ database, process, copied }: Names, schema: string): string
   if (process === guestEnvironment) return `${idle}: ${guestAdvice}`
   const fits = database === null ? (process ?? 'production') === 'production' : database === process
   const adopt = `run \`millrace adopt${process === null ? '' : ` --environment ${process}`}\`, which pauses its webhooks`
-  if (database === null && copied) {
-    const copy = `the database is a copy, or was moved to another server: ${idle}. If it is a copy, ${adopt}`
+  const rename =
+    'run `millrace adopt --environment staging`, which pauses its webhooks, and give this process that name'
+  if (copied && (database === null || fits)) {
+    const forCopy = isElsewhere({ database, process, copied }) ? rename : adopt
+    const copy = `the database is a copy, or was moved to another server: ${idle}. If it is a copy, ${forCopy}`
     if (!fits) return copy
     return `${copy}. Only if it replaces the original, run \`millrace adopt --keep-identity\`. Add --restored if it is from a backup`
   }
@@ -103,11 +116,7 @@ function problemOf({ database, process, copied }: Names, schema: string): string
   const place = copied
     ? 'It was copied or moved since it was named'
     : "It is the original, unless its server's files were copied"
-  const rename =
-    process === null
-      ? 'run `millrace adopt --environment staging`, which pauses its webhooks, and give this process that name'
-      : adopt
-  return `${names}. ${place}. If it is a copy, ${rename}. Only the original's processes may be named "${database}": on a copy, they would send real webhooks`
+  return `${names}. ${place}. If it is a copy, ${process === null ? rename : adopt}. Only the original's processes may be named "${database}"`
 }
 
 function quoted(name: string | null): string {

@@ -222,7 +222,7 @@ describe.runIf(isInstalled(`pg_dump, pg_restore and psql ${serverMajor}`, progra
       const migrated = await millrace(place, 'migrate')
       const failures = await failuresOf(place)
       if (way.cause !== undefined) expect(failures.join('\n')).toMatch(way.cause)
-      else expect(failures).toEqual(purpose === 'move' ? [] : [expect.stringContaining('If it is a copy')])
+      else expect(failures).toEqual([expect.stringContaining('If it is a copy')])
       expect(migrated.out.includes('warning')).toBe(way.cause !== undefined)
       expect(migrated.code).toBe(way.cause === unfinished ? 1 : 0)
       // a copy may also keep what it got
@@ -284,6 +284,7 @@ describe.runIf(isInstalled(`pg_dump, pg_restore and psql ${serverMajor}`, progra
 
     it('goes on with new secrets after its key is lost', async () => {
       const place = await createPlace('move', 'named')
+      await millrace(place, 'adopt --keep-identity')
       const env = { ...keys, MILLRACE_ENCRYPTION_KEY: `new-${keys.MILLRACE_ROOT_KEY}` }
       expect(await withShop(place, ({ runCron }) => runCron(), env)).toEqual([])
       const sent = await withShop(

@@ -62,12 +62,14 @@ it('W7: a restored Neon snapshot says how to go on, and goes on as the original'
   expect(await publish()).toBe(1_000_001)
 })
 
-it('S1: a restored Neon snapshot with a name goes on by itself', async () => {
+it('S1: a restored Neon snapshot with a name waits for `adopt` too, and uses no offset twice meanwhile', async () => {
   await becomeBranch('br-first')
   await migrateDatabase(database.url)
   await adopt('--keep-identity', '--environment', 'production')
   expect(await inSession(restores)).toEqual([])
   await becomeBranch('br-restored')
-  expect((await inSession(readOwner, 'production')).problem).toBeNull()
+  expect((await inSession(readOwner, 'production')).problem).toContain('--restored')
   expect(await publish()).toBe(1_000_001)
+  await adopt('--restored')
+  expect((await inSession(readOwner, 'production')).problem).toBeNull()
 })

@@ -157,9 +157,12 @@ describe('after a move by logical replication', () => {
     await expectNewNumbers(reports, false)
   })
 
-  it('D1: a database with a name needs no command, even if only drains work on it', async () => {
+  it('D1: a database that passes for the original needs no command, even if only drains work on it', async () => {
     const url = await copyOfMoved('named')
-    await ask(url, `update millrace.installation set environment = 'production'`)
+    await ask(
+      url,
+      `update millrace.installation set environment = 'production', database_identity = millrace.database_identity()`,
+    )
     await expectNewNumbers(open(url, 'report', production), true)
   })
 })
