@@ -1,12 +1,15 @@
 import { defineConfig } from 'drizzle-kit'
 import { prepareDrizzleKit } from './scripts/drizzle-kit-commands.ts'
+import { connectionStringOf } from './src/postgres/db/drivers/database-url.ts'
 import { savedUrl } from './src/postgres/embedded/embedded-url.ts'
 
 // `millrace migrate` finishes what `drizzle-kit migrate` installs, and does its upgrades. `push` and `drop` are refused.
 const migrateUrl = prepareDrizzleKit()
 
 // `drizzle-kit studio` connects to DATABASE_URL, or else to the database of a running `npm start`.
-const url = migrateUrl || process.env.DATABASE_URL || savedUrl(process.env.MILLRACE_DATA_DIR || '.millrace')
+const { DATABASE_URL, MILLRACE_DATA_DIR } = process.env
+const url =
+  migrateUrl || (DATABASE_URL ? connectionStringOf(DATABASE_URL) : savedUrl(MILLRACE_DATA_DIR || '.millrace'))
 
 export default defineConfig({
   dialect: 'postgresql',

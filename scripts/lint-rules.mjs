@@ -98,7 +98,7 @@ const mayImport = {
   // hooks over `millrace/live`
   react: ['client'],
   embedded: ['errors', 'ports'],
-  gateway: ['errors', 'ports'],
+  gateway: ['errors', 'ports', 'db'],
   // puts Millrace together, in the same way for every runtime
   host: outer,
   // builds apps for platforms without processes, so it may not import what only works on Node

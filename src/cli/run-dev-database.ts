@@ -1,6 +1,5 @@
 import { readFile, writeFile } from 'node:fs/promises'
 import { join } from 'node:path'
-import { connectionStringOf } from '../postgres/db/drivers/database-url.ts'
 import { refuseSetting } from '../postgres/db/address/read-address.ts'
 import { createNeonGateway, type NeonGateway } from '../postgres/gateway/neon-gateway.ts'
 import { withLocalKeys } from '../runtime/node/local-keys.ts'
@@ -25,7 +24,7 @@ export async function runDevDatabase(anywhere: Io, { port }: { port?: number }):
   try {
     const url = opened.url ?? settings.databaseUrl!
     // first, because it refuses a database with TLS, which isn't one for development
-    gateway = await startGateway(connectionStringOf(url), settings.dataDir, port, log)
+    gateway = await startGateway(url, settings.dataDir, port, log)
     await migrateDatabase(opened.db, settings, { signal: io.signal })
     say(`
 The database is running, and nothing is delivered from here. Put this into .dev.vars:

@@ -151,6 +151,11 @@ describe('a Worker over TCP', () => {
   })
 })
 
+it('a Worker with sslmode=prefer reaches a private server without TLS', async () => {
+  const { origin } = await startExample({ DATABASE_URL: `${database.url}?sslmode=prefer` })
+  expect(await doMainJob(origin, '/signup')).toMatchObject(mainJobDone)
+})
+
 it.runIf(hasOpenssl)('a Worker connects with TLS, but only to a certificate that it trusts', async () => {
   const authority = createAuthority()
   onTestFinished(() => authority.remove())

@@ -3,12 +3,15 @@ const unknownAuthority =
 
 /** Patterns of code and message. `pg` and workerd give most of these errors no code, so only advice depends on them. */
 const advice: readonly [RegExp, string][] = [
-  [/SELF_SIGNED_CERT|UNABLE_TO_(VERIFY_LEAF|GET_ISSUER)/, unknownAuthority],
+  [/SELF_SIGNED_CERT|UNABLE_TO_(VERIFY_LEAF|GET_ISSUER)|UnknownIssuer/, unknownAuthority],
   [
     /ERR_TLS_CERT_ALTNAME/,
     'use the host that the certificate names; to check only its authority, add uselibpqcompat=true&sslmode=verify-ca beside MILLRACE_DATABASE_CA or sslrootcert',
   ],
-  [/server does not support SSL/, 'to connect unencrypted, set sslmode=disable in the address'],
+  [
+    /server does not support SSL/,
+    'turn TLS on for the server. Only if you trust the whole network in between, set sslmode=disable in the address',
+  ],
   [
     /no encryption|SSL off|(SSL|TLS)( connection is)? required|connection is insecure/,
     'add sslmode=verify-full to the address',

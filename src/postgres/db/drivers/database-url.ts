@@ -1,3 +1,4 @@
+import { pgAddressOf } from '../address/pg-address.ts'
 import { placeOf, readAddress, refuseSetting, severalHosts } from '../address/read-address.ts'
 
 /**
@@ -27,30 +28,10 @@ export function assertDatabaseUrls({ url, directUrl }: { url?: string; directUrl
 }
 
 /**
- * Like {@link readDatabaseUrl}, with TLS spelled out for `pg`. Every mode that encrypts also verifies, unless the
- * address opts out. `pg` 8 does the same, but prints a warning, and `pg` 9 is going to stop verifying.
+ * Like {@link readDatabaseUrl}, with TLS spelled out for `pg`: see {@link pgAddressOf}.
  *
  * @throws INVALID_SETTING
  */
 export function connectionStringOf(given: string | undefined): string {
-  const address = readDatabaseUrl(given)
-  const url = new URL(address)
-  const query = url.searchParams
-  // `pg` would ignore `sslMode`, and connect unencrypted
-  const tls = Array.from(query).filter(([name]) => /^ssl([-_]?mode|rootcert)?$/i.test(name))
-  if (tls.length === 0) return address
-  for (const [name] of tls) query.delete(name)
-  const { ssl, sslmode, sslrootcert } = Object.fromEntries(
-    tls.map(([name, value]) => [name.toLowerCase().replace(/[-_]/, ''), value]),
-  )
-  const hasFiles = Boolean(sslrootcert) || query.has('sslcert')
-  const mode = sslrootcert === 'system' ? 'verify-full' : sslmode || (hasFiles ? 'verify-full' : ssl)
-  if (sslrootcert && sslrootcert !== 'system') query.set('sslrootcert', sslrootcert)
-  if (mode) query.set('sslmode', modeOf(mode.toLowerCase(), query.get('uselibpqcompat') === 'true'))
-  return url.href
-}
-
-function modeOf(given: string, likeLibpq: boolean): string {
-  if (['disable', 'false', '0'].includes(given)) return 'disable'
-  return given === 'no-verify' || likeLibpq ? given : 'verify-full'
+  return pgAddressOf(readDatabaseUrl(given)).connectionString
 }

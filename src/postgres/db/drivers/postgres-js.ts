@@ -12,6 +12,7 @@ import type { Db, DrizzlePg } from '../port.ts'
 import { createSettingsGuard, setUsualSettings } from '../settings-guard.ts'
 import { drizzleTransaction } from './drizzle-transaction.ts'
 import { createNodePostgresDb, type NodePostgresOptions } from './node-postgres.ts'
+import { preferredTls } from './pg-client.ts'
 import type { PgQuery } from './pg-query.ts'
 import { closeMs, statementMs } from './pool.ts'
 import { queryLikePg, type Rename } from './postgres-js-client.ts'
@@ -153,8 +154,7 @@ function connectorOf({ options }: Pool, { directUrl, ca }: PostgresJsOptions): D
       pool: new pg.Pool({ host: host[0], port: port[0], user, password, database, ssl }),
     }).connectDirect
   // what these modes mean to postgres.js
-  const unverified = { rejectUnauthorized: false }
-  if (mode === 'prefer') return (given) => connector(unverified)(given).catch(() => connector(false)(given))
-  if (mode === 'require' || mode === 'allow') return connector(unverified)
+  if (mode === 'prefer') return connector(preferredTls)
+  if (mode === 'require' || mode === 'allow') return connector({ rejectUnauthorized: false })
   return connector(typeof mode === 'string' ? mode !== 'disable' : mode)
 }

@@ -1,5 +1,6 @@
 import { isLocalDatabase } from '../address/is-local.ts'
-import { connectionStringOf } from './database-url.ts'
+import { pgAddressOf } from '../address/pg-address.ts'
+import { readDatabaseUrl } from './database-url.ts'
 
 /** How to connect to a server whose certificate is from a private authority. */
 export interface PrivateConnection {
@@ -16,14 +17,17 @@ export interface PrivateConnection {
  * @throws INVALID_SETTING
  */
 export function withPrivateAuthority(address: string | undefined): PrivateConnection | undefined {
-  const url = new URL(connectionStringOf(address))
+  const { connectionString, host, mode: asked } = pgAddressOf(readDatabaseUrl(address))
+  const url = new URL(connectionString)
   const query = url.searchParams
   const mode = query.get('sslmode')
   if (/[?&\s]sslrootcert=system\b/i.test(address!)) return undefined
-  if (mode === null ? isLocalDatabase(url.href, null) : ['disable', 'no-verify', 'prefer'].includes(mode))
+  const optsOut = mode === 'disable' || mode === 'no-verify'
+  // PGSSLMODE can't take the authority from a remote database
+  if (asked === undefined ? (mode === null || optsOut) && isLocalDatabase(url.href, host) : optsOut)
     return undefined
   query.delete('sslrootcert')
   query.set('sslmode', 'verify-full')
-  // these two are only left with `uselibpqcompat`
-  return { connectionString: url.href, checksHost: mode !== 'require' && mode !== 'verify-ca' }
+  // these are only left with `uselibpqcompat`
+  return { connectionString: url.href, checksHost: !['prefer', 'require', 'verify-ca'].includes(mode!) }
 }

@@ -1,6 +1,6 @@
 // Neon's pool is a fork of pg's, so this adapter fits both. Unlike Drizzle's adapter for `pg`, it doesn't import it.
 import { drizzle } from 'drizzle-orm/neon-serverless'
-import type { Pool, PoolClient, QueryConfig } from 'pg'
+import type { Client, ClientConfig, Pool, PoolClient, QueryConfig } from 'pg'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
 import { defaultSchema, defineTables } from '../../schema/tables.ts'
 import { refuseSetting } from '../address/read-address.ts'
@@ -10,10 +10,12 @@ import { connectWatched } from '../pool-watch.ts'
 import type { Db, DrizzlePg, Executor } from '../port.ts'
 import { createSettingsGuard } from '../settings-guard.ts'
 import { translated } from '../run.ts'
-import { connectionStringOf } from './database-url.ts'
+import { pgAddressOf } from '../address/pg-address.ts'
+import { readDatabaseUrl } from './database-url.ts'
 import { assertUncached, bypassCache, isHyperdriveUrl } from './hyperdrive.ts'
 import { hasNodeModules, withConnections } from './invocation-scope.ts'
 import type { NodePostgresOptions } from './node-postgres.ts'
+import { makeTlsOptional } from './optional-tls.ts'
 import { guardPool } from './pool.ts'
 import { guardPoolSettings } from './pool-settings.ts'
 import { transactionsOn } from './pool-transaction.ts'
@@ -21,6 +23,7 @@ import { createPoolerCheck } from './pooler-check.ts'
 import { withPrivateAuthority } from './private-authority.ts'
 
 type Options = Pick<NodePostgresOptions, 'url' | 'ca' | 'schema' | 'environment' | 'applicationName'>
+type Pg = { Client: typeof Client; Pool: typeof Pool }
 type Base = Omit<Executor, 'drizzle'>
 
 /** What one invocation has opened. */
@@ -89,16 +92,23 @@ function connectionsFor(
   const isHyperdrive = isHyperdriveUrl(url ?? '')
   const settingsGuard = createSettingsGuard(base.schema)
   let mayBeCached = isHyperdrive
-  let PgPool: typeof Pool | undefined
+  let pg: Pg | undefined
 
   function open(): Connections {
-    const connectionString = connectionStringOf(url)
+    const { connectionString, unencrypted } = pgAddressOf(readDatabaseUrl(url))
     if (ca && !isHyperdrive && withPrivateAuthority(url) !== undefined)
       refuseSetting(
         'MILLRACE_DATABASE_CA',
         "can't be used in a Worker, which only trusts public authorities: use Hyperdrive, and delete the Worker's DATABASE_URL, which overrides it",
       )
-    const pool = new PgPool!({ ...poolSettings, connectionString, application_name: applicationName })
+    // workerd doesn't tell a socket's IP address, so an address without a mode is only judged by its name
+    const Own = unencrypted === 'if-not-offered' ? preferringTls(pg!.Client) : pg!.Client
+    const pool = new pg!.Pool({
+      ...poolSettings,
+      connectionString,
+      application_name: applicationName,
+      Client: Own,
+    })
     pool.on('connect', onConnect)
     if (isHyperdrive) pool.on('connect', bypassCache)
     const connect = pool.connect.bind(pool)
@@ -113,7 +123,7 @@ function connectionsFor(
   }
 
   return async (work) => {
-    PgPool ??= await loadPool()
+    pg ??= await loadPg()
     return withConnections(open, async (connections) => {
       if (mayBeCached) await translated(assertUncached(connections.pool))
       mayBeCached = false
@@ -122,8 +132,17 @@ function connectionsFor(
   }
 }
 
-async function loadPool(): Promise<typeof Pool> {
-  if (hasNodeModules) return (await import('./workerd-pg.ts')).Pool
+function preferringTls(Plain: Pg['Client']): new (config?: ClientConfig) => Client {
+  return class extends Plain {
+    constructor(config?: ClientConfig) {
+      super(config)
+      makeTlsOptional(this, 'if-not-offered')
+    }
+  }
+}
+
+async function loadPg(): Promise<Pg> {
+  if (hasNodeModules) return import('./workerd-pg.ts')
   throw new MillraceError(
     'INVALID_SETTING',
     'DATABASE_URL is not on Neon, so the Worker needs the compatibility flag `nodejs_compat`, and a compatibility date of 2024-09-23 or later',

@@ -71,6 +71,8 @@ export async function createSilentNetwork(target: { host: string; port: number }
     through(url) {
       const changed = new URL(url)
       changed.host = `${far}:${relayPort}`
+      // the cable's addresses are in no private range
+      changed.searchParams.set('sslmode', 'disable')
       return changed.href
     },
     silence: () => ip('-n', name, 'route', 'add', 'blackhole', `${near}/32`),
