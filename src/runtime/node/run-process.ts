@@ -1,4 +1,3 @@
-import { connectionStringOf } from '../../postgres/db/drivers/database-url.ts'
 import { withPrivateAuthority } from '../../postgres/db/drivers/private-authority.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Ports } from '../../base/ports/ports.ts'
@@ -127,7 +126,7 @@ async function addGateway(
   if (databaseCa && withPrivateAuthority(url) !== undefined) return
   const { createGatewayRoutes } = await import('../../postgres/gateway/neon-gateway.ts')
   try {
-    http.addGateway(createGatewayRoutes({ connectionString: connectionStringOf(url), log }))
+    http.addGateway(createGatewayRoutes({ connectionString: url, log }))
   } catch (error) {
     // a database that requires TLS gets no gateway: it is Neon's own, or Neon's driver can't use it
     if (!isMillraceError(error)) throw error

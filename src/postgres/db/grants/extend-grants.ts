@@ -220,6 +220,7 @@ const needsOf: Record<string, Needs> = {
       recover_delivery: 'EXECUTE',
     },
   },
+  '0100_named_databases_and_watches': { 'SELECT installation': { database_identity: 'EXECUTE' } },
 }
 
 function grantsFor(needs: Needs, grants: readonly HeldGrant[], schema: string): string[] {
