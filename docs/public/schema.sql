@@ -4047,9 +4047,9 @@ $$;
 
 -- Source: drizzle/functions/base/belongs_to_environment.sql
 -- Whether a process of the environment p_environment may work on a database. The name and identity come from the
--- installation row. If the database has a name, it has to match. Without one, it belongs to production, but only in
--- the place where it was created or adopted. A copy without a name belongs to nobody, and neither does a database
--- into which another installation's rows were loaded.
+-- installation row. If the database has a name, it has to match. Without one, it belongs to production. Both only hold in
+-- the place where it was created or adopted. A copy belongs to nobody, and neither does a database into which another
+-- installation's rows were loaded.
 --
 -- `dev-or-preview` is a process that isn't live and has no name (J5). It gets a database that is named for development, or
 -- one that shows no sign of production: no other kind of process has declared anything, and no webhooks were there first.
@@ -4063,15 +4063,13 @@ BEGIN
       RETURN false;
     END IF;
   END IF;
-  IF p_name IS NOT NULL THEN
-    RETURN coalesce(p_name = p_environment OR p_environment = 'dev-or-preview' AND p_name = 'development', false);
-  END IF;
-  IF p_environment = 'dev-or-preview' THEN
+  IF p_name IS NULL AND p_environment = 'dev-or-preview' THEN
     RETURN coalesce(p_identity = "millrace"."database_identity"(), true) AND coalesce(
       (SELECT bool_and(d.versions = ARRAY[p_environment]) FROM "millrace"."deployments" d),
       NOT EXISTS (SELECT FROM "millrace"."webhooks"));
   END IF;
-  RETURN coalesce(p_environment, 'production') = 'production'
+  RETURN CASE WHEN p_name IS NULL THEN coalesce(p_environment, 'production') = 'production'
+      ELSE coalesce(p_name = p_environment OR p_environment = 'dev-or-preview' AND p_name = 'development', false) END
     AND (p_identity IS NULL
       -- uses the value that the session has already read, without calling the function
       OR p_identity = coalesce(current_setting('millrace.database_identity', true), '')
@@ -18947,7 +18945,7 @@ $$;
 
 -- Source: drizzle/functions/events/hand_over_watch.sql
 -- Gives the trigger function of a watched table to the table's owner, if should_hand_over says so, because it reads values of
--- that role's types. If it still has rights that this owner lacks, it warns (T6). Other roles lose their grants on it.
+-- that role's types. Other roles lose their grants on it (T6).
 CREATE OR REPLACE FUNCTION "millrace"."hand_over_watch"(p_table regclass, p_function regprocedure) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
@@ -18961,16 +18959,10 @@ BEGIN
   IF "millrace"."should_hand_over"(p_table, v_role) THEN
     BEGIN
       EXECUTE format('ALTER FUNCTION %s OWNER TO %s', p_function, v_owner);
-      RETURN;
     EXCEPTION WHEN insufficient_privilege THEN
       -- the owner may not create functions in its table's schema, or the current role may not switch to it
       NULL;
     END;
-  END IF;
-  IF NOT pg_has_role(v_owner::oid, v_role::oid, 'MEMBER') THEN
-    RAISE WARNING 'the trigger of % runs as %, so the table''s owner % may be able to use that role''s rights', p_table, v_role, v_owner
-      USING HINT = format('Give the table to %s. Or give %s CREATE on the table''s schema and the grants of `millrace grants`, '
-        'which cover all of Millrace''s data. Then call watch_table again with the rights of both roles.', v_role, v_owner);
   END IF;
 END
 $$;
@@ -24085,6 +24077,8 @@ $$;
 -- so it is never in the way of ALTER TABLE. It is a row trigger, because only those see writes to a partition.
 --
 -- A table that is watched again keeps the name that it has in events, because subscribers select them by it.
+--
+-- It refuses a trigger with rights that the table's owner lacks, unless the table's trigger already ran as that role (T6).
 CREATE OR REPLACE FUNCTION "millrace"."watch_table"(
   table_name regclass,
   columns text[],
@@ -24102,6 +24096,8 @@ DECLARE
   v_columns text[] := ARRAY(SELECT unnest(columns)) || v_keys || array_remove(ARRAY[tenant_column], NULL);
   v_function text;
   v_part regclass;
+  v_ran_as oid;
+  v_lent record;
 BEGIN
   IF NOT "millrace"."may_publish_changes"(to_regrole(quote_ident(current_user))) THEN
     RAISE EXCEPTION 'the role % may not publish: run `millrace grants` for it', current_user USING ERRCODE = '42501';
@@ -24124,6 +24120,9 @@ BEGIN
     FROM "millrace"."watched_tables"() w JOIN pg_proc p ON p.oid = w.o_function
     WHERE w.o_table <> table_name AND w.o_stream = v_stream AND w.o_name = v_name AND "millrace"."may_publish_changes"(p.proowner);
 
+  SELECT p.proowner INTO v_ran_as FROM pg_trigger t JOIN pg_proc p ON p.oid = t.tgfoid
+    WHERE t.tgrelid = table_name AND t.tgname = v_trigger;
+
   -- Here, because the first write that created it would make all others wait.
   PERFORM "millrace"."default_retention"(v_stream);
   IF NOT "millrace"."is_watched_as"(table_name, v_stream, v_name, v_columns, cardinality(columns), cardinality(v_keys)) THEN
@@ -24141,6 +24140,17 @@ BEGIN
   -- Drizzle runs all migrations in one transaction
   PERFORM "millrace"."hurry_changes"(t.tgfoid), "millrace"."hand_over_watch"(table_name, t.tgfoid)
     FROM pg_trigger t WHERE t.tgrelid = table_name AND t.tgname = v_trigger;
+  SELECT p.proowner::regrole AS role, c.relowner::regrole AS owner, c.relnamespace::regnamespace AS schema INTO v_lent
+    FROM pg_trigger t JOIN pg_proc p ON p.oid = t.tgfoid JOIN pg_class c ON c.oid = t.tgrelid
+    WHERE t.tgrelid = table_name AND t.tgname = v_trigger
+      AND p.proowner IS DISTINCT FROM v_ran_as AND NOT pg_has_role(c.relowner, p.proowner, 'MEMBER');
+  IF FOUND THEN
+    RAISE EXCEPTION USING ERRCODE = '42501', MESSAGE = format(
+      'the trigger of %1$s would run as %2$s, whose rights the table''s owner %3$s could then use. '
+      'Either give the table away: ALTER TABLE %1$s OWNER TO %2$s. '
+      'Or give %3$s CREATE on the schema %4$s and the grants of `millrace grants --role ROLE`, which cover all of Millrace''s data, '
+      'and call watch_table as that role or with the rights of both', table_name, v_lent.role, v_lent.owner, v_lent.schema);
+  END IF;
   RETURN v_stream;
 END
 $$;

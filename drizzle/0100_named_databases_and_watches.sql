@@ -1,0 +1,150 @@
+-- Compatible with processes that know 0097_older_grants.
+-- A named database that has moved, and was used in its new place, stays the original. A fresh copy shows no such use: nobody has
+-- migrated, published, sent or worked there.
+UPDATE "millrace"."installation" i SET database_identity = "millrace"."database_identity"()
+  WHERE i.environment IS NOT NULL AND i.database_identity <> "millrace"."database_identity"() AND (
+    coalesce(pg_catalog.starts_with(i.server_history, "millrace"."database_identity"() || '/'::text), true)
+    OR pg_catalog.pg_sequence_last_value('"millrace"."continued_history"'::regclass) = pg_catalog.hashtextextended(
+      pg_catalog.concat_ws(' ', i.server_history, i.gap_through, "millrace"."server_history"()), 0) & 9223372036854775807
+    OR EXISTS (SELECT FROM "millrace"."workers" w WHERE w.database_identity = "millrace"."database_identity"()));
+--> statement-breakpoint
+-- From drizzle/functions/base/belongs_to_environment.sql
+-- Whether a process of the environment p_environment may work on a database. The name and identity come from the
+-- installation row. If the database has a name, it has to match. Without one, it belongs to production. Both only hold in
+-- the place where it was created or adopted. A copy belongs to nobody, and neither does a database into which another
+-- installation's rows were loaded.
+--
+-- `dev-or-preview` is a process that isn't live and has no name (J5). It gets a database that is named for development, or
+-- one that shows no sign of production: no other kind of process has declared anything, and no webhooks were there first.
+CREATE OR REPLACE FUNCTION "millrace"."belongs_to_environment"(p_name text, p_identity text, p_environment text)
+RETURNS boolean
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+BEGIN
+  -- a role may have the grants of an earlier release
+  IF has_table_privilege('"millrace"."ancestry"', 'SELECT') THEN
+    IF EXISTS (SELECT FROM "millrace"."ancestry" a WHERE a.installation_id <> (SELECT i.id FROM "millrace"."installation" i)) THEN
+      RETURN false;
+    END IF;
+  END IF;
+  IF p_name IS NULL AND p_environment = 'dev-or-preview' THEN
+    RETURN coalesce(p_identity = "millrace"."database_identity"(), true) AND coalesce(
+      (SELECT bool_and(d.versions = ARRAY[p_environment]) FROM "millrace"."deployments" d),
+      NOT EXISTS (SELECT FROM "millrace"."webhooks"));
+  END IF;
+  RETURN CASE WHEN p_name IS NULL THEN coalesce(p_environment, 'production') = 'production'
+      ELSE coalesce(p_name = p_environment OR p_environment = 'dev-or-preview' AND p_name = 'development', false) END
+    AND (p_identity IS NULL
+      -- uses the value that the session has already read, without calling the function
+      OR p_identity = coalesce(current_setting('millrace.database_identity', true), '')
+      OR p_identity = "millrace"."database_identity"());
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/events/hand_over_watch.sql
+-- Gives the trigger function of a watched table to the table's owner, if should_hand_over says so, because it reads values of
+-- that role's types. Other roles lose their grants on it (T6).
+CREATE OR REPLACE FUNCTION "millrace"."hand_over_watch"(p_table regclass, p_function regprocedure) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_owner CONSTANT regrole := (SELECT c.relowner FROM pg_class c WHERE c.oid = p_table);
+  v_role CONSTANT regrole := (SELECT p.proowner FROM pg_proc p WHERE p.oid = p_function);
+  v_other regrole;
+BEGIN
+  FOREACH v_other IN ARRAY array_remove("millrace"."other_watch_roles"(p_table, p_function), v_role) LOOP
+    EXECUTE format('REVOKE ALL ON FUNCTION %s FROM %s CASCADE', p_function, v_other);
+  END LOOP;
+  IF "millrace"."should_hand_over"(p_table, v_role) THEN
+    BEGIN
+      EXECUTE format('ALTER FUNCTION %s OWNER TO %s', p_function, v_owner);
+    EXCEPTION WHEN insufficient_privilege THEN
+      -- the owner may not create functions in its table's schema, or the current role may not switch to it
+      NULL;
+    END;
+  END IF;
+END
+$$;
+--> statement-breakpoint
+-- From drizzle/functions/events/watch_table.sql
+-- Public: see docs/reference/sql.md. Publishes the changes of a table from now on, and returns the stream's name.
+--
+-- The trigger is deferred, so a transaction only holds the stream's readers back while it commits. It names no column,
+-- so it is never in the way of ALTER TABLE. It is a row trigger, because only those see writes to a partition.
+--
+-- A table that is watched again keeps the name that it has in events, because subscribers select them by it.
+--
+-- It refuses a trigger with rights that the table's owner lacks, unless the table's trigger already ran as that role (T6).
+CREATE OR REPLACE FUNCTION "millrace"."watch_table"(
+  table_name regclass,
+  columns text[],
+  stream text DEFAULT NULL,
+  tenant_column text DEFAULT NULL
+) RETURNS text
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
+DECLARE
+  v_trigger CONSTANT text := btrim('"millrace"', '"') || '_watch';
+  v_is_on CONSTANT text := $sql$current_setting('millrace.watch', true) IS DISTINCT FROM 'off'$sql$;
+  v_name text := (SELECT c.relname FROM pg_class c WHERE c.oid = table_name AND c.relkind IN ('r', 'p')
+    AND c.relnamespace <> '"millrace"'::regnamespace AND NOT c.relispartition);
+  v_stream text;
+  v_keys text[] := "millrace"."primary_key_of"(table_name);
+  v_columns text[] := ARRAY(SELECT unnest(columns)) || v_keys || array_remove(ARRAY[tenant_column], NULL);
+  v_function text;
+  v_part regclass;
+  v_ran_as oid;
+  v_lent record;
+BEGIN
+  IF NOT "millrace"."may_publish_changes"(to_regrole(quote_ident(current_user))) THEN
+    RAISE EXCEPTION 'the role % may not publish: run `millrace grants` for it', current_user USING ERRCODE = '42501';
+  END IF;
+  PERFORM "millrace"."assert_argument"(v_name IS NOT NULL,
+    format('%s must be a table of your own, not a view or a partition', coalesce(table_name::text, 'table_name')));
+  v_name := coalesce((SELECT w.o_name FROM "millrace"."watched_tables"() w WHERE w.o_table = table_name), v_name);
+  v_stream := coalesce(stream, v_name);
+  PERFORM
+    "millrace"."assert_argument"(v_keys IS NOT NULL, format('%s needs a primary key that is not deferrable', table_name)),
+    "millrace"."assert_argument"((SELECT count(DISTINCT u) = greatest(count(*), 1) FROM unnest(columns) u),
+      'columns must list the columns to publish, each of them once'),
+    "millrace"."assert_name"('stream', v_stream), "millrace"."assert_labels"(v_name, NULL, NULL);
+  PERFORM "millrace"."assert_argument"("millrace"."column_json"(table_name, 'NEW', u.name) IS NOT NULL,
+      format('%s has no column "%s"', table_name, u.name))
+    FROM unnest(v_columns) AS u (name);
+  PERFORM "millrace"."assert_argument"(false, format(
+      '%s already publishes %s.* to the stream %s, and subscribers could not tell the two apart: pass another stream, or call unwatch_table for it first',
+      w.o_table, v_name, v_stream))
+    FROM "millrace"."watched_tables"() w JOIN pg_proc p ON p.oid = w.o_function
+    WHERE w.o_table <> table_name AND w.o_stream = v_stream AND w.o_name = v_name AND "millrace"."may_publish_changes"(p.proowner);
+
+  SELECT p.proowner INTO v_ran_as FROM pg_trigger t JOIN pg_proc p ON p.oid = t.tgfoid
+    WHERE t.tgrelid = table_name AND t.tgname = v_trigger;
+
+  -- Here, because the first write that created it would make all others wait.
+  PERFORM "millrace"."default_retention"(v_stream);
+  IF NOT "millrace"."is_watched_as"(table_name, v_stream, v_name, v_columns, cardinality(columns), cardinality(v_keys)) THEN
+    PERFORM "millrace"."unwatch_table"(table_name);
+    v_function := "millrace"."watch_function"(table_name, v_stream, v_name, v_columns, cardinality(columns), cardinality(v_keys));
+    EXECUTE format('CREATE CONSTRAINT TRIGGER %I AFTER INSERT OR UPDATE OR DELETE ON %s DEFERRABLE INITIALLY DEFERRED
+        FOR EACH ROW WHEN (%s) EXECUTE FUNCTION %s(%L)', v_trigger, table_name, v_is_on, v_function,
+      json_build_object('stream', v_stream, 'name', v_name, 'columns', v_columns,
+        'listed', cardinality(columns), 'keyed', cardinality(v_keys)));
+    FOR v_part IN SELECT table_name UNION SELECT p.relid FROM pg_partition_tree(table_name) p LOOP
+      EXECUTE format('CREATE OR REPLACE TRIGGER %I AFTER TRUNCATE ON %s WHEN (%s) EXECUTE FUNCTION %s(%s)',
+        v_trigger || '_truncate', v_part, v_is_on, v_function, CASE WHEN v_part <> table_name THEN '''partition''' END);
+    END LOOP;
+  END IF;
+  -- Drizzle runs all migrations in one transaction
+  PERFORM "millrace"."hurry_changes"(t.tgfoid), "millrace"."hand_over_watch"(table_name, t.tgfoid)
+    FROM pg_trigger t WHERE t.tgrelid = table_name AND t.tgname = v_trigger;
+  SELECT p.proowner::regrole AS role, c.relowner::regrole AS owner, c.relnamespace::regnamespace AS schema INTO v_lent
+    FROM pg_trigger t JOIN pg_proc p ON p.oid = t.tgfoid JOIN pg_class c ON c.oid = t.tgrelid
+    WHERE t.tgrelid = table_name AND t.tgname = v_trigger
+      AND p.proowner IS DISTINCT FROM v_ran_as AND NOT pg_has_role(c.relowner, p.proowner, 'MEMBER');
+  IF FOUND THEN
+    RAISE EXCEPTION USING ERRCODE = '42501', MESSAGE = format(
+      'the trigger of %1$s would run as %2$s, whose rights the table''s owner %3$s could then use. '
+      'Either give the table away: ALTER TABLE %1$s OWNER TO %2$s. '
+      'Or give %3$s CREATE on the schema %4$s and the grants of `millrace grants --role ROLE`, which cover all of Millrace''s data, '
+      'and call watch_table as that role or with the rights of both', table_name, v_lent.role, v_lent.owner, v_lent.schema);
+  END IF;
+  RETURN v_stream;
+END
+$$;
