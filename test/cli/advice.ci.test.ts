@@ -28,6 +28,7 @@ const onlyParsed =
 const values: Record<string, string> = {
   state: 'ready',
   role: 'app',
+  scopes: 'read',
   target: 'http://127.0.0.1:9/queue',
   secret: `whsec_${'A'.repeat(32)}`,
 }
@@ -96,6 +97,7 @@ async function openScene({ hasFailures = false } = {}) {
     url: 'http://127.0.0.1:9/hook',
     allTenants: true,
   })
+  const key = await client.keys.create({ name: '1', scopes: ['read'], tenant: '1', streams: ['1'] })
   if (hasFailures) {
     await app.start()
     await expect
@@ -105,6 +107,7 @@ async function openScene({ hasFailures = false } = {}) {
     await app.close()
   }
   function follow(args: string[]): Promise<CommandResult> {
+    if (/^keys (update|revoke) /.test(args.join(' '))) return run(args.with(2, key.id), { env })
     if (args[0] === 'webhooks')
       return run(
         args.map((arg) => (arg === '1' ? webhook.id : arg)),

@@ -300,6 +300,28 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     expectClean(other)
   })
 
+  it("makes a customer's key, which needs streams, and changes them", async () => {
+    const page = await site.open('/keys')
+    await button(page, 'Create key').first().click()
+    await page.getByLabel('What it is for').fill('Acme')
+    await page.getByLabel('Only this tenant').fill('acme')
+    await button(page, 'Create').click()
+    await page.getByText(/^Is required for a tenant/).waitFor()
+    await page.getByLabel('Only these streams').fill('orders')
+    await button(page, 'Create').click()
+    await button(page, 'Done').click()
+    const row = page.getByRole('row', { name: /^Acme/ })
+    await row.getByRole('button', { name: 'Edit' }).click()
+    await page.getByLabel('Only these streams').fill('orders, invoices')
+    await page.getByRole('checkbox', { name: 'read' }).check()
+    await expectAccessible(page)
+    await button(page, 'Save').click()
+    await row.getByText('orders, invoices').waitFor()
+    expect((await site.client.keys.list({ tenant: 'acme' })).keys).toMatchObject([
+      { scopes: ['publish', 'read'], streams: ['orders', 'invoices'] },
+    ])
+  })
+
   it('can be used without a mouse', async () => {
     await site.client.stream('keys').publishMany([1, 2, 3].map((data) => ({ type: `press.${data}`, data })))
     const page = await site.open('/streams/keys')

@@ -54,7 +54,7 @@ function streamsOf({ streams = null, streamPrefix = null, tenant }: NewKey): str
     if (tenant === undefined || streamPrefix !== null) return null
     throw invalidInput(
       'streams',
-      "is required for a key with a `tenant`: name the streams that the customer may use, such as ['events'], or pass a `streamPrefix`",
+      "is required for a tenant's key: list the streams that the customer may use, or set a streamPrefix",
     )
   }
   if (tenant === undefined) throw streamsNeedTenant()

@@ -21,6 +21,7 @@ import { listWebhooks } from '../../../src/webhooks/registry/list-webhooks.ts'
 import { subscriptionIds } from '../../../src/webhooks/registry/subscriptions.ts'
 import { tenantTag } from '../../../src/webhooks/registry/webhook-id.ts'
 import { createApi, freshName, type Api } from '../http/suite/target.ts'
+import { orAllTenants } from '../../support/or-all-tenants.ts'
 import { createInstallation, type Installation } from './support/installation.ts'
 import { sealer } from '../../support/encryption.ts'
 
@@ -75,7 +76,9 @@ describe('a request', () => {
   it("imports each endpoint into its tenant's database, or only into the one that it names", async () => {
     const stream = freshName()
     const tenants = [await place('us'), null, await place('eu'), freshName('tenant')]
-    const endpoints = tenants.map((tenant, id) => ({ id: `${id}`, tenant, url: 'https://example.com/' }))
+    const endpoints = tenants.map((tenant, id) =>
+      orAllTenants({ id: `${id}`, tenant, url: 'https://example.com/' }),
+    )
     async function results(query: string): Promise<string[]> {
       const answer = await api.call('POST', `/v1/webhooks/import${query}`, { stream, endpoints })
       const body = await expectJson<{ results: ImportResult[] }>(answer, 200)

@@ -157,7 +157,7 @@ it('N5: a repeat reports its work again, with the request that the host has pass
   const { fetch } = wholeApp({ db, onNewWork: ({ context }) => void heard.push(context.req.raw) })
   const { webhooks } = clientOf({ fetch: (request) => (passed.push(request), fetch(request)) })
   const key = freshKey()
-  for (const options of [key, key]) await webhooks.create({ stream: 's', url }, options)
+  for (const options of [key, key]) await webhooks.create({ stream: 's', url, allTenants: true }, options)
   expect(heard.map((request) => passed.indexOf(request))).toEqual([0, 1])
 })
 

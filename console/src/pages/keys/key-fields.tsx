@@ -37,7 +37,7 @@ export function scopesIn(given: FormData): Scope[] {
 }
 
 export function StreamsField(props: TextInputProps): ReactNode {
-  return <TextInput name="streams" label="Only these streams" placeholder="events" {...props} />
+  return <TextInput name="streams" label="Only these streams" {...props} />
 }
 
 /** Null: the field is empty, or absent. */

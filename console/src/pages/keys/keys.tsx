@@ -157,11 +157,7 @@ function CreateKey({ close }: { close: () => void }) {
         error={problems.at('tenant')}
       />
       <div className={form.pair}>
-        <StreamsField
-          description="For a tenant’s key, separated by commas"
-          disabled={!hasTenant}
-          error={problems.at('streams')}
-        />
+        <StreamsField description="For a tenant’s key, separated by commas" error={problems.at('streams')} />
         <TextInput
           name="streamPrefix"
           label="Only streams that begin with"

@@ -139,6 +139,10 @@ const columnNeedsOf: Record<string, ColumnNeed[]> = {
     ['UPDATE', 'webhooks', 'offset', 'UPDATE (resend)', 'webhooks'],
     ['UPDATE', 'webhooks', 'slowed_until', 'UPDATE (slowdown_ends_at, slowed_since)', 'webhooks'],
   ],
+  '0099_keys_name_streams': [
+    ['SELECT', 'api_keys', 'scopes', 'SELECT (streams, revision)', 'api_keys'],
+    ['INSERT', 'api_keys', 'scopes', 'INSERT (streams, revision)', 'api_keys'],
+  ],
 }
 
 function grantForColumn(schema: string, [privilege, table, column, needed, on]: ColumnNeed): string {

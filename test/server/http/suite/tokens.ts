@@ -149,7 +149,10 @@ export function tokenSuite(api: Api): void {
       const create = async (input: object) =>
         expectJson<{ id: string }>(await api.call('POST', '/v1/webhooks', { url, ...input }), 201)
       const own = await create({ stream, tenant })
-      const others = [await create({ stream }), await create({ stream: freshName(), tenant })]
+      const others = [
+        await create({ stream, allTenants: true }),
+        await create({ stream: freshName(), tenant }),
+      ]
       const settings = { theme: { accent: '#aa3300' }, language: 'de', format: 'raw' }
       const token = await link({ tenant, stream, ...settings })
       expect(await expectJson(await as(token, 'GET', '/v1/session'), 200)).toMatchObject({

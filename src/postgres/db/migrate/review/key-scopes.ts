@@ -12,7 +12,8 @@ export const reviewKeyScopes: Review = async ({ connection, schema }) => {
     if (tenant === null)
       return `the API key "${name}" gets the scope work, so it can still claim and settle messages. Unless a worker uses it, take that away: millrace keys update ${id} --scopes ${scopes}`
     const others = String(scopes).replace(/,?manage/, '')
-    const command = others === '' ? `revoke ${id}` : `update ${id} --scopes ${others}`
-    return `the API key "${name}" of the tenant "${tenant}" has the scope manage, so it can manage that tenant's webhooks and keys within its prefix. To prevent that: millrace keys ${command}`
+    const command =
+      others === '' ? `millrace keys revoke ${id}` : `millrace keys update ${id} --scopes ${others}`
+    return `the API key "${name}" of the tenant "${tenant}" has the scope manage, so it can manage that tenant's webhooks and keys within its prefix. To prevent that: ${command}`
   })
 }
