@@ -62,7 +62,7 @@ it.for([
   'W21: each change by a %s is one event without values, for the tenant %s',
   async ([kind, tenant]) => {
     const { webhooks, tenants } = kind === 'key' ? checkedClient(world.db) : store
-    const { id } = await webhooks.create({ stream, tenant, url, description: 'same' })
+    const { id } = await webhooks.create(orAllTenants({ stream, tenant, url, description: 'same' }))
     // the repeats change nothing
     for (const _ of [1, 2]) {
       await webhooks.update(id, {
@@ -242,7 +242,7 @@ it('W21: a request that is repeated with its Idempotency-Key is one change', asy
     await Promise.all([send(), send()])
     return ((await (await send()).json()) as { id: string }).id
   }
-  const id = await post('/webhooks', { stream, url })
+  const id = await post('/webhooks', { stream, url, allTenants: true })
   await post(`/webhooks/${id}/rotate-secret`, {})
   expect(await store.webhooks.history(id)).toMatchObject([
     { fields: ['secret'] },

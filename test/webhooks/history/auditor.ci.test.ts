@@ -10,6 +10,7 @@ import { runRetention } from '../../../src/events/streams/retention.ts'
 import { slack } from '../../../src/webhooks/chat/formats.ts'
 import { useApps } from '../../app/support/apps.ts'
 import { clientOf, portalOf } from '../../app/support/clients.ts'
+import { orAllTenants } from '../../support/or-all-tenants.ts'
 
 const apps = useApps()
 let database: pg.Client
@@ -67,7 +68,7 @@ it.for(['acme', null])(
   async (tenant) => {
     const app = apps.create()
     const { webhooks } = app.store
-    const { id } = await webhooks.create({ stream, tenant, url })
+    const { id } = await webhooks.create(orAllTenants({ stream, tenant, url }))
     await webhooks.update(id, { url: moved })
     for (let edit = 0; edit < 120; edit++) await webhooks.update(id, { description: String(edit) })
     expect(await webhooks.history(id)).toHaveLength(50)
@@ -113,7 +114,7 @@ it('W12 W21: the history shows a URL as the webhook does, and the event has none
     [{ stream: 'chat', format: 'slack', url: 'https://old.example/hush' }, 'https://new.example/hush'],
     [{ stream, url: 'https://kim:hush@old.example/' }, 'https://kim:hush@new.example/'],
   ] as const) {
-    const { id, url: from } = await webhooks.create(input)
+    const { id, url: from } = await webhooks.create({ ...input, allTenants: true })
     const { url: to } = await webhooks.update(id, { url: next })
     expect((await webhooks.history(id)).map((entry) => entry.url)).toEqual([
       { from, to },
