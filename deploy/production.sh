@@ -42,4 +42,11 @@ for name in DATABASE_URL DATABASE_URL_UNPOOLED MILLRACE_ROOT_KEY MILLRACE_ENCRYP
   [ -n "$(printenv "$name")" ] || refuse "production.env doesn't set $name."
 done
 
+# A Worker with the proxy's setting, or without this flag, sends no webhook. `migrate --deploy` then asks for a forwarder.
+case " $* " in *wrangler*" deploy "*)
+  if [ -f wrangler.toml ] && { [ -n "${MILLRACE_EGRESS_PROXY:-}" ] || ! grep -q '^[^#]*global_fetch_strictly_public' wrangler.toml; }; then
+    npm run -s db:migrate -- --deploy --dry-run >/dev/null || refuse "the Worker isn't ready for a deploy."
+  fi
+esac
+
 exec "$@"

@@ -16,7 +16,10 @@ export function addMigrate(program: Command, cli: Cli): void {
     .summary('create the tables, or bring them up to this version')
     .description('Creates the tables, or brings them up to this version.')
     .option('--dry-run', 'print the plan, including grants, and change nothing')
-    .option('--deploy', 'fail unless the environment, not a .env file, names the database')
+    .option(
+      '--deploy',
+      'fail unless the environment, not a .env file, names the database, or if a Worker may not send and has no forwarder',
+    )
     .option('--role <role>', 'grant this role what Millrace needs')
     .addHelpText('after', notes)
     .action(async ({ dryRun = false, deploy = false, role }: Partial<MigrateFlags>) => {

@@ -22,6 +22,7 @@ import { findOtherDatabase, type OtherDatabase } from './other-database.ts'
 import { printable } from './printable.ts'
 import { createStyle } from './style.ts'
 import { withDatabase, withDatabases } from './with-database.ts'
+import { assertSomebodySends } from './worker-sending.ts'
 
 /** What {@link runMigrate} takes. */
 export interface MigrateFlags {
@@ -37,6 +38,7 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
   const io = deploy ? forDeploy(given) : given
   if (deploy) checkCertificateFiles(io)
   await withDatabase(io, 'millrace migrate', async ({ db, description: ofSettings }, settings) => {
+    if (deploy) await assertSomebodySends(io, db)
     const files = await readMigrationFiles()
     const { newDatabaseEnvironment: environment } = settings
     const style = createStyle(io.stdout, io.env)

@@ -7,6 +7,9 @@
 -- more to do. With `countsConnections`, it only gets a slot if Postgres has four free connections for each drain, which is
 -- the most that one opens. So the app keeps some even if all drains open theirs at once. One drain may always work, and
 -- a cron run beside it, which has more time than some.
+--
+-- A drain with `leavesRequests` may not send (W6), and asks with a limit of 0. It only learns who has to take the webhooks and
+-- targets. If they counted as its work, it would come back for them again and again.
 CREATE OR REPLACE FUNCTION "millrace"."find_work_2"(p_request json, OUT o_facts text, OUT o_webhooks text, OUT o_pages text)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order, nested_loops) AS $$
@@ -35,12 +38,13 @@ DECLARE
   v_app_urls text[];
   v_apps_at timestamptz;
   v_relay text;
+  v_left_to text;
 BEGIN
   SELECT * INTO v_ask FROM json_to_record(p_request) AS r (
     environment text, "keyIds" text[], "formatKeys" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
     "cronTimeoutMs" integer, token uuid, "leaseMs" integer, "limit" integer, "timeoutMs" integer, "pageEvents" integer,
     "tenantEvents" integer, "pageBytes" integer, "webhookIds" text[], "readyCount" integer, deployment jsonb,
-    "countsConnections" boolean, "wakesApps" boolean, worker json, "lockTimeoutMs" text);
+    "countsConnections" boolean, "wakesApps" boolean, worker json, "lockTimeoutMs" text, "leavesRequests" boolean);
   SELECT i.id AS "installationId", i.environment,
       "millrace"."belongs_to_environment"(i.environment, i.database_identity, v_ask.environment) AS ours
     INTO v_owner FROM "millrace"."installation" i;
@@ -118,6 +122,16 @@ BEGIN
       CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.o_queue_id OFFSET 0) q;
   END IF;
 
+  IF v_ask."leavesRequests" THEN
+    IF v_claim.o_waiting > 0 OR v_claim.o_unreadable <> '{}' OR json_array_length(v_targets) > 0 THEN
+      v_left_to := "millrace"."who_sends"(v_formats);
+    END IF;
+    v_claim.o_waiting := 0;
+    v_claim.o_unreadable := '{}';
+    v_targets := '[]';
+    v_targets_due := false;
+  END IF;
+
   IF v_ask.deployment IS NOT NULL THEN
     SELECT j.o_queues, j.o_facts || jsonb_build_object('state', v_state) INTO v_job_queues, v_job_facts
       FROM "millrace"."find_jobs"(v_ask.deployment, v_ask."readyCount") j;
@@ -142,7 +156,7 @@ BEGIN
     (SELECT v_now FROM "millrace"."tenants" t WHERE t.erasing_since IS NOT NULL ORDER BY t.erasing_since LIMIT 1));
   o_facts := to_jsonb(v_owner) || jsonb_build_object(
     'admitted', v_slot IS NOT NULL, 'holdsSlot', v_keeps, 'targets', v_targets::jsonb || v_job_queues, 'jobs', v_job_facts,
-    'waiting', v_claim.o_waiting, 'unreadable', v_claim.o_unreadable, 'appUrls', v_app_urls,
+    'waiting', v_claim.o_waiting, 'unreadable', v_claim.o_unreadable, 'appUrls', v_app_urls, 'leftTo', v_left_to,
     'more', v_filled.o_more OR v_claim.o_more OR v_routed.o_more OR v_state IS NOT DISTINCT FROM 'displaced',
     'held', v_filled.o_held OR v_claim.o_held OR v_routed.o_held,
     'maxDrains', v_most, 'backendId', pg_backend_pid(), 'relay', v_relay,
@@ -156,7 +170,7 @@ BEGIN
     'scheduleInMs', (SELECT ceil(1000 * extract(epoch FROM greatest(s.next_at, s.retry_at) - clock_timestamp())) FROM "millrace"."schedules" s
       WHERE NOT s.paused AND s.next_at IS NOT NULL ORDER BY greatest(s.next_at, s.retry_at) LIMIT 1),
     'nextDueInMs', ceil(1000 * extract(epoch FROM least(
-      "millrace"."next_retry_at"(v_formats, v_now),
+      CASE WHEN v_ask."leavesRequests" IS NOT TRUE THEN "millrace"."next_retry_at"(v_formats, v_now) END,
       v_apps_at,
       v_deadline,
       "millrace"."set_aside_until"('{webhook,events}'),
@@ -164,7 +178,7 @@ BEGIN
       -- drain waits for what is due in under one: see grant_grace.
       (SELECT min(CASE WHEN l.graced_ids IS NULL THEN l.ends_at WHEN l.graced_ids = '{}' THEN l.ends_at + interval '25 seconds'
           ELSE least(l.ends_at, v_now + interval '0.9 seconds') END)
-        FROM "millrace"."webhook_leases" l WHERE l.held > 0 AND l.ends_at > now()),
+        FROM "millrace"."webhook_leases" l WHERE l.held > 0 AND l.ends_at > now() AND v_ask."leavesRequests" IS NOT TRUE),
       -- if it is due, another call has it
       (SELECT greatest(a.at, v_now + interval '1 second') FROM "millrace"."next_alert_at"(false) AS a (at)
         WHERE a.at IS NOT NULL AND (SELECT f.at FROM "millrace"."unreported_failures" f ORDER BY f.queue_id, f.at LIMIT 1) IS NOT NULL),

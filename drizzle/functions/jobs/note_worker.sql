@@ -12,7 +12,7 @@ DECLARE
   v_seen_at timestamptz;
 BEGIN
   SELECT r.*, split_part(r.name, ':', 1) AS kind INTO v_own FROM json_to_record(p_worker) AS r (
-    name text, host text, version text, app text, deployment text, jobs text[],
+    name text, host text, version text, app text, deployment text, jobs text[], refusal text,
     "runsForMs" double precision, "pollsForMs" double precision, "sleepsForMs" double precision);
   IF NOT EXISTS (
     SELECT FROM "millrace"."installation" i WHERE "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment)
@@ -32,13 +32,13 @@ BEGIN
     PERFORM "millrace"."check_relay"();
   END IF;
   INSERT INTO "millrace"."workers" (
-      name, kind, host, version, app, deployment, jobs, database_identity, started_at, seen_at, polls_until, sleeps_until)
-    VALUES (v_own.name, v_own.kind, v_own.host, v_own.version, v_own.app, v_own.deployment, v_own.jobs,
+      name, kind, host, version, app, deployment, jobs, refusal, database_identity, started_at, seen_at, polls_until, sleeps_until)
+    VALUES (v_own.name, v_own.kind, v_own.host, v_own.version, v_own.app, v_own.deployment, v_own.jobs, v_own.refusal,
       "millrace"."database_identity"(), v_now - v_own."runsForMs" * interval '1 ms', v_now,
       v_now + v_own."pollsForMs" * interval '1 ms', v_now + v_own."sleepsForMs" * interval '1 ms')
     ON CONFLICT (name) DO UPDATE
       SET version = excluded.version, deployment = excluded.deployment, database_identity = excluded.database_identity,
-          seen_at = v_now, polls_until = excluded.polls_until, sleeps_until = excluded.sleeps_until;
+          refusal = excluded.refusal, seen_at = v_now, polls_until = excluded.polls_until, sleeps_until = excluded.sleeps_until;
 
   IF v_seen_at IS NULL AND v_own.kind = 'drain' THEN
     -- the drains of a current deployment stay, however long their app is idle

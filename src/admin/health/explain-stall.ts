@@ -1,6 +1,8 @@
 import type { FormatProblem } from '../../base/api/format-problem.ts'
 import type { Stall } from '../../base/api/overview.ts'
 import type { ListedWorker } from '../../base/api/worker.ts'
+import { ownFormatAdvice, refusalAdvice } from '../../webhooks/sending/fetch-refusal.ts'
+import type { SendRefusal } from '../../webhooks/sending/sender.ts'
 
 /** A stall, with what its own rows say about the cause. */
 export interface FoundStall extends Pick<Stall, 'kind' | 'name' | 'since'> {
@@ -32,6 +34,8 @@ export interface Deliverers {
   drains: number
   /** Null: no cron has ever run. */
   cronIsRecent: boolean | null
+  /** Why drains send nothing (W6); null: they do. */
+  refusal: SendRefusal | null
 }
 
 type Explanation = Pick<Stall, 'cause' | 'advice'>
@@ -70,11 +74,18 @@ export function isOfJob(cause: string | null): cause is JobCause {
   return cause === 'job' || cause === 'unrouted' || cause === 'retired-job'
 }
 
+/** Whether a stall may only lack somebody who sends its requests. */
+export function needsSender({ kind, cause }: FoundStall): boolean {
+  return kind !== 'schedule' && (cause === null || cause === 'format')
+}
+
 /** The most likely cause of a stall, and what to do about it. */
 export function explainStall(stall: FoundStall, deliverers: Deliverers): Explanation {
   const cause = deliverers.ours ? stall.cause : 'environment'
   if (isOfJob(cause) || cause === 'consumer') return { cause: 'no-worker', advice: ownAdvice[cause] }
   if (cause === 'missing-format') return { cause: 'format', advice: ownAdvice[cause] }
+  if (cause === 'format' && deliverers.refusal)
+    return { cause, advice: `${refusalAdvice[deliverers.refusal]} ${ownFormatAdvice}` }
   if (cause !== null) return { cause, advice: ownAdvice[cause] }
   if (stall.error !== null)
     return { cause: 'error', advice: `Firing fails until you fix this: ${stall.error}` }
@@ -82,10 +93,12 @@ export function explainStall(stall: FoundStall, deliverers: Deliverers): Explana
 }
 
 function explainDeliverers(stall: FoundStall, deliverers: Deliverers): Explanation {
-  const { workers, processes, slots } = deliverers
+  const { workers, processes, slots, refusal } = deliverers
   const awake = workers.find(({ state }) => state === 'listening' || state === 'polling')
   if (awake !== undefined)
     return { cause: 'unknown', advice: `${describeWorker(awake)}, but doesn't do this work: read its log.` }
+  if (refusal && needsSender(stall))
+    return { cause: 'no-forwarder', advice: `No forwarder is awake. ${refusalAdvice[refusal]}` }
   const ofDrains = slots > 0 ? explainDrains(stall, deliverers) : undefined
   const asleep = workers.find(({ state }) => state === 'sleeping')
   if (asleep !== undefined) {

@@ -5,9 +5,9 @@ import { belongsToEnvironment } from '../../postgres/db/environment.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
-import { explainStall, isOfJob, type Deliverers, type FoundStall } from './explain-stall.ts'
+import { explainStall, isOfJob, needsSender, type Deliverers, type FoundStall } from './explain-stall.ts'
 import { withHoldUps } from './held-up.ts'
-import { listWorkers } from './workers.ts'
+import { listWorkers, readRefusal } from './workers.ts'
 
 /** Longer than a crashed worker's lease and the wait for a cron that runs every minute, together. */
 export const stalledBefore = sql`(now() - interval '2 minutes')`
@@ -16,7 +16,7 @@ export const usualScan = 1_000
 /** How many of each kind are named. */
 const maxNamed = 3
 
-interface Found extends Omit<Deliverers, 'workers'> {
+interface Found extends Omit<Deliverers, 'workers' | 'refusal'> {
   /** A role that was only set up for metrics may not. */
   maySeeWorkers: boolean
   counts: Omit<Stalls, 'oldest'>
@@ -25,7 +25,7 @@ interface Found extends Omit<Deliverers, 'workers'> {
 
 /**
  * Finds work that has been due for two minutes and doesn't move. It goes by results, so it needs no list of what can go
- * wrong; only the explanation does. One statement, and up to four more to explain a stall. They write nothing.
+ * wrong; only the explanation does. One statement, and up to five more to explain a stall. They write nothing.
  *
  * @param scan how many of each kind to check: see drizzle/functions/webhooks/overdue_webhooks.sql
  */
@@ -75,7 +75,8 @@ export async function readStalls(db: Db, scan: number = usualScan): Promise<Stal
   )
   const { counts, oldest, maySeeWorkers, ...known } = JSON.parse(row!.found) as Found
   const workers = maySeeWorkers && oldest.some(({ cause }) => cause === null) ? await listWorkers(db) : []
-  const deliverers = { ...known, workers }
+  const mayBeLeft = maySeeWorkers && known.slots > 0 && oldest.some(needsSender)
+  const deliverers = { ...known, workers, refusal: mayBeLeft ? await readRefusal(db) : null }
   const explained = oldest.map((stall) => {
     const { kind, name, tenant, since } = stall
     return { kind, name, isJob: isOfJob(stall.cause), tenant, since, ...explainStall(stall, deliverers) }

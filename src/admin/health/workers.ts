@@ -4,6 +4,7 @@ import type { ListedWorker } from '../../base/api/worker.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
+import type { SendRefusal } from '../../webhooks/sending/sender.ts'
 
 /** What a process or a drain tells drizzle/functions/jobs/note_worker.sql. */
 export interface WorkerNote extends Pick<ListedWorker, 'name' | 'version' | 'app' | 'deployment' | 'jobs'> {
@@ -13,6 +14,8 @@ export interface WorkerNote extends Pick<ListedWorker, 'name' | 'version' | 'app
   /** For how long it counts as polling, or as sleeping, without another note. Default: not at all. */
   pollsForMs?: number | undefined
   sleepsForMs?: number | undefined
+  /** Why it may not send. Default: it may. */
+  refusal?: SendRefusal | undefined
 }
 
 /** The code that a worker has. A forwarder has none of an app's, but may have the id of a deploy. */
@@ -40,4 +43,13 @@ export async function listWorkers(db: Db): Promise<ListedWorker[]> {
           ${isoText(sql`(case when p.o_state = 'listening' then now() else w.seen_at end)`)} as "lastSeenAt") l`,
   )
   return JSON.parse(row!.workers) as ListedWorker[]
+}
+
+/** Why the latest drain has left webhooks and targets to a forwarder (W6); null: it could send. One statement. */
+export async function readRefusal(db: Db): Promise<SendRefusal | null> {
+  const [row] = await runQuery<{ refusal: SendRefusal | null }>(
+    db,
+    sql`select w.refusal from ${db.tables.workers} w where w.kind = 'drain' order by w.seen_at desc limit 1`,
+  )
+  return row?.refusal ?? null
 }

@@ -1,7 +1,7 @@
 import { hasObjects, type ObjectState } from '../../runtime/edge/objects/namespace.ts'
 import { wakeQueueOf } from '../../runtime/edge/wake-queue.ts'
 import { parseUrl } from '../../base/errors/parse-url.ts'
-import { systemClock } from '../../base/ports/system-ports.ts'
+import { runsOffCloudflare } from '../../base/ports/off-cloudflare.ts'
 import type { Standing } from '../../work/jobs/deployment.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
 import type { Host } from '../lifecycle/platform.ts'
@@ -12,10 +12,6 @@ const maybeVersionUrl = /^[^.][^.-]*-[^.]+\.[^.]+\.workers\.dev$/
 
 /** For the invocations of a local server that have no request to tell. */
 let hasServedLocally = false
-/** Undefined: nothing has looked local so far. */
-let isOffCloudflare: boolean | undefined
-/** A local workerd reads its clock about 10,000 times in a millisecond. */
-const clockReadings = 200_000
 
 /**
  * What an invocation shows about its version (J5). A version that is only uploaded has production's bindings and gets
@@ -64,18 +60,6 @@ export function isLocal({ url, headers }: Request): boolean {
     headers.has('mf-original-hostname') || ['localhost', '127.0.0.1', '[::1]'].includes(new URL(url).hostname)
   // through a service binding, the caller chooses the URL and all headers
   return looksLocal && runsOffCloudflare()
-}
-
-/**
- * On Cloudflare, the clock stands still while code runs, as a defence against Spectre. In a local runtime, it advances. That
- * also tells for a production build, and no caller can change it. It takes some milliseconds, once in an isolate.
- */
-function runsOffCloudflare(): boolean {
-  if (isOffCloudflare !== undefined) return isOffCloudflare
-  const start = systemClock.now()
-  let left = clockReadings
-  while (left > 0 && systemClock.now() === start) left--
-  return (isOffCloudflare = left > 0)
 }
 
 /** Wrangler and Vite replace this expression. Otherwise, a Worker may have no `process`. */

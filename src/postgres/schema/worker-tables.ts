@@ -20,6 +20,8 @@ export function workerTables(schema: PgSchema) {
     /** Without a LISTEN session, a process counts until one of these times. */
     pollsUntil: timestamptz('polls_until'),
     sleepsUntil: timestamptz('sleeps_until'),
+    /** Why its drains leave webhooks and targets to a forwarder (W6); null: they send. */
+    refusal: text('refusal', { enum: ['proxy', 'flag'] }),
   })
 
   /** Wakes that commits have left to the relay: see `leave_wake.sql`. `confirm_wake.sql` makes the table unlogged. */

@@ -9,10 +9,18 @@ import type { PushParts } from '../../work/queues/push/run-target.ts'
 import { maxPageEvents } from '../../events/streams/read-events.ts'
 import type { ClaimScope } from '../../webhooks/engine/claim/claim.ts'
 import type { EngineOptions } from '../../webhooks/engine/engine.ts'
+import type { Allowance } from '../../webhooks/engine/limits/allowance.ts'
 import type { EngineSettings } from '../../webhooks/engine/limits/settings.ts'
 import { createCapacity, renewals, type Capacity, type DrainLimits } from './capacity.ts'
 import { Chores, dueChores } from './chores.ts'
-import { findWork, requestOf, type WaitingQueue, type Work, type WorkRequest } from './find-work.ts'
+import {
+  findWork,
+  requestOf,
+  type LeftTo,
+  type WaitingQueue,
+  type Work,
+  type WorkRequest,
+} from './find-work.ts'
 import { Help } from './help.ts'
 import { JobRouting } from './job-routing.ts'
 import { JobRunner } from './job-runner.ts'
@@ -40,6 +48,8 @@ export interface DrainOptions
   callAnother?: (() => void) | undefined
   /** Wakes the app at an address, with one request. Default: there is no way to. */
   wakeApp?: ((url: string) => void) | undefined
+  /** Present if its sender may not send. Default: it delivers. */
+  leftRequests?: LeftRequests | undefined
   /** The budget of the drains that it calls, if they run after a response. */
   othersBudgetMs?: number | undefined
   /** The platform may keep wakes until this invocation has ended, as Cloudflare's queue does. Default: false. */
@@ -55,6 +65,16 @@ export interface DrainOptions
   /** It never waits for work that is due soon. Default: false. */
   isTimeStopped?: boolean
   settings?: Partial<EngineSettings>
+}
+
+/** Passes on the webhooks and targets of a drain that may not send (W6). */
+export interface LeftRequests {
+  /** The drain may have written something. */
+  noteNews(): void
+  /** The result of a look. */
+  saw(leftTo: LeftTo | null): void
+  /** Wakes the forwarder with one request, if that is due. */
+  ring(allowance: Allowance, isLast: boolean): void
 }
 
 /**
@@ -124,6 +144,7 @@ class Drain {
     const onEnd = (): void => {
       this.#isStale = true
       this.#help.noteNews()
+      options.leftRequests?.noteNews()
       waker.wake()
     }
     this.#options = options
@@ -135,6 +156,7 @@ class Drain {
     const onWork = (isCommitted = true): void => {
       this.#heldSince = null
       this.#polls.afterWrite(isCommitted)
+      options.leftRequests?.noteNews()
       this.#help.noteNews()
       waker.wake()
     }
@@ -196,6 +218,7 @@ class Drain {
       return this.#report()
     } finally {
       stopping?.removeEventListener('abort', stop)
+      this.#options.leftRequests?.ring(this.#capacity.allowance, true)
       this.#webhooks.close()
       this.#targets.review(Infinity)
       this.#capacity.bounds.places.close()
@@ -359,6 +382,8 @@ class Drain {
     this.#lacksRoom = work.admitted && work.waiting > 0 && webhooks.length >= request.limit
     this.#help.saw(work, work.waiting > 0 || work.targets.some(({ dueInMs }) => dueInMs <= 0))
     this.#wakeApps(work)
+    this.#options.leftRequests?.saw(work.leftTo)
+    this.#options.leftRequests?.ring(this.#capacity.allowance, false)
     if (kind !== 'last' && work.admitted && work.relay === 'needed') this.#relay.start()
     if (kind !== 'last') this.#startChores(work, isFirst || kind === 'poll')
     await within(
@@ -396,10 +421,11 @@ class Drain {
   }
 
   #request(kind: 'next' | 'poll' | 'last'): WorkRequest {
-    const { db, environment, sealer, streams, maxDrains, cause, deployment } = this.#options
+    const { db, environment, sealer, sender, streams, maxDrains, cause, deployment } = this.#options
     const { time, allowance, settings } = this.#capacity
     const isLast = kind === 'last'
-    const limit = isLast ? 0 : Math.min(this.#webhooks.room, allowance.spare)
+    const leavesRequests = sender.refusal !== undefined
+    const limit = isLast || leavesRequests ? 0 : Math.min(this.#webhooks.room, allowance.spare)
     // a handler may have published to any of them
     this.#looksAtAllStreams ||= kind === 'poll' || this.#jobs.attempts > 0
     return {
@@ -415,7 +441,11 @@ class Drain {
         asksForHelp: this.#jobs.backlogs.asksForHelp((job) => this.#jobs.fits(job)),
       },
       wakesApps: this.#options.wakeApp !== undefined,
-      worker: db.worker && this.#seen === null ? workerNote(db.worker, deployment) : undefined,
+      leavesRequests,
+      worker:
+        db.worker && this.#seen === null
+          ? { ...workerNote(db.worker, deployment), refusal: sender.refusal }
+          : undefined,
       busy: !isLast && this.#isBusy,
       cronTimeoutMs:
         cause === 'cron' && this.#seen === null ? Math.min(time.wholeRunMs, longestTimerMs) : null,

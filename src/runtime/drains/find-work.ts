@@ -46,6 +46,8 @@ export interface WorkRequest {
   deployment?: DeploymentRequest | undefined
   /** The drain wakes the apps in `appUrls`. Default: false. */
   wakesApps?: boolean
+  /** The drain may not send, so it gets no webhooks and no targets, and no times for them (W6). Default: false. */
+  leavesRequests?: boolean
   /** How long the work for jobs may wait for a lock. Default: no limit. */
   lockTimeoutMs?: number | null
   /** In the first call: who the drain is (O1). */
@@ -99,6 +101,12 @@ export interface JobFacts {
   unrouted: string[]
 }
 
+/**
+ * Who has to send what a drain leaves: a forwarder that is awake; a `sleeper`, which is a forwarder that sleeps, if there
+ * is one at all; or, for the app's own formats, a `started app`, of which there is none.
+ */
+export type LeftTo = 'forwarder' | 'sleeper' | 'started app'
+
 interface Facts {
   ours: true
   installationId: string
@@ -117,6 +125,8 @@ interface Facts {
   jobs: JobFacts | null
   /** Webhooks with work that weren't claimed, counted up to 20. */
   waiting: number
+  /** Only with `leavesRequests`. Null: no webhook or target waits. */
+  leftTo: LeftTo | null
   /** Some webhooks with work whose secrets can't be decrypted here. */
   unreadable: string[]
   /** The apps to wake now, for webhooks whose format the drain lacks (W11). */

@@ -13,13 +13,12 @@ export type CheckForwarder = () => Promise<boolean>
  * A forwarder can die after it has answered a ring, and no later write may come. So a timer starts a drain, which takes what
  * is left, and sets further timers for leases and retries (W1). If the forwarder has finished, that costs one statement.
  */
-export function createForwarderCheck({ settings, ports, queue }: DrainSetup): CheckForwarder {
+export function createForwarderCheck({ ports, queue }: DrainSetup): CheckForwarder {
   const { clock, log } = ports
   let acceptedAt = 0
   return async () => {
     const at = (Math.ceil(clock.date().getTime() / periodMs) + 1) * periodMs
-    // on Cloudflare, each drain would fail because of the proxy, and be repeated for ever
-    if (queue === undefined || settings.egressProxy || at === acceptedAt) return true
+    if (queue === undefined || at === acceptedAt) return true
     try {
       await within(
         clock,

@@ -12,6 +12,7 @@ import { createDelivery } from '../../webhooks/engine/attempt/attempt.ts'
 import { createSigner } from '../../webhooks/signing/sign.ts'
 import { advise } from './advise.ts'
 import type { DrainSetup } from './drain-setup.ts'
+import { leaveRequests } from './leave-requests.ts'
 import { noteRefusal } from './session-pooler.ts'
 import { syncDeployment } from './sync-deployment.ts'
 import { leaveTimer, sendTimer } from './timers.ts'
@@ -80,6 +81,8 @@ export async function runDrain(setup: DrainSetup, run: Run): Promise<CronReport>
       isTimeStopped: limits.isTimeStopped,
       callAnother: call && (() => void calls.push(inLine(call).catch(tell))),
       wakeApp: (url) => void calls.push(inLine(() => ringForWebhooks(url, settings.rootKey, ports))),
+      leftRequests:
+        sender.refusal && leaveRequests(setup, sender.refusal, (ring) => void calls.push(inLine(ring))),
       othersBudgetMs: queue === undefined ? limits.waitUntilMs : undefined,
       settings: { leaseMs: settings.leaseMs },
     })

@@ -5,6 +5,8 @@ import type { Ports } from '../../base/ports/ports.ts'
 import type { Settings } from '../../admin/settings/settings.ts'
 import { createSealer, type Sealer } from '../../webhooks/sealing/seal.ts'
 import { targetPolicyOf } from '../../webhooks/sending/targets/allowed-targets.ts'
+import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { refusalAdvice } from '../../webhooks/sending/fetch-refusal.ts'
 import { createFetchSender } from '../../webhooks/sending/fetch-sender.ts'
 import { warnOfInsecureTargets } from '../../webhooks/sending/targets/insecure-targets.ts'
 import type { LocalFormats } from '../../webhooks/sending/formats/own-format.ts'
@@ -62,6 +64,11 @@ export function openForEach(openSender: () => Sender): Sender {
   return {
     async send(request) {
       const sender = openSender()
+      if (sender.refusal !== undefined)
+        throw new MillraceError(
+          'CONFLICT',
+          `test events and challenges need a server that may send, such as \`millrace serve\`. ${refusalAdvice[sender.refusal]}`,
+        )
       try {
         return await sender.send(request)
       } finally {

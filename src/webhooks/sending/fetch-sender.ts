@@ -1,8 +1,8 @@
-import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { keptHeaders } from './answer-headers.ts'
 import { loggedBody, readAnswerText } from './answer-text.ts'
 import { createCancel, type Cancel } from './cancel.ts'
 import { startDeadline, type Deadline } from './deadline.ts'
+import { fetchRefusal } from './fetch-refusal.ts'
 import { forbiddenTarget, spelledHeaders } from './send-request.ts'
 import { knownReasonOf, notHttp, toSendFailure } from './send-error.ts'
 import type { SendAnswer, Sender, SendRequest, SendResult } from './sender.ts'
@@ -20,15 +20,15 @@ export interface FetchSenderOptions {
  * The sender for the edge. It checks each URL before sending, but cannot see which address a
  * name resolves to. So it is only for runtimes whose `fetch` cannot reach private networks,
  * such as Cloudflare Workers. On Node use node-sender.ts.
- *
- * @throws INVALID_SETTING if the policy has a proxy
  */
 export function createFetchSender(options: FetchSenderOptions): Sender {
-  if (options.policy.egressProxy) {
-    const setting = 'MILLRACE_EGRESS_PROXY'
-    const message = `${setting} needs Node, so nothing is sent from this runtime: deliver with a forwarder, or remove the setting`
-    throw new MillraceError('INVALID_SETTING', message, { details: { setting } })
-  }
+  const refusal = fetchRefusal(options.policy)
+  if (refusal !== undefined)
+    return {
+      refusal,
+      send: async () => forbiddenTarget("can't be reached from this runtime"),
+      async close() {},
+    }
   const closing = createCancel()
   return {
     send: (request) => send(request, options, closing),

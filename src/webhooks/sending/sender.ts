@@ -71,6 +71,9 @@ export interface SendFailure {
 
 export type SendResult = SendAnswer | SendFailure
 
+/** Why a runtime may not send: it can't use the egress proxy, or it is a Worker without the flag for a public `fetch`. */
+export type SendRefusal = 'proxy' | 'flag'
+
 /** Sends deliveries. `send` never rejects: a failure is a result. */
 export interface Sender {
   send(request: SendRequest): Promise<SendResult>
@@ -78,4 +81,6 @@ export interface Sender {
   close(): Promise<void>
   /** @internal What all drains of the process share. Default: there is no limit. */
   sockets?: SocketBudget
+  /** @internal Every request would fail for this reason, so its work is left to others. Default: it may send. */
+  refusal?: SendRefusal
 }

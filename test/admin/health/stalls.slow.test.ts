@@ -267,6 +267,17 @@ describe('the cause', () => {
     expect(await stalled()).toEqual(['webhook: unknown'])
   })
 
+  it('W6: is a Worker that may not send, until one may', async () => {
+    await runCron()
+    await leaveEvent()
+    await world.sql(`update millrace.workers set refusal = 'flag', seen_at = now() - interval '1 minute'`)
+    expect((await readStalls(world.db)).oldest).toMatchObject([
+      { cause: 'no-forwarder', advice: expect.stringMatching(/Add the flag.*millrace forward/) },
+    ])
+    await runCron()
+    expect(await world.sql('select refusal from millrace.workers')).toEqual([{ refusal: null }])
+  })
+
   it('is a transaction that has published and stays open', async () => {
     await world.webhook({ tenant: 'idle' })
     await world.transaction(`select millrace.append('orders', '{a}', '{k}', '{1}', '{NULL}', null, null)`)

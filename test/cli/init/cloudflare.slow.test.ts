@@ -143,11 +143,16 @@ describe('init for any Worker', () => {
     { route: 'shop.test/*' },
     { env: { live: { routes: [{ pattern: 'shop.test/*', zone_name: 'shop.test' }] } } },
     { compatibility_flags: ['global_fetch_private_origin'] },
-    { durable_objects: { bindings: [{ name: 'MILLRACE_OBJECTS' }] } },
-  ])('only warns of the firewall with %j, where the flag could break the Worker', async (config) => {
+  ])('leaves the choice to the user with %j, where the flag could break the Worker', async (config) => {
     const { files, out } = await init({ ...worker, ...wrangler('index.js', config) })
     expect(files['wrangler.jsonc']).not.toContain(flag)
     expect(out).toContain(`lacks the compatibility flag ${flag}`)
+  })
+
+  it('adds the flag to a Worker that runs Millrace already', async () => {
+    const config = { durable_objects: { bindings: [{ name: 'MILLRACE_OBJECTS' }] } }
+    const { files } = await init({ ...worker, ...wrangler('index.js', config) })
+    expect(files['wrangler.jsonc']).toContain(flag)
   })
 
   const cf = { 'cloudflare.config.ts': "export default { worker: { entrypoint: './index.js' } }" }

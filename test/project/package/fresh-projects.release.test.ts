@@ -136,7 +136,8 @@ describe('the packed package', { timeout }, () => {
         ...extent([], [{ how: 'over TCP', flags: ['nodejs_compat'], compatibilityDate: '2026-04-01' }]),
         { how: 'over TCP', flags: ['nodejs_compat'], compatibilityDate: '2024-09-23' },
         { how: "over Neon's protocol, without Node's modules", flags: [], compatibilityDate: '2026-04-01' },
-      ])('runs the example $how, as of $compatibilityDate', async ({ flags, compatibilityDate }) => {
+      ])('runs the example $how, as of $compatibilityDate', async ({ flags: own, compatibilityDate }) => {
+        const flags = [...own, 'global_fetch_strictly_public']
         const cwd = project('workers')
         cpSync(join(root, 'examples/queue-handler/worker.ts'), join(cwd, 'worker.ts'))
         const options = [
@@ -156,7 +157,7 @@ describe('the packed package', { timeout }, () => {
           compatibilityDate,
           compatibilityFlags: flags,
           cf: false,
-          bindings: { ...appSettings, ...(flags.length > 0 ? { DATABASE_URL: url } : await overNeon(url)) },
+          bindings: { ...appSettings, ...(own.length > 0 ? { DATABASE_URL: url } : await overNeon(url)) },
         })
         onTestFinished(() => miniflare.dispose())
         expect(await doMainJob((await miniflare.ready).origin, '/signup')).toMatchObject(mainJobDone)

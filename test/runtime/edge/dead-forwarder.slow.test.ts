@@ -69,12 +69,3 @@ it('a forwarder that lives delivers everything, and the writes of half a minute 
   expect(platform.endpoints.arrivals.map(({ sender }) => sender)).toEqual(Array(5).fill(forwarder.name))
   expect(platform.processes.filter(({ name }) => name.startsWith('queue'))).toHaveLength(1)
 })
-
-it('with an egress proxy, which only a forwarder may be able to use, no drain follows the ring', async () => {
-  const env = { ...doorbell, MILLRACE_EGRESS_PROXY: 'http://proxy.example:3128' }
-  const platform = await start({ ...withObjects, env })
-  platform.fetch = async () => Response.json({}, { status: 202 })
-  await platform.publish([{ data: 1 }])
-  await platform.advance(62_000)
-  expect(platform.processes.filter(({ name }) => name.startsWith('queue'))).toEqual([])
-})

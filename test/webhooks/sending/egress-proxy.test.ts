@@ -128,7 +128,7 @@ describe('an egress proxy', () => {
     )
   })
 
-  it('is used by drains on Node, while drains that only have fetch refuse to run', async () => {
+  it('is used by drains on Node, while drains that only have fetch leave the webhooks', async () => {
     const [proxy, world] = [await startTunnelProxy(), await createWorld()]
     onTestFinished(world.close)
     const { warnings, ports } = recordWarnings()
@@ -138,10 +138,11 @@ describe('an egress proxy', () => {
     const options = { openDb: () => world.db }
     await world.webhook({ maxAttempts: 1 })
     await world.publish(['k'])
-    await expect(createFetchEdge(ports, options).drainAll(env, 60_000)).rejects.toMatchObject({
-      code: 'INVALID_SETTING',
-      message: expect.stringContaining('MILLRACE_EGRESS_PROXY needs Node'),
+    expect(await createFetchEdge(ports, options).drainAll(env, 60_000)).toMatchObject({
+      webhooks: 0,
+      cut: false,
     })
+    expect(warnings.join()).toContain("can't use MILLRACE_EGRESS_PROXY")
     await createEdge(ports, options).drainAll(env, 60_000)
     expect([proxy.asked.length, world.receiver.requests.length]).toEqual([1, 1])
     expect(warnings.join()).not.toContain('HTTPS_PROXY')

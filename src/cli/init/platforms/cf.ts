@@ -1,8 +1,9 @@
 // Cloudflare's `cf` ignores Wrangler's configuration. Its own is a program, so `init` only says what to add.
+import { publicFetchFlag } from '../../../webhooks/sending/fetch-refusal.ts'
 import { hasCode, statementsOf } from '../edits/source-code.ts'
 import type { Project } from '../project.ts'
 import { dailyCron, deployedSettings } from './platform.ts'
-import { publicFetchFlag, publicFetchText } from './public-fetch.ts'
+import { publicFetchText } from './public-fetch.ts'
 import { maxCpuMs, objectBinding, objectClass, versionBinding, type WranglerConfig } from './wrangler.ts'
 
 export const cfFile: string = 'cloudflare.config.ts'

@@ -6,7 +6,8 @@ import { setUpNetlify } from './netlify.ts'
 import type { Platform } from './platform.ts'
 import { setUpServer } from './server.ts'
 import { setUpVercel, vercelFiles } from './vercel.ts'
-import { setUpWorker, wranglerFiles } from './worker.ts'
+import { setUpWorker } from './worker.ts'
+import { wranglerFiles } from './wrangler.ts'
 
 /** A place to deploy to, and the signs of it in a project. */
 interface Target {

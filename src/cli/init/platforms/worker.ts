@@ -13,10 +13,7 @@ import { deployedSettings, keysStep, localUrl, type Platform } from './platform.
 import { addClass, addEntry, howToWrap, wrapEntry } from './worker-entry.ts'
 import { addNuxtEntry } from './worker-nuxt.ts'
 import { addSvelteKitEntry } from './worker-sveltekit.ts'
-import { configureWrangler, hasQueue, isOnFreePlan, type WranglerConfig } from './wrangler.ts'
-
-/** In the order in which Wrangler looks for them. */
-export const wranglerFiles: readonly string[] = ['wrangler.json', 'wrangler.jsonc', 'wrangler.toml']
+import { configureWrangler, hasQueue, isOnFreePlan, wranglerFiles, type WranglerConfig } from './wrangler.ts'
 
 /** Frameworks whose server code is built by their own tools. All others are libraries in the Worker's entry. */
 const withOwnBuild: readonly Framework['id'][] = [

@@ -1,7 +1,11 @@
+import { publicFetchFlag } from '../../../webhooks/sending/fetch-refusal.ts'
 import { addToConfig } from '../edits/config-file.ts'
 import type { Draft } from '../edits/draft.ts'
 import { dailyCron } from './platform.ts'
-import { publicFetchFlag, publicFetchText } from './public-fetch.ts'
+import { privateOriginFlag, publicFetchText } from './public-fetch.ts'
+
+/** In the order in which Wrangler looks for them. */
+export const wranglerFiles: readonly string[] = ['wrangler.json', 'wrangler.jsonc', 'wrangler.toml']
 
 /** The parts of Wrangler's configuration that matter here. */
 export interface WranglerConfig {
@@ -21,7 +25,7 @@ export interface WranglerConfig {
   assets?: { not_found_handling?: string; run_worker_first?: boolean | string[] }
   secrets?: { required?: string[] }
   limits?: { cpu_ms?: number }
-  vars?: { MILLRACE_SUBREQUESTS?: unknown }
+  vars?: { MILLRACE_SUBREQUESTS?: unknown; MILLRACE_EGRESS_PROXY?: unknown }
   dev?: { port?: number }
   pages_build_output_dir?: string
   env?: Record<string, WranglerConfig>
@@ -46,7 +50,7 @@ export function configureWrangler(draft: Draft, file: string, config: WranglerCo
   return addPublicFetch(draft, file, config)
 }
 
-/** The flag would break a Worker in front of an origin. So one with a route, or one that runs Millrace already, only gets a warning. */
+/** The flag would break a Worker in front of an origin. So one with a route has to choose, or its deploy fails. */
 function addPublicFetch(draft: Draft, file: string, config: WranglerConfig): string[] {
   const sections: Section[] = [
     { draft, file, path: [], own: config },
@@ -57,15 +61,14 @@ function addPublicFetch(draft: Draft, file: string, config: WranglerConfig): str
       (path.length === 0 || flags) && !flags?.includes(publicFetchFlag),
   )
   if (lacking.length === 0) return []
-  if (hasQueue(config) || sections.some(({ own }) => hasObjects(own) || mayHaveOrigin(own)))
-    return [publicFetchText(`${file} lacks`)]
+  if (sections.some(({ own }) => mayHaveOrigin(own))) return [publicFetchText(`${file} lacks`)]
   for (const section of lacking) addItem(section, ['compatibility_flags'], publicFetchFlag)
   return [publicFetchText(`${file} gets`)]
 }
 
 function mayHaveOrigin({ route, routes, compatibility_flags: flags }: WranglerConfig): boolean {
   return (
-    flags?.includes('global_fetch_private_origin') === true ||
+    flags?.includes(privateOriginFlag) === true ||
     [route ?? [], routes ?? []].flat().some((one) => typeof one === 'string' || one.custom_domain !== true)
   )
 }

@@ -191,7 +191,7 @@ export class DrivenProcess {
       const isLate = cancel.cancelled && request.cancel?.cancelled !== true
       return isLate ? toSendFailure(null, 'timeout', request.timeoutMs, result.durationMs) : result
     }
-    return { send, close: sender.close }
+    return { ...sender, send }
   }
 
   #running(): Promise<void> {

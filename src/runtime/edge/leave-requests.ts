@@ -1,0 +1,52 @@
+import { ownFormatAdvice, refusalAdvice } from '../../webhooks/sending/fetch-refusal.ts'
+import type { SendRefusal } from '../../webhooks/sending/sender.ts'
+import { tryRing } from '../doorbell/try-ring.ts'
+import type { LeftRequests } from '../drains/drain.ts'
+import type { LeftTo } from '../drains/find-work.ts'
+import { advise } from './advise.ts'
+import type { DrainSetup } from './drain-setup.ts'
+
+/** Between the rings of an app's drains. It also ends the circle if the doorbell's address is the app's own. */
+const pauseMs = 5_000
+
+/** For each app and database: when its drains last rang. */
+const rungAt = new WeakMap<object, number>()
+
+/**
+ * For a drain that may not send (W6). It wakes the forwarder, which knows nothing of what jobs and schedules write while it
+ * sleeps, and it logs if nobody will take the work.
+ *
+ * @param start makes a request beside the drain's statements
+ */
+export function leaveRequests(
+  { settings, ports }: DrainSetup,
+  refusal: SendRefusal,
+  start: (request: () => Promise<void>) => void,
+): LeftRequests {
+  const isPaused = (): boolean => ports.clock.now() - (rungAt.get(settings) ?? -Infinity) < pauseMs
+  let hasNews = !isPaused()
+  /** Who has to take the work that no ring has followed yet. */
+  let owed: LeftTo | null = null
+
+  async function ring(leftTo: LeftTo): Promise<void> {
+    const answer = await tryRing(settings.doorbell, ports, { streamIds: 'all' })
+    const waits = `Deliveries wait. ${refusalAdvice[refusal]}`
+    if (leftTo === 'started app') advise(ports, 'warn', {}, `${waits} ${ownFormatAdvice}`)
+    else if (leftTo === 'sleeper' && answer === null) advise(ports, 'warn', {}, waits)
+  }
+  return {
+    noteNews: () => void (hasNews = true),
+    saw(leftTo) {
+      if (leftTo === null || hasNews) owed = leftTo
+      hasNews &&= leftTo === null
+    },
+    ring(allowance, isLast) {
+      const leftTo = owed
+      if (leftTo === null || (!isLast && isPaused()) || allowance.spare < 1) return
+      allowance.spend()
+      owed = null
+      rungAt.set(settings, ports.clock.now())
+      start(() => ring(leftTo))
+    },
+  }
+}
