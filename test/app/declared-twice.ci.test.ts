@@ -1,5 +1,5 @@
-import { transformSync } from 'esbuild'
-import { describe, expect, it, vi } from 'vitest'
+import { runInThisContext } from 'node:vm'
+import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { App } from '../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
 import type { Log } from '../../src/base/ports/ports.ts'
@@ -22,7 +22,12 @@ async function declareEach(app: App, ...handlers: (() => unknown)[]): Promise<vo
   for (const handler of handlers) await Promise.resolve(app.job('twice', { onEnd() {} }, handler))
 }
 
-const compile = (text: string): (() => unknown) => new Function(`return ${text}`)()
+/** Loads a bundle that exports functions, which each declare something. */
+function bundle(filename: string, ...declarations: string[]): ((app: App) => Promise<unknown>)[] {
+  return runInThisContext(`[${declarations.map((code) => `async (app) => { ${code} }`).join()}]`, {
+    filename,
+  })
+}
 
 describe.each([production, unset])('with %o', (env) => {
   it('refuses a second handler, and keeps running the first', async () => {
@@ -30,63 +35,69 @@ describe.each([production, unset])('with %o', (env) => {
     const name = `kept-${env.NODE_ENV}`
     const job = app.job(name, {}, () => 'mail')
     await Promise.resolve()
-    expect(() => app.job(name, {}, () => 'invoice')).toThrow(
-      `already has a job "${name}", with another handler`,
-    )
+    expect(() => app.job(name, {}, () => 'invoice')).toThrow(`already has a job "${name}"`)
     const { id } = await job.send()
     await runtimeOf(app).drainAll(30_000)
     expect(await job.get(id)).toMatchObject({ result: 'mail' })
   })
 
-  it('warns once of a closure that is declared for each request', async () => {
-    const { app, warned } = open(env)
-    await declareEach(app, ...['ann', 'bob', 'cy'].map((user) => () => user))
-    expect(warned()).toEqual([{ job: 'twice' }])
+  it.each<[string, (app: App, user: string) => unknown]>([
+    ['job "export"', (app, user) => void app.job('export', {}, () => user)],
+    ['job "hooked"', (app, user) => void app.job('hooked', { onEnd: () => user }, () => {})],
+    ['job "nightly"', (app, user) => void app.job('nightly', { cron: '0 3 * * *' }, () => user)],
+    ['consumer "copy"', (app, user) => void app.consumer('copy', { on: app.stream('s').on() }, () => user)],
+    ['stream "s"', (app, user) => void app.stream('s', { formats: { own: () => ({ body: user }) } })],
+    ['source "pay"', (app, user) => void app.source('pay', { provider: 'stripe', secret: user })],
+  ])(
+    'refuses the %s if it is declared for each request, and says what to write',
+    async (subject, declare) => {
+      const { app } = open(env)
+      await Promise.resolve(declare(app, 'ann'))
+      expect(() => declare(app, 'bob')).toThrow(
+        `already has a ${subject}. Declare it once, at the top of a module`,
+      )
+    },
+  )
+})
+
+describe('two bundles of one handler', () => {
+  const readable = `app.job('bundled', { onEnd() {} }, async function handle() { return 'sent' })`
+  const minified = `app.job("bundled",{onEnd(){}},async()=>"sent")`
+
+  it('work, and the first keeps running', async () => {
+    const { app, warned } = open(production)
+    const { declared } = runtimeOf(app)
+    await bundle('instrumentation.js', readable)[0]!(app)
+    const before = [declared.revision, ...declared.jobs.all()]
+    const [route] = bundle('route.js', minified)
+    await route!(app)
+    expect([declared.revision, ...declared.jobs.all()]).toEqual(before)
+    expect(warned()).toEqual([{ job: 'bundled' }])
+    await expect(route!(app)).rejects.toThrow('already has a job "bundled"')
   })
-})
 
-it.each([
-  ['({ data }) => sendMail(data)', '({ data }) => sendInvoice(data)'],
-  ['({data:e})=>this.mailer.send(e)', '({data:t})=>this.texts.send(t)'],
-  ['({step:e})=>e.run("mail",t)', '({step:e})=>e.run("resize",n)'],
-  ['() => 1', '() => 2'],
-  ['() => send_mail()', '() => send_invoice()'],
-  ['() => this.sms.send()', '() => this.mail.send()'],
-  ['() => say("good morning")', '() => say("good night")'],
-  ['({ sendMail() {} }).sendMail.bind({})', '({ resize() {} }).resize.bind({})'],
-])('tells %s from %s', async (...texts) => {
-  await expect(declareEach(open(production).app, ...texts.map(compile))).rejects.toThrow('another handler')
-})
-
-it.each([
-  ['({ data }) => mail(data, SUBJECT)', '({data:e})=>t(e,"welcome")'],
-  ['({ data }) => mail(data, SUBJECT)', '({ data }) => mail(data, "welcome")'],
-  ['({data:e})=>(0,t.toCents)(e)', '({data:e})=>Math.round(100*e)'],
-  ['() => mail_send()', '() => (0, mail_1.send)()'],
-  ['() => (0, _mail.send)()', '() => { cov_1x2().f[0]++; return send() }'],
-  ['async () => { /* checked */ await send() }', '() => __async(this, null, function* () { yield send() })'],
-])('takes %s and %s for two bundles, and warns', async (...texts) => {
-  const { app, warned } = open(production)
-  await declareEach(app, ...texts.map(compile))
-  expect(warned()).toEqual([{ job: 'twice' }])
-})
-
-it('accepts one handler from bundles that are minified differently', async () => {
-  const source = `async function handle({ data, step }) {
-    const account = await step.run('load', () => loadAccount(data.id, 60 * 1000))
-    if (typeof account === 'undefined') return false
-    else return { ...(await import('./CHUNK.js')), isSent: true, greeting: 'Dear ' + account.name }
-  }`
-  const bundles = [{}, { minify: true }, { minifyIdentifiers: true }].map((options, index) => {
-    const own = `(function (loadAccount) { return ${source.replace('CHUNK', `chunk${'abc'[index]}`)} })`
-    return compile(
-      transformSync(`globalThis.x = ${own}`, options).code.replace(/^globalThis.x ?=/, ''),
-    )() as () => unknown
+  it('may share a file in Next.js', async () => {
+    vi.stubEnv('NEXT_RUNTIME', 'nodejs')
+    onTestFinished(() => void vi.unstubAllEnvs())
+    const { app } = open(production)
+    const [page, action] = bundle('page.js', minified, minified)
+    await page!(app)
+    await action!(app)
+    await expect(action!(app)).rejects.toThrow('already has a job "bundled"')
   })
-  const { app, warned } = open(production)
-  await declareEach(app, ...bundles, bundles[0]!)
-  expect(new Set(bundles.map(String)).size).toBe(3)
-  expect(warned()).toEqual([{ job: 'twice' }])
+
+  it('are two jobs if their options differ', async () => {
+    const { app } = open(production)
+    await bundle('mail.js', readable)[0]!(app)
+    const [other] = bundle('invoices.js', `app.job('bundled', { concurrency: 1 }, () => {})`)
+    await expect(other!(app)).rejects.toThrow('rename one')
+  })
+
+  it('leave stack traces as they were', () => {
+    const { prepareStackTrace, stackTraceLimit } = Error
+    open(production).app.job('traced', {}, () => {})
+    expect([Error.prepareStackTrace, Error.stackTraceLimit]).toEqual([prepareStackTrace, stackTraceLimit])
+  })
 })
 
 it.each([
@@ -96,14 +107,16 @@ it.each([
   { NODE_ENV: 'local' },
   { ...unset, npm_lifecycle_event: 'start:dev' },
   { ...unset, NODE_TEST_CONTEXT: 'child-v8' },
-])('with %o, a reload replaces a job, and only new code gets a warning', async (env) => {
+])('with %o, a reload replaces a job and its hook', async (env) => {
   const { app, warned } = open(env)
   const [old, edited] = [() => 'old', () => 'edited']
-  await declareEach(app, old, old)
+  await declareEach(app, old, old, edited)
+  expect(
+    runtimeOf(app)
+      .declared.jobs.all()
+      .map(({ run }) => run),
+  ).toEqual([edited, edited])
   expect(warned()).toEqual([])
-  await declareEach(app, edited)
-  expect(runtimeOf(app).declared.jobs.get('twice')?.run).toBe(edited)
-  expect(warned()).toEqual([{ job: 'twice' }])
 })
 
 it("replaces a job while the app's env can't be read yet", async () => {
@@ -116,14 +129,13 @@ it("replaces a job while the app's env can't be read yet", async () => {
   expect(runtimeOf(app).declared.jobs.get('twice')?.run).toBe(edited)
 })
 
-it('warns of a stream, a source and a limit that are declared again', async () => {
+it('warns of a stream without formats and of a limit that are declared again', async () => {
   const { app, warned } = open(production)
   for (let round = 0; round < 3; round++) {
     app.stream('orders', {})
-    app.source('stripe', { provider: 'stripe', secret: `secret-${round}` })
     await Promise.resolve(app.limit('api', { concurrency: 1 }))
   }
-  expect(warned()).toEqual([{ stream: 'orders' }, { source: 'stripe' }, { limit: 'api' }])
+  expect(warned()).toEqual([{ stream: 'orders' }, { limit: 'api' }])
 })
 
 it('warns if a second app of the process takes over a job', async () => {

@@ -76,8 +76,8 @@ export interface App<Env = Variables> {
    *
    * If the job's queue has a push endpoint, the handler replaces it.
    *
-   * Declare each name once. Outside of development and tests, a second handler is refused. One whose text may be the same
-   * code replaces the first for all runs, with a warning.
+   * Declare each name once, and never for each request. Outside of development and tests, a second declaration is refused,
+   * unless it comes from another bundle and has the same options. The first handler then stays.
    *
    * @param options.concurrency How many runs are worked on at once, in all processes together: 1 to 100,000. Default:
    *   no limit.
@@ -316,6 +316,8 @@ export function defineAppOn<Env = Variables>(
     start: async (...[given]: [StartOptions?]) => runtime.start(runtime.choose(given)),
     close: (...[given]: [CloseOptions?]) => runtime.close(given?.graceMs),
   }
+  for (const method of ['stream', 'job', 'consumer', 'source'] as const)
+    app[method] = runtime.guard.watch(app[method]) as never
   return Object.defineProperty(app, runtimeKey, { value: runtime })
 }
 

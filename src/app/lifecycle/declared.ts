@@ -47,7 +47,7 @@ export interface DeclaredJob extends Pick<
 
 /** The declarations of one kind, by name. */
 export interface Register<Item> {
-  /** Replaces an item of that name, if `OnRedeclared` allows it. @throws INVALID_INPUT if the name is taken */
+  /** Replaces an item of that name, if `OnDeclared` allows it. @throws INVALID_INPUT if the name is taken */
   add(name: string, item: Item): void
   /** Like `add`, for an item that completes the earlier one. */
   replace(name: string, item: Item): void
@@ -65,38 +65,38 @@ export interface Declared {
   streams: Register<DeclaredStream>
 }
 
-/** Called before a declaration replaces another. It throws to refuse that. */
-export type OnRedeclared = (kind: string, name: string, first: unknown, second: unknown) => void
+/**
+ * Called before a declaration is added, with the one that has its name, if any. Returns whether it takes that place, or
+ * throws to refuse it.
+ */
+export type OnDeclared = (kind: string, name: string, first: unknown, second: unknown) => boolean
 
-export function createDeclared(onChange: () => void, onRedeclared: OnRedeclared): Declared {
+export function createDeclared(onChange: () => void, onDeclared: OnDeclared): Declared {
   function changed(): void {
     declared.revision++
     onChange()
   }
   const declared: Declared = {
     revision: 0,
-    jobs: createRegister('job', changed, onRedeclared),
-    limits: createRegister('limit', changed, onRedeclared),
-    sources: createRegister('source', changed, onRedeclared),
-    streams: createRegister('stream', changed, onRedeclared),
+    jobs: createRegister('job', changed, onDeclared),
+    limits: createRegister('limit', changed, onDeclared),
+    sources: createRegister('source', changed, onDeclared),
+    streams: createRegister('stream', changed, onDeclared),
   }
   return declared
 }
 
 /** A name that comes twice without an `await` in between is a mistake. No hot reload is that fast. */
-function createRegister<Item>(
-  kind: string,
-  onChange: () => void,
-  onRedeclared: OnRedeclared,
-): Register<Item> {
+function createRegister<Item>(kind: string, onChange: () => void, onDeclared: OnDeclared): Register<Item> {
   const items = new Map<string, Item>()
   const loading = new Set<string>()
   return {
     add(name, item) {
       if (loading.has(name)) throw invalidInput('name', `is taken: the app already has a ${kind} "${name}"`)
-      if (items.has(name)) onRedeclared(kind, name, items.get(name), item)
+      const applies = onDeclared(kind, name, items.get(name), item)
       if (loading.size === 0) void Promise.resolve().then(() => loading.clear())
       loading.add(name)
+      if (!applies) return
       items.set(name, item)
       onChange()
     },

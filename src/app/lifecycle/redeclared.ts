@@ -1,7 +1,9 @@
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
-import { isOtherCode } from '../jobs/other-code.ts'
-import type { DeclaredJob, OnRedeclared } from './declared.ts'
+import { systemClock } from '../../base/ports/system-ports.ts'
+import { isOnCloudflare } from '../../runtime/edge/limits.ts'
+import { callSiteOf, type CallSite } from './call-site.ts'
+import type { DeclaredJob, DeclaredStream, OnDeclared } from './declared.ts'
 import { isInDevelopment } from './not-live.ts'
 import type { Host } from './platform.ts'
 
@@ -13,36 +15,107 @@ export function mayReload(host: Pick<Host, 'env' | 'isDevelopment'>): boolean {
   return env.NODE_TEST_CONTEXT !== undefined || /^test\b/.test(String(env.npm_lifecycle_event))
 }
 
+/** Decides about names that are declared again. */
+export interface DeclarationGuard {
+  onDeclared: OnDeclared
+  /** Wraps a method of the app that declares something, so that the guard knows where it is called from. */
+  watch<Method extends (...given: never[]) => unknown>(method: Method): Method
+}
+
 /**
- * Refuses a second handler for a job's name, unless a reload may have brought it. Whatever else is declared again replaces
- * the first, with one warning for each name. The text of a function doesn't tell what it has captured, so the same text may
- * be a second bundle, which has to work, or a closure over one request.
+ * In development, a declaration replaces the one before. In production, code has to be declared once, because what it has
+ * captured, such as one user's request, would serve everybody's work. Only a second bundle may repeat it, which is told by
+ * its place: a request comes from the same place as the one before, and a bundle never does.
  */
-export function guardRedeclaring(log: Log, isReload: () => boolean): OnRedeclared {
+export function guardDeclaring(log: Log, isReload: () => boolean): DeclarationGuard {
   const warned = new Set<string>()
-  return (kind, name, first, second) => {
-    const [old, next] = kind === 'job' ? ([first, second] as DeclaredJob[]) : []
-    // a hook follows its job
-    if (next?.onEnd !== undefined) return
-    const isOther = old !== undefined && isOtherCode(old.run, next!.run)
-    const isExpected = isReload()
-    if (isOther && !isExpected)
-      throw invalidInput(
-        'name',
-        `is taken: the app already has a job "${name}", with another handler. Rename one of them. For a hot reload, set NODE_ENV=development`,
-      )
+  /** Where the code of each name was declared. */
+  const sites = new Map<string, CallSite[]>()
+  let running: Parameters<DeclarationGuard['watch']>[0] | undefined
+
+  function warnOnce(kind: string, name: string, text: string): void {
     const subject = `The ${kind} "${name}"`
-    if ((isExpected && !isOther) || warned.has(subject)) return
+    if (warned.has(subject)) return
     warned.add(subject)
-    log.warn(
-      { [kind]: name },
-      `${subject} was declared again, which replaces the first. ${adviceFor(kind, isOther)}`,
-    )
+    log.warn({ [kind]: name }, `${subject} was declared again${text}`)
+  }
+  const onDeclared: OnDeclared = (kind, name, first, second) => {
+    // a hook follows its job
+    if (kind === 'job' && (second as DeclaredJob).onEnd !== undefined)
+      return first === undefined || isReload()
+    const key = `${kind} ${name}`
+    // a Worker's start has no request, and a stack trace would make workerd parse the whole Worker again
+    const site = hasCode(kind, second) && running && !isWorkerStarting() ? callSiteOf(running) : undefined
+    const isRepeat = first !== undefined && !isReload()
+    if (isRepeat && hasCode(kind, first) && hasCode(kind, second)) {
+      const before = sites.get(key) ?? []
+      if (!isOtherBundle(site, before) || optionsOf(kind, first) !== optionsOf(kind, second))
+        throw declaredTwice(kind, name, first)
+      sites.set(key, [...before, site])
+      warnOnce(
+        kind,
+        name,
+        " in another bundle, and keeps its first code. If that isn't the same code, rename one",
+      )
+      return false
+    }
+    if (site !== undefined) sites.set(key, [site])
+    if (isRepeat) warnOnce(kind, name, ', which replaces the first. Declare it once, and share its handle')
+    return true
+  }
+  return {
+    onDeclared,
+    watch: (method) =>
+      function watched(...given: never[]): unknown {
+        running = watched
+        try {
+          return method(...given)
+        } finally {
+          running = undefined
+        }
+      } as typeof method,
   }
 }
 
-function adviceFor(kind: string, isOther: boolean): string {
-  if (isOther) return 'Unless this is a hot reload, rename one of them: production refuses a second handler'
-  if (kind !== 'job') return 'Declare it once, and share its handle'
-  return "ALL its runs now use the new handler, and what that has captured, such as one user's request. Declare it once, and pass the rest as data. If these are two jobs, rename one"
+/** Whether a declaration has functions or secrets that work for other callers too. */
+function hasCode(kind: string, item: unknown): boolean {
+  return kind === 'stream' ? (item as DeclaredStream).formats !== undefined : kind !== 'limit'
+}
+
+/** Two bundles of one job have the same options. */
+function optionsOf(kind: string, item: unknown): string {
+  return kind === 'job' ? JSON.stringify((item as DeclaredJob).declaration) : ''
+}
+
+function isOtherBundle(site: CallSite | undefined, before: readonly CallSite[]): site is CallSite {
+  if (site === undefined) return false
+  const inFile = before.filter(({ file }) => file === site.file)
+  return mayShareFile() ? inFile.every(({ position }) => position !== site.position) : inFile.length === 0
+}
+
+/** A Worker is one file, and Next.js puts several layers of a route into one. It replaces this expression. */
+function mayShareFile(): boolean {
+  try {
+    return isOnCloudflare() || Boolean(process.env.NEXT_RUNTIME)
+  } catch {
+    return false
+  }
+}
+
+/** Until its first invocation, a Worker's clock shows 0. */
+function isWorkerStarting(): boolean {
+  return isOnCloudflare() && systemClock.date().getTime() === 0
+}
+
+function declaredTwice(kind: string, name: string, first: unknown): Error {
+  const consumer = kind === 'job' ? (first as DeclaredJob).declaration.consumer : undefined
+  const subject = consumer ? `consumer "${consumer.name}"` : `${kind} "${name}"`
+  const instead =
+    kind === 'source'
+      ? 'For a secret for each customer, use `store.sources`'
+      : `Pass what differs in the ${kind === 'job' && !consumer ? "run's data, as in `job.send({ userId })`" : "event's data"}`
+  return invalidInput(
+    'name',
+    `is taken: the app already has a ${subject}. Declare it once, at the top of a module, and not for each request. ${instead}. If these are two, rename one. For a hot reload, set NODE_ENV=development`,
+  )
 }

@@ -18,7 +18,7 @@ import { createDeclared, type Declared } from './declared.ts'
 import { warnOnLambda } from './frozen-workers.ts'
 import type { Parts } from './parts.ts'
 import type { AppOptions, Host, Opened, Platform } from './platform.ts'
-import { guardRedeclaring, mayReload } from './redeclared.ts'
+import { guardDeclaring, mayReload, type DeclarationGuard } from './redeclared.ts'
 import { Wiring, type StandIn } from './wiring.ts'
 import { Workers } from './workers.ts'
 
@@ -37,6 +37,7 @@ export class Runtime {
   readonly basePath: string
   readonly ports: Ports
   readonly declared: Declared
+  readonly guard: DeclarationGuard
   /** Handles the requests that belong to a platform, such as those of its cron. Undefined: it isn't one of them. */
   adapterRoutes: ((request: Request) => Promise<Response> | undefined) | undefined
   readonly #platform: Platform
@@ -54,10 +55,8 @@ export class Runtime {
   constructor(platform: Platform, parts: Parts, options: AppOptions) {
     this.basePath = options.basePath ?? '/millrace'
     this.ports = createSystemPorts(options.log ?? consoleLog)
-    this.declared = createDeclared(
-      () => this.#restartSoon(),
-      guardRedeclaring(this.ports.log, () => this.#mayReload()),
-    )
+    this.guard = guardDeclaring(this.ports.log, () => this.#mayReload())
+    this.declared = createDeclared(() => this.#restartSoon(), this.guard.onDeclared)
     this.#platform = platform
     this.#parts = parts
     this.#workers = new Workers(platform)

@@ -10,6 +10,16 @@ const { ...members } = app.store
 members.stream('orders').consumer('reader')
 for (const open of [members.queue, members.topic, members.lock]) open('kept')
 
-export default withMillrace(app, { fetch: async () => Response.json(errors) })
+function declareForRequest(): string {
+  try {
+    return app.job('export', {}, () => {}).name
+  } catch (error) {
+    return (error as Error).message
+  }
+}
+
+export default withMillrace(app, {
+  fetch: async ({ url }: Request) => Response.json(url.endsWith('/errors') ? errors : declareForRequest()),
+})
 
 const errors = errorsSoFar()

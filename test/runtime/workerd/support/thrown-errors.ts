@@ -9,6 +9,9 @@ globalThis.Error = new Proxy(PlainError, {
     return Reflect.construct(target, given, newTarget)
   },
 })
+PlainError.captureStackTrace = new Proxy(PlainError.captureStackTrace, {
+  apply: (target, self, given) => (created.push('captureStackTrace'), Reflect.apply(target, self, given)),
+})
 // outside of a request, workerd throws an error of its own
 crypto.getRandomValues = (list) => (created.push('getRandomValues'), getRandomValues(list))
 
