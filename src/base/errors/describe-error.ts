@@ -1,20 +1,23 @@
 import { isMillraceError } from './millrace-error.ts'
+import { withoutValues } from './query-values.ts'
 
 /** Used if the thrown value can't be described. */
 const nameless = 'something was thrown that cannot be described'
 
 /**
- * Describes an error, or whatever else was thrown, in one line. It never throws, although `String()` does for
+ * Describes an error, or whatever else was thrown, in one line and without a query's values. It never throws, although `String()` does for
  * objects without a prototype, and a getter or a proxy can throw at any access.
  *
  * @param withName start with the error's name, as in `TypeError: …`
  */
 export function describeError(error: unknown, { withName = false } = {}): string {
-  return describeSafely(() => {
-    if (isMillraceError(error)) return `${error.code}: ${error.message}`
-    if (!(error instanceof Error)) return messageOf(error) ?? String(error)
-    return withName ? `${error.name}: ${error.message}` : String(error.message || error.name)
-  })
+  return describeSafely(() => withoutValues(wordsOf(error, withName)))
+}
+
+function wordsOf(error: unknown, withName: boolean): string {
+  if (isMillraceError(error)) return `${error.code}: ${error.message}`
+  if (!(error instanceof Error)) return messageOf(error) ?? String(error)
+  return withName ? `${error.name}: ${error.message}` : String(error.message || error.name)
 }
 
 /** The limits of {@link describeWithCauses}. */
@@ -30,7 +33,7 @@ const maxCauseLength = 200
  */
 export function describeWithCauses(error: unknown, options: { withName?: boolean } = {}): string {
   const [own = '', ...causes] = chainOf(error).map((link) =>
-    describeSafely(() => describeLink(link, options)),
+    describeSafely(() => withoutValues(describeLink(link, options))),
   )
   const rest = causes
     .filter((cause) => !own.slice(0, maxCauseLength).includes(cause))

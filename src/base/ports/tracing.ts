@@ -1,4 +1,5 @@
 import type { Span, SpanContext } from '@opentelemetry/api'
+import { withoutValues } from '../errors/query-values.ts'
 import { describeError } from '../errors/describe-error.ts'
 import { loadTracing } from './tracing-package.ts'
 
@@ -87,7 +88,7 @@ async function record<Result>(
   function end(problem: string | undefined): void {
     if (hasEnded) return
     hasEnded = true
-    if (problem !== undefined) span.setStatus({ code: errorCode, message: problem })
+    if (problem !== undefined) span.setStatus({ code: errorCode, message: withoutValues(problem) })
     span.end()
   }
   signal?.addEventListener('abort', () => {

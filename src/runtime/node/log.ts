@@ -1,4 +1,5 @@
 import pino from 'pino'
+import { withoutValues } from '../../base/errors/query-values.ts'
 import { unquoted } from '../../postgres/db/address/read-address.ts'
 import { describeError, loggable } from '../../base/errors/describe-error.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
@@ -46,7 +47,7 @@ function serializeError(thrown: unknown): object {
   const error = loggable(thrown)
   if (isMillraceError(error)) return { code: error.code, message: error.message, details: error.details }
   const message = describeError(error)
-  return error instanceof Error ? { message, stack: error.stack } : { message }
+  return error instanceof Error ? { message, stack: error.stack && withoutValues(error.stack) } : { message }
 }
 
 function reason(facts: object): string {

@@ -1,3 +1,4 @@
+import { withoutValues } from '../../base/errors/query-values.ts'
 import type { JobRouter } from '../../work/steps/await-routing.ts'
 import type { Context, Hono } from 'hono'
 import type { DatabaseState } from '../../base/api/databases.ts'
@@ -158,7 +159,7 @@ export function notifyHost<Info>(ports: Ports, hook: ((info: Info) => void) | un
     hook?.(info)
   } catch (error) {
     ports.log.error(
-      { error: error instanceof Error ? error.message : typeof error },
+      { error: error instanceof Error ? withoutValues(error.message) : typeof error },
       'A hook of the app threw an error',
     )
   }

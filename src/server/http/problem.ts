@@ -1,3 +1,4 @@
+import { withoutValues } from '../../base/errors/query-values.ts'
 import { errorCodes } from '../../base/errors/codes.ts'
 import { isMillraceError, MillraceError, type JsonSafe } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
@@ -70,5 +71,6 @@ export function logFailure(log: Log, request: Request, error: MillraceError): vo
 function describe({ cause, retryable }: MillraceError): object | string | undefined {
   if (cause === undefined) return undefined
   if (!(cause instanceof Error)) return typeof cause
-  return { name: cause.name, message: cause.message, ...(!retryable && { stack: cause.stack }) }
+  const { name, message, stack = '' } = cause
+  return { name, message: withoutValues(message), ...(!retryable && { stack: withoutValues(stack) }) }
 }

@@ -1,4 +1,5 @@
 // One attempt at the message that has woken a consumer: it applies batches until the stream has no more.
+import { forLog } from '../../base/errors/bare-error.ts'
 import { describeWithCauses, loggable } from '../../base/errors/describe-error.ts'
 import { sleep } from '../../base/ports/sleep.ts'
 import type { StoredEvent } from '../../events/streams/event.ts'
@@ -219,7 +220,7 @@ class ConsumerRun {
       this.#size = Math.ceil(events.length / 2)
       this.#suspect = { through: events.at(-1)!.offset, error: text }
       code.ports.log.debug(
-        { consumer: name, err: loggable(error) },
+        { consumer: name, err: forLog(error) },
         'A batch of a consumer failed, and is halved',
       )
       return undefined

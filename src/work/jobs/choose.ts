@@ -1,6 +1,7 @@
 // Calls a job's `runOptions` or `cancelKey` for one event, and checks the answer.
+import { forLog } from '../../base/errors/bare-error.ts'
 import { assertFields } from '../../base/errors/assert.ts'
-import { describeWithCauses, loggable } from '../../base/errors/describe-error.ts'
+import { describeWithCauses } from '../../base/errors/describe-error.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import type { NewMessage } from '../queues/message.ts'
@@ -118,7 +119,7 @@ function detailsOf(
     offset,
     problem,
     ...(tenant !== null && { tenant }),
-    ...(error !== undefined && { err: loggable(error) }),
+    ...(error !== undefined && { err: forLog(error) }),
   }
 }
 

@@ -1,6 +1,6 @@
 // Shows `around` the failures that happen before or after its call of a job's function (R22).
+import { forLog } from '../../base/errors/bare-error.ts'
 import { isRefusedConnection } from '../../postgres/db/refused-connection.ts'
-import { loggable } from '../../base/errors/describe-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { aborted } from '../../base/ports/sleep.ts'
 import { runFacts } from '../queues/log-facts.ts'
@@ -29,10 +29,7 @@ export function reportingTo(around: Around, job: string, log: Log): ReportFailur
     }
     await runAround(around, parts, () => Promise.reject(error)).catch((thrown: unknown) => {
       if (thrown !== error && (thrown as Error | undefined)?.cause !== error)
-        log.warn(
-          { job, ...runFacts(message), err: loggable(thrown) },
-          'around threw an error that is ignored',
-        )
+        log.warn({ job, ...runFacts(message), err: forLog(thrown) }, 'around threw an error that is ignored')
     })
   }
 }

@@ -1,10 +1,10 @@
+import { forLog } from '../../base/errors/bare-error.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { listDeadLetters, type DeadLetter, type DeadLetterPage } from '../queues/dead-letters.ts'
 import { decodeAttributes, type BusAttributes } from './attributes.ts'
 import { failureOf, type BusFailure } from './failure.ts'
 import type { Logger, RetryStrategy } from '@node-ts/bus-core'
 import type { Log } from '../../base/ports/ports.ts'
-import { loggable } from '../../base/errors/describe-error.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import { maxDelayMs } from '../queues/settle-messages.ts'
 
@@ -58,7 +58,7 @@ export function retryDelayMs(strategy: RetryStrategy, message: ClaimedMessage, l
     if (!Number.isNaN(delayMs)) return Math.min(Math.max(0, Math.round(delayMs)), maxDelayMs)
     log.error({ message: message.id }, 'The retry strategy did not return a number of milliseconds')
   } catch (error) {
-    log.error({ message: message.id, err: loggable(error) }, 'The retry strategy failed')
+    log.error({ message: message.id, err: forLog(error) }, 'The retry strategy failed')
   }
   return undefined
 }

@@ -1,3 +1,4 @@
+import { forLog } from '../../base/errors/bare-error.ts'
 import type {
   CoreDependencies,
   Middleware,
@@ -7,7 +8,6 @@ import type {
 } from '@node-ts/bus-core'
 import type { Command, Event, Message, MessageAttributes } from '@node-ts/bus-messages'
 import type { DrizzlePg } from '../../postgres/db/port.ts'
-import { loggable } from '../../base/errors/describe-error.ts'
 import type { ClaimedMessage } from '../queues/message.ts'
 import {
   purgeDeadLetters,
@@ -284,7 +284,7 @@ export class MillraceTransport implements Transport<BusReceipt> {
     try {
       await this.#endpoint.settle(claimed, { kind: 'fail', reason })
       this.#log.error(
-        { message: claimed.id, err: loggable(error) },
+        { message: claimed.id, err: forLog(error) },
         'Could not parse a message; it is now a dead letter',
       )
     } catch (refused) {

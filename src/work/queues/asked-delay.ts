@@ -1,4 +1,5 @@
-import { describeWithCauses, loggable } from '../../base/errors/describe-error.ts'
+import { forLog } from '../../base/errors/bare-error.ts'
+import { describeWithCauses } from '../../base/errors/describe-error.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import { someWrapped } from '../../base/errors/wrapped-errors.ts'
 import type { Clock } from '../../base/ports/ports.ts'
@@ -37,7 +38,7 @@ function longestDelayMs(error: unknown, clock: Clock, code: 'RETRY_AFTER' | 'SNO
  */
 export function failureFacts(error: unknown, askedMs: number | undefined): object {
   return askedMs === undefined
-    ? { err: loggable(error) }
+    ? { err: forLog(error) }
     : { error: describeWithCauses(error), retryInMs: askedMs }
 }
 

@@ -1,3 +1,4 @@
+import { withoutValues } from '../../base/errors/query-values.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
 import { arrayLiteral, numbersLiteral } from '../../postgres/db/array-literal.ts'
 import { toNumbers } from '../../postgres/db/decode.ts'
@@ -304,7 +305,7 @@ function heldArguments(queue: string, items: readonly Held[]): Value[] {
 
 /** Error texts can contain anything: characters that Postgres can't store are replaced, not rejected. */
 export function cleanText(text: unknown, escape?: Escape): string {
-  const start = (typeof text === 'string' ? text : describeWithCauses(text))
+  const start = (typeof text === 'string' ? withoutValues(text) : describeWithCauses(text))
     .slice(0, maxReasonLength)
     .toWellFormed()
     .replaceAll('\0', '\u{fffd}')

@@ -1,3 +1,4 @@
+import { withoutValues } from '../../base/errors/query-values.ts'
 import { describeError, describeWithCauses, loggable } from '../../base/errors/describe-error.ts'
 import {
   isMillraceError,
@@ -108,7 +109,7 @@ export function stepFailed(
 /** The text that is saved for a failure. */
 export function reasonOf(error: unknown): string {
   const safe = loggable(error)
-  return isMillraceError(safe) && isFinal(safe) ? safe.message : describeWithCauses(error)
+  return isMillraceError(safe) && isFinal(safe) ? withoutValues(safe.message) : describeWithCauses(error)
 }
 
 /** For how long an error postpones its step or run; undefined: it is a failure. A final error wins over a snooze. */

@@ -1,3 +1,4 @@
+import { forLog } from '../../base/errors/bare-error.ts'
 import type { RunLogLine } from '../../base/api/run-log.ts'
 import { describeError } from '../../base/errors/describe-error.ts'
 import { isLongerThan } from '../../base/errors/text.ts'
@@ -29,13 +30,24 @@ const cutNote = ` [cut: a line is limited to ${runLimits.logLineBytes} bytes]`
  */
 export function logLineOf(values: readonly unknown[]): LogLine {
   const sorted = sort(values)
-  const given = (): object => ({ ...sorted.object, ...(sorted.err !== undefined && { err: sorted.err }) })
+  const given = (): object =>
+    forLogger({ ...sorted.object, ...(sorted.err !== undefined && { err: sorted.err }) })
   // characters can take up to six bytes in JSON
   for (let length: number = runLimits.logLineBytes; ; length = Math.floor(length * 0.8)) {
     const line = copy(sorted, length)
     const text = JSON.stringify(line)
     if (!isLongerThan(text, runLimits.logLineBytes)) return { ...line, text, given }
   }
+}
+
+/** The app's logger gets the fields as they are, apart from errors and texts with a query's values. */
+function forLogger(fields: object): object {
+  return Object.fromEntries(
+    Object.entries(fields).map(([name, value]) => [
+      name,
+      isError(value) || typeof value === 'string' ? forLog(value) : value,
+    ]),
+  )
 }
 
 function sort(values: readonly unknown[]): Arguments {

@@ -1,9 +1,12 @@
+import { withoutValues } from '../../base/errors/query-values.ts'
 import { cutText } from '../../base/errors/text.ts'
 import type { JsonSafe } from '../../base/errors/millrace-error.ts'
 import { isError, isSecret, runErrorOf } from './saved-error.ts'
 
 const maxDepth = 8
 const maxKeyLength = 200
+/** More than any budget. It bounds the search for a query's values. */
+const maxTextLength = 100_000
 /** What a value costs apart from its text, so that the work for a huge list ends, too. */
 const valueCost = 4
 
@@ -21,7 +24,8 @@ export class ValueCopier {
     this.#left = length
   }
 
-  text(text: string): string {
+  text(given: string): string {
+    const text = withoutValues(given.slice(0, maxTextLength))
     const room = Math.max(0, this.#left)
     const kept = text.length > room ? cutText(text, room) + this.#cut() : text
     this.#left -= kept.length

@@ -1,3 +1,4 @@
+import { forLog } from '../../base/errors/bare-error.ts'
 import type { StepKind } from '../../base/api/run.ts'
 import { executorFor, type TxOption } from '../../postgres/db/port.ts'
 import { isRefusedConnection, pauseAfterRefusal } from '../../postgres/db/refused-connection.ts'
@@ -146,7 +147,13 @@ export async function performStep(
     else if (step.lacksConnection)
       await pauseAfterRefusal(
         ports,
-        { job: stage.job, ...runFacts(stage.message), step: name, attempt: attempt.attempt, err: error },
+        {
+          job: stage.job,
+          ...runFacts(stage.message),
+          step: name,
+          attempt: attempt.attempt,
+          err: forLog(error),
+        },
         host.signal,
       )
     // if only the answer to a commit was lost, the database keeps the result, and answers this write with it

@@ -1,3 +1,4 @@
+import { forLog } from '../../base/errors/bare-error.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { isRefusedConnection } from '../../postgres/db/refused-connection.ts'
 import { loggable } from '../../base/errors/describe-error.ts'
@@ -207,7 +208,7 @@ class RunAttempt implements RunContext, Caller {
     if (isRetried) return { outcome: 'threw', error, cause, stopped }
     if (!hasLostLease(host))
       code.ports.log.error(
-        { ...runFacts(this.message), ...failedStepOf(error), err: loggable(error) },
+        { ...runFacts(this.message), ...failedStepOf(error), err: forLog(error) },
         'A run has failed',
       )
     const reason = this.#execution?.reasonOf(error) ?? reasonOf(error)
@@ -314,7 +315,7 @@ class RunAttempt implements RunContext, Caller {
         return { how: 'threw', error }
       if (ending.how !== 'refused')
         ports.log.warn(
-          { ...runFacts(message), err: loggable(error) },
+          { ...runFacts(message), err: forLog(error) },
           'around failed after the run was suspended',
         )
     }

@@ -1,5 +1,5 @@
+import { forLog } from '../../base/errors/bare-error.ts'
 import type { Executor } from '../../postgres/db/port.ts'
-import { loggable } from '../../base/errors/describe-error.ts'
 import type { InContext } from '../../base/ports/keep-context.ts'
 import { withEscapes } from '../../postgres/db/with-escapes.ts'
 import { asciiJson } from '../../base/errors/escape-text.ts'
@@ -147,7 +147,7 @@ export class RunRecord {
         this.#parts.onLost()
       }
     } catch (error) {
-      ports.log.warn({ ...runFacts(message), err: loggable(error) }, warning)
+      ports.log.warn({ ...runFacts(message), err: forLog(error) }, warning)
       if (entries.some(({ kind }) => entryKinds[kind].isRequired)) {
         this.#failure = { error }
         this.#giveUp()

@@ -1,3 +1,4 @@
+import { holdsValues, withoutValues } from '../../base/errors/query-values.ts'
 import type { RunError, ThrownValue } from '../../base/api/run-log.ts'
 import { bareError } from '../../base/errors/bare-error.ts'
 import { describeError } from '../../base/errors/describe-error.ts'
@@ -126,7 +127,7 @@ function save(error: unknown, detail: Detail, budget: Budget): SavedError {
   const { textLength, members, depth } = detail
   const text = (key: string): string | undefined => {
     const value = read(error, key)
-    return typeof value === 'string' ? cut(value, textLength) : undefined
+    return typeof value === 'string' ? cut(withoutValues(value), textLength) : undefined
   }
   const saveInner = (inner: unknown): SavedError => save(inner, { ...detail, depth: depth - 1 }, budget)
   const goesOn = depth > 0 && --budget.left > 0
@@ -159,7 +160,7 @@ function saveWrapped(error: unknown, outer: Detail, budget: Budget): SavedError[
   if (met === undefined) return undefined
   // a SuppressedError doesn't list its two
   const values = ['error', 'suppressed', ...keysOf(error).slice(0, outer.members)]
-    .filter((key) => !secret.test(key))
+    .filter((key) => !secret.test(key) && !holdsValues(error, key))
     .flatMap((key) => {
       const value = read(error, key)
       return attempt(() => (Array.isArray(value) ? (value as unknown[]).slice(-maxWrapped) : [value])) ?? []
@@ -177,9 +178,10 @@ function saveWrapped(error: unknown, outer: Detail, budget: Budget): SavedError[
 
 /** A stack begins with the message. A long one is cut first, so that the frames stay. */
 function stackOf(error: unknown, length: number): string | undefined {
-  const stack = read(error, 'stack')
-  if (typeof stack !== 'string') return undefined
-  const message = read(error, 'message')
+  const [stack, message] = [read(error, 'stack'), read(error, 'message')].map((text) =>
+    typeof text === 'string' ? withoutValues(text) : undefined,
+  )
+  if (stack === undefined) return undefined
   const start = typeof message === 'string' && stack.length > length ? stack.indexOf(message) : -1
   const end = start < 0 ? 0 : start + (message as string).length
   return cut(cut(stack.slice(0, end), length / 4) + stack.slice(end, end + length), length)
@@ -189,7 +191,7 @@ function fieldsOf(from: unknown, keys: Iterable<string>, detail: Detail, budget:
   const kept: [string, JsonSafe][] = []
   for (const key of keys) {
     if (kept.length === detail.members) break
-    const isLeftOut = key.length > 100 || secret.test(key)
+    const isLeftOut = key.length > 100 || secret.test(key) || holdsValues(from, key)
     const value = isLeftOut ? undefined : attempt(() => plain(read(from, key), detail, budget))
     if (value !== undefined) kept.push([key, value])
   }
@@ -198,7 +200,8 @@ function fieldsOf(from: unknown, keys: Iterable<string>, detail: Detail, budget:
 
 /** Undefined for functions and for instances of classes, such as sockets. */
 function plain(value: unknown, detail: Detail, budget: Budget): JsonSafe | undefined {
-  if (typeof value === 'string' || typeof value === 'bigint') return cut(String(value), detail.textLength)
+  if (typeof value === 'string' || typeof value === 'bigint')
+    return cut(withoutValues(String(value)), detail.textLength)
   if (typeof value === 'number' || typeof value === 'boolean' || value === null) return value
   if (Object.prototype.toString.call(value) === '[object Date]') return (value as Date).toJSON()
   if (typeof value !== 'object' || detail.depth === 0 || --budget.left < 0) return undefined

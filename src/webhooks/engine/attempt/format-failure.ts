@@ -1,3 +1,4 @@
+import { withoutValues } from '../../../base/errors/query-values.ts'
 import { describeSafely, describeWithCauses } from '../../../base/errors/describe-error.ts'
 import type { Clock, Log } from '../../../base/ports/ports.ts'
 import type { Hide } from '../../sending/formats/sent-request.ts'
@@ -28,7 +29,9 @@ export const leftToNewer: FormatFailure = {
 /** @param thrown whatever the format has thrown */
 export function formatFailure(thrown: unknown, hide: Hide = String): FormatFailure {
   const error = hide(describeWithCauses(thrown, { withName: true }))
-  const stack = describeSafely(() => (thrown instanceof Error ? String(thrown.stack).slice(0, 4_000) : ''))
+  const stack = describeSafely(() =>
+    thrown instanceof Error ? withoutValues(String(thrown.stack)).slice(0, 4_000) : '',
+  )
   return { kind: 'failed', error, stack: hide(stack) || undefined }
 }
 

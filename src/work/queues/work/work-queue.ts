@@ -1,3 +1,4 @@
+import { forLog } from '../../../base/errors/bare-error.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import { pauseAfterRefusal } from '../../../postgres/db/refused-connection.ts'
 import { MillraceError } from '../../../base/errors/millrace-error.ts'
@@ -284,7 +285,7 @@ async function handleAll(parts: Parts): Promise<void> {
       ? attempt(parts, held, mayStart)
       : mayStart.then((confirmed) => attempt(parts, held, confirmed)))
     if (how.outcome === 'return' && how.refusal !== undefined) {
-      const facts = { ...messageFacts(parts.queue, message), err: how.refusal }
+      const facts = { ...messageFacts(parts.queue, message), err: forLog(how.refusal) }
       await pauseAfterRefusal(options.ports, facts, parts.stopping.signal)
     }
     receiver.handled(clock.now() - startedAt, options.concurrency)
