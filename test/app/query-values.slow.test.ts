@@ -11,6 +11,7 @@ import { describeWithCauses } from '../../src/base/errors/describe-error.ts'
 import { formatFailure } from '../../src/webhooks/engine/attempt/format-failure.ts'
 import { logLineOf } from '../../src/work/steps/log-line.ts'
 import { errorText, runErrorOf } from '../../src/work/steps/saved-error.ts'
+import { startReceiver } from '../support/receiver.ts'
 import { useApps } from './support/apps.ts'
 
 const apps = useApps()
@@ -32,6 +33,8 @@ it("no failed query's value reaches a table or the log, wherever the app's code 
     throw caught
   }
   const orders = app.stream('orders', { formats: { own: throwing } })
+  const receiver = await startReceiver()
+  onTestFinished(() => receiver.close())
   const once = { maxAttempts: 1 }
   const jobs = [
     app.job('plain', { ...once, onFailure: fail, onEnd: fail }, fail),
@@ -46,7 +49,7 @@ it("no failed query's value reaches a table or the log, wherever the app's code 
   ]
   app.job('routed', { ...once, on: orders.on(), runOptions: throwing }, () => {})
   app.consumer('totals', { on: orders.on() }, fail)
-  await orders.webhooks.create({ url: 'http://127.0.0.1:9', format: 'own' })
+  await app.store.webhooks.create({ stream: 'orders', url: receiver.url, format: 'own' })
   await orders.publish({ type: 'placed', data: null })
   const runs = await Promise.all(jobs.map((job) => job.send()))
   await runtimeOf(app).drainAll(5_000)

@@ -104,7 +104,7 @@ function mayShareFile(): boolean {
 
 /** Until its first invocation, a Worker's clock shows 0. */
 function isWorkerStarting(): boolean {
-  return isOnCloudflare() && systemClock.date().getTime() === 0
+  return systemClock.now() === 0
 }
 
 function declaredTwice(kind: string, name: string, first: unknown): Error {

@@ -1,6 +1,6 @@
 import { describeSafely, loggable } from './describe-error.ts'
 import { isMillraceError } from './millrace-error.ts'
-import { isOfQuery, withoutValues } from './query-values.ts'
+import { holdsValues, isOfQuery, withoutValues } from './query-values.ts'
 import { someWrapped } from './wrapped-errors.ts'
 
 const maxErrors = 8
@@ -48,6 +48,6 @@ function copyOf(error: Record<string, unknown>, seen: Set<unknown>): unknown {
   // its message tells its cause, without the parameters of statements
   if (isMillraceError(error)) return Object.assign(copy, { details: error.details })
   if (cause !== undefined) copy.cause = bareError(cause, seen)
-  if (!Array.isArray(errors)) return copy
+  if (!Array.isArray(errors) || holdsValues(error, 'errors')) return copy
   return Object.assign(copy, { errors: errors.slice(0, maxErrors).map((one) => bareError(one, seen)) })
 }

@@ -1,5 +1,5 @@
 import { isMillraceError } from './millrace-error.ts'
-import { withoutValues } from './query-values.ts'
+import { holdsValues, withoutValues } from './query-values.ts'
 
 /** Used if the thrown value can't be described. */
 const nameless = 'something was thrown that cannot be described'
@@ -54,7 +54,8 @@ function causesOf(error: unknown): unknown[] {
     // Millrace's errors already tell their cause, without the parameters of statements
     if (isMillraceError(error) || messageOf(error) === undefined) return []
     const { cause, errors } = error as { cause?: unknown; errors?: unknown }
-    const members: unknown[] = Array.isArray(errors) ? errors.slice(0, maxErrors) : []
+    const members: unknown[] =
+      Array.isArray(errors) && !holdsValues(error, 'errors') ? errors.slice(0, maxErrors) : []
     return [cause, ...members].filter((link) => link !== undefined && link !== null)
   } catch {
     return []

@@ -1,15 +1,7 @@
-import { expect, it, vi } from 'vitest'
-import type { OpenSender } from '../../../src/runtime/host/resources.ts'
+import { expect, it } from 'vitest'
 import type { PlatformOptions } from './support/driven-platform.ts'
 import { usePlatform } from './support/use-platform.ts'
 import { withObjects } from './support/ways.ts'
-
-// the platform runs the app for Node, which could use the proxy
-vi.mock('../../../src/webhooks/sending/node-warning-sender.ts', async () => {
-  const { createFetchSender } = await import('../../../src/webhooks/sending/fetch-sender.ts')
-  const openWarningSender: OpenSender = ({ policy }, { fetch }) => createFetchSender({ policy, fetch })
-  return { openWarningSender }
-})
 
 const start = usePlatform()
 const proxy = { MILLRACE_EGRESS_PROXY: 'http://proxy.example:3128' }

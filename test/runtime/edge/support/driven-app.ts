@@ -1,5 +1,6 @@
 import { AsyncResource } from 'node:async_hooks'
 import { serverless, type ServerlessOptions } from '../../../../src/app/adapters/node-serverless.ts'
+import { defineApp as defineFetchApp } from '../../../../src/app/entries/fetch-app.ts'
 import { defineApp, type App, type AppOptions } from '../../../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../../../src/app/lifecycle/runtime.ts'
 import type { Db } from '../../../../src/postgres/db/port.ts'
@@ -57,7 +58,7 @@ export function serverlessApp(setup: AppSetup, waitUntil: WaitUntil, limits: Pla
   })
 }
 
-function load({ declare, globals, process, db }: AppSetup): App {
+function load({ declare, globals, process, db, env }: AppSetup): App {
   // the timers of a real connection need the real time
   const connectDirect: Db['connectDirect'] = async () => {
     const session = await globals.outside(() => db.connectDirect())
@@ -69,7 +70,9 @@ function load({ declare, globals, process, db }: AppSetup): App {
       close: () => globals.outside(() => session.close()),
     }
   }
-  const app = defineApp({
+  // with a proxy, it stands for an app on Cloudflare, which can't use that
+  const define = env.MILLRACE_EGRESS_PROXY === undefined ? defineApp : defineFetchApp
+  const app = define({
     db: { ...db, connectDirect },
     basePath: '',
     log: process.ports.log,
