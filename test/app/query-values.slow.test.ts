@@ -55,7 +55,7 @@ it("no failed query's value reaches a table or the log, wherever the app's code 
   await runtimeOf(app).drainAll(5_000)
 
   const { rows } = await pool.query(
-    `select query_to_xml(format('select * from millrace.%I', tablename), true, false, '')::text as rows
+    `select query_to_xml(format('select t::text from millrace.%I t', tablename), true, false, '')::text as rows
       from pg_tables where schemaname = 'millrace'`,
   )
   expect(shown(caught)).toContain(token)

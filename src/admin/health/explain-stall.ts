@@ -1,8 +1,7 @@
 import type { FormatProblem } from '../../base/api/format-problem.ts'
 import type { Stall } from '../../base/api/overview.ts'
 import type { ListedWorker } from '../../base/api/worker.ts'
-import { ownFormatAdvice, refusalAdvice } from '../../webhooks/sending/fetch-refusal.ts'
-import type { SendRefusal } from '../../webhooks/sending/sender.ts'
+import { ownFormatAdvice, refusalAdvice, type SendRefusal } from '../../base/errors/send-refusal.ts'
 
 /** A stall, with what its own rows say about the cause. */
 export interface FoundStall extends Pick<Stall, 'kind' | 'name' | 'since'> {

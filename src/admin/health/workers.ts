@@ -4,7 +4,7 @@ import type { ListedWorker } from '../../base/api/worker.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
-import type { SendRefusal } from '../../webhooks/sending/sender.ts'
+import type { SendRefusal } from '../../base/errors/send-refusal.ts'
 
 /** What a process or a drain tells drizzle/functions/jobs/note_worker.sql. */
 export interface WorkerNote extends Pick<ListedWorker, 'name' | 'version' | 'app' | 'deployment' | 'jobs'> {

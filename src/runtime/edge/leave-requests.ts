@@ -1,5 +1,4 @@
-import { ownFormatAdvice, refusalAdvice } from '../../webhooks/sending/fetch-refusal.ts'
-import type { SendRefusal } from '../../webhooks/sending/sender.ts'
+import { ownFormatAdvice, refusalAdvice, type SendRefusal } from '../../base/errors/send-refusal.ts'
 import { tryRing } from '../doorbell/try-ring.ts'
 import type { LeftRequests } from '../drains/drain.ts'
 import type { LeftTo } from '../drains/find-work.ts'

@@ -1,4 +1,5 @@
 import type { SentRequest } from '../../base/api/delivery.ts'
+import type { SendRefusal } from '../../base/errors/send-refusal.ts'
 import type { Cancel } from './cancel.ts'
 import type { SocketBudget } from './connections/socket-budget.ts'
 
@@ -70,9 +71,6 @@ export interface SendFailure {
 }
 
 export type SendResult = SendAnswer | SendFailure
-
-/** Why a runtime may not send: it can't use the egress proxy, or it is a Worker without the flag for a public `fetch`. */
-export type SendRefusal = 'proxy' | 'flag'
 
 /** Sends deliveries. `send` never rejects: a failure is a result. */
 export interface Sender {

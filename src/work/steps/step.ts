@@ -82,7 +82,7 @@ export type Saved<Result> = Result extends void ? Result : AsJson<Result>
  * - The `cause` is an `Error` with the `name`, `message`, `stack`, plain fields and causes of what was thrown,
  *   shortened to 8 KiB. It is a copy even the first time. It lacks instances of classes, the fields `config`,
  *   `options` and `request`, and fields whose names end in `authorization`, `cookie`, `password`, `secret`, `token`
- *   or `apiKey`. The console and the HTTP API show it among the run's failed attempts.
+ *   or `apiKey`. It also lacks the values of a failed query. The console and the HTTP API show it among the run's failed attempts.
  * - Without `AsyncLocalStorage`, a step inside a step is only detected before the first `await`.
  * - A run with 20 steps or more stays in its worker for a wait that is shorter than its replay.
  *

@@ -13,7 +13,7 @@ const doorbell = {
 async function withProxy(options: PlatformOptions = {}) {
   const platform = await start({ ...withObjects, ...options, env: { ...proxy, ...options.env } })
   const rings: string[] = []
-  platform.fetch = async (url) => (rings.push(String(url)), Response.json({}, { status: 202 }))
+  platform.fetch = async ({ url }) => (rings.push(url), Response.json({}, { status: 202 }))
   await platform.cron()
   await platform.webhook('customer')
   await platform.advance(120_000)

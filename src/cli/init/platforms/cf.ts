@@ -1,5 +1,5 @@
 // Cloudflare's `cf` ignores Wrangler's configuration. Its own is a program, so `init` only says what to add.
-import { publicFetchFlag } from '../../../webhooks/sending/fetch-refusal.ts'
+import { publicFetchFlag } from '../../../base/errors/send-refusal.ts'
 import { hasCode, statementsOf } from '../edits/source-code.ts'
 import type { Project } from '../project.ts'
 import { dailyCron, deployedSettings } from './platform.ts'

@@ -1,4 +1,4 @@
-import { publicFetchFlag } from '../../../webhooks/sending/fetch-refusal.ts'
+import { publicFetchFlag } from '../../../base/errors/send-refusal.ts'
 
 /** The opposite of {@link publicFetchFlag}. With it, a Worker says that it is in front of an origin. */
 export const privateOriginFlag: string = 'global_fetch_private_origin'

@@ -1,4 +1,4 @@
-import { publicFetchFlag } from '../../../webhooks/sending/fetch-refusal.ts'
+import { publicFetchFlag } from '../../../base/errors/send-refusal.ts'
 import { addToConfig } from '../edits/config-file.ts'
 import type { Draft } from '../edits/draft.ts'
 import { dailyCron } from './platform.ts'
