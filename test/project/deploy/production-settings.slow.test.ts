@@ -42,6 +42,23 @@ describe('deploy/production.sh', () => {
     )
   })
 
+  it('W6: lets `migrate --deploy` stop the deploy of a Worker that may not send', async () => {
+    const manifest = JSON.stringify({ scripts: { 'db:migrate': 'false' } })
+    const deploy = (toml: string, line = '') =>
+      runProgram(
+        folderWith({
+          'production.env': `${sample}\n${line}`,
+          'package.json': manifest,
+          'wrangler.toml': toml,
+        }),
+        [join(root, 'deploy/production.sh'), 'echo', 'wrangler', 'deploy'],
+      )
+    const flags = 'compatibility_flags = ["global_fetch_strictly_public"]'
+    expect(await deploy(flags)).toContain('wrangler deploy')
+    await expect(deploy(`# ${flags}`)).rejects.toThrow('Nothing was run')
+    await expect(deploy(flags, 'MILLRACE_EGRESS_PROXY=http://proxy.test')).rejects.toThrow('Nothing was run')
+  })
+
   const withCertificates = (bytes: number): Files => ({
     'production.env': `${sample}\nMILLRACE_DATABASE_CA='${'A'.repeat(bytes)}'\n`,
   })
