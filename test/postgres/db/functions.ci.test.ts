@@ -447,6 +447,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('known_formats', ['format s legacy'])
     await call('next_retry_at', [''], 'epoch')
     await call('format_work', '')
+    await call('who_sends', '{""}')
     await call('formats_in_use')
     await call('format_webhooks', 1, 'legacy', 1)
     await call('lease_webhooks', ['(0,1)'], token, '2000-01-01')
