@@ -2,7 +2,7 @@
 // which must not reach a stored error, a log or an alert. Code often copies such a message into its own, so texts are
 // cleaned by their form, and not by the class of their error.
 
-const framesStart = /\n\s*at /y
+const framesStart = /\n +at /y
 /** Drizzle's, also inside of JSON. */
 const parameters = /(?:\n|\\n)params: /
 /** Postgres's `detail`, which Prisma and MikroORM put into their messages. */
