@@ -985,7 +985,8 @@ CREATE TABLE "millrace"."workers" (
 	"started_at" timestamp with time zone,
 	"seen_at" timestamp with time zone NOT NULL,
 	"polls_until" timestamp with time zone,
-	"sleeps_until" timestamp with time zone
+	"sleeps_until" timestamp with time zone,
+	"refusal" text
 );
 
 ALTER TABLE "millrace"."attempts" ADD CONSTRAINT "attempts_webhook_id_webhooks_id_fk" FOREIGN KEY ("webhook_id") REFERENCES "millrace"."webhooks"("id") ON DELETE cascade ON UPDATE no action;
@@ -17547,6 +17548,28 @@ BEGIN
 END
 $$;
 
+-- Source: drizzle/functions/jobs/who_sends.sql
+-- Says who has to send what a drain leaves (W6): see LeftTo in src/runtime/drains/find-work.ts. Call fill_backlog first.
+--
+-- @param p_formats what known_formats returns for the drain
+CREATE OR REPLACE FUNCTION "millrace"."who_sends"(p_formats text[]) RETURNS text
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off AS $$
+DECLARE
+  v_has_app boolean;
+  v_is_awake boolean;
+BEGIN
+  SELECT bool_or(starts_with(p.o_name, 'app:')), bool_or(p.o_state <> 'sleeping') INTO v_has_app, v_is_awake
+    FROM "millrace"."present_workers"() p WHERE p.o_state IS NOT NULL;
+  IF v_has_app IS NOT TRUE AND EXISTS (
+    SELECT FROM unnest(array_remove(p_formats, '')) AS f (key) WHERE ("millrace"."format_work"(f.key)).o_since IS NOT NULL
+  ) THEN
+    RETURN 'started app';
+  END IF;
+  RETURN CASE WHEN v_is_awake THEN 'forwarder' ELSE 'sleeper' END;
+END
+$$;
+
 -- Source: drizzle/functions/jobs/note_worker.sql
 -- Writes the row of a process or of an app's drains (O1). src/admin/health/workers.ts describes p_worker. Returns false, and
 -- removes the row, if the database belongs to another environment.
@@ -17562,7 +17585,7 @@ DECLARE
   v_seen_at timestamptz;
 BEGIN
   SELECT r.*, split_part(r.name, ':', 1) AS kind INTO v_own FROM json_to_record(p_worker) AS r (
-    name text, host text, version text, app text, deployment text, jobs text[],
+    name text, host text, version text, app text, deployment text, jobs text[], refusal text,
     "runsForMs" double precision, "pollsForMs" double precision, "sleepsForMs" double precision);
   IF NOT EXISTS (
     SELECT FROM "millrace"."installation" i WHERE "millrace"."belongs_to_environment"(i.environment, i.database_identity, p_environment)
@@ -17582,13 +17605,13 @@ BEGIN
     PERFORM "millrace"."check_relay"();
   END IF;
   INSERT INTO "millrace"."workers" (
-      name, kind, host, version, app, deployment, jobs, database_identity, started_at, seen_at, polls_until, sleeps_until)
-    VALUES (v_own.name, v_own.kind, v_own.host, v_own.version, v_own.app, v_own.deployment, v_own.jobs,
+      name, kind, host, version, app, deployment, jobs, refusal, database_identity, started_at, seen_at, polls_until, sleeps_until)
+    VALUES (v_own.name, v_own.kind, v_own.host, v_own.version, v_own.app, v_own.deployment, v_own.jobs, v_own.refusal,
       "millrace"."database_identity"(), v_now - v_own."runsForMs" * interval '1 ms', v_now,
       v_now + v_own."pollsForMs" * interval '1 ms', v_now + v_own."sleepsForMs" * interval '1 ms')
     ON CONFLICT (name) DO UPDATE
       SET version = excluded.version, deployment = excluded.deployment, database_identity = excluded.database_identity,
-          seen_at = v_now, polls_until = excluded.polls_until, sleeps_until = excluded.sleeps_until;
+          refusal = excluded.refusal, seen_at = v_now, polls_until = excluded.polls_until, sleeps_until = excluded.sleeps_until;
 
   IF v_seen_at IS NULL AND v_own.kind = 'drain' THEN
     -- the drains of a current deployment stay, however long their app is idle
@@ -17647,6 +17670,9 @@ $$;
 -- more to do. With `countsConnections`, it only gets a slot if Postgres has four free connections for each drain, which is
 -- the most that one opens. So the app keeps some even if all drains open theirs at once. One drain may always work, and
 -- a cron run beside it, which has more time than some.
+--
+-- A drain with `leavesRequests` may not send (W6), and asks with a limit of 0. It only learns who has to take the webhooks and
+-- targets. If they counted as its work, it would come back for them again and again.
 CREATE OR REPLACE FUNCTION "millrace"."find_work_2"(p_request json, OUT o_facts text, OUT o_webhooks text, OUT o_pages text)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET jit = off SET plan_cache_mode = force_generic_plan
@@ -17678,12 +17704,13 @@ DECLARE
   v_app_urls text[];
   v_apps_at timestamptz;
   v_relay text;
+  v_left_to text;
 BEGIN
   SELECT * INTO v_ask FROM json_to_record(p_request) AS r (
     environment text, "keyIds" text[], "formatKeys" text[], "streamIds" integer[], drain uuid, "maxDrains" integer, busy boolean,
     "cronTimeoutMs" integer, token uuid, "leaseMs" integer, "limit" integer, "timeoutMs" integer, "pageEvents" integer,
     "tenantEvents" integer, "pageBytes" integer, "webhookIds" text[], "readyCount" integer, deployment jsonb,
-    "countsConnections" boolean, "wakesApps" boolean, worker json, "lockTimeoutMs" text);
+    "countsConnections" boolean, "wakesApps" boolean, worker json, "lockTimeoutMs" text, "leavesRequests" boolean);
   SELECT i.id AS "installationId", i.environment,
       "millrace"."belongs_to_environment"(i.environment, i.database_identity, v_ask.environment) AS ours
     INTO v_owner FROM "millrace"."installation" i;
@@ -17761,6 +17788,16 @@ BEGIN
       CROSS JOIN LATERAL (SELECT * FROM "millrace"."queues" q WHERE q.id = t.o_queue_id OFFSET 0) q;
   END IF;
 
+  IF v_ask."leavesRequests" THEN
+    IF v_claim.o_waiting > 0 OR v_claim.o_unreadable <> '{}' OR json_array_length(v_targets) > 0 THEN
+      v_left_to := "millrace"."who_sends"(v_formats);
+    END IF;
+    v_claim.o_waiting := 0;
+    v_claim.o_unreadable := '{}';
+    v_targets := '[]';
+    v_targets_due := false;
+  END IF;
+
   IF v_ask.deployment IS NOT NULL THEN
     SELECT j.o_queues, j.o_facts || jsonb_build_object('state', v_state) INTO v_job_queues, v_job_facts
       FROM "millrace"."find_jobs"(v_ask.deployment, v_ask."readyCount") j;
@@ -17785,7 +17822,7 @@ BEGIN
     (SELECT v_now FROM "millrace"."tenants" t WHERE t.erasing_since IS NOT NULL ORDER BY t.erasing_since LIMIT 1));
   o_facts := to_jsonb(v_owner) || jsonb_build_object(
     'admitted', v_slot IS NOT NULL, 'holdsSlot', v_keeps, 'targets', v_targets::jsonb || v_job_queues, 'jobs', v_job_facts,
-    'waiting', v_claim.o_waiting, 'unreadable', v_claim.o_unreadable, 'appUrls', v_app_urls,
+    'waiting', v_claim.o_waiting, 'unreadable', v_claim.o_unreadable, 'appUrls', v_app_urls, 'leftTo', v_left_to,
     'more', v_filled.o_more OR v_claim.o_more OR v_routed.o_more OR v_state IS NOT DISTINCT FROM 'displaced',
     'held', v_filled.o_held OR v_claim.o_held OR v_routed.o_held,
     'maxDrains', v_most, 'backendId', pg_backend_pid(), 'relay', v_relay,
@@ -17799,7 +17836,7 @@ BEGIN
     'scheduleInMs', (SELECT ceil(1000 * extract(epoch FROM greatest(s.next_at, s.retry_at) - clock_timestamp())) FROM "millrace"."schedules" s
       WHERE NOT s.paused AND s.next_at IS NOT NULL ORDER BY greatest(s.next_at, s.retry_at) LIMIT 1),
     'nextDueInMs', ceil(1000 * extract(epoch FROM least(
-      "millrace"."next_retry_at"(v_formats, v_now),
+      CASE WHEN v_ask."leavesRequests" IS NOT TRUE THEN "millrace"."next_retry_at"(v_formats, v_now) END,
       v_apps_at,
       v_deadline,
       "millrace"."set_aside_until"('{webhook,events}'),
@@ -17807,7 +17844,7 @@ BEGIN
       -- drain waits for what is due in under one: see grant_grace.
       (SELECT min(CASE WHEN l.graced_ids IS NULL THEN l.ends_at WHEN l.graced_ids = '{}' THEN l.ends_at + interval '25 seconds'
           ELSE least(l.ends_at, v_now + interval '0.9 seconds') END)
-        FROM "millrace"."webhook_leases" l WHERE l.held > 0 AND l.ends_at > now()),
+        FROM "millrace"."webhook_leases" l WHERE l.held > 0 AND l.ends_at > now() AND v_ask."leavesRequests" IS NOT TRUE),
       -- if it is due, another call has it
       (SELECT greatest(a.at, v_now + interval '1 second') FROM "millrace"."next_alert_at"(false) AS a (at)
         WHERE a.at IS NOT NULL AND (SELECT f.at FROM "millrace"."unreported_failures" f ORDER BY f.queue_id, f.at LIMIT 1) IS NOT NULL),
