@@ -126,7 +126,8 @@ it("keeps an endpoint's hidden types when the customer edits it", async () => {
     expect(await webhooks.update(id, { types })).toMatchObject({ types })
     expect(await app.store.webhooks.get(id)).toMatchObject({ types: [...types, ...hidden] })
   }
-  expect(await webhooks.update(id, { types: null })).toMatchObject({ types: null })
+  await webhooks.update(id, { types: null })
+  expect(await app.store.webhooks.get(id)).toMatchObject({ types: ['invoice.*', 'user.created', ...hidden] })
 })
 
 it("refuses a link's types that are invalid, or too long for a request's header", async () => {

@@ -198,6 +198,31 @@ describe.skipIf(!hasBrowser)('what a portal tells its customer', { timeout }, ()
     expectClean(page)
   })
 
+  it("gives a new endpoint the link's types, and says what the link doesn't allow", async () => {
+    const tenant = 'limited'
+    const wide = await create(tenant)
+    const page = await open(tenant, { types: ['invoice.*'] })
+    await page.getByRole('link', { name: 'Add endpoint' }).click()
+    await page.getByLabel('Endpoint URL').fill(`${site.world.receiver.url}/invoices`)
+    await page.getByRole('radio', { name: 'Only the types that I choose' }).check()
+    await page.getByRole('textbox', { name: 'Event types' }).fill('risk.scored')
+    await page.locator('form button[type=submit]').click()
+    await page.getByText('Some of these event types aren’t available to you').waitFor()
+    await page.getByRole('radio', { name: 'All events' }).check()
+    await page.locator('form button[type=submit]').click()
+    await expect
+      .poll(async () => (await site.client.webhooks.list({ tenant })).webhooks.map(({ types }) => types))
+      .toContainEqual(['invoice.*'])
+
+    await publish(tenant, 1, 'risk.scored')
+    await publish(tenant, 1, 'invoice.paid')
+    await page.goto(`${site.url}/portal#/endpoints/${wide}`)
+    await page.getByText('invoice.paid').last().waitFor()
+    expect(await page.content()).not.toContain('risk.scored')
+    await button(page, 'Resend events').click()
+    await page.getByText('you can’t resend a whole period').waitFor()
+  })
+
   it("shows only the link's types, and keeps an endpoint's other types in an edit", async () => {
     const tenant = 'basic'
     for (const type of ['invoice.paid', 'audit.logged'])

@@ -1,4 +1,4 @@
--- The step of flush_outcomes for webhooks on which recover_webhook was called (W22). p_held_ids are locked, and their deliveries are
+-- The step of flush_outcomes for webhooks on which recover_deliveries was called (W22). p_held_ids are locked, and their deliveries are
 -- written. The other arguments are those of flush_outcomes.
 CREATE OR REPLACE FUNCTION "millrace"."follow_recoveries_2"(p_held_ids text[], p_ids text[], p_flags jsonb, p_versions bigint[], p_rows json)
 RETURNS void

@@ -1,5 +1,5 @@
 -- For end_resend: moves a locked webhook's saved deliveries back, unless their events have a row again. Afterwards, the first waiting
--- delivery of each unit is its head. Dead letters that somebody has asked for meanwhile are queued, as by recover_webhook.
+-- delivery of each unit is its head. Dead letters that somebody has asked for meanwhile are queued, as by recover_deliveries.
 CREATE OR REPLACE FUNCTION "millrace"."restore_deliveries"(p_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$

@@ -15,6 +15,7 @@ import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts
 import { noWebhook } from './get-webhook.ts'
 import { getFate } from './log/list-deliveries.ts'
 import type { DeliveryReader } from './log/read-content.ts'
+import { hasShownType } from './log/shown-types.ts'
 import { isWebhookId } from './webhook-id.ts'
 import { storedEvents } from '../../events/streams/stored-events.ts'
 
@@ -32,10 +33,11 @@ export async function redriveWebhook(
   db: Db,
   id: string,
   { since, until, ...options }: TxOption & RedriveRange = {},
+  reader: DeliveryReader = {},
 ): Promise<number> {
   const on = executorFor(db, options)
   assertNoBatch(on, 'a redrive')
-  const { which } = await findDead(on, id, { since, until }, 0, true)
+  const { which } = await findDead(on, id, { since, until }, 0, true, reader)
   for (let total = 0; ;) {
     const { moved, isFull } = await revive(on, id, which, maxRedriveLimit)
     total += moved
@@ -48,8 +50,9 @@ export async function redriveStep(
   db: Db,
   id: string,
   { limit, ...range }: RedriveRange & { limit: number },
+  reader: DeliveryReader = {},
 ): Promise<RedriveProgress> {
-  const { which, count, until } = await findDead(db, id, range, maxCounted + limit, limit > 0)
+  const { which, count, until } = await findDead(db, id, range, maxCounted + limit, limit > 0, reader)
   if (limit === 0) return { redriven: 0, remaining: count, until }
   const { moved, isFull } = await revive(db, id, which, limit)
   return { redriven: moved, remaining: isFull ? Math.max(0, count - limit) : 0, until }
@@ -67,6 +70,7 @@ async function findDead(
   { since, until }: RedriveRange,
   most: number,
   sends: boolean,
+  reader: DeliveryReader,
 ): Promise<{ which: SQL; count: number; until: string }> {
   const { webhooks, deliveries, streams } = on.tables
   const from = since === undefined ? '-infinity' : dateText(since, 'since')
@@ -75,7 +79,7 @@ async function findDead(
   const diedBefore = (time: SQL): SQL => sql`d.state = 'dead' and d.updated_at >= ${from}::timestamptz
     and d.updated_at < ${time} and d."offset" >= (
       select (select e."offset" from ${storedEvents(on)} order by e."offset" limit 1)
-      from ${streams} s where s.id = (select t.stream_id from t))`
+      from ${streams} s where s.id = (select t.stream_id from t)) and ${isShown(on, reader)}`
   const [row] = await runQuery<{ count: number; until: string }>(
     on,
     // rounded up, because callers only keep milliseconds
@@ -99,12 +103,16 @@ async function findDead(
  *
  * @throws NOT_FOUND
  */
-export async function retryWebhook(db: Db, id: string, options: TxOption = {}): Promise<number> {
+export async function retryWebhook(
+  db: Db,
+  id: string,
+  options: TxOption = {},
+  reader: DeliveryReader = {},
+): Promise<number> {
   const on = executorFor(db, options)
   assertNoBatch(on, 'a retry')
-  return (
-    await revive(on, id, sql`d.state = 'retrying' and coalesce(d.planned_at, d.due_at) > now()`, maxRetried)
-  ).moved
+  const which = sql`d.state = 'retrying' and coalesce(d.planned_at, d.due_at) > now() and ${isShown(on, reader)}`
+  return (await revive(on, id, which, maxRetried)).moved
 }
 
 /**
@@ -126,6 +134,7 @@ export async function retryDelivery(
   if (typeof early !== 'boolean') throw invalidInput('early', 'must be true or false')
   const on = executorFor(db, options)
   assertNoBatch(on, 'a retry')
+  if (reader.types) await getFate(on, id, offset, reader)
   const { moved } = await revive(on, id, sql`d.state <> 'blocked' and d."offset" = ${offset}::bigint`, 1, {
     isEarly: early,
     offset,
@@ -170,6 +179,11 @@ async function sendAgain(on: Executor, id: string, offset: number, reader: Deliv
       )
       select ${qualified(on, 'wake_webhook')}(t.id), ${owe(on, offset)} from target t`,
   )
+}
+
+/** An SQL condition: the reader may see the delivery `d` of the webhook `t`. */
+function isShown(on: Executor, reader: DeliveryReader): SQL {
+  return hasShownType(on, reader, sql`(select t.stream_id from t)`, sql`d."offset"`)
 }
 
 /** An SQL expression that keeps the stop of a resend from taking back the retry of an event at the webhook `t`. */

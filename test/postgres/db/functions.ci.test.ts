@@ -546,7 +546,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('lend_try', 'w', 0, '2000-01-01', '2001-01-01')
     await call('lend_to_next', 'w', '2000-01-01', 'infinity')
     await call('lend_from_stream', 'w', 'infinity')
-    await call('recover_webhook', 'w', 10, 0)
+    await call('recover_deliveries', 'w', 10, 0, null, null)
     await call('recover_delivery', 'w', 0, 'k', 0)
     await call('follow_recoveries', ['w'], ['w'], [4], [0], rows)
     await call('end_single_tries', ['w'], ['w'], rows, [16], null, null)

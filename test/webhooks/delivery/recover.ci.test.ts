@@ -6,7 +6,7 @@ const second = 1_000
 const minute = 60 * second
 const startPlatform = usePlatform()
 /** A step of one event. */
-const stepOf = (id) => `select * from millrace.recover_webhook('${id}', 1, 65536)`
+const stepOf = (id) => `select * from millrace.recover_deliveries('${id}', 1, 65536, null, null)`
 
 describe.for(drivenWays)('a recovery with %s', ([, way, tenant]) => {
   /** An endpoint that answers 500. `fail` leaves retries, `refuse` given-up events, and `kill` events without attempts left. */

@@ -112,6 +112,10 @@ export const texts: Texts = {
     savedHeaders: (names) => `Gespeichert: ${names}. Ihre Eingabe ersetzt sie alle.`,
     removeHeaders: 'Gespeicherte Header entfernen',
   },
+  typeNotOffered:
+    'Einige dieser Ereignistypen stehen Ihnen nicht zur Verfügung. Entfernen Sie sie, und speichern Sie erneut.',
+  otherTypes:
+    'Dieser Endpunkt erhält auch Ereignistypen, die hier nicht verfügbar sind. Darum können Sie keinen ganzen Zeitraum erneut senden, sondern nur einzelne Ereignisse.',
   credentialsAgain:
     'Die URL zeigt auf einen anderen Server. Geben Sie Authentifizierung und Header erneut ein, oder entfernen Sie sie.',
   badAuth:

@@ -86,6 +86,9 @@ export const en = {
   notPrepared: 'We could not prepare the request. The problem is on our side, not yours.',
 
   credentials: credentialWords,
+  typeNotOffered: 'Some of these event types aren’t available to you. Remove them, and save again.',
+  otherTypes:
+    'This endpoint also gets event types that aren’t available here, so you can’t resend a whole period. You can still send each event again.',
   credentialsAgain:
     'The URL points to another server. Enter the authentication and headers again, or remove them.',
   badAuth:

@@ -111,6 +111,10 @@ export const texts: Texts = {
     savedHeaders: (names) => `Guardadas: ${names}. Lo que escribas las sustituye todas.`,
     removeHeaders: 'Quitar las cabeceras guardadas',
   },
+  typeNotOffered:
+    'Algunos de estos tipos de evento no están disponibles para ti. Quítalos y vuelve a guardar.',
+  otherTypes:
+    'Este endpoint también recibe tipos de evento que no están disponibles aquí, así que no puedes reenviar un periodo entero. Sí puedes volver a enviar cada evento.',
   credentialsAgain:
     'La URL apunta a otro servidor. Vuelve a escribir la autenticación y las cabeceras, o quítalas.',
   badAuth:

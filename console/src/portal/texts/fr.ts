@@ -111,6 +111,10 @@ export const texts: Texts = {
     savedHeaders: (names) => `Enregistrés : ${names}. Votre saisie les remplace tous.`,
     removeHeaders: 'Retirer les en-têtes enregistrés',
   },
+  typeNotOffered:
+    'Certains de ces types d’événement ne vous sont pas proposés. Retirez-les, puis enregistrez à nouveau.',
+  otherTypes:
+    'Ce point de terminaison reçoit aussi des types d’événement qui ne sont pas proposés ici. Vous ne pouvez donc pas renvoyer toute une période, mais seulement chaque événement.',
   credentialsAgain:
     'L’URL désigne un autre serveur. Saisissez à nouveau l’authentification et les en-têtes, ou retirez-les.',
   badAuth:

@@ -33,6 +33,7 @@ import { stopResend } from '../../../webhooks/registry/stop-resend.ts'
 import { testWebhook, type ProbeParts } from '../../../webhooks/registry/test-webhook.ts'
 import { readOptionalObject } from '../body.ts'
 import { notifyHost, type AppOptions } from '../context.ts'
+import { assertMaySeek } from '../portal-types.ts'
 import { integerOf } from '../query.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
@@ -73,6 +74,7 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
       return request.view.isPortal ? { ...rotated, secret: rotated.publicKey ?? rotated.secret } : rotated
     }),
     'POST /v1/webhooks/:id/seek': act(options, seekBody, async (id, body, { view, by }) => {
+      if (view.types !== null) assertMaySeek(view.types, (await getWebhook(db, id)).types)
       if (body.dryRun) {
         const { offset, retrying, blocked } = shownWebhook(view, await getWebhook(db, id))
         return {
@@ -89,17 +91,20 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
     'POST /v1/webhooks/:id/stop-resend': act(options, nothing, async (id, _, { view, by }) =>
       shownWebhook(view, await stopResend(db, id, { by })),
     ),
-    'POST /v1/webhooks/:id/recover': act(options, nothing, (id, _, { by }) => recoverWebhook(db, id, { by })),
-    'POST /v1/webhooks/:id/redrive': act(options, webhookRedriveBody, async (id, { since, until, limit }) => {
+    'POST /v1/webhooks/:id/recover': act(options, nothing, (id, _, { view, by }) =>
+      recoverWebhook(db, id, { by }, view),
+    ),
+    'POST /v1/webhooks/:id/redrive': act(options, webhookRedriveBody, async (id, body, { view }) => {
+      const { since, until, limit } = body
       const range = {
         since: since === undefined ? undefined : timeOf('since', since),
         until: until === undefined ? undefined : timeOf('until', until),
       }
-      if (limit !== undefined) return redriveStep(db, id, { ...range, limit })
-      return { redriven: await redriveWebhook(db, id, range) }
+      if (limit !== undefined) return redriveStep(db, id, { ...range, limit }, view)
+      return { redriven: await redriveWebhook(db, id, range, view) }
     }),
-    'POST /v1/webhooks/:id/retry': act(options, nothing, async (id) => ({
-      retried: await retryWebhook(db, id),
+    'POST /v1/webhooks/:id/retry': act(options, nothing, async (id, _, { view }) => ({
+      retried: await retryWebhook(db, id, {}, view),
     })),
     'POST /v1/webhooks/:id/deliveries/:offset/retry': actOnDelivery(
       options,

@@ -21,7 +21,7 @@ export function webhookLogHandlers(options: AppOptions): Handlers<typeof webhook
     'GET /v1/webhooks/:id/attempts': attempts(options),
     'GET /v1/webhooks/:id/history': history(options),
     'GET /v1/webhooks/:id/failure': async (c) =>
-      c.json({ failure: await getWebhookFailure(options.db, c.req.param('id')) }),
+      c.json({ failure: await getWebhookFailure(options.db, c.req.param('id'), viewOf(c)) }),
   }
 }
 
@@ -41,7 +41,7 @@ function deliveries({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/deliverie
     }
     const id = c.req.param('id')
     const page = await (state === 'blocked'
-      ? listBlocked(db, id, range)
+      ? listBlocked(db, id, range, view)
       : listDeliveries(db, id, range, view))
     return c.json({
       deliveries: page.deliveries.map((one) => shown(view, one)),
@@ -57,6 +57,7 @@ function delivery({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/deliveries/
     const { dataText, ...one } = await getDelivery(db, c.req.param('id'), offset, {
       isCustomer: view.tenant !== null,
       isPortal: view.isPortal,
+      types: view.types,
     })
     return jsonText(c, withData({ ...shown(view, one), dataText: dataText ?? 'null' }))
   }
@@ -77,17 +78,18 @@ function eventDeliveries({ db }: AppOptions): Handler<'GET /v1/streams/:stream/e
 
 function attempts({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/attempts'> {
   return async (c, query) => {
-    const { tenant, offsets, attempts: ids } = viewOf(c)
+    const { tenant, offsets, types, attempts: ids } = viewOf(c)
     const cursor = single(query, 'cursor') ?? ''
     // by trying ids, a customer could count the attempts of others
     const isId = tenant === null && /^\d+$/.test(cursor)
-    const page = await listAttempts(db, c.req.param('id'), {
+    const range = {
       ...times(query),
       cursor: isId ? integerOf(cursor, 'cursor', 0) : convertCursor(cursor, offsets.find),
       limit: integer(query, 'limit'),
       offset: offsets.find(integer(query, 'offset')),
       outcome: single(query, 'outcome'),
-    })
+    }
+    const page = await listAttempts(db, c.req.param('id'), range, { types })
     const lines = page.attempts.map((attempt) => ({
       ...attempt,
       id: ids.show(attempt.id),

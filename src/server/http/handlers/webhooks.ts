@@ -14,7 +14,7 @@ import { updateWebhook } from '../../../webhooks/registry/update-webhook.ts'
 import { usualHeaderPrefix } from '../../../webhooks/registry/usual-header-prefix.ts'
 import { dataLimits, readBody, readJsonObject, smallBodyBytes, toObject } from '../body.ts'
 import { notifyHost, type AppOptions, type WebhookInfo } from '../context.ts'
-import { withHiddenTypes } from '../portal-types.ts'
+import { typesUnderLink } from '../portal-types.ts'
 import { boolean, single, integer } from '../query.ts'
 import { dbOf } from '../repeats.ts'
 import type { Handler, Handlers } from '../resource.ts'
@@ -49,6 +49,7 @@ function create(options: AppOptions): Handler<'POST /v1/webhooks'> {
   return async (c) => {
     const view = viewOf(c)
     const input = ownWebhook(view, (await readJsonObject(c.req.raw, maxBodyBytes)) as WebhookInput)
+    if (view.types !== null) input.types = typesUnderLink(view.types, input.types ?? null, [])
     const db = dbOf(c, options.db)
     if (view.tenant !== null && view.isPortal && !requestOf(db)?.first)
       input.headerPrefix = await usualHeaderPrefix(options.db, input.stream, view.tenant)
@@ -124,8 +125,8 @@ function update(options: AppOptions): Handler<'PATCH /v1/webhooks/:id'> {
     const change = (await readJsonObject(c.req.raw, maxBodyBytes)) as WebhookChange
     const [id, view] = [c.req.param('id'), viewOf(c)]
     assertOwnFields(view, change)
-    if (view.types !== null && Array.isArray(change.types))
-      change.types = withHiddenTypes(view.types, change.types, (await getWebhook(options.db, id)).types)
+    if (view.types !== null && change.types !== undefined)
+      change.types = typesUnderLink(view.types, change.types, (await getWebhook(options.db, id)).types)
     const updated = await updateWebhook(options.db, id, change, rules, { by: actorOf(c) })
     changed(options, { id: updated.id, change: 'updated' })
     return c.json(shownWebhook(view, updated))

@@ -6,6 +6,8 @@ import { runQuery } from '../../../postgres/db/run.ts'
 import { causeOf } from '../../sending/failure-text.ts'
 import { noWebhook } from '../get-webhook.ts'
 import { isWebhookId } from '../webhook-id.ts'
+import type { DeliveryReader } from './read-content.ts'
+import { hasShownType } from './shown-types.ts'
 
 /** How many attempts are searched. */
 const maxAttempts = 1_000
@@ -26,11 +28,15 @@ export function latestFailure({ tables: { attempts, deliveries } }: Db): SQL {
 
 /**
  * Why a webhook is failing; null: it isn't, the log no longer says why, or the event that failed last was skipped by a seek or
- * given up, so that nobody is urged to retry it. One statement.
+ * given up, so that nobody is urged to retry it. An answer may quote its event, so it is only for a reader of that type. One statement.
  *
  * @throws NOT_FOUND
  */
-export async function getWebhookFailure(db: Db, id: string): Promise<CurrentFailure | null> {
+export async function getWebhookFailure(
+  db: Db,
+  id: string,
+  reader: DeliveryReader = {},
+): Promise<CurrentFailure | null> {
   if (!isWebhookId(id)) throw noWebhook()
   const [row] = await runQuery<{
     error: string | null
@@ -39,7 +45,8 @@ export async function getWebhookFailure(db: Db, id: string): Promise<CurrentFail
     changed: boolean | null
   }>(
     db,
-    sql`select f.error, f.answer, case when w.state = 'active' and not w.suspended then ${isoText(sql`w.due_at`)} end as next,
+    sql`select f.error, case when ${hasShownType(db, reader, sql`w.stream_id`, sql`f."offset"`)} then f.answer end as answer,
+        case when w.state = 'active' and not w.suspended then ${isoText(sql`w.due_at`)} end as next,
         w.state = 'active' and w.updated_at > f.at as changed
       from ${db.tables.webhooks} w left join lateral (${latestFailure(db)}) f
         on f.outcome = 'dead' or not exists (

@@ -10,6 +10,8 @@ import { dateText } from '../../../base/errors/date-text.ts'
 import { invalidInput } from '../../../base/errors/millrace-error.ts'
 import { noWebhook } from '../get-webhook.ts'
 import { isWebhookId } from '../webhook-id.ts'
+import type { DeliveryReader } from './read-content.ts'
+import { hasShownType } from './shown-types.ts'
 
 /** Which attempts of a webhook to list. */
 export interface AttemptListRange {
@@ -50,6 +52,7 @@ export async function listAttempts(
   db: Db,
   id: string,
   range: Omit<AttemptListRange, 'cursor'> & { cursor?: string | number | undefined } = {},
+  reader: DeliveryReader = {},
 ): Promise<{ attempts: WebhookAttempt[]; next: string | null }> {
   const { cursor = '', limit = shortPage.default, outcome } = range
   assertInteger(limit, 'limit', 1, shortPage.max)
@@ -70,6 +73,7 @@ export async function listAttempts(
           from (
             select * from (${logged(db)} union all ${successes(db)}) a
             where ${typeof cursor === 'number' ? isBeforeId(db, cursor) : isBefore(cursor)} ${conditions(range)}
+              and ${hasShownType(db, reader, sql`w.stream_id`, sql`a."offset"`)}
             order by ${newestFirst} limit ${limit + 1}::integer) a)::text as lines
       from ${db.tables.webhooks} w where w.id = ${id}::text`,
   )

@@ -14,6 +14,8 @@ import { noWebhook } from '../get-webhook.ts'
 import type { DeliveryListRange } from './list-deliveries.ts'
 import type { Fate } from './read-fates.ts'
 import { isWebhookId } from '../webhook-id.ts'
+import type { DeliveryReader } from './read-content.ts'
+import { hasShownType } from './shown-types.ts'
 
 /**
  * Answers the deprecated filter `?state=blocked`: the deliveries that wait for an earlier one, oldest first. One
@@ -25,6 +27,7 @@ export async function listBlocked(
   db: Db,
   id: string,
   range: DeliveryListRange,
+  reader: DeliveryReader = {},
 ): Promise<{ deliveries: BlockedDelivery[]; next: number | null }> {
   const { cursor = 0, limit = shortPage.default, state: _, ...filters } = range
   assertInteger(limit, 'limit', 1, shortPage.max)
@@ -42,6 +45,7 @@ export async function listBlocked(
               'identity', ${eventIdentity()}) as line
           from ${deliveries} d left join ${events} e on e.stream_id = w.stream_id and e."offset" = d."offset"
           where d.webhook_id = w.id and d.state = 'blocked' and d."offset" > ${cursor}::bigint
+            and ${hasShownType(db, reader, sql`w.stream_id`, sql`d."offset"`)}
           order by d."offset" limit ${limit + 1}::integer) l)::text as lines,
         ${idScheme(db)}::text as scheme
       from ${webhooks} w where w.id = ${id}::text`,

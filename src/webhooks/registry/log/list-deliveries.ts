@@ -12,6 +12,7 @@ import { offsetsIn } from '../../signing/message-id.ts'
 import { deliveryRow, fieldsOfRow, successfulRetries, type DeliveryRow } from './delivery-row.ts'
 import { readContent, type DeliveryReader } from './read-content.ts'
 import { readFates, type FateRange, type SeenFate } from './read-fates.ts'
+import { isShownType } from './shown-types.ts'
 
 /** Which deliveries of a webhook to list. */
 export interface DeliveryListRange extends FateRange {
@@ -94,8 +95,8 @@ export async function getFate(
   return newest
 }
 
-function isShown({ isHidden }: SeenFate, { isPortal = false }: DeliveryReader): boolean {
-  return !isPortal || !isHidden
+function isShown({ isHidden, type }: SeenFate, reader: DeliveryReader): boolean {
+  return !(reader.isPortal && isHidden) && isShownType(reader, type)
 }
 
 /** The error for an event that doesn't exist, or that the caller may not see. */

@@ -12,6 +12,8 @@ export interface DeliveryReader {
   isCustomer?: boolean
   /** A portal doesn't get events that types, a filter or a format may be there to keep from the customer. */
   isPortal?: boolean
+  /** A portal link's `types`: events of other types are neither shown nor sent again. Default: all. */
+  types?: readonly string[] | null
 }
 
 /** The data of an event, and the body that a built-in format always makes of it. One statement. */

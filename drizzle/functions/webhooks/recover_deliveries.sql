@@ -6,7 +6,10 @@
 -- comes from a second caller, who was told that there is more, and would count every event again.
 --
 -- The lease stays, so that its worker can save what it has sent. That worker notices the version, which grows by p_version_step.
-CREATE OR REPLACE FUNCTION "millrace"."recover_webhook"(p_id text, p_limit integer, p_version_step integer)
+--
+-- @param p_exact, p_patterns the types of a portal link; null: all. Dead letters of other types stay dead. Their retries are queued, because
+--   they are sent in any case, and later events may wait behind them.
+CREATE OR REPLACE FUNCTION "millrace"."recover_deliveries"(p_id text, p_limit integer, p_version_step integer, p_exact text[], p_patterns text[])
 RETURNS TABLE (o_resent integer, o_has_more boolean, o_turned_on boolean, o_stream_id integer, o_tenant text)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
@@ -31,18 +34,18 @@ BEGIN
   PERFORM "millrace"."owe_deliveries"(p_id, NULL, '-infinity', 'infinity') WHERE v_through = -1;
   o_resent := 0;
   FOR v_row IN
-    SELECT d.*, e.key, e."offset" IS NOT NULL AS is_stored FROM (
+    SELECT d.*, e.key, e."offset" IS NOT NULL AND (p_exact IS NULL OR e.type = ANY (p_exact) OR e.type LIKE ANY (p_patterns)) AS is_wanted FROM (
         SELECT d."offset", d.state, d.unit, d.attempts, greatest(d.planned_at, d.due_at) AS attempt_at FROM "millrace"."deliveries" d
           WHERE d.webhook_id = p_id AND d."offset" > v_through ORDER BY d."offset" LIMIT p_limit) d
       LEFT JOIN LATERAL (
-        SELECT e."offset", e.key FROM "millrace"."events" e WHERE e.stream_id = v_webhook.stream_id AND e."offset" = d."offset" OFFSET 0) e ON true
+        SELECT e."offset", e.key, e.type FROM "millrace"."events" e WHERE e.stream_id = v_webhook.stream_id AND e."offset" = d."offset" OFFSET 0) e ON true
   LOOP
     v_through := v_row."offset";
     -- An event that was given up before its turn would pass the earlier ones of its key, which are still in the stream.
-    CONTINUE WHEN v_row.state = 'dead' AND (NOT v_row.is_stored
+    CONTINUE WHEN v_row.state = 'dead' AND (NOT v_row.is_wanted
       OR (v_row."offset" > v_webhook."offset" AND v_row.attempts = 0 AND v_row.unit IS NULL));
     CONTINUE WHEN v_row.attempt_at > v_postponed;
-    o_resent := o_resent + v_row.is_stored::integer;
+    o_resent := o_resent + v_row.is_wanted::integer;
     CONTINUE WHEN v_row.state = 'blocked';
     PERFORM "millrace"."recover_delivery"(p_id, v_row."offset",
       -- a redrive takes a delivery out of its unit
