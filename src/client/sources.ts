@@ -1,5 +1,6 @@
 import type { ServedSource, SourceInput } from '../base/api/source.ts'
 import { assertTenantSpelling } from '../base/errors/misspelled-tenant.ts'
+import { assertSourceTenant } from '../base/errors/source-tenant.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, PageOptions } from './types.ts'
@@ -21,6 +22,7 @@ export function createSources(send: Send): SourcesClient {
   const item = (name: string): string => `/v1/sources/${segment('source', name)}`
   return {
     async put(name, input, options) {
+      assertSourceTenant(input)
       assertTenantSpelling(input, options)
       return jsonOf(
         await send({ method: 'PUT', path: item(name), body: bodyOf(input), signal: options?.signal }),

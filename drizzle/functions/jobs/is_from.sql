@@ -1,5 +1,6 @@
 -- Whether an event is among those that a job selects on a stream with a source or a watched table (I4). Stored sources
--- have no handle, so one that was pointed at the stream of a declared source of its provider counts as that source.
+-- have no handle, so one that was pointed at the stream of a declared source of its provider counts as that source. A
+-- tenant's source never does: the customer has its secret, and can sign any event.
 --
 -- @param p_from `from` of a StoredJob's trigger: the types for each origin; an entry without an origin takes any
 CREATE OR REPLACE FUNCTION "millrace"."is_from"(p_from jsonb, p_origin text, p_type text, p_headers json) RETURNS boolean
@@ -15,6 +16,7 @@ BEGIN
       WHERE (f.exact IS NULL OR p_type = ANY (f.exact) OR p_type LIKE ANY (f.patterns))
         AND (f.origin IS NULL OR f.origin = p_origin OR EXISTS (
           SELECT FROM "millrace"."sources" stored JOIN "millrace"."sources" own USING (provider, stream)
-            WHERE stored.name = substr(p_origin, 8) AND stored.sealed IS NOT NULL AND own.name = substr(f.origin, 8))));
+            WHERE stored.name = substr(p_origin, 8) AND stored.sealed IS NOT NULL AND stored.tenant IS NULL
+              AND own.name = substr(f.origin, 8))));
 END
 $$;

@@ -153,7 +153,13 @@ export interface SourceSecrets {
 }
 
 /** Everything that defines a source. */
-export interface SourceInput extends SourceSettings, SourceSecrets {}
+export interface SourceInput extends Omit<SourceSettings, 'tenant'>, SourceSecrets {
+  /**
+   * The customer who has its secret, and the tenant of all its events. A customer's source never starts the jobs of a
+   * source in your code. `null` and `undefined` are refused. Default: none, so the source is your own.
+   */
+  tenant?: string
+}
 
 /**
  * The requests that were rejected for one reason.
@@ -242,6 +248,7 @@ export const sourceSettings: Schema<SourceSettings> = body(settings)
 /** The request body that creates or replaces a source. */
 export const sourceInput: Schema<SourceInput> = body({
   ...settings,
+  'tenant?': text,
   secret: { oneOf: [secret, { ...list(secret), maxItems: 2 }] } as Schema<string | string[]>,
   'verifyToken?': orNull(secret),
 })

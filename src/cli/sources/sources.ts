@@ -25,7 +25,7 @@ export function addSources(program: Command, cli: Cli): void {
     .option('--previous-secret <secret>', 'also accept this secret, during a rotation')
     .option('--verify-token <token>', 'for Meta: the token that you enter there')
     .option('--stream <stream>', "where its events go (default: the source's name)")
-    .option('--tenant <tenant>', 'the tenant of its events')
+    .option('--tenant <tenant>', 'the customer who has its secret, and the tenant of its events')
     .option(
       '--type-version <version>',
       "how the events of Twilio and Meta get their types: 1, 2 (default: the source's own, or 2)",

@@ -3,7 +3,8 @@ import { parseBody } from '../../base/api/parse-body.ts'
 import { sourceInput, type Source, type SourceInput } from '../../base/api/source.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
-import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
+import { assertSourceTenant } from '../../base/errors/source-tenant.ts'
 import { assertReadableName } from '../../base/names/names.ts'
 import type { Sealer } from '../sealing/seal.ts'
 import { sealSecret } from '../sealing/stored-secret.ts'
@@ -12,7 +13,7 @@ import { openSource } from './open-source.ts'
 import { getSource, noSource } from './read-sources.ts'
 
 /**
- * Creates or replaces a source. Two statements.
+ * Creates or replaces a source. A customer's source doesn't become the operator's because its tenant was forgotten. Two statements.
  *
  * @throws INVALID_NAME, INVALID_INPUT; CONFLICT if it is declared in code, or its tenant is being erased;
  *   INVALID_SETTING for a new secret without an encryption key
@@ -23,15 +24,23 @@ export async function putSource(
   input: SourceInput,
   sealer: Sealer | null,
 ): Promise<Source> {
+  assertSourceTenant(input)
   const { secret, verifyToken, ...settings } = parseBody(sourceInput, input)
   const source = defineSource(name, settings)
   await openSource(source, { secret, verifyToken })
   const stored = sealer === null ? await storedSecret(db, name) : undefined
   const sealed = await sealSecret(sealer, JSON.stringify({ secret, verifyToken }), `source ${name}`, stored)
-  const [row] = await runQuery<{ put: boolean }>(
+  const [row] = await runQuery<{ put: boolean | null }>(
     db,
-    sql`select ${qualified(db, 'put_source')}(${JSON.stringify(source)}::text::json, ${sealed}::text) as put`,
+    sql`select case when ${source.tenant}::text is not null or not exists (
+        select from ${db.tables.sources} s where s.name = ${name}::text and s.tenant is not null and s.sealed is not null)
+      then ${qualified(db, 'put_source')}(${JSON.stringify(source)}::text::json, ${sealed}::text) end as put`,
   )
+  if (row?.put === null)
+    throw invalidInput(
+      'tenant',
+      "is required, because the source is a customer's: pass it again, or delete the source first",
+    )
   if (row?.put !== true) throw declaredInCode()
   return getSource(db, name)
 }

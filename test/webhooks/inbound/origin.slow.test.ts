@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'v
 import type { App, JobRun } from '../../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../../src/app/lifecycle/runtime.ts'
 import { publishGrantStatements } from '../../../src/postgres/db/grants/grant-statements.ts'
+import { reviewSources } from '../../../src/postgres/db/migrate/review/sources.ts'
 import { steeringHeaders } from '../../../src/work/queues/run-headers.ts'
 import { silentLog } from '../../../src/base/ports/system-ports.ts'
 import { call, rootKey, useApps } from '../../app/support/apps.ts'
@@ -262,6 +263,34 @@ it('I4: a stored source on the same stream starts the jobs of a declared one onl
   }
   await settle(app)
   expect(ran).toEqual(['stripe'])
+})
+
+it("I4: a customer's source never passes for the declared one", async () => {
+  const app = apps.create()
+  const ran = { own: [] as unknown[], whole: [] as unknown[] }
+  const own = app.source('shops', declaration)
+  app.job('shops-own', { on: own.on() }, ({ event }) => void ran.own.push(event.tenant))
+  app.job('shops-whole', { on: app.stream('shops').on() }, ({ event }) => void ran.whole.push(event.tenant))
+  const input = { ...declaration, stream: 'shops' }
+  await app.store.sources.put('acme-shop', { ...input, tenant: 'acme' })
+
+  const refused = { code: 'INVALID_INPUT', details: { field: 'tenant' } }
+  for (const { sources } of [app.store, siteOf(app, rootKey).client]) {
+    for (const tenant of [null, undefined, ''] as never[])
+      await expect(sources.put('nobodys', { ...input, tenant })).rejects.toMatchObject(refused)
+    await expect(sources.put('acme-shop', input)).rejects.toMatchObject(refused)
+    await sources.put('acme-shop', { ...input, tenant: 'acme' })
+  }
+  await receive(app, 'acme-shop', 'signed-by-acme')
+  await receive(app, 'shops', 'real')
+  await settle(app)
+  expect(ran.own).toEqual([null])
+  expect(ran.whole.sort()).toEqual(['acme', null])
+
+  const connection = { query: async (text: string) => (await session.query(text)).rows } as never
+  expect(await reviewSources({ connection, schema: 'millrace' })).toEqual([
+    expect.stringMatching(/\(acme-shop\) stop .* your source "shops"/),
+  ])
 })
 
 it('I4: a role that only publishes cannot give an origin', async () => {

@@ -37,7 +37,7 @@ it('a new stream keeps 30 days and what is unread, and an existing one stays as 
 
 it('I2: sources that share a stream have their own ids, tenants and last events', async () => {
   for (const tenant of ['acme', 'globex', null]) {
-    const { name, send } = await site.add('github', { stream: 'code', tenant })
+    const { name, send } = await site.add('github', { stream: 'code', ...(tenant && { tenant }) })
     await send({ id: 'same', type: name })
     expect((await site.client.sources.get(name)).lastEvents).toMatchObject([{ type: name }])
   }

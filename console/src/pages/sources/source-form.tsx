@@ -122,7 +122,7 @@ async function save(of: Source | null, given: FormData): Promise<Source> {
     hmac: json('hmac') as Source['hmac'],
     endpointId: text('endpointId') || null,
     stream: text('stream') || null,
-    tenant: text('tenant') || null,
+    ...(text('tenant') !== '' && { tenant: text('tenant') }),
     typeVersion: given.has('newTypes') ? 2 : undefined,
   })
 }

@@ -64,7 +64,8 @@ export function streamFields(): RouteHelps {
       provider: 'who sends the requests. `hmac` is for any other sender that signs with a shared secret',
       secret: 'the secret as the provider shows it. During a rotation, pass two, the new one first',
       stream: "where the events go (default: the source's name)",
-      tenant: 'the tenant of all its events',
+      tenant:
+        'the customer who has its secret, and the tenant of all its events. Leave it out for a source of your own',
       hmac: 'how the sender signs. The provider `hmac` requires it',
       'hmac.header': 'the header with the signature',
       'hmac.prefix': 'the text before the signature, such as `sha256=`',
