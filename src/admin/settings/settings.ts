@@ -109,8 +109,10 @@ export interface McpSettings {
   issuer: string | null
   /** The public address of /mcp, which is the audience of these tokens; null without an issuer. */
   url: string | null
-  /** The claim with the tenant of a token's owner; null: all users see the same. */
+  /** The claim with the tenant of a token's owner, or `none` if every user may see all tenants. An issuer needs it. */
   tenantClaim: string | null
+  /** The only streams that users with a tenant reach. A claim needs at least one. */
+  tenantStreams: readonly string[]
 }
 
 /** When a forwarder closes its connections so that the database can sleep. */
@@ -230,8 +232,37 @@ function mcpSettings(env: Environment): McpSettings {
     tools: known.filter((tool) => tools.includes(tool)),
     issuer,
     url: issuer === null ? null : `${required(publicUrl(env), 'MILLRACE_PUBLIC_URL')}/mcp`,
-    tenantClaim: text(env, 'MILLRACE_MCP_TENANT_CLAIM'),
+    ...mcpTenants(env, issuer),
   }
+}
+
+function mcpTenants(
+  env: Environment,
+  issuer: string | null,
+): Pick<McpSettings, 'tenantClaim' | 'tenantStreams'> {
+  const tenantClaim = text(env, 'MILLRACE_MCP_TENANT_CLAIM')
+  const tenantStreams = list(env, 'MILLRACE_MCP_TENANT_STREAMS')
+  if (issuer !== null) assertMcpTenants({ tenantClaim, tenantStreams })
+  return { tenantClaim, tenantStreams }
+}
+
+/** Whose events, and which streams, the users of an identity provider get must be said. @throws INVALID_SETTING */
+export function assertMcpTenants({
+  tenantClaim,
+  tenantStreams,
+}: Pick<McpSettings, 'tenantClaim' | 'tenantStreams'>): void {
+  if (!tenantClaim)
+    refuse(
+      'MILLRACE_MCP_TENANT_CLAIM',
+      "is required with MILLRACE_MCP_ISSUER: name the claim with your customer's id, such as org_id, or write none if every user may see all tenants",
+    )
+  if (tenantClaim !== 'none' && !tenantStreams?.length)
+    refuse(
+      'MILLRACE_MCP_TENANT_STREAMS',
+      "is required with a tenant claim: list the streams that your customers' agents may read, such as orders,invoices",
+    )
+  if (tenantClaim === 'none' && tenantStreams?.length > 0)
+    refuse('MILLRACE_MCP_TENANT_STREAMS', 'has no effect with the claim none: name a claim, or remove it')
 }
 
 /** The limit of Cloudflare's paid plan. */

@@ -40,7 +40,7 @@ export function routeDatabases({ databases, settings, ports, modeOf }: RoutingSe
       const directory = createDirectory(databases, ports.clock)
       const front = createFront({
         ...{ ...apps, databases, directory, ports, gate, allowedOrigins },
-        tenantClaim: mcp.tenantClaim,
+        tenantClaim: mcp.tenantClaim === 'none' ? null : mcp.tenantClaim,
       })
       const pathOf = pathBelow(apps.basePath ?? '')
       return {

@@ -1,5 +1,7 @@
 import { bearerToken } from '../http/bearer-token.ts'
+import type { Grant } from '../../admin/keys/api-key.ts'
 import { findTenant } from '../../admin/keys/find-grant.ts'
+import { assertTenant } from '../../base/names/labels.ts'
 import type { Caller, McpParts } from './call.ts'
 import type { Claims, TokenCheck } from './identity-provider.ts'
 import type { OpenContext } from '../http/route-context.ts'
@@ -31,15 +33,23 @@ export function createFindCaller({ options, settings, gate }: McpParts): FindCal
   async function byClaims(claims: Claims): Promise<Caller | null> {
     const { sub, scope, scp } = claims
     const scopes = [scope ?? scp ?? []].flat().flatMap((words) => String(words).split(' '))
-    const { tenantClaim } = settings
-    const name = tenantClaim === null ? null : claims[tenantClaim]
-    if (!scopes.includes('read') || (tenantClaim !== null && typeof name !== 'string')) return null
-    const tenant = typeof name === 'string' ? await findTenant(options.db, name) : null
-    return {
-      owner: `user:${sub}`,
-      grant: { keyId: null, scopes: ['read'], streamPrefix: null, tenant },
-      key: null,
-    }
+    const limits = scopes.includes('read') ? await limitsOf(claims) : null
+    return (
+      limits && {
+        owner: `user:${sub}`,
+        grant: { keyId: null, scopes: ['read'], streamPrefix: null, ...limits },
+        key: null,
+      }
+    )
+  }
+
+  /** What a user reaches; null: nothing, because the token names no tenant. */
+  async function limitsOf(claims: Claims): Promise<Pick<Grant, 'tenant' | 'streams'> | null> {
+    const { tenantClaim, tenantStreams } = settings
+    if (tenantClaim === 'none') return { tenant: null }
+    const name = claims[tenantClaim!]
+    const tenant = isTenant(name) ? await findTenant(options.db, name) : null
+    return tenant && { tenant, streams: tenantStreams }
   }
 
   return async (c) => {
@@ -53,5 +63,14 @@ export function createFindCaller({ options, settings, gate }: McpParts): FindCal
     const claimsOf = check ?? (await loadCheck({ issuer, audience }))
     const claims = await claimsOf(token)
     return claims && byClaims(claims)
+  }
+}
+
+function isTenant(name: unknown): name is string {
+  try {
+    assertTenant(name)
+    return true
+  } catch {
+    return false
   }
 }

@@ -12,7 +12,7 @@ import { isFromOwnOrigin } from '../http/session.ts'
 import { viewOf } from '../http/tenant-view.ts'
 import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { findMisspelledTenant } from '../../base/errors/misspelled-tenant.ts'
-import type { McpSettings } from '../../admin/settings/settings.ts'
+import { assertMcpTenants, type McpSettings } from '../../admin/settings/settings.ts'
 import { openToAgents } from '../../events/streams/open-to-agents.ts'
 import type { Call, Caller, McpParts } from './call.ts'
 import { listEvents } from './events/event-types.ts'
@@ -41,8 +41,11 @@ export type McpRoutes = NonNullable<AppOptions['mcpRoutes']>
  * Lets AI agents read the streams that the operator has opened to them, and subscribe to their events: `POST /mcp`,
  * and `POST /mcp/{key}` for clients that can't send a key in a header. Pass it as the app's option `mcpRoutes`;
  * apps without it don't load this code.
+ *
+ * @throws INVALID_SETTING if an issuer lacks its `tenantClaim`, or a claim its `tenantStreams`
  */
 export function mcpRoutes(settings: McpSettings): McpRoutes {
+  if (settings.issuer) assertMcpTenants(settings)
   return (app, options, gate) => {
     const parts = { app, options, settings, gate }
     const answer = createEndpoint(parts)
@@ -151,7 +154,7 @@ async function admit(c: OpenContext, findCaller: FindCaller): Promise<Caller> {
 function assertOwnTenant({ context, params, view }: Call): void {
   if (view.tenant !== null) return
   const given = { ...context.req.query(), ...params }
-  const field = (given.tenant ?? null) === null ? findMisspelledTenant(given) : 'tenant'
+  const field = 'tenant' in given ? 'tenant' : findMisspelledTenant(given)
   if (field !== undefined)
     throw invalidInput(field, 'has no effect here: use a key that is bound to the tenant')
 }

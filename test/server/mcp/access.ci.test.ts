@@ -2,10 +2,12 @@ import { createServer } from 'node:http'
 import type { AddressInfo } from 'node:net'
 import { sql } from 'drizzle-orm'
 import { sign } from 'hono/jwt'
-import { afterAll, beforeAll, expect, it } from 'vitest'
+import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
+import { reviewAgentsOfUsers } from '../../../src/postgres/db/migrate/review/agents-of-users.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { createApp } from '../../../src/server/http/app.ts'
+import { genericEvent } from '../../../src/webhooks/sending/formats/format.ts'
 import { mcpRoutes } from '../../../src/server/mcp/mcp-routes.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../../src/admin/settings/settings.ts'
@@ -44,6 +46,7 @@ beforeAll(async () => {
       MILLRACE_PUBLIC_URL: publicUrl,
       MILLRACE_MCP_ISSUER: issuer,
       MILLRACE_MCP_TENANT_CLAIM: 'org',
+      MILLRACE_MCP_TENANT_STREAMS: 'orders',
     },
   })
   await call('PUT', '/v1/streams/orders/agents')
@@ -188,7 +191,7 @@ it('lets a user of the identity provider read what belongs to the customer that 
     { exp: 1 },
     { exp: undefined },
     { scope: 'openid' },
-    { org: undefined },
+    ...[undefined, null, '', 7, ['acme'], 'a\0'].map((org) => ({ org })),
   ]
   for (const claims of bad)
     expect([claims, (await rpc(mcp, 'tools/list', {}, { key: await tokenWith(claims) })).status]).toEqual([
@@ -199,6 +202,77 @@ it('lets a user of the identity provider read what belongs to the customer that 
     .split('.')
     .toSpliced(2, 1, (await tokenWith({})).split('.')[2]!)
   expect((await rpc(mcp, 'tools/list', {}, { key: forged.join('.') })).status).toBe(401)
+})
+
+it("keeps a customer's user from open streams that aren't listed for customers", async () => {
+  const [stream, key, mcp] = ['risk', await tokenWith({}), `${server.url}/mcp`]
+  await call('PUT', `/v1/streams/${stream}/agents`)
+  onTestFinished(async () => void (await call('DELETE', `/v1/streams/${stream}/agents`)))
+  await call('PUT', `/v1/streams/${stream}/types/scored`, {})
+  await call('POST', `/v1/streams/${stream}/events`, { type: 'scored', tenant: 'acme', data: 'internal' })
+  expect(await use(server.rootKey, 'read_events', { stream })).toContain('internal')
+  expect(JSON.parse(await use(key, 'list_streams', {}))).toEqual({ streams: ['orders'] })
+  for (const tool of ['read_events', 'search_events'])
+    expect(await use(key, tool, { stream })).toContain('not open to agents')
+  expect(JSON.stringify((await rpc(mcp, 'events/list', {}, { key })).result)).not.toContain(stream)
+  const polled = await rpc(mcp, 'events/poll', { name: genericEvent, arguments: { stream } }, { key })
+  expect(polled.error).toMatchObject({ data: { open: ['orders'] } })
+})
+
+it('refuses a `tenant` from an agent that has none, whatever its value', async () => {
+  const key = await keyWith(['read'])
+  for (const tenant of [null, '', 'acme']) {
+    expect(await use(key, 'read_events', { stream: 'orders', tenant })).toContain(
+      'tenant is not a known field',
+    )
+    const { error } = await rpc(`${server.url}/mcp`, 'events/list', { tenant }, { key })
+    expect(JSON.stringify(error)).toContain('tenant has no effect')
+  }
+})
+
+it('needs a claim and its streams with an issuer, or `none` for users who see all tenants', async () => {
+  const env = { MILLRACE_PUBLIC_URL: publicUrl, MILLRACE_MCP_ISSUER: issuer }
+  const read = (claim?: string, streams?: string) => () =>
+    readSettings({ ...env, MILLRACE_MCP_TENANT_CLAIM: claim, MILLRACE_MCP_TENANT_STREAMS: streams }).mcp
+  for (const claim of [undefined, '']) expect(read(claim)).toThrow('MILLRACE_MCP_TENANT_CLAIM is required')
+  expect(read('org')).toThrow('MILLRACE_MCP_TENANT_STREAMS is required')
+  expect(read('none', 'orders')).toThrow('MILLRACE_MCP_TENANT_STREAMS has no effect')
+  const settings = read('none')()
+  expect(() => mcpRoutes({ ...settings, tenantClaim: null })).toThrow('MILLRACE_MCP_TENANT_CLAIM is required')
+
+  const { db, rootKey } = server
+  const app = createApp({
+    db,
+    rootKey,
+    ports: createSystemPorts(),
+    targetPolicy: {},
+    sealer: null,
+    mcpRoutes: mcpRoutes(settings),
+  })
+  const params = { name: 'read_events', arguments: { stream: 'orders' } }
+  const answer = await app.request('/mcp', {
+    method: 'POST',
+    headers: {
+      authorization: `Bearer ${await tokenWith({ org: undefined })}`,
+      'content-type': 'application/json',
+    },
+    body: JSON.stringify({ jsonrpc: '2.0', id: 1, method: 'tools/call', params }),
+  })
+  expect(await answer.text()).toMatch(/acme.*globex/)
+})
+
+it("names the subscriptions of the identity provider's users before an upgrade", async () => {
+  for (const whose of [{ tenant: 'acme' }, { allTenants: true }])
+    await call('POST', '/v1/webhooks', { stream: 'reviewed', url: issuer, description: 'reviewed', ...whose })
+  await runQuery(
+    server.db,
+    sql`update millrace.webhooks set owner = 'user:alice' where description = 'reviewed'`,
+  )
+  const connection = { query: (text: string) => runQuery(server.db, sql.raw(text)) } as never
+  expect(await reviewAgentsOfUsers({ connection, schema: 'millrace' })).toEqual([
+    expect.stringContaining('1 subscription to the stream "reviewed" without a tenant'),
+    expect.stringContaining('1 subscription to the stream "reviewed" with a tenant'),
+  ])
 })
 
 it('has tools that change something only where the operator named them, and for keys that may', async () => {

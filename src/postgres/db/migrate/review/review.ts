@@ -5,6 +5,8 @@ import { reviewWebhooksForAll } from './webhooks-for-all.ts'
 import { reviewKeyScopes } from './key-scopes.ts'
 import { reviewKeyStreams } from './key-streams.ts'
 import { reviewSecrets } from './secrets.ts'
+import { reviewAgentsOfUsers } from './agents-of-users.ts'
+import { reviewSources } from './sources.ts'
 
 /**
  * Names what is stored and behaves differently after the upgrade, a line for each thing, with what to do about it. It reads the
@@ -22,6 +24,8 @@ const reviews: Record<string, Review> = {
   "customers' API keys": reviewKeyStreams,
   "API keys' scopes": reviewKeyScopes,
   secrets: reviewSecrets,
+  "customers' sources": reviewSources,
+  "agents' subscriptions": reviewAgentsOfUsers,
 }
 
 /** A missing table, column or function, and a missing privilege. */

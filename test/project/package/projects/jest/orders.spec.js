@@ -21,6 +21,7 @@ test('a token of an identity provider is checked', async () => {
   const fetch = jest.fn(async () => Response.json({ jwks_uri: 'https://login.example/keys', keys: [] }))
   const { mcp } = readSettings({
     MILLRACE_MCP_ISSUER: 'https://login.example',
+    MILLRACE_MCP_TENANT_CLAIM: 'none',
     MILLRACE_PUBLIC_URL: 'https://app.example',
   })
   const app = createApp({
