@@ -16,7 +16,7 @@ export function declarePriced(app: App): (request: Request) => Promise<Response>
   })
   return async (request) => {
     const { pathname, searchParams } = new URL(request.url)
-    if (pathname === '/token') return new Response((await orders.token()).token)
+    if (pathname === '/token') return new Response((await orders.token({ allTenants: true })).token)
     const items = Array.from({ length: Number(searchParams.get('count')) })
     if (pathname === '/runs') await job.sendMany(items.map(() => ({ data: textOf(200) })))
     else await orders.publishMany(items.map(() => ({ type: 'bench.event', data: textOf(2_000) })))

@@ -131,7 +131,10 @@ describe('other callers', () => {
     const portal = (await app.portalLink('acme', { stream: 'orders' })).url.split('#token=')[1]!
     for (const own of [key, portal])
       expect(await (await call(app, '/v1/session', undefined, own)).json()).toMatchObject({ tenant: 'acme' })
-    const expired = await createToken({ issuer: 'root', until: 1, stream: null, tenantKey: null }, rootKey)
+    const expired = await createToken(
+      { issuer: 'root', until: 1, stream: 'orders', tenantKey: null },
+      rootKey,
+    )
     for (const broken of [expired, `mr_key_${'0'.repeat(48)}`, 'undefined', '', '<p>Not found</p>']) {
       expect((await call(app, '/v1/streams', undefined, broken)).status).toBe(401)
       const path = `/v1/streams/orders/events?token=${encodeURIComponent(broken)}`

@@ -2,8 +2,9 @@ import { describe, expect, it, onTestFinished } from 'vitest'
 import { z } from 'zod'
 import { defineApp } from '../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
+import { createToken } from '../../src/server/http/token.ts'
 import { startReceiver, type Receiver } from '../support/receiver.ts'
-import { appWith, call, useApps } from './support/apps.ts'
+import { appWith, call, rootKey, useApps } from './support/apps.ts'
 
 const apps = useApps()
 const events = { 'order.placed': z.object({ total: z.number() }) }
@@ -79,12 +80,40 @@ describe('links and tokens', () => {
   it("makes a token for one tenant's events", async () => {
     const app = apps.create()
     const orders = app.stream('followed', { events })
+    const job = app.job('followed', {}, () => {})
     await orders.publishMany(['acme', 'globex'].map((tenant) => ({ ...placed, tenant })))
     const { token } = await orders.token({ tenant: 'acme' })
     const response = await call(app, '/v1/streams/followed/events', undefined, token)
     expect(await response.json()).toMatchObject({ events: [{ tenant: 'acme' }] })
-    await expect(orders.token({ tenant: undefined })).rejects.toThrow('tenant is undefined')
+    for (const tenant of [undefined, null, ''] as never[]) {
+      await expect(orders.token({ tenant })).rejects.toThrow('tenant must not be')
+      await expect(app.portalLink(tenant)).rejects.toThrow(/^tenant /)
+      await expect(job.token(1, { tenant } as never)).rejects.toThrow(/^tenant /)
+    }
+    await expect(orders.token()).rejects.toThrow('allTenants: true')
+    const all = await call(
+      app,
+      '/v1/streams/followed/events',
+      undefined,
+      (await orders.token({ allTenants: true })).token,
+    )
+    expect(await all.json()).toMatchObject({ events: [{ tenant: 'acme' }, { tenant: 'globex' }] })
     await expect(orders.token({ tenantId: 'acme' } as never)).rejects.toThrow('tenantId')
+  })
+
+  it('accepts a signed token for a stream, but none that would reach every stream', async () => {
+    const app = apps.create()
+    const claims = { issuer: 'root', until: Date.now() + 3_600_000, tenantKey: null }
+    const statusFor = async (stream: string | null): Promise<number> =>
+      (
+        await call(
+          app,
+          '/v1/streams/signed/events',
+          undefined,
+          await createToken({ ...claims, stream }, rootKey),
+        )
+      ).status
+    expect([await statusFor('signed'), await statusFor(null)]).toEqual([200, 401])
   })
 
   it('makes a portal link for its only stream, or for the one that is named', async () => {

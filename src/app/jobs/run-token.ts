@@ -2,7 +2,7 @@ import type { NewRunToken } from '../../base/api/job.ts'
 import type { RunAddress } from '../../base/api/run.ts'
 import type { CreatedToken } from '../../base/api/token.ts'
 import { assertInteger } from '../../base/errors/assert.ts'
-import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { invalidInput, MillraceError } from '../../base/errors/millrace-error.ts'
 import { issueRunToken } from '../../server/http/issue-token.ts'
 import { issuerOf } from '../streams/links.ts'
 import { findRun } from './runs.ts'
@@ -15,6 +15,8 @@ export async function runToken(
   run: RunAddress,
   options: NewRunToken = {},
 ): Promise<CreatedToken> {
+  if ('tenant' in Object(options))
+    throw invalidInput('tenant', "is no option of a run's token: get the run, and compare its `tenant` first")
   const issuer = issuerOf(runtime)
   const id = typeof run === 'number' ? assertInteger(run, 'id', 0) : (await findRun(runtime, job, run))?.id
   if (id === undefined)

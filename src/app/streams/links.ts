@@ -1,14 +1,18 @@
 import { parseBody } from '../../base/api/parse-body.ts'
 import {
   portalLinkBody,
-  tokenBody,
   type CreatedToken,
   type NewPortalLink,
   type NewToken,
   type PortalLink,
 } from '../../base/api/token.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
-import { issuePortalLink, issueToken, type Issuer } from '../../server/http/issue-token.ts'
+import {
+  issuePortalLink,
+  issueStreamToken,
+  readNewToken,
+  type Issuer,
+} from '../../server/http/issue-token.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { isOwnStream } from '../../base/names/names.ts'
 import { required } from '../../admin/settings/settings.ts'
@@ -47,14 +51,11 @@ export async function portalLink(
 export async function streamToken(
   runtime: Runtime,
   stream: string,
-  options: NewToken = {},
+  options: Omit<NewToken, 'stream'> = {},
 ): Promise<CreatedToken> {
   if (!isObject(options as unknown)) throw invalidInput('options', 'must be an object: pass `{ tenant }`')
-  // `{ tenant: session.org }` must not open the events of all tenants to somebody without one
-  if ('tenant' in options && options.tenant === undefined)
-    throw invalidInput('tenant', 'is undefined: leave it out to allow the events of all tenants')
-  const { tenant = null, expiresInSeconds } = parseBody(tokenBody, { ...options })
-  return issueToken(issuerOf(runtime), { stream, tenant }, expiresInSeconds)
+  const token = readNewToken({ ...options, stream })
+  return issueStreamToken(issuerOf(runtime), token)
 }
 
 /** @throws INVALID_SETTING without a root key */

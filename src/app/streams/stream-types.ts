@@ -238,8 +238,8 @@ export interface AppStream<Written extends EventMap = EventMap, Read extends Eve
     options?: PreviewOptions,
   ): Promise<PreviewedRequest | null>
   /**
-   * Creates a token with which a browser follows this stream. Returns `{ token, expiresAt }`. Without a `tenant`, the
-   * token shows the events of all tenants.
+   * Creates a token with which a browser follows this stream. Returns `{ token, expiresAt }`. Once the stream has a
+   * tenant's event or webhook, pass either `tenant` or `allTenants: true`.
    *
    * @example
    * const { token } = await orders.token({ tenant: 'acme' })

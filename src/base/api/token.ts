@@ -12,12 +12,17 @@ import {
 } from './json-schema.ts'
 import { webhookChoices, type WebhookChoices } from './webhook.ts'
 
-/** What a browser token gives access to: a stream, a tenant, or both. */
+/** What a browser token gives access to: one stream, for one tenant or for all. */
 export interface NewToken {
-  /** Only allow this stream. Null or absent: all streams. */
-  stream?: string | null
-  /** Only allow this tenant's events. Default: all. */
-  tenant?: string | null
+  /** The stream whose events the token reads. */
+  stream: string
+  /** Only allow this tenant's events. `null`, `undefined` and an empty text are refused. Default: all, see `allTenants`. */
+  tenant?: string
+  /**
+   * Allow the events of all tenants. A token without a `tenant` needs this once its stream has a tenant's event or webhook.
+   * Default: false.
+   */
+  allTenants?: boolean
   /** How long the token works: 60 to 86,400, default 3600. */
   expiresInSeconds?: number
 }
@@ -55,10 +60,10 @@ export interface PortalSettings {
    */
   user?: string | null
   /**
-   * Show only these event types: 1 to 100 names, or patterns such as `invoice.*`. The server leaves the others out of the
-   * catalogue, of test events and of each endpoint's `types`, which can then be empty. An edit keeps the types that were left out.
+   * Allow only these event types: 1 to 100 names, or patterns such as `invoice.*`. An endpoint for "all events" gets these
+   * types, and the customer can't subscribe to others. The link doesn't show, test or resend events of other types.
    *
-   * It withholds no event: an endpoint for all types gets the others too, and lists their deliveries. Default: all types.
+   * An endpoint that already has other types keeps them, also in an edit. Default: all types.
    */
   types?: readonly string[] | null
   /** The format of the webhooks that the customer creates. Default: `standard`. */
@@ -119,8 +124,9 @@ const label = { ...text, maxLength: 128 }
 export const expiresInSeconds = { ...integer, minimum: 60, maximum: 86_400, default: 3600 }
 
 export const tokenBody: Schema<NewToken> = body({
-  'stream?': orNull(label),
-  'tenant?': orNull(label),
+  stream: label,
+  'tenant?': label,
+  'allTenants?': boolean,
   'expiresInSeconds?': expiresInSeconds,
 })
 

@@ -1,11 +1,20 @@
 import { sql } from 'drizzle-orm'
 import { runTokenBody, type RunReference } from '../../base/api/job.ts'
 import { parseBody } from '../../base/api/parse-body.ts'
-import type { CreatedToken, NewPortalLink, PortalLink, PortalSettings } from '../../base/api/token.ts'
+import {
+  tokenBody,
+  type CreatedToken,
+  type NewPortalLink,
+  type NewToken,
+  type PortalLink,
+  type PortalSettings,
+} from '../../base/api/token.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { requestOf, runOnce } from '../../postgres/db/run-once.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { parseUrl, pastedUrl } from '../../base/errors/parse-url.ts'
+import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
+import { assertNoTenants } from '../../events/streams/has-tenants.ts'
 import type { TokenClaims } from '../../admin/keys/api-key.ts'
 import { tenantKeyOf } from '../../admin/keys/tenant-key.ts'
 import type { Clock } from '../../base/ports/ports.ts'
@@ -32,7 +41,7 @@ export interface Issuer extends Pick<TokenClaims, 'issuer'> {
 type Limits = Omit<TokenClaims, 'tenantKey' | 'issuer' | 'until'> & { tenant: string | null }
 
 /** Creates a token, which is only stored for an idempotency key. One statement for that, and one for a tenant. */
-export async function issueToken(
+async function issueToken(
   { db, rootKey, clock, issuer }: Issuer,
   { tenant, ...limits }: Limits,
   seconds = 3600,
@@ -46,6 +55,23 @@ export async function issueToken(
   if (!requestOf(db)) return made
   const owner = limits.run ? tenantOfRun(db, sql`${limits.run.id}::bigint`) : tenant
   return (await runOnce(db, sql`select 1`, { made, tenant: owner })).made
+}
+
+/** Checks the settings of a token for a stream, as the caller wrote them. @throws INVALID_INPUT */
+export function readNewToken(given: object): NewToken {
+  assertTenantOrAll(given)
+  return parseBody(tokenBody, given)
+}
+
+/** A token that reads a stream. One statement, and none with `allTenants`. @throws INVALID_INPUT */
+export async function issueStreamToken(
+  issuer: Issuer,
+  { stream, tenant, allTenants = false, expiresInSeconds }: NewToken,
+): Promise<CreatedToken> {
+  if (tenant !== undefined && allTenants)
+    throw invalidInput('allTenants', "can't be true for a tenant's token: leave it out")
+  if (tenant === undefined && !allTenants) await assertNoTenants(issuer.db, stream)
+  return issueToken(issuer, { stream, tenant: tenant ?? null }, expiresInSeconds)
 }
 
 /** A token that shows one run. One statement. @throws INVALID_INPUT */

@@ -24,5 +24,6 @@ export async function readToken(token: string, { rootKey, now }: SessionRules): 
   const text = token.startsWith(start) ? await verifiedText(token, 'token', rootKey) : undefined
   if (text === undefined) return null
   const claims = JSON.parse(fromUrlText(text.slice(start.length))) as TokenClaims
-  return claims.until > now ? claims : null
+  // a token has to name what it reads: without a stream or a run, it would reach every stream
+  return claims.until > now && (claims.stream !== null || claims.run) ? claims : null
 }

@@ -274,7 +274,7 @@ describe.runIf(hasBrowser)('in Chromium', { timeout }, () => {
       const { orders } = declared
       const panelOf = async (expiresInSeconds: number): Promise<Panel> => ({
         ...{ hook: 'stream', after: 0, types: ['billed'] },
-        token: (await orders.token({ expiresInSeconds })).token,
+        token: (await orders.token({ allTenants: true, expiresInSeconds })).token,
       })
       const first = await panelOf(3000)
       await orders.publish({ type: 'billed', data: 'one' })
@@ -292,7 +292,7 @@ describe.runIf(hasBrowser)('in Chromium', { timeout }, () => {
     it('useStream keeps one connection while its function and its types are new in each render', async () => {
       const { orders } = declared
       const { offset } = await orders.publish({ type: 'shipped', data: 'before' })
-      nextToken = (await orders.token()).token
+      nextToken = (await orders.token({ allTenants: true })).token
       await visit({ hook: 'stream', fetches: '/token', after: offset, types: ['shipped'] })
       await orders.publish({ type: 'shipped', data: 'one' })
       await expectShown('one')
@@ -307,7 +307,7 @@ describe.runIf(hasBrowser)('in Chromium', { timeout }, () => {
         const { orders } = declared
         const panel: Panel = {
           hook: 'stream',
-          token: (await orders.token()).token,
+          token: (await orders.token({ allTenants: true })).token,
           after: 0,
           types: ['packed'],
         }

@@ -342,10 +342,11 @@ describe('a request that waits', () => {
 
   it('ends as soon as the tenant that its token is for is erased', async () => {
     const tenant = freshName('tenant')
-    const issued = await api.call('POST', '/v1/tokens', { tenant })
+    const stream = freshName()
+    const issued = await api.call('POST', '/v1/tokens', { stream, tenant })
     const { token } = (await issued.json()) as { token: string }
     const headers = { ...sse, authorization: `Bearer ${token}` }
-    const messages = messagesOf(await api.raw(`/v1/streams/${freshName()}/events`, { headers }))
+    const messages = messagesOf(await api.raw(`/v1/streams/${stream}/events`, { headers }))
     expect(await messages.next()).toContain('position')
     await eraseTenant(db, tenant, { clock })
     expect(await messages.next()).toBe('the end')

@@ -120,8 +120,7 @@ const callers: [caller: string, create: () => Promise<string>, sees: string][] =
   ["a failed run's token", runToken('failed'), ofRun],
   ["a run's token with showError", runToken('failed', true), `${ofRun} error`],
   ['a token for a stream and a tenant', token({ stream: 'orders', tenant }), events],
-  ['a token for a stream', token({ stream: 'orders' }), ofStream],
-  ['a token for a tenant', token({ tenant }), `${events} other-stream`],
+  ['a token for a stream', token({ stream: 'orders', allTenants: true }), ofStream],
   ['a portal link', portal(false), 'event types webhook'],
   ['a read-only portal link', portal(true), 'event types webhook'],
   [

@@ -1,10 +1,11 @@
 import { parseBody } from '../../../base/api/parse-body.ts'
 import type { tokenRoutes } from '../../../base/api/routes/tokens.ts'
-import { portalLinkBody, tokenBody } from '../../../base/api/token.ts'
-import { invalidInput, MillraceError } from '../../../base/errors/millrace-error.ts'
+import { portalLinkBody } from '../../../base/api/token.ts'
+import { MillraceError } from '../../../base/errors/millrace-error.ts'
+import { tenantField } from '../../../base/errors/tenant-or-all.ts'
 import { readJsonObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
-import { issuePortalLink, issueToken, type Issuer } from '../issue-token.ts'
+import { issuePortalLink, issueStreamToken, readNewToken, type Issuer } from '../issue-token.ts'
 import { namedFormats } from '../portal-formats.ts'
 import { publicUrlOf } from '../public-url.ts'
 import { dbOf } from '../repeats.ts'
@@ -19,12 +20,10 @@ export function tokenHandlers(options: AppOptions): Handlers<typeof tokenRoutes>
   const { db, rootKey, ports } = options
   return {
     async 'POST /v1/tokens'(c) {
-      const given = parseBody(tokenBody, await readJsonObject(c.req.raw))
-      const { stream = null, expiresInSeconds } = given
-      const tenant = ownTenant(viewOf(c), given.tenant ?? null)
-      ownStream(viewOf(c), stream)
-      if (stream === null && tenant === null) throw invalidInput('stream', 'or tenant must be given')
-      return c.json(await issueToken(issuerOf(c), { stream, tenant }, expiresInSeconds), 201)
+      const given = readNewToken(await readJsonObject(c.req.raw))
+      const tenant = tenantField(ownTenant(viewOf(c), given.tenant))
+      ownStream(viewOf(c), given.stream)
+      return c.json(await issueStreamToken(issuerOf(c), { ...given, ...tenant }), 201)
     },
     async 'POST /v1/portal-links'(c) {
       const body = parseBody(portalLinkBody, await readJsonObject(c.req.raw))

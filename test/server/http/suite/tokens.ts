@@ -49,13 +49,13 @@ export function tokenSuite(api: Api): void {
         await expectProblem(await as(token, method, address, method === 'GET' ? undefined : {}), 'FORBIDDEN')
     })
 
-    it('for a tenant reads the events of the tenant in every stream, by numbers of its own', async () => {
+    it('for a tenant reads the events of the tenant in its stream, by numbers of its own', async () => {
       const [stream, tenant] = [freshName(), freshName('tenant')]
       const path = `/v1/streams/${stream}/events`
       const events = [tenant, 'other', tenant].map((of, data) => ({ type: 'a', data, tenant: of }))
       const { offsets } = await expectJson<{ offsets: number[] }>(await api.call('POST', path, events), 201)
       const key = await createKey({ scopes: ['read'], tenant, streams: [stream] })
-      for (const token of [await issue({ tenant }), await issue({ stream }, key.key)]) {
+      for (const token of [await issue({ stream, tenant }), await issue({ stream }, key.key)]) {
         const page = await expectJson<{ events: { data: number; offset: number }[] }>(
           await as(token, 'GET', path),
           200,
@@ -64,7 +64,11 @@ export function tokenSuite(api: Api): void {
         expect(page).toEqual(await expectJson(await as(key.key, 'GET', path), 200))
         expect(page.events[0]?.offset).not.toBe(offsets[0])
       }
-      await expectProblem(await as(key.key, 'POST', '/v1/tokens', { tenant: 'other' }), 'FORBIDDEN')
+      await expectProblem(await as(key.key, 'POST', '/v1/tokens', { stream, tenant: 'other' }), 'FORBIDDEN')
+      const forAll = await as(key.key, 'POST', '/v1/tokens', { stream, allTenants: true })
+      await expectProblem(forAll, 'INVALID_INPUT', 'allTenants')
+      await expectProblem(await api.call('POST', '/v1/tokens', { stream }), 'INVALID_INPUT', 'allTenants')
+      expect(await datas(await as(await issue({ stream, allTenants: true }), 'GET', path))).toEqual([0, 1, 2])
     })
 
     it('follows a stream from its address, as an EventSource has to, and opens nothing else there', async () => {
@@ -97,7 +101,7 @@ export function tokenSuite(api: Api): void {
       const { key } = await createKey({ scopes: ['read', 'manage'] })
       const events = `/v1/streams/${stream}/events`
       const tokens = async (): Promise<[path: string, token: string][]> => [
-        [events, await issue({ tenant })],
+        [events, await issue({ tenant, stream })],
         [events, await issue({ tenant, stream }, key)],
         ['/v1/webhooks', await link({ tenant, stream })],
         ['/v1/webhooks', await link({ tenant, stream }, key)],
@@ -127,7 +131,13 @@ export function tokenSuite(api: Api): void {
       [{}, 'stream'],
       [{ stream: 'a', expiresInSeconds: 59 }, 'expiresInSeconds'],
       [{ stream: 'a', expiresInSeconds: 86_401 }, 'expiresInSeconds'],
-      [{ tenant: '' }, 'tenant'],
+      [{ tenant: 'acme' }, 'stream'],
+      [{ tenant: 'acme', stream: null }, 'stream'],
+      [{ stream: 'a', tenant: '' }, 'tenant'],
+      [{ stream: 'a', tenant: null }, 'tenant'],
+      [{ stream: 'a', tenant: null, allTenants: true }, 'tenant'],
+      [{ stream: 'a', tenantId: 'acme' }, 'tenantId'],
+      [{ stream: 'a', tenant: 'acme', allTenants: true }, 'allTenants'],
       [{ stream: 'a', scopes: ['manage'] }, 'scopes'],
     ])('is not issued for %j', async (input, field) => {
       await expectProblem(await api.call('POST', '/v1/tokens', input), 'INVALID_INPUT', field)

@@ -28,8 +28,8 @@ async function createCallers(client: Client): Promise<Record<string, string | nu
     tenant: await key(all, { tenant: own.tenant, streams: [own.stream] }),
     'other-stream': await key(all, { tenant: own.tenant, streams: ['invoices'] }),
     'other-tenant': await key(all, { tenant: 'globex', streams: [own.stream] }),
-    token: (await client.createToken({ stream: own.stream })).token,
-    'tenant-token': (await client.createToken({ tenant: own.tenant })).token,
+    token: (await client.createToken({ stream: own.stream, allTenants: true })).token,
+    'tenant-token': (await client.createToken({ stream: own.stream, tenant: own.tenant })).token,
     portal: await portal(false),
     'read-only': await portal(true),
     'run-token': await createToken(

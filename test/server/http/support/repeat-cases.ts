@@ -45,11 +45,11 @@ export const repeatCases: Partial<Record<RouteName, Case>> = {
   'POST /v1/keys': async (client, name) => (options) =>
     client.keys.create({ name, tenant: name, streams: [name], scopes: ['read'] }, options),
   async 'POST /v1/tokens'(client, tenant) {
-    await client.createToken({ tenant })
-    return (options) => client.createToken({ tenant }, options)
+    await client.createToken({ tenant, stream: tenant })
+    return (options) => client.createToken({ tenant, stream: tenant }, options)
   },
   async 'POST /v1/portal-links'(client, tenant) {
-    await client.createToken({ tenant })
+    await client.createToken({ tenant, stream: tenant })
     return (options) => client.createPortalLink({ tenant, stream: tenant }, options)
   },
   'PATCH /v1/queues/:queue': async (client, name) => (options) =>

@@ -18,8 +18,10 @@ export function serverFields(): RouteHelps {
     },
     'GET /v1/keys': { ...limit(longPage), ...ofTenant },
     'POST /v1/tokens': {
-      stream: 'allow only this stream. Pass `stream`, `tenant` or both',
+      stream: 'the stream whose events the token reads',
       tenant: "allow only this tenant's events",
+      allTenants:
+        'allow the events of all tenants. Needed without `tenant`, once the stream has tenants (default: false)',
       ...expiry,
     },
     'POST /v1/session': { key: 'an API key. Pass either `key` or `code`', code: 'the code of a login link' },

@@ -67,7 +67,7 @@ export const streamNotes = {
     'The events `reconnected` and `lagged` say that notifications may have been lost.',
   ],
   'POST /v1/tokens': [
-    'The token reads the events of a `stream`, of a `tenant`, or of a tenant in one stream, and can do ' +
+    'The token reads the events of one `stream`, for one `tenant` or for all, and can do ' +
       "nothing else. Send it like a key, or as `?token=` with an `EventSource`, which can't send headers. " +
       'It ends with the key that issued it. ' +
       'Event streams end when their token expires. Tokens are only stored for a request with an ' +
