@@ -35,7 +35,7 @@ export function tokenSuite(api: Api): void {
         ),
         201,
       )
-      const token = await issue({ stream })
+      const token = await issue({ stream, allTenants: true })
       expect(await datas(await as(token, 'GET', path))).toEqual([1, 2])
       for (const [method, address] of [
         ['GET', `/v1/streams/${stream}x/events`],
@@ -73,7 +73,7 @@ export function tokenSuite(api: Api): void {
 
     it('follows a stream from its address, as an EventSource has to, and opens nothing else there', async () => {
       const stream = freshName()
-      const token = await issue({ stream })
+      const token = await issue({ stream, allTenants: true })
       const path = `/v1/streams/${stream}/events?token=${token}`
       const answer = await api.raw(path, { headers: { accept: 'text/event-stream' } })
       expect(answer.status).toBe(200)
@@ -85,7 +85,7 @@ export function tokenSuite(api: Api): void {
       const stream = freshName()
       const { id, key } = await createKey({ scopes: ['read'] })
       const path = `/v1/streams/${stream}/events`
-      const token = await issue({ stream }, key)
+      const token = await issue({ stream, allTenants: true }, key)
       const read = (bearer: string) => as(bearer, 'GET', path)
       expect(await datas(await read(token))).toEqual([])
       const [body = '', signature = ''] = token.split('.')
@@ -118,7 +118,7 @@ export function tokenSuite(api: Api): void {
     })
 
     it('does not log in, where it would become a session that outlives it', async () => {
-      const token = await issue({ stream: freshName() })
+      const token = await issue({ stream: freshName(), allTenants: true })
       const answer = await api.raw('/v1/session', {
         method: 'POST',
         headers: { 'content-type': 'application/json', 'sec-fetch-site': 'same-origin' },
