@@ -44,11 +44,12 @@ export function tenantRequired(stream: string): MillraceError {
 }
 
 /**
- * Refuses a stream that has tenants. One statement.
+ * Refuses a stream that has tenants. With a tenant in another database, the stream may only exist there. One statement.
  *
  * @throws INVALID_INPUT; `details.field` is `allTenants`
  */
 export async function assertNoTenants(on: Executor, stream: string): Promise<void> {
-  const rows = await runQuery(on, sql`select 1 as found where ${streamHasTenants(on, stream)}`)
+  const isAway = sql`exists (select from ${on.tables.placements} p where p.away)`
+  const rows = await runQuery(on, sql`select 1 as found where ${isAway} or ${streamHasTenants(on, stream)}`)
   if (rows.length > 0) throw tenantRequired(stream)
 }
