@@ -8730,7 +8730,8 @@ $$;
 
 -- Source: drizzle/functions/jobs/is_from.sql
 -- Whether an event is among those that a job selects on a stream with a source or a watched table (I4). Stored sources
--- have no handle, so one that was pointed at the stream of a declared source of its provider counts as that source.
+-- have no handle, so one that was pointed at the stream of a declared source of its provider counts as that source. A
+-- tenant's source never does: the customer has its secret, and can sign any event.
 --
 -- @param p_from `from` of a StoredJob's trigger: the types for each origin; an entry without an origin takes any
 CREATE OR REPLACE FUNCTION "millrace"."is_from"(p_from jsonb, p_origin text, p_type text, p_headers json) RETURNS boolean
@@ -8746,7 +8747,8 @@ BEGIN
       WHERE (f.exact IS NULL OR p_type = ANY (f.exact) OR p_type LIKE ANY (f.patterns))
         AND (f.origin IS NULL OR f.origin = p_origin OR EXISTS (
           SELECT FROM "millrace"."sources" stored JOIN "millrace"."sources" own USING (provider, stream)
-            WHERE stored.name = substr(p_origin, 8) AND stored.sealed IS NOT NULL AND own.name = substr(f.origin, 8))));
+            WHERE stored.name = substr(p_origin, 8) AND stored.sealed IS NOT NULL AND stored.tenant IS NULL
+              AND own.name = substr(f.origin, 8))));
 END
 $$;
 
@@ -15916,7 +15918,7 @@ $$;
 
 -- Source: drizzle/functions/webhooks/restore_deliveries.sql
 -- For end_resend: moves a locked webhook's saved deliveries back, unless their events have a row again. Afterwards, the first waiting
--- delivery of each unit is its head. Dead letters that somebody has asked for meanwhile are queued, as by recover_webhook.
+-- delivery of each unit is its head. Dead letters that somebody has asked for meanwhile are queued, as by recover_deliveries.
 CREATE OR REPLACE FUNCTION "millrace"."restore_deliveries"(p_id text) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET jit = off SET plan_cache_mode = force_generic_plan
@@ -18422,7 +18424,7 @@ END
 $$;
 
 -- Source: drizzle/functions/webhooks/follow_recoveries_2.sql
--- The step of flush_outcomes for webhooks on which recover_webhook was called (W22). p_held_ids are locked, and their deliveries are
+-- The step of flush_outcomes for webhooks on which recover_deliveries was called (W22). p_held_ids are locked, and their deliveries are
 -- written. The other arguments are those of flush_outcomes.
 CREATE OR REPLACE FUNCTION "millrace"."follow_recoveries_2"(p_held_ids text[], p_ids text[], p_flags jsonb, p_versions bigint[], p_rows json)
 RETURNS void
@@ -21812,7 +21814,7 @@ BEGIN
 END
 $$;
 
--- Source: drizzle/functions/webhooks/recover_webhook.sql
+-- Source: drizzle/functions/webhooks/recover_deliveries.sql
 -- One step of `webhooks.recover` (W22): queues the next p_limit of a webhook's stored deliveries, oldest first. The last step turns a
 -- disabled webhook on. Returns no row if there is no such webhook.
 --
@@ -21821,7 +21823,10 @@ $$;
 -- comes from a second caller, who was told that there is more, and would count every event again.
 --
 -- The lease stays, so that its worker can save what it has sent. That worker notices the version, which grows by p_version_step.
-CREATE OR REPLACE FUNCTION "millrace"."recover_webhook"(p_id text, p_limit integer, p_version_step integer)
+--
+-- @param p_exact, p_patterns the types of a portal link; null: all. Dead letters of other types stay dead. Their retries are queued, because
+--   they are sent in any case, and later events may wait behind them.
+CREATE OR REPLACE FUNCTION "millrace"."recover_deliveries"(p_id text, p_limit integer, p_version_step integer, p_exact text[], p_patterns text[])
 RETURNS TABLE (o_resent integer, o_has_more boolean, o_turned_on boolean, o_stream_id integer, o_tenant text)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET jit = off SET plan_cache_mode = force_generic_plan
@@ -21850,18 +21855,18 @@ BEGIN
   PERFORM "millrace"."owe_deliveries"(p_id, NULL, '-infinity', 'infinity') WHERE v_through = -1;
   o_resent := 0;
   FOR v_row IN
-    SELECT d.*, e.key, e."offset" IS NOT NULL AS is_stored FROM (
+    SELECT d.*, e.key, e."offset" IS NOT NULL AND (p_exact IS NULL OR e.type = ANY (p_exact) OR e.type LIKE ANY (p_patterns)) AS is_wanted FROM (
         SELECT d."offset", d.state, d.unit, d.attempts, greatest(d.planned_at, d.due_at) AS attempt_at FROM "millrace"."deliveries" d
           WHERE d.webhook_id = p_id AND d."offset" > v_through ORDER BY d."offset" LIMIT p_limit) d
       LEFT JOIN LATERAL (
-        SELECT e."offset", e.key FROM "millrace"."events" e WHERE e.stream_id = v_webhook.stream_id AND e."offset" = d."offset" OFFSET 0) e ON true
+        SELECT e."offset", e.key, e.type FROM "millrace"."events" e WHERE e.stream_id = v_webhook.stream_id AND e."offset" = d."offset" OFFSET 0) e ON true
   LOOP
     v_through := v_row."offset";
     -- An event that was given up before its turn would pass the earlier ones of its key, which are still in the stream.
-    CONTINUE WHEN v_row.state = 'dead' AND (NOT v_row.is_stored
+    CONTINUE WHEN v_row.state = 'dead' AND (NOT v_row.is_wanted
       OR (v_row."offset" > v_webhook."offset" AND v_row.attempts = 0 AND v_row.unit IS NULL));
     CONTINUE WHEN v_row.attempt_at > v_postponed;
-    o_resent := o_resent + v_row.is_stored::integer;
+    o_resent := o_resent + v_row.is_wanted::integer;
     CONTINUE WHEN v_row.state = 'blocked';
     PERFORM "millrace"."recover_delivery"(p_id, v_row."offset",
       -- a redrive takes a delivery out of its unit
