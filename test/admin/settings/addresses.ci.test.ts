@@ -155,6 +155,7 @@ describe('a connection', () => {
       'sslmode=verify-full',
     ],
     [undefined, 'SASL: SCRAM-SERVER-FIRST-MESSAGE: client password must be a string', 'add the password'],
+    [undefined, 'internal error; reference = 6niiv11g636quhvi77i86g8m', 'use Hyperdrive'],
     ['ENOTFOUND', 'getaddrinfo ENOTFOUND db.abc.supabase.co', "use the pooler's"],
   ])('that fails with %s %s gets advice', (code, message, advice) => {
     expect(translateError(Object.assign(new Error(message), { code })).message).toContain(advice)

@@ -4,6 +4,11 @@ const unknownAuthority =
 /** Patterns of code and message. `pg` and workerd give most of these errors no code, so only advice depends on them. */
 const advice: readonly [RegExp, string][] = [
   [/SELF_SIGNED_CERT|UNABLE_TO_(VERIFY_LEAF|GET_ISSUER)|UnknownIssuer/, unknownAuthority],
+  // all that workerd says about a certificate that it doesn't trust
+  [
+    /^internal error; reference/,
+    "if the certificate is from a private authority, as on Supabase and RDS, use Hyperdrive: a Worker can't use MILLRACE_DATABASE_CA",
+  ],
   [
     /ERR_TLS_CERT_ALTNAME/,
     'use the host that the certificate names; to check only its authority, add uselibpqcompat=true&sslmode=verify-ca beside MILLRACE_DATABASE_CA or sslrootcert',
