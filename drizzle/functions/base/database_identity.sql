@@ -15,14 +15,13 @@ BEGIN
   v_identity := nullif(current_setting('neon.branch_id', true), '');
   IF v_identity IS NULL THEN
     BEGIN
-      SELECT c.system_identifier::text INTO v_identity FROM pg_control_system() c;
+      v_identity := (pg_control_system()).system_identifier::text;
     EXCEPTION WHEN OTHERS THEN
       v_identity := 'hidden';
     END;
   END IF;
   v_identity := v_identity || '/' || (SELECT d.oid::text FROM pg_database d WHERE d.datname = current_database());
-  PERFORM set_config('millrace.database_identity', v_identity, false);
-  RETURN v_identity;
+  RETURN set_config('millrace.database_identity', v_identity, false);
 END
 $$;
 
