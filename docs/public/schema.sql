@@ -1486,14 +1486,13 @@ BEGIN
   v_identity := nullif(current_setting('neon.branch_id', true), '');
   IF v_identity IS NULL THEN
     BEGIN
-      SELECT c.system_identifier::text INTO v_identity FROM pg_control_system() c;
+      v_identity := (pg_control_system()).system_identifier::text;
     EXCEPTION WHEN OTHERS THEN
       v_identity := 'hidden';
     END;
   END IF;
   v_identity := v_identity || '/' || (SELECT d.oid::text FROM pg_database d WHERE d.datname = current_database());
-  PERFORM set_config('millrace.database_identity', v_identity, false);
-  RETURN v_identity;
+  RETURN set_config('millrace.database_identity', v_identity, false);
 END
 $$;
 
@@ -4059,22 +4058,34 @@ RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 BEGIN
   -- a role may have the grants of an earlier release
-  IF has_table_privilege('"millrace"."ancestry"', 'SELECT') THEN
+  IF has_table_privilege('"millrace"."ancestry"'::regclass::oid, 'SELECT') THEN
     IF EXISTS (SELECT FROM "millrace"."ancestry" a WHERE a.installation_id <> (SELECT i.id FROM "millrace"."installation" i)) THEN
       RETURN false;
     END IF;
   END IF;
-  IF p_name IS NULL AND p_environment = 'dev-or-preview' THEN
-    RETURN coalesce(p_identity = "millrace"."database_identity"(), true) AND coalesce(
+  -- Every claim runs this, and each transaction prepares the expressions that it reaches, so the usual ones are short.
+  IF p_name = p_environment THEN
+    NULL;
+  ELSIF p_environment = 'dev-or-preview' THEN
+    IF p_name <> 'development' OR p_name IS NULL AND NOT coalesce(
       (SELECT bool_and(d.versions = ARRAY[p_environment]) FROM "millrace"."deployments" d),
-      NOT EXISTS (SELECT FROM "millrace"."webhooks"));
+      NOT EXISTS (SELECT FROM "millrace"."webhooks")) THEN
+      RETURN false;
+    END IF;
+  ELSIF p_name IS NOT NULL OR p_environment <> 'production' THEN
+    RETURN false;
   END IF;
-  RETURN CASE WHEN p_name IS NULL THEN coalesce(p_environment, 'production') = 'production'
-      ELSE coalesce(p_name = p_environment OR p_environment = 'dev-or-preview' AND p_name = 'development', false) END
-    AND (p_identity IS NULL
-      -- uses the value that the session has already read, without calling the function
-      OR p_identity = coalesce(current_setting('millrace.database_identity', true), '')
-      OR p_identity = "millrace"."database_identity"());
+  -- the value that the session has already read
+  IF p_identity = current_setting('millrace.database_identity', true) THEN
+    RETURN true;
+  END IF;
+  -- Over HTTP, Neon resets that value after each statement. This spares the call: a catalog's path has the database's OID.
+  IF current_setting('neon.branch_id', true) <> '' THEN
+    IF p_identity = concat(current_setting('neon.branch_id'), '/', split_part(pg_relation_filepath('pg_class'::regclass), '/', 2)) THEN
+      RETURN true;
+    END IF;
+  END IF;
+  RETURN p_identity IS NULL OR p_identity = "millrace"."database_identity"();
 END
 $$;
 
