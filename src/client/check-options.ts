@@ -6,6 +6,7 @@ import {
   type Fields,
   type NextOption,
 } from '../base/errors/unknown-options.ts'
+import { assertAnyTenant } from '../base/errors/misspelled-tenant.ts'
 import { consoleLog } from '../base/ports/console-log.ts'
 import type { PageOptions } from './types.ts'
 
@@ -18,10 +19,11 @@ export function warnOfOptions(call: string, given: object | undefined, known: Fi
   warnOfUnknown(consoleLog, `client: ${call}`, given, known)
 }
 
-/** The query for a page of a list. */
+/** The query for a page of a list. One that takes a tenant passes that by itself. */
 export function pageQuery<Cursor>(
   options: PageOptions<Cursor>,
 ): Pick<PageOptions<Cursor>, 'limit' | 'cursor'> {
+  assertAnyTenant(options)
   warnOfNext('cursor', options)
   return { limit: options.limit, cursor: options.cursor }
 }

@@ -23,6 +23,7 @@ import type {
 import type { CreatedToken } from '../base/api/token.ts'
 import { invalidInput } from '../base/errors/millrace-error.ts'
 import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
+import { assertAnyTenant } from '../base/errors/misspelled-tenant.ts'
 import { systemClock } from '../base/ports/system-ports.ts'
 import type { Answer } from './answer-error.ts'
 import { bodyOf, objectWithData } from './data.ts'
@@ -113,8 +114,7 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
     { signal, idempotencyKey, ...query }: RunOptions & CreateOptions = {},
     body?: object,
   ): Promise<Answer> {
-    if ('tenant' in query && !query.tenant)
-      throw invalidInput('tenant', 'is empty: leave it out to allow any')
+    assertTenantOrAll(query)
     const address = segment('run', typeof run === 'object' ? `key:${run?.dedupeKey ?? ''}` : String(run))
     return send({
       path: `${path}/runs/${address}${rest}`,
@@ -128,7 +128,8 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
     jsonOf(await call(run, '/output', options))
   const changeFailures =
     (how: string): JobClient['retryFailures'] =>
-    async ({ state, pattern }, { signal, onProgress } = {}) => {
+    async ({ state, pattern, ...group }, { signal, onProgress, ...others } = {}) => {
+      assertAnyTenant({ ...group, ...others })
       let total = 0
       for (let cursor: string | undefined; ;) {
         const body = bodyOf({ state, pattern, cursor })

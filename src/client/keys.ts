@@ -45,8 +45,8 @@ export function createKeys(send: Send): KeysClient {
     },
     async list(options = {}) {
       assertTenantOrAll(options)
-      const { tenant, signal } = options
-      return jsonOf(await send({ path: collection, query: { ...pageQuery(options), tenant }, signal }))
+      const { tenant, signal, ...range } = options
+      return jsonOf(await send({ path: collection, query: { ...pageQuery(range), tenant }, signal }))
     },
     async update(id, change, { signal } = {}) {
       const path = `${collection}/${segment('key', id)}`

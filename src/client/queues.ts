@@ -6,6 +6,7 @@ import { getFailure } from './overview.ts'
 import { deleteAll, jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 import { pageQuery } from './check-options.ts'
+import { assertAnyTenant } from '../base/errors/misspelled-tenant.ts'
 
 /** A message to send. Units and defaults are the same as in the library. */
 export type NewMessage = DataInput & {
@@ -231,7 +232,8 @@ export function createQueue(send: Send, name: string): QueueClient {
     async redrive({ signal, ...chosen } = {}) {
       return jsonOf<{ redriven: number[] }>(await post('redrive', bodyOf(chosen), { signal })).redriven
     },
-    async purge({ ids, signal } = {}) {
+    async purge({ ids, signal, ...others } = {}) {
+      assertAnyTenant(others)
       if (ids?.length === 0) return 0
       const answer = await deleteAll(send, {
         path: `${path}/dead`,

@@ -15,6 +15,7 @@ import type { EarlyOption, Recovered } from '../base/api/redrive.ts'
 import type { DryRunOption, ResendEstimate } from '../base/api/resend.ts'
 import type { ResumeOption, SeekTarget } from '../base/api/webhook.ts'
 import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
+import { assertAnyTenant } from '../base/errors/misspelled-tenant.ts'
 import { bodyOf, withDataText } from './data.ts'
 import { typeList } from './events.ts'
 import { getFailure } from './overview.ts'
@@ -180,8 +181,9 @@ export interface WebhookActions {
 const longestAttemptMs = 30_000
 
 export function createWebhookActions(send: Send, item: (id: string) => string): WebhookActions {
-  const post = async (id: string, action: string, options: CreateOptions = {}, body: object = {}) =>
-    send({
+  const post = async (id: string, action: string, options: CreateOptions = {}, body: object = {}) => {
+    assertAnyTenant(options)
+    return send({
       method: 'POST',
       path: `${item(id)}/${action}`,
       body: bodyOf(body),
@@ -189,9 +191,11 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       idempotencyKey: options.idempotencyKey,
       ...(action === 'test' || action === 'challenge' ? { waitMs: longestAttemptMs } : {}),
     })
+  }
   const onDelivery =
     (action: string): WebhookActions['retry'] =>
-    async (id, offset, { signal, early } = {}) => {
+    async (id, offset, { signal, early, ...others } = {}) => {
+      assertAnyTenant(others)
       const path = `${item(id)}/deliveries/${segment('offset', String(offset))}/${action}`
       await send({ method: 'POST', path, signal, ...(early !== undefined && { body: bodyOf({ early }) }) })
     }
@@ -226,6 +230,7 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
     stopResend: async (id, options) => jsonOf(await post(id, 'stop-resend', options)),
     recover: async (id, options) => jsonOf(await post(id, 'recover', options)),
     async redrive(id, { signal, onProgress, ...range } = {}) {
+      assertAnyTenant(range)
       warnOfOptions('webhooks.redrive', range, { since: true, until: true })
       return redriveInSteps(
         async (step) => jsonOf(await post(id, 'redrive', { signal }, { ...timesOf(range), ...step })),

@@ -1,7 +1,7 @@
 import type { ImportedEndpoint, ImportOptions, ImportResult } from '../base/api/webhook-import.ts'
 import type { CountOption } from '../base/api/webhook.ts'
-import { assertNoTenant } from '../base/errors/misspelled-tenant.ts'
-import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
+import { assertAnyTenant, assertNoTenant } from '../base/errors/misspelled-tenant.ts'
+import { type SureTenant, assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { bodyOf } from './data.ts'
 import { createWebhookActions, type WebhookActions } from './webhook-actions.ts'
 import { jsonOf, segment, type Send } from './request.ts'
@@ -24,7 +24,7 @@ export interface WebhooksClient extends WebhookActions {
    *
    * @throws INVALID_INPUT, INVALID_NAME, TARGET_FORBIDDEN, OFFSET_AHEAD
    */
-  create(input: WebhookInput, options?: CreateOptions): Promise<CreatedWebhook>
+  create<Shape>(input: WebhookInput & SureTenant<Shape>, options?: CreateOptions): Promise<CreatedWebhook>
   /**
    * Creates the webhooks that are missing for up to 1,000 endpoints, 1 MiB in all. Returns a result for each, in order: an
    * endpoint that fails doesn't stop the others. A repeat creates nothing twice, and changes nothing.
@@ -70,12 +70,12 @@ export function createWebhooks(send: Send): WebhooksClient {
     },
     async list(options = {}) {
       assertTenantOrAll(options)
-      const { stream, tenant, agents, failing, problem, signal } = options
+      const { stream, tenant, agents, failing, problem, signal, ...range } = options
       return jsonOf(
         await send({
           path: collection,
           query: {
-            ...pageQuery(options),
+            ...pageQuery(range),
             stream,
             tenant,
             agents: agents?.toString(),
@@ -86,13 +86,16 @@ export function createWebhooks(send: Send): WebhooksClient {
         }),
       )
     },
-    async get(id, { countTo, signal } = {}) {
+    async get(id, { countTo, signal, ...others } = {}) {
+      assertAnyTenant(others)
       return jsonOf(await send({ path: item(id), query: { countTo }, signal }))
     },
-    async update(id, change, { signal } = {}) {
+    async update(id, change, { signal, ...others } = {}) {
+      assertAnyTenant(others)
       return jsonOf(await send({ method: 'PATCH', path: item(id), body: bodyOf(change), signal }))
     },
-    async delete(id, { signal } = {}) {
+    async delete(id, { signal, ...others } = {}) {
+      assertAnyTenant(others)
       await send({ method: 'DELETE', path: item(id), signal })
     },
   }

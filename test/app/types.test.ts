@@ -136,3 +136,18 @@ it("narrows a consumer's events by `on`, and types its `tx` by `db`", () => {
     )
   })
 })
+
+it("refuses a webhook's tenant that may be missing", () => {
+  const { webhooks } = app.store
+  const hook = { stream: 'shop', url: 'https://example.com/' }
+  const create = (tenant: string | undefined) => [
+    // @ts-expect-error it may be undefined
+    webhooks.create({ ...hook, tenant }),
+    // @ts-expect-error null is no tenant
+    webhooks.create({ ...hook, tenant: tenant ?? null }),
+    // @ts-expect-error an unknown field stays an error
+    webhooks.create({ ...hook, tenantId: tenant! }),
+    webhooks.create({ ...hook, ...(tenant === undefined ? { allTenants: true } : { tenant }) }),
+  ]
+  expectTypeOf(create).toBeFunction()
+})

@@ -20,11 +20,11 @@ type PlainRuns = PlainCalls<
 
 /** The writes also wake if nothing has changed: they may repeat a call that ended between its commit and its wake. */
 export const runCalls: Calls<PlainRuns> = {
-  signal: { options: 3, wakes: 'queues' },
-  cancel: { options: 1, wakes: 'queues' },
-  cancelAll: { options: 1, wakes: 'queues' },
-  retry: { options: 1, wakes: 'queues' },
-  get: { options: 1, skipsDeclarations: true },
+  signal: { options: 3, wakes: 'queues', anyTenant: true },
+  cancel: { options: 1, wakes: 'queues', anyTenant: true },
+  cancelAll: { options: 1, wakes: 'queues', anyTenant: true },
+  retry: { options: 1, wakes: 'queues', anyTenant: true },
+  get: { options: 1, skipsDeclarations: true, anyTenant: true },
   list: { options: 1, skipsDeclarations: true },
 }
 

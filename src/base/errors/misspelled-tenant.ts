@@ -44,6 +44,15 @@ export function assertNoTenant(options: object | undefined, advice: string): voi
     throw invalidInput('tenant', `has no effect here: ${advice}`)
 }
 
+/**
+ * For calls that take an id, and for lists and bulk actions that can't select by tenant.
+ *
+ * @throws INVALID_INPUT if the options have a tenant
+ */
+export function assertAnyTenant(options: object | undefined): void {
+  assertNoTenant(options, 'the call reaches every tenant, so check the `tenant` of what you read')
+}
+
 /** The part of a log that this folder needs. */
 export interface Warner {
   warn(facts: object, message: string): void

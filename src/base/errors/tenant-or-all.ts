@@ -1,5 +1,18 @@
 import { invalidInput } from './millrace-error.ts'
 import { assertTenantSpelling } from './misspelled-tenant.ts'
+import type { Noting } from './overloads.ts'
+
+/**
+ * Intersect the argument that takes `tenant` with this, and let the call infer `Shape`. Without `exactOptionalPropertyTypes`,
+ * `tenant?: string` alone would accept a value that may be undefined. Not for a call that returns a page: in a loop over
+ * `next`, the compiler couldn't infer the page's type.
+ */
+export type SureTenant<Shape> = Noting<Shape> &
+  (Shape extends { tenant: infer Tenant }
+    ? [Tenant] extends [string]
+      ? unknown
+      : { tenant: string }
+    : unknown)
 
 /**
  * For calls that cover all tenants if they get none. Only leaving `tenant` out means all: a missing value is usually a login

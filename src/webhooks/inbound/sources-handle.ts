@@ -21,7 +21,7 @@ export const sourceCalls: Calls<Sources> = {
   put: { wakes: 'nobody' },
   delete: { wakes: 'nobody' },
   get: {},
-  list: { paged: [0, 'after'] },
+  list: { paged: [0, 'after'], anyTenant: true },
 }
 
 /** Sends no statement. */

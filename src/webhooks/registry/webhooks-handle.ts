@@ -50,7 +50,7 @@ import { updateWebhook } from './update-webhook.ts'
 import { warnOfUnknown } from '../../base/errors/unknown-options.ts'
 import { byLibrary } from '../../events/streams/audit.ts'
 import type { HistoryEntry, HistoryRange } from '../../base/api/history.ts'
-import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
+import { type SureTenant, assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { getWebhookHistory } from './log/get-history.ts'
 
 /** How to create webhooks. Use the same settings as the processes that deliver. */
@@ -96,7 +96,7 @@ export interface Webhooks {
    *   types: ['order.*'],
    * })
    */
-  create(input: WebhookInput, options?: TxOption): Promise<CreatedWebhook>
+  create<Shape>(input: WebhookInput & SureTenant<Shape>, options?: TxOption): Promise<CreatedWebhook>
   /**
    * Creates the webhooks that are missing for up to 1,000 endpoints, with one statement. Returns an object for each
    * endpoint, in order, whose `result` is `created`, `exists`, `failed`, or `new` in a dry run. An endpoint that fails
@@ -356,29 +356,29 @@ export interface Webhooks {
 export const webhookCalls: Calls<Webhooks> = {
   create: { options: 1, wakes: 'all' },
   import: { options: 2, wakes: 'all' },
-  update: { options: 2, wakes: 'all' },
-  resume: { options: 1, wakes: 'all' },
-  seek: { options: 2, wakes: 'all' },
-  stopResend: { options: 1, wakes: 'all' },
-  recover: { options: 1, wakes: 'all' },
-  redrive: { options: 1, wakes: 'all' },
-  retry: { options: 2, wakes: 'all' },
-  giveUp: { options: 2, wakes: 'all' },
-  retryAll: { options: 1, wakes: 'all' },
+  update: { options: 2, wakes: 'all', anyTenant: true },
+  resume: { options: 1, wakes: 'all', anyTenant: true },
+  seek: { options: 2, wakes: 'all', anyTenant: true },
+  stopResend: { options: 1, wakes: 'all', anyTenant: true },
+  recover: { options: 1, wakes: 'all', anyTenant: true },
+  redrive: { options: 1, wakes: 'all', anyTenant: true },
+  retry: { options: 2, wakes: 'all', anyTenant: true },
+  giveUp: { options: 2, wakes: 'all', anyTenant: true },
+  retryAll: { options: 1, wakes: 'all', anyTenant: true },
   // these publish events on Millrace's own streams
-  rotateSecret: { options: 1, wakes: 'all' },
-  delete: { options: 1, wakes: 'all' },
-  pause: { options: 1, wakes: 'all' },
-  get: { options: 1 },
+  rotateSecret: { options: 1, wakes: 'all', anyTenant: true },
+  delete: { options: 1, wakes: 'all', anyTenant: true },
+  pause: { options: 1, wakes: 'all', anyTenant: true },
+  get: { options: 1, anyTenant: true },
   list: { paged: [0, 'cursor'] },
   test: {},
   challenge: {},
-  deliveries: { paged: [1, 'cursor'] },
+  deliveries: { paged: [1, 'cursor'], anyTenant: true },
   delivery: {},
   eventDeliveries: { paged: [2, 'cursor'] },
-  attempts: { paged: [1, 'cursor'] },
+  attempts: { paged: [1, 'cursor'], anyTenant: true },
   failure: {},
-  history: { paged: [1, 'cursor'] },
+  history: { paged: [1, 'cursor'], anyTenant: true },
 }
 
 /** Sends no statement. */

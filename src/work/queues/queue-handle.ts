@@ -235,9 +235,9 @@ export const queueCalls: Calls<QueueHandle<unknown>> = {
   send: { options: 1, wakes: 'queues', sends: true, nested: ['queue.send', 0, nestedOptions] },
   sendMany: { options: 1, wakes: 'queues', sends: true, nested: ['queue.sendMany', 0, nestedOptions] },
   update: { options: 2, wakes: 'queues' },
-  redrive: { options: 0, wakes: 'queues' },
+  redrive: { options: 0, wakes: 'queues', anyTenant: true },
   // frees a key
-  cancel: { options: 1, wakes: 'queues' },
+  cancel: { options: 1, wakes: 'queues', anyTenant: true },
   // may give the queue a target
   configure: { options: 1, wakes: 'all' },
   // these free a key or a slot under the queue's limit, and wake if the queue has a target
@@ -246,12 +246,12 @@ export const queueCalls: Calls<QueueHandle<unknown>> = {
   retry: { options: 1, wakes: 'itself' },
   fail: { options: 1, wakes: 'itself' },
   extend: { options: 1, wakes: 'nobody' },
-  purgeDeadLetters: { options: 0, wakes: 'nobody' },
+  purgeDeadLetters: { options: 0, wakes: 'nobody', anyTenant: true },
   claim: {},
-  peek: { options: 1 },
-  get: { options: 1 },
-  stats: { options: 0 },
-  deadLetters: { options: 0, paged: [0, 'after'] },
+  peek: { options: 1, anyTenant: true },
+  get: { options: 1, anyTenant: true },
+  stats: { options: 0, anyTenant: true },
+  deadLetters: { options: 0, paged: [0, 'after'], anyTenant: true },
   failure: {},
   work: 'direct',
 }

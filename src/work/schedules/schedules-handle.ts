@@ -60,12 +60,12 @@ export interface Schedules {
 
 export const scheduleCalls: Calls<Schedules> = {
   put: { options: 2, wakes: 'all', nested: ['schedules.put', 1, { target: { kind: true, name: true } }] },
-  resume: { options: 1, wakes: 'all' },
-  runNow: { options: 1, wakes: 'all' },
-  delete: { options: 1, wakes: 'nobody' },
-  pause: { options: 1, wakes: 'nobody' },
-  get: { options: 1 },
-  list: { paged: [0, 'after'] },
+  resume: { options: 1, wakes: 'all', anyTenant: true },
+  runNow: { options: 1, wakes: 'all', anyTenant: true },
+  delete: { options: 1, wakes: 'nobody', anyTenant: true },
+  pause: { options: 1, wakes: 'nobody', anyTenant: true },
+  get: { options: 1, anyTenant: true },
+  list: { paged: [0, 'after'], anyTenant: true },
 }
 
 /** Sends no statement. */

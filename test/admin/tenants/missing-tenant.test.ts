@@ -98,6 +98,34 @@ it.each([
   }
 })
 
+it('a call that reaches every tenant refuses one, which would seem to limit it', async () => {
+  const options = { tenant: 'acme' } as never
+  const { render } = declared()
+  const calls = [store, client].flatMap(({ webhooks, schedules, sources, queue }) => [
+    ...(['get', 'delete', 'pause', 'redrive', 'recover', 'retryAll', 'history'] as const).map(
+      (name) => () => webhooks[name]('wh_1', options),
+    ),
+    () => webhooks.update('wh_1', {}, options),
+    () => webhooks.retry('wh_1', 1, options),
+    () => schedules.list(options),
+    () => sources.list(options),
+    () => queue('mail').redrive(options),
+    () => queue('mail').deadLetters(options),
+  ])
+  calls.push(
+    ...(['get', 'cancel', 'retry'] as const).map((name) => () => render[name](1, options)),
+    () => render.cancelAll({ key: 'k' }, options),
+    () => store.queue('mail').purgeDeadLetters(options),
+    () => client.queue('mail').purge(options),
+    () => client.job('render').cancelFailures({ state: 'failed', pattern: 'x' }, options),
+  )
+  for (const call of calls)
+    await expect(call(), String(call)).rejects.toMatchObject({
+      code: 'INVALID_INPUT',
+      details: { field: 'tenant' },
+    })
+})
+
 it("where no tenant means nobody's, a result's `tenant: null` can be written back", async () => {
   for (const { stream, schedules } of [store, client]) {
     const notes = stream('notes')

@@ -22,20 +22,23 @@ beforeAll(async () => {
 })
 afterAll(() => server.close())
 
-it.each(['library', 'client'])('a stream with tenants needs a tenant or `allTenants`: %s', async (kind) => {
-  const { webhooks } = kind === 'client' ? client : store
-  for (const stream of ['orders', 'unused']) {
-    const input = { stream, url, paused }
-    const before = await webhooks.list({ stream })
-    for (const more of [{}, { allTenants: false }, { allTenants: true, tenant: 'acme' }])
-      await expect(webhooks.create({ ...input, ...more })).rejects.toMatchObject(refusal('allTenants'))
-    expect(await webhooks.list({ stream })).toEqual(before)
-    expect(await webhooks.create({ ...input, allTenants: true })).toMatchObject({
-      tenant: null,
-      allTenants: true,
-    })
-  }
-})
+it.each(['library', 'client'])(
+  'W25 a stream with tenants needs a tenant or `allTenants`: %s',
+  async (kind) => {
+    const { webhooks } = kind === 'client' ? client : store
+    for (const stream of ['orders', 'unused']) {
+      const input = { stream, url, paused }
+      const before = await webhooks.list({ stream })
+      for (const more of [{}, { allTenants: false }, { allTenants: true, tenant: 'acme' }])
+        await expect(webhooks.create({ ...input, ...more })).rejects.toMatchObject(refusal('allTenants'))
+      expect(await webhooks.list({ stream })).toEqual(before)
+      expect(await webhooks.create({ ...input, allTenants: true })).toMatchObject({
+        tenant: null,
+        allTenants: true,
+      })
+    }
+  },
+)
 
 it("other streams, and Millrace's own, need no word", async () => {
   await store.webhooks.create({ stream: 'millrace.webhooks', tenant: 'acme', url, paused })
@@ -64,7 +67,7 @@ it('a repeated request gets its first answer, although the stream has got tenant
   await client.webhooks.delete(id)
 })
 
-it("no update takes a webhook's tenant away, or pretends to limit one for all", async () => {
+it("W25 no update takes a webhook's tenant away, or pretends to limit one for all", async () => {
   const { id } = await store.webhooks.create({ stream: 'orders', tenant: 'acme', url, paused })
   const forAll = await store.webhooks.create({ stream: 'orders', allTenants: true, url, paused })
   for (const { webhooks } of [store, client]) {
@@ -77,7 +80,7 @@ it("no update takes a webhook's tenant away, or pretends to limit one for all", 
   expect(await store.webhooks.get(id)).toMatchObject({ tenant: 'acme', allTenants: false })
 })
 
-it('doctor lists a webhook whose stream has got tenants, until somebody confirms it', async () => {
+it('W25 doctor lists a webhook whose stream has got tenants, until somebody confirms it', async () => {
   const { id } = await store.webhooks.create({ stream: 'grown', url, paused })
   expect(await unconfirmedWebhooks(server.db)).toEqual([])
   await store.stream('grown').publish({ type: 'placed', tenant: 'globex', data: 1 })
