@@ -27,7 +27,7 @@ export async function makeOthers(server: Server, random: Random): Promise<KnownT
 /** Makes several, since sessions delete them. Their stream's types have examples, which a request can be signed for. */
 export async function makeWebhooks(server: Server, known: KnownThings, stream: string): Promise<void> {
   const client = createClient(server)
-  const webhook = { stream, url: `${server.receiverUrl}/fails`, maxAttempts: 50 }
+  const webhook = { stream, url: `${server.receiverUrl}/fails`, maxAttempts: 50, allTenants: true }
   for (let made = 0; made < 10; made++) known.learn('webhooks', await client.webhooks.create(webhook))
   for (const type of types) await client.eventTypes.set(stream, type, { example: 1 })
 }

@@ -9,6 +9,7 @@ import { silentLog } from '../../../src/base/ports/system-ports.ts'
 import { answerChallenge, textSecret, verifyWebhook } from '../../../src/webhooks/signing/receive.ts'
 import { call } from '../../app/support/apps.ts'
 import { run } from '../../cli/support/run.ts'
+import { orAllTenants } from '../../support/or-all-tenants.ts'
 
 const hex = (secret: string, text: string): string => createHmac('sha256', secret).update(text).digest('hex')
 const signed: Format = ({ event, secrets, attempt }) => {
@@ -47,7 +48,7 @@ beforeEach(async () => {
 
 const url = 'https://shop.example/hook'
 const create = (more?: Partial<WebhookInput>) =>
-  store.webhooks.create({ stream: 'orders', url, format: 'own', jitterPercent: 0, ...more })
+  store.webhooks.create(orAllTenants({ stream: 'orders', url, format: 'own', jitterPercent: 0, ...more }))
 const sent = (): DeliveredWebhook[] => test.delivered().slice(before)
 const verify = (secret: string, { headers, body }: DeliveredWebhook) =>
   verifyWebhook({ secret, headers, body, toleranceSeconds: Infinity })
@@ -158,7 +159,7 @@ it("W9: a format changes neither the URL, nor the endpoint's headers, nor what o
   }
   const auth = { type: 'basic', username: 'u', password: 'p' } as const
   await create({ auth, secretHeaders: { 'x-api-key': 'theirs' }, headers: { 'x-team': 'theirs' } })
-  await store.webhooks.create({ stream: 'orders', url: `${url}/raw`, format: 'raw' })
+  await store.webhooks.create({ stream: 'orders', url: `${url}/raw`, format: 'raw', allTenants: true })
   await orders.publishMany([1, 1].map((total) => ({ type: 'order.placed', data: { total }, key: 'k' })))
   await test.runUntilIdle()
   const own = sent().filter((request) => request.url === url)
