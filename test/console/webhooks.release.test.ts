@@ -179,6 +179,16 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     expectClean(page)
   })
 
+  it('lets an operator confirm that a webhook is for all tenants', async () => {
+    const { id } = await site.client.webhooks.create({ stream: 'grown', url: site.world.receiver.url })
+    const page = await site.open(`/webhooks/${id}/settings`)
+    await page.getByLabel('Confirm that it is meant for all tenants').check()
+    await button(page, /^Save/).click()
+    await page.getByText('All tenants', { exact: true }).waitFor()
+    expect(await site.client.webhooks.get(id)).toMatchObject({ allTenants: true })
+    expectClean(page)
+  })
+
   it("offers the formats of the stream, and shows a format's request and its error", async () => {
     const id = await (await startFormats(site)).deliverTo('classic')
     const page = await site.open('/webhooks')
@@ -190,6 +200,7 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     await page.getByRole('option', { name: 'discord' }).click()
     await button(dialog, 'Add webhook').click()
     await dialog.getByText('Either enter a tenant, or tick this box.').waitFor()
+    await dialog.locator('[name=allTenants]:focus').waitFor()
     await dialog.getByLabel('Send the events of all tenants').check()
     await button(dialog, 'Add webhook').click()
     await dialog.getByText('Its URL is a secret').waitFor()

@@ -71,7 +71,7 @@ describe.each<[string, Record<string, Call>]>([
   ],
 ])('%s', (_name, calls) => {
   it.each(Object.entries(calls))(
-    '%s only covers all tenants if `tenant` is left out',
+    'H8: %s only covers all tenants if `tenant` is left out',
     async (_call, call) => {
       for (const tenant of [null, undefined, ''])
         await expect(call({ tenant })).rejects.toMatchObject({

@@ -23,7 +23,7 @@ beforeAll(async () => {
 afterAll(() => server.close())
 
 it.each(['library', 'client'])(
-  'W25 a stream with tenants needs a tenant or `allTenants`: %s',
+  'H8: a stream with tenants needs a tenant or `allTenants`: %s',
   async (kind) => {
     const { webhooks } = kind === 'client' ? client : store
     for (const stream of ['orders', 'unused']) {
@@ -67,7 +67,7 @@ it('a repeated request gets its first answer, although the stream has got tenant
   await client.webhooks.delete(id)
 })
 
-it("W25 no update takes a webhook's tenant away, or pretends to limit one for all", async () => {
+it("H8: no update takes a webhook's tenant away, or pretends to limit one for all", async () => {
   const { id } = await store.webhooks.create({ stream: 'orders', tenant: 'acme', url, paused })
   const forAll = await store.webhooks.create({ stream: 'orders', allTenants: true, url, paused })
   for (const { webhooks } of [store, client]) {
@@ -80,7 +80,7 @@ it("W25 no update takes a webhook's tenant away, or pretends to limit one for al
   expect(await store.webhooks.get(id)).toMatchObject({ tenant: 'acme', allTenants: false })
 })
 
-it('W25 doctor lists a webhook whose stream has got tenants, until somebody confirms it', async () => {
+it('H8: doctor lists a webhook whose stream has got tenants, until somebody confirms it', async () => {
   const { id } = await store.webhooks.create({ stream: 'grown', url, paused })
   expect(await unconfirmedWebhooks(server.db)).toEqual([])
   await store.stream('grown').publish({ type: 'placed', tenant: 'globex', data: 1 })

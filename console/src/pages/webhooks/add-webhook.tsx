@@ -92,6 +92,7 @@ export function AddWebhook(props: {
               name="allTenants"
               label="Send the events of all tenants"
               description="Only for an endpoint of your own"
+              aria-invalid={problems.at('allTenants') !== null}
               error={problems.at('allTenants') && 'Either enter a tenant, or tick this box.'}
             />
           )}
