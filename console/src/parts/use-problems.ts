@@ -14,7 +14,7 @@ export function useProblems(error: unknown, fields: readonly string[]) {
   useEffect(() => {
     if (error === null) return
     const problem = document.querySelector<HTMLElement>('form :is([aria-invalid=true], [role=alert])')
-    problem?.scrollIntoView({ block: 'nearest' })
+    problem?.scrollIntoView({ block: 'center' })
     problem?.focus()
   }, [error])
   return {

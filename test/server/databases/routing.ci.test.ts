@@ -24,7 +24,6 @@ import { createApi, freshName, type Api } from '../http/suite/target.ts'
 import { orAllTenants } from '../../support/or-all-tenants.ts'
 import { createInstallation, type Installation } from './support/installation.ts'
 import { sealer } from '../../support/encryption.ts'
-import { orAllTenants } from '../../support/or-all-tenants.ts'
 
 let installation: Installation
 let api: Api
