@@ -61,7 +61,7 @@ describe.each([
   ['that are given in `headers`', given],
   ['that are stored unencrypted', unencrypted],
   ['after `reseal`', resealed],
-])('W24: authorization and cookie headers %s', (_, create) => {
+])('W25: authorization and cookie headers %s', (_, create) => {
   it('are sent, and never returned, also if the endpoint repeats them', async () => {
     const id = await create()
     const shown = { headers: team, secretHeaderNames: ['authorization', 'cookie'] }

@@ -49,7 +49,7 @@ it.each<[string, (store: Millrace, id: string) => Promise<unknown>]>([
   ['an import', ({ webhooks }) => webhooks.import('orders', [{ id: 'e', url, tenant: 'acme' }])],
   ["a queue's target", (store) => store.queue('mails').configure({ target: { url } })],
   ['a source', ({ sources }) => sources.put('github', source)],
-])('W24: %s needs a key, which the library reads from its variable', async (_, call) => {
+])('W25: %s needs a key, which the library reads from its variable', async (_, call) => {
   const { id } = await world.webhook()
   const before = await stored()
   await expect(call(storeWith(''), id)).rejects.toMatchObject(refusal)
@@ -93,7 +93,7 @@ describe('an installation with unencrypted secrets', () => {
     await putSource(world.db, 'github', source, unencrypted)
   })
 
-  it('W24: delivers without a key, and can declare again what it has', async () => {
+  it('W25: delivers without a key, and can declare again what it has', async () => {
     const store = storeWith('')
     const before = await stored()
     expect(await store.webhooks.import('orders', [endpoint()])).toMatchObject([{ result: 'exists', id }])
