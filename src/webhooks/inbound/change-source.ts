@@ -13,7 +13,8 @@ import { openSource } from './open-source.ts'
 import { getSource, noSource } from './read-sources.ts'
 
 /**
- * Creates or replaces a source. A customer's source doesn't become the operator's because its tenant was forgotten. Two statements.
+ * Creates or replaces a source. A customer's source doesn't become the operator's because its tenant was forgotten. Two statements,
+ * and one more without an encryption key.
  *
  * @throws INVALID_NAME, INVALID_INPUT; CONFLICT if it is declared in code, or its tenant is being erased;
  *   INVALID_SETTING for a new secret without an encryption key
