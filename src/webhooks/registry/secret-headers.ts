@@ -43,7 +43,8 @@ export async function keepingSecretHeaders<Change extends HeaderFields>(
   if (change.secretHeaders === undefined || given.secretHeaders !== undefined) return { change }
   const [stored] = await runQuery<StoredHeaders & { url: string }>(
     on,
-    sql`select id, url, headers::text as headers, sealed_headers as sealed from ${on.tables.webhooks} where id = ${id}::text`,
+    sql`select id, url, coalesce(headers::text, '{}') as headers, sealed_headers as sealed
+      from ${on.tables.webhooks} where id = ${id}::text`,
   )
   if (stored === undefined) throw noWebhook()
   const secretHeaders = { ...(await openSecretHeaders(sealer, stored)), ...change.secretHeaders }
@@ -52,7 +53,7 @@ export async function keepingSecretHeaders<Change extends HeaderFields>(
     throw otherOrigin('secretHeaders')
   return {
     change: { ...change, secretHeaders },
-    isCurrent: sql`url = ${stored.url}::text and headers::text = ${stored.headers}::text
+    isCurrent: sql`url = ${stored.url}::text and coalesce(headers::text, '{}') = ${stored.headers}::text
       and sealed_headers is not distinct from ${stored.sealed}::text`,
   }
 }

@@ -74,7 +74,8 @@ export function viewSelect(on: Executor, countTo: number = countLimit(1)): SQL {
 /** Converts a row of {@link viewSelect} to a {@link Webhook}. Of an unencrypted credential in `headers`, it only shows the name. */
 export function toWebhook(row: { view: string }): Webhook {
   const webhook = JSON.parse(row.view) as Webhook
-  const { credentials, ordinary } = splitHeaders(webhook.headers)
+  // format 1 stored null for no headers
+  const { credentials, ordinary } = splitHeaders(webhook.headers ?? {})
   const secretHeaderNames = [...new Set([...Object.keys(credentials), ...webhook.secretHeaderNames])]
   return { ...webhook, headers: ordinary, secretHeaderNames }
 }

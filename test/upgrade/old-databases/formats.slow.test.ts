@@ -462,10 +462,10 @@ describe('a database in format 1', () => {
         expect.stringMatching(/has format 1.* stop .* run `millrace migrate`/),
       ])
     }
-    expect((await run(['migrate', '--dry-run'], options)).out).toMatch(/^would convert format 1/)
+    expect((await run(['migrate', '--dry-run'], options)).out).toMatch(/^would convert format 1/m)
     expect(await describeSchema(db)).toEqual(before)
     expect((await run(['migrate'], options)).out).toMatch(
-      /^converted format 1\n[^]*role reader_\w+ keeps its custom grants/,
+      /^converted format 1\n[^]*role reader_\w+ keeps its custom grants/m,
     )
     await assertMigrated(db, files)
   })
@@ -482,6 +482,18 @@ describe('a database in format 1', () => {
     await createMillrace({ db }).stream('orders').publish({ type: 'order.new', data: 1 })
     expect(await drainOnce(db)).toMatchObject({ webhooks: 0, foreignEnvironment: null })
     expect(receiver.requests).toEqual([])
+  })
+
+  it('has webhooks without headers, which can be listed and given a credential', async () => {
+    const { db } = await createPlace()
+    const { id } = (await restore(db, 1)).webhooks.healthy!
+    await migrate(db, { files })
+    const { webhooks } = createMillrace({ db })
+    expect((await webhooks.list()).webhooks).toContainEqual(expect.objectContaining({ id, headers: {} }))
+    expect(await webhooks.update(id, { headers: { authorization: 'Bearer 1' } })).toMatchObject({
+      headers: {},
+      secretHeaderNames: ['authorization'],
+    })
   })
 
   it('is converted with a warning while a process of the first release is connected', async () => {
