@@ -102,9 +102,15 @@ export async function expectShopToGoOn(port: number, db: Db): Promise<void> {
   // the first two are repeats
   const pushes = { first: 'stored', second: 'code', third: 'stored', fourth: 'code' }
   for (const [id, source] of Object.entries(pushes)) expect(await push(port, source, id)).toBe(200)
-  expect(await resultsOf(api, 'build', 4)).toEqual(
-    Object.keys(pushes).map((id, at) => [at < 2 ? 'before' : 'after', { id }]),
-  )
+  expect(await api('GET /streams/code/events')).toMatchObject({
+    events: Object.keys(pushes).map((id) => ({ data: { id } })),
+  })
+  // since the upgrade, a customer's source doesn't start the job
+  expect(await resultsOf(api, 'build', 3)).toEqual([
+    ['before', { id: 'first' }],
+    ['before', { id: 'second' }],
+    ['after', { id: 'fourth' }],
+  ])
   expect(await api('GET /sources/stored')).toMatchObject({ rejections: [{ count: 1 }] })
 
   // the fixture has a change that no process has seen
