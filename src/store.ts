@@ -14,7 +14,6 @@ import { createLockHandle, lockCalls } from './work/locks/lock-handle.ts'
 import { listLocks } from './work/locks/read-lock.ts'
 import { errorLog } from './base/ports/console-log.ts'
 import { logLockWaits } from './postgres/db/lock-retry.ts'
-import { logSharedDedupeKeys } from './work/queues/shared-dedupe-keys.ts'
 import { completePorts } from './base/ports/given-ports.ts'
 import type { Ports } from './base/ports/ports.ts'
 import { pollsOf, type AttachWaker } from './base/ports/waker.ts'
@@ -105,7 +104,6 @@ export function openStore(options: MillraceOptions): OpenedStore {
   assertDriver(options.db)
   const ports = completePorts(options.ports ?? createSystemPorts(errorLog))
   logLockWaits(options.db, ports)
-  logSharedDedupeKeys(options.db, ports.log)
   const telling = options.deliver && tellAfterCommit(options.db, options.deliver, ports)
   const db = telling?.db ?? options.db
   return { db, telling, ports, store: createStore({ ...options, db }, ports, telling?.tell) }

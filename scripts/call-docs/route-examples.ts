@@ -178,7 +178,7 @@ export const sections: Section[] = [
     topic: 'jobs',
     title: 'Runs',
     about:
-      "`:run` is a run's id, or `key:` and its dedupe key. Every route with `:run` also takes `?tenant`, and then returns 404 unless the run belongs to that tenant.",
+      "`:run` is a run's id, or `key:` and its dedupe key. Every route with `:run` also takes `?tenant`, and then returns 404 unless the run belongs to that tenant. Without `?tenant`, a dedupe key that several tenants have returns 409.",
     examples: {
       'GET /v1/runs': { query: 'job=review&state=failed' },
       'GET /v1/jobs/:job/runs/:run': {},

@@ -64,7 +64,7 @@ export interface JobClient<Chunk = unknown> {
    * @throws INVALID_INPUT, also from the job's schema; CONFLICT if the server doesn't have that
    */
   start(run: NewRun, options?: CreateOptions): Promise<number>
-  /** A run, by its id or by `{ dedupeKey }`. `dataText` is its input as it was sent. */
+  /** A run, by its id or by `{ dedupeKey, tenant }`. `dataText` is its input as it was sent. */
   get(run: RunAddress, options?: RunOptions): Promise<RunDetails & { dataText: string }>
   /** A page of the runs, the newest first, without their results and with only the start of their input. It can be short or empty and still have a `next`. */
   list(query?: RunQuery & CallOptions): Promise<{ runs: ListedRun[]; next: string | null }>
@@ -115,6 +115,11 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
     body?: object,
   ): Promise<Answer> {
     assertTenantOrAll(query)
+    if (typeof run === 'object' && run !== null) {
+      assertTenantOrAll(run)
+      if (run.tenant !== undefined && (query.tenant ??= run.tenant) !== run.tenant)
+        throw invalidInput('tenant', 'differs between the run and the options: pass it once')
+    }
     const address = segment('run', typeof run === 'object' ? `key:${run?.dedupeKey ?? ''}` : String(run))
     return send({
       path: `${path}/runs/${address}${rest}`,

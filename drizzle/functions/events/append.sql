@@ -1,6 +1,6 @@
 -- Appends events to a stream, in the caller's transaction. The stream is created with its first event. The arrays
 -- are parallel, with one element per event. With an idempotency key, a repeated call within 24 hours returns the
--- offsets of the first call (o_replayed), or raises MR002 if the content hash differs.
+-- offsets of the first call (o_replayed), or raises MR002 if the content hash differs. If all events have one tenant, the key is that tenant's own.
 --
 -- Without an idempotency key, p_content_hash is the events' origin: see assert_origin. An argument of its own would make
 -- this another function, without the grants that roles have on it.
@@ -35,6 +35,9 @@ DECLARE
   v_shown bigint;
   v_hash text;
   v_catalogue uuid;
+  v_shared_keys_until timestamptz;
+  v_is_shared boolean;
+  v_key_tenant text;
   v_origin CONSTANT text := CASE WHEN p_idempotency_key IS NULL THEN p_content_hash END;
 BEGIN
   -- the condition saves each publish a call
@@ -68,7 +71,7 @@ BEGIN
   IF current_setting(btrim('"millrace"', '"') || '.offsets', true) IS DISTINCT FROM 'continued' THEN
     PERFORM "millrace"."continue_offsets"(false);
   END IF;
-  SELECT s.id, s.catalogue_version INTO o_stream_id, v_catalogue
+  SELECT s.id, s.catalogue_version, s.shared_keys_until INTO o_stream_id, v_catalogue, v_shared_keys_until
     FROM "millrace"."streams" s WHERE s.name = p_stream;
   IF NOT FOUND THEN
     IF p_stream !~ '^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$' THEN
@@ -79,12 +82,26 @@ BEGIN
     SELECT s.catalogue_version INTO v_catalogue FROM "millrace"."streams" s WHERE s.id = o_stream_id;
   END IF;
   -- The ids of a source begin with its name and a line break (append_received), so callers' keys with a line break are
-  -- kept apart by one in front. Those that an earlier release has stored count until they expire.
-  IF strpos(p_idempotency_key, chr(10)) > 0 THEN
-    PERFORM FROM "millrace"."publish_keys" k WHERE k.stream_id = o_stream_id AND k.key = p_idempotency_key
-      AND k.content_hash <> '' AND k.expires_at > clock_timestamp() + interval '1 minute' AND NOT starts_with(k.key, chr(10));
-    IF NOT FOUND THEN
-      p_idempotency_key := chr(10) || p_idempotency_key;
+  -- kept apart by one in front, and tenants' keys by their tenant. Those that an earlier release has stored count until they expire.
+  IF p_idempotency_key IS NOT NULL THEN
+    IF strpos(p_idempotency_key, chr(10)) > 0 THEN
+      PERFORM FROM "millrace"."publish_keys" k WHERE k.stream_id = o_stream_id AND k.key = p_idempotency_key
+        AND k.content_hash <> '' AND k.expires_at > clock_timestamp() + interval '1 minute' AND NOT starts_with(k.key, chr(10))
+        AND k.tenant IS NOT DISTINCT FROM p_tenants[1];
+      IF NOT FOUND THEN
+        p_idempotency_key := chr(10) || p_idempotency_key;
+      END IF;
+    END IF;
+    IF p_tenants[1] = ALL (p_tenants) THEN
+      IF v_shared_keys_until > now() THEN
+        PERFORM FROM "millrace"."publish_keys" k WHERE k.stream_id = o_stream_id AND k.key = p_idempotency_key
+          AND k.tenant || '' = p_tenants[1] AND k.expires_at > clock_timestamp();
+        v_is_shared := FOUND;
+      END IF;
+      IF v_is_shared IS NOT TRUE THEN
+        p_idempotency_key := "millrace"."tenant_publish_key"(p_idempotency_key, p_tenants[1]);
+      END IF;
+      v_key_tenant := p_tenants[1];
     END IF;
   END IF;
   IF p_catalogue <> coalesce(v_catalogue::text, '') THEN
@@ -110,8 +127,7 @@ BEGIN
   -- readers.
   IF p_idempotency_key IS NOT NULL THEN
     INSERT INTO "millrace"."publish_keys" AS k (stream_id, key, content_hash, tenant, expires_at)
-      VALUES (o_stream_id, p_idempotency_key, p_content_hash,
-        CASE WHEN p_tenants[1] = ALL (p_tenants) THEN p_tenants[1] END, clock_timestamp() + interval '24 hours')
+      VALUES (o_stream_id, p_idempotency_key, p_content_hash, v_key_tenant, clock_timestamp() + interval '24 hours')
       ON CONFLICT (stream_id, key) DO UPDATE
         SET content_hash = excluded.content_hash, tenant = excluded.tenant, offsets = NULL,
           expires_at = excluded.expires_at

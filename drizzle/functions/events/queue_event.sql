@@ -20,6 +20,7 @@ DECLARE
   v_data text;
   v_headers text;
   v_hash text;
+  v_key text;
   v_ignored boolean;
 BEGIN
   -- assignments, because PERFORM would start the executor
@@ -45,12 +46,13 @@ BEGIN
     -- These reads would make serializable transactions fail each other, even with different keys.
     IF current_setting('transaction_isolation') <> 'serializable' THEN
       -- append explains the line break
+      v_key := CASE WHEN strpos(p_idempotency_key, chr(10)) > 0 THEN chr(10) ELSE '' END || p_idempotency_key;
       IF v_hash <> coalesce(
           (SELECT q.content_hash FROM "millrace"."queued_changes" q
-            WHERE q.stream = p_stream AND q.idempotency_key = p_idempotency_key LIMIT 1),
+            WHERE q.stream = p_stream AND q.idempotency_key = p_idempotency_key AND q.event_tenant IS NOT DISTINCT FROM p_tenant LIMIT 1),
           (SELECT k.content_hash FROM "millrace"."publish_keys" k
             WHERE k.stream_id = (SELECT s.id FROM "millrace"."streams" s WHERE s.name = p_stream)
-              AND k.key = CASE WHEN strpos(p_idempotency_key, chr(10)) > 0 THEN chr(10) ELSE '' END || p_idempotency_key
+              AND k.key = CASE WHEN p_tenant IS NULL THEN v_key ELSE "millrace"."tenant_publish_key"(v_key, p_tenant) END
               AND k.expires_at >= clock_timestamp())) THEN
         RAISE EXCEPTION 'the idempotency key was used with other content' USING ERRCODE = 'MR002';
       END IF;

@@ -7,13 +7,18 @@ LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
 DECLARE
   v_is_early CONSTANT boolean := p_run.headers ->> 'millrace-undecided' = 'early';
+  v_tenant CONSTANT text := p_run.headers ->> 'millrace-tenant';
+  v_key CONSTANT text := "millrace"."stored_dedupe_key"(p_choice ->> 'dedupeKey', v_tenant);
+  v_old_key text;
   v_id bigint;
   v_sent "millrace"."messages";
 BEGIN
   -- an early run gives up the dedupe key that it had, and its delay has begun
   IF v_is_early THEN
+    v_old_key := (SELECT r.dedupe_key FROM "millrace"."runs" r WHERE r.id = p_run.id);
+    PERFORM "millrace"."assign_shared_keys"(p_run.queue_id, ARRAY[v_old_key, p_choice ->> 'dedupeKey'], ARRAY[v_tenant, v_tenant]);
     DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_run.queue_id AND k.message_id + 0 = p_run.id
-      AND k.key = (SELECT r.dedupe_key FROM "millrace"."runs" r WHERE r.id = p_run.id);
+      AND k.key = "millrace"."stored_dedupe_key"(v_old_key, v_tenant);
     UPDATE "millrace"."runs" r SET dedupe_key = NULL WHERE r.id = p_run.id;
     IF p_choice ? 'delayMs' THEN
       p_choice := p_choice || jsonb_build_object('delayMs',
@@ -23,7 +28,7 @@ BEGIN
     -- due at once, with a longest wait that isn't over.
     IF EXISTS (
       SELECT FROM "millrace"."dedupe_keys" k JOIN "millrace"."messages" m ON m.id = k.message_id
-        WHERE (p_choice ->> 'dedupeWindowMs')::bigint < 0 AND k.queue_id = p_run.queue_id AND k.key = p_choice ->> 'dedupeKey'
+        WHERE (p_choice ->> 'dedupeWindowMs')::bigint < 0 AND k.queue_id = p_run.queue_id AND k.key = v_key
           AND k.first_sent_at - (p_choice ->> 'dedupeWindowMs')::bigint * interval '1 ms' <= clock_timestamp()
           AND m.state || '' IN ('ready', 'delayed', 'blocked') AND NOT "millrace"."has_started"(m.attempts, m.lapses, m.last_error, m.headers)
     ) THEN
@@ -51,7 +56,7 @@ BEGIN
         -- a start limit has counted the claim that found it undecided (Q11)
         started = CASE WHEN v_is_early AND m.key IS NOT DISTINCT FROM v_sent.key AND v_sent.state = 'ready' THEN m.started END
     WHERE m.id = p_run.id;
-  UPDATE "millrace"."dedupe_keys" k SET message_id = p_run.id WHERE k.queue_id = p_run.queue_id AND k.key = p_choice ->> 'dedupeKey';
+  UPDATE "millrace"."dedupe_keys" k SET message_id = p_run.id WHERE k.queue_id = p_run.queue_id AND k.key = v_key;
   WITH gone AS (DELETE FROM "millrace"."runs" r WHERE r.id = v_id RETURNING r.*)
   INSERT INTO "millrace"."runs" (id, queue_id, tenant, dedupe_key) SELECT p_run.id, g.queue_id, g.tenant, g.dedupe_key FROM gone g
     ON CONFLICT (id) DO UPDATE SET dedupe_key = excluded.dedupe_key;

@@ -17,6 +17,9 @@ DECLARE
   v_job CONSTANT text := (SELECT q.name FROM "millrace"."queues" q WHERE q.id = p_trigger.queue_id);
   v_event record;
   v_run "millrace"."messages";
+  v_tenant text;
+  -- the event's dedupe key with its tenant
+  v_key text;
   v_keeps_key boolean;
   v_is_free boolean;
   v_settled bigint[] := '{}';
@@ -60,9 +63,12 @@ BEGIN
       CONTINUE;
     END IF;
     v_settled := v_settled || v_event."offset";
+    v_tenant := (SELECT e.tenant FROM "millrace"."events" e WHERE e.stream_id = p_trigger.stream_id AND e."offset" = v_event."offset");
+    PERFORM "millrace"."assign_shared_keys"(p_trigger.queue_id, ARRAY[v_event."dedupeKey"], ARRAY[v_tenant]);
+    v_key := "millrace"."stored_dedupe_key"(v_event."dedupeKey", v_tenant);
     -- a run that was sent after it has replaced it, and the events before it
     UPDATE "millrace"."dedupe_keys" k SET event_offset = greatest(k.event_offset, v_event."offset")
-      WHERE v_event."dedupeMode" IN ('replace', 'debounce') AND k.queue_id = p_trigger.queue_id AND k.key = v_event."dedupeKey"
+      WHERE v_event."dedupeMode" IN ('replace', 'debounce') AND k.queue_id = p_trigger.queue_id AND k.key = v_key
         AND k.message_id + 0 > v_event.id AND (SELECT n.run_id FROM "millrace"."run_events" n WHERE n.run_id = k.message_id) IS NULL;
     IF FOUND THEN
       PERFORM "millrace"."cancel_replaced"(v_job, ARRAY[v_event.id], true);
@@ -78,19 +84,19 @@ BEGIN
     IF v_is_free THEN
       PERFORM "millrace"."resend_run"(v_run, v_event.choice);
     ELSIF v_keeps_key AND v_event.id IS DISTINCT FROM (
-      SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_trigger.queue_id AND k.key = v_event."dedupeKey"
+      SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_trigger.queue_id AND k.key = v_key
     ) THEN
       -- it is busy or has ended, but takes its dedupe key all the same
       INSERT INTO "millrace"."dedupe_keys" AS k (queue_id, key, message_id, expires_at, until_done)
-        VALUES (p_trigger.queue_id, v_event."dedupeKey", 0, clock_timestamp(), true)
+        VALUES (p_trigger.queue_id, v_key, 0, clock_timestamp(), true)
         ON CONFLICT (queue_id, key) DO UPDATE SET until_done = k.until_done WHERE false;
-      PERFORM "millrace"."take_dedupe_keys"(p_trigger.queue_id, ARRAY[v_event.id], ARRAY[v_event."dedupeKey"],
+      PERFORM "millrace"."take_dedupe_keys"(p_trigger.queue_id, ARRAY[v_event.id], ARRAY[v_key],
         ARRAY[v_event."dedupeWindowMs"], ARRAY[v_event."dedupeMode"]);
-      PERFORM "millrace"."replace_messages"(v_job, p_trigger.queue_id, clock_timestamp(), ARRAY[v_event.id], ARRAY[v_event."dedupeKey"],
+      PERFORM "millrace"."replace_messages"(v_job, p_trigger.queue_id, clock_timestamp(), ARRAY[v_event.id], ARRAY[v_key],
         ARRAY[0::bigint], ARRAY[v_event."dedupeMode"], ARRAY[v_event."offset"]);
     END IF;
     PERFORM "millrace"."cancel_runs"(ARRAY[v_event.id], format('the event %s has cancelled it', n.type), true) FROM "millrace"."cancellations" n
-      WHERE n.tenant = coalesce((SELECT r.tenant FROM "millrace"."runs" r WHERE r.id = v_event.id), '') AND n.key = v_event.key
+      WHERE n.tenant = coalesce(v_tenant, '') AND n.key = v_event.key
         AND n.queue_id = p_trigger.queue_id AND n."offset" + 0 > v_event."offset";
   END LOOP;
   RETURN (SELECT jsonb_agg(c) FROM jsonb_array_elements(p_choices) AS c WHERE (c ->> 'offset')::bigint <> ALL (v_settled));

@@ -21,10 +21,10 @@ BEGIN
         -- is dropped, and can't take its dedupe key.
         SELECT o.choice, o."offset", o.type, o.data, o.headers,
             CASE WHEN o.choice ->> 'dedupeKey' IS NULL OR o.choice ->> 'dedupeMode' IN ('replace', 'debounce')
-              OR every(o.cancelled_by IS NOT NULL) OVER (PARTITION BY o.choice ->> 'dedupeKey' ORDER BY o."offset")
+              OR every(o.cancelled_by IS NOT NULL) OVER (PARTITION BY o.tenant, o.choice ->> 'dedupeKey' ORDER BY o."offset")
               THEN o.cancelled_by END AS cancelled_by
         FROM (
-          SELECT c.choice, e."offset", e.type,
+          SELECT c.choice, e."offset", e.type, e.tenant,
               CASE WHEN octet_length(e.text) >= 512 AND e."offset" > p_trigger.shares_after
                 THEN format('"Stored with its event: %s bytes"', octet_length(e.text)) ELSE e.text END AS data,
               ("millrace"."run_headers"(v_stream, e."offset", e.published_at, e.tenant, e.headers) || CASE

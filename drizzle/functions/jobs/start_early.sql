@@ -2,7 +2,7 @@
 -- events still wait for a process that runs the job, and settle_early then gives them its options.
 --
 -- So nothing here may be final: no trigger moves, and no other run is replaced or cancelled. A run that would do that is sent
--- without its dedupe key, and find_run prefers it. `early_runs` of the trigger gets the id of each event's run, or of the early
+-- without its dedupe key, and locate_run prefers it. `early_runs` of the trigger gets the id of each event's run, or of the early
 -- run that it is a duplicate of, or else null.
 --
 -- @param p_choices in order: see `EarlyChoice` in src/work/jobs/early-runs.ts
@@ -32,18 +32,19 @@ BEGIN
     v_offsets := '{}';
     v_ids := '{}';
     FOR v_event IN
-      SELECT c.choice, r.*, r."dedupeMode" IN ('replace', 'debounce') AS replaces,
-          r."dedupeKey" IS NOT NULL AND r."offset" < max(r."offset") OVER (PARTITION BY r."dedupeKey", r."dedupeMode") AS is_followed
+      SELECT c.choice, e.tenant, r.*, r."dedupeMode" IN ('replace', 'debounce') AS replaces,
+          r."dedupeKey" IS NOT NULL AND r."offset" < max(r."offset") OVER (PARTITION BY e.tenant, r."dedupeKey", r."dedupeMode") AS is_followed
         FROM jsonb_array_elements(p_choices) AS c (choice) CROSS JOIN jsonb_to_record(c.choice)
           AS r ("streamId" integer, "offset" bigint, "dedupeKey" text, "dedupeMode" text, "cancelledAt" bigint)
+          LEFT JOIN LATERAL (
+            SELECT e.tenant FROM "millrace"."events" e WHERE e.stream_id = v_trigger.stream_id AND e."offset" = r."offset" OFFSET 0) e ON true
         WHERE r."streamId" = v_trigger.stream_id AND r."offset" > v_trigger."offset" AND NOT v_early ? r."offset"::text
         ORDER BY r."offset"
     LOOP
       SELECT r.id, coalesce(n."offset", 0) AS "offset", m.headers ->> 'millrace-undecided' = 'early' AS is_early INTO v_latest
-        FROM (SELECT r.id FROM "millrace"."runs" r
-          WHERE r.queue_id = v_queue_id AND r.dedupe_key BETWEEN v_event."dedupeKey" AND v_event."dedupeKey"
-          ORDER BY r.dedupe_key DESC, r.id DESC LIMIT 1) r
-        LEFT JOIN "millrace"."run_events" n ON n.run_id = r.id LEFT JOIN "millrace"."messages" m ON m.id = r.id;
+        FROM "millrace"."latest_run"(v_queue_id, v_event."dedupeKey", v_event.tenant) AS r (id)
+        LEFT JOIN "millrace"."run_events" n ON n.run_id = r.id LEFT JOIN "millrace"."messages" m ON m.id = r.id
+        WHERE r.id IS NOT NULL;
       v_takes_over := v_event.replaces OR v_event."dedupeMode" <> 'window' AND v_latest."offset" < v_event."cancelledAt";
       v_id := NULL;
       IF v_event.replaces AND (v_event.is_followed OR v_latest."offset" > v_event."offset") THEN

@@ -1,7 +1,8 @@
 -- Whether events that wait for a job's `runOptions` may give a dedupe key to a new run (R26). Returns the offset up to which
--- they have to be routed first; null: find_run has the answer. Both use the snapshot of the caller's statement. The
+-- they have to be routed first; null: locate_run has the answer. Both use the snapshot of the caller's statement. The
 -- events of the caller's own transaction don't count.
 --
+-- @param p_dedupe_key with its tenant, if the call has one: see stored_dedupe_key
 -- @param p_through an earlier result, so that later events don't count; null: all count
 CREATE OR REPLACE FUNCTION "millrace"."unrouted_through"(p_queue text, p_dedupe_key text, p_through bigint) RETURNS bigint
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp

@@ -49,12 +49,6 @@ BEGIN
     FROM "millrace"."send_messages"(p_queue, p_data, p_types, p_keys, p_headers, p_priorities, p_delays_ms,
       p_times, p_max_attempts, p_lease_ms, p_backoff_base_ms, p_backoff_max_ms, p_backoff_factors,
       p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes) s;
-  -- The commit ends this setting of send_messages. So o_sent tells of it, with a position that no message has.
-  IF p_dedupe_keys IS NOT NULL THEN
-    IF pg_catalog.current_setting('millrace.shared_dedupe_key', true) OPERATOR(pg_catalog.=) p_queue THEN
-      o_sent := pg_catalog.array_append(o_sent, 0::pg_catalog.int8);
-    END IF;
-  END IF;
   SET LOCAL lock_timeout TO DEFAULT;
   COMMIT AND CHAIN;
   -- Also if there are only duplicates, because the call that sent them may have ended before this.

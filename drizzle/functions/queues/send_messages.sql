@@ -1,7 +1,7 @@
 -- Sends messages to a queue, in the caller's transaction. The queue is created with its first message. The arrays
 -- are parallel to p_data, with one element per message; if an array is null, so are all its values. For priorities,
 -- attempts, leases and backoffs, the first element applies to all messages without one, because sending the same
--- numbers a thousand times would cost more than the messages. If the dedupe key of a message is taken, the message
+-- numbers a thousand times would cost more than the messages. If its tenant has taken the dedupe key of a message, the message
 -- isn't sent: o_ids has the id of the one with the key, and o_sent doesn't contain its position. o_sent has the
 -- positions (from 1) of the messages that were sent; null: all.
 --
@@ -35,7 +35,10 @@ DECLARE
   v_ids bigint[];
   v_behind boolean[];
   v_taken bigint;
-  v_meets_others boolean;
+  v_has_duplicates boolean;
+  -- the dedupe keys with their tenants
+  v_keys text[];
+  v_shared_keys_until timestamptz;
   v_is_job boolean;
   v_tenants text[];
   v_has_front boolean;
@@ -53,7 +56,8 @@ BEGIN
       AND has_function_privilege('"millrace"."mark_sequences"'::regproc::oid, 'EXECUTE') THEN
     PERFORM "millrace"."mark_sequences"();
   END IF;
-  SELECT q.id, q.start_within_ms * interval '1 ms' INTO o_queue_id, v_start_within FROM "millrace"."queues" q WHERE q.name = p_queue;
+  SELECT q.id, q.start_within_ms * interval '1 ms', q.shared_keys_until INTO o_queue_id, v_start_within, v_shared_keys_until
+    FROM "millrace"."queues" q WHERE q.name = p_queue;
   o_queue_id := coalesce(o_queue_id, "millrace"."ensure_queue"(p_queue));
   IF starts_with(p_headers[1], '{"millrace-schedule"') AND p_dedupe_keys IS NULL THEN
     SELECT * INTO p_headers, p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes
@@ -67,8 +71,22 @@ BEGIN
     v_ids := ARRAY(SELECT nextval(v_sequence) FROM generate_series(1, cardinality(p_data)));
   END IF;
   o_ids := v_ids;
+  IF strpos(array_to_string(p_headers, ''), '"millrace-tenant"') > 0 THEN
+    v_tenants := ARRAY(SELECT unnest(p_headers)::json ->> 'millrace-tenant');
+    -- an older snapshot may not show it
+    v_has_front := current_setting('transaction_isolation') <> 'read committed'
+      OR (SELECT f.rank FROM "millrace"."queue_fronts" f WHERE f.queue_id = o_queue_id ORDER BY f.rank LIMIT 1) IS NOT NULL;
+  END IF;
 
   IF p_dedupe_keys IS NOT NULL THEN
+    IF v_shared_keys_until > v_now THEN
+      PERFORM "millrace"."assign_shared_keys"(o_queue_id, p_dedupe_keys, v_tenants);
+    END IF;
+    IF cardinality(p_dedupe_keys) = 1 THEN
+      v_keys := ARRAY["millrace"."stored_dedupe_key"(p_dedupe_keys[1], v_tenants[1])];
+    ELSE
+      v_keys := ARRAY(SELECT "millrace"."stored_dedupe_key"(u.key, u.tenant) FROM unnest(p_dedupe_keys, v_tenants) AS u (key, tenant));
+    END IF;
     -- a call that has given up its wait for the key counts from when it was made: see replace_messages
     IF p_dedupe_modes && '{replace,debounce}' THEN
       v_now := least(v_now, nullif(current_setting('millrace.called_at', true), '')::timestamptz);
@@ -82,7 +100,7 @@ BEGIN
       SELECT o_queue_id, d.key, v_ids[d.position], v_now + CASE WHEN d.window_ms < 0 THEN 86400000 ELSE d.window_ms END * interval '1 ms',
           d.mode NOT IN ('window', 'unlessFailed'), d.mode = 'unlessFailed',
           CASE WHEN d.mode IN ('replace', 'debounce') THEN v_now END, nullif(v_offsets[d.position], 0)
-        FROM "millrace"."first_of_dedupe_keys"(p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes) d
+        FROM "millrace"."first_of_dedupe_keys"(v_keys, p_dedupe_windows_ms, p_dedupe_modes) d
       ON CONFLICT (queue_id, key) DO UPDATE
         SET message_id = excluded.message_id, expires_at = excluded.expires_at, until_done = excluded.until_done,
             unless_failed = excluded.unless_failed, first_sent_at = excluded.first_sent_at, event_offset = excluded.event_offset
@@ -90,24 +108,14 @@ BEGIN
         WHERE k.expires_at <= v_now AND NOT k.until_done
           AND NOT (SELECT q.is_job FROM "millrace"."queues" q WHERE q.id = o_queue_id);
     GET DIAGNOSTICS v_taken = ROW_COUNT;
-    v_meets_others := v_taken < (SELECT count(DISTINCT u.key) FROM unnest(p_dedupe_keys) AS u (key));
-    IF v_meets_others THEN
-      PERFORM "millrace"."take_dedupe_keys"(o_queue_id, v_ids, p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes);
-    END IF;
-    IF v_taken < cardinality(array_remove(p_dedupe_keys, NULL)) AND strpos(array_to_string(p_headers, ''), '"millrace-tenant"') > 0 THEN
-      -- Two tenants have one key, in this call or with the run that has it: see src/work/queues/shared-dedupe-keys.ts.
-      PERFORM set_config('millrace.shared_dedupe_key', p_queue, true)
-        FROM unnest(p_dedupe_keys, p_dedupe_modes, p_headers) AS u (key, mode, headers)
-        CROSS JOIN LATERAL (VALUES (u.headers::json ->> 'millrace-tenant'), ((
-          SELECT r.tenant FROM "millrace"."runs" r
-            WHERE r.id = (SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = o_queue_id AND k.key = u.key)
-              AND (r.state IS NULL OR (u.mode IN ('replace', 'debounce')) IS NOT TRUE)))) AS t (tenant)
-        WHERE u.key IS NOT NULL GROUP BY u.key HAVING count(DISTINCT t.tenant) > 1;
-    END IF;
-    IF v_meets_others THEN
-      IF p_dedupe_modes && '{replace,debounce}' THEN
-        v_ids := "millrace"."replace_messages"(p_queue, o_queue_id, v_now, v_ids, p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes, v_offsets);
-        v_reused := ARRAY(SELECT u.id FROM unnest(v_ids, o_ids) AS u (id, drawn) WHERE u.id <> u.drawn);
+    v_has_duplicates := v_taken < cardinality(array_remove(v_keys, NULL));
+    IF v_has_duplicates THEN
+      IF v_taken < (SELECT count(DISTINCT u.key) FROM unnest(v_keys) AS u (key)) THEN
+        PERFORM "millrace"."take_dedupe_keys"(o_queue_id, v_ids, v_keys, p_dedupe_windows_ms, p_dedupe_modes);
+        IF p_dedupe_modes && '{replace,debounce}' THEN
+          v_ids := "millrace"."replace_messages"(p_queue, o_queue_id, v_now, v_ids, v_keys, p_dedupe_windows_ms, p_dedupe_modes, v_offsets);
+          v_reused := ARRAY(SELECT u.id FROM unnest(v_ids, o_ids) AS u (id, drawn) WHERE u.id <> u.drawn);
+        END IF;
       END IF;
     END IF;
     IF 0 > ANY (p_dedupe_windows_ms) THEN
@@ -115,20 +123,22 @@ BEGIN
         SELECT CASE WHEN u.window_ms < 0 THEN to_json(least(coalesce(u.at::timestamptz, v_now + u.delay_ms * interval '1 ms', v_now),
             (SELECT k.first_sent_at FROM "millrace"."dedupe_keys" k WHERE k.queue_id = o_queue_id AND k.key = u.key) - u.window_ms * interval '1 ms'
           )) #>> '{}' ELSE u.at END
-          FROM unnest(p_dedupe_keys, p_dedupe_windows_ms, p_delays_ms, p_times) AS u (key, window_ms, delay_ms, at));
+          FROM unnest(v_keys, p_dedupe_windows_ms, p_delays_ms, p_times) AS u (key, window_ms, delay_ms, at));
     END IF;
-    o_ids := ARRAY(
-      SELECT coalesce(k.message_id, v_ids[u.position])
-        FROM unnest(p_dedupe_keys) WITH ORDINALITY AS u (key, position)
-        LEFT JOIN LATERAL (
-          SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = o_queue_id AND k.key = u.key OFFSET 0) k ON true
-        ORDER BY u.position
-    );
-    o_sent := ARRAY(
-      SELECT u.position FROM unnest(v_ids, o_ids) WITH ORDINALITY AS u (drawn, id, position)
-        WHERE u.drawn = u.id
-        ORDER BY u.position
-    );
+    IF v_has_duplicates THEN
+      o_ids := ARRAY(
+        SELECT coalesce(k.message_id, v_ids[u.position])
+          FROM unnest(v_keys) WITH ORDINALITY AS u (key, position)
+          LEFT JOIN LATERAL (
+            SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = o_queue_id AND k.key = u.key OFFSET 0) k ON true
+          ORDER BY u.position
+      );
+      o_sent := ARRAY(
+        SELECT u.position FROM unnest(v_ids, o_ids) WITH ORDINALITY AS u (drawn, id, position)
+          WHERE u.drawn = u.id
+          ORDER BY u.position
+      );
+    END IF;
   END IF;
 
   -- All messages after the first one with the same key are blocked immediately. They are committed together, so
@@ -146,12 +156,6 @@ BEGIN
           ORDER BY k.position
       );
     END IF;
-  END IF;
-  IF strpos(array_to_string(p_headers, ''), '"millrace-tenant"') > 0 THEN
-    v_tenants := ARRAY(SELECT unnest(p_headers)::json ->> 'millrace-tenant');
-    -- an older snapshot may not show it
-    v_has_front := current_setting('transaction_isolation') <> 'read committed'
-      OR (SELECT f.rank FROM "millrace"."queue_fronts" f WHERE f.queue_id = o_queue_id ORDER BY f.rank LIMIT 1) IS NOT NULL;
   END IF;
   -- For a single message, the plain INSERT takes much less time. Change both together.
   IF cardinality(p_data) = 1 AND o_ids = v_ids THEN

@@ -54,7 +54,12 @@ BEGIN
       LIMIT p_limit
       FOR UPDATE SKIP LOCKED
   ), kept AS (
-    UPDATE "millrace"."dedupe_keys" k SET expires_at = v_now + interval '1 day', until_done = true
+    UPDATE "millrace"."dedupe_keys" k SET expires_at = v_now + interval '1 day', until_done = true,
+        -- as in assign_shared_keys, because senders only call that for a time
+        key = coalesce((
+          SELECT s.key FROM "millrace"."runs" r, "millrace"."stored_dedupe_key"(r.dedupe_key, r.tenant) AS s (key)
+            WHERE r.id = k.message_id AND r.dedupe_key || '' = k.key
+              AND (SELECT o.key FROM "millrace"."dedupe_keys" o WHERE o.queue_id = k.queue_id AND o.key = s.key) IS NULL), k.key)
       WHERE k.ctid = ANY (ARRAY(SELECT e.row FROM expired e WHERE e.held))
   ), gone AS (
     DELETE FROM "millrace"."dedupe_keys" k

@@ -15,8 +15,7 @@ BEGIN
         -- the job may have got the option since
         WHEN (SELECT j.declaration -> 'atMostOnce' FROM "millrace"."jobs" j WHERE j.queue_id = r.queue_id) IS NOT NULL THEN 'atMostOnce'
         WHEN o.until <= clock_timestamp() THEN 'deadline'
-        WHEN (SELECT l.id FROM "millrace"."runs" l WHERE l.queue_id = r.queue_id AND l.dedupe_key BETWEEN r.dedupe_key AND r.dedupe_key
-          ORDER BY l.dedupe_key DESC, l.id DESC LIMIT 1) > v_id THEN 'dedupeKey'
+        WHEN r.dedupe_key IS NOT NULL AND "millrace"."latest_run"(r.queue_id, r.dedupe_key, r.tenant) > v_id THEN 'dedupeKey'
       END INTO v_reason
       FROM "millrace"."runs" r LEFT JOIN LATERAL (SELECT * FROM "millrace"."resumptions" o WHERE o.run_id = v_id OFFSET 0) o ON true
       WHERE r.id = v_id AND r.state || '' IN ('failed', 'cancelled');

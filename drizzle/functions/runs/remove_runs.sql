@@ -26,7 +26,9 @@ BEGIN
   WITH gone AS (DELETE FROM "millrace"."runs" r WHERE r.id = ANY (v_ids) RETURNING r.id, r.queue_id, r.tenant, r.dedupe_key)
   INSERT INTO "millrace"."dedupe_tenants" (tenant, message_id, queue_id, key, expires_at)
     SELECT g.tenant, g.id, g.queue_id, g.dedupe_key, k.expires_at FROM gone g CROSS JOIN LATERAL (
-      SELECT k.message_id, k.expires_at FROM "millrace"."dedupe_keys" k WHERE k.queue_id = g.queue_id AND k.key = g.dedupe_key OFFSET 0) k
+      -- both forms: see assign_shared_keys
+      SELECT k.message_id, k.expires_at FROM "millrace"."dedupe_keys" k
+        WHERE k.queue_id = g.queue_id AND k.key IN (g.dedupe_key, "millrace"."stored_dedupe_key"(g.dedupe_key, g.tenant)) OFFSET 0) k
       WHERE g.tenant IS NOT NULL AND g.dedupe_key IS NOT NULL AND k.message_id = g.id AND v_have_ended
     ON CONFLICT DO NOTHING;
   DELETE FROM "millrace"."steps" s WHERE s.run_id = ANY (v_ids);

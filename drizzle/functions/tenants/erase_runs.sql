@@ -14,7 +14,9 @@ BEGIN
     DELETE FROM "millrace"."dedupe_tenants" t WHERE t.ctid = ANY (ARRAY(
       SELECT o.ctid FROM "millrace"."dedupe_tenants" o WHERE o.tenant = p_tenant LIMIT p_limit)) RETURNING t.*
   LOOP
-    DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.key AND k.message_id = v_run.message_id;
+    -- both forms: see assign_shared_keys
+    DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id
+      AND k.key IN (v_run.key, "millrace"."stored_dedupe_key"(v_run.key, p_tenant)) AND k.message_id = v_run.message_id;
   END LOOP;
   DELETE FROM "millrace"."cancellations" c WHERE c.tenant = p_tenant;
   -- with the lock of pass_turn, so that no claim waits for these rows

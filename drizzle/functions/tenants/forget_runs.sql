@@ -5,8 +5,10 @@ PLANNER (index_walk) AS $$
 DECLARE
   v_run record;
 BEGIN
-  FOR v_run IN SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) LOOP
-    DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key AND k.message_id = v_run.id;
+  FOR v_run IN SELECT r.id, r.queue_id, r.tenant, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) LOOP
+    -- both forms: see assign_shared_keys
+    DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id
+      AND k.key IN (v_run.dedupe_key, "millrace"."stored_dedupe_key"(v_run.dedupe_key, v_run.tenant)) AND k.message_id = v_run.id;
   END LOOP;
   PERFORM "millrace"."cancel_runs"(p_ids, NULL, false) WHERE p_ids <> '{}';
   -- a queue that is no job may have kept them

@@ -28,7 +28,7 @@ export const remind = app.job(
   'remind',
   { overlap: 'skip', maxAttempts: 3 },
   async ({ tenant }) => {
-    await remind.unschedule(tenant)
+    await remind.unschedule(tenant, { tenant })
   },
 )
 

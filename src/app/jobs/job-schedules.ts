@@ -1,29 +1,25 @@
-import { inArray, sql } from 'drizzle-orm'
-import { assertNoBatch } from '../../postgres/db/batch.ts'
+import { sql } from 'drizzle-orm'
 import type { Calls } from '../../postgres/db/calls.ts'
 import { retryWhileLocked } from '../../postgres/db/lock-retry.ts'
 import { lockTimeout } from '../../postgres/db/lock-timeout.ts'
-import { executorFor, type Db, type Executor, type TxOption } from '../../postgres/db/port.ts'
-import { translated } from '../../postgres/db/run.ts'
-import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
+import { executorFor, type Db, type TxOption } from '../../postgres/db/port.ts'
+import { runQuery } from '../../postgres/db/run.ts'
 import type { Schedule } from '../../work/schedules/schedule.ts'
 import { assertFields } from '../../base/errors/assert.ts'
-import { invalidInput } from '../../base/errors/millrace-error.ts'
+import { invalidInput, isMillraceError } from '../../base/errors/millrace-error.ts'
+import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
 import { putSchedule } from '../../work/schedules/put-schedule.ts'
-import { assertLabel } from '../../base/names/labels.ts'
 import { checkArrived, rejectedData } from './check-data.ts'
 import { onlyOnEvents, type DeclaredJob } from '../lifecycle/declared.ts'
 import type { JobSchedule } from './job-types.ts'
+import { freeName, hasNameOf, severalSchedules, storedNamesOf, type StoredNames } from './schedule-names.ts'
 
 const scheduleFields = {
   ...{ cron: true, timeZone: true, everyMs: true, catchUp: true },
   ...{ data: true, key: true, tenant: true, paused: true },
 } as const satisfies Record<keyof JobSchedule, true>
-
-/** The usual name of a schedule, and the one that it gets if another target has that. */
-type StoredNames = [usual: string, spare: string]
 
 interface PlainSchedules {
   schedule(
@@ -31,7 +27,7 @@ interface PlainSchedules {
     stored: Parameters<typeof putSchedule>[2],
     options?: TxOption,
   ): Promise<Schedule>
-  unschedule(name: string, options?: TxOption): Promise<boolean>
+  unschedule(name: string, options?: TxOption & { tenant?: string }): Promise<boolean>
 }
 
 export function scheduleCallsOf(job: DeclaredJob): Calls<PlainSchedules> {
@@ -48,7 +44,7 @@ export function scheduleCallsOf(job: DeclaredJob): Calls<PlainSchedules> {
     const stored = { ...rest, target, dataText: await checkedText(job, data) }
     // a schedule has no dedupe key, and fires once for each time
     job.warnings?.checkSent?.({ key: schedule.key, dedupeKey: null })
-    return [await storedNamesOf(target.name, name), stored, options]
+    return [await storedNamesOf(target.name, name, schedule.tenant ?? undefined), stored, options]
   }
   return {
     schedule: { options: 2, wakes: 'all', prepare },
@@ -59,23 +55,32 @@ export function scheduleCallsOf(job: DeclaredJob): Calls<PlainSchedules> {
 export function createJobSchedules(db: Db, job: string): PlainSchedules {
   return {
     async schedule(names, stored, options = {}) {
-      return putSchedule(db, await freeName(executorFor(db, options), job, names), stored, options, true)
+      const put = async (): Promise<Schedule> =>
+        putSchedule(db, await freeName(executorFor(db, options), job, names), stored, options, true)
+      return put().catch((error: unknown) => {
+        // another tenant may have taken the name just now
+        if (names.tenant !== undefined && isMillraceError(error) && error.details.schedule) return put()
+        throw error
+      })
     },
     async unschedule(name, options = {}) {
+      assertTenantOrAll(options)
       const on = executorFor(db, options)
       const { schedules: s } = on.tables
-      const [schedule, spare] = await storedNamesOf(job, name)
-      const isOwn = sql`${s.name} in (${schedule}::text, ${spare}::text)
-        and ${s.targetKind} = 'queue' and ${s.target} = ${job}::text`
-      const rows = await retryWhileLocked(on, options, { schedule }, (timeoutMs) =>
-        translated(
-          on.drizzle
-            .delete(s)
-            .where(sql`${isOwn} and ${lockTimeout(timeoutMs)}`)
-            .returning({ name: s.name }),
+      const { tenant } = options
+      const names = await storedNamesOf(job, name, tenant)
+      const isOwn = sql`${hasNameOf(on, names)} and ${s.targetKind} = 'queue' and ${s.target} = ${job}::text
+        and ${tenant === undefined ? sql`true` : sql`${s.tenant} = ${tenant}::text`}`
+      const [row] = await retryWhileLocked(on, options, { schedule: names.usual, key: tenant }, (timeoutMs) =>
+        runQuery<Record<'several' | 'deleted', boolean>>(
+          on,
+          sql`with several as (select from ${s} where ${isOwn} offset 1 limit 1),
+            gone as (delete from ${s} where ${isOwn} and not exists (select from several) and ${lockTimeout(timeoutMs)} returning 1)
+            select exists (select from several) as several, exists (select from gone) as deleted`,
         ),
       )
-      return rows.length > 0
+      if (row!.several) throw severalSchedules()
+      return row!.deleted
     },
   }
 }
@@ -86,33 +91,4 @@ async function checkedText({ input, declaration }: DeclaredJob, data: unknown): 
   const checked = input && (await checkArrived(input, { data: JSON.parse(text) }))
   if (checked === undefined || !('problem' in checked)) return text
   throw rejectedData(declaration.name, checked)
-}
-
-/** `JOB:NAME`. If that is no valid name of a schedule, as with an e-mail address, a hash keeps it apart from others. */
-async function storedNamesOf(job: string, name: string): Promise<StoredNames> {
-  assertLabel(name, 'name', 256)
-  const whole = `${job}:${name}`
-  const valid = whole.replace(/[^\w.:-]/g, '_')
-  const hashed = async (text: string): Promise<string> =>
-    `${valid.slice(0, 100)}.${(await sha256Hex(text)).slice(0, 24)}`
-  return [
-    valid === whole && whole.length <= 128 ? whole : await hashed(whole),
-    await hashed(`${job}\n${name}`),
-  ]
-}
-
-/** `a:b:c` may be the cron of that job, a schedule of `a` or of `a:b`, or one that somebody has put. One statement. */
-async function freeName(on: Executor, job: string, names: StoredNames): Promise<string> {
-  assertNoBatch(on, 'putting a schedule')
-  const [usual, spare] = names
-  const { schedules: s } = on.tables
-  const rows = await translated(
-    on.drizzle
-      .select({ name: s.name, kind: s.targetKind, target: s.target })
-      .from(s)
-      .where(inArray(s.name, names)),
-  )
-  return rows.some(({ name, kind, target }) => name === spare || kind !== 'queue' || target !== job)
-    ? spare
-    : usual
 }

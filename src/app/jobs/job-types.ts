@@ -107,7 +107,7 @@ export interface JobOptions<Run = JobRun, CancelOn = Selections> extends JobSett
    *   code: `send` throws it as it is, the HTTP API answers 500, and a run is retried. `step.call` fails its run.
    * - The header `millrace-checked` marks data that the app has written and checked. It does so with a checksum, not a
    *   signature. Your own keys and database roles can forge it and skip your schema, though not the catalogue's. It is
-   *   removed from what a tenant's key publishes.
+   *   removed from what a tenant's key publishes, and readers and webhooks don't get it.
    * - Older code leaves a run that it can't read to the newer deployment (J2), and requeues it for 5 seconds at a
    *   time. If only the schema has changed, that needs a deployment id, and ends ten minutes after the send.
    */
@@ -232,8 +232,7 @@ export interface RunOptions extends Omit<NewMessage, 'dataText' | 'type'> {
   /**
    * The customer that the run belongs to. Erasing that tenant erases the run.
    *
-   * Erasing deletes the runs that are committed by the time it finishes. All tenants share a job's dedupe keys, so put
-   * the tenant into the key.
+   * Erasing deletes the runs that are committed by the time it finishes. Each tenant has its own dedupe keys.
    */
   tenant?: string | null
 }
@@ -267,7 +266,9 @@ export interface Outputs<Chunk = unknown> {
 }
 
 /**
- * The runs of a job, by id or `{ dedupeKey }`. With `{ tx }`, a change takes effect when that transaction commits.
+ * The runs of a job, by id or `{ dedupeKey, tenant }`. With `{ tx }`, a change takes effect when that transaction commits.
+ *
+ * Without `tenant`, a dedupe key finds the run of any tenant, and the call rejects with CONFLICT if several have one (Q15).
  *
  * A dedupe key also finds the run of an event that has just committed (R26). If that run can't be created within seconds, the call
  * rejects with DATABASE_BUSY.
@@ -443,8 +444,9 @@ export interface JobSchedules<Input = unknown> {
    * Creates or changes a schedule that starts a run at each due time (J9), and returns the schedule. It needs either
    * `cron` or `everyMs`. An existing schedule keeps its next time unless its timing changes.
    *
-   * - The name is unique within the job. The console and `app.store.schedules` list it as `JOB:NAME`. Characters
-   *   that such a name can't have are replaced. Then, or if another target has that name, a hash is added.
+   * - Each tenant has its own names. Without `tenant`, the call changes the job's one schedule of this name.
+   * - The console and `app.store.schedules` list it as `JOB:NAME`. Characters
+   *   that such a name can't have are replaced. Then, or if another target or tenant has that name, a hash is added.
    * - The job's schema checks the data now, and again for each run.
    * - A due schedule waits up to a second for a lock, for example if your open transaction has created its target.
    *   Then it counts as failed, and is tried again after 1 to 60 seconds, so that other schedules go on.
@@ -456,23 +458,26 @@ export interface JobSchedules<Input = unknown> {
    * @param schedule.tenant The customer of its runs. Erasing that tenant erases the schedule. Default: none, or
    *   unchanged.
    * @example
-   * await summary.schedule('acme', {
+   * await summary.schedule('weekly', {
    *   cron: '0 9 * * MON',
    *   timeZone: 'Europe/Berlin',
    *   tenant: 'acme',
    * })
-   * @throws INVALID_INPUT, also if the job's schema rejects the data; CONFLICT if another tenant has this name
+   * @throws INVALID_INPUT, also if the job's schema rejects the data; CONFLICT without a tenant, if several tenants
+   *   have this name, or if `tenant` is null or undefined and one has it
    */
   schedule(name: string, schedule: JobSchedule<Input>, options?: TxOption): Promise<Schedule>
   /**
    * Deletes a schedule, but not its runs. Returns whether it existed.
    *
+   * @param options.tenant Only deletes the schedule of this tenant. Default: that of any tenant.
    * @example
-   * await summary.unschedule('acme')
+   * await summary.unschedule('weekly', { tenant: 'acme' })
+   * @throws CONFLICT without `tenant`, if several tenants have this name
    */
   unschedule<Tx extends Transaction = Transaction>(
     name: string,
-    options?: WithTx<TxOption, Tx>,
+    options?: WithTx<TxOption & { tenant?: string }, Tx>,
   ): Answer<boolean, Tx>
 }
 
@@ -497,7 +502,7 @@ export interface Job<
    *   which they were sent, unless the job sets `keyConcurrency` or `keyOrder`.
    * @param options.headers Metadata of the run: at most 64 names, 8 KiB in total.
    * @param options.at Instead of `delayMs`: when the run may start, by the database's clock. Default: now.
-   * @param options.dedupeKey Prevents duplicates among the job's runs, of all tenants: 1 to 256 characters.
+   * @param options.dedupeKey Prevents duplicates among the job's runs of this tenant: 1 to 256 characters.
    * @param options.dedupeMode What happens if an earlier run has the dedupe key. `window` drops the new run during
    *   `dedupeWindowMs`. `unlessFailed` does too, unless the earlier run has failed or was cancelled. `untilDone` drops
    *   it until the earlier run has ended. `debounce` replaces an earlier run that hasn't started. `replace` also

@@ -15,7 +15,7 @@ import {
   type FoundResult,
   type RunResult,
 } from '../../work/steps/read-results.ts'
-import { keyOfRun, type RunKey } from '../../work/steps/run-address.ts'
+import { keyOfRun, severalTenants, type RunKey } from '../../work/steps/run-address.ts'
 import type { Attached, BriefListener } from '../lifecycle/brief-listener.ts'
 import type { Runtime } from '../lifecycle/runtime.ts'
 import { untilAborted } from './until-aborted.ts'
@@ -77,13 +77,19 @@ async function awaitEnd(
       const mode = attached?.mode()
       const run = await readerOf(runtime)({ job, ...key, wantsWake: mode === 'listening', through })
       if (run === 'unknown') throw noRun(job)
+      if (run === 'several') throw severalTenants()
       if (run === 'again') continue
       if (typeof run === 'number') {
         through = run
         const router = routerOf(job)
         if (await router?.route()) continue
         // an open transaction must not hold up the calls for other keys
-        const question = { dedupeKey: key.dedupeKey!, through: String(run), isOver: () => false }
+        const question = {
+          dedupeKey: key.dedupeKey!,
+          tenant: key.tenant,
+          through: String(run),
+          isOver: () => false,
+        }
         mayGive ??= await router?.mayGive(question).catch(() => undefined)
         if (mayGive === false) {
           through = 0
@@ -94,7 +100,7 @@ async function awaitEnd(
       if (isFound) {
         if (run.state === 'succeeded' || run.state === 'failed' || run.state === 'cancelled') return run
         // a later run may take the dedupe key
-        key = { id: run.id, dedupeKey: null }
+        key = { id: run.id, dedupeKey: null, tenant: null }
       }
       const expectsWakes = listener && isFound && mode !== 'polling' && mode !== 'degraded'
       const pauseMs = expectsWakes ? pollMs.process : pauseAt(ageMs)

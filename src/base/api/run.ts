@@ -4,8 +4,11 @@ export const runStates = ['queued', 'running', 'waiting', 'succeeded', 'failed',
 /** One of {@link runStates}. */
 export type RunState = (typeof runStates)[number]
 
-/** The id of a run, or the latest run of its job with a dedupe key. */
-export type RunAddress = number | { dedupeKey: string }
+/**
+ * The id of a run, or the latest run of a tenant with a dedupe key. Without `tenant`, the run may belong to any tenant, and the
+ * call throws CONFLICT if several tenants have runs with the key (Q15).
+ */
+export type RunAddress = number | { dedupeKey: string; tenant?: string }
 
 /** Selects the runs of a job that have this `key` (not a dedupe key), this tenant, or both. */
 export type RunSelection = { key: string; tenant?: string } | { key?: string; tenant: string }

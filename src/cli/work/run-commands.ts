@@ -1,6 +1,7 @@
 import { InvalidArgumentError, type Command } from 'commander'
 import type { CancelScope, RetryPoint, RunAddress, RunSelection } from '../../base/api/run.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
+import { tenantField } from '../../base/errors/tenant-or-all.ts'
 import { assertExactNumbers, checkJson } from '../check-json.ts'
 import type { Cli } from '../io.ts'
 import { shortError } from '../printable.ts'
@@ -17,11 +18,12 @@ const refusals = {
 /** `millrace jobs get | steps | logs | attempts | signal | cancel | cancel-all | retry | retry-all` */
 export function addRunCommands(jobs: Command, cli: Cli): void {
   const add = (name: string, act: Parameters<typeof serverCommand>[3]): Command =>
-    serverCommand(jobs, cli, `${name} <job>`, act).argument(
-      '<run>',
-      'the id of the run, or "key:" and its dedupe key',
-      address,
-    )
+    serverCommand(jobs, cli, `${name} <job>`, (call: Call<{ tenant?: string }>, ...args) => {
+      const options = { ...call.options, ...tenantField(call.flags.tenant) }
+      return act({ ...call, options } as Call<never>, ...args)
+    })
+      .argument('<run>', 'the id of the run, or "key:" and its dedupe key', address)
+      .option('--tenant <tenant>', 'only a run of this tenant; needed if several have the dedupe key')
   add('get', get).description('Show a run with its input, progress and result.')
   add('steps', steps)
     .description('List the steps of a run.')

@@ -21,6 +21,7 @@ import {
 import { configureStream } from './configure-stream.ts'
 import { openToAgents } from './open-to-agents.ts'
 import type { NewEvent, StoredEvent } from './event.ts'
+import { withoutInternalHeaders } from './internal-headers.ts'
 import { assertEvents, publishEvents } from './publish-events.ts'
 import { readEvents, type ReadRange } from './read-events.ts'
 import { searchEvents, type EventSearch } from './search-events.ts'
@@ -344,7 +345,8 @@ export function encodeEvent(event: EventOf<EventMap>, codec: Codec, at = ''): Ne
 }
 
 function decode<Events extends EventMap>(event: StoredEvent, codec: Codec = jsonCodec): ReadEventOf<Events> {
-  return { ...event, data: decodeWith(codec, event) } as ReadEventOf<Events>
+  const headers = withoutInternalHeaders(event.headers)
+  return { ...event, headers, data: decodeWith(codec, event) } as ReadEventOf<Events>
 }
 
 async function readDecoded<Events extends EventMap>(

@@ -89,6 +89,8 @@ export function queueTables(schema: PgSchema) {
       hasTenants: boolean('has_tenants').notNull().default(false),
       /** The options of its job's shared limits, as in `job_limits`; null: it has none. */
       limitOptions: text('limit_options').array(),
+      /** Until then, it may have dedupe keys that are stored without their tenant: see `assign_shared_keys.sql`. */
+      sharedKeysUntil: timestamptz('shared_keys_until'),
     },
     (t) => [
       check('queues_retain_finished', sql`${t.retainFinishedMs} > 0`),
@@ -288,7 +290,10 @@ export function queueTables(schema: PgSchema) {
     'dedupe_keys',
     {
       queueId: integer('queue_id').notNull(),
-      /** A line break and an id stand for a message that was replaced while it ran: see `replace_messages.sql`. */
+      /**
+       * With its tenant: see `stored_dedupe_key.sql`. A line break and an id stand for a message that was replaced while it
+       * ran: see `replace_messages.sql`.
+       */
       key: text('key').notNull(),
       messageId: bigint('message_id', { mode: 'number' }).notNull(),
       expiresAt: timestamptz('expires_at').notNull(),

@@ -41,6 +41,8 @@ export function streamTables(schema: PgSchema) {
       retentionOwners: jsonb('retention_owners'),
       /** Since when no app declares it any more; null: one does, or none ever did. */
       retiredAt: timestamptz('retired_at'),
+      /** Until then, it may have idempotency keys that are stored without their tenant: see `append.sql`. */
+      sharedKeysUntil: timestamptz('shared_keys_until'),
     },
     (t) => [
       check('streams_retain_age', sql`${t.retainAgeMs} > 0`),

@@ -1,5 +1,4 @@
 import { logLockWaits } from '../../postgres/db/lock-retry.ts'
-import { logSharedDedupeKeys } from '../../work/queues/shared-dedupe-keys.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import type { Settings } from '../../admin/settings/settings.ts'
@@ -44,7 +43,6 @@ export function createResources(setup: ResourcesSetup): Resources {
   const policy = targetPolicyOf(settings)
   warnOfInsecureTargets(settings, ports.log)
   logLockWaits(db, ports)
-  logSharedDedupeKeys(db, ports.log)
   // the result, never the promise: on Workers, that belongs to its request, and hangs when the request ends
   let { sealer } = setup
   return {

@@ -1,5 +1,6 @@
 import type { ConsumerPlace } from '../../base/api/reader.ts'
 import type { StoredEvent } from '../../events/streams/event.ts'
+import { withoutInternalHeaders } from '../../events/streams/internal-headers.ts'
 import type { EventPage } from '../../events/streams/read-events.ts'
 
 /**
@@ -20,7 +21,7 @@ export function eventText(event: StoredEvent): string {
     `"key":${JSON.stringify(event.key)}`,
     `"tenant":${JSON.stringify(event.tenant)}`,
     `"data":${event.dataText}`,
-    `"headers":${JSON.stringify(event.headers)}`,
+    `"headers":${JSON.stringify(withoutInternalHeaders(event.headers))}`,
     `"publishedAt":"${event.publishedAt.toISOString()}"`,
   ]
   return `{${members.join(',')}}`

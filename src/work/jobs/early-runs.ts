@@ -30,6 +30,7 @@ interface WaitingPage {
 interface EarlyChoice extends Choice {
   streamId: number
   offset: number
+  tenant: string | undefined
   /** The offset of the last waiting event before it that cancels the runs with its key. */
   cancelledAt: number | undefined
   /** An open transaction may still commit an earlier event. */
@@ -72,7 +73,7 @@ export async function mayGiveKey(
   on: Executor,
   db: Db | undefined,
   code: CallerCode,
-  { dedupeKey, through, isOver }: KeyQuestion,
+  { dedupeKey, tenant, through, isOver }: KeyQuestion,
 ): Promise<boolean> {
   const asked: Asked = { choices: [], own: [], isCutOff: false }
   for await (const page of askInPages(on, code, through, isOver)) {
@@ -80,7 +81,9 @@ export async function mayGiveKey(
     asked.own.push(...page.own)
     asked.isCutOff = page.isCutOff
   }
-  const last = asked.choices.findLast((choice) => choice.dedupeKey === dedupeKey)
+  const last = asked.choices.findLast(
+    (choice) => choice.dedupeKey === dedupeKey && (tenant === null || choice.tenant === tenant),
+  )
   if (last === undefined) return asked.isCutOff
   if (db === undefined || last.isHeld) return true
   const earlier = asked.choices.filter(({ offset, isHeld }) => offset <= last.offset && !isHeld)
@@ -132,10 +135,19 @@ async function* askInPages(
       skipsAll &&= choice === null && Object.values(horizons).every((horizon) => offset <= horizon)
       if (skipsAll) asked.skippedThrough = offset
       if (choice === null) continue
-      const place = JSON.stringify([headers[tenantHeader], choice.key])
+      const tenant = headers[tenantHeader]
+      const place = JSON.stringify([tenant, choice.key])
       const isHeld = offset > (horizons[streamId] ?? 0)
       if (cancels) cancelledAt.set(place, offset)
-      else asked.choices.push({ ...choice, streamId, offset, isHeld, cancelledAt: cancelledAt.get(place) })
+      else
+        asked.choices.push({
+          ...choice,
+          streamId,
+          offset,
+          tenant,
+          isHeld,
+          cancelledAt: cancelledAt.get(place),
+        })
     }
     yield asked
     if (!page.more) return

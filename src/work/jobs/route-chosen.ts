@@ -6,7 +6,6 @@ import { isRefusal } from '../../base/errors/is-refusal.ts'
 import { endsWithin } from '../../base/ports/deadline.ts'
 import { withEscapes } from '../../postgres/db/with-escapes.ts'
 import { tenantHeader } from '../queues/run-headers.ts'
-import { sharedKeyQueue, warnOfSharedDedupeKey } from '../queues/shared-dedupe-keys.ts'
 import { chooseCancelKey, chooseOptions, type CallParts, type Choice } from './choose.ts'
 import { eventOf, type OfferedEvent } from './event-of.ts'
 import type { LocalJob } from './local-job.ts'
@@ -38,10 +37,6 @@ interface Decided {
   error: unknown
 }
 
-interface Routed {
-  shared_key: string | null
-}
-
 type FailedChoice = Pick<OfferedPage, 'streamId'> & Omit<Decided, 'choice'>
 
 /** How many calls of a function are under way, unless connections are scarce. */
@@ -69,17 +64,15 @@ export async function routeChosen(
     if (page.cancels && decided.length < page.events.length) break
   }
   const { db } = parts
-  const [row] = await withEscapes((escape) => {
+  await withEscapes(async (escape) => {
     const json = JSON.stringify(chosen, (name, value: unknown) =>
       name === 'error' || name === 'unreadable' ? value && escape.text(value as string) : value,
     )
-    const call = sql`${qualified(db, 'route_chosen')}(${job.name}::text, ${routing}::text, ${json}::text::jsonb)`
-    const route = sql`${sql.raw(sharedKeyQueue)} as shared_key from ${call}`
-    return failures.length > 0 && job.reportFailure !== undefined
-      ? routeAndReport(job, route, failures, parts)
-      : runQuery<Routed>(db, sql`select ${route}`)
+    const route = sql`${qualified(db, 'route_chosen')}(${job.name}::text, ${routing}::text, ${json}::text::jsonb)`
+    if (failures.length > 0 && job.reportFailure !== undefined)
+      await routeAndReport(job, route, failures, parts)
+    else await runQuery(db, sql`select 1 from ${route}`)
   })
-  warnOfSharedDedupeKey(parts.ports.log, row?.shared_key)
   return hasMoved
 }
 
@@ -94,12 +87,12 @@ async function routeAndReport(
   route: SQL,
   failures: FailedChoice[],
   parts: RoutingParts,
-): Promise<Routed[]> {
+): Promise<void> {
   const { db, ports } = parts
   const events = JSON.stringify(failures.map(({ streamId, event: { offset } }) => ({ streamId, offset })))
-  const [row] = await runQuery<Routed & { runs: string }>(
+  const [row] = await runQuery<{ runs: string }>(
     db,
-    sql`select ${qualified(db, 'failed_choices')}(${name}::text, ${events}::text::jsonb)::text as runs, ${route}`,
+    sql`select ${qualified(db, 'failed_choices')}(${name}::text, ${events}::text::jsonb)::text as runs from ${route}`,
   )
   const reports = (JSON.parse(row!.runs) as [number, number, number][]).map(([streamId, offset, id]) => {
     const { event, error } = failures.find((one) => one.streamId === streamId && one.event.offset === offset)!
@@ -107,7 +100,6 @@ async function routeAndReport(
     return reportFailure!({ id, headers, dataText: JSON.stringify(event.data), attempt: 1 }, error, true)
   })
   await endsWithin(ports.clock, parts.admit() ?? 1, Promise.all(reports))
-  return [row!]
 }
 
 /** Returns the decisions for the first events, as far as it has got. */

@@ -61,8 +61,8 @@ export interface NewMessage {
   /** The delay between attempts. Half of each delay is random (jitter). Default: from 1 second, doubling, up to 3 hours. */
   backoff?: Backoff
   /**
-   * Prevents duplicates: while this key is valid, no other message with it is sent to the queue. 1 to 256
-   * characters.
+   * Prevents duplicates: while this key is valid, no other message of the same tenant with it is sent to the queue.
+   * 1 to 256 characters.
    */
   dedupeKey?: string | null
   /**

@@ -135,9 +135,11 @@ export function dedupeWindowOf({ dedupeWindowMs, maxDelayMs }: ReadyMessage): nu
   return maxDelayMs === null ? dedupeWindowMs : -maxDelayMs
 }
 
-/** A send of these messages may have to wait for a transaction that holds one of these keys. */
+/** A send of these messages may have to wait for a transaction that holds one of these keys. Each is a tenant's own. */
 export function dedupeKeysOf(messages: readonly ReadyMessage[]): string[] {
-  return messages.flatMap(({ dedupeKey }) => dedupeKey ?? [])
+  return messages.flatMap(({ dedupeKey, headers }) =>
+    dedupeKey === null ? [] : `${dedupeKey}\n${(headers && JSON.parse(headers)[tenantHeader]) ?? ''}`,
+  )
 }
 
 /** The tenant of all these messages; undefined: they have none, or several. */

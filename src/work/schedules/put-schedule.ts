@@ -20,9 +20,10 @@ export const defaultCatchUp = 'last'
 /**
  * Creates or updates a schedule. It first fires at the next due time. If an update doesn't change `cron`,
  * `timeZone` and `everyMs`, the schedule keeps its position, and missed times are still caught up on. So an app can
- * put its schedules at every start. Setting `paused` to false works like `resumeSchedule`.
+ * put its schedules at every start. Setting `paused` to false works like `resumeSchedule`. It never takes a schedule
+ * away from a tenant.
  *
- * @param isOfJob for `job.schedule`, which never takes the schedule of another target or tenant. Other callers only can't
+ * @param isOfJob for `job.schedule`, which never takes the schedule of another target. Other callers only can't
  *   take one away from a declared job
  * @throws INVALID_NAME, INVALID_INPUT, INVALID_JSON, JSON_TOO_DEEP; `details.field` names the field; CONFLICT
  */
@@ -58,7 +59,7 @@ export async function putSchedule(
             retryAt: null,
             updatedAt: sql`clock_timestamp()`,
           },
-          setWhere: isOfJob ? hasSameOwner(on) : takesNoJobsSchedule(on),
+          setWhere: sql`(${isOfJob ? hasSameTarget(on) : takesNoJobsSchedule(on)}) and ${keepsItsTenant(on, schedule)}`,
         })
         .returning({ ...scheduleColumns(on), woken: wakeTimers(on) }),
     ),
@@ -75,9 +76,13 @@ export async function putSchedule(
   return toSchedule(stored)
 }
 
-function hasSameOwner({ tables: { schedules: s } }: Executor): SQL {
-  return sql`${s.targetKind} = excluded.target_kind and ${s.target} = excluded.target
-    and (${s.tenant} is null or excluded.tenant is null or ${s.tenant} = excluded.tenant)`
+function hasSameTarget({ tables: { schedules: s } }: Executor): SQL {
+  return sql`${s.targetKind} = excluded.target_kind and ${s.target} = excluded.target`
+}
+
+/** Only a call that leaves `tenant` out may change any tenant's schedule. A missing value is usually a login without its customer. */
+function keepsItsTenant({ tables: { schedules: s } }: Executor, schedule: NewSchedule): SQL {
+  return 'tenant' in schedule ? sql`(${s.tenant} is null or ${s.tenant} = excluded.tenant)` : sql`true`
 }
 
 /** A job's cron is named after the job, and its other schedules are named `JOB:NAME`. */

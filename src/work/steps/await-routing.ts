@@ -15,6 +15,8 @@ import { keyOfRun, notRouted, runIdOf, unroutedThrough } from './run-address.ts'
 /** A call that waits for the events up to an offset. */
 export interface KeyQuestion {
   dedupeKey: string
+  /** Null: any. */
+  tenant: string | null
   through: string
   /** Once it is true, the caller's transaction may have ended. */
   isOver(): boolean
@@ -55,22 +57,27 @@ export async function afterRouting<Answer>(
   options: TxOption | undefined,
   call: (address: RunAddress) => Promise<Answer>,
 ): Promise<Answer> {
-  const { dedupeKey } = keyOfRun(called.job, address)
-  if (dedupeKey === null) return call(address)
+  keyOfRun(called.job, address)
+  if (typeof address === 'number') return call(address)
   // such a batch gets no answer before it commits, so the runs are created before it is sent (Q3)
   if (called.router && options?.tx && isHttpBatch(options.tx))
-    return callAfter(options.tx, awaitRun(called, dedupeKey), () => call(address))
+    return callAfter(options.tx, awaitRun(called, address), () => call(address))
   try {
     return await call(address)
   } catch (error) {
     if (!isMillraceError(error) || error.details.reason !== 'unrouted') throw error
-    return call(await awaitRun(called, dedupeKey, options))
+    return call(await awaitRun(called, address, options))
   }
 }
 
 /** The id of the run with this key, once no earlier event can change that. */
-async function awaitRun(called: CalledJob, dedupeKey: string, options?: TxOption): Promise<number> {
+async function awaitRun(
+  called: CalledJob,
+  address: Exclude<RunAddress, number>,
+  options?: TxOption,
+): Promise<number> {
   const { db, clock, job, router, mayWait = true } = called
+  const { dedupeKey, tenant = null } = address
   const on = options?.tx ? executorFor(db, options) : db
   const endAt = clock.now() + (options?.tx ? waitMs.inTransaction : waitMs.alone)
   const pauses = createBackoff({ minMs: 20, maxMs: 1_000 })
@@ -82,8 +89,8 @@ async function awaitRun(called: CalledJob, dedupeKey: string, options?: TxOption
   for (;;) {
     const rows: Record<'id' | 'through', string | null>[] = await runQuery(
       on,
-      sql`select ${runIdOf(on, job, { dedupeKey })}::text as id,
-        ${unroutedThrough(on, sql`${job}::text`, sql`${dedupeKey}::text`, sql`${through}::bigint`)}::text as through`,
+      sql`select ${runIdOf(on, job, address)}::text as id,
+        ${unroutedThrough(on, sql`${job}::text`, sql`${dedupeKey}::text`, sql`${tenant}::text`, sql`${through}::bigint`)}::text as through`,
     )
     const found = rows[0]!
     if (found.through === null || mayGive === false) return Number(found.id ?? noRun)
@@ -93,7 +100,7 @@ async function awaitRun(called: CalledJob, dedupeKey: string, options?: TxOption
     // an open transaction, which may be the caller's, must not hold up the calls for other keys
     if (router) {
       const isFirst = mayGive === undefined
-      const question = { dedupeKey, through, isOver: () => leftMs() <= 0 }
+      const question = { dedupeKey, tenant, through, isOver: () => leftMs() <= 0 }
       mayGive = (await inTime(router.mayGive(question, options))) ?? true
       if (isFirst || !mayGive) continue
     }

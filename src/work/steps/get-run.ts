@@ -100,7 +100,7 @@ export async function getRunStates(
   const [jobs, ids] = [textArray(wanted.map(({ job }) => job)), bigintArray(wanted.map(({ id }) => id))]
   const positions = bigintArray(wanted.map(({ after = -1 }) => after))
   const found = sql`(select distinct * from rows from (unnest(${jobs}), unnest(${ids}), unnest(${positions}))) as u (job, id, after)
-    cross join lateral ${qualified(db, 'find_run')}(u.job, u.id, null::text) f (id)`
+    cross join lateral ${qualified(db, 'locate_run')}(u.job, u.id, null::text, null::text) f (id)`
   const installation = sql`${db.tables.installation} i where i.singleton = 1`
   const columns = sql`null::text as result, u.job, u.after::text, case when u.after >= 0::bigint then
     ${qualified(db, 'read_output')}(f.id, u.after::integer, ${Math.floor(outputBytes / wanted.length)}::integer) end as output,

@@ -108,6 +108,8 @@ const withoutSearchPath: Record<string, string> = {
   ready_of_tenant: 'is inlined',
   data_of: 'is inlined',
   shared_bytes: 'is inlined',
+  stored_dedupe_key: 'is inlined',
+  tenant_publish_key: 'is inlined',
   last_step: 'is inlined',
   leased_of_key: 'is inlined',
   tenant_secret: 'is inlined',
@@ -402,7 +404,11 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const name of ['try_lock_children', 'try_lock_fan_outs']) await call(name, [0], 0)
     for (const name of ['note_children', 'remove_fan_outs']) await call(name, [0])
     await call('park_run', 0, ['a'])
-    await call('find_run', 'q', null, 'a')
+    await call('locate_run', 'q', null, 'a', null)
+    await call('latest_run', id, 'a', 'x')
+    await call('has_several_tenants', 'q', 'a')
+    await call('assign_shared_keys', id, ['a'], ['x'])
+    for (const name of ['stored_dedupe_key', 'tenant_publish_key']) await call(name, 'a', 'x')
     await call('unrouted_through', 'q', 'a', null)
     await call('ack_runs', 'q', [0], null, null, null, false)
     await call('hook_headers', '{}', 0, 'k', null)

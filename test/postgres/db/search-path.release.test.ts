@@ -104,7 +104,7 @@ it('the jobs of an app run into no trap', async () => {
     for (const state of [undefined, 'running', 'failed'] as const)
       await client.job('job').list({ ...label, state })
   await listJobRuns(db, 'job')
-  await readResults(db, [{ job: 'job', id, dedupeKey: null, wantsWake: true }])
+  await readResults(db, [{ job: 'job', id, dedupeKey: null, tenant: null, wantsWake: true }])
   const routed = { ...deployment, routings: new Map([['job', '']]) }
   const code = { deployment: routed, job: 'job', ports, isServerless: false, runsJobs: false }
   const question = { dedupeKey: 'k', through: '1', isOver: () => false }

@@ -292,6 +292,8 @@ it('millrace jobs lists, shows, signals, retries and cancels, and fails if nothi
     ],
     [`signal order ${await jobs.waiting()} approval`, 0, /sent the signal approval\n$/],
     ['signal order key:cli note', 1, /already has a signal/],
+    ['cancel order key:cli --tenant globex', 1, /no such run/],
+    ['steps order key:cli --tenant=', 1, /tenant/],
     ['cancel order key:cli', 0, /cancelled/],
     ['cancel order key:cli', 1, /already ended/],
     ['get order key:cli --json', 0, /"state":"cancelled"/],

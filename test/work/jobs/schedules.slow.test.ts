@@ -49,7 +49,7 @@ it('J9: each customer has a schedule, which changes, ends, and is erased with th
   await sync.schedule('a:daily', { ...hourly, data, tenant: 'one' })
   expect(await other.unschedule('daily')).toBe(false)
   for (const [attempt, message] of [
-    [() => sync.schedule('a:daily', { ...hourly, data, tenant: 'two' }), /another tenant or target/],
+    [() => sync.schedule('a:daily', { ...hourly, data, tenant: null }), /another tenant or target/],
     [() => sync.schedule('bad', { ...hourly, data: { bank: 1 } }), /job "sync": data at .*bank/],
     [() => sync.schedule('bad', { cron: 'often', data }), /cron/],
     [() => sync.schedule('bad', { ...hourly, data, tenantId: 'one' }), /tenantId/],

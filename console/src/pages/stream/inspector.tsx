@@ -16,9 +16,6 @@ import { EventDeliveries } from './event-deliveries.tsx'
 import { EventRuns } from './event-runs.tsx'
 import css from './events.module.css'
 
-/** Millrace's notes to itself. Headers such as `millrace-schedule` tell where an event is from. */
-const internalHeaders = new Set(['millrace-checked', 'millrace-alert'])
-
 /** One event, to the byte. */
 export function Inspector(props: {
   stream: string
@@ -116,14 +113,12 @@ function Facts({ stream, event }: { stream: string; event: StoredEvent }) {
             <dd>{others({ tenant }, tenant)}</dd>
           </>
         )}
-        {Object.entries(headers ?? {})
-          .filter(([name]) => !internalHeaders.has(name))
-          .map(([name, value]) => (
-            <div key={name} style={{ display: 'contents' }}>
-              <dt>{name}</dt>
-              <dd>{value}</dd>
-            </div>
-          ))}
+        {Object.entries(headers ?? {}).map(([name, value]) => (
+          <div key={name} style={{ display: 'contents' }}>
+            <dt>{name}</dt>
+            <dd>{value}</dd>
+          </div>
+        ))}
       </dl>
       <section>
         <div className={css.dataHead}>

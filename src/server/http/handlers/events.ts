@@ -1,5 +1,5 @@
 import type { eventRoutes } from '../../../base/api/routes/events.ts'
-import { checkedHeader } from '../../../work/queues/run-headers.ts'
+import { withoutInternalHeaders } from '../../../events/streams/internal-headers.ts'
 import { publishEvents } from '../../../events/streams/publish-events.ts'
 import { isParsed } from '../../../events/streams/validate-event.ts'
 import { dataLimits, readBody } from '../body.ts'
@@ -27,8 +27,9 @@ function publish(options: AppOptions): Handler<'POST /v1/streams/:stream/events'
     const body = await readBody(c.req.raw, { maxBytes, ndjson: true })
     const view = viewOf(c)
     const { events, single } = parsePublishBody(body, maxDataBytes)
-    // a customer must not get past the app's schema
-    if (view.tenant !== null) for (const { headers } of events) delete headers?.[checkedHeader]
+    // a customer must not get past the app's schema, or silence the alerts of its runs
+    if (view.tenant !== null)
+      for (const event of events) event.headers = withoutInternalHeaders(event.headers ?? null)
     const stream = c.req.param('stream')
     const idempotencyKey = await ownIdempotencyKey(view, c.req.header('idempotency-key'))
     const published = await publishEvents(

@@ -6,6 +6,7 @@ import type { RunSelection, RunState } from '../../../base/api/run.ts'
 import type { Db } from '../../../postgres/db/port.ts'
 import { runQuery } from '../../../postgres/db/run.ts'
 import { invalidInput, MillraceError } from '../../../base/errors/millrace-error.ts'
+import { tenantField } from '../../../base/errors/tenant-or-all.ts'
 import { objectSlices } from '../../../base/json/slices.ts'
 import { assertTenant } from '../../../base/names/labels.ts'
 import { assertReadableName } from '../../../base/names/names.ts'
@@ -147,7 +148,7 @@ async function assertIsJob(db: Db, job: string): Promise<void> {
   if (found.length === 0) throw new MillraceError('NOT_FOUND', 'there is no such job')
 }
 
-/** The run that a request is about. What follows uses its id, because a dedupe key may move on to another tenant's run. */
+/** The run that a request is about. What follows uses its id, because a dedupe key may move on to another run. */
 async function findRun(
   { db, ports, jobs }: AppOptions,
   { req }: RouteContext,
@@ -160,9 +161,8 @@ async function findRun(
   const tenant = single(query, 'tenant')
   if (tenant !== undefined) assertTenant(tenant)
   const called = { db, job, clock: ports.clock, router: jobs?.(job)?.router }
-  const run = await afterRouting(called, id === undefined ? { dedupeKey } : Number(id), {}, (at) =>
-    locateRun(db, job, at),
-  )
+  const address = id === undefined ? { dedupeKey, ...tenantField(tenant) } : Number(id)
+  const run = await afterRouting(called, address, {}, (at) => locateRun(db, job, at))
   if (run !== undefined && (tenant === undefined || tenant === run.tenant)) return { job, id: run.id }
   return noRun(
     dedupeKey &&

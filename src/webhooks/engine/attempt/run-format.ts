@@ -5,6 +5,7 @@ import { openSecrets } from '../../sealing/stored-secret.ts'
 import { textsOf } from '../../sending/formats/chat-rules.ts'
 import { readFormatResult, type OwnMessage } from '../../sending/formats/format-result.ts'
 import type { FormatInput, LocalFormats } from '../../sending/formats/own-format.ts'
+import { withoutInternalHeaders } from '../../../events/streams/internal-headers.ts'
 import { createHide, type Hide } from '../../sending/formats/sent-request.ts'
 import { secretText } from '../../signing/secrets.ts'
 import type { ClaimedWebhook } from '../claim/claim.ts'
@@ -129,7 +130,7 @@ function inputOf(
       dataText: event.dataText,
       key: event.key,
       tenant: event.tenant,
-      headers: { ...event.headers },
+      headers: { ...withoutInternalHeaders(event.headers) },
       publishedAt: new Date(event.publishedAt.getTime()),
       isTest: event.offset < 0,
     },

@@ -1,5 +1,6 @@
 import { inSpan, isTracing, validTraceparent } from '../../../base/ports/tracing.ts'
 import type { StoredEvent } from '../../../events/streams/event.ts'
+import { withoutInternalHeaders } from '../../../events/streams/internal-headers.ts'
 import { requestHeadersOf } from '../../sending/custom-headers.ts'
 import type { FormattedEvent } from '../../sending/formats/format.ts'
 import type { SendResult } from '../../sending/sender.ts'
@@ -15,7 +16,9 @@ export function sendTraced(
   const isTraced = isTracing()
   if (headers === null && !isTraced) return send(formatted)
   const parent = validTraceparent(headers?.traceparent)
-  const own = headers !== null && webhook.eventHeaders ? requestHeadersOf(headers, webhook) : undefined
+  const own = webhook.eventHeaders
+    ? requestHeadersOf(withoutInternalHeaders(headers) ?? {}, webhook)
+    : undefined
   const sendWith = (traceparent: string | undefined): Promise<SendResult> => {
     const trace = traceparent === undefined ? undefined : { traceparent }
     return send({ ...formatted, headers: { ...own, ...trace, ...formatted.headers } })

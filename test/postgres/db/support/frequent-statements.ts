@@ -140,8 +140,9 @@ async function runs(db: Db, step: Step): Promise<void> {
   await step('runs: read output', (on) => getRunStates(on, [{ job: 'steps', id: claimed[0]!.id, after: 0 }]))
   await step('runs: await results', (on) =>
     readResults(on, [
-      { job: 'steps', id: claimed[0]!.id, dedupeKey: null, wantsWake: true },
-      { job: 'steps', id: null, dedupeKey: 'd1', wantsWake: false },
+      { job: 'steps', id: claimed[0]!.id, dedupeKey: null, tenant: null, wantsWake: true },
+      { job: 'steps', id: null, dedupeKey: 'd1', tenant: null, wantsWake: false },
+      { job: 'steps', id: null, dedupeKey: 'd2', tenant: 'zulu', wantsWake: false },
     ]),
   )
   await save('save', 4, { kind: 'run', state: 'succeeded' })

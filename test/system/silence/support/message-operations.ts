@@ -145,7 +145,7 @@ export const operations = {
     signalRun(db, other!.queue, other!.id, 'else', '1', { tx }),
   ),
   awaitResult: operation('await the result', ['mark_awaited'], ({ queue, id }, { db }) =>
-    readResults(db, [{ job: queue, id, dedupeKey: null, wantsWake: true }]),
+    readResults(db, [{ job: queue, id, dedupeKey: null, tenant: null, wantsWake: true }]),
   ),
   cancelRun: followed('cancel the run', ['cancel_runs'], ({ queue, id }, { db, tx }) =>
     cancelRun(db, queue, id, { tx }),

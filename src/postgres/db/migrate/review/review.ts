@@ -1,5 +1,6 @@
 import { isMillraceError } from '../../../../base/errors/millrace-error.ts'
 import type { Migrator } from '../apply.ts'
+import { reviewDedupeKeys } from './dedupe-keys.ts'
 import { reviewNamedDatabase } from './named-database.ts'
 import { reviewWebhooksForAll } from './webhooks-for-all.ts'
 import { reviewKeyScopes } from './key-scopes.ts'
@@ -19,6 +20,7 @@ export const reviewedAfter = '0097_older_grants'
 
 /** Each review, by its subject in words. */
 const reviews: Record<string, Review> = {
+  'Dedupe keys': reviewDedupeKeys,
   'a database with a name': reviewNamedDatabase,
   'webhooks without a tenant': reviewWebhooksForAll,
   "customers' API keys": reviewKeyStreams,

@@ -33,7 +33,7 @@ export const sending = (preset?: string): Helps => ({
   headers: 'your own metadata',
   delayMs: ranged('how long to wait before the first attempt', numbers.delayMs),
   at: 'when the first attempt is due, instead of `delayMs` (default: now)',
-  dedupeKey: 'sends with the same dedupe key count as [duplicates](../jobs/deduplication.md)',
+  dedupeKey: 'sends of one tenant with the same dedupe key count as [duplicates](../jobs/deduplication.md)',
   dedupeWindowMs: ranged(
     'how long the dedupe key lasts in the modes `window` and `unlessFailed`',
     numbers.dedupeWindowMs,
