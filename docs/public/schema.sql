@@ -541,6 +541,7 @@ CREATE TABLE "millrace"."queues" (
 	"finish_within_ms" bigint,
 	"has_tenants" boolean DEFAULT false NOT NULL,
 	"limit_options" text[],
+	"shared_keys_until" timestamp with time zone,
 	CONSTRAINT "queues_name_unique" UNIQUE("name"),
 	CONSTRAINT "queues_retain_finished" CHECK ("millrace"."queues"."retain_finished_ms" > 0),
 	CONSTRAINT "queues_target" CHECK (("millrace"."queues"."target_url" is null) = ("millrace"."queues"."target_secret" is null))
@@ -793,6 +794,7 @@ CREATE TABLE "millrace"."streams" (
 	"catalogue_version" uuid,
 	"retention_owners" jsonb,
 	"retired_at" timestamp with time zone,
+	"shared_keys_until" timestamp with time zone,
 	CONSTRAINT "streams_name_unique" UNIQUE("name"),
 	CONSTRAINT "streams_retain_age" CHECK ("millrace"."streams"."retain_age_ms" > 0),
 	CONSTRAINT "streams_retain_count" CHECK ("millrace"."streams"."retain_count" >= 0)
@@ -1698,6 +1700,52 @@ BEGIN
 END
 $$;
 
+-- Source: drizzle/functions/queues/stored_dedupe_key.sql
+-- The key in `dedupe_keys` for a tenant's dedupe key (Q15). No dedupe key contains a line break, so no other pair gives the same
+-- text. It has no settings, so that Postgres inlines it.
+CREATE OR REPLACE FUNCTION "millrace"."stored_dedupe_key"(p_key text, p_tenant text) RETURNS text
+LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
+  SELECT CASE WHEN p_tenant OPERATOR(pg_catalog.<>) '' THEN p_key OPERATOR(pg_catalog.||) E'\n' OPERATOR(pg_catalog.||) p_tenant ELSE p_key END
+$$;
+
+-- Source: drizzle/functions/queues/assign_shared_keys.sql
+-- Release 0.9.0 stored dedupe keys without their tenant. This gives each of these keys to the tenant whose message has it, so that
+-- the key still holds for that tenant, and for nobody else. Call it before you take a key. The arrays are parallel.
+--
+-- A tenant leaves the key of another tenant alone, so it never waits for that tenant's transaction.
+CREATE OR REPLACE FUNCTION "millrace"."assign_shared_keys"(p_queue_id integer, p_keys text[], p_tenants text[]) RETURNS void
+LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_key record;
+  v_owner text;
+BEGIN
+  FOR v_key IN
+    SELECT u.key, u.tenant, k.message_id FROM unnest(p_keys, p_tenants) AS u (key, tenant)
+      CROSS JOIN LATERAL (SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_queue_id AND k.key = u.key OFFSET 0) k
+      ORDER BY u.key
+  LOOP
+    v_owner := coalesce(
+      (SELECT r.tenant FROM "millrace"."runs" r WHERE r.id = v_key.message_id),
+      (SELECT t.tenant FROM "millrace"."dedupe_tenants" t WHERE t.tenant = v_key.tenant AND t.message_id = v_key.message_id), '');
+    CONTINUE WHEN v_owner = '' OR v_owner <> nullif(v_key.tenant, '');
+    WITH gone AS (
+      DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_queue_id AND k.key = v_key.key AND k.message_id + 0 = v_key.message_id
+        RETURNING k.*
+    )
+    INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done, unless_failed, first_sent_at, event_offset)
+      SELECT g.queue_id, "millrace"."stored_dedupe_key"(g.key, v_owner), g.message_id, g.expires_at, g.until_done, g.unless_failed,
+          g.first_sent_at, g.event_offset
+        FROM gone g
+      ON CONFLICT DO NOTHING;
+  END LOOP;
+END
+$$;
+
 -- Source: drizzle/functions/queues/first_of_dedupe_keys.sql
 -- Of messages that are sent together, selects the one that is sent for each dedupe key: the first, or the last in
 -- the modes `replace` and `debounce`. Sorted by key, so that two senders with the same keys can't deadlock.
@@ -2380,7 +2428,7 @@ $$;
 
 -- Source: drizzle/functions/runs/keep_closed.sql
 -- For runs that are about to be removed: stores what closed_by can only see while they exist. So the runs that they have
--- called, and earlier runs with their dedupe keys, stay closed (R25).
+-- called, and their tenants' earlier runs with their dedupe keys, stay closed (R25).
 CREATE OR REPLACE FUNCTION "millrace"."keep_closed"(p_ids bigint[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 SET jit = off SET plan_cache_mode = force_generic_plan
@@ -2395,10 +2443,11 @@ BEGIN
   PERFORM "millrace"."close_runs"(ARRAY(SELECT "millrace"."called_runs"(ARRAY(
     SELECT r.id FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND r.state || '' <> 'succeeded'), true)), 'caller');
   PERFORM "millrace"."close_runs"(ARRAY(
-    SELECT o.run_id FROM (SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) OFFSET 0) r
+    SELECT o.run_id FROM (SELECT r.id, r.queue_id, r.tenant, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) OFFSET 0) r
       CROSS JOIN LATERAL (
         SELECT o.run_id FROM "millrace"."resumptions" o
           WHERE o.dedupe_key BETWEEN r.dedupe_key AND r.dedupe_key AND o.queue_id = r.queue_id AND o.closed_by IS NULL
+            AND coalesce(o.tenant, '') = coalesce(r.tenant, '')
           ORDER BY o.dedupe_key OFFSET 0) o
       WHERE o.run_id < r.id), 'dedupeKey');
 END
@@ -2456,7 +2505,9 @@ BEGIN
   WITH gone AS (DELETE FROM "millrace"."runs" r WHERE r.id = ANY (v_ids) RETURNING r.id, r.queue_id, r.tenant, r.dedupe_key)
   INSERT INTO "millrace"."dedupe_tenants" (tenant, message_id, queue_id, key, expires_at)
     SELECT g.tenant, g.id, g.queue_id, g.dedupe_key, k.expires_at FROM gone g CROSS JOIN LATERAL (
-      SELECT k.message_id, k.expires_at FROM "millrace"."dedupe_keys" k WHERE k.queue_id = g.queue_id AND k.key = g.dedupe_key OFFSET 0) k
+      -- both forms: see assign_shared_keys
+      SELECT k.message_id, k.expires_at FROM "millrace"."dedupe_keys" k
+        WHERE k.queue_id = g.queue_id AND k.key IN (g.dedupe_key, "millrace"."stored_dedupe_key"(g.dedupe_key, g.tenant)) OFFSET 0) k
       WHERE g.tenant IS NOT NULL AND g.dedupe_key IS NOT NULL AND k.message_id = g.id AND v_have_ended
     ON CONFLICT DO NOTHING;
   DELETE FROM "millrace"."steps" s WHERE s.run_id = ANY (v_ids);
@@ -3199,7 +3250,7 @@ $$;
 -- Sends messages to a queue, in the caller's transaction. The queue is created with its first message. The arrays
 -- are parallel to p_data, with one element per message; if an array is null, so are all its values. For priorities,
 -- attempts, leases and backoffs, the first element applies to all messages without one, because sending the same
--- numbers a thousand times would cost more than the messages. If the dedupe key of a message is taken, the message
+-- numbers a thousand times would cost more than the messages. If its tenant has taken the dedupe key of a message, the message
 -- isn't sent: o_ids has the id of the one with the key, and o_sent doesn't contain its position. o_sent has the
 -- positions (from 1) of the messages that were sent; null: all.
 --
@@ -3233,7 +3284,10 @@ DECLARE
   v_ids bigint[];
   v_behind boolean[];
   v_taken bigint;
-  v_meets_others boolean;
+  v_has_duplicates boolean;
+  -- the dedupe keys with their tenants
+  v_keys text[];
+  v_shared_keys_until timestamptz;
   v_is_job boolean;
   v_tenants text[];
   v_has_front boolean;
@@ -3251,7 +3305,8 @@ BEGIN
       AND has_function_privilege('"millrace"."mark_sequences"'::regproc::oid, 'EXECUTE') THEN
     PERFORM "millrace"."mark_sequences"();
   END IF;
-  SELECT q.id, q.start_within_ms * interval '1 ms' INTO o_queue_id, v_start_within FROM "millrace"."queues" q WHERE q.name = p_queue;
+  SELECT q.id, q.start_within_ms * interval '1 ms', q.shared_keys_until INTO o_queue_id, v_start_within, v_shared_keys_until
+    FROM "millrace"."queues" q WHERE q.name = p_queue;
   o_queue_id := coalesce(o_queue_id, "millrace"."ensure_queue"(p_queue));
   IF starts_with(p_headers[1], '{"millrace-schedule"') AND p_dedupe_keys IS NULL THEN
     SELECT * INTO p_headers, p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes
@@ -3265,8 +3320,22 @@ BEGIN
     v_ids := ARRAY(SELECT nextval(v_sequence) FROM generate_series(1, cardinality(p_data)));
   END IF;
   o_ids := v_ids;
+  IF strpos(array_to_string(p_headers, ''), '"millrace-tenant"') > 0 THEN
+    v_tenants := ARRAY(SELECT unnest(p_headers)::json ->> 'millrace-tenant');
+    -- an older snapshot may not show it
+    v_has_front := current_setting('transaction_isolation') <> 'read committed'
+      OR (SELECT f.rank FROM "millrace"."queue_fronts" f WHERE f.queue_id = o_queue_id ORDER BY f.rank LIMIT 1) IS NOT NULL;
+  END IF;
 
   IF p_dedupe_keys IS NOT NULL THEN
+    IF v_shared_keys_until > v_now THEN
+      PERFORM "millrace"."assign_shared_keys"(o_queue_id, p_dedupe_keys, v_tenants);
+    END IF;
+    IF cardinality(p_dedupe_keys) = 1 THEN
+      v_keys := ARRAY["millrace"."stored_dedupe_key"(p_dedupe_keys[1], v_tenants[1])];
+    ELSE
+      v_keys := ARRAY(SELECT "millrace"."stored_dedupe_key"(u.key, u.tenant) FROM unnest(p_dedupe_keys, v_tenants) AS u (key, tenant));
+    END IF;
     -- a call that has given up its wait for the key counts from when it was made: see replace_messages
     IF p_dedupe_modes && '{replace,debounce}' THEN
       v_now := least(v_now, nullif(current_setting('millrace.called_at', true), '')::timestamptz);
@@ -3280,7 +3349,7 @@ BEGIN
       SELECT o_queue_id, d.key, v_ids[d.position], v_now + CASE WHEN d.window_ms < 0 THEN 86400000 ELSE d.window_ms END * interval '1 ms',
           d.mode NOT IN ('window', 'unlessFailed'), d.mode = 'unlessFailed',
           CASE WHEN d.mode IN ('replace', 'debounce') THEN v_now END, nullif(v_offsets[d.position], 0)
-        FROM "millrace"."first_of_dedupe_keys"(p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes) d
+        FROM "millrace"."first_of_dedupe_keys"(v_keys, p_dedupe_windows_ms, p_dedupe_modes) d
       ON CONFLICT (queue_id, key) DO UPDATE
         SET message_id = excluded.message_id, expires_at = excluded.expires_at, until_done = excluded.until_done,
             unless_failed = excluded.unless_failed, first_sent_at = excluded.first_sent_at, event_offset = excluded.event_offset
@@ -3288,24 +3357,14 @@ BEGIN
         WHERE k.expires_at <= v_now AND NOT k.until_done
           AND NOT (SELECT q.is_job FROM "millrace"."queues" q WHERE q.id = o_queue_id);
     GET DIAGNOSTICS v_taken = ROW_COUNT;
-    v_meets_others := v_taken < (SELECT count(DISTINCT u.key) FROM unnest(p_dedupe_keys) AS u (key));
-    IF v_meets_others THEN
-      PERFORM "millrace"."take_dedupe_keys"(o_queue_id, v_ids, p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes);
-    END IF;
-    IF v_taken < cardinality(array_remove(p_dedupe_keys, NULL)) AND strpos(array_to_string(p_headers, ''), '"millrace-tenant"') > 0 THEN
-      -- Two tenants have one key, in this call or with the run that has it: see src/work/queues/shared-dedupe-keys.ts.
-      PERFORM set_config('millrace.shared_dedupe_key', p_queue, true)
-        FROM unnest(p_dedupe_keys, p_dedupe_modes, p_headers) AS u (key, mode, headers)
-        CROSS JOIN LATERAL (VALUES (u.headers::json ->> 'millrace-tenant'), ((
-          SELECT r.tenant FROM "millrace"."runs" r
-            WHERE r.id = (SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = o_queue_id AND k.key = u.key)
-              AND (r.state IS NULL OR (u.mode IN ('replace', 'debounce')) IS NOT TRUE)))) AS t (tenant)
-        WHERE u.key IS NOT NULL GROUP BY u.key HAVING count(DISTINCT t.tenant) > 1;
-    END IF;
-    IF v_meets_others THEN
-      IF p_dedupe_modes && '{replace,debounce}' THEN
-        v_ids := "millrace"."replace_messages"(p_queue, o_queue_id, v_now, v_ids, p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes, v_offsets);
-        v_reused := ARRAY(SELECT u.id FROM unnest(v_ids, o_ids) AS u (id, drawn) WHERE u.id <> u.drawn);
+    v_has_duplicates := v_taken < cardinality(array_remove(v_keys, NULL));
+    IF v_has_duplicates THEN
+      IF v_taken < (SELECT count(DISTINCT u.key) FROM unnest(v_keys) AS u (key)) THEN
+        PERFORM "millrace"."take_dedupe_keys"(o_queue_id, v_ids, v_keys, p_dedupe_windows_ms, p_dedupe_modes);
+        IF p_dedupe_modes && '{replace,debounce}' THEN
+          v_ids := "millrace"."replace_messages"(p_queue, o_queue_id, v_now, v_ids, v_keys, p_dedupe_windows_ms, p_dedupe_modes, v_offsets);
+          v_reused := ARRAY(SELECT u.id FROM unnest(v_ids, o_ids) AS u (id, drawn) WHERE u.id <> u.drawn);
+        END IF;
       END IF;
     END IF;
     IF 0 > ANY (p_dedupe_windows_ms) THEN
@@ -3313,20 +3372,22 @@ BEGIN
         SELECT CASE WHEN u.window_ms < 0 THEN to_json(least(coalesce(u.at::timestamptz, v_now + u.delay_ms * interval '1 ms', v_now),
             (SELECT k.first_sent_at FROM "millrace"."dedupe_keys" k WHERE k.queue_id = o_queue_id AND k.key = u.key) - u.window_ms * interval '1 ms'
           )) #>> '{}' ELSE u.at END
-          FROM unnest(p_dedupe_keys, p_dedupe_windows_ms, p_delays_ms, p_times) AS u (key, window_ms, delay_ms, at));
+          FROM unnest(v_keys, p_dedupe_windows_ms, p_delays_ms, p_times) AS u (key, window_ms, delay_ms, at));
     END IF;
-    o_ids := ARRAY(
-      SELECT coalesce(k.message_id, v_ids[u.position])
-        FROM unnest(p_dedupe_keys) WITH ORDINALITY AS u (key, position)
-        LEFT JOIN LATERAL (
-          SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = o_queue_id AND k.key = u.key OFFSET 0) k ON true
-        ORDER BY u.position
-    );
-    o_sent := ARRAY(
-      SELECT u.position FROM unnest(v_ids, o_ids) WITH ORDINALITY AS u (drawn, id, position)
-        WHERE u.drawn = u.id
-        ORDER BY u.position
-    );
+    IF v_has_duplicates THEN
+      o_ids := ARRAY(
+        SELECT coalesce(k.message_id, v_ids[u.position])
+          FROM unnest(v_keys) WITH ORDINALITY AS u (key, position)
+          LEFT JOIN LATERAL (
+            SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = o_queue_id AND k.key = u.key OFFSET 0) k ON true
+          ORDER BY u.position
+      );
+      o_sent := ARRAY(
+        SELECT u.position FROM unnest(v_ids, o_ids) WITH ORDINALITY AS u (drawn, id, position)
+          WHERE u.drawn = u.id
+          ORDER BY u.position
+      );
+    END IF;
   END IF;
 
   -- All messages after the first one with the same key are blocked immediately. They are committed together, so
@@ -3344,12 +3405,6 @@ BEGIN
           ORDER BY k.position
       );
     END IF;
-  END IF;
-  IF strpos(array_to_string(p_headers, ''), '"millrace-tenant"') > 0 THEN
-    v_tenants := ARRAY(SELECT unnest(p_headers)::json ->> 'millrace-tenant');
-    -- an older snapshot may not show it
-    v_has_front := current_setting('transaction_isolation') <> 'read committed'
-      OR (SELECT f.rank FROM "millrace"."queue_fronts" f WHERE f.queue_id = o_queue_id ORDER BY f.rank LIMIT 1) IS NOT NULL;
   END IF;
   -- For a single message, the plain INSERT takes much less time. Change both together.
   IF cardinality(p_data) = 1 AND o_ids = v_ids THEN
@@ -4166,6 +4221,40 @@ BEGIN
 END
 $$;
 
+-- Source: drizzle/functions/runs/latest_run.sql
+-- Returns the id of a tenant's latest run with a dedupe key; null: there is none. A p_tenant of null means runs without a tenant.
+--
+-- Thousands of tenants may use one key, and a tenant may have millions of runs. So this skips back through `runs_dedupe_key` and
+-- `runs_tenant` in turns, and only needs as many steps as the shorter list has runs.
+CREATE OR REPLACE FUNCTION "millrace"."latest_run"(p_queue_id integer, p_key text, p_tenant text) RETURNS bigint
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_through bigint := 9223372036854775807;
+  v_run record;
+BEGIN
+  IF coalesce(p_tenant, '') = '' THEN
+    RETURN (SELECT r.id FROM "millrace"."runs" r
+      WHERE r.queue_id = p_queue_id AND r.dedupe_key BETWEEN p_key AND p_key AND coalesce(r.tenant, '') = ''
+      ORDER BY r.dedupe_key DESC, r.id DESC LIMIT 1);
+  END IF;
+  LOOP
+    SELECT r.id, r.tenant INTO v_run FROM "millrace"."runs" r
+      WHERE r.queue_id = p_queue_id AND r.dedupe_key BETWEEN p_key AND p_key AND r.id <= v_through
+      ORDER BY r.dedupe_key DESC, r.id DESC LIMIT 1;
+    IF NOT FOUND OR v_run.tenant = p_tenant THEN
+      RETURN v_run.id;
+    END IF;
+    v_through := (SELECT r.id FROM "millrace"."runs" r WHERE r.tenant BETWEEN p_tenant AND p_tenant AND r.id < v_run.id
+      ORDER BY r.tenant DESC, r.id DESC LIMIT 1);
+  END LOOP;
+END
+$$;
+
 -- Source: drizzle/functions/runs/closed_by.sql
 -- Says what keeps a run that has failed or was cancelled from going on by itself (R25); null: nothing does. Whatever closes a
 -- caller also closes the runs below it. `CallerObstacle` in src/base/api/job.ts explains the values.
@@ -4188,8 +4277,7 @@ BEGIN
         -- the job may have got the option since
         WHEN (SELECT j.declaration -> 'atMostOnce' FROM "millrace"."jobs" j WHERE j.queue_id = r.queue_id) IS NOT NULL THEN 'atMostOnce'
         WHEN o.until <= clock_timestamp() THEN 'deadline'
-        WHEN (SELECT l.id FROM "millrace"."runs" l WHERE l.queue_id = r.queue_id AND l.dedupe_key BETWEEN r.dedupe_key AND r.dedupe_key
-          ORDER BY l.dedupe_key DESC, l.id DESC LIMIT 1) > v_id THEN 'dedupeKey'
+        WHEN r.dedupe_key IS NOT NULL AND "millrace"."latest_run"(r.queue_id, r.dedupe_key, r.tenant) > v_id THEN 'dedupeKey'
       END INTO v_reason
       FROM "millrace"."runs" r LEFT JOIN LATERAL (SELECT * FROM "millrace"."resumptions" o WHERE o.run_id = v_id OFFSET 0) o ON true
       WHERE r.id = v_id AND r.state || '' IN ('failed', 'cancelled');
@@ -4305,13 +4393,17 @@ SET enable_seqscan = off SET enable_bitmapscan = off
 SET enable_sort = off
 SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_tenant CONSTANT text := (SELECT r.tenant FROM "millrace"."runs" r WHERE r.id = p_id);
+  v_key CONSTANT text := "millrace"."stored_dedupe_key"(p_key, v_tenant);
 BEGIN
+  PERFORM "millrace"."assign_shared_keys"(p_queue_id, ARRAY[p_key], ARRAY[v_tenant]);
   -- As in reopen_runs. Only an insert waits for a sender who is inserting the key.
-  IF (SELECT k.key FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_queue_id AND k.key = p_key) IS NULL THEN
+  IF (SELECT k.key FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_queue_id AND k.key = v_key) IS NULL THEN
     INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done)
-      VALUES (p_queue_id, p_key, p_id, clock_timestamp() + interval '24 hours', true) ON CONFLICT DO NOTHING;
+      VALUES (p_queue_id, v_key, p_id, clock_timestamp() + interval '24 hours', true) ON CONFLICT DO NOTHING;
   END IF;
-  PERFORM FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_queue_id AND k.key = p_key FOR UPDATE SKIP LOCKED;
+  PERFORM FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_queue_id AND k.key = v_key FOR UPDATE SKIP LOCKED;
   RETURN FOUND AND "millrace"."closed_by"(p_id) IS NULL;
 END
 $$;
@@ -4435,13 +4527,16 @@ BEGIN
     WHERE f.id = ANY (ARRAY(SELECT o.id FROM "millrace"."fan_outs" o WHERE o.run_id = ANY (p_ids))) ORDER BY f.id FOR UPDATE;
   -- They are unfinished again, so they get their dedupe keys back, unless other runs have them. With IS NOT NULL, Postgres 14
   -- would read the whole index of dedupe keys.
+  PERFORM "millrace"."assign_shared_keys"(r.queue_id, ARRAY[r.dedupe_key], ARRAY[r.tenant])
+    FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> '';
   INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done)
-    SELECT r.queue_id, r.dedupe_key, r.id, clock_timestamp() + interval '24 hours', true
+    SELECT r.queue_id, "millrace"."stored_dedupe_key"(r.dedupe_key, r.tenant), r.id, clock_timestamp() + interval '24 hours', true
       FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
     ON CONFLICT DO NOTHING;
   -- The row of a key outlasts the run that had it: see take_dedupe_keys. If it is locked, a sender is taking it.
   FOR v_run IN
-    SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
+    SELECT r.id, r.queue_id, "millrace"."stored_dedupe_key"(r.dedupe_key, r.tenant) AS dedupe_key
+      FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) AND coalesce(r.dedupe_key, '') <> ''
   LOOP
     PERFORM FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key AND k.message_id <> v_run.id
       FOR UPDATE SKIP LOCKED;
@@ -7760,10 +7855,18 @@ BEGIN
 END
 $$;
 
+-- Source: drizzle/functions/events/tenant_publish_key.sql
+-- The key in `publish_keys` for a tenant's idempotency key. Any other key with a line break begins with one, or with the name of a
+-- source: see append. It has no settings, so that Postgres inlines it.
+CREATE OR REPLACE FUNCTION "millrace"."tenant_publish_key"(p_key text, p_tenant text) RETURNS text
+LANGUAGE sql IMMUTABLE PARALLEL SAFE AS $$
+  SELECT E'\t' OPERATOR(pg_catalog.||) p_tenant OPERATOR(pg_catalog.||) E'\n' OPERATOR(pg_catalog.||) p_key
+$$;
+
 -- Source: drizzle/functions/events/append.sql
 -- Appends events to a stream, in the caller's transaction. The stream is created with its first event. The arrays
 -- are parallel, with one element per event. With an idempotency key, a repeated call within 24 hours returns the
--- offsets of the first call (o_replayed), or raises MR002 if the content hash differs.
+-- offsets of the first call (o_replayed), or raises MR002 if the content hash differs. If all events have one tenant, the key is that tenant's own.
 --
 -- Without an idempotency key, p_content_hash is the events' origin: see assert_origin. An argument of its own would make
 -- this another function, without the grants that roles have on it.
@@ -7798,6 +7901,9 @@ DECLARE
   v_shown bigint;
   v_hash text;
   v_catalogue uuid;
+  v_shared_keys_until timestamptz;
+  v_is_shared boolean;
+  v_key_tenant text;
   v_origin CONSTANT text := CASE WHEN p_idempotency_key IS NULL THEN p_content_hash END;
 BEGIN
   -- the condition saves each publish a call
@@ -7831,7 +7937,7 @@ BEGIN
   IF current_setting(btrim('"millrace"', '"') || '.offsets', true) IS DISTINCT FROM 'continued' THEN
     PERFORM "millrace"."continue_offsets"(false);
   END IF;
-  SELECT s.id, s.catalogue_version INTO o_stream_id, v_catalogue
+  SELECT s.id, s.catalogue_version, s.shared_keys_until INTO o_stream_id, v_catalogue, v_shared_keys_until
     FROM "millrace"."streams" s WHERE s.name = p_stream;
   IF NOT FOUND THEN
     IF p_stream !~ '^[A-Za-z0-9][A-Za-z0-9._:-]{0,127}$' THEN
@@ -7842,12 +7948,26 @@ BEGIN
     SELECT s.catalogue_version INTO v_catalogue FROM "millrace"."streams" s WHERE s.id = o_stream_id;
   END IF;
   -- The ids of a source begin with its name and a line break (append_received), so callers' keys with a line break are
-  -- kept apart by one in front. Those that an earlier release has stored count until they expire.
-  IF strpos(p_idempotency_key, chr(10)) > 0 THEN
-    PERFORM FROM "millrace"."publish_keys" k WHERE k.stream_id = o_stream_id AND k.key = p_idempotency_key
-      AND k.content_hash <> '' AND k.expires_at > clock_timestamp() + interval '1 minute' AND NOT starts_with(k.key, chr(10));
-    IF NOT FOUND THEN
-      p_idempotency_key := chr(10) || p_idempotency_key;
+  -- kept apart by one in front, and tenants' keys by their tenant. Those that an earlier release has stored count until they expire.
+  IF p_idempotency_key IS NOT NULL THEN
+    IF strpos(p_idempotency_key, chr(10)) > 0 THEN
+      PERFORM FROM "millrace"."publish_keys" k WHERE k.stream_id = o_stream_id AND k.key = p_idempotency_key
+        AND k.content_hash <> '' AND k.expires_at > clock_timestamp() + interval '1 minute' AND NOT starts_with(k.key, chr(10))
+        AND k.tenant IS NOT DISTINCT FROM p_tenants[1];
+      IF NOT FOUND THEN
+        p_idempotency_key := chr(10) || p_idempotency_key;
+      END IF;
+    END IF;
+    IF p_tenants[1] = ALL (p_tenants) THEN
+      IF v_shared_keys_until > now() THEN
+        PERFORM FROM "millrace"."publish_keys" k WHERE k.stream_id = o_stream_id AND k.key = p_idempotency_key
+          AND k.tenant || '' = p_tenants[1] AND k.expires_at > clock_timestamp();
+        v_is_shared := FOUND;
+      END IF;
+      IF v_is_shared IS NOT TRUE THEN
+        p_idempotency_key := "millrace"."tenant_publish_key"(p_idempotency_key, p_tenants[1]);
+      END IF;
+      v_key_tenant := p_tenants[1];
     END IF;
   END IF;
   IF p_catalogue <> coalesce(v_catalogue::text, '') THEN
@@ -7873,8 +7993,7 @@ BEGIN
   -- readers.
   IF p_idempotency_key IS NOT NULL THEN
     INSERT INTO "millrace"."publish_keys" AS k (stream_id, key, content_hash, tenant, expires_at)
-      VALUES (o_stream_id, p_idempotency_key, p_content_hash,
-        CASE WHEN p_tenants[1] = ALL (p_tenants) THEN p_tenants[1] END, clock_timestamp() + interval '24 hours')
+      VALUES (o_stream_id, p_idempotency_key, p_content_hash, v_key_tenant, clock_timestamp() + interval '24 hours')
       ON CONFLICT (stream_id, key) DO UPDATE
         SET content_hash = excluded.content_hash, tenant = excluded.tenant, offsets = NULL,
           expires_at = excluded.expires_at
@@ -14752,13 +14871,18 @@ SET enable_hashjoin = off SET enable_mergejoin = off
 SET enable_nestloop = on SET enable_incremental_sort = off AS $$
 DECLARE
   v_is_early CONSTANT boolean := p_run.headers ->> 'millrace-undecided' = 'early';
+  v_tenant CONSTANT text := p_run.headers ->> 'millrace-tenant';
+  v_key CONSTANT text := "millrace"."stored_dedupe_key"(p_choice ->> 'dedupeKey', v_tenant);
+  v_old_key text;
   v_id bigint;
   v_sent "millrace"."messages";
 BEGIN
   -- an early run gives up the dedupe key that it had, and its delay has begun
   IF v_is_early THEN
+    v_old_key := (SELECT r.dedupe_key FROM "millrace"."runs" r WHERE r.id = p_run.id);
+    PERFORM "millrace"."assign_shared_keys"(p_run.queue_id, ARRAY[v_old_key, p_choice ->> 'dedupeKey'], ARRAY[v_tenant, v_tenant]);
     DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_run.queue_id AND k.message_id + 0 = p_run.id
-      AND k.key = (SELECT r.dedupe_key FROM "millrace"."runs" r WHERE r.id = p_run.id);
+      AND k.key = "millrace"."stored_dedupe_key"(v_old_key, v_tenant);
     UPDATE "millrace"."runs" r SET dedupe_key = NULL WHERE r.id = p_run.id;
     IF p_choice ? 'delayMs' THEN
       p_choice := p_choice || jsonb_build_object('delayMs',
@@ -14768,7 +14892,7 @@ BEGIN
     -- due at once, with a longest wait that isn't over.
     IF EXISTS (
       SELECT FROM "millrace"."dedupe_keys" k JOIN "millrace"."messages" m ON m.id = k.message_id
-        WHERE (p_choice ->> 'dedupeWindowMs')::bigint < 0 AND k.queue_id = p_run.queue_id AND k.key = p_choice ->> 'dedupeKey'
+        WHERE (p_choice ->> 'dedupeWindowMs')::bigint < 0 AND k.queue_id = p_run.queue_id AND k.key = v_key
           AND k.first_sent_at - (p_choice ->> 'dedupeWindowMs')::bigint * interval '1 ms' <= clock_timestamp()
           AND m.state || '' IN ('ready', 'delayed', 'blocked') AND NOT "millrace"."has_started"(m.attempts, m.lapses, m.last_error, m.headers)
     ) THEN
@@ -14796,7 +14920,7 @@ BEGIN
         -- a start limit has counted the claim that found it undecided (Q11)
         started = CASE WHEN v_is_early AND m.key IS NOT DISTINCT FROM v_sent.key AND v_sent.state = 'ready' THEN m.started END
     WHERE m.id = p_run.id;
-  UPDATE "millrace"."dedupe_keys" k SET message_id = p_run.id WHERE k.queue_id = p_run.queue_id AND k.key = p_choice ->> 'dedupeKey';
+  UPDATE "millrace"."dedupe_keys" k SET message_id = p_run.id WHERE k.queue_id = p_run.queue_id AND k.key = v_key;
   WITH gone AS (DELETE FROM "millrace"."runs" r WHERE r.id = v_id RETURNING r.*)
   INSERT INTO "millrace"."runs" (id, queue_id, tenant, dedupe_key) SELECT p_run.id, g.queue_id, g.tenant, g.dedupe_key FROM gone g
     ON CONFLICT (id) DO UPDATE SET dedupe_key = excluded.dedupe_key;
@@ -16165,8 +16289,10 @@ SET enable_nestloop = on SET enable_incremental_sort = off AS $$
 DECLARE
   v_run record;
 BEGIN
-  FOR v_run IN SELECT r.id, r.queue_id, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) LOOP
-    DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.dedupe_key AND k.message_id = v_run.id;
+  FOR v_run IN SELECT r.id, r.queue_id, r.tenant, r.dedupe_key FROM "millrace"."runs" r WHERE r.id = ANY (p_ids) LOOP
+    -- both forms: see assign_shared_keys
+    DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id
+      AND k.key IN (v_run.dedupe_key, "millrace"."stored_dedupe_key"(v_run.dedupe_key, v_run.tenant)) AND k.message_id = v_run.id;
   END LOOP;
   PERFORM "millrace"."cancel_runs"(p_ids, NULL, false) WHERE p_ids <> '{}';
   -- a queue that is no job may have kept them
@@ -16282,7 +16408,9 @@ BEGIN
     DELETE FROM "millrace"."dedupe_tenants" t WHERE t.ctid = ANY (ARRAY(
       SELECT o.ctid FROM "millrace"."dedupe_tenants" o WHERE o.tenant = p_tenant LIMIT p_limit)) RETURNING t.*
   LOOP
-    DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id AND k.key = v_run.key AND k.message_id = v_run.message_id;
+    -- both forms: see assign_shared_keys
+    DELETE FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_run.queue_id
+      AND k.key IN (v_run.key, "millrace"."stored_dedupe_key"(v_run.key, p_tenant)) AND k.message_id = v_run.message_id;
   END LOOP;
   DELETE FROM "millrace"."cancellations" c WHERE c.tenant = p_tenant;
   -- with the lock of pass_turn, so that no claim waits for these rows
@@ -17212,37 +17340,6 @@ BEGIN
     'timers', ARRAY(
       SELECT round(extract(epoch FROM t.at) * 1000) FROM "millrace"."deployment_timers" t
         WHERE t.owner IN (p_deployment ->> 'owner', v_latest) AND t.at > v_now ORDER BY t.at LIMIT 10));
-END
-$$;
-
--- Source: drizzle/functions/runs/find_run.sql
--- Returns the id of a job's run: p_id, or that of the latest one with p_dedupe_key; null: there is none.
-CREATE OR REPLACE FUNCTION "millrace"."find_run"(p_queue text, p_id bigint, p_dedupe_key text) RETURNS bigint
-LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
-SET jit = off SET plan_cache_mode = force_generic_plan
-SET enable_seqscan = off SET enable_bitmapscan = off
-SET enable_sort = off
-SET enable_hashjoin = off SET enable_mergejoin = off
-SET enable_nestloop = on SET enable_incremental_sort = off AS $$
-DECLARE
-  v_queue_id integer := (SELECT q.id FROM "millrace"."queues" q WHERE q.name = p_queue);
-  v_id bigint := p_id;
-  v_latest bigint;
-BEGIN
-  IF p_id IS NULL THEN
-    -- dedupe_keys has the keys of runs that were sent before the job was declared, but forgets them after their window
-    v_id := (SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_queue_id AND k.key = p_dedupe_key);
-    v_latest := (
-      SELECT r.id FROM "millrace"."runs" r WHERE r.queue_id = v_queue_id AND r.dedupe_key BETWEEN p_dedupe_key AND p_dedupe_key
-        ORDER BY r.dedupe_key DESC, r.id DESC LIMIT 1);
-    -- an early run takes no key away from another run, but is about to
-    IF v_id IS NULL OR v_latest > v_id AND "millrace"."is_early"(v_queue_id, v_latest) THEN
-      v_id := v_latest;
-    END IF;
-  END IF;
-  RETURN CASE WHEN v_queue_id = coalesce(
-    (SELECT m.queue_id FROM "millrace"."messages" m WHERE m.id = v_id),
-    (SELECT r.queue_id FROM "millrace"."runs" r WHERE r.id = v_id)) THEN v_id END;
 END
 $$;
 
@@ -19017,6 +19114,39 @@ BEGIN
 END
 $$;
 
+-- Source: drizzle/functions/runs/has_several_tenants.sql
+-- Whether a job has runs with this dedupe key for more than one tenant. Runs without a tenant count as one tenant.
+--
+-- It reads all runs with the key, which can be many. So in a job that has never started a tenant's run, it stops after the latest 100.
+CREATE OR REPLACE FUNCTION "millrace"."has_several_tenants"(p_queue text, p_key text) RETURNS boolean
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_queue record;
+  v_first text;
+  v_tenant text;
+BEGIN
+  SELECT q.id, q.has_tenants INTO v_queue FROM "millrace"."queues" q WHERE q.name = p_queue;
+  -- a run without a tenant has no row in `runs` until its job is declared
+  v_first := (SELECT m.tenant FROM "millrace"."messages" m
+    WHERE m.id = (SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_queue.id AND k.key = p_key));
+  FOR v_tenant IN
+    SELECT coalesce(r.tenant, '') FROM "millrace"."runs" r WHERE r.queue_id = v_queue.id AND r.dedupe_key BETWEEN p_key AND p_key
+      ORDER BY r.dedupe_key DESC, r.id DESC LIMIT CASE WHEN NOT v_queue.has_tenants THEN 100 END
+  LOOP
+    v_first := coalesce(v_first, v_tenant);
+    IF v_tenant <> v_first THEN
+      RETURN true;
+    END IF;
+  END LOOP;
+  RETURN false;
+END
+$$;
+
 -- Source: drizzle/functions/base/hold_resident.sql
 -- Like assert_resident, for a write that doesn't lock the tenant's row. Until the caller commits, a move can't put the
 -- tenant on hold, so it sees the write: see begin_departure. Always returns true.
@@ -20103,6 +20233,47 @@ BEGIN
 END
 $$;
 
+-- Source: drizzle/functions/runs/locate_run.sql
+-- Returns the id of a job's run: p_id, or that of p_tenant's latest one with p_dedupe_key; null: there is none. Without a tenant,
+-- the key may belong to any one tenant, and is refused if it belongs to several (Q15).
+CREATE OR REPLACE FUNCTION "millrace"."locate_run"(p_queue text, p_id bigint, p_dedupe_key text, p_tenant text) RETURNS bigint
+LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
+SET jit = off SET plan_cache_mode = force_generic_plan
+SET enable_seqscan = off SET enable_bitmapscan = off
+SET enable_sort = off
+SET enable_hashjoin = off SET enable_mergejoin = off
+SET enable_nestloop = on SET enable_incremental_sort = off AS $$
+DECLARE
+  v_queue_id integer := (SELECT q.id FROM "millrace"."queues" q WHERE q.name = p_queue);
+  v_id bigint := p_id;
+  v_tenant text := p_tenant;
+  v_latest bigint;
+BEGIN
+  IF p_id IS NULL THEN
+    IF p_tenant IS NOT NULL THEN
+      v_latest := "millrace"."latest_run"(v_queue_id, p_dedupe_key, p_tenant);
+    ELSIF "millrace"."has_several_tenants"(p_queue, p_dedupe_key) THEN
+      -- the same words as in src/work/steps/run-address.ts
+      RAISE EXCEPTION 'several tenants have a run with this dedupe key: also pass the tenant, as in { dedupeKey, tenant }, or use the run''s id'
+        USING ERRCODE = 'MR005';
+    ELSE
+      SELECT r.id, r.tenant INTO v_latest, v_tenant FROM "millrace"."runs" r
+        WHERE r.queue_id = v_queue_id AND r.dedupe_key BETWEEN p_dedupe_key AND p_dedupe_key ORDER BY r.dedupe_key DESC, r.id DESC LIMIT 1;
+    END IF;
+    -- dedupe_keys has the keys of runs that were sent before the job was declared, but forgets them after their window
+    v_id := (SELECT k.message_id FROM "millrace"."dedupe_keys" k
+      WHERE k.queue_id = v_queue_id AND k.key = "millrace"."stored_dedupe_key"(p_dedupe_key, v_tenant));
+    -- an early run takes no key away from another run, but is about to
+    IF v_id IS NULL OR v_latest > v_id AND "millrace"."is_early"(v_queue_id, v_latest) THEN
+      v_id := v_latest;
+    END IF;
+  END IF;
+  RETURN CASE WHEN v_queue_id = coalesce(
+    (SELECT m.queue_id FROM "millrace"."messages" m WHERE m.id = v_id),
+    (SELECT r.queue_id FROM "millrace"."runs" r WHERE r.id = v_id)) THEN v_id END;
+END
+$$;
+
 -- Source: drizzle/functions/events/table_holders.sql
 -- The other transactions that try_lock_tables would wait for; null: none. o_wait_for_us: one of them waits for this
 -- transaction, directly or through others.
@@ -21112,6 +21283,7 @@ DECLARE
   v_data text;
   v_headers text;
   v_hash text;
+  v_key text;
   v_ignored boolean;
 BEGIN
   -- assignments, because PERFORM would start the executor
@@ -21137,12 +21309,13 @@ BEGIN
     -- These reads would make serializable transactions fail each other, even with different keys.
     IF current_setting('transaction_isolation') <> 'serializable' THEN
       -- append explains the line break
+      v_key := CASE WHEN strpos(p_idempotency_key, chr(10)) > 0 THEN chr(10) ELSE '' END || p_idempotency_key;
       IF v_hash <> coalesce(
           (SELECT q.content_hash FROM "millrace"."queued_changes" q
-            WHERE q.stream = p_stream AND q.idempotency_key = p_idempotency_key LIMIT 1),
+            WHERE q.stream = p_stream AND q.idempotency_key = p_idempotency_key AND q.event_tenant IS NOT DISTINCT FROM p_tenant LIMIT 1),
           (SELECT k.content_hash FROM "millrace"."publish_keys" k
             WHERE k.stream_id = (SELECT s.id FROM "millrace"."streams" s WHERE s.name = p_stream)
-              AND k.key = CASE WHEN strpos(p_idempotency_key, chr(10)) > 0 THEN chr(10) ELSE '' END || p_idempotency_key
+              AND k.key = CASE WHEN p_tenant IS NULL THEN v_key ELSE "millrace"."tenant_publish_key"(v_key, p_tenant) END
               AND k.expires_at >= clock_timestamp())) THEN
         RAISE EXCEPTION 'the idempotency key was used with other content' USING ERRCODE = 'MR002';
       END IF;
@@ -22305,6 +22478,9 @@ DECLARE
   v_job CONSTANT text := (SELECT q.name FROM "millrace"."queues" q WHERE q.id = p_trigger.queue_id);
   v_event record;
   v_run "millrace"."messages";
+  v_tenant text;
+  -- the event's dedupe key with its tenant
+  v_key text;
   v_keeps_key boolean;
   v_is_free boolean;
   v_settled bigint[] := '{}';
@@ -22348,9 +22524,12 @@ BEGIN
       CONTINUE;
     END IF;
     v_settled := v_settled || v_event."offset";
+    v_tenant := (SELECT e.tenant FROM "millrace"."events" e WHERE e.stream_id = p_trigger.stream_id AND e."offset" = v_event."offset");
+    PERFORM "millrace"."assign_shared_keys"(p_trigger.queue_id, ARRAY[v_event."dedupeKey"], ARRAY[v_tenant]);
+    v_key := "millrace"."stored_dedupe_key"(v_event."dedupeKey", v_tenant);
     -- a run that was sent after it has replaced it, and the events before it
     UPDATE "millrace"."dedupe_keys" k SET event_offset = greatest(k.event_offset, v_event."offset")
-      WHERE v_event."dedupeMode" IN ('replace', 'debounce') AND k.queue_id = p_trigger.queue_id AND k.key = v_event."dedupeKey"
+      WHERE v_event."dedupeMode" IN ('replace', 'debounce') AND k.queue_id = p_trigger.queue_id AND k.key = v_key
         AND k.message_id + 0 > v_event.id AND (SELECT n.run_id FROM "millrace"."run_events" n WHERE n.run_id = k.message_id) IS NULL;
     IF FOUND THEN
       PERFORM "millrace"."cancel_replaced"(v_job, ARRAY[v_event.id], true);
@@ -22366,19 +22545,19 @@ BEGIN
     IF v_is_free THEN
       PERFORM "millrace"."resend_run"(v_run, v_event.choice);
     ELSIF v_keeps_key AND v_event.id IS DISTINCT FROM (
-      SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_trigger.queue_id AND k.key = v_event."dedupeKey"
+      SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_trigger.queue_id AND k.key = v_key
     ) THEN
       -- it is busy or has ended, but takes its dedupe key all the same
       INSERT INTO "millrace"."dedupe_keys" AS k (queue_id, key, message_id, expires_at, until_done)
-        VALUES (p_trigger.queue_id, v_event."dedupeKey", 0, clock_timestamp(), true)
+        VALUES (p_trigger.queue_id, v_key, 0, clock_timestamp(), true)
         ON CONFLICT (queue_id, key) DO UPDATE SET until_done = k.until_done WHERE false;
-      PERFORM "millrace"."take_dedupe_keys"(p_trigger.queue_id, ARRAY[v_event.id], ARRAY[v_event."dedupeKey"],
+      PERFORM "millrace"."take_dedupe_keys"(p_trigger.queue_id, ARRAY[v_event.id], ARRAY[v_key],
         ARRAY[v_event."dedupeWindowMs"], ARRAY[v_event."dedupeMode"]);
-      PERFORM "millrace"."replace_messages"(v_job, p_trigger.queue_id, clock_timestamp(), ARRAY[v_event.id], ARRAY[v_event."dedupeKey"],
+      PERFORM "millrace"."replace_messages"(v_job, p_trigger.queue_id, clock_timestamp(), ARRAY[v_event.id], ARRAY[v_key],
         ARRAY[0::bigint], ARRAY[v_event."dedupeMode"], ARRAY[v_event."offset"]);
     END IF;
     PERFORM "millrace"."cancel_runs"(ARRAY[v_event.id], format('the event %s has cancelled it', n.type), true) FROM "millrace"."cancellations" n
-      WHERE n.tenant = coalesce((SELECT r.tenant FROM "millrace"."runs" r WHERE r.id = v_event.id), '') AND n.key = v_event.key
+      WHERE n.tenant = coalesce(v_tenant, '') AND n.key = v_event.key
         AND n.queue_id = p_trigger.queue_id AND n."offset" + 0 > v_event."offset";
   END LOOP;
   RETURN (SELECT jsonb_agg(c) FROM jsonb_array_elements(p_choices) AS c WHERE (c ->> 'offset')::bigint <> ALL (v_settled));
@@ -22413,10 +22592,10 @@ BEGIN
         -- is dropped, and can't take its dedupe key.
         SELECT o.choice, o."offset", o.type, o.data, o.headers,
             CASE WHEN o.choice ->> 'dedupeKey' IS NULL OR o.choice ->> 'dedupeMode' IN ('replace', 'debounce')
-              OR every(o.cancelled_by IS NOT NULL) OVER (PARTITION BY o.choice ->> 'dedupeKey' ORDER BY o."offset")
+              OR every(o.cancelled_by IS NOT NULL) OVER (PARTITION BY o.tenant, o.choice ->> 'dedupeKey' ORDER BY o."offset")
               THEN o.cancelled_by END AS cancelled_by
         FROM (
-          SELECT c.choice, e."offset", e.type,
+          SELECT c.choice, e."offset", e.type, e.tenant,
               CASE WHEN octet_length(e.text) >= 512 AND e."offset" > p_trigger.shares_after
                 THEN format('"Stored with its event: %s bytes"', octet_length(e.text)) ELSE e.text END AS data,
               ("millrace"."run_headers"(v_stream, e."offset", e.published_at, e.tenant, e.headers) || CASE
@@ -22932,12 +23111,6 @@ BEGIN
     FROM "millrace"."send_messages"(p_queue, p_data, p_types, p_keys, p_headers, p_priorities, p_delays_ms,
       p_times, p_max_attempts, p_lease_ms, p_backoff_base_ms, p_backoff_max_ms, p_backoff_factors,
       p_dedupe_keys, p_dedupe_windows_ms, p_dedupe_modes) s;
-  -- The commit ends this setting of send_messages. So o_sent tells of it, with a position that no message has.
-  IF p_dedupe_keys IS NOT NULL THEN
-    IF pg_catalog.current_setting('millrace.shared_dedupe_key', true) OPERATOR(pg_catalog.=) p_queue THEN
-      o_sent := pg_catalog.array_append(o_sent, 0::pg_catalog.int8);
-    END IF;
-  END IF;
   SET LOCAL lock_timeout TO DEFAULT;
   COMMIT AND CHAIN;
   -- Also if there are only duplicates, because the call that sent them may have ended before this.
@@ -23045,8 +23218,7 @@ REVOKE ALL ON FUNCTION "millrace"."send_message" FROM PUBLIC;
 -- half the time, and leaves everything unusual to it. Change both together. The headers are a caller's, so none of them steers a run.
 --
 -- Returns JSON: the transaction's id, the result of wake_after_write, the queue's id, the message's id, and whether it is a
--- duplicate; then the queue's name, if send_messages has met another tenant's dedupe key. As one text, that needs
--- no query around the call, which Postgres would have to plan.
+-- duplicate. As one text, that needs no query around the call, which Postgres would have to plan.
 CREATE OR REPLACE FUNCTION "millrace"."send_one"(
   p_queue text,
   p_data text,
@@ -23073,8 +23245,10 @@ DECLARE
   v_queue_id integer;
   v_is_job boolean;
   v_start_within interval;
+  v_shared_keys_until timestamptz;
   v_id bigint;
   v_due_at timestamptz;
+  v_headers json;
   v_tenant text;
   v_is_stamped boolean;
   v_is_duplicate boolean;
@@ -23082,7 +23256,8 @@ BEGIN
   <<usual>>
   BEGIN
     -- if the sequence needs a jump or a mark, send_messages sees to that
-    SELECT q.id, q.is_job, q.start_within_ms * interval '1 ms' INTO v_queue_id, v_is_job, v_start_within FROM "millrace"."queues" q
+    SELECT q.id, q.is_job, q.start_within_ms * interval '1 ms', q.shared_keys_until
+      INTO v_queue_id, v_is_job, v_start_within, v_shared_keys_until FROM "millrace"."queues" q
       WHERE q.name = p_queue AND current_setting(btrim('"millrace"', '"') || '.sequences', true) = 'continued'
         AND pg_sequence_last_value('"millrace"."messages_id_seq"') & 16383 < 16383;
     EXIT usual WHEN NOT FOUND OR p_dedupe_window_ms < 0;
@@ -23091,18 +23266,28 @@ BEGIN
     v_id := nextval('"millrace"."messages_id_seq"');
     -- Postgres sets up each expression anew in each transaction, so a plain message skips them all
     IF NOT (p_headers, p_dedupe_key, p_at, p_delay_ms) IS NULL THEN
+      v_headers := p_headers::json;
+      v_tenant := v_headers ->> 'millrace-tenant';
       IF p_dedupe_key IS NOT NULL THEN
+        IF v_tenant IS NOT NULL AND v_shared_keys_until > v_now THEN
+          -- see assign_shared_keys
+          PERFORM FROM "millrace"."dedupe_keys" k WHERE k.queue_id = v_queue_id AND k.key = p_dedupe_key;
+          EXIT usual WHEN FOUND;
+          -- A stamp is never wrong, and saving the look for a front below pays for this one.
+          v_is_stamped := true;
+        END IF;
         INSERT INTO "millrace"."dedupe_keys" (queue_id, key, message_id, expires_at, until_done, unless_failed, first_sent_at)
-          VALUES (v_queue_id, p_dedupe_key, v_id, v_now + p_dedupe_window_ms * interval '1 ms',
+          VALUES (v_queue_id, "millrace"."stored_dedupe_key"(p_dedupe_key, v_tenant), v_id, v_now + p_dedupe_window_ms * interval '1 ms',
             p_dedupe_mode NOT IN ('window', 'unlessFailed'), p_dedupe_mode = 'unlessFailed',
             CASE WHEN p_dedupe_mode IN ('replace', 'debounce') THEN v_now END)
           ON CONFLICT DO NOTHING;
         EXIT usual WHEN NOT FOUND;
       END IF;
-      v_due_at := nullif(greatest(coalesce(p_at::timestamptz, v_now + p_delay_ms * interval '1 ms'), v_now), v_now);
-      v_tenant := p_headers::json ->> 'millrace-tenant';
-      v_is_stamped := v_due_at IS NOT NULL;
-      IF v_tenant <> '' AND NOT v_is_stamped THEN
+      IF NOT (p_at, p_delay_ms) IS NULL THEN
+        v_due_at := nullif(greatest(coalesce(p_at::timestamptz, v_now + p_delay_ms * interval '1 ms'), v_now), v_now);
+        v_is_stamped := v_is_stamped OR v_due_at IS NOT NULL;
+      END IF;
+      IF v_tenant <> '' AND v_is_stamped IS NOT TRUE THEN
         v_is_stamped := current_setting('transaction_isolation') <> 'read committed'
           OR (SELECT f.rank FROM "millrace"."queue_fronts" f WHERE f.queue_id = v_queue_id ORDER BY f.rank LIMIT 1) IS NOT NULL;
       END IF;
@@ -23113,7 +23298,7 @@ BEGIN
     INSERT INTO "millrace"."messages" (id, due_at, queue_id, state, priority, attempts, max_attempts, lease_ms,
         backoff_base_ms, backoff_max_ms, backoff_factor, sent_at, type, key, data, headers, tenant, stamp, start_by)
       VALUES (v_id, v_due_at, v_queue_id, CASE WHEN v_due_at IS NOT NULL THEN 'delayed' ELSE 'ready' END, p_priority, 0, p_max_attempts,
-        p_lease_ms, p_backoff_base_ms, p_backoff_max_ms, p_backoff_factor, v_now, p_type, p_key, p_data::json, p_headers::json,
+        p_lease_ms, p_backoff_base_ms, p_backoff_max_ms, p_backoff_factor, v_now, p_type, p_key, p_data::json, v_headers,
         coalesce(v_tenant, ''), CASE WHEN v_is_stamped THEN v_id END, coalesce(v_due_at, v_now) + v_start_within);
     v_is_duplicate := false;
   END;
@@ -23123,10 +23308,6 @@ BEGIN
         ARRAY[p_delay_ms], ARRAY[p_at], ARRAY[p_max_attempts], ARRAY[p_lease_ms], ARRAY[p_backoff_base_ms], ARRAY[p_backoff_max_ms],
         ARRAY[p_backoff_factor], CASE WHEN p_dedupe_key IS NOT NULL THEN ARRAY[p_dedupe_key] END, ARRAY[p_dedupe_window_ms],
         ARRAY[p_dedupe_mode]) s;
-    IF current_setting('millrace.shared_dedupe_key', true) = p_queue THEN
-      RETURN json_build_array(pg_current_xact_id(), "millrace"."wake_after_write"('queue', p_queue, v_queue_id, p_waker), v_queue_id, v_id,
-        v_is_duplicate, p_queue);
-    END IF;
   END IF;
   RETURN json_build_array(pg_current_xact_id(), "millrace"."wake_after_write"('queue', p_queue, v_queue_id, p_waker), v_queue_id, v_id,
     v_is_duplicate);
@@ -23302,7 +23483,7 @@ CREATE OR REPLACE TRIGGER stamp_message BEFORE UPDATE ON "millrace"."messages" F
 -- events still wait for a process that runs the job, and settle_early then gives them its options.
 --
 -- So nothing here may be final: no trigger moves, and no other run is replaced or cancelled. A run that would do that is sent
--- without its dedupe key, and find_run prefers it. `early_runs` of the trigger gets the id of each event's run, or of the early
+-- without its dedupe key, and locate_run prefers it. `early_runs` of the trigger gets the id of each event's run, or of the early
 -- run that it is a duplicate of, or else null.
 --
 -- @param p_choices in order: see `EarlyChoice` in src/work/jobs/early-runs.ts
@@ -23333,18 +23514,19 @@ BEGIN
     v_offsets := '{}';
     v_ids := '{}';
     FOR v_event IN
-      SELECT c.choice, r.*, r."dedupeMode" IN ('replace', 'debounce') AS replaces,
-          r."dedupeKey" IS NOT NULL AND r."offset" < max(r."offset") OVER (PARTITION BY r."dedupeKey", r."dedupeMode") AS is_followed
+      SELECT c.choice, e.tenant, r.*, r."dedupeMode" IN ('replace', 'debounce') AS replaces,
+          r."dedupeKey" IS NOT NULL AND r."offset" < max(r."offset") OVER (PARTITION BY e.tenant, r."dedupeKey", r."dedupeMode") AS is_followed
         FROM jsonb_array_elements(p_choices) AS c (choice) CROSS JOIN jsonb_to_record(c.choice)
           AS r ("streamId" integer, "offset" bigint, "dedupeKey" text, "dedupeMode" text, "cancelledAt" bigint)
+          LEFT JOIN LATERAL (
+            SELECT e.tenant FROM "millrace"."events" e WHERE e.stream_id = v_trigger.stream_id AND e."offset" = r."offset" OFFSET 0) e ON true
         WHERE r."streamId" = v_trigger.stream_id AND r."offset" > v_trigger."offset" AND NOT v_early ? r."offset"::text
         ORDER BY r."offset"
     LOOP
       SELECT r.id, coalesce(n."offset", 0) AS "offset", m.headers ->> 'millrace-undecided' = 'early' AS is_early INTO v_latest
-        FROM (SELECT r.id FROM "millrace"."runs" r
-          WHERE r.queue_id = v_queue_id AND r.dedupe_key BETWEEN v_event."dedupeKey" AND v_event."dedupeKey"
-          ORDER BY r.dedupe_key DESC, r.id DESC LIMIT 1) r
-        LEFT JOIN "millrace"."run_events" n ON n.run_id = r.id LEFT JOIN "millrace"."messages" m ON m.id = r.id;
+        FROM "millrace"."latest_run"(v_queue_id, v_event."dedupeKey", v_event.tenant) AS r (id)
+        LEFT JOIN "millrace"."run_events" n ON n.run_id = r.id LEFT JOIN "millrace"."messages" m ON m.id = r.id
+        WHERE r.id IS NOT NULL;
       v_takes_over := v_event.replaces OR v_event."dedupeMode" <> 'window' AND v_latest."offset" < v_event."cancelledAt";
       v_id := NULL;
       IF v_event.replaces AND (v_event.is_followed OR v_latest."offset" > v_event."offset") THEN
@@ -23772,7 +23954,12 @@ BEGIN
       LIMIT p_limit
       FOR UPDATE SKIP LOCKED
   ), kept AS (
-    UPDATE "millrace"."dedupe_keys" k SET expires_at = v_now + interval '1 day', until_done = true
+    UPDATE "millrace"."dedupe_keys" k SET expires_at = v_now + interval '1 day', until_done = true,
+        -- as in assign_shared_keys, because senders only call that for a time
+        key = coalesce((
+          SELECT s.key FROM "millrace"."runs" r, "millrace"."stored_dedupe_key"(r.dedupe_key, r.tenant) AS s (key)
+            WHERE r.id = k.message_id AND r.dedupe_key || '' = k.key
+              AND (SELECT o.key FROM "millrace"."dedupe_keys" o WHERE o.queue_id = k.queue_id AND o.key = s.key) IS NULL), k.key)
       WHERE k.ctid = ANY (ARRAY(SELECT e.row FROM expired e WHERE e.held))
   ), gone AS (
     DELETE FROM "millrace"."dedupe_keys" k
@@ -23892,9 +24079,10 @@ $$;
 
 -- Source: drizzle/functions/jobs/unrouted_through.sql
 -- Whether events that wait for a job's `runOptions` may give a dedupe key to a new run (R26). Returns the offset up to which
--- they have to be routed first; null: find_run has the answer. Both use the snapshot of the caller's statement. The
+-- they have to be routed first; null: locate_run has the answer. Both use the snapshot of the caller's statement. The
 -- events of the caller's own transaction don't count.
 --
+-- @param p_dedupe_key with its tenant, if the call has one: see stored_dedupe_key
 -- @param p_through an earlier result, so that later events don't count; null: all count
 CREATE OR REPLACE FUNCTION "millrace"."unrouted_through"(p_queue text, p_dedupe_key text, p_through bigint) RETURNS bigint
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
