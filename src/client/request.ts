@@ -82,7 +82,7 @@ export function createSend(options: ClientOptions): Send {
  * @throws INVALID_NAME for names that can't be part of a URL
  */
 export function segment(kind: string, name: string): string {
-  if (name === '' || isDots(name) || !name.isWellFormed()) {
+  if (typeof name !== 'string' || name === '' || isDots(name) || !name.isWellFormed()) {
     throw new MillraceError(
       'INVALID_NAME',
       `the ${kind} name ${JSON.stringify(name)} cannot be part of a URL`,
