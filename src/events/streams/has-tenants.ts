@@ -16,6 +16,7 @@ const sampleSize = 1000
  */
 export function hasTenants(on: Executor): SQL<boolean> {
   const { events, placements, webhooks } = on.tables
+  // with a limit that it can see and stale statistics, Postgres would sort the whole stream instead of using the primary key
   return sql`(not starts_with(s.name, 'millrace.') and (
     exists (select from ${webhooks} w where w.stream_id = s.id and w.tenant is not null)
     or exists (select from ${placements} p where p.away)
@@ -27,7 +28,7 @@ export function hasTenants(on: Executor): SQL<boolean> {
               from known k where k.tenant is not null)
           select from known k where (select e.stream_id from ${events} e
             where e.tenant = k.tenant and e.stream_id >= s.id order by e.stream_id limit 1) = s.id) end
-        from (select e.tenant from ${storedEvents(on)} order by e."offset" desc limit ${sampleSize}::bigint) n)))`
+        from (select e.tenant from ${storedEvents(on)} order by e."offset" desc limit (select ${sampleSize}::bigint)) n)))`
 }
 
 /** The same for a stream's name. A stream that doesn't exist has none. */

@@ -1,7 +1,9 @@
+import { sql } from 'drizzle-orm'
 import { afterAll, beforeAll, expect, it } from 'vitest'
-import { assertNoTenants } from '../../../src/events/streams/has-tenants.ts'
+import { assertNoTenants, streamHasTenants } from '../../../src/events/streams/has-tenants.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import { startApiServer, type ApiServer } from '../../support/api-server.ts'
+import { runQuery } from '../../../src/postgres/db/run.ts'
 
 let server: ApiServer
 let store: Millrace
@@ -29,4 +31,13 @@ it('finds the event of a tenant, however many others have followed, and only in 
     await assertNoTenants(server.db, 'plain')
   }
   await assertNoTenants(server.db, 'unknown')
+})
+
+it('reads only the newest events of a long stream, also without statistics', async () => {
+  const { db } = server
+  await db.drizzle.execute(`insert into millrace.events (stream_id, "offset", type, data, published_at)
+    select id, n, 'placed', '1', now() from generate_series(1, 20000) n, millrace.ensure_stream('long') id`)
+  const plan = await runQuery(db, sql`explain (analyze, costs off) select ${streamHasTenants(db, 'long')}`)
+  const counts = Array.from(JSON.stringify(plan).matchAll(/rows=(\d+)/g), ([, rows]) => Number(rows))
+  expect(Math.max(...counts)).toBe(1000)
 })
