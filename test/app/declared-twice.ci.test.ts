@@ -60,6 +60,17 @@ describe.each([production, unset])('with %o', (env) => {
   )
 })
 
+it('in a serverless function, refuses a whole app that is defined for each request', () => {
+  const handle = (user: string, name?: string): unknown =>
+    apps.create({ name }, production).job('own-export', {}, () => user)
+  // a process only runs the code of the app that it has started
+  for (const user of ['ann', 'bob']) handle(user)
+  vi.stubEnv('VERCEL', '1').stubEnv('VERCEL_REGION', 'iad1')
+  onTestFinished(() => void vi.unstubAllEnvs())
+  expect(() => handle('cy')).toThrow('Call defineApp once')
+  for (const name of ['shop', 'blog']) handle('cy', name)
+})
+
 describe('two bundles of one handler', () => {
   const readable = `app.job('bundled', { onEnd() {} }, async function handle() { return 'sent' })`
   const minified = `app.job("bundled",{onEnd(){}},async()=>"sent")`

@@ -5,7 +5,7 @@ import { isOnCloudflare } from '../../runtime/edge/limits.ts'
 import { callSiteOf, type CallSite } from './call-site.ts'
 import type { DeclaredJob, DeclaredStream, OnDeclared } from './declared.ts'
 import { isInDevelopment } from './not-live.ts'
-import type { Host } from './platform.ts'
+import type { AppOptions, Host } from './platform.ts'
 
 /** Whether code may be loaded again: in development and in tests. Without a sign of either, this is production. */
 export function mayReload(host: Pick<Host, 'env' | 'isDevelopment'>): boolean {
@@ -22,12 +22,24 @@ export interface DeclarationGuard {
   watch<Method extends (...given: never[]) => unknown>(method: Method): Method
 }
 
+/** What the guard has to know of its app. */
+export interface GuardedApp extends Pick<AppOptions, 'name' | 'databaseUrl'> {
+  log: Log
+  isReload(): boolean
+  /** Its writes start drains, which run everybody's work with this app's code. */
+  isServerless(): boolean
+}
+
+/** Each place that has declared code, with its app and name. It also notices a whole app that is defined for each request. */
+const ofAllApps = new Set<string>()
+
 /**
  * In development, a declaration replaces the one before. In production, code has to be declared once, because what it has
  * captured, such as one user's request, would serve everybody's work. Only a second bundle may repeat it, which is told by
  * its place: a request comes from the same place as the one before, and a bundle never does.
  */
-export function guardDeclaring(log: Log, isReload: () => boolean): DeclarationGuard {
+export function guardDeclaring(app: GuardedApp): DeclarationGuard {
+  const { log, isReload } = app
   const warned = new Set<string>()
   /** Where the code of each name was declared. */
   const sites = new Map<string, CallSite[]>()
@@ -59,7 +71,12 @@ export function guardDeclaring(log: Log, isReload: () => boolean): DeclarationGu
       )
       return false
     }
-    if (site !== undefined) sites.set(key, [site])
+    if (site !== undefined) {
+      const place = JSON.stringify([app.name, app.databaseUrl, key, site])
+      if (ofAllApps.has(place) && !isReload() && app.isServerless()) throw definedTwice(kind, name)
+      ofAllApps.add(place)
+      sites.set(key, [site])
+    }
     if (isRepeat) warnOnce(kind, name, ', which replaces the first. Declare it once, and share its handle')
     return true
   }
@@ -117,5 +134,12 @@ function declaredTwice(kind: string, name: string, first: unknown): Error {
   return invalidInput(
     'name',
     `is taken: the app already has a ${subject}. Declare it once, at the top of a module, and not for each request. ${instead}. If these are two, rename one. For a hot reload, set NODE_ENV=development`,
+  )
+}
+
+function definedTwice(kind: string, name: string): Error {
+  return invalidInput(
+    'name',
+    `is taken: an earlier app has declared the ${kind} "${name}" in the same place. Call defineApp once, at the top of a module, and not for each request. Handlers get the settings as \`env\`. If these are two apps, give each a \`name\``,
   )
 }

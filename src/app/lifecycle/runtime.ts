@@ -55,7 +55,13 @@ export class Runtime {
   constructor(platform: Platform, parts: Parts, options: AppOptions) {
     this.basePath = options.basePath ?? '/millrace'
     this.ports = createSystemPorts(options.log ?? consoleLog)
-    this.guard = guardDeclaring(this.ports.log, () => this.#mayReload())
+    this.guard = guardDeclaring({
+      name: options.name,
+      databaseUrl: options.databaseUrl,
+      log: this.ports.log,
+      isReload: () => this.#mayReload(),
+      isServerless: () => platform.host({ basePath: this.basePath }).waitUntil !== undefined,
+    })
     this.declared = createDeclared(() => this.#restartSoon(), this.guard.onDeclared)
     this.#platform = platform
     this.#parts = parts
