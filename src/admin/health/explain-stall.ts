@@ -51,7 +51,7 @@ export const formatAdvice: Record<FormatProblem['problem'], string> = {
 
 const ownAdvice: Record<'environment' | NonNullable<FoundStall['cause']>, string> = {
   environment:
-    'The database is a copy, or belongs to another environment. `millrace doctor` says which. A copy needs a name of its own: see `millrace adopt --help`.',
+    'The database is a copy, or belongs to another environment. `millrace doctor` says which. A database that was moved counts as a copy until you adopt it. A copy needs a name of its own: see `millrace adopt --help`.',
   'open-transaction':
     'An open transaction holds the stream back. Commit or end it: `millrace doctor` names its session.',
   'no-worker': 'No worker takes the messages. Start one or read its log, set a target, or pause the queue.',

@@ -8,13 +8,15 @@ import { readNeonError } from './neon-error.ts'
 export const notOurDatabase =
   'the database belongs to another environment, or is a copy: nothing is delivered, fired or claimed'
 
+const afterMove = 'A database that was moved counts as a copy until you adopt it'
+
 /** The same with advice, for callers that don't know which of the two it is. A copy must never get the original's processes. */
-export const foreignDatabase: string = `${notOurDatabase}. \`millrace doctor\` says which, if you run it with the settings of this process. A copy needs a name of its own: see \`millrace adopt --help\`. If you use \`createMillrace\`, that doesn't read MILLRACE_ENVIRONMENT: it takes the driver's option \`environment\``
+export const foreignDatabase: string = `${notOurDatabase}. \`millrace doctor\` says which, if you run it with the settings of this process. ${afterMove}. A copy needs a name of its own: see \`millrace adopt --help\`. If you use \`createMillrace\`, that doesn't read MILLRACE_ENVIRONMENT: it takes the driver's option \`environment\``
 
 /** The same for callers that know the database's name. Naming an unnamed one would stop its own processes. */
 export function foreignDatabaseNamed(name: string | null): string {
   if (name !== null) return foreignDatabase
-  return `${notOurDatabase}. It has no name, so it counts as production's, unless it is a copy. For a copy, see \`millrace adopt --help\``
+  return `${notOurDatabase}. It has no name, so it counts as production's, unless it is a copy. ${afterMove}. For a copy, see \`millrace adopt --help\``
 }
 
 /** A read-only server: a standby, or one with a full disk. */
