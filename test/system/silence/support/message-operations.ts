@@ -2,6 +2,7 @@
 import { ackAndLease, leaseMessages, startMessage } from '../../../../src/work/queues/claim-messages.ts'
 import type { ClaimedMessage } from '../../../../src/work/queues/message.ts'
 import type { QueueHandle } from '../../../../src/work/queues/queue-handle.ts'
+import { tenantHeader } from '../../../../src/work/queues/run-headers.ts'
 import { snoozeMessages } from '../../../../src/work/queues/settle-messages.ts'
 import { sweepQueues } from '../../../../src/work/queues/sweep-queues.ts'
 import { cancelAllRuns, cancelRun, signalRun } from '../../../../src/work/steps/control-runs.ts'
@@ -76,7 +77,10 @@ export const operations = {
     queue.send({ data: 0, key, leaseMs }, { tx }),
   ),
   replace: operation('replace', ['send_one'], ({ key }, { tx }, queue) =>
-    queue.send({ data: 0, key, leaseMs, dedupeKey, dedupeMode: 'replace' }, { tx }),
+    queue.send(
+      { data: 0, key, leaseMs, headers: { [tenantHeader]: tenant }, dedupeKey, dedupeMode: 'replace' },
+      { tx },
+    ),
   ),
   putOff: operation('put off', ['work/queues/update-message.ts'], ({ id }, { tx }, queue) =>
     queue.update(id, { delayMs: leaseMs }, { tx }),
