@@ -300,7 +300,12 @@ async function fill(state: State): Promise<void> {
   state.after ??= state.done = options.after ?? (await answerTo(state, startOf(state)))
   let more = true
   while (more && state.buffer.length === 0 && !state.stop.signal.aborted) {
-    const range: ReadRange = { after: state.after, limit, types: options.types, ...tenantField(options.tenant) }
+    const range: ReadRange = {
+      after: state.after,
+      limit,
+      types: options.types,
+      ...tenantField(options.tenant),
+    }
     const page = await answerTo(state, readEvents(parts.db, stream, range))
     if (state.stop.signal.aborted) return
     state.buffer = page.events

@@ -25,5 +25,8 @@ export async function assertWithoutTenant(on: Executor, id: string): Promise<voi
     sql`select 1 as found from ${on.tables.webhooks} w where w.id = ${id}::text and w.tenant is not null`,
   )
   if (rows.length > 0)
-    throw invalidInput('allTenants', 'cannot be set, because the webhook has a tenant: create another webhook')
+    throw invalidInput(
+      'allTenants',
+      'cannot be set, because the webhook has a tenant: create another webhook',
+    )
 }

@@ -83,7 +83,10 @@ function tenantOf(input: WebhookInput): string | null {
   const { tenant, allTenants } = input
   if ((tenant ?? null) === null && allTenants !== true) {
     assertTenantSpelling(input)
-    throw invalidInput('tenant', "is required: pass the customer's id, or instead `allTenants: true` for the events of all tenants")
+    throw invalidInput(
+      'tenant',
+      "is required: pass the customer's id, or instead `allTenants: true` for the events of all tenants",
+    )
   }
   assertTenantOrAll(input)
   if (tenant !== undefined) assertTenant(tenant)
