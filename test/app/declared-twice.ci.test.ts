@@ -1,4 +1,5 @@
 import { runInThisContext } from 'node:vm'
+import { transformSync } from 'esbuild'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { App } from '../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
@@ -102,6 +103,57 @@ describe('two bundles of one handler', () => {
     await bundle('mail.js', readable)[0]!(app)
     const [other] = bundle('invoices.js', `app.job('bundled', { concurrency: 1 }, () => {})`)
     await expect(other!(app)).rejects.toThrow('rename one')
+  })
+
+  async function declareInFiles(app: App, handlers: string[]): Promise<void> {
+    for (const [at, handler] of handlers.entries())
+      await bundle(`file-${at}.js`, `app.job('bundled', {}, ${handler})`)[0]!(app)
+  }
+
+  it.each([
+    ['({ data }) => sendMail(data)', '({ data }) => sendInvoice(data)'],
+    ['({data:e})=>this.mailer.send(e)', '({data:t})=>this.texts.send(t)'],
+    ['({step:e})=>e.run("mail",t)', '({step:e})=>e.run("resize",n)'],
+    ['() => 1', '() => 2'],
+    ['() => send_mail()', '() => send_invoice()'],
+    ['() => this.sms.send()', '() => this.mail.send()'],
+    ['() => say("good morning")', '() => say("good night")'],
+    ['({ sendMail() {} }).sendMail.bind({})', '({ resize() {} }).resize.bind({})'],
+  ])('are two jobs if they are %s and %s', async (...handlers) => {
+    await expect(declareInFiles(open(production).app, handlers)).rejects.toThrow('rename one')
+  })
+
+  it.each([
+    ['({ data }) => mail(data, SUBJECT)', '({data:e})=>t(e,"welcome")'],
+    ['({ data }) => mail(data, SUBJECT)', '({ data }) => mail(data, "welcome")'],
+    ['({data:e})=>(0,t.toCents)(e)', '({data:e})=>Math.round(100*e)'],
+    ['() => mail_send()', '() => (0, mail_1.send)()'],
+    ['() => (0, _mail.send)()', '() => { cov_1x2().f[0]++; return send() }'],
+    [
+      'async () => { /* checked */ await send() }',
+      '() => __async(this, null, function* () { yield send() })',
+    ],
+  ])('may be %s and %s', async (...handlers) => {
+    const { app, warned } = open(production)
+    await declareInFiles(app, handlers)
+    expect(warned()).toEqual([{ job: 'bundled' }])
+  })
+
+  it('may be minified differently', async () => {
+    const source = `async function handle({ data, step }) {
+    const account = await step.run('load', () => loadAccount(data.id, 60 * 1000))
+    if (typeof account === 'undefined') return false
+    else return { ...(await import('./CHUNK.js')), isSent: true, greeting: 'Dear ' + account.name }
+  }`
+    const handlers = [{}, { minify: true }, { minifyIdentifiers: true }].map((options, index) => {
+      const own = `(function (loadAccount) { return ${source.replace('CHUNK', `chunk${'abc'[index]}`)} })`
+      const { code } = transformSync(`globalThis.x = ${own}`, options)
+      return `(${code.replace(/^globalThis.x ?=|;\s*$/g, '')})()`
+    })
+    expect(new Set(handlers).size).toBe(3)
+    const { app, warned } = open(production)
+    await declareInFiles(app, handlers)
+    expect(warned()).toEqual([{ job: 'bundled' }])
   })
 
   it('leave stack traces as they were', () => {

@@ -2,6 +2,7 @@ import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { systemClock } from '../../base/ports/system-ports.ts'
 import { isOnCloudflare } from '../../runtime/edge/limits.ts'
+import { isOtherCode } from '../jobs/other-code.ts'
 import { callSiteOf, type CallSite } from './call-site.ts'
 import type { DeclaredJob, DeclaredStream, OnDeclared } from './declared.ts'
 import { isInDevelopment } from './not-live.ts'
@@ -61,7 +62,10 @@ export function guardDeclaring(app: GuardedApp): DeclarationGuard {
     const isRepeat = first !== undefined && !isReload()
     if (isRepeat && hasCode(kind, first) && hasCode(kind, second)) {
       const before = sites.get(key) ?? []
-      if (!isOtherBundle(site, before) || optionsOf(kind, first) !== optionsOf(kind, second))
+      if (
+        !isOtherBundle(site, before) ||
+        (kind === 'job' && isOtherJob(first as DeclaredJob, second as DeclaredJob))
+      )
         throw declaredTwice(kind, name, first)
       sites.set(key, [...before, site])
       warnOnce(
@@ -99,9 +103,10 @@ function hasCode(kind: string, item: unknown): boolean {
   return kind === 'stream' ? (item as DeclaredStream).formats !== undefined : kind !== 'limit'
 }
 
-/** Two bundles of one job have the same options. */
-function optionsOf(kind: string, item: unknown): string {
-  return kind === 'job' ? JSON.stringify((item as DeclaredJob).declaration) : ''
+/** Two modules may use one name for different jobs. Their texts can prove that, but never the opposite. */
+function isOtherJob(first: DeclaredJob, second: DeclaredJob): boolean {
+  const haveSameOptions = JSON.stringify(first.declaration) === JSON.stringify(second.declaration)
+  return !haveSameOptions || isOtherCode(first.run, second.run)
 }
 
 function isOtherBundle(site: CallSite | undefined, before: readonly CallSite[]): site is CallSite {
