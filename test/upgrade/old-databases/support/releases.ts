@@ -131,6 +131,12 @@ export function startShopOf({ library }: Release, phase: Phase, env: Env): Promi
   return start(script, { args: [library, phase], ready: 'is open', port: servers.serve.port }, env)
 }
 
+/** Starts the app of exports-process.ts with the library of a release or of this version, on a free port. */
+export function startExports(library: string, env: Env): Promise<Server> {
+  const script = compiled('test/upgrade/old-databases/support/exports-process.ts')
+  return start(script, { args: [library], ready: 'is open', port: servers.serve.port }, env)
+}
+
 /** What became of the transactions of a busy app. */
 export interface Traffic {
   committed: number
