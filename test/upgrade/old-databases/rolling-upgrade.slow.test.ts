@@ -85,7 +85,7 @@ function expectDelivered(
 }
 
 it(
-  'D2 W1 W3: a database of the last release upgrades under its traffic, nothing is lost or repeated, and a rollback works',
+  'D2 W1 W3 Q15: a database of the last release upgrades under its traffic, nothing is lost or repeated, and a rollback works',
   { timeout },
   async () => {
     const receiver = await startReceiver()
@@ -179,6 +179,7 @@ it(
     async function expectToServe({ api }: Server): Promise<void> {
       for (const [tenant, name, id] of waiting)
         expect(await askForExport(api, tenant, name)).toEqual({ id, duplicate: true })
+      expect(await api('GET /jobs/export/runs/key:waits for february')).toMatchObject({ id: february.id })
       for (const key of [acmeKey, newKey, { key: token }])
         expect(await tenantsSeen(api, key)).toEqual(['acme'])
       for (const key of [worker, lateWorker]) await expectToClaim(api, key)
