@@ -228,7 +228,6 @@ describe('what was sent', () => {
     expect(left).toEqual([{ tenant: 'staying' }])
   })
 
-  // @internal calls internal SQL functions
   it('is deleted when its attempt is: after 7 or 30 days, or beyond the newest thousand successes', async () => {
     const id = await hook('old')
     await world.sql(

@@ -93,7 +93,6 @@ describe.runIf(hasBrowser)('the recipe "Use your own login"', { timeout }, () =>
     expectClean(page)
   })
 
-  // @internal finds things by their words for people
   it('support staff get from the key of an order to its attempts, and can change nothing', async () => {
     const receiver = await startReceiver()
     onTestFinished(() => receiver.close())

@@ -1,4 +1,3 @@
-// @internal finds things by their words for people
 import { describe, expect, it } from 'vitest'
 import { createRandom, testSeed } from '../support/random.ts'
 import { button, hasBrowser, timeout } from './support/browser.ts'

@@ -1,4 +1,3 @@
-// @internal finds things by their words for people
 import { describe, it } from 'vitest'
 import { hasBrowser, timeout } from './support/browser.ts'
 import { useConsole, type TestConsole } from './support/console.ts'

@@ -33,7 +33,6 @@ describe.skipIf(!hasBrowser)('credentials of endpoints, in a browser', { timeout
     expect(await site.client.webhooks.test(id)).toMatchObject({ delivered: true })
   }
 
-  // @internal finds things by their words for people
   it('lets a customer set headers and OAuth 2, see why there is no token, and correct the secret', async () => {
     const { client, world } = site
     const [stream, tenant] = ['events', 'acme']

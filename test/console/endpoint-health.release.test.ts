@@ -6,7 +6,6 @@ describe.skipIf(!hasBrowser)('how an endpoint is doing', { timeout }, () => {
   let site: TestConsole
   useConsole((started) => (site = started))
 
-  // @internal finds things by their words for people
   it("the overview's lag leads to a page with the lag and the last attempts, and the portal says the same", async () => {
     const { client, world } = site
     const { id } = await world.webhook({ tenant: 'acme' })

@@ -120,7 +120,6 @@ async function openEndpoint(tenant: string): Promise<Page> {
 describe.skipIf(!hasBrowser || !hasOpenssl)('a broken endpoint, in a browser', { timeout }, () => {
   useConsole((started) => void (site = started))
 
-  // @internal finds things by their words for people
   it.each(kinds)(
     '%s: operator and customer see the cause without scrolling, and recover with a click',
     async (name, start, shown) => {
@@ -146,7 +145,6 @@ describe.skipIf(!hasBrowser || !hasOpenssl)('a broken endpoint, in a browser', {
     },
   )
 
-  // @internal finds things by their words for people
   it('leads support from a name or a webhook-id to the cause, and revives a disabled webhook in two clicks', async () => {
     const { url, fix } = serverError()
     const id = await failingWebhook('cus/7', url, { maxAttempts: 1 })

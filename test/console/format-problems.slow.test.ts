@@ -9,7 +9,6 @@ describe.skipIf(!hasBrowser)("the console of a forwarder, beside an app's format
   let site: TestConsole
   useConsole((started) => (site = started))
 
-  // @internal finds things by their words for people
   it('W11: says that a format fails, that nobody runs it, and that it is missing', async () => {
     const { world, client } = site
     const app = defineApp({

@@ -30,7 +30,6 @@ describe.skipIf(!hasBrowser)("an endpoint's history, in a browser", { timeout },
     await portal.webhooks.update(id, { url: `${url}/new`, types: ['order.*'] })
   })
 
-  // @internal finds things by their words for people
   it('shows an operator who has done what', async () => {
     const { url } = site.world.receiver
     const page = await site.open(`/webhooks/${id}`)
@@ -51,7 +50,6 @@ describe.skipIf(!hasBrowser)("an endpoint's history, in a browser", { timeout },
     expectClean(page)
   })
 
-  // @internal finds things by their words for people
   it.for([
     ['en', 'History', /Paused.*By the sender/],
     ['de', 'Änderungsverlauf', /Pausiert.*Vom Absender/],

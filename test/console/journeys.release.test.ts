@@ -20,7 +20,6 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     await site.client.stream('orders').publish({ type: 'order.created', data: 1 })
   })
 
-  // @internal finds things by their words for people
   it('publishes by hand, finds the event by its key, and shows its exact bytes', async () => {
     const page = await site.open('/streams')
     await button(page, 'Publish event').first().click()
@@ -67,7 +66,6 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     expectClean(page)
   })
 
-  // @internal finds things by their words for people
   it('waits for a server that restarts, and then shows the page that was asked for', async () => {
     const page = await site.open('/streams')
     await page.getByRole('heading', { name: 'Streams' }).waitFor()
@@ -85,7 +83,6 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     expectClean(page)
   })
 
-  // @internal finds things by their words for people
   it('keeps what was typed when a new version of the server lacks the page of a link', async () => {
     await site.client.stream('visits').publish({ type: 'visit', data: 1 })
     const page = await site.open('/streams/visits/settings')
@@ -107,7 +104,6 @@ describe.skipIf(!hasBrowser)('the console, in a browser', { timeout }, () => {
     expectClean(page)
   })
 
-  // @internal finds things by their words for people
   it('opens a stream to AI agents, and shows who subscribed', async () => {
     await site.client.stream('parcels').publish({ type: 'sent', data: 1 })
     const page = await site.open('/streams/parcels/settings')

@@ -1,4 +1,3 @@
-// @internal finds things by their words for people
 import { describe, expect, it } from 'vitest'
 import { startOrderJobs } from '../server/http/support/order-jobs.ts'
 import {

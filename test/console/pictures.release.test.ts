@@ -1,4 +1,3 @@
-// @internal finds things by their words for people
 import { fileURLToPath } from 'node:url'
 import type { BrowserContextOptions, Page } from 'playwright-core'
 import { describe, it, onTestFinished } from 'vitest'

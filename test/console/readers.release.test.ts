@@ -135,7 +135,6 @@ describe.skipIf(!hasBrowser)('the readers of a stream', { timeout }, () => {
     expectClean(page)
   })
 
-  // @internal finds things by their words for people
   it('U3: the operator and the customer see what a paused endpoint has missed, and when it will miss more', async () => {
     const { client, world } = site
     const invoices = client.stream('invoices')

@@ -1,4 +1,3 @@
-// @internal finds things by their words for people
 import type { Page } from 'playwright-core'
 import { describe, expect, it } from 'vitest'
 import { addDeadLetters } from '../support/dead-letters.ts'

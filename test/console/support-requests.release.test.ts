@@ -62,7 +62,6 @@ async function expectWhole(text: Locator): Promise<void> {
 describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, () => {
   useConsole((started) => void (site = started))
 
-  // @internal finds things by their words for people
   it("shows a delivery's webhook-id and where it was redirected, to operator and customer", async () => {
     const location = `${site.world.receiver.url}/<b>new`
     site.world.receiver.answer({ status: 301, headers: { location } })
@@ -175,7 +174,6 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     await expectWhole(portal.getByRole('link', { name }).locator('> :first-child'))
   })
 
-  // @internal finds things by their words for people
   it('does not call a tenant with dead letters fine', async () => {
     site.world.receiver.answer({ status: 500 })
     const { id } = await tried('mended', '/mended')
@@ -186,7 +184,6 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     await page.getByText('Events given up').waitFor()
   })
 
-  // @internal finds things by their words for people
   it("names a queue's failing target, shows its answer as text, and finds the message", async () => {
     const { receiver } = site.world
     receiver.answer({ status: 500, body: '<html><h1>No ink</h1></html>' })
@@ -206,7 +203,6 @@ describe.skipIf(!hasBrowser)('questions to support, in a browser', { timeout }, 
     expectClean(page)
   })
 
-  // @internal finds things by their words for people
   it.each(['console', 'portal'])(
     'ends the notice of a failure in the %s soon after a retry',
     async (tenant) => {

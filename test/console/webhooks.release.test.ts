@@ -80,7 +80,6 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     expectClean(page)
   })
 
-  // @internal finds things by their words for people
   it('says how many retries a seek leaves, and skips them', async () => {
     const { client, world } = site
     world.receiver.answer({ status: 500 })
@@ -298,7 +297,6 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     expectClean(page)
   })
 
-  // @internal finds things by their words for people
   it('finds deliveries by type, key and time, however far back, and keeps that in the address', async () => {
     const { receiver } = site.world
     const url = `${receiver.url}/found`
@@ -330,7 +328,6 @@ describe.skipIf(!hasBrowser)('webhooks in the console', { timeout }, () => {
     expectClean(page)
   })
 
-  // @internal finds things by their words for people
   it('offers nothing that cannot be sent while a tenant is suspended, and lets operators resume it', async () => {
     const { receiver } = site.world
     receiver.answerNext({ status: 500 })

@@ -1,4 +1,3 @@
-// @internal lists all tables
 import { getTableColumns, getTableName, sql } from 'drizzle-orm'
 import { afterEach, beforeEach, expect, it } from 'vitest'
 import { moveTenant } from '../../../src/server/databases/move-tenant.ts'

@@ -1,4 +1,3 @@
-// @internal lists all calls
 import { expect, it } from 'vitest'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import { routes } from '../../../src/base/api/routes/routes.ts'

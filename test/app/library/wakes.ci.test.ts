@@ -281,7 +281,6 @@ describe('N5: a call that makes work due notifies, and calls `deliver`', () => {
     await expectWakes(prepare, (call) => expect(call()).rejects.toMatchObject({ code: 'NOT_FOUND' }))
   })
 
-  // @internal lists all calls
   it('has a case here', () => {
     const tested = Object.keys({ ...cases, ...casesWithoutTx })
     // a worker returns no promise, and wakes when it stops

@@ -154,7 +154,6 @@ it('S1: a sequence that was left behind continues above the start of an emptied 
   expect(await left('emptied')).toEqual([offset])
 })
 
-// @internal calls `extendGrants`
 it('a role with only some columns of streams still reads after the upgrade', async () => {
   const files = await readMigrationFiles()
   const { url, drop } = await createRuntimeRole((role) => [

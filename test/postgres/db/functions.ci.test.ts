@@ -1,4 +1,3 @@
-// @internal lists all SQL functions
 import { sql } from 'drizzle-orm'
 import { fileURLToPath } from 'node:url'
 import pg from 'pg'

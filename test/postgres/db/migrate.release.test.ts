@@ -252,7 +252,6 @@ describe('migrating from several processes', () => {
   })
 })
 
-// @internal reads the migrations' text
 describe('the migration files', () => {
   it('are the same as when they were generated', async () => {
     const found = await Promise.all(files.map(async (file) => [file.name, await hashOf(file)]))

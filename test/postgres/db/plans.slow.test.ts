@@ -1,4 +1,3 @@
-// @internal calls the engine's own statements
 import { expect, it, onTestFinished } from 'vitest'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import type { Db } from '../../../src/postgres/db/port.ts'

@@ -146,7 +146,6 @@ describe('a role with the printed grants', () => {
 })
 
 describe('a role with less', () => {
-  // @internal lists every function that needs a grant
   it('is told by name what it lacks, before and while it works', async () => {
     const role = await createRuntimeRole((name) =>
       grantStatements(name).filter((statement) => !/"offsets"|"lock_fence"|ROUTINES/.test(statement)),

@@ -70,7 +70,6 @@ describe.each(extent(slowVersions.slice(-1), slowVersions))('%j', { timeout }, (
     expect(await project.runTests(selection)).toMatch(/✓.*R28/)
   })
 
-  // @internal imports the declarations by their paths in the build
   it('fit the published types', async () => {
     expect(await project.compile('main.ts')).toBe('')
   })

@@ -32,7 +32,6 @@ function open(url = database.url): Millrace {
 const send = `select millrace.send_message('mail', '1')`
 const logSuccess = `select millrace.log_successes(array[id], '{1}', '{[]}', '{}') from millrace.webhooks`
 
-// @internal lists all tables
 it('D1: every sequence jumps, and every table that takes numbers by itself checks for that first', async () => {
   const unprotected = await asOwner(
     `select c.relname::text from pg_class c where c.relnamespace = 'millrace'::regnamespace and c.relkind = 'S'
@@ -47,7 +46,6 @@ it('D1: every sequence jumps, and every table that takes numbers by itself check
   expect(unguarded).toEqual(['messages', 'queued_changes'])
 })
 
-// @internal lists all tables
 it('D1: every table has a primary key, without which logical replication refuses changes', async () => {
   const without = `select c.relname::text from pg_class c where c.relnamespace = 'millrace'::regnamespace and c.relkind = 'r'
     and pg_relation_is_publishable(c.oid) and not exists (select from pg_index i where i.indrelid = c.oid and i.indisprimary)`

@@ -45,7 +45,6 @@ async function shop() {
 const dump = (url: string): string =>
   execFileSync('pg_dump', ['--create', url], { encoding: 'utf8' }).replaceAll(/^\\(un)?restrict .*/gm, '')
 
-// @internal compares the manual with the schema
 it.runIf(await canDump())("the page's statements remove all that Millrace has added", async () => {
   const { url, adminUrl, appRole } = await shop()
   const before = dump(adminUrl)

@@ -1,4 +1,3 @@
-// @internal compares the manual with the source
 import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { parseArgs } from 'node:util'

@@ -1,4 +1,3 @@
-// @internal lists all tables and SQL functions
 import { readFileSync } from 'node:fs'
 import pg from 'pg'
 import { expect, it, onTestFinished } from 'vitest'

@@ -92,7 +92,6 @@ function cpuMs(work: () => unknown): number {
 }
 
 describe('the regular expressions of the source', () => {
-  // @internal lists every regular expression in src
   it('take linear time, whatever text they meet', async () => {
     const slow: string[] = []
     let count = 0

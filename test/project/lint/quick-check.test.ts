@@ -1,4 +1,3 @@
-// @internal tests the repository's own scripts
 import { execFileSync } from 'node:child_process'
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'

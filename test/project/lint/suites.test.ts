@@ -1,4 +1,3 @@
-// @internal tests the repository's own scripts
 import { existsSync, readdirSync, readFileSync } from 'node:fs'
 import { dirname } from 'node:path'
 import { expect, it } from 'vitest'

@@ -59,7 +59,6 @@ describe('the packed package', { timeout }, () => {
       expect(new Set(readdirSync(project(folder)))).toEqual(new Set(named))
     })
 
-    // @internal reads the package's inner files
     it("has the console's and the portal's scripts only once", () => {
       const folder = project('node_modules/millrace')
       const scripts = readdirSync(folder, { recursive: true, encoding: 'utf8' })

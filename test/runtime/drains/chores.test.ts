@@ -1,4 +1,3 @@
-// @internal builds a drain's parts by hand
 import { expect, it } from 'vitest'
 import { aroundStatements } from '../../../src/runtime/drains/around-statements.ts'
 import { createCapacity } from '../../../src/runtime/drains/capacity.ts'

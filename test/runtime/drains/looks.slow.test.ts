@@ -126,7 +126,6 @@ describe('with a job, two customers and a webhook for all events', () => {
     })
   })
 
-  // @internal calls internal SQL functions
   it('a claim computes the horizon once for all webhooks that an open publish holds back', async () => {
     const open = await publishAndHold('a')
     await world.publishFor(['a', 'b'])

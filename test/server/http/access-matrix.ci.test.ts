@@ -1,4 +1,3 @@
-// @internal lists all routes
 import { Hono } from 'hono'
 import { expect, it, onTestFinished } from 'vitest'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'

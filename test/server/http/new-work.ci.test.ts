@@ -228,7 +228,6 @@ it('N5: an ack that frees a place wakes a forwarder that listens, although the d
   await expectDelivery(world, scene)
 })
 
-// @internal lists all routes
 it('every route that changes something wakes, unless it cannot make a delivery due', () => {
   const quiet = Object.entries(routes).filter(
     ([name, { wakes }]) => wakes === 'nothing' && !name.startsWith('GET'),

@@ -138,7 +138,6 @@ it('names the stream if more events have the key than are listed', async () => {
   expect((await found('often')).slice(19)).toEqual(['orders often', 'more in orders'])
 })
 
-// @internal counts the rows that it reads
 it('reads a limited part of a long history, says so, and still finds the old events of a tenant or a quiet stream', async () => {
   await world.sql(`insert into millrace.events (stream_id, "offset", tenant, key, type, data, published_at)
     select s.id, nextval('millrace.event_offset'), 'busy', 'k' || n || 'x', 'a', '1', now()

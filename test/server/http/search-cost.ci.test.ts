@@ -6,7 +6,6 @@ import { createWorld } from '../../webhooks/delivery/support/world.ts'
 
 const tenants = 50_000
 
-// @internal counts the rows that it handles
 it('handles each of 50,000 tenants once in a step, and fewer events for a longer text', async () => {
   const world = await createWorld()
   onTestFinished(() => world.close())

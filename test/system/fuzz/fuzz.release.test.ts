@@ -8,7 +8,6 @@ const megabyte = 1_048_576
 const requests = extent(6_000, 20_000)
 
 describe(`the HTTP API under ${requests} valid, nearly valid and hostile requests`, () => {
-  // @internal lists every route of today's document, and expects a success of each
   it('answers each as its document says, keeps its memory, and works as before afterwards', async () => {
     const database = await createMigratedDatabase()
     try {

@@ -1,4 +1,3 @@
-// @internal lists all calls
 import { afterAll, beforeAll, describe } from 'vitest'
 import type { PlatformOptions } from '../../runtime/edge/support/driven-platform.ts'
 import { checkOut, lastFormat, type Release } from '../../upgrade/old-databases/support/releases.ts'

@@ -1,4 +1,3 @@
-// @internal lists all calls
 import { readdirSync, readFileSync } from 'node:fs'
 import { basename } from 'node:path'
 import { expect, it } from 'vitest'

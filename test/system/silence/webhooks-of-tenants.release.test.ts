@@ -1,4 +1,3 @@
-// @internal lists all calls
 import { extent } from '../../support/extent.ts'
 import { testPairs } from './support/pairs.ts'
 import { useStage } from './support/stage.ts'

@@ -104,7 +104,6 @@ beforeAll(async () => {
 }, 600_000)
 afterAll(() => installation.close())
 
-// @internal lists all tables
 it('fills every table, or says why not, and no clean-up fails', async () => {
   expect(installation.errors).toEqual([])
   expect((await neverFilledTables(installation)).toSorted()).toEqual(Object.keys(neverFilled).toSorted())

@@ -153,7 +153,6 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
     await assertMigrated(db, upgrade)
   })
 
-  // @internal lists grants on internal functions
   it('extends the grants of the roles that run or publish, and gives others only what their work now needs', async () => {
     const { db, addRole } = await createPlace()
     await restore(db, format)
@@ -377,7 +376,6 @@ it('lets roles with hand-picked grants go on migrating, adopting and failing run
     ])
 })
 
-// @internal lists grants on internal functions
 it('lets a role with hand-picked grants go on finding work, where new functions are closed to PUBLIC', async () => {
   const { db, addRole } = await createPlace()
   await restore(db, 7)

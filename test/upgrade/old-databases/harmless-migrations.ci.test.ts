@@ -34,7 +34,6 @@ async function applyEach(session: DirectConnection, some: MigrationFile[]): Prom
 }
 
 describe('the migrations', () => {
-  // @internal lists all small tables
   it('D2: after format 4, scan no large table while they block the app, and take no lock that the migrator does not foresee', async () => {
     const later = files.filter(({ name }) => name >= firstChecked)
     // "Migrations and the running app" in docs/contributing/migrations.md says what to do instead

@@ -1,4 +1,3 @@
-// @internal calls internal SQL functions
 import { afterAll, afterEach, beforeAll, expect, it } from 'vitest'
 import type { WebhookChange } from '../../../src/base/api/webhook.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'

@@ -1,4 +1,3 @@
-// @internal calls internal SQL functions
 import pg from 'pg'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { readWebhooks } from '../../../src/webhooks/engine/claim/claim.ts'

@@ -1,4 +1,3 @@
-// @internal calls internal SQL functions
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { claimFrom } from './support/claim-from.ts'
 import { addEvents, addWebhooks, claimAsDrain, streamIdOf } from './support/customers.ts'

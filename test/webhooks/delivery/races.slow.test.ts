@@ -1,4 +1,3 @@
-// @internal calls internal SQL functions
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { sleep } from '../../../src/base/ports/sleep.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'

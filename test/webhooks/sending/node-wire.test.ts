@@ -1,4 +1,3 @@
-// @internal feeds bytes to the class behind a connection
 import { PassThrough } from 'node:stream'
 import { expect, it } from 'vitest'
 import { Wire } from '../../../src/webhooks/sending/connections/node-wire.ts'

@@ -1,4 +1,3 @@
-// @internal calls an internal function
 import { describe, expect, it } from 'vitest'
 import { parseRetryAfter } from '../../../src/webhooks/sending/retry-after.ts'
 import vectors from '../../support/vectors/retry-after.json' with { type: 'json' }

@@ -1,4 +1,3 @@
-// @internal calls internal SQL functions
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import { rowsTouched, type RowsTouched } from '../../support/rows-touched.ts'
 import { openDb, type OpenDb } from './support.ts'

@@ -1,4 +1,3 @@
-// @internal calls internal SQL functions
 import { sql } from 'drizzle-orm'
 import type pg from 'pg'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'

@@ -100,7 +100,6 @@ describe('an extend', () => {
 })
 
 describe('a connection that dies', () => {
-  // @internal calls internal SQL functions
   it('on the last attempt leaves a dead message with a reason, and a key that goes on (Q2)', async () => {
     await sendMessages(open.db, 'crash', many(2, { key: 'k', maxAttempts: 1, leaseMs: 60_000 }))
     const client = await open.pool.connect()

@@ -95,7 +95,6 @@ describe('Q10: tenants take turns', () => {
     expect(tenants.join('')).toBe('edcbedca')
   })
 
-  // @internal calls internal SQL functions
   it('and a claim waits for no other', async () => {
     for (const tenant of ['a', 'b']) await send('open', tenant, 3)
     await take('open', 1)

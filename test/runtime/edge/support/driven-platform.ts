@@ -213,9 +213,9 @@ export class DrivenPlatform implements Surroundings {
   }
 
   /** Starts a long-lived process that delivers, and runs the jobs of some code. */
-  serve(code?: Code, delivery?: DeliveryCode): DrivenProcess {
+  serve(code?: Code): DrivenProcess {
     const { process, env } = this.#start('server')
-    forwardIn(process, this.#databases[0]!, this.time, env, code && this.#load(code, process, env), delivery)
+    forwardIn(process, this.#databases[0]!, this.time, env, code && this.#load(code, process, env))
     return process
   }
 
