@@ -179,7 +179,7 @@ it(
     async function expectToServe({ api }: Server): Promise<void> {
       for (const [tenant, name, id] of waiting)
         expect(await askForExport(api, tenant, name)).toEqual({ id, duplicate: true })
-      expect(await api('GET /jobs/export/runs/key:waits for february')).toMatchObject({ id: february.id })
+      expect(await api('GET /jobs/export/runs/key:waits%20for%20february')).toMatchObject({ id: february.id })
       for (const key of [acmeKey, newKey, { key: token }])
         expect(await tenantsSeen(api, key)).toEqual(['acme'])
       for (const key of [worker, lateWorker]) await expectToClaim(api, key)
