@@ -194,6 +194,7 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
     const functions = [
       'leave_wake',
       'relay_tick',
+      'database_identity',
       ...(had('publish_event') ? ['publish_on_commit'] : []),
       ...(had('workers') ? ['relay_state', 'check_relay'] : []),
       ...(had('webhook_leases') ? ['has_old_snapshot'] : []),
