@@ -80,7 +80,7 @@ interface CreateRow {
 
 /**
  * `origin` is empty if another transaction has just created the stream, after this statement's snapshot. If the offset
- * is invalid, no stream is created.
+ * is invalid or `allTenants` is missing, no stream is created.
  */
 function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
   const { streams } = on.tables
@@ -91,27 +91,26 @@ function createStatement(on: Executor, webhook: NewWebhook, terms: Terms): SQL {
   return sql`
     with ${given},
     bounds as materialized (
-      select b.last, coalesce(g.start, 0) <= b.last as legal
+      select b.last, coalesce(g.start, 0) <= b.last as legal, ${lacksAllTenants(on, input)} as lacks_all_tenants
       from given g, (select ${qualified(on, 'last_offset')}() as last) b),
     found as (select s.id from ${streams} s where s.name = ${input.stream}::text),
     founded as (
       insert into ${streams} (name, retention_owners) select ${input.stream}::text, '{}'::jsonb from bounds b
-      where b.legal and not exists (select from found)
+      where b.legal and not b.lacks_all_tenants and not exists (select from found)
       on conflict (name) do nothing returning id),
     origin as materialized (
-      select t.id as stream_id, h.o_horizon as horizon, ${isFull(on, input, terms)} as is_full,
-        ${lacksAllTenants(on, input)} as lacks_all_tenants
+      select t.id as stream_id, h.o_horizon as horizon, ${isFull(on, input, terms)} as is_full
       from bounds b, (select id from found union all select id from founded) t
       cross join lateral ${qualified(on, 'horizon')}(t.id) h
-      where b.legal),
+      where b.legal and not b.lacks_all_tenants),
     admitted as materialized (
       select g.*, o.stream_id, o.horizon, ${isSuspended(on, input.tenant)} as suspended
-      from given g, origin o where not o.is_full and not o.lacks_all_tenants),
+      from given g, origin o where not o.is_full),
     ${inserted},
     page as (select i.*, ${input.stream}::text as stream_name from inserted i),
     ${headsCte(on)}
     select b.last::text, b.legal, (${viewSelect(on)}) as view,
-      exists (select from origin o where o.lacks_all_tenants) as "lacksAllTenants",
+      b.lacks_all_tenants as "lacksAllTenants",
       exists (select from origin o where o.is_full) as "isFull",
       ${terms.most === undefined || terms.agent ? sql`null::integer` : ownLimit(on, input.tenant ?? null)} as "ownLimit",
       (select ${qualified(on, 'wake_webhook')}(i.id) from inserted i),

@@ -198,7 +198,7 @@ describe('a request', () => {
 
   it('changes settings for all customers in the home database, whichever it names', async () => {
     const stream = freshName()
-    const input = { stream, url: 'https://example.com/' }
+    const input = { stream, url: 'https://example.com/', allTenants: true }
     const { id } = await expectJson<CreatedWebhook>(
       await api.call('POST', '/v1/webhooks?database=eu', input),
       201,
