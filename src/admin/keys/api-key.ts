@@ -15,8 +15,8 @@ export interface Grant {
   streamPrefix: string | null
   /** Only what belongs to this tenant; null: everything. */
   tenant: BoundTenant | null
-  /** @internal How often its key, or the key that created its token, was changed. Absent: never. */
-  revision?: number
+  /** @internal How often its key, or the key that created its token, was changed. Absent: never. Null: never, and an earlier release created it. */
+  revision?: number | null
   /** @internal The hash of the console's session that it comes from. */
   session?: string
   /** Set for a token, which can do less than a key: see `callers` in src/base/api/routes. */

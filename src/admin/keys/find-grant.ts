@@ -10,7 +10,7 @@ import { limitsOfRow } from './key-row.ts'
 export async function findGrant(db: Executor, hash: string): Promise<Grant | null> {
   const [row] = await runQuery<{ found: string }>(
     db,
-    sql`select json_build_object('keyId', k.id, 'keyName', k.name, ${limitsOfRow()}, 'revision', coalesce(k.revision, 0),
+    sql`select json_build_object('keyId', k.id, 'keyName', k.name, ${limitsOfRow()}, 'revision', k.revision,
         'tenant', case when k.tenant is not null then ${boundTenant(db, sql`k.tenant`)} end)::text as found
       from ${db.tables.apiKeys} k cross join ${db.tables.installation} i where k.hash = ${hash}::text`,
   )

@@ -27,7 +27,9 @@ export function assertMayCall(c: RouteContext, route: Route, query: URLSearchPar
   else if (!callers.includes(tenant ? 'tenant keys' : 'keys')) throw noEndpoint()
   const stream = c.req.param('stream')
   assertScopes(grant, route)
-  if (!tenant) return assertPrefix(grant, route, shows === 'streams by prefix' ? query.get('prefix') : stream)
+  if (!tenant || grant.revision === null)
+    assertPrefix(grant, route, shows === 'streams by prefix' ? query.get('prefix') : stream)
+  if (!tenant) return
   if (shows !== 'own data' && shows !== 'own webhook') throw noEndpoint()
   // Millrace's own streams contain real offsets
   if (stream?.startsWith('millrace.')) throw noEndpoint()
@@ -70,7 +72,8 @@ function assertScopes(grant: Grant, { scopes }: Route): void {
 }
 
 /**
- * A key with a prefix and no tenant reaches nothing besides streams.
+ * A key with a prefix and no tenant reaches nothing besides streams. Neither does a tenant's key that an earlier release has
+ * stored, because its issuer relied on that.
  *
  * @param reached the stream of the request, or what the names of its streams begin with; undefined: the route has neither
  */

@@ -9,6 +9,7 @@ import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.
 import { reviewedAfter } from '../../../src/postgres/db/migrate/review/review.ts'
 import type { Db } from '../../../src/postgres/db/port.ts'
 import { createGate } from '../../../src/server/http/auth.ts'
+import { appWith, call, rootKey as appKey } from '../../app/support/apps.ts'
 import { createInstallation } from '../../server/databases/support/installation.ts'
 import { createPlace } from './support/database.ts'
 
@@ -38,7 +39,7 @@ async function limitsOf(db: Db): Promise<Record<string, unknown>> {
 }
 
 it('keys keep what they used, `migrate` lists them, and one that gets nothing is reported', async () => {
-  const { db } = await createPlace()
+  const { db, url } = await createPlace()
   await migrate(db, { files: files.filter(({ name }) => name <= reviewedAfter) })
   await publish(db, 'acme', 'events', 'internal')
   await publish(db, 'globex', 'hooked', 'theirs')
@@ -65,7 +66,6 @@ it('keys keep what they used, `migrate` lists them, and one that gets nothing is
     expect.stringMatching(/"acme" only keeps the streams events, hooked, internal\..*update acme --streams/),
     expect.stringMatching(/"initech" gets no streams.*update new --streams/),
     expect.stringMatching(/gets the scope work.*: millrace keys update worker --scopes publish,read$/),
-    expect.stringMatching(/within its prefix.*: millrace keys update prefix --scopes read$/),
   ])
   expect(await reviewOf(db)).toEqual(planned)
   expect(await limitsOf(db)).toEqual({
@@ -76,8 +76,18 @@ it('keys keep what they used, `migrate` lists them, and one that gets nothing is
     agent: ['read', 'ev'],
   })
 
+  const statusesOfPrefix = (): Promise<number[]> => {
+    const app = appWith({ DATABASE_URL: url, MILLRACE_ROOT_KEY: appKey })
+    const paths = ['/v1/streams/events/events', '/v1/webhooks?stream=events', '/v1/keys']
+    return Promise.all(
+      paths.map(async (path) => (await call(app, path, undefined, secretOf('prefix'))).status),
+    )
+  }
+  expect(await statusesOfPrefix()).toEqual([200, 403, 403])
+
   const keys = createKeys(db)
   for (const id of ['acme', 'prefix']) await keys.update(id, { streams: ['events'] })
+  expect(await statusesOfPrefix()).toEqual([200, 200, 200])
   await keys.update('worker', { scopes: ['publish', 'read'] })
   await expect(keys.update('tokens', { scopes: ['read'] })).rejects.toMatchObject({ code: 'NOT_FOUND' })
   // after a rollback, they are what they were
@@ -100,6 +110,21 @@ it('keys keep what they used, `migrate` lists them, and one that gets nothing is
     worker: ['publish,read', null],
   })
   expect(await reviewOf(db)).toEqual([])
+})
+
+it("a key that the last release creates during the upgrade gets no stream that only other tenants' keys name", async () => {
+  const { db } = await createPlace()
+  await migrate(db, { files })
+  for (const tenant of ['acme', 'initech']) await publish(db, tenant, 'events', 'partners', 'internal')
+  for (const [tenant, stream] of Object.entries({ acme: 'events', globex: 'partners' }))
+    await createKeys(db).create({ name: 'named', scopes: ['read'], tenant, streams: [stream] })
+  await storeKey(db, 'second', 'read', 'acme')
+  await storeKey(db, 'first', 'read', 'initech')
+  await migrate(db, { files })
+  expect(await limitsOf(db)).toMatchObject({
+    second: ['read', ['events']],
+    first: ['read', ['events', 'partners']],
+  })
 })
 
 it('the key of a tenant in another database gets the streams that it uses there', async () => {

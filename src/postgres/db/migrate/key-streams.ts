@@ -20,8 +20,8 @@ export interface Naming {
 }
 
 /**
- * Gives each such key the streams in which its tenant has events or webhooks. A late key only gets those that other keys
- * name too, or it would bring back a stream that the operator has taken from all of them.
+ * Gives each such key the streams in which its tenant has events or webhooks. A late key only gets those that its tenant's
+ * other keys name too, or any keys if there are none. Otherwise, it would bring back a stream that the operator has taken away.
  */
 export async function nameKeyStreams(home: Executor, { others, onReview }: Naming): Promise<void> {
   const unnamed = (await mayName(home)) ? await findUnnamed(home) : []
@@ -76,11 +76,13 @@ async function storeStreams(
 ): Promise<UnnamedKey[]> {
   const { apiKeys } = db.tables
   const [ids, lists] = [keys.map(({ id }) => id), keys.map(({ tenant }) => used.get(tenant) ?? '')]
-  const isAllowed = isLate ? sql`n.name in (select unnest(o.streams) from ${apiKeys} o)` : sql`true`
+  const isNamed = sql`coalesce(
+    (select bool_or(n.name = any (o.streams)) from ${apiKeys} o where o.tenant = k.tenant and cardinality(o.streams) > 0),
+    n.name in (select unnest(o.streams) from ${apiKeys} o))`
   return runQuery<UnnamedKey>(
     db,
     sql`update ${apiKeys} k set revision = coalesce(k.revision, 0) + 1,
-        streams = array(select n.name from unnest(string_to_array(u.streams, ',')) as n (name) where ${isAllowed})
+        streams = array(select n.name from unnest(string_to_array(u.streams, ',')) as n (name) where ${isLate ? isNamed : sql`true`})
       from rows from (unnest(${textArray(ids)}), unnest(${textArray(lists)})) as u (id, streams)
       where k.id = u.id and k.streams is null
       returning k.id, k.name, k.tenant, null::text as database, array_to_string(k.streams, ',') as streams`,
