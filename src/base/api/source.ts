@@ -156,9 +156,10 @@ export interface SourceSecrets {
 export interface SourceInput extends Omit<SourceSettings, 'tenant'>, SourceSecrets {
   /**
    * The customer who has its secret, and the tenant of all its events. A customer's source never starts the jobs of a
-   * source in your code. `null` and `undefined` are refused. Default: none, so the source is your own.
+   * source in your code. `undefined` is refused, and so is `null` unless it replaces a source of your own. Default: none, so the
+   * source is your own.
    */
-  tenant?: string
+  tenant?: string | null
 }
 
 /**
@@ -248,7 +249,6 @@ export const sourceSettings: Schema<SourceSettings> = body(settings)
 /** The request body that creates or replaces a source. */
 export const sourceInput: Schema<SourceInput> = body({
   ...settings,
-  'tenant?': text,
   secret: { oneOf: [secret, { ...list(secret), maxItems: 2 }] } as Schema<string | string[]>,
   'verifyToken?': orNull(secret),
 })

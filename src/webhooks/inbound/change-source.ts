@@ -13,8 +13,8 @@ import { openSource } from './open-source.ts'
 import { getSource, noSource } from './read-sources.ts'
 
 /**
- * Creates or replaces a source. A customer's source doesn't become the operator's because its tenant was forgotten. Two statements,
- * and one more without an encryption key.
+ * Creates or replaces a source. A customer's source doesn't become the operator's because its tenant was forgotten. The
+ * `tenant: null` of the operator's own source can be written back, but creates none. Two statements, and one more without an encryption key.
  *
  * @throws INVALID_NAME, INVALID_INPUT; CONFLICT if it is declared in code, or its tenant is being erased;
  *   INVALID_SETTING for a new secret without an encryption key
@@ -31,16 +31,19 @@ export async function putSource(
   await openSource(source, { secret, verifyToken })
   const stored = sealer === null ? await storedSecret(db, name) : undefined
   const sealed = await sealSecret(sealer, JSON.stringify({ secret, verifyToken }), `source ${name}`, stored)
+  const isNull = input.tenant === null
   const [row] = await runQuery<{ put: boolean | null }>(
     db,
-    sql`select case when ${source.tenant}::text is not null or not exists (
-        select from ${db.tables.sources} s where s.name = ${name}::text and s.tenant is not null and s.sealed is not null)
+    sql`select case when ${source.tenant}::text is not null or coalesce(
+        (select s.tenant is null or s.sealed is null from ${db.tables.sources} s where s.name = ${name}::text), ${!isNull}::boolean)
       then ${qualified(db, 'put_source')}(${JSON.stringify(source)}::text::json, ${sealed}::text) end as put`,
   )
   if (row?.put === null)
     throw invalidInput(
       'tenant',
-      "is required, because the source is a customer's: pass it again, or delete the source first",
+      isNull
+        ? "must not be null: pass the customer's id, or leave `tenant` out for a new source of your own"
+        : "is required, because the source is a customer's: pass it again, or delete the source first",
     )
   if (row?.put !== true) throw declaredInCode()
   return getSource(db, name)

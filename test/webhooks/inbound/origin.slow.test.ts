@@ -278,7 +278,10 @@ it("I4: a customer's source never passes for the declared one", async () => {
   for (const { sources } of [app.store, siteOf(app, rootKey).client]) {
     for (const tenant of [null, undefined, ''] as never[])
       await expect(sources.put('nobodys', { ...input, tenant })).rejects.toMatchObject(refused)
-    await expect(sources.put('acme-shop', input)).rejects.toMatchObject(refused)
+    for (const lost of [input, { ...input, tenant: null }])
+      await expect(sources.put('acme-shop', lost)).rejects.toMatchObject(refused)
+    const { stream, tenant } = await sources.put('second-shop', input)
+    expect(await sources.put('second-shop', { ...input, stream, tenant })).toMatchObject({ tenant: null })
     await sources.put('acme-shop', { ...input, tenant: 'acme' })
   }
   await receive(app, 'acme-shop', 'signed-by-acme')
