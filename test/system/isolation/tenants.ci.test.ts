@@ -184,7 +184,7 @@ describe('after all that', () => {
     const paths = ['orders', 'internal'].map((stream) => `/v1/streams/${stream}/events?after=0`)
     for (const [origin, credential] of credentials) {
       const texts = []
-      for (const path of [...paths, '/v1/webhooks', '/v1/run?after=0'])
+      for (const path of [...paths, '/v1/webhooks?limit=100', '/v1/run?after=0'])
         texts.push((await shop.request(credential, 'GET', path)).text)
       expect.soft(marksIn(texts), origin).toEqual(['acme'])
     }
