@@ -127,6 +127,15 @@ it.each<[string, Error]>([
   }
 })
 
+it.each(['Invalid `a` invocation\n', 'Invalid `a` invocation '])(
+  'a long message that repeats %j is described in linear time',
+  (words) => {
+    const before = process.cpuUsage()
+    describeWithCauses(new Error(words.repeat(10_000)))
+    expect(process.cpuUsage(before).user).toBeLessThan(1_000_000)
+  },
+)
+
 it('other errors stay as they are', () => {
   const error = errorWith("Could not select plan 'pro' - params: none", {
     params: { plan: 'pro' },

@@ -11,13 +11,13 @@ const row = /(Key \([^\n]{1,500}?\)=|Failing row contains )\((?!…\))[^]*/
 const statement =
   /\b(?:insert into \S+ \(|update \S+ set |delete from \S+ where |select (?:"|\*|count\(|distinct ))/i
 const literal = /(?:'[^']*')+|(?<=[(,=<>] ?)-?\d[\d.]*/g
-/** Prisma prints the arguments of an invalid call between this line and the reason. */
-const invocation = /(Invalid `[^`\n]+` invocation[^\n]*\n)[^]*\n\n(?=[^\n]+$)/
+/** Prisma prints the arguments of an invalid call between this line and the reason, which follows an empty line. */
+const invocation = /Invalid `[^`\n]+` invocation[^\n]*/
 
 /** A message or a stack without the values of a query. The statement, the reason and the frames stay. */
 export function withoutValues(text: string): string {
   const end = endOfMessage(text)
-  const message = withoutParameters(text.slice(0, end)).replace(row, '$1(…)').replace(invocation, '$1')
+  const message = withoutArguments(withoutParameters(text.slice(0, end)).replace(row, '$1(…)'))
   return withoutLiterals(message) + text.slice(end)
 }
 
@@ -36,6 +36,16 @@ function withoutParameters(message: string): string {
   const start = message.indexOf('Failed query: ')
   const length = start < 0 ? -1 : message.slice(start).search(parameters)
   return length < 0 ? message : message.slice(0, start + length)
+}
+
+/** One pattern for all of it would take quadratic time, and a message can quote anybody's text. */
+function withoutArguments(message: string): string {
+  const found = invocation.exec(message)
+  if (found === null) return message
+  const start = found.index + found[0].length + 1
+  const end = message.lastIndexOf('\n') + 1
+  const hasReason = end - 2 >= start && message[end - 2] === '\n' && end < message.length
+  return hasReason ? message.slice(0, start) + message.slice(end) : message
 }
 
 function withoutLiterals(message: string): string {
