@@ -156,6 +156,17 @@ describe('two bundles of one handler', () => {
     expect(warned()).toEqual([{ job: 'bundled' }])
   })
 
+  it.each([
+    [`source('pay', { provider: 'stripe', secret: 's' })`, 'stripe', 'github'],
+    [`stream('s', { formats: { slack: () => ({}) } })`, 'slack', 'teams'],
+    [`stream('s', { formats: { own: () => ({ body: 'orders' }) } })`, 'orders', 'invoices'],
+  ])('may repeat %s, but not with %s as %s', async (code, word, other) => {
+    const { app } = open(production)
+    for (const file of ['instrumentation.js', 'route.js']) await bundle(file, `app.${code}`)[0]!(app)
+    const [changed] = bundle('other.js', `app.${code.replace(word, other)}`)
+    await expect(changed!(app)).rejects.toThrow('rename one')
+  })
+
   it('leave stack traces as they were', () => {
     const { prepareStackTrace, stackTraceLimit } = Error
     open(production).app.job('traced', {}, () => {})

@@ -2,6 +2,7 @@ import { invalidInput } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { systemClock } from '../../base/ports/system-ports.ts'
 import { isOnCloudflare } from '../../runtime/edge/limits.ts'
+import type { DeclaredSource } from '../../webhooks/inbound/known-sources.ts'
 import { isOtherCode } from '../jobs/other-code.ts'
 import { callSiteOf, type CallSite } from './call-site.ts'
 import type { DeclaredJob, DeclaredStream, OnDeclared } from './declared.ts'
@@ -62,10 +63,7 @@ export function guardDeclaring(app: GuardedApp): DeclarationGuard {
     const isRepeat = first !== undefined && !isReload()
     if (isRepeat && hasCode(kind, first) && hasCode(kind, second)) {
       const before = sites.get(key) ?? []
-      if (
-        !isOtherBundle(site, before) ||
-        (kind === 'job' && isOtherJob(first as DeclaredJob, second as DeclaredJob))
-      )
+      if (!isOtherBundle(site, before) || isOtherDeclaration(kind, first, second))
         throw declaredTwice(kind, name, first)
       sites.set(key, [...before, site])
       warnOnce(
@@ -103,10 +101,23 @@ function hasCode(kind: string, item: unknown): boolean {
   return kind === 'stream' ? (item as DeclaredStream).formats !== undefined : kind !== 'limit'
 }
 
-/** Two modules may use one name for different jobs. Their texts can prove that, but never the opposite. */
-function isOtherJob(first: DeclaredJob, second: DeclaredJob): boolean {
-  const haveSameOptions = JSON.stringify(first.declaration) === JSON.stringify(second.declaration)
-  return !haveSameOptions || isOtherCode(first.run, second.run)
+/** Two modules may use one name for different things. The texts of their functions can prove that, but never the opposite. */
+function isOtherDeclaration(kind: string, first: unknown, second: unknown): boolean {
+  const [a, b] = [partsOf(kind, first), partsOf(kind, second)]
+  return (
+    JSON.stringify(a.options) !== JSON.stringify(b.options) ||
+    a.functions.some((code, at) => isOtherCode(code, b.functions[at]!))
+  )
+}
+
+function partsOf(
+  kind: string,
+  item: unknown,
+): { options: unknown; functions: ((given: never) => unknown)[] } {
+  if (kind === 'source') return { options: (item as DeclaredSource).definition, functions: [] }
+  const { declaration, run, formats } = item as DeclaredJob & DeclaredStream
+  if (kind === 'job') return { options: declaration, functions: [run] }
+  return { options: [...formats!.keys()], functions: [...formats!.values()] }
 }
 
 function isOtherBundle(site: CallSite | undefined, before: readonly CallSite[]): site is CallSite {
