@@ -6,7 +6,7 @@ import { sendTimer } from './timers.ts'
 /** The check comes at a multiple of this time, at least this long after the ring, so that writes share it. */
 const periodMs = 30_000
 
-/** Call it after a forwarder has answered a ring. Returns false if the queue has refused the timer. It never rejects. */
+/** Call it after a ring. Returns false if the queue has refused the timer. It never rejects. */
 export type CheckForwarder = () => Promise<boolean>
 
 /**

@@ -55,6 +55,21 @@ it('N6, W6: they wake the forwarder for what a job publishes, and only then', as
   expect([platform.endpoints.arrivals, warnings()]).toEqual([[], []])
 })
 
+it('N6, W6: they ring again until the doorbell answers', async () => {
+  const { platform, rings } = await withProxy({ env: doorbell })
+  const answering = platform.fetch
+  platform.fetch = async () => Response.json({}, { status: 503 })
+  await platform.publish([{ data: 1 }])
+  await platform.advance(300_000)
+  rings.length = 0
+  platform.fetch = answering
+  await platform.advance(61_000)
+  expect(rings).toEqual(['https://forwarder.example/doorbell'])
+  const before = platform.statements.length
+  await platform.advance(3_600_000)
+  expect([rings.length, platform.statements.length]).toEqual([1, before])
+})
+
 it("N6: they set no timer for a forwarder's retries", async () => {
   const { platform } = await withProxy()
   await platform.sql(`update millrace.webhooks set due_at = now() + interval '1 hour'`)
