@@ -10,6 +10,7 @@ import { invalidInput, isMillraceError } from '../../base/errors/millrace-error.
 import { assertTenantOrAll } from '../../base/errors/tenant-or-all.ts'
 import { isObject } from '../../base/json/is-object.ts'
 import { jsonTextOf } from '../../base/json/json-text-of.ts'
+import { deleteSchedule } from '../../work/schedules/change-schedule.ts'
 import { putSchedule } from '../../work/schedules/put-schedule.ts'
 import { checkArrived, rejectedData } from './check-data.ts'
 import { onlyOnEvents, type DeclaredJob } from '../lifecycle/declared.ts'
@@ -55,8 +56,12 @@ export function scheduleCallsOf(job: DeclaredJob): Calls<PlainSchedules> {
 export function createJobSchedules(db: Db, job: string): PlainSchedules {
   return {
     async schedule(names, stored, options = {}) {
-      const put = async (): Promise<Schedule> =>
-        putSchedule(db, await freeName(executorFor(db, options), job, names), stored, options, true)
+      async function put(): Promise<Schedule> {
+        const { name, twin } = await freeName(executorFor(db, options), job, names)
+        const schedule = await putSchedule(db, name, stored, options, true)
+        if (twin !== undefined) await deleteSchedule(db, twin, options)
+        return schedule
+      }
       return put().catch((error: unknown) => {
         // another tenant may have taken the name just now
         if (names.tenant !== undefined && isMillraceError(error) && error.details.schedule) return put()
@@ -74,7 +79,7 @@ export function createJobSchedules(db: Db, job: string): PlainSchedules {
       const [row] = await retryWhileLocked(on, options, { schedule: names.usual, key: tenant }, (timeoutMs) =>
         runQuery<Record<'several' | 'deleted', boolean>>(
           on,
-          sql`with several as (select from ${s} where ${isOwn} offset 1 limit 1),
+          sql`with several as (select from ${s} where ${isOwn} and ${tenant === undefined}::boolean offset 1 limit 1),
             gone as (delete from ${s} where ${isOwn} and not exists (select from several) and ${lockTimeout(timeoutMs)} returning 1)
             select exists (select from several) as several, exists (select from gone) as deleted`,
         ),

@@ -57,9 +57,15 @@ export function hasNameOf({ tables: { schedules: s } }: Executor, names: StoredN
  * The name to put a schedule under. `a:b:c` may be the cron of that job, a schedule of `a` or of `a:b`, or one that somebody
  * has put. One statement.
  *
+ * `twin` is a second schedule of the same tenant, which a process of 0.9.0 has put under the usual name.
+ *
  * @throws CONFLICT without a tenant, if several tenants have the name
  */
-export async function freeName(on: Executor, job: string, names: StoredNames): Promise<string> {
+export async function freeName(
+  on: Executor,
+  job: string,
+  names: StoredNames,
+): Promise<{ name: string; twin?: string | undefined }> {
   assertNoBatch(on, 'putting a schedule')
   const { usual, spare, tenant, ofTenant } = names
   const { schedules: s } = on.tables
@@ -73,9 +79,11 @@ export async function freeName(on: Executor, job: string, names: StoredNames): P
   const ofJob = rows.filter(({ kind, target }) => kind === 'queue' && target === job)
   if (ofTenant === undefined && ofJob.length > 1) throw severalSchedules()
   const found = ofJob.find(({ name }) => name === ofTenant) ?? ofJob[0]
-  if (found === undefined) return rows.some(({ name }) => name === usual || name === spare) ? spare : usual
+  if (found === undefined)
+    return { name: rows.some(({ name }) => name === usual || name === spare) ? spare : usual }
   const isOthers = ofTenant !== undefined && found.tenant !== null && found.tenant !== tenant
-  return isOthers ? ofTenant : found.name
+  const name = isOthers ? ofTenant : found.name
+  return { name, twin: ofJob.find((row) => row.name !== name && row.tenant === tenant)?.name }
 }
 
 /** The error for a call without a tenant that could mean several schedules. */

@@ -172,6 +172,19 @@ describe('Q15: a dedupe key that was stored without its tenant', () => {
     expect(lines).not.toContain(`"${plain.name}"`)
   })
 
+  it('is named by the review after its run was removed, in a list of limited length', async () => {
+    const { job, name, drain } = await setUp()
+    const { id } = await job.send(1, { tenant: 'acme', dedupeKey })
+    await drain()
+    await query('select millrace.remove_runs($1)', [[id]])
+    await query(`select millrace.send_message('zz' || n, '1'::text, tenant => 'acme', dedupe_key => 'k')
+      from generate_series(1, 60) n`)
+    const lines = await reviewDedupeKeys({ connection: { query }, schema: 'millrace' })
+    await query(`delete from millrace.dedupe_keys where split_part(key, chr(10), 1) = 'k'`)
+    expect(lines.join('\n')).toContain(`"${name}"`)
+    expect(lines.slice(50)).toEqual([expect.stringMatching(/\d+ more jobs and queues/)])
+  })
+
   it('holds after its run was removed', async () => {
     const { job, drain, storeWithoutTenants } = await setUp()
     const { id } = await job.send(1, { tenant: 'acme', dedupeKey })
@@ -334,6 +347,24 @@ describe("J9: a schedule's name", () => {
     expect(await job.schedule('report', yearly)).toMatchObject({ name: names[2], tenant: 'initech' })
     expect(await job.unschedule('report')).toBe(true)
   })
+
+  it.each(['schedule', 'unschedule'])(
+    'stands for one schedule again after a rollback and %s',
+    async (call) => {
+      const { app, job, name } = await setUp()
+      const tenant = 'globex'
+      const usual = await job.schedule('report', { ...yearly, tenant: 'acme' })
+      await job.schedule('report', { ...yearly, tenant })
+      await job.unschedule('report', { tenant: 'acme' })
+      // as 0.9.0 does, which only knows this name
+      await app.store.schedules.put(usual.name, { ...yearly, tenant, target: { kind: 'queue', name } })
+      if (call === 'schedule') await job.schedule('report', { ...yearly, cron: '0 0 2 1 *', tenant })
+      else expect(await job.unschedule('report', { tenant })).toBe(true)
+      expect(await query('delete from millrace.schedules where target = $1 returning cron', [name])).toEqual(
+        call === 'schedule' ? [{ cron: '0 0 2 1 *' }] : [],
+      )
+    },
+  )
 
   it("is never taken from a tenant by a call whose tenant is missing or another's", async () => {
     const { app, job, name } = await setUp()
