@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { withDefaults } from '../../src/app/adapters/with-defaults.ts'
 import { defineApp } from '../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../src/app/lifecycle/runtime.ts'
+import { withKey } from '../support/encryption.ts'
 import { appWith, call, rootKey, useApps } from './support/apps.ts'
 
 const apps = useApps()
@@ -50,7 +51,7 @@ describe('the option env', () => {
     }
     const env = { ...settings(), MILLRACE_PUBLIC_URL: '', MILLRACE_QUEUE: { ...queue }, REGION: 'given' }
     const opened = runtimeOf(appWith(withDefaults({}, ofProcess, defaults), { env })).open()
-    expect(opened.env).toEqual({ ...defaults, ...settings(), REGION: 'given' })
+    expect(opened.env).toEqual({ ...defaults, ...settings(), ...withKey, REGION: 'given' })
     expect(opened.env.MILLRACE_QUEUE).toBe(queue)
   })
 

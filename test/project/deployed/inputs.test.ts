@@ -6,8 +6,8 @@ const onNeon = (host: string): string => `postgres://ada:p%40ss@${host}.eu-west-
 
 it.for(['ep-one-1', 'ep-one-1-pooler'])("derives both of Neon's addresses from %s", (host) => {
   expect(readInputs({ HOSTED_DATABASE_URL: onNeon(host), HOSTED_POOLED_URL: '' }).database).toEqual({
-    direct: onNeon('ep-one-1'),
-    pooled: onNeon('ep-one-1-pooler'),
+    direct: `${onNeon('ep-one-1')}?sslmode=verify-full`,
+    pooled: `${onNeon('ep-one-1-pooler')}?sslmode=verify-full`,
   })
 })
 

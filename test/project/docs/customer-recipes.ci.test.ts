@@ -56,7 +56,7 @@ it('the loop after an outage recovers the webhooks on every page, and leaves a d
 
 it('a customer pulls its own events with their headers, and nothing else', async () => {
   const app = apps.create()
-  const key = await runRecipe<string>(recipeOf('webhooks/portal.md', 'streamPrefix'), { app }, 'reader.key')
+  const key = await runRecipe<string>(recipeOf('webhooks/portal.md', 'const reader'), { app }, 'reader.key')
   const path = recipeOf('webhooks/portal.md', '?after=').split(/\s/)[1]!
   const publish = (stream: string, tenant: string, data: number): Promise<unknown> =>
     app.store.stream(stream).publish({ type: 'a', tenant, data, headers: { region: 'eu' } })

@@ -65,6 +65,7 @@ export const withoutScene: Record<string, Sample[]> = {
     ['events/schemas.md', 'const today'],
     ['webhooks/recover.md', "problem: 'any'"],
   ],
+  'each of its calls sets the same types again': [['webhooks/portal.md', 'for (const { id } of webhooks)']],
   'each of its calls has an idempotency key': [['events/providers.md', 'isSignedBySendGrid(']],
   'the loop only reads and prints': [
     ['jobs/progress.md', 'answer.output('],
