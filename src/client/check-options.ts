@@ -6,9 +6,12 @@ import {
   type Fields,
   type NextOption,
 } from '../base/errors/unknown-options.ts'
-import { assertAnyTenant } from '../base/errors/misspelled-tenant.ts'
-import { consoleLog } from '../base/ports/console-log.ts'
-import type { PageOptions } from './types.ts'
+import { assertAnyTenant, type Warner } from '../base/errors/misspelled-tenant.ts'
+import type { CallOptions, PageOptions } from './types.ts'
+
+/** The client logs no errors, so browsers needn't load the app's log, which takes them apart. */
+// oxlint-disable-next-line eslint/no-console -- the client has no log of its own
+const consoleLog: Warner = { warn: (facts, message) => console.warn(`[millrace] ${message}`, facts) }
 
 export function warnOfNext(option: NextOption, given: object): void {
   warnOfMisplacedNext(consoleLog, option, given)
@@ -26,6 +29,12 @@ export function pageQuery<Cursor>(
   assertAnyTenant(options)
   warnOfNext('cursor', options)
   return { limit: options.limit, cursor: options.cursor }
+}
+
+/** For a call that takes the id of one tenant's thing, and no option but its signal. */
+export function signalOf(options: CallOptions | undefined): CallOptions['signal'] {
+  assertAnyTenant(options)
+  return options?.signal
 }
 
 /** For calls that outlast a proxy's answers: a wrong address looks the same. */

@@ -137,8 +137,9 @@ export function createClient(options: ClientOptions): Client {
     tenants: createTenants(send),
     job: (name) => createJob(send, name),
     jobs: async ({ signal, ...query } = {}) => jsonOf(await send({ path: '/v1/jobs', query, signal })),
-    async runs({ signal, ...query }) {
-      assertTenantOrAll(query)
+    async runs(options) {
+      assertTenantOrAll(options)
+      const { signal, ...query } = options
       return jsonOf(await send({ path: '/v1/runs', query, signal }))
     },
     queue: (name) => createQueue(send, name),

@@ -172,8 +172,9 @@ export function createJob<Chunk>(send: Send, name: string): JobClient<Chunk> {
         'id',
       ),
     get: async (run, options) => objectWithData(await call(run, '', options)),
-    async list({ signal, after = '0', ...filter } = {}) {
-      assertTenantOrAll(filter)
+    async list(options = {}) {
+      assertTenantOrAll(options)
+      const { signal, after = '0', ...filter } = options
       // a query leaves null out, and more runs would match
       for (const [field, value] of Object.entries({ ...filter, after }))
         if (value === null) throw invalidInput(field, 'must not be null')

@@ -3,7 +3,7 @@ import { assertTenantOrAll } from '../base/errors/tenant-or-all.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
-import { pageQuery } from './check-options.ts'
+import { pageQuery, signalOf } from './check-options.ts'
 
 export type { ApiKey, CreatedKey, KeyChange, NewKey, Scope } from '../base/api/key.ts'
 
@@ -48,12 +48,12 @@ export function createKeys(send: Send): KeysClient {
       const { tenant, signal, ...range } = options
       return jsonOf(await send({ path: collection, query: { ...pageQuery(range), tenant }, signal }))
     },
-    async update(id, change, { signal } = {}) {
+    async update(id, change, options) {
       const path = `${collection}/${segment('key', id)}`
-      return jsonOf(await send({ method: 'PATCH', path, body: bodyOf(change), signal }))
+      return jsonOf(await send({ method: 'PATCH', path, body: bodyOf(change), signal: signalOf(options) }))
     },
-    async revoke(id, { signal } = {}) {
-      await send({ method: 'DELETE', path: `${collection}/${segment('key', id)}`, signal })
+    async revoke(id, options) {
+      await send({ method: 'DELETE', path: `${collection}/${segment('key', id)}`, signal: signalOf(options) })
     },
   }
 }

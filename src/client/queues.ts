@@ -5,7 +5,7 @@ import { bodyOf, bodyWithData, listWithData, objectWithData, type DataInput } fr
 import { getFailure } from './overview.ts'
 import { deleteAll, jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
-import { pageQuery } from './check-options.ts'
+import { pageQuery, signalOf } from './check-options.ts'
 import { assertAnyTenant } from '../base/errors/misspelled-tenant.ts'
 
 /** A message to send. Units and defaults are the same as in the library. */
@@ -210,15 +210,15 @@ export function createQueue(send: Send, name: string): QueueClient {
       settle(leaseMs === undefined ? 'extend' : `extend?leaseMs=${leaseMs}`, items, [], { signal }),
     failure: (options) => getFailure(send, path, options),
     stats: async ({ signal } = {}) => jsonOf(await send({ path, signal })),
-    get: async (id, { signal } = {}) =>
-      objectWithData(await send({ path: `${path}/messages/${id}`, signal })),
+    get: async (id, options) =>
+      objectWithData(await send({ path: `${path}/messages/${id}`, signal: signalOf(options) })),
     async update(id, { data, dataText, ...change }, { signal } = {}) {
       const isGiven = data !== undefined || dataText !== undefined
       const body = isGiven ? bodyWithData({ data, dataText, ...change } as DataInput) : bodyOf(change)
       return objectWithData(await send({ method: 'PATCH', path: `${path}/messages/${id}`, body, signal }))
     },
-    async cancel(id, { signal } = {}) {
-      await send({ method: 'DELETE', path: `${path}/messages/${id}`, signal })
+    async cancel(id, options) {
+      await send({ method: 'DELETE', path: `${path}/messages/${id}`, signal: signalOf(options) })
     },
     configure: async (change, { signal, idempotencyKey } = {}) =>
       jsonOf(await send({ method: 'PATCH', path, body: bodyOf(change), signal, idempotencyKey })),

@@ -2,7 +2,7 @@ import type { Answer } from './answer-error.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 import { bodyWithData, listWithData, objectWithData, type DataInput } from './data.ts'
-import { pageQuery } from './check-options.ts'
+import { pageQuery, signalOf } from './check-options.ts'
 
 /** The settings of a schedule. Use either `cron` (with `timeZone`) or `everyMs`. */
 export type ScheduleInput = DataInput & {
@@ -72,16 +72,18 @@ const scheduleOf = objectWithData<Schedule & { dataText: string }>
 
 export function createSchedules(send: Send): SchedulesClient {
   const item = (name: string): string => `${collection}/${segment('schedule', name)}`
-  const act = (
-    name: string,
-    action: string,
-    { signal, idempotencyKey }: CreateOptions = {},
-  ): Promise<Answer> => send({ method: 'POST', path: `${item(name)}/${action}`, signal, idempotencyKey })
+  const act = (name: string, action: string, options: CreateOptions = {}): Promise<Answer> =>
+    send({
+      method: 'POST',
+      path: `${item(name)}/${action}`,
+      signal: signalOf(options),
+      idempotencyKey: options.idempotencyKey,
+    })
   return {
     async put(name, schedule, { signal } = {}) {
       return scheduleOf(await send({ method: 'PUT', path: item(name), body: bodyWithData(schedule), signal }))
     },
-    get: async (name, { signal } = {}) => scheduleOf(await send({ path: item(name), signal })),
+    get: async (name, options) => scheduleOf(await send({ path: item(name), signal: signalOf(options) })),
     async list({ signal, ...range } = {}) {
       const answer = await send({ path: collection, query: pageQuery(range), signal })
       return {
@@ -92,8 +94,8 @@ export function createSchedules(send: Send): SchedulesClient {
     pause: async (name, options) => scheduleOf(await act(name, 'pause', options)),
     resume: async (name, options) => scheduleOf(await act(name, 'resume', options)),
     runNow: async (name, options) => jsonOf(await act(name, 'run', options)),
-    async delete(name, { signal } = {}) {
-      await send({ method: 'DELETE', path: item(name), signal })
+    async delete(name, options) {
+      await send({ method: 'DELETE', path: item(name), signal: signalOf(options) })
     },
   }
 }

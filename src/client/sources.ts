@@ -4,7 +4,7 @@ import { assertSourceTenant } from '../base/errors/source-tenant.ts'
 import { bodyOf } from './data.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, PageOptions } from './types.ts'
-import { pageQuery } from './check-options.ts'
+import { pageQuery, signalOf } from './check-options.ts'
 
 /** The sources of the server, which receive the webhooks of providers. */
 export interface SourcesClient {
@@ -28,10 +28,10 @@ export function createSources(send: Send): SourcesClient {
         await send({ method: 'PUT', path: item(name), body: bodyOf(input), signal: options?.signal }),
       )
     },
-    get: async (name, { signal } = {}) => jsonOf(await send({ path: item(name), signal })),
+    get: async (name, options) => jsonOf(await send({ path: item(name), signal: signalOf(options) })),
     list: async ({ signal, ...range } = {}) =>
       jsonOf(await send({ path: '/v1/sources', query: pageQuery(range), signal })),
-    delete: async (name, { signal } = {}) =>
-      void (await send({ method: 'DELETE', path: item(name), signal })),
+    delete: async (name, options) =>
+      void (await send({ method: 'DELETE', path: item(name), signal: signalOf(options) })),
   }
 }

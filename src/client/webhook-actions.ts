@@ -22,7 +22,7 @@ import { getFailure } from './overview.ts'
 import { redriveInSteps, type WebhookRedriveOptions } from './redrive.ts'
 import { jsonOf, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, Webhook } from './types.ts'
-import { pageQuery, warnOfOptions } from './check-options.ts'
+import { pageQuery, signalOf, warnOfOptions } from './check-options.ts'
 
 export type { DeliveredEvent, EventDelivery, RotatedSecret, TestOutcome, WebhookAttempt, WebhookDelivery }
 
@@ -240,7 +240,7 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
     retry: onDelivery('retry'),
     giveUp: onDelivery('give-up'),
     retryAll: async (id, options) => jsonOf<{ retried: number }>(await post(id, 'retry', options)).retried,
-    failure: async (id, options) => getFailure(send, item(id), options),
+    failure: async (id, options) => getFailure(send, item(id), { signal: signalOf(options) }),
     async history(id, { signal, ...range } = {}) {
       const answer = await send({ path: `${item(id)}/history`, query: pageQuery(range), signal })
       return jsonOf<{ history: HistoryEntry[] }>(answer).history
@@ -252,11 +252,12 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       const chosen = { ...query, type: typeList(types), ...timesOf({ since, until }) }
       return jsonOf(await send({ path: `${item(id)}/deliveries`, query: chosen, signal }))
     },
-    async delivery(id, offset, { signal } = {}) {
-      return withDataText(await send({ path: `${item(id)}/deliveries/${offset}`, signal }))
+    async delivery(id, offset, options) {
+      return withDataText(await send({ path: `${item(id)}/deliveries/${offset}`, signal: signalOf(options) }))
     },
-    async eventDeliveries(stream, offset, { signal, ...query } = {}) {
-      assertTenantOrAll(query)
+    async eventDeliveries(stream, offset, options = {}) {
+      assertTenantOrAll(options)
+      const { signal, ...query } = options
       const path = `/v1/streams/${segment('stream', stream)}/events/${offset}/deliveries`
       return jsonOf(await send({ path, query, signal }))
     },

@@ -28,8 +28,8 @@ export interface Keys {
 
 export const keyCalls: Calls<Keys> = {
   create: { options: 1, wakes: 'nobody', skipsDeclarations: true },
-  update: { options: 2, wakes: 'all', skipsDeclarations: true },
-  revoke: { options: 1, wakes: 'all', skipsDeclarations: true },
+  update: { options: 2, wakes: 'all', anyTenant: true, skipsDeclarations: true },
+  revoke: { options: 1, wakes: 'all', anyTenant: true, skipsDeclarations: true },
   list: { paged: [0, 'after'], skipsDeclarations: true },
 }
 
@@ -41,8 +41,9 @@ export function createKeys(db: Db): Keys {
       assertNoIdempotencyKey(options)
       return createKey(db, input, options)
     },
-    async list({ limit = 100, ...range } = {}) {
+    async list(range = {}) {
       assertTenantOrAll(range)
+      const { limit = 100 } = range
       return listKeys(db, { ...range, limit })
     },
     update: (id, change, options) => updateKey(db, id, change, byLibrary(options)),

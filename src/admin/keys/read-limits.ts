@@ -20,6 +20,6 @@ export function readStreams(given: readonly string[]): string[] {
 export function streamsNeedTenant(): Error {
   return invalidInput(
     'streams',
-    "is only for a key with a `tenant`: pass the customer's id, or limit a key of your own with `streamPrefix`",
+    "is only for a key with a `tenant`: pass the customer's id, and refuse a user who has none. A key without a tenant reads all customers' data, so it is only for your own systems, and takes a `streamPrefix`",
   )
 }

@@ -17,19 +17,27 @@ export type SureTenant<Shape> = Noting<Shape> &
 /**
  * For calls that cover all tenants if they get none. Only leaving `tenant` out means all: a missing value is usually a login
  * without its customer. Rejects `null`, `undefined`, an empty text, a tenant under another name, and one in the wrong argument.
+ * It also rejects an argument that can't have the field, such as the tenant's id alone.
  *
  * @param given the argument that takes `tenant`, as the user wrote it
  * @param options an argument that doesn't take it
  * @throws INVALID_INPUT; `details.field` names the field
  */
 export function assertTenantOrAll(given: object | undefined, options?: object): void {
+  if (given !== undefined && given !== null && !hasFields(given))
+    throw invalidInput('options', 'must be a plain object, such as `{ tenant }`')
   const { tenant }: { tenant?: unknown } = given ?? {}
   if ('tenant' in Object(given) && (tenant ?? '') === '')
     throw invalidInput(
       'tenant',
-      `must not be ${tenant === '' ? 'empty' : String(tenant)}: pass the customer's id, or leave \`tenant\` out for all tenants`,
+      `must not be ${tenant === '' ? 'empty' : String(tenant)}: pass the customer's id. If the user has none, refuse their request: a call without \`tenant\` is only for your own staff`,
     )
   assertTenantSpelling(given, options)
+}
+
+/** A list, a `Map`, `URLSearchParams` and a promise keep their contents elsewhere. */
+function hasFields(given: unknown): boolean {
+  return typeof given === 'object' && !(Symbol.iterator in given!) && !(given instanceof Promise)
 }
 
 /** To spread into such a call, where no tenant is known to mean all, as for a flag that wasn't given. Never for a user's value. */

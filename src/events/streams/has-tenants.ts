@@ -53,7 +53,7 @@ export function streamHasTenants(on: Executor, stream: string, after: string | n
 export function tenantRequired(stream: string): MillraceError {
   return invalidInput(
     'allTenants',
-    `or \`tenant\` is required, because the stream "${stream}" has tenants: pass the customer's \`tenant\`, or \`allTenants: true\` for the events of all customers (in a command, --tenant or --all-tenants)`,
+    `or \`tenant\` is required, because the stream "${stream}" has tenants: pass the customer's \`tenant\`, and refuse a user who has none. Only for your own systems, \`allTenants: true\` gives the events of all customers (in a command, --tenant or --all-tenants)`,
   )
 }
 

@@ -320,15 +320,22 @@ function createConsumerHandle<Events extends EventMap>(
     },
     seek: (offset, options) => seekOffset(db, id, offset, options),
     delete: (options) => deleteConsumer(db, id, options),
-    read: (range, options) =>
-      readAtOffset(
+    async read(range, options) {
+      assertTenantOrAll(range, options)
+      return readAtOffset(
         db,
         id,
         (after) => readDecoded<Events>(parts, id.stream, { ...range, after }, options),
         options,
-      ),
-    subscribe: (options) =>
-      subscribe(parts, id, saves, { ...options, decode: (event) => decode<Events>(event, parts.codec) }),
+      )
+    },
+    subscribe(options) {
+      assertTenantOrAll(options)
+      return subscribe(parts, id, saves, {
+        ...options,
+        decode: (event) => decode<Events>(event, parts.codec),
+      })
+    },
   }
 }
 

@@ -32,7 +32,7 @@ export interface Call {
   nested?: readonly [call: string, position: number, known: Fields]
   /** For a list: the argument that selects a page, and its option for the `next` of the previous one. */
   paged?: readonly [position: number, option: NextOption]
-  /** A tenant in its options or its range would seem to limit it to one customer, and is refused. */
+  /** A tenant in its options, its range or else its last argument would seem to limit it to one customer, and is refused. */
   anyTenant?: true
   /** Turns the caller's arguments into those of the handle. It starts before any wait, so the caller can reuse its objects. */
   prepare?(...given: never[]): Promise<unknown[]>
@@ -153,7 +153,7 @@ async function make<Opened extends Target>(
   const opened = path.open()
   const { db, telling } = opened
   const { wakes, nested, paged } = call
-  if (call.anyTenant) assertAnyTenant(given[call.options ?? paged![0]] as object | undefined)
+  if (call.anyTenant) assertAnyTenant(given.at(call.options ?? paged?.[0] ?? -1) as object | undefined)
   if (paged !== undefined) warnOfMisplacedNext(path.ports.log, paged[1], given[paged[0]])
   if (nested !== undefined) warnOfNested(path.ports.log, nested[0], given[nested[1]], nested[2])
   let options = optionsOf(call, given)

@@ -88,7 +88,7 @@ function assertPrefix({ streamPrefix }: Grant, route: Route, reached: string | n
 /** Why a key's `streamPrefix` refuses a request. The stream's name is only one of three causes. */
 function explainPrefix(streamPrefix: string, { shows }: Route, reached: string | null | undefined): string {
   if (reached === undefined)
-    return "an API key with a streamPrefix can't use this endpoint, for any stream: use a key without a streamPrefix"
+    return "an API key with a streamPrefix can't use this endpoint, for any stream: use a key without a streamPrefix. For a customer, that is a key with a `tenant` and `streams`"
   const limit = `the API key can only use streams that begin with "${streamPrefix}"`
   return shows === 'streams by prefix' ? `${limit}: pass that, or a longer prefix, as ?prefix=` : limit
 }

@@ -19,8 +19,8 @@ export interface Sources {
 
 export const sourceCalls: Calls<Sources> = {
   put: { wakes: 'nobody' },
-  delete: { wakes: 'nobody' },
-  get: {},
+  delete: { wakes: 'nobody', anyTenant: true },
+  get: { anyTenant: true },
   list: { paged: [0, 'after'], anyTenant: true },
 }
 

@@ -371,13 +371,13 @@ export const webhookCalls: Calls<Webhooks> = {
   pause: { options: 1, wakes: 'all', anyTenant: true },
   get: { options: 1, anyTenant: true },
   list: { paged: [0, 'cursor'] },
-  test: {},
-  challenge: {},
+  test: { anyTenant: true },
+  challenge: { anyTenant: true },
   deliveries: { paged: [1, 'cursor'], anyTenant: true },
-  delivery: {},
+  delivery: { anyTenant: true },
   eventDeliveries: { paged: [2, 'cursor'] },
   attempts: { paged: [1, 'cursor'], anyTenant: true },
-  failure: {},
+  failure: { anyTenant: true },
   history: { paged: [1, 'cursor'], anyTenant: true },
 }
 

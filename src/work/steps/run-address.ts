@@ -75,7 +75,7 @@ export function notRouted(job: string): MillraceError {
 export function severalTenants(): MillraceError {
   return new MillraceError(
     'CONFLICT',
-    "several tenants have a run with this dedupe key: also pass the tenant, as in { dedupeKey, tenant }, or use the run's id",
+    'several tenants have a run with this dedupe key: also pass the tenant, as in { dedupeKey, tenant }',
   )
 }
 

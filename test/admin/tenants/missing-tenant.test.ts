@@ -76,7 +76,7 @@ describe.each<[string, Record<string, Call>]>([
       for (const tenant of [null, undefined, ''])
         await expect(call({ tenant })).rejects.toMatchObject({
           code: 'INVALID_INPUT',
-          message: expect.stringContaining('leave `tenant` out'),
+          message: expect.stringContaining('If the user has none, refuse their request'),
         })
       await call({})
     },
@@ -98,15 +98,66 @@ it.each([
   }
 })
 
+it.each<[unknown]>([
+  ['acme'],
+  [7],
+  [['acme']],
+  [new URLSearchParams('tenant=acme')],
+  [Promise.resolve({ tenant: 'acme' })],
+])('H8: %o in place of `{ tenant }` is refused, and a class instance is not', async (given) => {
+  const { orders, render } = declared()
+  const calls = [store, client].flatMap(({ stream, webhooks, keys }): Call[] => [
+    (range) => stream('orders').read(range),
+    (range) => stream('orders').search(range),
+    (range) => stream('orders').consumer('c').read(range),
+    (range) => webhooks.list(range),
+    (range) => keys.list(range),
+  ])
+  calls.push(
+    (range) => render.list(range),
+    (range) => orders.read(range),
+    async (range) => orders.consumer('c').subscribe(range).tryNext(),
+    (range) => client.job('render').list(range),
+    async (range) => store.stream('orders').subscribe(range).tryNext(),
+    (range) => client.stream('orders').follow(range)[Symbol.asyncIterator]().next(),
+  )
+  for (const call of calls)
+    await expect
+      .soft((async () => call(given as object))(), String(call))
+      .rejects.toMatchObject({ code: 'INVALID_INPUT' })
+  const query = new (class Query {
+    tenant = 'acme'
+  })()
+  expect((await store.stream('orders').read(query)).events).toMatchObject([{ tenant: 'acme' }])
+})
+
 it('a call that reaches every tenant refuses one, which would seem to limit it', async () => {
   const options = { tenant: 'acme' } as never
   const { render } = declared()
-  const calls = [store, client].flatMap(({ webhooks, schedules, sources, queue }) => [
-    ...(['get', 'delete', 'pause', 'redrive', 'recover', 'retryAll', 'history'] as const).map(
-      (name) => () => webhooks[name]('wh_1', options),
-    ),
+  const calls = [store, client].flatMap(({ webhooks, schedules, sources, keys, queue }) => [
+    ...(
+      [
+        'get',
+        'delete',
+        'pause',
+        'redrive',
+        'recover',
+        'retryAll',
+        'history',
+        'test',
+        'challenge',
+        'failure',
+      ] as const
+    ).map((name) => () => webhooks[name]('wh_1', options)),
     () => webhooks.update('wh_1', {}, options),
     () => webhooks.retry('wh_1', 1, options),
+    () => webhooks.delivery('wh_1', 1, options),
+    () => keys.revoke('key_1', options),
+    () => keys.update('key_1', { scopes: ['read'] }, options),
+    () => sources.get('shop', options),
+    () => sources.delete('shop', options),
+    () => schedules.get('daily', options),
+    () => schedules.delete('daily', options),
     () => schedules.list(options),
     () => sources.list(options),
     () => queue('mail').redrive(options),
@@ -120,7 +171,7 @@ it('a call that reaches every tenant refuses one, which would seem to limit it',
     () => client.job('render').cancelFailures({ state: 'failed', pattern: 'x' }, options),
   )
   for (const call of calls)
-    await expect(call(), String(call)).rejects.toMatchObject({
+    await expect.soft(call(), String(call)).rejects.toMatchObject({
       code: 'INVALID_INPUT',
       details: { field: 'tenant' },
     })
