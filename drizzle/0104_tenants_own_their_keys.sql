@@ -1,13 +1,14 @@
 -- Compatible with processes that know 0097_older_grants.
-ALTER TABLE "millrace"."queues" ADD COLUMN "shared_keys_until" timestamp with time zone;
+-- A default fills the rows that exist, without writing them. A dedupe key lasts up to 30 days, and sweep_queues gives their tenant
+-- to the keys that last longer.
+ALTER TABLE "millrace"."queues" ADD COLUMN "shared_keys_until" timestamp with time zone DEFAULT pg_catalog.now() + interval '768 hours';
 --> statement-breakpoint
-ALTER TABLE "millrace"."streams" ADD COLUMN "shared_keys_until" timestamp with time zone;
---> statement-breakpoint
--- A dedupe key lasts up to 30 days. sweep_queues gives their tenant to the keys that last longer.
-UPDATE "millrace"."queues" SET shared_keys_until = pg_catalog.clock_timestamp() + interval '768 hours';
+ALTER TABLE "millrace"."queues" ALTER COLUMN "shared_keys_until" DROP DEFAULT;
 --> statement-breakpoint
 -- An idempotency key lasts 24 hours.
-UPDATE "millrace"."streams" SET shared_keys_until = pg_catalog.clock_timestamp() + interval '25 hours';
+ALTER TABLE "millrace"."streams" ADD COLUMN "shared_keys_until" timestamp with time zone DEFAULT pg_catalog.now() + interval '25 hours';
+--> statement-breakpoint
+ALTER TABLE "millrace"."streams" ALTER COLUMN "shared_keys_until" DROP DEFAULT;
 --> statement-breakpoint
 -- From drizzle/functions/queues/stored_dedupe_key.sql
 -- The key in `dedupe_keys` for a tenant's dedupe key (Q15). No dedupe key contains a line break, so no other pair gives the same
