@@ -14,6 +14,11 @@ export function describeError(error: unknown, { withName = false } = {}): string
   return describeSafely(() => withoutValues(wordsOf(error, withName)))
 }
 
+/** The same for an error that no query can have caused. The client only needs this, so browsers load less. */
+export function describePlainError(error: unknown): string {
+  return describeSafely(() => wordsOf(error, false))
+}
+
 function wordsOf(error: unknown, withName: boolean): string {
   if (isMillraceError(error)) return `${error.code}: ${error.message}`
   if (!(error instanceof Error)) return messageOf(error) ?? String(error)

@@ -1,4 +1,4 @@
-import { describeError } from '../errors/describe-error.ts'
+import { describePlainError } from '../errors/describe-error.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
 
 /**
@@ -12,7 +12,7 @@ export function jsonTextOf(value: unknown, field: string): string {
     const text = JSON.stringify(value) as string | undefined
     if (text !== undefined) return text
   } catch (error) {
-    problem = `is not JSON-serializable: ${describeError(error)}`
+    problem = `is not JSON-serializable: ${describePlainError(error)}`
   }
   throw invalidInput(field, problem)
 }

@@ -1,4 +1,4 @@
-import { describeError } from '../errors/describe-error.ts'
+import { describePlainError } from '../errors/describe-error.ts'
 import { invalidInput } from '../errors/millrace-error.ts'
 import { loosenZod } from './loosen-zod.ts'
 
@@ -84,7 +84,7 @@ function convert(schema: StandardSchema): Record<string, unknown> {
     const converted = jsonSchemaOf(schema, 'input')
     if (converted !== undefined) return converted
   } catch (error) {
-    why = describeError(error)
+    why = describePlainError(error)
   }
   throw invalidInput(
     'schema',
