@@ -27,6 +27,7 @@ const fields: { [Name in keyof WebhookChange]-?: [WebhookChange[Name], boolean] 
   rateLimit: [5, false],
   description: ['Orders', false],
   metadata: [{ plan: 'pro' }, false],
+  allTenants: [true, false],
 }
 const unchanged = { url: urlOf('form'), headers: {}, auth: null, secretHeaders: null, headerPrefix: null }
 const cases: [name: string, changes: WebhookChange[], aborts: boolean][] = [

@@ -136,9 +136,10 @@ class Model {
   /** The times of the counted starts of each key; '': of the queue. */
   readonly #starts = new Map<string, number[]>()
   #settings: QueueChange = {}
-  #debounced: { id: number; since: number } | undefined
-  /** Who has the key of the mode `unlessFailed`. */
-  #unique: number | undefined
+  /** By tenant, since each has its own dedupe keys (Q15). */
+  readonly #debounced = new Map<string | null, { id: number; since: number }>()
+  /** Who has each tenant's key of the mode `unlessFailed`. */
+  readonly #unique = new Map<string | null, number>()
   started = 0
 
   constructor(queue: string, group: Group, random: Random) {
@@ -192,9 +193,18 @@ class Model {
     await this.#group.pass(hour)
   }
 
-  async #add(delay: number, fields: Partial<Parameters<typeof sendMessages>[2][number]>, count = 1) {
+  #pickTenant(): string | null {
+    return this.#random.pick([null, null, 'x'])
+  }
+
+  async #add(
+    tenant: string | null,
+    delay: number,
+    fields: Partial<Parameters<typeof sendMessages>[2][number]>,
+    count = 1,
+  ) {
     const key = this.#random.pick([null, 'a', 'a', 'b'])
-    const headers = this.#random.pick([null, null, { [tenantHeader]: 'x' }])
+    const headers = tenant === null ? null : { [tenantHeader]: tenant }
     const message = { dataText: '1', key, headers, delayMs: delay * hour, maxAttempts: 1000, ...fields }
     const { messages } = await sendMessages(
       open.db,
@@ -215,32 +225,40 @@ class Model {
 
   async #send(): Promise<void> {
     const { pick, whole } = this.#random
-    await this.#add(pick([0, 0, 0, 2]), { priority: pick([0, 0, -1, 1]) }, whole(1, 4))
+    await this.#add(this.#pickTenant(), pick([0, 0, 0, 2]), { priority: pick([0, 0, -1, 1]) }, whole(1, 4))
   }
 
   async #debounce(): Promise<void> {
-    const old = this.#open.get(this.#debounced?.id ?? 0)
+    const tenant = this.#pickTenant()
+    const before = this.#debounced.get(tenant)
+    const old = this.#open.get(before?.id ?? 0)
     const isReplaced = old !== undefined && !old.hasStarted
-    const since = isReplaced ? this.#debounced!.since : this.#now
+    const since = isReplaced ? before!.since : this.#now
     if (isReplaced) this.#open.delete(old.id)
-    const { id } = await this.#add(2, {
+    const { id } = await this.#add(tenant, 2, {
       dedupeKey: 'd',
       dedupeMode: 'debounce',
       maxDelayMs: longestWait * hour,
     })
     assert.equal(id === old?.id, since + longestWait <= this.#now)
     this.#open.get(id)!.due = Math.min(this.#now + 2, since + longestWait)
-    this.#debounced = { id, since }
+    this.#debounced.set(tenant, { id, since })
   }
 
   async #sendUnique(): Promise<void> {
-    const sent = await this.#add(0, {
+    const tenant = this.#pickTenant()
+    const holder = this.#unique.get(tenant)
+    const sent = await this.#add(tenant, 0, {
       dedupeKey: 'u',
       dedupeMode: 'unlessFailed',
       dedupeWindowMs: 720 * hour,
     })
-    assert.deepEqual(sent, { id: this.#unique ?? sent.id, duplicate: this.#unique !== undefined })
-    this.#unique = sent.id
+    assert.deepEqual(sent, { id: holder ?? sent.id, duplicate: holder !== undefined })
+    this.#unique.set(tenant, sent.id)
+  }
+
+  #freeUniqueKeys(ids: number[]): void {
+    for (const [tenant, id] of this.#unique) if (ids.includes(id)) this.#unique.delete(tenant)
   }
 
   async #settle(): Promise<void> {
@@ -264,7 +282,7 @@ class Model {
     for (const one of held) {
       Object.assign(one, { held: undefined, due: this.#now + delay })
       if (how !== 'retry') this.#open.delete(one.id)
-      if (how === 'fail' && one.id === this.#unique) this.#unique = undefined
+      if (how === 'fail') this.#freeUniqueKeys([one.id])
     }
   }
 
@@ -274,7 +292,7 @@ class Model {
       .map(({ id }) => id)
     await cancelMessages(open.db, this.queue, ids)
     for (const id of ids) this.#open.delete(id)
-    if (ids.includes(this.#unique!)) this.#unique = undefined
+    this.#freeUniqueKeys(ids)
   }
 
   /** Claims for as long as the answers say so. Then nothing may be left, and the time to look again must not be late. */

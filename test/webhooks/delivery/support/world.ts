@@ -73,7 +73,7 @@ export async function createWorld(): Promise<World> {
         orAllTenants({
           stream: 'orders',
           url: `${receiver.url}${path}`,
-          from: 'start',
+          from: 'start' as const,
           jitterPercent: 0,
           ...input,
         }),
