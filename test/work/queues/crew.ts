@@ -164,6 +164,7 @@ export class Crew {
       open.db,
       crew.queue,
       kind === 'push' ? { target: { url: 'https://jobs.example.com/' } } : {},
+      { rules: { sealer, policy: {} } },
     )
     return crew
   }
