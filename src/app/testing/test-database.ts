@@ -23,7 +23,7 @@ const tickMs = 0.001
 /** A copy gets an id of its own, from which each `webhook-id` is derived, and its rows date from the test's start. */
 const renewCopy = `
   UPDATE millrace.installation SET id = DEFAULT, created_at = DEFAULT;
-  UPDATE millrace.streams SET created_at = DEFAULT;
+  UPDATE millrace.streams SET created_at = DEFAULT, shared_keys_until = DEFAULT;
   UPDATE millrace.migrations SET applied_at = DEFAULT`
 
 /** Creating a database takes seconds, so all but a project's first start as a copy of this data directory. */
