@@ -1,6 +1,6 @@
 // Builds dist/ (or the folder in the argument): the package's entries and their declarations, a CommonJS copy of both,
-// the programs, and the console. The archive of the migrations goes into drizzle/. With --if-changed, as npm calls it
-// after an install and before it packs, a current build is kept.
+// the programs, and the console. The archive of the migrations goes into drizzle/, and schema.sql into docs/public.
+// With --if-changed, as npm calls it after an install and before it packs, a current build is kept.
 import { createHash } from 'node:crypto'
 import { existsSync, statSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs'
 import { basename, join, resolve } from 'node:path'
@@ -15,6 +15,7 @@ import { bundleEntries, moduleWithPg } from './bundle-entries.mjs'
 import { inlinePackages } from './bundle-package.mjs'
 import { bundleProcesses } from './bundle-processes.mjs'
 import { writePageFiles } from './page-files.mjs'
+import { writeSchemaFile } from './schema-file.mjs'
 import { shrinkCopies } from './shrink-copies.mjs'
 import { shareDeclarations } from './shrink-declarations.mjs'
 
@@ -41,6 +42,7 @@ const builtFrom = hashOf(sources.map((source) => join(root, source)))
 const isCurrent = existsSync(stamp) && readFileSync(stamp, 'utf8') === builtFrom
 if (!values['if-changed'] || !isCurrent) await build()
 archiveMigrations()
+await writeSchemaFile()
 
 async function build() {
   clear(outDir)

@@ -3,6 +3,7 @@
 import { spawn, spawnSync } from 'node:child_process'
 import { existsSync } from 'node:fs'
 import { fileURLToPath } from 'node:url'
+import { writeSchemaFile } from './schema-file.mjs'
 
 const docs = fileURLToPath(new URL('../docs/', import.meta.url))
 const vitepress = `${docs}node_modules/vitepress/bin/vitepress.js`
@@ -16,6 +17,8 @@ if (!existsSync(vitepress)) {
   })
   if (status !== 0) process.exit(status ?? 1)
 }
+
+await writeSchemaFile()
 
 const [command = 'dev', ...options] = process.argv.slice(2)
 // run it in its own folder: otherwise it would put a link to Vue into node_modules

@@ -2,7 +2,7 @@
 // functions in drizzle/functions, and a second one for drizzle/views. It works on a copy, so a failure leaves nothing behind.
 // It also completes a migration that `drizzle-kit generate` wrote. The settings are in drizzle.config.ts.
 // It delays drops by one release: see delayed-drops.mjs.
-// It keeps the list of the migrations' names and docs/public/schema.sql up to date.
+// It keeps the list of the migrations' names up to date.
 //   --name NAME      what the migration does, for its file name
 //   --oldest NAME    the last migration of the last release (default: `oldestProcess`). Give it to confirm that its processes
 //                    survive a statement that could break them
@@ -16,7 +16,6 @@ import { fileURLToPath } from 'node:url'
 import { parseArgs } from 'node:util'
 import { tsImport } from 'tsx/esm/api'
 import { assertOptionalColumns, delayDrops, delayedDrops } from './delayed-drops.mjs'
-import { schemaText } from './schema-file.mjs'
 import { breakpoint, changedParts, readSources } from './sql-sources.mjs'
 
 const root = fileURLToPath(new URL('..', import.meta.url))
@@ -143,19 +142,14 @@ function keepLastSnapshot(folder) {
   for (const path of snapshotsOf(folder).slice(0, -1)) rmSync(path)
 }
 
-/** @type {(file: string, text: string) => void} With --check, it fails instead if the file has another text. */
-function writeGenerated(file, text) {
-  const path = join(root, file)
-  if (!flags.check) writeFileSync(path, text)
-  else if (readFileSync(path, 'utf8').replaceAll('\r\n', '\n') !== text)
-    throw new Error(`${file} is out of date: run \`npm run db:generate\``)
-}
-
 /** Bundled apps have no migration files, so the code gets their names. Only for the package's own migrations. */
 function writeNames() {
   const names = Object.keys(readJson(hashesOf(flags.folder))).map((name) => `  '${name}',\n`)
   const text = `// Written by \`npm run db:generate\`.\n\n/** The migrations of this version, in order. */\nexport const migrationNames: readonly string[] = [\n${names.join('')}]\n`
-  writeGenerated('src/postgres/db/migrate/migration-names.ts', text)
+  const file = 'src/postgres/db/migrate/migration-names.ts'
+  if (!flags.check) writeFileSync(join(root, file), text)
+  else if (readFileSync(join(root, file), 'utf8').replaceAll('\r\n', '\n') !== text)
+    throw new Error(`${file} is out of date: run \`npm run db:generate\``)
 }
 
 // inside the package, since drizzle-kit only accepts a relative folder
@@ -178,11 +172,7 @@ try {
     keepLastSnapshot(flags.folder)
     for (const entry of written) console.log(`Wrote ${relative(process.cwd(), pathOf(flags.folder, entry))}`)
   }
-  if (flags.folder === join(root, config.out)) {
-    writeNames()
-    const tables = await tsImport(`../${config.schema}`, import.meta.url)
-    writeGenerated('docs/public/schema.sql', await schemaText(flags.folder, tables))
-  }
+  if (flags.folder === join(root, config.out)) writeNames()
 } catch (error) {
   console.error(error.message)
   process.exitCode = 1

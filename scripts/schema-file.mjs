@@ -1,5 +1,9 @@
-// The text of docs/public/schema.sql, which shows a database's administrator what the migrations create. It needs no database.
+// Writes docs/public/schema.sql, for the site and the package. That file shows a database's administrator what the migrations
+// create. It needs no database.
+import { existsSync, readFileSync, writeFileSync } from 'node:fs'
+import { fileURLToPath } from 'node:url'
 import { generateDrizzleJson, generateMigration } from 'drizzle-kit/api'
+import { tsImport } from 'tsx/esm/api'
 import { readSources } from './sql-sources.mjs'
 
 const header = `-- Millrace's tables, functions and view, as this version's migrations leave them.
@@ -13,14 +17,22 @@ const header = `-- Millrace's tables, functions and view, as this version's migr
 -- Part 4: the view
 -- Part 5: functions that only earlier releases call
 --
--- Written by \`npm run db:generate\`. Paths in the comments are those of Millrace's repository.`
+-- Paths in the comments are those of Millrace's repository.`
 
-/**
- * @param {string} folder has the SQL sources
- * @param {Record<string, unknown>} tables the exports of Drizzle's schema
- * @returns {Promise<string>}
- */
-export async function schemaText(folder, tables) {
+const folder = fileURLToPath(new URL('../drizzle', import.meta.url))
+const file = new URL('../docs/public/schema.sql', import.meta.url)
+
+/** @returns {Promise<string>} the file's text */
+export async function writeSchemaFile() {
+  const text = await schemaText()
+  // tests pack at the same time, and must not see half of the file
+  if (!existsSync(file) || readFileSync(file, 'utf8') !== text) writeFileSync(file, text)
+  return text
+}
+
+/** @returns {Promise<string>} */
+async function schemaText() {
+  const tables = await tsImport('../src/postgres/schema/default-tables.ts', import.meta.url)
   const statements = await generateMigration(generateDrizzleJson({}), generateDrizzleJson(tables))
   const sources = [...readSources(folder)]
   /** @type {(paths: RegExp) => string[]} */

@@ -2,10 +2,12 @@ import { readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { expect, it } from 'vitest'
 import { llmsTxt } from '../../../scripts/llms-txt.ts'
+import { writeSchemaFile } from '../../../scripts/schema-file.mjs'
 import { root } from './support/code-blocks.ts'
 import { deadLinksIn, pagesIn } from './support/dead-links.ts'
 
-it('every link from one page to another leads to a page and a heading that exist', () => {
+it('every link from one page to another leads to a page and a heading that exist', async () => {
+  await writeSchemaFile()
   expect(deadLinksIn(root)).toEqual([])
 })
 

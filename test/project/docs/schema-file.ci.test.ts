@@ -1,12 +1,10 @@
-import { readFileSync } from 'node:fs'
 import pg from 'pg'
 import { expect, it, onTestFinished } from 'vitest'
 import { delayedDrops } from '../../../scripts/delayed-drops.mjs'
+import { writeSchemaFile } from '../../../scripts/schema-file.mjs'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { createTestDatabase, type TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
-
-const schemaFile = readFileSync(new URL('../../../docs/public/schema.sql', import.meta.url), 'utf8')
 
 const ours = `'millrace'::regnamespace`
 const relations = `(select oid from pg_class where relnamespace = ${ours})`
@@ -47,7 +45,7 @@ async function linesOf(client: pg.Client, query: string): Promise<string[]> {
 it('schema.sql creates in an empty database what the migrations create, without what only the last release needs', async () => {
   const migrated = await connect(await createMigratedDatabase())
   const loaded = await connect(await createTestDatabase())
-  await loaded.query(schemaFile)
+  await loaded.query(await writeSchemaFile())
   const migrations = (await readMigrationFiles()).map(({ sql }) => sql)
   for (const drop of delayedDrops(migrations).keys()) await migrated.query(drop)
   for (const [kind, query] of Object.entries(catalogs)) {

@@ -8,6 +8,7 @@ import { cloneCheckout, pnpmAdd, runProgram } from './support/programs.ts'
 
 // each of them installs all tools, and builds
 const timeout = 1_200_000
+const schemaFile = 'docs/public/schema.sql'
 
 describe('the repository delivers a first webhook', { timeout }, () => {
   let home: string
@@ -24,6 +25,7 @@ describe('the repository delivers a first webhook', { timeout }, () => {
   it('in a clone, after `npm install` alone', async () => {
     await runProgram(clone, ['npm', 'install'])
     expect(existsSync(join(clone, manifest.bin.millrace))).toBe(true)
+    expect(existsSync(join(clone, schemaFile))).toBe(true)
     expect(await receiveFirstWebhook(clone)).not.toContain('Building')
   })
 
@@ -35,6 +37,7 @@ describe('the repository delivers a first webhook', { timeout }, () => {
     mkdirSync(cwd)
     writeFileSync(join(cwd, 'package.json'), '{ "private": true }')
     await runProgram(cwd, command(`git+file://${clone}`))
+    expect(existsSync(join(cwd, 'node_modules/millrace', schemaFile))).toBe(true)
     expect(await receiveFirstWebhook(cwd)).toContain('embedded Postgres')
   })
 })
