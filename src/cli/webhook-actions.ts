@@ -24,8 +24,6 @@ const anyOffset = wholeNumber(0, Number.MAX_SAFE_INTEGER)
 /** What a server returns without a `limit`. */
 const historyPageSize = 50
 
-type ListedState = WebhookDelivery['state'] | 'blocked'
-
 /** `millrace webhooks pause | resume | test | challenge | rotate-secret | seek | stop-resend | recover | redrive | retry | give-up | deliveries | attempts | history | trace` */
 export function addWebhookActions(webhooks: Command, cli: Cli): void {
   const action = (
@@ -103,7 +101,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     },
   ).argument('<offset>', "the event's offset", anyOffset)
   action('deliveries', 'List events and the state of their delivery, newest first.', deliveries)
-    .option('--state <state>', `only this state: ${deliveryStates.join(', ')}`, deliveryState)
+    .option('--state <state>', `only this state: ${deliveryStates.join(', ')}`, oneOf(...deliveryStates))
     .option('-t, --types <list>', 'only these event types, such as order.*', list)
     .option('--key <key>', 'only events with this ordering key')
     .option('--search <text>', 'only events whose key is like this text, such as "order 1042"')
@@ -280,7 +278,7 @@ async function redrive(call: Call<RedriveRange>, id: string): Promise<void> {
 
 type DeliveryFlags = {
   limit: number
-  state?: ListedState
+  state?: WebhookDelivery['state']
   types?: string[]
   key?: string
   search?: string
@@ -329,12 +327,11 @@ function troubleCells(trouble: WebhookDelivery['trouble']): string[] {
   return [trouble?.attempts, trouble?.dueAt, trouble?.formatError ?? trouble?.error].map(cell)
 }
 
-function paintState(style: Style, state: ListedState): string {
+function paintState(style: Style, state: WebhookDelivery['state']): string {
   const paint = {
     delivered: style.green,
     retrying: style.yellow,
     waiting: style.yellow,
-    blocked: style.yellow,
     dead: style.red,
     skipped: style.dim,
   }
@@ -427,11 +424,6 @@ function requestLines({ at, offset, attempt, request }: WebhookAttempt, style: S
   ]
   const cut = cutAtBytes === null ? [] : [style.dim(`(only the first ${cutAtBytes} bytes are kept)`)]
   return [title, ...lines.map(printable), ...cut]
-}
-
-/** `blocked` is deprecated, so neither the help nor the error offers it. */
-function deliveryState(text: string): ListedState {
-  return text === 'blocked' ? text : oneOf(...deliveryStates)(text)
 }
 
 function place(text: string): SeekTarget {

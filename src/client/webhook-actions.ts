@@ -1,5 +1,4 @@
 import type {
-  BlockedDelivery,
   ChallengeOutcome,
   DeliveredEvent,
   EventDelivery,
@@ -40,8 +39,7 @@ interface RangeOptions<Cursor> extends CallOptions {
 
 /** Which deliveries to list. */
 export interface DeliveryListOptions extends RangeOptions<number> {
-  /** `blocked` is deprecated: use `waiting`. */
-  state?: WebhookDelivery['state'] | 'blocked' | undefined
+  state?: WebhookDelivery['state'] | undefined
   /** Only these types. `*` at the end matches everything that begins like this. */
   types?: readonly string[] | undefined
   /** Only events with this key. */
@@ -53,7 +51,7 @@ export interface DeliveryListOptions extends RangeOptions<number> {
 }
 
 /** Which attempts to list. */
-export interface AttemptListOptions extends RangeOptions<string | number> {
+export interface AttemptListOptions extends RangeOptions<string> {
   outcome?: WebhookAttempt['outcome'] | undefined
   /** Only those of this event. */
   offset?: number | undefined
@@ -141,11 +139,6 @@ export interface WebhookActions {
   failure(id: string, options?: CallOptions): Promise<CurrentFailure | null>
   /** A page of the webhook's changes, newest first, and who made them. For more, pass the last entry's `next` as `cursor`. */
   history(id: string, options?: CallOptions & HistoryRange): Promise<HistoryEntry[]>
-  /** @deprecated Use `state: 'waiting'`. This lists only those that wait for an earlier event, oldest first. */
-  deliveries(
-    id: string,
-    options: RangeOptions<number> & { state: 'blocked' },
-  ): Promise<{ deliveries: BlockedDelivery[]; next: number | null }>
   /**
    * The states of events at the webhook, newest first. A page covers a thousand events, so with a filter it can be
    * short or empty and still have a `next`.

@@ -117,9 +117,9 @@ it("W24: a link doesn't hurry or list other events that wait", async () => {
   receiver.answer({ status: 500 })
   await publish(other, other, offered)
   expect(await arrived(1)).toEqual([other])
-  const blocked = { state: 'blocked' } as const
-  expect((await clientOf(app).webhooks.deliveries(id, blocked)).deliveries).toHaveLength(2)
-  expect((await link.deliveries(id, blocked)).deliveries).toMatchObject([{ type: offered }])
+  const waiting = { state: 'waiting' } as const
+  expect((await clientOf(app).webhooks.deliveries(id, waiting)).deliveries).toHaveLength(2)
+  expect((await link.deliveries(id, waiting)).deliveries).toMatchObject([{ type: offered }])
   expect(await link.retryAll(id)).toBe(0)
   expect(await app.store.webhooks.retryAll(id)).toBe(1)
 })

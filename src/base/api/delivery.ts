@@ -1,6 +1,5 @@
 import {
   boolean,
-  deprecated,
   integer,
   object,
   oneOf,
@@ -37,25 +36,8 @@ export interface WebhookDelivery {
   publishedAt: string | null
   /** What has gone wrong so far; null: nothing, or it is resolved. */
   trouble: DeliveryTrouble | null
-  /** @deprecated Use `key`. */
-  unit: string | null
   /** How many attempts it has had, if one has failed; otherwise 0. After its success, it's 0 again once the webhook has logged 1,000 more failures and retries. */
   attempts: number
-  /** @deprecated Use `trouble.dueAt`. */
-  dueAt: string | null
-  /** @deprecated Use `trouble.status`. */
-  lastStatus: number | null
-  /** @deprecated Use `trouble.error`. */
-  lastError: string | null
-  /** @deprecated Use `trouble.answer`. */
-  lastAnswer: string | null
-  /** @deprecated Use `trouble.updatedAt`, or `publishedAt` if there is no trouble. */
-  updatedAt: string
-}
-
-/** A delivery that waits for an earlier one, as the deprecated filter `state: 'blocked'` lists it. */
-export interface BlockedDelivery extends Omit<WebhookDelivery, 'state'> {
-  state: 'blocked'
 }
 
 /** The delivery of one event, with the data that was sent. */
@@ -210,23 +192,8 @@ export const webhookDelivery = {
       updatedAt: time,
     }),
   ),
-  unit: deprecated(orNull(text)),
   attempts: integer,
-  dueAt: deprecated(orNull(time)),
-  lastStatus: deprecated(orNull(integer)),
-  lastError: deprecated(orNull(text)),
-  lastAnswer: deprecated(orNull(text)),
-  updatedAt: deprecated(time),
 } satisfies Fields<WebhookDelivery>
-
-/** The schema for each field of an item in a webhook's list of deliveries. */
-export const listedDelivery = {
-  ...webhookDelivery,
-  state: {
-    ...oneOf(...deliveryStates, 'blocked'),
-    description: 'Only the deprecated filter `?state=blocked` returns `blocked`.',
-  },
-}
 
 /** The schema for each field of an {@link EventDelivery}. */
 export const eventDelivery = {

@@ -10,7 +10,6 @@ export interface Schema<Value = unknown> {
   format?: string
   description?: string
   default?: unknown
-  deprecated?: boolean
   /** The value is a secret. */
   writeOnly?: boolean
   minimum?: number
@@ -71,11 +70,6 @@ export function orNull<Value>(schema: Schema<Value>): Schema<Value | null> {
     type: [schema.type, 'null'],
     ...(schema.enum && { enum: [...schema.enum, null] }),
   }
-}
-
-/** The same schema, for a field that stays for older programs. */
-export function deprecated<Value>(schema: Schema<Value>): Schema<Value> {
-  return { ...schema, deprecated: true }
 }
 
 export function oneOf<Choice extends string>(...choices: Choice[]): Schema<Choice> {

@@ -62,15 +62,16 @@ describe('the webhook-id of a delivery', () => {
     },
   )
 
-  it('is in the list of blocked deliveries, and null once the event is trimmed', async () => {
+  it('is in the list of waiting deliveries, and null once the event is trimmed', async () => {
     const { id } = await world.webhook({ stream: 'stuck', scheduleMs: [0, 3_600_000] })
     world.receiver.answer(({ path }) => ({ status: path === '/' ? 500 : 200 }))
     const [, offset] = await world.publish(['k', 'k'], 'stuck')
     const { messageId } = await client.webhooks.delivery(id, offset!)
-    const blocked = async () => (await client.webhooks.deliveries(id, { state: 'blocked' })).deliveries
-    await expect.poll(blocked).toMatchObject([{ messageId }])
+    const waiting = async () => (await client.webhooks.deliveries(id, { state: 'waiting' })).deliveries
+    await expect.poll(async () => (await client.webhooks.get(id)).blocked).toBe(1)
+    expect(await waiting()).toMatchObject([{ messageId }])
     await world.sql('delete from millrace.events where "offset" = $1', [offset])
-    expect(await blocked()).toMatchObject([{ messageId: null }])
+    expect(await waiting()).toMatchObject([{ messageId: null }])
     expect(await client.webhooks.delivery(id, offset!)).toMatchObject({ messageId: null })
   })
 

@@ -36,7 +36,7 @@ export function testWebhooks(start: () => Promise<DrivenPlatform>): void {
       { attempt: 1, outcome: 'retry', error },
     ])
     expect((await platform.store.webhooks.deliveries(id)).deliveries).toMatchObject([
-      { state: 'dead', lastError: error },
+      { state: 'dead', trouble: { error } },
     ])
   })
 

@@ -2,7 +2,6 @@ import type { WebhookDelivery } from '../../../base/api/delivery.ts'
 import type { webhookLogRoutes } from '../../../base/api/routes/webhook-log.ts'
 import { getWebhookFailure } from '../../../webhooks/registry/log/get-failure.ts'
 import { convertCursor, listAttempts } from '../../../webhooks/registry/log/list-attempts.ts'
-import { listBlocked } from '../../../webhooks/registry/log/list-blocked.ts'
 import { listDeliveries, getDelivery } from '../../../webhooks/registry/log/list-deliveries.ts'
 import { listEventDeliveries } from '../../../webhooks/registry/log/list-event-deliveries.ts'
 import type { AppOptions } from '../context.ts'
@@ -28,21 +27,17 @@ export function webhookLogHandlers(options: AppOptions): Handlers<typeof webhook
 function deliveries({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/deliveries'> {
   return async (c, query) => {
     const view = viewOf(c)
-    const state = single(query, 'state')
     const range = {
       ...times(query),
       cursor: view.offsets.find(integer(query, 'cursor')),
       limit: integer(query, 'limit'),
-      state,
+      state: single(query, 'state'),
       types: list(query, 'type'),
       key: single(query, 'key'),
       search: single(query, 'search'),
       messageId: single(query, 'messageId'),
     }
-    const id = c.req.param('id')
-    const page = await (state === 'blocked'
-      ? listBlocked(db, id, range, view)
-      : listDeliveries(db, id, range, view))
+    const page = await listDeliveries(db, c.req.param('id'), range, view)
     return c.json({
       deliveries: page.deliveries.map((one) => shown(view, one)),
       next: page.next && view.offsets.show(page.next),
@@ -79,12 +74,9 @@ function eventDeliveries({ db }: AppOptions): Handler<'GET /v1/streams/:stream/e
 function attempts({ db }: AppOptions): Handler<'GET /v1/webhooks/:id/attempts'> {
   return async (c, query) => {
     const { tenant, offsets, types, attempts: ids } = viewOf(c)
-    const cursor = single(query, 'cursor') ?? ''
-    // by trying ids, a customer could count the attempts of others
-    const isId = tenant === null && /^\d+$/.test(cursor)
     const range = {
       ...times(query),
-      cursor: isId ? integerOf(cursor, 'cursor', 0) : convertCursor(cursor, offsets.find),
+      cursor: convertCursor(single(query, 'cursor') ?? '', offsets.find),
       limit: integer(query, 'limit'),
       offset: offsets.find(integer(query, 'offset')),
       outcome: single(query, 'outcome'),

@@ -8,7 +8,7 @@ import {
   saveOffsetBody,
 } from '../../../base/api/bodies.ts'
 import { databaseState } from '../../../base/api/databases.ts'
-import { eventDelivery, listedDelivery, webhookAttempt, webhookDelivery } from '../../../base/api/delivery.ts'
+import { eventDelivery, webhookAttempt, webhookDelivery } from '../../../base/api/delivery.ts'
 import {
   anyJson,
   body,
@@ -108,7 +108,7 @@ export const components: Record<string, Schema> = {
   Tenant: object(shownTenant),
   TenantInput: tenantBody,
   Erasure: object({ ...erasure, 'warning?': text }),
-  Delivery: object(listedDelivery),
+  Delivery: object(webhookDelivery),
   DeliveredEvent: object({ ...webhookDelivery, 'body?': text, data: anyJson }),
   EventDelivery: object(eventDelivery),
   Attempt: object(webhookAttempt),

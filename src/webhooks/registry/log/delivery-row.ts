@@ -9,13 +9,12 @@ import type { Fate } from './read-fates.ts'
 export interface DeliveryRow extends Omit<DeliveryTrouble, 'formatError'> {
   formatError: string | null
   state: NonNullable<SeenEvent['row']>
-  unit: string | null
 }
 
 /** An SQL expression for the {@link DeliveryRow} of `deliveries d`; null if a left join found none. */
 export function deliveryRow(db: Db): SQL {
   return sql`case when d.state is not null then json_build_object(
-    'state', d.state, 'unit', d.unit, 'attempts', d.attempts,
+    'state', d.state, 'attempts', d.attempts,
     'dueAt', ${isoText(sql`case when d.state = 'retrying' then coalesce(d.planned_at, d.due_at) end`)},
     'nextRequestAt', case when d.state = 'retrying' then (
       select ${isoText(sql`greatest(d.due_at, w.slowed_until)`)} from ${db.tables.webhooks} w where w.id = d.webhook_id) end,
@@ -35,30 +34,21 @@ export function successfulRetries(db: Db, webhookId: SQL, offsets: SQL): SQL {
 /**
  * The fields of a delivery that come from its row.
  *
- * @param publishedAt when a delivery without a row last changed, as far as is known
  * @param loggedAttempts from {@link successfulRetries}
  */
 export function fieldsOfRow(
   row: DeliveryRow | null,
-  publishedAt: string | null,
   loggedAttempts?: number | null,
 ): Omit<WebhookDelivery, keyof Fate> {
   return {
     trouble: row && troubleOf(row),
-    unit: row?.unit ?? null,
     attempts: row?.attempts ?? loggedAttempts ?? 0,
-    dueAt: row?.dueAt ?? null,
-    lastStatus: row?.status ?? null,
-    lastError: row?.error ?? null,
-    lastAnswer: row?.answer ?? null,
-    // both are missing if the row of a trimmed event was deleted while the page was read
-    updatedAt: row?.updatedAt ?? publishedAt ?? new Date(0).toISOString(),
   }
 }
 
 /** Waiting for another event is no trouble. */
 function troubleOf(row: DeliveryRow): DeliveryTrouble | null {
-  const { state, unit: _, formatError, ...trouble } = row
+  const { state, formatError, ...trouble } = row
   if (state === 'blocked' && trouble.attempts === 0) return null
   return formatError === null ? trouble : { ...trouble, formatError }
 }

@@ -51,7 +51,7 @@ const cursorPattern = /^(\d{1,16})\.(\d{1,16})\.(\d{1,9})$/
 export async function listAttempts(
   db: Db,
   id: string,
-  range: Omit<AttemptListRange, 'cursor'> & { cursor?: string | number | undefined } = {},
+  range: AttemptListRange = {},
   reader: DeliveryReader = {},
 ): Promise<{ attempts: WebhookAttempt[]; next: string | null }> {
   const { cursor = '', limit = shortPage.default, outcome } = range
@@ -72,7 +72,7 @@ export async function listAttempts(
             'atUs', (extract(epoch from a.at) * 1000000::numeric)::bigint) order by ${newestFirst}), '[]')
           from (
             select * from (${logged(db)} union all ${successes(db)}) a
-            where ${typeof cursor === 'number' ? isBeforeId(db, cursor) : isBefore(cursor)} ${conditions(range)}
+            where ${isBefore(cursor)} ${conditions(range)}
               and ${hasShownType(db, reader, sql`w.stream_id`, sql`a."offset"`)}
             order by ${newestFirst} limit ${limit + 1}::integer) a)::text as lines
       from ${db.tables.webhooks} w where w.id = ${id}::text`,
@@ -141,17 +141,6 @@ function isBefore(cursor: string): SQL {
   return sql`(a.at, a."offset", a.attempt) < (${at}::timestamptz, ${offset}::bigint, ${attempt}::integer)`
 }
 
-/**
- * For the deprecated cursor that is the id of an attempt: as it is shown, or as the first release showed it, without
- * the gaps. If there is no such attempt, smaller ids follow.
- */
-function isBeforeId(db: Db, id: number): SQL {
-  return sql`coalesce((a.at, a."offset", a.attempt) < (
-      select c.at, c."offset", c.attempt from (${logged(db)} union all ${successes(db)}) c
-      where c.id = ${id}::bigint or c.id = ${id}::bigint * ${perRow}::integer order by c.id limit 1),
-    a.id < ${id}::bigint)`
-}
-
 /** Failed attempts and retries of webhook `w`. Their ids leave gaps for those of successes. */
 function logged(db: Db): SQL {
   return sql`select a.id * ${perRow}::integer as id, a."offset", a.attempt, a.at, a.duration_ms, a.outcome, a.status,
@@ -170,7 +159,7 @@ function successes(db: Db): SQL {
     where s.newer < ${keptSuccesses}::integer`
 }
 
-function conditions({ outcome, offset, since, until }: Omit<AttemptListRange, 'cursor'>): SQL {
+function conditions({ outcome, offset, since, until }: AttemptListRange): SQL {
   const wanted = [
     outcome === undefined ? sql`` : sql`and a.outcome = ${outcome}::text`,
     offset === undefined ? sql`` : sql`and a."offset" = ${offset}::bigint`,

@@ -140,10 +140,6 @@ async function withTrouble(db: Db, id: string, chosen: readonly SeenFate[]): Pro
   const stored = new Map(lines.filter(({ row }) => row).map(({ offset, row }) => [offset, row]))
   return chosen.map(({ offset, state, messageId, type, key, publishedAt }) => ({
     ...{ offset, state, messageId, type, key, publishedAt },
-    ...fieldsOfRow(
-      stored.get(offset) ?? null,
-      publishedAt,
-      lines.find((line) => line.offset === offset)?.attempt,
-    ),
+    ...fieldsOfRow(stored.get(offset) ?? null, lines.find((line) => line.offset === offset)?.attempt),
   }))
 }

@@ -99,6 +99,6 @@ function toDelivery(read: Line, dataText: string): EventDelivery {
     ...line,
     state,
     messageId: deliveryIds(scheme)(identity),
-    ...fieldsOfRow(row, line.publishedAt, attempt),
+    ...fieldsOfRow(row, attempt),
   }
 }

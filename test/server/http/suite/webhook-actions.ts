@@ -266,9 +266,7 @@ export function webhookActionSuite(api: Api): void {
           answer: 'oops',
           updatedAt: expect.stringMatching(/Z$/),
         },
-        ...{ unit: 'k', attempts: 3, lastStatus: 500, lastError: 'answered 500', lastAnswer: 'oops' },
-        dueAt: deliveries[1]?.trouble?.dueAt,
-        updatedAt: deliveries[1]?.trouble?.updatedAt,
+        attempts: 3,
       }
       expect(deliveries[1]).toEqual(retrying)
       const one = await api.call('GET', `/v1/webhooks/${id}/deliveries/${offsets[1]}`)
@@ -339,6 +337,7 @@ export function webhookActionSuite(api: Api): void {
 
     it.each([
       ['state=gone', 'state'],
+      ['state=blocked', 'state'],
       ['limit=0', 'limit'],
       ['limit=101', 'limit'],
       ['cursor=x', 'cursor'],
@@ -508,6 +507,7 @@ export function webhookActionSuite(api: Api): void {
       ['offset=x', 'offset'],
       ['limit=0', 'limit'],
       ['cursor=1.5', 'cursor'],
+      ['cursor=2000', 'cursor'],
       ['state=dead', 'state'],
     ])('refuses ?%s, naming %s', async (query, field) => {
       const { id } = await make()
