@@ -17,7 +17,7 @@ export function requestTables(schema: PgSchema) {
       /** Null: none, or several. */
       tenant: text('tenant'),
       /** It goes with its tenant to another database, because repeats will arrive there. */
-      moves: boolean('moves').notNull(),
+      moves: boolean('moves').notNull().default(false),
       expiresAt: timestamptz('expires_at').notNull(),
     },
     (t) => [
