@@ -15,7 +15,6 @@ const header = `-- Millrace's tables, functions and view, as this version's migr
 -- Part 2: table settings and first rows
 -- Part 3: functions, procedures and their triggers, each after the functions that it calls
 -- Part 4: the view
--- Part 5: functions that only earlier releases call
 --
 -- Paths in the comments are those of Millrace's repository.`
 
@@ -41,9 +40,8 @@ async function schemaText() {
   const parts = [
     statements.map((statement) => statement.trim()),
     from(/^tables\.sql$/),
-    from(/^functions\/(?!legacy\/)/),
+    from(/^functions\//),
     from(/^views\//),
-    from(/^functions\/legacy\//),
   ]
   const titles = header.match(/^-- Part .*/gm)
   const rule = `-- ${'='.repeat(100)}`

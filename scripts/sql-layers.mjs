@@ -1,7 +1,7 @@
 // The direction of calls between SQL functions, as lint-rules.mjs has it for imports.
 
 /** The folders of drizzle/functions, from the bottom up. No function may call one of a later folder. */
-const layers = ['base', 'events', 'webhooks', 'queues', 'runs', 'jobs', 'readers', 'tenants', 'legacy']
+const layers = ['base', 'events', 'webhooks', 'queues', 'runs', 'jobs', 'readers', 'tenants']
 
 /**
  * The calls that go up all the same, because a run is a message. This list may only get shorter.

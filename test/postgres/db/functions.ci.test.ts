@@ -208,9 +208,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('wake_webhook', 'w')
     await call('wake_forwarders')
     await call('hold_tenant', 'x')
-    await call('suspend_tenant', 'x', true)
+    await call('suspend_tenant_2', 'x', true, null)
     await call('suspend_tenant_2', 'x', false, '{}')
-    await call('audit_webhooks', 'webhook.updated', '{}', ['url'], ['w'], [1], [null])
     await call('audit_webhooks_2', 'webhook.updated', '{}', ['url'], ['w'], [1], [null], 'https://a.example/')
     await call('webhook_history', 'x')
     await call('webhook_quota', 1, 'x', 500, true)
@@ -443,24 +442,40 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     const rows = JSON.stringify([{ id: 'w', offset: 2, unit: 'k', state: 'dead', attempts: 1, delay: 0 }])
     const promote = JSON.stringify([{ id: 'w', unit: 'k' }])
     const log = JSON.stringify([{ id: 'w', offset: 2, attempt: 1, durationMs: 1, outcome: 'failed' }])
-    const lane = [['w'], [2], [16], [0], '{"w":"why"}', '{"w":{"to":9,"open":[3]}}']
     await call('hold_webhooks', ['w'], [token])
     await call('describe_webhooks', ['w'], null, null)
     await call('describe_few_webhooks', ['w'], null, null)
     await call('route_to_webhooks', [1], [null], [10], 1, token, [''])
     await call('format_key', 1, 'legacy')
-    await call('known_formats', ['format s legacy'])
+    await call('known_formats_2', ['format s legacy'])
     await call('next_retry_at', [''], 'epoch')
     await call('format_work', '')
     await call('who_sends', '{""}')
     await call('formats_in_use')
     await call('format_webhooks', 1, 'legacy', 1)
     await call('lease_webhooks', ['(0,1)'], token, '2000-01-01')
-    await call('claim_webhooks_for_news', 1, 0, token, 1000, true, 1, 64, null, ['k'], [], 16, 1, '{}')
+    await call('claim_webhooks_for_news_2', 1, 0, token, 1000, true, 1, 64, null, ['k'], [], 16, 1, '{}')
     await call('claim_horizon', 1)
     await call('ended_leases')
     await call('release_webhooks', ['w'], [token], [0], [0])
-    await call('claim_webhooks_and_events', true, [1], [0], ['w'], token, 1000, 1, 1, null, ['k'], 1, 1, '{}')
+    await call(
+      'claim_webhooks_and_events_2',
+      true,
+      [1],
+      [0],
+      ['w'],
+      token,
+      1000,
+      false,
+      1,
+      1,
+      null,
+      ['k'],
+      [],
+      1,
+      1,
+      '{}',
+    )
     called.add('choose_webhooks')
     await call('survey_streams', [1], true, [1], [0], token, [''], 10)
     await call('abandoned_webhooks', [token])
@@ -468,7 +483,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('tenant_pages', [1], ['x'], [0], [10], null, 1000)
     await call('events_after', 1, 'x', 0)
     await call('fill_backlog', null, '1 hour')
-    await call('claim_backlog_2', crypto.randomUUID(), 1000, 0, 1000, ['k'], '{}')
+    await call('claim_backlog_3', crypto.randomUUID(), 1000, 0, 1000, ['k'], [''], '{}')
     await call('backlog_line', '', null)
     await call('first_event', 1, 'x', 0)
     await call('unrouted_streams', '1 hour')
@@ -484,7 +499,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     const app = { app: '', hash: 'h', version: '', since: 'epoch', cronTimes: { job: '2100-01-01' } }
     const declarations = { jobs: [job], streams: [{ name: 's', formats: [{ name: 'legacy' }] }] }
     await call('declare_app', { ...app, url: 'https://app.example', declarations })
-    await call('wake_for_formats', [])
+    await call('wake_for_formats_2', [])
     await call('route_to_jobs')
     await call('offer_events', {})
     await call('route_chosen', 'job', '', '[]')
@@ -528,7 +543,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       ...['skip_unwanted', 'next_event', 'move_trigger', 'cancel_for_events', 'start_chosen', 'send_chosen'],
     ])
       called.add(inner)
-    await call('find_work', JSON.stringify({ maxDrains: 1, limit: 0, readyCount: 1 }))
+    await call('find_work_2', JSON.stringify({ maxDrains: 1, limit: 0, readyCount: 1 }))
     await call('stalled_webhooks', 'infinity', 1)
     await call('overdue_webhooks', 'infinity', 1)
     await call('stalled_among', '{}', 'infinity')
@@ -544,17 +559,25 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('write_deliveries', ['w'], rows, promote, log)
     for (const units of [null, ['k']]) await call('load_deliveries', ['w'], units, [0], 10, 10, 1000)
     for (const skips of [false, true]) await call('seek_deliveries', 'none', 0, skips)
-    await call('units_to_promote', ['w'], [32], [-1], rows, promote)
+    await call('units_to_promote_2', ['w'], { w: ['troubled'] }, [-1], rows, promote)
     await call('disable_after_lead')
     await call('report_failing', ['w'], '[]')
-    await call('plan_tries', ['w'], ['w'], [260], rows, '[{"id":"w","pauseMs":0,"rate":1}]')
+    await call(
+      'plan_tries_2',
+      ['w'],
+      ['w'],
+      [false],
+      { w: ['saturated', 'recovered'] },
+      rows,
+      '[{"id":"w","pauseMs":0,"rate":1}]',
+    )
     await call('lend_try', 'w', 0, '2000-01-01', '2001-01-01')
     await call('lend_to_next', 'w', '2000-01-01', 'infinity')
     await call('lend_from_stream', 'w', 'infinity')
     await call('recover_deliveries', 'w', 10, 0, null, null)
     await call('recover_delivery', 'w', 0, 'k', 0)
-    await call('follow_recoveries', ['w'], ['w'], [4], [0], rows)
-    await call('end_single_tries', ['w'], ['w'], rows, [16], null, null)
+    await call('follow_recoveries_2', ['w'], ['w'], { w: ['saturated'] }, [0], rows)
+    await call('end_single_tries_2', ['w'], rows, { w: ['failed'] }, null, null)
     await call('is_past', 1, 0, null)
     await call('join_settled', 0, null, null)
     await call('sent_events', 'none', 0, 1)
@@ -569,32 +592,26 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('owe_deliveries', 'none', 1, null, null)
     await call('forget_resends', 1)
     await call('give_up_delivery', 'none', 0, true, 1)
-    await call('write_webhooks', ['w'], null, null, null, null, ...lane, 1000)
+    const [leases, flags] = [[[false], [false], [false]], { w: ['failed'] }]
+    const ends = ['{"w":"why"}', '{"w":{"to":9,"open":[3]}}']
     await call(
-      'flush_outcomes',
+      'write_webhooks_2',
       ['w'],
-      [token],
-      ...lane.slice(1),
-      rows,
-      promote,
-      log,
-      [1],
-      ['[[2,200,1,0]]'],
+      null,
+      null,
+      null,
+      null,
+      ['w'],
+      [2],
+      ...leases,
+      [0],
+      flags,
+      [],
+      ...ends,
       1000,
     )
-    // those above are wrappers for earlier releases
-    for (const name of ['claim_webhooks_and_events', 'claim_webhooks_for_news', 'find_work', 'known_formats'])
-      called.add(`${name}_2`)
-    for (const name of [
-      'flush_outcomes',
-      'write_webhooks',
-      'plan_tries',
-      'follow_recoveries',
-      'end_single_tries',
-    ])
-      called.add(`${name}_2`)
-    called.add('units_to_promote_2').add('wake_for_formats_2').add('claim_backlog_3').add('named_flags')
-    await call('with_saturating_count', '{"unorderedRetries" : 1, "hasUnlistedUnits" : true}')
+    const outcomes = [...ends, rows, promote, log, [1], ['[[2,200,1,0]]']]
+    await call('flush_outcomes_2', ['w'], [token], [2], ...leases, [0], flags, ...outcomes, 1000)
     for (const name of ['is_active', 'is_stopped', 'takes_events']) await call(name, null)
     for (const name of ['is_due', 'has_expired', 'work_after']) await call(name, null, 'epoch')
     await call('lacks_key', 'v1.k.x', ['k'])
@@ -722,8 +739,6 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('publish_change', 'sql', 't', ['id', 'id'], 1, 1, null, ['1', '1'])
     await call('order_versions', ['a', null], [null, 'a'])
     await call('has_native_cast', 'text')
-    await call('storable_json', '1')
-    await call('key_comparison', 'mine.t', ['id'], '>', ['1'])
     for (const name of ['should_hand_over', 'other_watch_roles']) await call(name, 'mine.t', 10)
     await expect(call('owners_rows')).rejects.toThrow('pg_temp')
     await call('is_large_filter', '{}')

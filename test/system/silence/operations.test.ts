@@ -27,7 +27,6 @@ const excused: Record<string, string> = {
   take_over_triggers: 'release_early for the other names of a job',
   declare_triggers: 'release_early, which cancels nothing there',
   find_work_2: 'route_to_jobs in a drain',
-  find_work: 'find_work_2 for earlier releases',
   declare_job: 'declare_queue for a job',
   apply_declarations: 'declare_job for each job',
   declare_app: 'apply_declarations for a new deployment',

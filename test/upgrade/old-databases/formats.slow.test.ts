@@ -391,7 +391,7 @@ it('lets a role with hand-picked grants go on finding work, where new functions 
   for (const call of [
     'route_to_jobs()',
     `fill_backlog(null, '1 hour')`,
-    `claim_backlog_2(gen_random_uuid(), 1000, 1, 60000, '{}', '{}')`,
+    `claim_backlog_3(gen_random_uuid(), 1000, 1, 60000, '{}', array[''], '{}')`,
     `first_pages_2('{}', 1, 1000, '{}')`,
     `describe_few_webhooks('{}', '{}', '{}')`,
     `keep_requests_2('[]', '[]', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}')`,
@@ -440,7 +440,9 @@ it('lets roles of format 8 with hand-picked grants go on delivering and monitori
   expect(await claimWebhooks(forwarder.db, { ...request, scope: { streams: 'all' } })).toMatchObject({
     webhooks: [{ id }],
   })
-  expect(await select(drainer.db, `select millrace.suspend_tenant('new', true)::text`)).toEqual([`{${id}}`])
+  expect(await select(drainer.db, `select millrace.suspend_tenant_2('new', true, null)::text`)).toEqual([
+    `{${id}}`,
+  ])
 })
 
 describe('a database in format 1', () => {

@@ -87,8 +87,8 @@ describe('a flush', () => {
       [id],
     )
     const renewAll = `select f.o_lost from (
-        select array_agg(id) as ids, array_agg(lease_token) as tokens, array_agg(0::bigint) as zeros, array_agg(10) as flags
-        from millrace.webhooks) w, millrace.flush_outcomes(w.ids, w.tokens, w.zeros, w.flags, w.zeros, null, null, $1, null, null, null, null, 30000) f`
+        select array_agg(id) as ids, array_agg(lease_token) as tokens, array_agg(0::bigint) as zeros, array_agg(false) as noes, array_agg(true) as ayes
+        from millrace.webhooks) w, millrace.flush_outcomes_2(w.ids, w.tokens, w.zeros, w.noes, w.ayes, w.ayes, w.zeros, null, null, null, $1, null, null, null, null, 30000) f`
     const failure = JSON.stringify([{ id, offset: 1, state: 'retrying', attempts: 1, delay: 5000 }])
     const client = new pg.Client(world.url)
     await client.connect()
