@@ -1,4 +1,4 @@
-// What keeps the SQL sources readable: the length of functions, the paths in comments, and ASCII, which every encoding has.
+// What keeps the SQL sources readable: the names and the length of functions, the paths in comments, and ASCII, which every encoding has.
 
 /** For a file in drizzle/functions/webhooks, with its heading. */
 const mostLines = 260
@@ -21,6 +21,8 @@ export function textProblems(file, text, exists) {
   for (const [index, line] of lines.entries())
     if (/\P{ASCII}/u.test(line))
       problems.push(`${file}:${index + 1} is not ASCII, so some databases would refuse it`)
+  if (/^drizzle\/functions\/.*\d\.sql$/.test(file))
+    problems.push(`${file} has a name that ends in a number: name the function after what it does now`)
   if (file.startsWith('drizzle/functions/webhooks/') && lines.length > mostLines)
     problems.push(
       `${file} has ${lines.length} lines, and may have ${mostLines}: make a phase of it a function`,

@@ -51,7 +51,7 @@ function empty(): Promise<unknown> {
 
 /** What a call can change. The events that wait become runs first. */
 async function effects(): Promise<unknown> {
-  await runQuery(shared.db, sql`select millrace.route_to_jobs()::text`)
+  await runQuery(shared.db, sql`select millrace.route_to_triggers()::text`)
   const tables = sql.raw(`select array(select t::text from (
       select json_build_array(q.name, m.state, m.data, m.attempts, m.id > (select min(id) from millrace.messages)
           and m.start_by < now() + interval '10 minutes')::text

@@ -241,7 +241,7 @@ describe('what was sent', () => {
     // the app's own clean-up may have come first, and not be done
     await expect.poll(() => world.sql(kept, [id])).toEqual([{ offsets: [6, 8, 29] }, { offsets: [6] }])
     await world.sql(
-      `select millrace.keep_requests_2('[]', '[]', array_agg($1::text), array_agg(n), array_agg(1), array_agg(true),
+      `select millrace.keep_requests('[]', '[]', array_agg($1::text), array_agg(n), array_agg(1), array_agg(true),
         null, null, null, null, null) from generate_series(101::bigint, 1100) n`,
       [id],
     )

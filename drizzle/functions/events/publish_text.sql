@@ -12,7 +12,7 @@ CREATE OR REPLACE FUNCTION "millrace"."publish_text"(
 ) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  v_data text := "millrace"."storable_json_2"(CASE WHEN NOT data_is_null THEN data END, data_type);
+  v_data text := "millrace"."storable_json"(CASE WHEN NOT data_is_null THEN data END, data_type);
   v_headers text := "millrace"."storable_headers"(headers);
   v_hash text;
   v_appended record;

@@ -31,7 +31,7 @@ BEGIN
       USING ERRCODE = '55000', HINT = 'Call publish_event instead.';
   END IF;
   -- the cast checks the syntax
-  v_data := "millrace"."storable_json_2"(CASE WHEN NOT p_data_is_null THEN p_data END, p_data_type)::json;
+  v_data := "millrace"."storable_json"(CASE WHEN NOT p_data_is_null THEN p_data END, p_data_type)::json;
   v_headers := "millrace"."storable_headers"(p_headers);
   v_ignored := "millrace"."assert_name"('stream', p_stream) IS NULL
     OR "millrace"."assert_labels"(coalesce(p_type, ''), p_key, p_tenant) IS NULL;

@@ -51,7 +51,7 @@ BEGIN
       || jsonb_strip_nulls(jsonb_build_object(v_job.o_name, "millrace"."take_over_cron"(v_job.declaration, v_job.o_others)));
   END LOOP;
   -- other earlier events go by the earlier declarations
-  PERFORM "millrace"."route_to_jobs"();
+  PERFORM "millrace"."route_to_triggers"();
 
   -- first, because their streams only get a retention if they have none
   PERFORM "millrace"."put_source"(s::json, NULL) FROM jsonb_array_elements(p_declarations -> 'sources') s;

@@ -1,4 +1,4 @@
--- Says who has to send what a drain leaves (W6): see LeftTo in src/runtime/drains/find-work.ts. Call fill_backlog first.
+-- Says who has to send what a drain leaves (W6): see LeftTo in src/runtime/drains/find-work.ts. Call refresh_backlog first.
 --
 -- @param p_formats what known_formats returns for the drain
 CREATE OR REPLACE FUNCTION "millrace"."who_sends"(p_formats text[]) RETURNS text

@@ -20,7 +20,7 @@ CREATE OR REPLACE FUNCTION "millrace"."send_text"(
 ) RETURNS bigint
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
-  v_data text := "millrace"."storable_json_2"(CASE WHEN NOT data_is_null THEN data END, data_type);
+  v_data text := "millrace"."storable_json"(CASE WHEN NOT data_is_null THEN data END, data_type);
   -- only Millrace sets these (I4): see steeringHeaders in src/work/queues/run-headers.ts
   v_steering text[] := ARRAY['millrace-stream', 'millrace-offset', 'millrace-published-at', 'millrace-event-key',
     'millrace-undecided', 'millrace-steps', 'millrace-output', 'millrace-time-left-ms', 'millrace-reached',

@@ -12,7 +12,7 @@ BEGIN
   WITH holders AS MATERIALIZED (
     SELECT o.*, h.o_terms, h.o_place, cardinality(o.o_offsets)::bigint
         - coalesce(width_bucket(r.holds_through, o.o_offsets) - width_bucket(r.holds_from - 1, o.o_offsets), 0) AS added
-      FROM "millrace"."owed_events_2"(p_stream_id, p_offsets, p_tenants, true) o
+      FROM "millrace"."owed_events"(p_stream_id, p_offsets, p_tenants, true) o
       CROSS JOIN LATERAL "millrace"."hold_of"(p_stream_id, o.o_kind, o.o_tenant, o.o_name) h
       LEFT JOIN LATERAL (
         SELECT * FROM "millrace"."reader_states" r

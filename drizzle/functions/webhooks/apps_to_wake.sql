@@ -1,4 +1,4 @@
--- Finds the apps that have to be woken for webhooks whose format the caller lacks (W11). Call fill_backlog first.
+-- Finds the apps that have to be woken for webhooks whose format the caller lacks (W11). Call refresh_backlog first.
 --
 -- All callers share `woken_at`, so an app gets one request however many notice its work, and apps never wake each other in
 -- a circle. While the same work waits, the pause doubles, up to an hour.

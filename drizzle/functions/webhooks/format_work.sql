@@ -1,4 +1,4 @@
--- Says whether webhooks of one format wait for their app. Call fill_backlog first. It only goes back to the last webhook that
+-- Says whether webhooks of one format wait for their app. Call refresh_backlog first. It only goes back to the last webhook that
 -- got work, so its cost doesn't depend on how many wait. Like claim_backlog, it removes rows whose work is done: a started app
 -- leaves them.
 --

@@ -11,7 +11,7 @@
 -- - o_unreadable: some with work, but with a secret that none of p_key_ids can decrypt
 -- - o_waiting: how many are left for other drains, counted up to 20
 -- - o_more: it has stopped at the end of a forwarder's room, or after 2,000 stale rows
--- - o_held: an open transaction holds back some work. p_horizons: see fill_backlog_2.
+-- - o_held: an open transaction holds back some work. p_horizons: see refresh_backlog.
 --
 -- It relies on its callers' planner settings, because setting them again would cost every event.
 CREATE OR REPLACE FUNCTION "millrace"."waiting_webhooks"(

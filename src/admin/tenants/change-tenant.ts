@@ -92,7 +92,7 @@ async function setSuspended(
   assertNoBatch(on, 'suspending or resuming a tenant')
   const [row] = await runQuery<{ delivering: string | null }>(
     on,
-    sql`select array_to_json(${qualified(on, 'suspend_tenant_2')}(${tenant}::text, ${suspended}::boolean,
+    sql`select array_to_json(${qualified(on, 'suspend_tenant')}(${tenant}::text, ${suspended}::boolean,
       ${options.by ? JSON.stringify(options.by) : null}::text::json))::text as delivering`,
   )
   if (row === undefined || row.delivering === null) throw noTenant()

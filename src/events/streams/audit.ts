@@ -38,6 +38,6 @@ export function audited(
   )
   const changed =
     names.length === 0 ? textArray([]) : sql`array_remove(array[${sql.join(names, sql`, `)}], null)`
-  return sql`(select ${qualified(on, 'audit_webhooks_2')}(${type}::text, ${JSON.stringify(by)}::text::json, ${changed},
+  return sql`(select ${qualified(on, 'audit_webhooks')}(${type}::text, ${JSON.stringify(by)}::text::json, ${changed},
     array_agg(a.id), array_agg(a.stream_id), array_agg(a.tenant), ${oldUrl})::text from ${sql.identifier(written)} a)`
 }

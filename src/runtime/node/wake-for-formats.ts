@@ -17,7 +17,7 @@ export interface FormatWakesSetup extends Pick<RecurringTask, 'notifier' | 'poll
   formatKeys?: readonly string[] | undefined
 }
 
-/** The result of drizzle/functions/webhooks/wake_for_formats_2.sql. */
+/** The result of drizzle/functions/webhooks/wake_for_formats.sql. */
 interface Found {
   /** The streams with a format that this process lacks, and whose app has an address. */
   streamIds: number[]
@@ -44,7 +44,7 @@ export function wakeForFormats(setup: FormatWakesSetup): Promise<void> {
 async function findWork({ db, formatKeys = [] }: FormatWakesSetup): Promise<Found | null> {
   const [row] = await runQuery<{ found: string | null }>(
     db,
-    sql`select ${qualified(db, 'wake_for_formats_2')}(${arrayLiteral(formatKeys)}::text::text[]) as found
+    sql`select ${qualified(db, 'wake_for_formats')}(${arrayLiteral(formatKeys)}::text::text[]) as found
       where ${belongsToEnvironment(db)}`,
   )
   return JSON.parse(row?.found ?? 'null') as Found | null

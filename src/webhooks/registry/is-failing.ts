@@ -2,7 +2,7 @@ import { sql, type SQL } from 'drizzle-orm'
 
 /**
  * An SQL expression: since when every attempt of a webhook has failed. Resuming a webhook resets this: it clears
- * `disable_after`, which the next failure sets to five days later (drizzle/functions/webhooks/write_webhooks_2.sql). The column
+ * `disable_after`, which the next failure sets to five days later (drizzle/functions/webhooks/write_webhooks.sql). The column
  * `failing_since` keeps the first failure for `webhook.recovered`.
  *
  * @param webhook the alias of the webhook's row

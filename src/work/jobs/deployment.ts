@@ -60,7 +60,7 @@ export interface Deployment {
   readonly jobs: ReadonlyMap<string, LocalJob>
   /** @internal The jobs whose events only their app can route, each with its `routing`. */
   readonly routings?: ReadonlyMap<string, string>
-  /** @internal Its formats of webhooks, as claims take them: see drizzle/functions/webhooks/known_formats_2.sql. */
+  /** @internal Its formats of webhooks, as claims take them: see drizzle/functions/webhooks/known_formats.sql. */
   readonly formatKeys?: readonly string[]
   readonly isSynced: boolean
   /**

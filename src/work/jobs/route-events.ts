@@ -3,7 +3,7 @@ import { untimedCommit, type LockTimeout } from '../../postgres/db/lock-timeout.
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
 
-/** The result of {@link routeEvents}: see drizzle/functions/jobs/route_to_jobs_2.sql. */
+/** The result of {@link routeEvents}: see drizzle/functions/jobs/route_to_triggers.sql. */
 export interface Routed {
   routed: number
   more: boolean
@@ -27,7 +27,7 @@ const routeStatement = fixedStatement((named) =>
         array(select json_build_array(t.stream_id, t.queue_id,
             case when t.consumer is null then false else ${named('count_old_wakes')}(t.queue_id) > 1 end)
           from ${named('job_triggers')} t where t.retired_at is null))::text
-      from ${named('route_to_jobs')}() r) as routed
+      from ${named('route_to_triggers')}() r) as routed
     from ${named('installation')} i where ${named('belongs_to_environment')}(i.environment, i.database_identity, $1::text)
       and ($2::text is null or (select set_config('lock_timeout', $2::text, true)) is not null)`),
 )

@@ -182,7 +182,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('note_holds', 1, [1], ['x'], 1)
     await call('delete_events', 1, [], [])
     await call('advance_start', 1)
-    await call('owed_events_2', 1, [1], ['x'], false)
+    await call('owed_events', 1, [1], ['x'], false)
     await call('release_holds', 1)
     await call('remember_for_consumer', 1, 'none', '{}')
     await expect(call('begin_batch', 'none', '{}', 0, null)).rejects.toMatchObject({ code: 'MR023' })
@@ -208,9 +208,9 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('wake_webhook', 'w')
     await call('wake_forwarders')
     await call('hold_tenant', 'x')
-    await call('suspend_tenant_2', 'x', true, null)
-    await call('suspend_tenant_2', 'x', false, '{}')
-    await call('audit_webhooks_2', 'webhook.updated', '{}', ['url'], ['w'], [1], [null], 'https://a.example/')
+    await call('suspend_tenant', 'x', true, null)
+    await call('suspend_tenant', 'x', false, '{}')
+    await call('audit_webhooks', 'webhook.updated', '{}', ['url'], ['w'], [1], [null], 'https://a.example/')
     await call('webhook_history', 'x')
     await call('webhook_quota', 1, 'x', 500, true)
     await call('last_event_at', 'x')
@@ -447,19 +447,19 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('describe_few_webhooks', ['w'], null, null)
     await call('route_to_webhooks', [1], [null], [10], 1, token, [''])
     await call('format_key', 1, 'legacy')
-    await call('known_formats_2', ['format s legacy'])
+    await call('known_formats', ['format s legacy'])
     await call('next_retry_at', [''], 'epoch')
     await call('format_work', '')
     await call('who_sends', '{""}')
     await call('formats_in_use')
     await call('format_webhooks', 1, 'legacy', 1)
     await call('lease_webhooks', ['(0,1)'], token, '2000-01-01')
-    await call('claim_webhooks_for_news_2', 1, 0, token, 1000, true, 1, 64, null, ['k'], [], 16, 1, '{}')
+    await call('claim_webhooks_for_news', 1, 0, token, 1000, true, 1, 64, null, ['k'], [], 16, 1, '{}')
     await call('claim_horizon', 1)
     await call('ended_leases')
     await call('release_webhooks', ['w'], [token], [0], [0])
     await call(
-      'claim_webhooks_and_events_2',
+      'claim_webhooks_and_events',
       true,
       [1],
       [0],
@@ -482,8 +482,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('trail_positions', [1], [0], [1], [1], [1], true, 10, '1 hour')
     await call('tenant_pages', [1], ['x'], [0], [10], null, 1000)
     await call('events_after', 1, 'x', 0)
-    await call('fill_backlog', null, '1 hour')
-    await call('claim_backlog_3', crypto.randomUUID(), 1000, 0, 1000, ['k'], [''], '{}')
+    await call('refresh_backlog', null, '1 hour', '{}')
+    await call('claim_backlog', crypto.randomUUID(), 1000, 0, 1000, ['k'], [''], '{}')
     await call('backlog_line', '', null)
     await call('first_event', 1, 'x', 0)
     await call('unrouted_streams', '1 hour')
@@ -492,15 +492,14 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('add_to_backlog', ['w'], [''])
     await call('waiting_webhooks', [''], ['k'], true, 1, 3, null, null, '{}')
     await call('move_in_backlog', ['w'])
-    await call('first_pages_2', ['w'], 10, 1000, '{}')
-    for (const name of ['fill_backlog', 'route_to_jobs']) called.add(`${name}_2`)
+    await call('first_pages', ['w'], 10, 1000, '{}')
     await call('waiting_queues', 1, false)
     const job = checkJob({ name: 'job', cron: '@daily', concurrency: 1, on: [{ stream: 's' }] })
     const app = { app: '', hash: 'h', version: '', since: 'epoch', cronTimes: { job: '2100-01-01' } }
     const declarations = { jobs: [job], streams: [{ name: 's', formats: [{ name: 'legacy' }] }] }
     await call('declare_app', { ...app, url: 'https://app.example', declarations })
-    await call('wake_for_formats_2', [])
-    await call('route_to_jobs')
+    await call('wake_for_formats', [])
+    await call('route_to_triggers')
     await call('offer_events', {})
     await call('route_chosen', 'job', '', '[]')
     await call('decide_run', 1, token, null)
@@ -543,7 +542,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       ...['skip_unwanted', 'next_event', 'move_trigger', 'cancel_for_events', 'start_chosen', 'send_chosen'],
     ])
       called.add(inner)
-    await call('find_work_2', JSON.stringify({ maxDrains: 1, limit: 0, readyCount: 1 }))
+    await call('find_work', JSON.stringify({ maxDrains: 1, limit: 0, readyCount: 1 }))
     await call('stalled_webhooks', 'infinity', 1)
     await call('overdue_webhooks', 'infinity', 1)
     await call('stalled_among', '{}', 'infinity')
@@ -559,11 +558,11 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('write_deliveries', ['w'], rows, promote, log)
     for (const units of [null, ['k']]) await call('load_deliveries', ['w'], units, [0], 10, 10, 1000)
     for (const skips of [false, true]) await call('seek_deliveries', 'none', 0, skips)
-    await call('units_to_promote_2', ['w'], { w: ['troubled'] }, [-1], rows, promote)
+    await call('units_to_promote', ['w'], { w: ['troubled'] }, [-1], rows, promote)
     await call('disable_after_lead')
     await call('report_failing', ['w'], '[]')
     await call(
-      'plan_tries_2',
+      'plan_tries',
       ['w'],
       ['w'],
       [false],
@@ -576,8 +575,8 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('lend_from_stream', 'w', 'infinity')
     await call('recover_deliveries', 'w', 10, 0, null, null)
     await call('recover_delivery', 'w', 0, 'k', 0)
-    await call('follow_recoveries_2', ['w'], ['w'], { w: ['saturated'] }, [0], rows)
-    await call('end_single_tries_2', ['w'], rows, { w: ['failed'] }, null, null)
+    await call('follow_recoveries', ['w'], ['w'], { w: ['saturated'] }, [0], rows)
+    await call('end_single_tries', ['w'], rows, { w: ['failed'] }, null, null)
     await call('is_past', 1, 0, null)
     await call('join_settled', 0, null, null)
     await call('sent_events', 'none', 0, 1)
@@ -595,7 +594,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     const [leases, flags] = [[[false], [false], [false]], { w: ['failed'] }]
     const ends = ['{"w":"why"}', '{"w":{"to":9,"open":[3]}}']
     await call(
-      'write_webhooks_2',
+      'write_webhooks',
       ['w'],
       null,
       null,
@@ -611,13 +610,13 @@ describe('a role whose search path begins with a schema of somebody else', () =>
       1000,
     )
     const outcomes = [...ends, rows, promote, log, [1], ['[[2,200,1,0]]']]
-    await call('flush_outcomes_2', ['w'], [token], [2], ...leases, [0], flags, ...outcomes, 1000)
+    await call('flush_outcomes', ['w'], [token], [2], ...leases, [0], flags, ...outcomes, 1000)
     for (const name of ['is_active', 'is_stopped', 'takes_events']) await call(name, null)
     for (const name of ['is_due', 'has_expired', 'work_after']) await call(name, null, 'epoch')
     await call('lacks_key', 'v1.k.x', ['k'])
     await call('can_decrypt', 'w', null, null, ['k'])
     await call('log_successes', ['w'], [1000], ['[]'], [])
-    await call('keep_requests_2', '[]', '[]', ['w'], [1], [1], [true], [null], [null], ['"ok"'], [], [])
+    await call('keep_requests', '[]', '[]', ['w'], [1], [1], [true], [null], [null], ['"ok"'], [], [])
 
     await call('append', 's', ...event, null, null, ['x'])
     await call('begin_erasure', 'x')
@@ -681,7 +680,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     const consuming = [checkJob({ name: 'k.consumer', on: [{ stream: 'sql' }], consumer })]
     const ofConsumer = { jobs: consuming, streams: [], sources: [] }
     await call('apply_declarations', 'consuming', 'consuming', ofConsumer, {}, 'epoch')
-    await call('route_to_jobs')
+    await call('route_to_triggers')
     const [{ o_data: place }] = await call('read_batch', 'k.consumer', 's', 10, 1000, 100, true)
     await call('count_old_wakes', 1)
     await call('note_batch', 'k.consumer', 0, null, place, { offset: 1, error: 'e' }, 1, true, null)
@@ -745,14 +744,7 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     await call('note_taken_refusal', 'none', 1)
     await call('unwatch_table', 'mine.t')
     for (const inner of [
-      ...[
-        'assert_argument',
-        'assert_labels',
-        'assert_name',
-        'is_label',
-        'storable_headers',
-        'storable_json_2',
-      ],
+      ...['assert_argument', 'assert_labels', 'assert_name', 'is_label', 'storable_headers', 'storable_json'],
       ...[
         'publish_text',
         'send_text',

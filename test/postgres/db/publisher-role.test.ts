@@ -59,9 +59,9 @@ describe('a role that may publish and nothing else', () => {
       'tell operators what is not so',
       `select millrace.append('millrace.webhooks', '{webhook.disabled}', '{null}', '{1}', '{null}', null, null)`,
     ],
-    ['route up to a horizon of its own', `select millrace.fill_backlog_2(null, '1 hour', '{"1": 99}')`],
-    ['claim with one', `select millrace.claim_backlog_3(null, 1000, 1, 1000, '{}', '{}', '{"1": 99}')`],
-    ['read with one', `select millrace.first_pages_2('{w}', 1, 1000, '{"1": 99}')`],
+    ['route up to a horizon of its own', `select millrace.refresh_backlog(null, '1 hour', '{"1": 99}')`],
+    ['claim with one', `select millrace.claim_backlog(null, 1000, 1, 1000, '{}', '{}', '{"1": 99}')`],
+    ['read with one', `select millrace.first_pages('{w}', 1, 1000, '{"1": 99}')`],
     ['trim a stream', `select millrace.trim_events('orders', 10, 10, null)`],
   ])('cannot %s', async (_, statement) => {
     const client = new pg.Client(role.url)

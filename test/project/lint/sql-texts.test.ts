@@ -19,3 +19,10 @@ it('a function of webhooks has at most 260 lines', () => {
     textProblems('drizzle/functions/webhooks/a.sql', 'NULL;\n'.repeat(lines), exists)
   expect([problemsOf(260), problemsOf(261)]).toEqual([[], [expect.stringContaining('has 261 lines')]])
 })
+
+it("a function's name doesn't end in a number", () => {
+  const problemsOf = (name: string) => textProblems(`drizzle/functions/base/${name}.sql`, 'NULL;', exists)
+  for (const name of ['append_2', 'append_v2', 'append2'])
+    expect(problemsOf(name)).toEqual([expect.stringContaining('ends in a number')])
+  expect(problemsOf('sha256_of')).toEqual([])
+})

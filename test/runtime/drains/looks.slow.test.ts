@@ -95,7 +95,7 @@ describe('with a job, two customers and a webhook for all events', () => {
     expect(await horizons()).toBe(1)
   })
 
-  describe.each(['fill_backlog_2', 'claim_backlog_3', 'first_pages_2'])('right before %s', (step) => {
+  describe.each(['refresh_backlog', 'claim_backlog', 'first_pages'])('right before %s', (step) => {
     beforeEach(async () => {
       await world.publishFor(['a'])
       // left by an earlier drain
@@ -106,7 +106,7 @@ describe('with a job, two customers and a webhook for all events', () => {
 
     it('N6: an event that commits does not wait for the earlier horizon', async () => {
       const work = await lookStopped(step, () => world.publishFor(['b', 'a']))
-      const b = step === 'first_pages_2' ? undefined : [2]
+      const b = step === 'first_pages' ? undefined : [2]
       expect(offsetsOf(work)).toEqual({ a: [1, 3], b, all: [1, 2, 3] })
       expect([work, ...work.pages.values()].filter(({ held }) => held)).toEqual([])
     })
@@ -120,7 +120,7 @@ describe('with a job, two customers and a webhook for all events', () => {
       await open!.commit()
       expect(offsetsOf(work)).toEqual({ a: [1], all: [1] })
       for (const page of work.pages.values()) expect(page).toMatchObject({ next: 1, more: false, held: true })
-      expect(work.held).toBe(step !== 'first_pages_2')
+      expect(work.held).toBe(step !== 'first_pages')
       await release()
       expect(offsetsOf(await look())).toEqual({ a: [1, 2, 4], b: [3], all: [1, 2, 3, 4] })
     })
@@ -132,7 +132,7 @@ describe('with a job, two customers and a webhook for all events', () => {
     await world.sql('insert into millrace.backlog (webhook_id) select id from millrace.webhooks')
     const horizons = await countHorizons()
     const claimed = await world.sql(
-      `select o_ids, o_held from millrace.claim_backlog_3(gen_random_uuid(), 1000, 5, 60000, ${keyIdsInSql}, array[''], '{}')`,
+      `select o_ids, o_held from millrace.claim_backlog(gen_random_uuid(), 1000, 5, 60000, ${keyIdsInSql}, array[''], '{}')`,
     )
     await open.rollback()
     expect(claimed).toEqual([{ o_ids: [], o_held: true }])
@@ -165,7 +165,7 @@ describe('with a job, two customers and a webhook for all events', () => {
   it('a tenant that has moved away gets no page', async () => {
     await world.publishFor(['a', 'b'])
     const move = `insert into millrace.placements (tenant, tag, database, away) values ('a', 'a', 'other', true)`
-    expect(offsetsOf(await lookStopped('first_pages_2', () => world.sql(move)))).toEqual({
+    expect(offsetsOf(await lookStopped('first_pages', () => world.sql(move)))).toEqual({
       b: [2],
       all: [1, 2],
     })
@@ -214,6 +214,6 @@ it('N6: a look finds the first target, run, schedule and erasure, which have com
 })
 
 it('a look asks for the migration if the function is that of an earlier release', async () => {
-  await prepend('find_work_2', `o_facts := '{"ours": true}'; return`)
+  await prepend('find_work', `o_facts := '{"ours": true}'; return`)
   await expect(look()).rejects.toMatchObject({ code: 'NOT_MIGRATED' })
 })

@@ -39,7 +39,7 @@ describe.each<[string, PlatformOptions]>([
 
 describe('N5: a process that polls starts a run without its next poll, if the answer is lost', () => {
   it.each([
-    ['to routing an event', /"route_to_jobs\w*"\(/, {}],
+    ['to routing an event', /"route_to_triggers"\(/, {}],
     ['to routing with `runOptions`', /"route_chosen"\(/, { runOptions: () => ({ key: 'k' }) }],
   ])('%s', async (_, statement, options) => {
     let runs = 0

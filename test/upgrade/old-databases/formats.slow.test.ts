@@ -199,7 +199,7 @@ describe.each(extent(formats.slice(-1), formats))('a database that was filled in
       ...(had('workers') ? ['relay_state', 'check_relay'] : []),
       ...(had('webhook_leases') ? ['has_old_snapshot'] : []),
       ...(had('wake_webhook') && format < 11 ? ['wake_stream'] : []),
-      ...(had('lease_webhooks') ? ['fill_backlog_2', 'move_in_backlog'] : []),
+      ...(had('lease_webhooks') ? ['move_in_backlog'] : []),
       ...(had('flush_outcomes') ? ['give_up_delivery', 'first_event'] : []),
       ...(had('seek_deliveries') ? ['with_answer', 'selects_event', 'recover_delivery'] : []),
     ].filter((name) => !had(name))
@@ -389,12 +389,12 @@ it('lets a role with hand-picked grants go on finding work, where new functions 
   )
   await migrate(db, { files })
   for (const call of [
-    'route_to_jobs()',
-    `fill_backlog(null, '1 hour')`,
-    `claim_backlog_3(gen_random_uuid(), 1000, 1, 60000, '{}', array[''], '{}')`,
-    `first_pages_2('{}', 1, 1000, '{}')`,
+    'route_to_triggers()',
+    `refresh_backlog(null, '1 hour', '{}')`,
+    `claim_backlog(gen_random_uuid(), 1000, 1, 60000, '{}', array[''], '{}')`,
+    `first_pages('{}', 1, 1000, '{}')`,
     `describe_few_webhooks('{}', '{}', '{}')`,
-    `keep_requests_2('[]', '[]', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}')`,
+    `keep_requests('[]', '[]', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}', '{}')`,
   ])
     expect(await select(limited.db, `select true from millrace.${call}`)).toEqual([true])
 })
@@ -440,7 +440,7 @@ it('lets roles of format 8 with hand-picked grants go on delivering and monitori
   expect(await claimWebhooks(forwarder.db, { ...request, scope: { streams: 'all' } })).toMatchObject({
     webhooks: [{ id }],
   })
-  expect(await select(drainer.db, `select millrace.suspend_tenant_2('new', true, null)::text`)).toEqual([
+  expect(await select(drainer.db, `select millrace.suspend_tenant('new', true, null)::text`)).toEqual([
     `{${id}}`,
   ])
 })

@@ -130,10 +130,10 @@ it("doesn't let a queue's credentials follow it to another origin", async () => 
 
 it.each([
   [
-    `o_webhooks is not null as given from millrace.claim_webhooks_and_events_2(true, '{}', '{}', '{}', gen_random_uuid(), 1000, false, 5, 5, null, $1, '{}', 0, 0, '{}')`,
+    `o_webhooks is not null as given from millrace.claim_webhooks_and_events(true, '{}', '{}', '{}', gen_random_uuid(), 1000, false, 5, 5, null, $1, '{}', 0, 0, '{}')`,
   ],
   [
-    `o_ids <> '{}' as given from millrace.claim_backlog_3(gen_random_uuid(), 1000, 5, 30000, $1, array[''], '{}')`,
+    `o_ids <> '{}' as given from millrace.claim_backlog(gen_random_uuid(), 1000, 5, 30000, $1, array[''], '{}')`,
   ],
 ])('gives a webhook only to workers that have the key of its credentials (%#)', async (claim) => {
   const { id } = await createWebhook(

@@ -16,7 +16,7 @@ describe.each([`'acme'`, 'null'])(
       await world.sql('delete from millrace.webhooks; delete from millrace.backlog')
       await addWebhooks(world, { name: 'w', count: 2, tenant })
       await addEvents(world, { name: 'w', tenant })
-      await world.sql(`select millrace.fill_backlog(null, '36 hours');
+      await world.sql(`select millrace.refresh_backlog(null, '36 hours', '{}');
       update millrace.backlog set due_at = due_at + interval '1 hour';
       update millrace.webhooks set saturated = true, due_at = now() + interval '2 hours' where id = 'w2';
       select millrace.move_in_backlog('{w2}')`)

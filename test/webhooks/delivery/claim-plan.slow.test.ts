@@ -5,7 +5,7 @@ import { rowsTouched } from '../../support/rows-touched.ts'
 import { createWorld, type World } from './support/world.ts'
 import { keyIdsInSql } from '../../support/encryption.ts'
 
-const claim = `select o_webhooks from millrace.claim_webhooks_and_events_2(false, array[$1::integer], array[$2::bigint], '{}',
+const claim = `select o_webhooks from millrace.claim_webhooks_and_events(false, array[$1::integer], array[$2::bigint], '{}',
   gen_random_uuid(), 30000, false, 100, 300, null, ${keyIdsInSql}, '{}', 0, 0, '{}')`
 
 describe('a claim', () => {

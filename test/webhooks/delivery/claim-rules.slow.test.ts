@@ -88,7 +88,7 @@ async function claimAsForwarder(
   return webhooks.map((webhook) => webhook.id)
 }
 
-const listed = `select millrace.fill_backlog(null, '36 hours')`
+const listed = `select millrace.refresh_backlog(null, '36 hours', '{}')`
 const due = `${listed}; delete from millrace.backlog; update millrace.webhooks set due_at = now()`
 /** Every way on which a claim comes to a webhook. */
 const ways = [

@@ -8,7 +8,7 @@ const token = '0190b3c4-0000-7000-8000-000000000001'
 const lease = `update millrace.webhooks set lease_token = $1, lease_until = now() + interval '1 minute'`
 
 /** As a busy webhook is flushed: it gets on, one key falls in trouble, one gets out of it. */
-const flush = `select o_news from millrace.flush_outcomes_2(
+const flush = `select o_news from millrace.flush_outcomes(
   array[$1::text], array[$2::uuid], array[$3::bigint], '{f}', '{t}', '{t}', '{0}', jsonb_build_object($1::text, array['troubled']), null, null,
   json_build_array(json_build_object('id', $1::text, 'offset', $3::bigint, 'unit', 'a', 'state', 'retrying',
     'attempts', 1, 'delay', 5000, 'status', 500, 'error', 'answered 500', 'answer', '')),
@@ -88,7 +88,7 @@ describe('a flush', () => {
     )
     const renewAll = `select f.o_lost from (
         select array_agg(id) as ids, array_agg(lease_token) as tokens, array_agg(0::bigint) as zeros, array_agg(false) as noes, array_agg(true) as ayes
-        from millrace.webhooks) w, millrace.flush_outcomes_2(w.ids, w.tokens, w.zeros, w.noes, w.ayes, w.ayes, w.zeros, null, null, null, $1, null, null, null, null, 30000) f`
+        from millrace.webhooks) w, millrace.flush_outcomes(w.ids, w.tokens, w.zeros, w.noes, w.ayes, w.ayes, w.zeros, null, null, null, $1, null, null, null, null, 30000) f`
     const failure = JSON.stringify([{ id, offset: 1, state: 'retrying', attempts: 1, delay: 5000 }])
     const client = new pg.Client(world.url)
     await client.connect()

@@ -118,7 +118,7 @@ describe('a short lease', () => {
     network.refuse()
     await scene.pass(7_000)
     await world.sql('update millrace.webhooks set due_at = now()')
-    const claim = `select o_ids as ids from millrace.claim_backlog_3(gen_random_uuid(), 30000, 1, null, ${keyIdsInSql}, array[''], '{}')`
+    const claim = `select o_ids as ids from millrace.claim_backlog(gen_random_uuid(), 30000, 1, null, ${keyIdsInSql}, array[''], '{}')`
     expect(await world.sql(claim)).toEqual([{ ids: [] }])
     await scene.pass(2_000)
     expect(await world.sql(claim)).toEqual([{ ids: [expect.any(String)] }])

@@ -193,7 +193,7 @@ describe('races at the database', () => {
   it("a drain's claim takes no webhook that another worker has leased since it was found (W3)", async () => {
     await world.webhook()
     await world.publish(['k'])
-    const look = `select o_ids, o_held from millrace.claim_backlog_3(gen_random_uuid(), 1000, 5, 60000, ${keyIdsInSql}, array[''], '{}')`
+    const look = `select o_ids, o_held from millrace.claim_backlog(gen_random_uuid(), 1000, 5, 60000, ${keyIdsInSql}, array[''], '{}')`
     const { rows } = await heldUp(
       world,
       (db) => db.drizzle.execute(look),

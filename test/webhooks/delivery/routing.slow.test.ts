@@ -187,7 +187,7 @@ describe('events of many tenants', () => {
     await withLease()
     const scansFor = async (streams: number): Promise<number> => {
       const session = await world.transaction(
-        `select from millrace.claim_webhooks_and_events_2(false, array(select generate_series(1, ${streams})),
+        `select from millrace.claim_webhooks_and_events(false, array(select generate_series(1, ${streams})),
           '{}', '{}', gen_random_uuid(), 1000, false, 0, 0, null, '{}', '{}', 0, 0, '{}')`,
       )
       const { rows } = await session.query<{ scans: number }>(

@@ -253,7 +253,7 @@ it.each([false, true])(
         if (hasOldRows)
           await store.sql(`insert into millrace.backlog (webhook_id, format)
           select id, millrace.format_key(stream_id, format) from millrace.webhooks`)
-        await store.sql(`select millrace.fill_backlog_2(null, '36 hours', '{}')`)
+        await store.sql(`select millrace.refresh_backlog(null, '36 hours', '{}')`)
         const rows = await store.sql<{ id: string; waits: boolean; lookAt: number | null }>(
           `select w.id, f.o_since is not null as waits, ${msOf('f.o_next_at')} as "lookAt"
         from millrace.webhooks w, millrace.format_work(millrace.format_key(w.stream_id, w.format)) f`,

@@ -22,7 +22,7 @@ afterEach(() => world.close())
 const count = (ids: string[], name: string) => ids.filter((id) => id.startsWith(name)).length
 const makeDue = (name: string) =>
   world.sql('update millrace.webhooks set due_at = now() where id ^@ $1', [name])
-const fill = () => world.sql(`select millrace.fill_backlog(null, '36 hours')`)
+const fill = () => world.sql(`select millrace.refresh_backlog(null, '36 hours', '{}')`)
 const backlog = () => world.sql('select webhook_id from millrace.backlog')
 
 describe('W4: turns', () => {

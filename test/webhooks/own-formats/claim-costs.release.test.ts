@@ -72,7 +72,7 @@ async function measure(db: Db): Promise<Record<string, Reads>> {
       )
       expect(work).toMatchObject({ webhooks: { length: 2 } })
     }),
-    wake: await step((on) => on.drizzle.execute(`select millrace.wake_for_formats_2('{}')`)),
+    wake: await step((on) => on.drizzle.execute(`select millrace.wake_for_formats('{}')`)),
   }
 }
 

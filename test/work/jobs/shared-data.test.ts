@@ -114,7 +114,7 @@ describe('J3: a run that shares the data of its event', () => {
   it('keeps it if the event is deleted while the run is created', async () => {
     const { name, publish, take } = await declare()
     await publish()
-    const router = await begin('select millrace.route_to_jobs()')
+    const router = await begin('select millrace.route_to_triggers()')
     const trimmed = rowsOf(trim(name))
     const waiting = `select from pg_stat_activity where datname = current_database() and wait_event_type = 'Lock'`
     await vi.waitFor(async () => expect(await rowsOf(waiting)).toHaveLength(1), { timeout: 20_000 })
@@ -143,7 +143,7 @@ describe('J3: a run that shares the data of its event', () => {
 
   it('J3: is not routed with a snapshot that is older than the horizon', async () => {
     const router = await begin('select 1', 'repeatable read')
-    await expect(router.query('select millrace.route_to_jobs()')).rejects.toMatchObject({ code: 'MR001' })
+    await expect(router.query('select millrace.route_to_triggers()')).rejects.toMatchObject({ code: 'MR001' })
   })
 
   it('leaves no copy after its retention, or when its tenant is erased', async () => {

@@ -58,7 +58,7 @@ function allowsPublishing({ privilege, name }: HeldGrant): boolean {
 /** What a schema had before an upgrade. */
 export interface BeforeUpgrade {
   grants: readonly HeldGrant[]
-  /** The names of its routines. */
+  /** The names of its routines, without those that the upgrade drops: one that comes back has lost its grants. */
   routines: readonly string[]
 }
 
@@ -188,7 +188,7 @@ const needsOf: Record<string, Needs> = {
   '0078_costs_follow_the_work': {
     'INSERT webhook_leases': { backlog: all, routed_streams: 'SELECT, INSERT, UPDATE' },
     'SELECT backlog': { routed_streams: 'SELECT', webhook_leases: 'SELECT' },
-    'EXECUTE lease_webhooks': { fill_backlog_2: 'EXECUTE', move_in_backlog: 'EXECUTE' },
+    'EXECUTE lease_webhooks': { move_in_backlog: 'EXECUTE' },
   },
   '0082_shared_commits': {
     'INSERT messages': { leave_wake: 'EXECUTE', relay_tick: 'EXECUTE' },

@@ -13,7 +13,7 @@ import { bridgeFromFormat1 } from './format-1/bridge.ts'
 import { nameKeyStreams } from './key-streams.ts'
 import { followsLoss } from './lost-data.ts'
 import { recordOf, sqlFor, type MigrationFile } from './migration-file.ts'
-import { assertComplete, isView } from './objects.ts'
+import { assertComplete, droppedBy, isView } from './objects.ts'
 import { olderProcessesText } from './older-processes.ts'
 import { assertCompatible } from './plan.ts'
 import { readApplied, readState, stateAfter, type CheckedMigrations } from './read-state.ts'
@@ -158,7 +158,8 @@ async function run(
   const repairs = repairsOf(found)
   const upgrades = format === 1 || schemaOnly || (missing.length > 0 && already.length > 0)
   const held = upgrades || repairs.length > 0 ? await heldGrants(db) : []
-  const before = { grants: held, routines: upgrades ? await routinesIn(migrator) : [] }
+  const pending = files.filter(({ name }) => missing.includes(name))
+  const before = { grants: held, routines: upgrades ? await lastingRoutines(migrator, pending) : [] }
   const roles = grantedRoles(held)
   const result: Migrated = {
     applied: missing,
@@ -192,7 +193,7 @@ async function run(
   if (format === 1) await applyAll('from format 1', await bridgeFromFormat1(files, schema, held))
   else if (rebuild !== null) await applyAll('of a schema-only copy', rebuild)
   else
-    for (const file of files.filter(({ name }) => missing.includes(name))) {
+    for (const file of pending) {
       await review([file.name])
       await applyStep(
         await fileStep(file, migrator, extendGrants(before, schema, [file], files)),
@@ -290,11 +291,16 @@ async function fileStep(
   return { name: file.name, statements: [text, await recordOf(file, schema), ...grants] }
 }
 
-async function routinesIn({ connection, schema }: Migrator): Promise<string[]> {
+/** The schema's routines that none of the pending migrations drops. */
+async function lastingRoutines(
+  { connection, schema }: Migrator,
+  pending: readonly MigrationFile[],
+): Promise<string[]> {
   const rows = await connection.query(
     `select p.proname::text as name from pg_catalog.pg_proc p where p.pronamespace = '"${schema}"'::regnamespace::oid`,
   )
-  return rows.map(({ name }) => String(name))
+  const dropped = droppedBy(pending)
+  return rows.map(({ name }) => String(name)).filter((name) => !dropped.includes(name))
 }
 
 /** After an incomplete restore, the table may lack its primary key. */

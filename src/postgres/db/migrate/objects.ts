@@ -33,6 +33,13 @@ export function objectsOf(files: readonly MigrationFile[]): MadeObject[] {
   return [...objects.values()]
 }
 
+/** The names of the objects that the migrations drop, even if they create them again. */
+export function droppedBy(files: readonly MigrationFile[]): string[] {
+  return files.flatMap(({ sql: text }) =>
+    [...text.matchAll(made)].flatMap(([, dropped, , name = '']) => (dropped === undefined ? [] : name)),
+  )
+}
+
 /**
  * Lists objects that the applied migrations created, but which are missing in the schema, such as `table offsets`.
  * One statement on the catalog, which every role can run. Returns nothing if a newer version has migrated the

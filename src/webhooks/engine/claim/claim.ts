@@ -219,13 +219,13 @@ const claimStatement = fixedStatement(
     named,
   ) => `select o_webhooks, o_pages, o_unreadable, o_busy, o_elsewhere, o_routed, o_more, o_held, o_active,
       o_next_due_in_ms::text, o_installation_id, o_environment, o_ours, ${databaseMsText} as now
-    from ${named('claim_webhooks_and_events_2')}($1::boolean, $2::text::integer[], $3::text::bigint[], $4::text::text[], $5::text::uuid,
+    from ${named('claim_webhooks_and_events')}($1::boolean, $2::text::integer[], $3::text::bigint[], $4::text::text[], $5::text::uuid,
       $6::integer, $7::boolean, $8::integer, $9::integer, $10::text, $11::text::text[], $12::text::text[], $13::integer, $14::integer, $15::text::jsonb)`,
 )
 
 /**
  * Leases active webhooks that have work and that nobody else holds. One statement; see
- * drizzle/functions/webhooks/claim_webhooks_and_events_2.sql. Events above the horizon count as work here: whoever reads them
+ * drizzle/functions/webhooks/claim_webhooks_and_events.sql. Events above the horizon count as work here: whoever reads them
  * finds out.
  */
 export async function claimWebhooks(db: Db, request: ClaimRequest): Promise<Claim> {

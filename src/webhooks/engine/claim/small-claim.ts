@@ -43,13 +43,13 @@ const mostSkipped = 31
 const statement = fixedStatement(
   (
     named,
-  ) => `select ${named('claim_webhooks_for_news_2')}($1::integer, $2::bigint, $3::text::uuid, $4::integer, $5::boolean, $6::integer,
+  ) => `select ${named('claim_webhooks_for_news')}($1::integer, $2::bigint, $3::text::uuid, $4::integer, $5::boolean, $6::integer,
     $7::integer, $8::text, $9::text::text[], $10::text::text[], $11::integer, $12::integer, $13::text::jsonb) as found, ${databaseMsText} as now`,
 )
 
 /**
  * Like {@link claimWebhooks}, but tries the small claim if only one stream's new events are wanted: see
- * claim_webhooks_for_news_2.sql. A try that ends in the full claim is wasted, so each in a row doubles the claims until the next.
+ * claim_webhooks_for_news.sql. A try that ends in the full claim is wasted, so each in a row doubles the claims until the next.
  */
 export function createClaims(db: Db): (request: Request) => Promise<Claim> {
   let skips = 0

@@ -105,7 +105,7 @@ export interface Flushed {
   busy: string[]
 }
 
-/** See drizzle/functions/webhooks/flush_outcomes_2.sql. */
+/** See drizzle/functions/webhooks/flush_outcomes.sql. */
 function flushCall(name: string): string {
   return `${name}(${asWorker('$1::text', 17)}::text[], $2::text::uuid[], $3::text::bigint[], $4::text::boolean[],
     $5::text::boolean[], $6::text::boolean[], $7::text::bigint[], $8::text::jsonb, $9::text::json, $10::text::json,
@@ -113,12 +113,12 @@ function flushCall(name: string): string {
 }
 
 const flushStatement = fixedStatement(
-  (named) => `select o_news, o_busy, o_lost from ${flushCall(named('flush_outcomes_2'))}`,
+  (named) => `select o_news, o_busy, o_lost from ${flushCall(named('flush_outcomes'))}`,
 )
 
 const keepingStatement = fixedStatement(
-  (named) => `select o_news, o_busy, o_lost, ${keepRequestsCall(named('keep_requests_2'), 18)} as kept
-    from ${flushCall(named('flush_outcomes_2'))}`,
+  (named) => `select o_news, o_busy, o_lost, ${keepRequestsCall(named('keep_requests'), 18)} as kept
+    from ${flushCall(named('flush_outcomes'))}`,
 )
 
 /**

@@ -201,7 +201,7 @@ async function webhooks(db: Db, step: Step): Promise<void> {
     const rows = states.map((state, n) => ({ ...unit, offset: first + n, state, attempts: 1, delay: 0 }))
     return runQuery(
       on,
-      sql`select millrace.flush_outcomes_2('{wh_zulu}', array[${lease.token}::uuid], array[${offset}::bigint], '{t}', '{f}', '{t}',
+      sql`select millrace.flush_outcomes('{wh_zulu}', array[${lease.token}::uuid], array[${offset}::bigint], '{t}', '{f}', '{t}',
         array[${version}::bigint], '{"wh_zulu": ["troubled"]}', null, null, ${JSON.stringify(rows)}::json, ${JSON.stringify([unit])}::json, null, '{100}', '{[]}', 1000)`,
     )
   }
@@ -216,7 +216,7 @@ async function webhooks(db: Db, step: Step): Promise<void> {
   await step('keep requests', (on) =>
     runQuery(
       on,
-      sql`select millrace.keep_requests_2('[]', '[]', array_agg('wh_zulu'::text), array_agg(n), array_agg(1), array_agg(true),
+      sql`select millrace.keep_requests('[]', '[]', array_agg('wh_zulu'::text), array_agg(n), array_agg(1), array_agg(true),
         null, null, null, '{wh_zulu}', '{0}')::text from generate_series(1::bigint, 100) n`,
     ),
   )
@@ -246,7 +246,7 @@ async function webhooks(db: Db, step: Step): Promise<void> {
     deployment: requestOf(deployment),
   })
   const found = await step('find work', (on) =>
-    runQuery(on, sql`select * from millrace.find_work_2(${request}::json)`),
+    runQuery(on, sql`select * from millrace.find_work(${request}::json)`),
   )
   expect(found).toMatchObject([{ o_webhooks: expect.stringContaining('wh_zulu') }])
   version++

@@ -124,7 +124,7 @@ export const routinesOfCustomers: Routine[] = [
   ["a drain's look", look],
   ["a forwarder's start", startForwarder],
   ["a forwarder's idle poll", (db) => poll(db).finally(() => engine.close())],
-  ['suspending a tenant', (db) => runQuery(db, sql`select millrace.suspend_tenant_2('c7', true, null)`)],
+  ['suspending a tenant', (db) => runQuery(db, sql`select millrace.suspend_tenant('c7', true, null)`)],
   [
     'erasing a tenant',
     (db) => runQuery(db, sql`select millrace.begin_erasure('c7'), millrace.erase_tenant('c7', 100000)`),

@@ -51,7 +51,9 @@ export async function watchBacklog(run: Run): Promise<void> {
         const event = { type: 'changed', tenant: random.pick(tenants), data: turn }
         offsets.push((await store.stream(stream).publish(event)).offset)
         // as a drain does: forwarders only move `through` at a start, or after thousands of events
-        await query(`select millrace.fill_backlog(array[millrace.ensure_stream('${stream}')], '36 hours')`)
+        await query(
+          `select millrace.refresh_backlog(array[millrace.ensure_stream('${stream}')], '36 hours', '{}')`,
+        )
         if (turn % changes.length === 0) id = random.pick(await list())
         await changes[turn++ % changes.length]!(id, random.pick(offsets.slice(-5)))
         history.backlogChecks.push(await backlogGaps(query))

@@ -75,9 +75,9 @@ export async function claimAsDrain(
   limit: number,
   known: readonly string[] = keyIds,
 ): Promise<string[]> {
-  await world.sql(`select millrace.fill_backlog(null, '36 hours')`)
+  await world.sql(`select millrace.refresh_backlog(null, '36 hours', '{}')`)
   const [row] = await world.sql<{ ids: string[] }>(
-    `select o_ids as ids from millrace.claim_backlog_3(gen_random_uuid(), 600000, $1, 60000, $2, millrace.known_formats_2($2), '{}')`,
+    `select o_ids as ids from millrace.claim_backlog(gen_random_uuid(), 600000, $1, 60000, $2, millrace.known_formats($2), '{}')`,
     [limit, known],
   )
   return row!.ids

@@ -23,7 +23,7 @@
 --   so look at the same streams again soon, and at those of p_ids that are in o_elsewhere.
 -- - o_active: how many active webhooks without a tenant each of p_stream_ids has. 0 is only listed for a stream that has
 --   no webhook at all, in any state. A claim for all streams lists none.
-CREATE OR REPLACE FUNCTION "millrace"."claim_webhooks_and_events_2"(
+CREATE OR REPLACE FUNCTION "millrace"."claim_webhooks_and_events"(
   p_all boolean,
   p_stream_ids integer[],
   p_routed bigint[],
@@ -61,7 +61,7 @@ DECLARE
   v_lag CONSTANT bigint := 2048;
   -- If more webhooks have new events, each claim would sort them all.
   v_crowd CONSTANT integer := 1024;
-  v_formats text[] := "millrace"."known_formats_2"(p_format_keys);
+  v_formats text[] := "millrace"."known_formats"(p_format_keys);
   -- in a claim for all streams, those to survey; and those whose new events go through the backlog instead
   v_asked integer[];
   v_crowded integer[];
@@ -144,7 +144,7 @@ BEGIN
     v_crowded := v_crowded || v_survey.o_crowded;
     IF v_crowded <> '{}' THEN
       SET LOCAL synchronous_commit = off;
-      v_filled := "millrace"."fill_backlog_2"(v_crowded, v_check_after, '{}');
+      v_filled := "millrace"."refresh_backlog"(v_crowded, v_check_after, '{}');
       o_more := o_more OR v_filled.o_more;
       o_held := o_held OR v_filled.o_held;
     END IF;

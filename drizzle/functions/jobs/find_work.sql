@@ -10,7 +10,7 @@
 --
 -- A drain with `leavesRequests` may not send (W6), and asks with a limit of 0. It only learns who has to take the webhooks and
 -- targets. If they counted as its work, it would come back for them again and again.
-CREATE OR REPLACE FUNCTION "millrace"."find_work_2"(p_request json, OUT o_facts text, OUT o_webhooks text, OUT o_pages text)
+CREATE OR REPLACE FUNCTION "millrace"."find_work"(p_request json, OUT o_facts text, OUT o_webhooks text, OUT o_pages text)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order, nested_loops) AS $$
 DECLARE
@@ -63,7 +63,7 @@ BEGIN
   IF (SELECT f.at FROM "millrace"."unreported_failures" f ORDER BY f.queue_id, f.at LIMIT 1) IS NOT NULL THEN
     v_alerts := "millrace"."publish_alerts"(false);
   END IF;
-  v_routed := "millrace"."route_to_jobs_2"();
+  v_routed := "millrace"."route_to_triggers"();
   v_deadline := ("millrace"."cancel_overdue"()).o_next_at;
   -- if Postgres crashes and forgets this call, the next one finds the same work
   PERFORM set_config('synchronous_commit', 'off', true), set_config('lock_timeout', v_lock_timeout, true);
@@ -90,15 +90,15 @@ BEGIN
       AND (d.drain = v_ask.drain OR v_highest IS NULL OR d.slot <= v_highest)
     ORDER BY d.drain IS DISTINCT FROM v_ask.drain, d.slot LIMIT 1 FOR UPDATE SKIP LOCKED;
 
-  v_filled := "millrace"."fill_backlog_2"(v_ask."streamIds",
+  v_filled := "millrace"."refresh_backlog"(v_ask."streamIds",
     CASE WHEN v_ask."cronTimeoutMs" IS NULL THEN interval '36 hours' ELSE interval '1 hour' END, v_routed.o_horizons);
   v_now := clock_timestamp();
-  v_formats := "millrace"."known_formats_2"(v_ask."formatKeys");
-  v_claim := "millrace"."claim_backlog_3"(v_ask.token, v_ask."leaseMs",
+  v_formats := "millrace"."known_formats"(v_ask."formatKeys");
+  v_claim := "millrace"."claim_backlog"(v_ask.token, v_ask."leaseMs",
     CASE WHEN v_slot IS NULL THEN 0 ELSE v_ask."limit" END, v_ask."timeoutMs", v_ask."keyIds", v_formats, v_filled.p_horizons);
   IF v_claim.o_ids <> '{}' THEN
     o_webhooks := "millrace"."describe_webhooks"(v_claim.o_ids, '{}', v_claim.o_heads);
-    o_pages := "millrace"."first_pages_2"(v_claim.o_ids, least(v_ask."pageEvents", (
+    o_pages := "millrace"."first_pages"(v_claim.o_ids, least(v_ask."pageEvents", (
         SELECT v_ask."tenantEvents" / nullif(count(w.tenant), 0) FROM "millrace"."webhooks" w WHERE w.id = ANY (v_claim.o_ids)
       ))::integer, v_ask."pageBytes", v_claim.p_horizons);
   END IF;

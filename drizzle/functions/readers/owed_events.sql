@@ -5,7 +5,7 @@
 -- search, so those that have stopped cost little. The others go by unread_events.
 --
 -- @param p_holders it may leave out those for which retention doesn't wait: see hold_of
-CREATE OR REPLACE FUNCTION "millrace"."owed_events_2"(p_stream_id integer, p_offsets bigint[], p_tenants text[], p_holders boolean)
+CREATE OR REPLACE FUNCTION "millrace"."owed_events"(p_stream_id integer, p_offsets bigint[], p_tenants text[], p_holders boolean)
 RETURNS TABLE (o_kind text, o_tenant text, o_name text, o_offsets bigint[], o_offset bigint)
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
@@ -26,7 +26,7 @@ BEGIN
       SELECT 'webhook', t.name, w.id, w."offset", nullif(w.types, '{}'), d.has_failed IS NULL AND (
           (w.settled ->> 'to')::bigint >= v_first OR v_first <= ANY (translate(w.settled ->> 'done', '[]', '{}')::bigint[])) IS NOT TRUE
         FROM tenants t
-        -- BETWEEN and ORDER BY choose the indexes, as in fill_backlog
+        -- BETWEEN and ORDER BY choose the indexes, as in refresh_backlog
         CROSS JOIN LATERAL (
           (SELECT w.id, w."offset", w.types, w.settled FROM "millrace"."webhooks" w
             WHERE t.name = '' AND w.stream_id = p_stream_id AND w.tenant IS NULL AND (v_all OR NOT "millrace"."is_stopped"(w))

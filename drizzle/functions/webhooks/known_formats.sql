@@ -2,7 +2,7 @@
 --
 -- It would skip the events for which it has no text. So it leaves a chat format alone, unless it also lists each type for
 -- which the current deployment has one, as 'text STREAM NAME TYPE'.
-CREATE OR REPLACE FUNCTION "millrace"."known_formats_2"(p_format_keys text[]) RETURNS text[]
+CREATE OR REPLACE FUNCTION "millrace"."known_formats"(p_format_keys text[]) RETURNS text[]
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans) AS $$
 BEGIN

@@ -4,7 +4,7 @@
 --
 -- o_more: there is more to look at. o_held: an open transaction holds back some events.
 -- p_horizons has those that this transaction has computed, by stream. One that doesn't reach the stream's last event is computed again.
-CREATE OR REPLACE FUNCTION "millrace"."fill_backlog_2"(
+CREATE OR REPLACE FUNCTION "millrace"."refresh_backlog"(
   p_stream_ids integer[],
   p_check_after interval,
   INOUT p_horizons jsonb,

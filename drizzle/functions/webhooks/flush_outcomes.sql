@@ -12,7 +12,7 @@
 --
 -- This is a function because sessions cache the plans of functions: as a plain statement, it took 2 ms to parse and
 -- plan, and 0.3 ms to run.
-CREATE OR REPLACE FUNCTION "millrace"."flush_outcomes_2"(
+CREATE OR REPLACE FUNCTION "millrace"."flush_outcomes"(
   p_ids text[],
   p_tokens uuid[],
   p_offsets bigint[],
@@ -69,7 +69,7 @@ BEGIN
     LOCK TABLE "millrace"."attempts", "millrace"."deliveries", "millrace"."failed_events" IN ROW EXCLUSIVE MODE;
   END IF;
   IF coalesce(p_rows, p_promote, p_log) IS NOT NULL THEN
-    SELECT * INTO p_flags, p_disable, p_log, v_counted FROM "millrace"."end_single_tries_2"(v_held.o_ids, p_rows, p_flags, p_disable, p_log);
+    SELECT * INTO p_flags, p_disable, p_log, v_counted FROM "millrace"."end_single_tries"(v_held.o_ids, p_rows, p_flags, p_disable, p_log);
     -- The log says which events have used their last attempt, whichever release the worker has. A dead letter that isn't in the log
     -- has lost its event, so its previous attempt was its last. That only counts if it was late enough: while no worker ran, the
     -- endpoint may have recovered.
@@ -89,16 +89,16 @@ BEGIN
     END IF;
     v_written := ARRAY(SELECT unnest(v_held.o_ids)
       INTERSECT SELECT r.id FROM unnest(ARRAY[p_rows, p_promote, p_log]) AS j (list), json_to_recordset(j.list) AS r (id text));
-    v_dead := "millrace"."write_deliveries"(v_written, p_rows, "millrace"."units_to_promote_2"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log);
+    v_dead := "millrace"."write_deliveries"(v_written, p_rows, "millrace"."units_to_promote"(p_ids, p_flags, p_versions, p_rows, p_promote), p_log);
   END IF;
   IF v_held.o_not_healthy IS NOT NULL OR p_rows IS NOT NULL THEN
-    PERFORM "millrace"."plan_tries_2"(v_written || v_held.o_not_healthy, p_ids, p_succeeded, p_flags, p_rows, p_log);
-    PERFORM "millrace"."follow_recoveries_2"(v_written, p_ids, p_flags, p_versions, p_rows) WHERE p_rows IS NOT NULL;
+    PERFORM "millrace"."plan_tries"(v_written || v_held.o_not_healthy, p_ids, p_succeeded, p_flags, p_rows, p_log);
+    PERFORM "millrace"."follow_recoveries"(v_written, p_ids, p_flags, p_versions, p_rows) WHERE p_rows IS NOT NULL;
   END IF;
   IF p_success_counts IS NOT NULL THEN
     PERFORM "millrace"."log_successes"(p_ids, p_success_counts, p_successes, coalesce(v_held.o_busy || v_held.o_lost, '{}'));
   END IF;
-  v_now := "millrace"."write_webhooks_2"(
+  v_now := "millrace"."write_webhooks"(
     v_held.o_ids, v_held.o_not_healthy, v_held.o_states, v_held.o_failing_since, v_held.o_disable_after,
     p_ids, p_offsets, p_releases, p_renews, p_succeeded, p_versions, p_flags, v_exhausted, p_disable, p_settled, p_lease_ms);
   IF v_held.o_not_healthy IS NOT NULL THEN

@@ -1,6 +1,6 @@
 -- Suspends or resumes a tenant. This marks each of its webhooks, which keep their own state. Returns the webhooks
 -- that are currently being delivered to, at most 100. Null: there is no such tenant to resume. p_by is for audit_webhooks.
-CREATE OR REPLACE FUNCTION "millrace"."suspend_tenant_2"(p_tenant text, p_suspended boolean, p_by json) RETURNS text[]
+CREATE OR REPLACE FUNCTION "millrace"."suspend_tenant"(p_tenant text, p_suspended boolean, p_by json) RETURNS text[]
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_erasing boolean;
@@ -27,7 +27,7 @@ BEGIN
       WHERE w.id = ANY (v_ids) AND w.suspended <> p_suspended RETURNING w.id, w.stream_id, w.tenant
   )
   SELECT array_agg(c.id) AS ids, array_agg(c.stream_id) AS stream_ids, array_agg(c.tenant) AS tenants INTO v_changed FROM changed c;
-  PERFORM "millrace"."audit_webhooks_2"('webhook.updated', p_by, '{suspended}', v_changed.ids, v_changed.stream_ids, v_changed.tenants, NULL);
+  PERFORM "millrace"."audit_webhooks"('webhook.updated', p_by, '{suspended}', v_changed.ids, v_changed.stream_ids, v_changed.tenants, NULL);
   PERFORM "millrace"."wake_webhook"(w.id) FROM "millrace"."webhooks" w
     WHERE w.id = ANY (v_ids) AND (NOT p_suspended OR w.lease_until > clock_timestamp());
   RETURN ARRAY(

@@ -2,8 +2,8 @@
 -- A webhook stays in the backlog until a later call finds it done, so nothing is lost if the drain is killed.
 --
 -- o_waiting: how many more there are for other drains, counted up to 20. o_more: call again at once. o_held: an open
--- transaction holds back some work. p_horizons: see fill_backlog_2.
-CREATE OR REPLACE FUNCTION "millrace"."claim_backlog_3"(
+-- transaction holds back some work. p_horizons: see refresh_backlog.
+CREATE OR REPLACE FUNCTION "millrace"."claim_backlog"(
   p_token uuid,
   p_lease_ms integer,
   p_limit integer,

@@ -1,6 +1,6 @@
 -- Returns p_promote for write_deliveries, with all units in p_rows whose webhook was changed after the claim: their head may have
 -- been given up (W14), and the worker doesn't know that yet. The arguments are those of flush_outcomes.
-CREATE OR REPLACE FUNCTION "millrace"."units_to_promote_2"(p_ids text[], p_flags jsonb, p_versions bigint[], p_rows json, p_promote json)
+CREATE OR REPLACE FUNCTION "millrace"."units_to_promote"(p_ids text[], p_flags jsonb, p_versions bigint[], p_rows json, p_promote json)
 RETURNS json
 LANGUAGE plpgsql STABLE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans) AS $$

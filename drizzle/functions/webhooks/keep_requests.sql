@@ -4,7 +4,7 @@
 -- an entry for each attempt, and p_skipped_ids and p_skipped_offsets for each event that was skipped. p_answers may be empty.
 --
 -- As many requests of a webhook are kept as attempts. Older ones are deleted here now and then, as in log_successes.
-CREATE OR REPLACE FUNCTION "millrace"."keep_requests_2"(
+CREATE OR REPLACE FUNCTION "millrace"."keep_requests"(
   p_busy text,
   p_lost text,
   p_ids text[],

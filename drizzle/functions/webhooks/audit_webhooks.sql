@@ -2,7 +2,7 @@
 -- are parallel. They are passed in, because a deleted webhook has no row. An update without fields has changed nothing.
 --
 -- p_old_url is the URL before an update. Like the new one, it stays out of the event (W21).
-CREATE OR REPLACE FUNCTION "millrace"."audit_webhooks_2"(
+CREATE OR REPLACE FUNCTION "millrace"."audit_webhooks"(
   p_type text,
   p_by json,
   p_fields text[],

@@ -1,7 +1,7 @@
 -- The step of flush_outcomes that gives an event up again if its one try in a recovery has failed (W22). Workers don't know of that
 -- rule, so this corrects what they report: the log says `dead`, and the failure neither disables the webhook nor makes it count as
 -- failing. o_counted is the log without those tries. p_held_ids are locked, and the other arguments are those of flush_outcomes.
-CREATE OR REPLACE FUNCTION "millrace"."end_single_tries_2"(
+CREATE OR REPLACE FUNCTION "millrace"."end_single_tries"(
   p_held_ids text[], p_rows json, INOUT p_flags jsonb, INOUT p_disable json, INOUT p_log json, OUT o_counted json)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk, short_waits) AS $$

@@ -17,7 +17,7 @@
 -- (or whose tenant is suspended, which counts as paused), have a retry, or have another version than in p_versions.
 -- o_kept has the webhooks that were to be released, but weren't because of such a change. The other results are the
 -- operational events: a webhook works again, or was disabled.
-CREATE OR REPLACE FUNCTION "millrace"."write_webhooks_2"(
+CREATE OR REPLACE FUNCTION "millrace"."write_webhooks"(
   p_held_ids text[],
   p_not_healthy text[],
   p_states text[],

@@ -1,6 +1,6 @@
 -- Reads the next events of some webhooks, about p_max_bytes in all, so that a drain can send right after its claim.
--- Returns a JSON list of pages: `stream`, `streamId`, `tenant`, `after`, and `rows` like those of read_events. For p_horizons, see fill_backlog_2.
-CREATE OR REPLACE FUNCTION "millrace"."first_pages_2"(p_ids text[], p_max_events integer, p_max_bytes integer, p_horizons jsonb) RETURNS text
+-- Returns a JSON list of pages: `stream`, `streamId`, `tenant`, `after`, and `rows` like those of read_events. For p_horizons, see refresh_backlog.
+CREATE OR REPLACE FUNCTION "millrace"."first_pages"(p_ids text[], p_max_events integer, p_max_bytes integer, p_horizons jsonb) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order, nested_loops) AS $$
 DECLARE

@@ -1,8 +1,8 @@
 -- Creates the messages for new events, one page for each trigger. Calls don't wait for each other. It leaves the events
 -- of a trigger with a `routing` to the app: see offer_events.
 --
--- o_more: call again. o_held: an open transaction or another call holds back some events, and may wake nobody. o_horizons: see fill_backlog_2.
-CREATE OR REPLACE FUNCTION "millrace"."route_to_jobs_2"(OUT o_routed integer, OUT o_more boolean, OUT o_held boolean, OUT o_horizons jsonb)
+-- o_more: call again. o_held: an open transaction or another call holds back some events, and may wake nobody. o_horizons: see refresh_backlog.
+CREATE OR REPLACE FUNCTION "millrace"."route_to_triggers"(OUT o_routed integer, OUT o_more boolean, OUT o_held boolean, OUT o_horizons jsonb)
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans, index_order, nested_loops) AS $$
 DECLARE

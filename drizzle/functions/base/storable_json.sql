@@ -1,7 +1,7 @@
 -- Checks data as src/base/json/storable-json.ts does, and returns the text to store. The insert checks its syntax.
 --
 -- @param p_type the type of the value that the caller has passed
-CREATE OR REPLACE FUNCTION "millrace"."storable_json_2"(p_data text, p_type regtype) RETURNS text
+CREATE OR REPLACE FUNCTION "millrace"."storable_json"(p_data text, p_type regtype) RETURNS text
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_text text COLLATE "C";

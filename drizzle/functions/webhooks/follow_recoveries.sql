@@ -1,6 +1,6 @@
 -- The step of flush_outcomes for webhooks on which recover_deliveries was called (W22). p_held_ids are locked, and their deliveries are
 -- written. The other arguments are those of flush_outcomes.
-CREATE OR REPLACE FUNCTION "millrace"."follow_recoveries_2"(p_held_ids text[], p_ids text[], p_flags jsonb, p_versions bigint[], p_rows json)
+CREATE OR REPLACE FUNCTION "millrace"."follow_recoveries"(p_held_ids text[], p_ids text[], p_flags jsonb, p_versions bigint[], p_rows json)
 RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk, short_waits) AS $$

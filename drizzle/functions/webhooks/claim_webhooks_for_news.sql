@@ -3,7 +3,7 @@
 -- full claim instead: claim_webhooks_and_events, which explains the arguments.
 --
 -- The result is a list of texts between \x1E, which JSON can't contain: see src/webhooks/engine/claim/small-claim.ts.
-CREATE OR REPLACE FUNCTION "millrace"."claim_webhooks_for_news_2"(
+CREATE OR REPLACE FUNCTION "millrace"."claim_webhooks_for_news"(
   p_stream_id integer,
   p_position bigint,
   p_token uuid,
@@ -89,7 +89,7 @@ BEGIN
       v_room := v_room - 1;
       EXIT small WHEN v_room < 0 OR v_row.lease_until <= now();
       IF v_row.format_key <> '' THEN
-        CONTINUE WHEN v_row.format_key <> ALL ("millrace"."known_formats_2"(p_format_keys));
+        CONTINUE WHEN v_row.format_key <> ALL ("millrace"."known_formats"(p_format_keys));
       END IF;
       IF (v_row.lease_token IS NULL AND v_row.done < v_row."offset") IS NOT TRUE THEN
         -- Another worker may die, and leave its lease or its retries.
@@ -141,7 +141,7 @@ BEGIN
       ceil(extract(epoch FROM v_look_at - clock_timestamp()) * 1000))::text, v_webhooks] || v_events, E'\x1E', '');
   END;
 
-  v_full := "millrace"."claim_webhooks_and_events_2"(false, ARRAY[p_stream_id], ARRAY[p_position], '{}', p_token, p_lease_ms, p_has_grace,
+  v_full := "millrace"."claim_webhooks_and_events"(false, ARRAY[p_stream_id], ARRAY[p_position], '{}', p_token, p_lease_ms, p_has_grace,
     p_limit, p_tenant_limit, p_environment, p_key_ids, p_format_keys, p_page_events, p_page_bytes, p_positions);
   -- beside the rest, so that these large texts aren't escaped again
   v_webhooks := v_full.o_webhooks;
