@@ -1,8 +1,7 @@
 import type { Deliver } from './postgres/db/after-commit.ts'
 import { expose, type CallPath } from './postgres/db/calls.ts'
 import type { BatchCalls } from './postgres/db/held-call.ts'
-import type { Db, DrizzlePg, TxOption } from './postgres/db/port.ts'
-import type { StoreTransaction } from './postgres/db/transaction-aliases.ts'
+import type { Db, DrizzlePg, StoreTransaction, TxOption } from './postgres/db/port.ts'
 import type { EventTypes } from './events/event-types/event-types-handle.ts'
 import type { Sources } from './webhooks/inbound/sources-handle.ts'
 import type { Keys } from './admin/keys/keys-handle.ts'
@@ -10,7 +9,7 @@ import { readEncryptionKeys } from './admin/settings/settings.ts'
 import type { LockHandle } from './work/locks/lock-handle.ts'
 import type { LockState } from './work/locks/read-lock.ts'
 import { warnOfNested } from './base/errors/unknown-options.ts'
-import type { GivenPorts } from './base/ports/given-ports.ts'
+import type { Ports } from './base/ports/ports.ts'
 import type { PollOptions } from './base/ports/waker.ts'
 import type { QueueHandle } from './work/queues/queue-handle.ts'
 import type { QueuePage, QueueStats } from './work/queues/queue-stats.ts'
@@ -22,7 +21,6 @@ import type { ConsumerHandle, EventMap, StreamHandle } from './events/streams/st
 import type { listStreams, StreamList } from './events/streams/stream-info.ts'
 import type { Tenants } from './admin/tenants/tenants-handle.ts'
 import type { Listener, ListenOptions } from './postgres/wakes/fan-out.ts'
-import type { Forwarder } from './postgres/wakes/forwarder-alias.ts'
 import type { Notifier } from './postgres/wakes/notifier.ts'
 import type { WebhookOptions, Webhooks } from './webhooks/registry/webhooks-handle.ts'
 import { openStore, storeCalls, type OpenedStore, type StoreCalls } from './store.ts'
@@ -40,7 +38,7 @@ export interface MillraceOptions extends PollOptions {
    */
   listen?: boolean
   /** Clock, random and log. Default: the system's, with a log that only prints errors. */
-  ports?: GivenPorts
+  ports?: Ports
   /**
    * For serverless platforms: pass `edge.deliver(env, waitUntil)` from `millrace/edge` to deliver what this library
    * publishes and sends. Without it, and without a forwarder, events and messages wait for the next cron run or
@@ -80,8 +78,6 @@ export interface Millrace {
   readonly db: Db
   /** The LISTEN connection and its mode. */
   readonly notifier: Notifier
-  /** @deprecated Use `notifier`. */
-  readonly forwarder: Forwarder
   /** A stream by name, typed by its events. Sends no query. */
   stream<Events extends EventMap = Record<string, unknown>>(
     name: string,
@@ -195,7 +191,7 @@ function withEncryptionKeys(given: WebhookOptions | undefined): WebhookOptions {
 export function createMillrace(options: MillraceOptions): Millrace {
   const opened = openStore({ ...options, webhooks: withEncryptionKeys(options.webhooks) })
   warnOfNested(opened.ports.log, 'createMillrace', options, nestedOptions)
-  const { db, notifier, forwarder } = opened.store
+  const { db, notifier } = opened.store
   const path: CallPath<OpenedStore> = {
     open: () => opened,
     ports: opened.ports,
@@ -204,7 +200,6 @@ export function createMillrace(options: MillraceOptions): Millrace {
   return {
     db,
     notifier,
-    forwarder,
     ...expose<StoreCalls, OpenedStore>(storeCalls, path, ({ store }) => store),
   } as Millrace
 }

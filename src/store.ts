@@ -2,8 +2,7 @@
 import { tellAfterCommit, type TellingDb } from './postgres/db/after-commit.ts'
 import type { Calls, Target } from './postgres/db/calls.ts'
 import { insideTransaction, isInsideTransaction } from './postgres/db/open-transaction.ts'
-import type { BatchResults, BatchWork, Db } from './postgres/db/port.ts'
-import { withAliases, type StoreTransaction } from './postgres/db/transaction-aliases.ts'
+import type { BatchResults, BatchWork, Db, StoreTransaction } from './postgres/db/port.ts'
 import { invalidInput, MillraceError } from './base/errors/millrace-error.ts'
 import { assertNoTenant } from './base/errors/misspelled-tenant.ts'
 import { assertReadableName, assertSharedName } from './base/names/names.ts'
@@ -14,7 +13,6 @@ import { createLockHandle, lockCalls } from './work/locks/lock-handle.ts'
 import { listLocks } from './work/locks/read-lock.ts'
 import { errorLog } from './base/ports/console-log.ts'
 import { logLockWaits } from './postgres/db/lock-retry.ts'
-import { completePorts } from './base/ports/given-ports.ts'
 import type { Ports } from './base/ports/ports.ts'
 import { pollsOf, type AttachWaker } from './base/ports/waker.ts'
 import { attachToQueues } from './work/queues/claim-or-wait.ts'
@@ -42,7 +40,6 @@ import { eraseEvents } from './admin/tenants/erase-tenant.ts'
 import { createTenants, tenantCalls } from './admin/tenants/tenants-handle.ts'
 import { createSystemPorts } from './base/ports/system-ports.ts'
 import type { Millrace, MillraceOptions } from './millrace.ts'
-import { asForwarder } from './postgres/wakes/forwarder-alias.ts'
 import { createNotifier, type Notifier } from './postgres/wakes/notifier.ts'
 import { notify } from './postgres/wakes/notify.ts'
 import {
@@ -61,7 +58,7 @@ export interface PlainStore extends Omit<Millrace, 'stream' | 'webhooks' | 'queu
 }
 
 /** The members of a store that are calls, or lead to calls. */
-export type StoreCalls = Omit<PlainStore, 'db' | 'notifier' | 'forwarder'>
+export type StoreCalls = Omit<PlainStore, 'db' | 'notifier'>
 
 export const storeCalls: Calls<StoreCalls> = {
   stream: {
@@ -102,7 +99,7 @@ export interface OpenedStore extends Target {
 /** @throws like `createMillrace` */
 export function openStore(options: MillraceOptions): OpenedStore {
   assertDriver(options.db)
-  const ports = completePorts(options.ports ?? createSystemPorts(errorLog))
+  const ports = options.ports ?? createSystemPorts(errorLog)
   logLockWaits(options.db, ports)
   const telling = options.deliver && tellAfterCommit(options.db, options.deliver, ports)
   const db = telling?.db ?? options.db
@@ -142,7 +139,6 @@ function createStore(options: MillraceOptions, ports: Ports, tell?: TellingDb['t
   return {
     db,
     notifier,
-    forwarder: asForwarder(notifier, ports),
     stream(name, given = {}) {
       const { clock, log } = ports
       return createStreamHandle(name, {
@@ -213,10 +209,7 @@ function createTransactions(db: Db): Pick<Millrace, 'transaction' | 'batch'> {
   return {
     async transaction<T>(work: (tx: StoreTransaction) => Promise<T>): Promise<T> {
       assertNotInside()
-      // programs that take `{ drizzle }` were written when calls without `{ tx }` were allowed
-      return db.transaction((tx) =>
-        insideTransaction(db.drizzle, (allowAll) => work(withAliases(tx, allowAll))),
-      )
+      return db.transaction((tx) => insideTransaction(db.drizzle, () => work(tx.drizzle as StoreTransaction)))
     },
     async batch<Items extends readonly unknown[]>(work: BatchWork<Items>): Promise<BatchResults<Items>> {
       assertNotInside()

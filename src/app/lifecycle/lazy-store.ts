@@ -14,7 +14,7 @@ export function lazyStore(runtime: Runtime): Millrace {
     ...expose<StoreCalls, Connections>(storeCalls, path, (opened) => opened.store),
     close: () => runtime.close(),
   }
-  for (const name of ['db', 'notifier', 'forwarder'] as const) {
+  for (const name of ['db', 'notifier'] as const) {
     const current = (): object => runtime.connect().store[name]
     const kept = forwardTo(current)
     // caches are kept for each `db`, and every test has another database

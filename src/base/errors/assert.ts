@@ -17,6 +17,17 @@ export function assertFields(given: object, known: Readonly<Record<string, true>
 }
 
 /**
+ * Rejects options that a call doesn't have, where it would do the wrong thing by ignoring them.
+ *
+ * @param instead what to use in place of each
+ * @throws INVALID_INPUT; `details.field` names the first one
+ */
+export function assertAbsent(given: object, instead: Readonly<Record<string, string>>): void {
+  for (const [name, advice] of Object.entries(instead))
+    if (Reflect.get(given, name) !== undefined) throw invalidInput(name, `is not an option: use ${advice}`)
+}
+
+/**
  * Checks that a value is a whole number within limits, and returns it.
  *
  * @throws INVALID_INPUT; `details.field` is `field`

@@ -3,7 +3,7 @@ import { uncached } from './uncached.ts'
 
 const startedAt = performance.timeOrigin
 
-/** The clock of the process. `now()` starts at the time since 1970, because older programs read it as a date. */
+/** The clock of the process. `now()` never goes back. */
 export const systemClock: Clock = {
   now: () => Math.floor(startedAt + performance.now()),
   date: () => new Date(),

@@ -16,14 +16,11 @@ interface OpenTransaction {
 
 const context = createAsyncContext<OpenTransaction>()
 
-/** Runs the work of a transaction, so that calls in it without `{ tx }` are detected, until it calls `allowAll`. */
-export async function insideTransaction<T>(
-  database: DrizzlePg,
-  work: (allowAll: () => void) => Promise<T>,
-): Promise<T> {
+/** Runs the work of a transaction, so that calls in it without `{ tx }` are detected. */
+export async function insideTransaction<T>(database: DrizzlePg, work: () => Promise<T>): Promise<T> {
   const mine: OpenTransaction = { database, open: true, outer: context.get() }
   try {
-    return await context.run(mine, () => work(() => void (mine.open = false)))
+    return await context.run(mine, work)
   } finally {
     mine.open = false
   }

@@ -163,3 +163,7 @@ export function executorFor(db: Executor, options: TxOption | undefined): Execut
   const { tables, schema, environment } = db
   return { drizzle: asDrizzle(options.tx), tables, schema, environment }
 }
+
+/** Any Drizzle transaction. With `query` and `$client` left open, programs can cast it to their own database's type. */
+// oxlint-disable-next-line typescript/no-explicit-any -- the caller's own schema is none of our business
+export type StoreTransaction = DrizzleClass<'Transaction'> & { query: any; $client?: unknown }

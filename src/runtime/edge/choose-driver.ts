@@ -1,6 +1,6 @@
 import { createNeonHttpDb } from '../../postgres/db/drivers/neon-http.ts'
 import type { Db } from '../../postgres/db/port.ts'
-import type { GivenPorts } from '../../base/ports/given-ports.ts'
+import type { Ports } from '../../base/ports/ports.ts'
 import { readAppSettings } from '../../admin/settings/app-settings.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
 import { createEdge, type Edge, type EdgeOptions } from './create-edge.ts'
@@ -22,7 +22,7 @@ export interface EdgeApp extends Edge {
 const maxKnown = 1000
 
 /** Creates the edge app of a runtime, which passes its way to reach databases that aren't on Neon. */
-export function createEdgeApp(ports: GivenPorts, options: EdgeOptions, openOther: OpenDb): EdgeApp {
+export function createEdgeApp(ports: Ports, options: EdgeOptions, openOther: OpenDb): EdgeApp {
   // separate connections, so that the app's own transactions never keep a drain from saving its outcomes
   const forEdge = options.openDb ?? byAddress(openOther)
   const forLibrary = (options.openDb as OpenDb | undefined) ?? byAddress(openOther)

@@ -1,5 +1,5 @@
 // The entry point of `millrace/edge` on Deno.
-import type { GivenPorts } from '../../base/ports/given-ports.ts'
+import type { Ports } from '../../base/ports/ports.ts'
 import { createEdgeApp, type EdgeApp } from './choose-driver.ts'
 import type { EdgeOptions } from './create-edge.ts'
 import { openProcessPool } from './process-pool.ts'
@@ -8,6 +8,6 @@ export type * from './create-edge.ts'
 export type { EdgeApp }
 
 /** Millrace for Deno. */
-export function createEdge(ports: GivenPorts, options: EdgeOptions = {}): EdgeApp {
+export function createEdge(ports: Ports, options: EdgeOptions = {}): EdgeApp {
   return createEdgeApp(ports, options, openProcessPool)
 }

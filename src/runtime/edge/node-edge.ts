@@ -1,7 +1,7 @@
 // The entry point of `millrace/edge` on Node. There, `fetch` could reach private addresses behind public names, so
 // the address of each connection has to be checked.
 import { openWarningSender } from '../../webhooks/sending/node-warning-sender.ts'
-import type { GivenPorts } from '../../base/ports/given-ports.ts'
+import type { Ports } from '../../base/ports/ports.ts'
 import { createEdgeApp, type EdgeApp } from './choose-driver.ts'
 import type { EdgeOptions } from './create-edge.ts'
 import { openProcessPool } from './process-pool.ts'
@@ -10,7 +10,7 @@ export type * from './create-edge.ts'
 export type { EdgeApp }
 
 /** Millrace for serverless platforms that run Node, such as AWS Lambda and Vercel. */
-export function createEdge(ports: GivenPorts, options: EdgeOptions = {}): EdgeApp {
+export function createEdge(ports: Ports, options: EdgeOptions = {}): EdgeApp {
   const openSender: EdgeOptions['openSender'] = (given) => openWarningSender(given, ports)
   return createEdgeApp(ports, { ...options, openSender: options.openSender ?? openSender }, openProcessPool)
 }

@@ -1,7 +1,7 @@
 // The entry point of `millrace/edge` in workerd, where each invocation needs connections of its own.
 import { createWorkerdPostgresDb } from '../../postgres/db/drivers/workerd-postgres.ts'
 import { deliverTo, type Work } from '../host/dispatcher.ts'
-import type { GivenPorts } from '../../base/ports/given-ports.ts'
+import type { Ports } from '../../base/ports/ports.ts'
 import type { Environment } from '../../admin/settings/settings.ts'
 import { createEdgeApp, type EdgeApp } from './choose-driver.ts'
 import type { EdgeOptions } from './create-edge.ts'
@@ -11,7 +11,7 @@ export type * from './create-edge.ts'
 export type { EdgeApp }
 
 /** Millrace for Cloudflare Workers. */
-export function createEdge(ports: GivenPorts, options: EdgeOptions = {}): EdgeApp {
+export function createEdge(ports: Ports, options: EdgeOptions = {}): EdgeApp {
   const edge = createEdgeApp(ports, options, createWorkerdPostgresDb)
   const wake = (env: Environment, work: Work): Promise<void> =>
     inDrain(async () => edge.deliver(env, () => {})(work))

@@ -10,7 +10,7 @@ import { startEmbeddedPostgres, type EmbeddedPostgres } from '../../postgres/emb
 import { lockPgliteFolder } from '../../postgres/embedded/pglite-lock.ts'
 import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Log } from '../../base/ports/ports.ts'
-import type { GivenSettings } from '../../admin/settings/given-settings.ts'
+import type { Settings } from '../../admin/settings/settings.ts'
 
 /** An open database. */
 export interface OpenedDatabase {
@@ -34,7 +34,7 @@ export interface OpenOptions {
 }
 
 /** Opens the database from the settings: DATABASE_URL, or the embedded one. */
-export function openDatabase(settings: GivenSettings, options: OpenOptions): Promise<OpenedDatabase> {
+export function openDatabase(settings: Settings, options: OpenOptions): Promise<OpenedDatabase> {
   if (settings.databaseUrl !== null) return openByUrl(settings, settings.databaseUrl, options)
   return settings.embedded === 'pglite' ? openPglite(settings) : openEmbedded(settings, options)
 }
@@ -42,18 +42,14 @@ export function openDatabase(settings: GivenSettings, options: OpenOptions): Pro
 /** Migrates the tables to this version. Several processes can do this at the same time. */
 export async function migrateDatabase(
   db: Db,
-  settings: GivenSettings,
+  settings: Settings,
   options: Pick<MigrateOptions, 'signal' | 'onWait' | 'onReview'> = {},
 ): Promise<Migrated> {
-  const { newDatabaseEnvironment: environment = settings.environment } = settings
+  const environment = settings.newDatabaseEnvironment
   return migrate(db, { ...options, files: await readMigrationFiles(), environment })
 }
 
-async function openByUrl(
-  settings: GivenSettings,
-  url: string,
-  options: OpenOptions,
-): Promise<OpenedDatabase> {
+async function openByUrl(settings: Settings, url: string, options: OpenOptions): Promise<OpenedDatabase> {
   const { schema, directUrl, environment } = settings
   const { applicationName, idleMs } = options
   const db = await openDb({
@@ -74,7 +70,7 @@ export function describeAddress(url: string): string {
   return `Postgres at ${host}${port === '' ? '' : `:${port}`}${path}`
 }
 
-async function openEmbedded(settings: GivenSettings, options: OpenOptions): Promise<OpenedDatabase> {
+async function openEmbedded(settings: Settings, options: OpenOptions): Promise<OpenedDatabase> {
   options.progress?.(
     `Starting the embedded Postgres in ${settings.dataDir} (the first time takes a few seconds) …`,
   )
@@ -133,7 +129,7 @@ export function explainFolder(error: unknown): never {
   )
 }
 
-async function openPglite(settings: GivenSettings): Promise<OpenedDatabase> {
+async function openPglite(settings: Settings): Promise<OpenedDatabase> {
   const folder = join(settings.dataDir, 'pglite')
   const { createPgliteDb } = await loadPgliteDriver()
   const lock = await lockPgliteFolder(folder)

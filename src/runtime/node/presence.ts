@@ -1,6 +1,6 @@
 import { sql } from 'drizzle-orm'
 import { workerNote, type WorkerCode } from '../../admin/health/workers.ts'
-import type { GivenSettings } from '../../admin/settings/given-settings.ts'
+import type { Settings } from '../../admin/settings/settings.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import type { Db, DirectConnection } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
@@ -11,7 +11,7 @@ import type { Notifier } from '../../postgres/wakes/notifier.ts'
 /** The options of {@link Presence}. */
 export interface PresenceSetup {
   db: Db & { worker: string }
-  settings: Pick<GivenSettings, 'poll' | 'sleep'>
+  settings: Pick<Settings, 'poll' | 'sleep'>
   ports: Pick<Ports, 'clock' | 'log'>
   code?: WorkerCode | undefined
 }

@@ -4,13 +4,11 @@ import { createDatabaseClock } from '../../postgres/db/database-clock.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { qualified, runQuery } from '../../postgres/db/run.ts'
 import { endsWithin } from '../../base/ports/deadline.ts'
-import { completePorts, type GivenPorts } from '../../base/ports/given-ports.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import type { StopOrder } from '../../base/ports/stop-order.ts'
 import { createWaker, type Seat } from '../../base/ports/waker.ts'
-import type { GivenSettings } from '../../admin/settings/given-settings.ts'
+import type { Settings } from '../../admin/settings/settings.ts'
 import { versionOf } from '../../work/jobs/deployment.ts'
-import { asForwarder, type Forwarder } from '../../postgres/wakes/forwarder-alias.ts'
 import type { Notifier } from '../../postgres/wakes/notifier.ts'
 import { targetPolicyOf } from '../../webhooks/sending/targets/allowed-targets.ts'
 import { createDelivery, type AttemptReport, type Delivery } from '../../webhooks/engine/attempt/attempt.ts'
@@ -42,13 +40,13 @@ import { workerName } from './worker-name.ts'
 /** The options of {@link startDelivery}. */
 export interface DeliverySetup {
   db: Db
-  settings: GivenSettings
+  settings: Settings
   sealer: Sealer | null
   ports: Ports
   /** @internal The formats of an app. */
   formats?: LocalFormats | undefined
   engine?: Partial<EngineSettings>
-  onAttempt?: (report: AttemptReport & { webhook: WebhookAliases }) => void
+  onAttempt?: (report: AttemptReport) => void
   onPush?: PushSetup['onPush']
   onClaim?: (report: ClaimReport) => void
   /** @internal Events have become runs. */
@@ -59,13 +57,6 @@ export interface DeliverySetup {
   formatKeys?: readonly string[] | undefined
   /** @internal Of the app that it runs in. Default: it is a forwarder. */
   deployment?: WorkerCode | undefined
-}
-
-interface WebhookAliases {
-  /** @deprecated Use `version`. */
-  fence: number
-  /** @deprecated Use `unorderedRetries`. */
-  loose: number
 }
 
 /** What all deliveries in a process share. */
@@ -99,8 +90,6 @@ export function createSharedDelivery(
 /** The running notifier and delivery engine of this process. */
 export interface RunningDelivery {
   notifier: Notifier
-  /** @deprecated Use `notifier`. */
-  forwarder: Forwarder
   metrics: Metrics
   /** Makes single delivery attempts without the engine, for test events. */
   delivery: (installationId: string) => Delivery
@@ -115,9 +104,9 @@ export interface RunningDelivery {
 }
 
 /** Starts to listen and to deliver. */
-export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: GivenPorts }): RunningDelivery {
+export function startDelivery(given: DeliverySetup): RunningDelivery {
   const worker = given.db.worker ?? given.shared?.worker ?? workerName('forwarder')
-  const setup = { ...given, db: { ...given.db, worker }, ports: completePorts(given.ports) }
+  const setup = { ...given, db: { ...given.db, worker } }
   const { db, settings, ports } = setup
   const presence = new Presence({ ...setup, code: setup.deployment ?? { version: versionOf(process.env) } })
   const unannounced = settings.sleep ? watchUnannouncedEvents(ports.log) : undefined
@@ -127,11 +116,7 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
   const onAttempt = (report: AttemptReport): void => {
     metrics.onAttempt(report)
     if (report.attempt === 1) unannounced?.onAttempt(report.event)
-    const { webhook } = report
-    setup.onAttempt?.({
-      ...report,
-      webhook: { ...webhook, fence: webhook.version, loose: webhook.unorderedRetries },
-    })
+    setup.onAttempt?.(report)
   }
   const { sealer, formatKeys = [] } = setup
   const clock = createDatabaseClock(db, ports)
@@ -181,7 +166,6 @@ export function startDelivery(given: Omit<DeliverySetup, 'ports'> & { ports: Giv
   notifier.start()
   return {
     notifier,
-    forwarder: asForwarder(notifier, ports),
     metrics,
     delivery,
     async stop({ order, ...options }) {

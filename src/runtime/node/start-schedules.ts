@@ -2,20 +2,19 @@ import { passingRefused } from '../../postgres/db/set-aside.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { publishAlerts } from '../../admin/health/alerts.ts'
 import { earlier } from '../../base/ports/earlier.ts'
-import { completePorts, type GivenPorts } from '../../base/ports/given-ports.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { defaultPolls, type Polls } from '../../base/ports/waker.ts'
 import { nextSweepInMs } from '../../work/queues/next-sweep.ts'
 import { pageSize, tickSchedules } from '../../work/schedules/tick-schedules.ts'
-import { notifierIn, type GivenNotifier } from '../../postgres/wakes/forwarder-alias.ts'
 import type { Notifier } from '../../postgres/wakes/notifier.ts'
 import { afterWrites, cleanUp, cleanUpPauseMs } from './clean-up.ts'
 import { recur, type TaskReport } from './recurring.ts'
 
 /** The options of {@link startSchedules}. The notifier is started elsewhere. */
-export type SchedulesSetup = GivenNotifier & {
+export interface SchedulesSetup {
+  notifier: Notifier
   db: Db
-  ports: GivenPorts
+  ports: Ports
   /** How often to poll if no wakes arrive. Default: from a second to a minute. */
   poll?: Polls
 }
@@ -31,9 +30,7 @@ export interface RunningSchedules {
  * sleeps until the next due time or a wake. If nothing is due and wakes arrive, it sends no statements.
  */
 export function startSchedules(setup: SchedulesSetup): RunningSchedules {
-  const { db, poll = defaultPolls } = setup
-  const notifier = notifierIn(setup)
-  const ports = completePorts(setup.ports)
+  const { db, notifier, ports, poll = defaultPolls } = setup
   const stopping = new AbortController()
   const shared = { notifier, ports, poll, signal: stopping.signal }
   const loops = Promise.all([

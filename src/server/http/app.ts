@@ -1,5 +1,6 @@
 import type { Hono, MiddlewareHandler } from 'hono'
 import { coreRoutes } from '../../base/api/routes/routes.ts'
+import { assertAbsent } from '../../base/errors/assert.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { problemsBelow } from './base-path.ts'
 import { gateOf, passGate, problemFor } from './admit.ts'
@@ -8,7 +9,6 @@ import type { AppOptions } from './context.ts'
 import { createRouter } from './create-router.ts'
 import { crossOrigin } from './cross-origin.ts'
 import { findRoute } from './find-route.ts'
-import { currentOptions, type DeprecatedOptions } from './given-options.ts'
 import { guardV1 } from './guard-v1.ts'
 import { activityHandlers } from './handlers/activity.ts'
 import { channelHandlers } from './handlers/channels.ts'
@@ -48,12 +48,8 @@ import { liveCacheControl } from './server-sent-events.ts'
  *   the base path is invalid
  */
 export function createApp<YourHono = unknown>(options: AppOptions): Hono & YourHono
-/** @deprecated Pass an `attach` that takes a subject, a `delivery` with `tell`, and a clock with `date`. */
-export function createApp(options: DeprecatedOptions): Hono
-// again, because `Parameters<typeof createApp>` takes the last signature
-export function createApp(options: AppOptions): Hono
-export function createApp(given: AppOptions | DeprecatedOptions): Hono {
-  const options = currentOptions(given)
+export function createApp(options: AppOptions): Hono {
+  assertAbsent(options, { afterPublish: '`onNewWork`' })
   const { maxBodyBytes, basePath = '' } = options
   if (maxBodyBytes !== undefined && !(Number.isSafeInteger(maxBodyBytes) && maxBodyBytes > 0)) {
     throw new MillraceError('INVALID_SETTING', 'maxBodyBytes must be a whole number above 0')

@@ -18,7 +18,6 @@ import type { Sealer } from '../../webhooks/sealing/seal.ts'
 import type { TargetPolicy } from '../../webhooks/sending/targets/target-url.ts'
 import type { Authorize } from './app-login.ts'
 import type { Gate } from './auth.ts'
-import type { ClaimWait } from './deprecated-waits.ts'
 import type { WaitLimits } from './places.ts'
 
 /** The options of {@link createApp}. */
@@ -48,8 +47,6 @@ export interface AppOptions {
    * to wake a forwarder. If it throws, that is logged.
    */
   onNewWork?: (work: NewWork) => void
-  /** Called after each publish, even if it was repeated. If it throws, that is logged. */
-  afterPublish?: (info: PublishInfo) => void
   /** Called after a webhook was created, changed or deleted. If it throws, that is logged. */
   onWebhookChange?: (info: WebhookInfo) => void
   /** How many requests can wait at once. Beyond that, they get a 429. */
@@ -62,8 +59,6 @@ export interface AppOptions {
   publicUrl?: string | null
   /** Wakes requests that wait for events or messages. Default: they poll. */
   attach?: AttachWaker
-  /** @deprecated Use `attach`, which wakes waiting claims, too. */
-  claimWait?: ClaimWait
   /**
    * Sends and receives notifications on user channels. Absent: the endpoints report that this host has none.
    */
@@ -134,17 +129,6 @@ export interface NewWork extends Written {
   wakes: Exclude<Route['wakes'], 'nothing'>
   /** Hono's context of the request. On some platforms, its `executionCtx` keeps an invocation running. */
   context: Context
-}
-
-/** The stream to which something was published. */
-export interface PublishInfo {
-  /** The stream's number in the database, which wakes use. */
-  streamId: number
-  stream: string
-  /** Hono's context of the request. On some platforms, its `executionCtx` keeps an invocation running. */
-  context: Context
-  /** @deprecated Use `context.req.raw`. */
-  request: Request
 }
 
 /** Which webhook changed. */

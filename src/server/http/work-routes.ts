@@ -2,7 +2,6 @@ import type { Hono } from 'hono'
 import { routesOfWork } from '../../base/api/routes/routes.ts'
 import { gateOf } from './admit.ts'
 import type { AppOptions } from './context.ts'
-import { currentOptions, type DeprecatedOptions } from './given-options.ts'
 import { jobPageHandlers } from './handlers/job-page.ts'
 import { jobHandlers } from './handlers/jobs.ts'
 import { lockHandlers } from './handlers/locks.ts'
@@ -12,20 +11,14 @@ import { scheduleHandlers } from './handlers/schedules.ts'
 import { topicHandlers } from './handlers/topics.ts'
 import { resource } from './resource.ts'
 
+/** An app of any version of Hono. */
 type AnyHono = Record<'on' | 'all' | 'fetch', (...given: never) => unknown>
 
 /**
  * Queues, jobs, topics, locks and schedules, for the app's option `workRoutes`. It is optional because it needs the
  * library for cron expressions. On a Hono app of your own, the routes need a key, too.
  */
-export function workRoutes(app: Hono, options: AppOptions): void
-/** For an app of another version of Hono. */
-export function workRoutes(app: AnyHono, options: AppOptions): void
-/** @deprecated See `createApp`. */
-export function workRoutes(app: Hono, options: DeprecatedOptions): void
-export function workRoutes(app: Hono, options: AppOptions): void
-export function workRoutes(app: AnyHono, given: AppOptions | DeprecatedOptions): void {
-  const options = currentOptions(given)
+export function workRoutes(app: AnyHono, options: AppOptions): void {
   const handlers = {
     ...queueHandlers(options),
     ...queueMessageHandlers(options),

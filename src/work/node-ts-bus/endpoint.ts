@@ -6,7 +6,6 @@ import type { ClaimedMessage, NewMessage } from '../queues/message.ts'
 import { sendMessages } from '../queues/send-messages.ts'
 import { publishToTopic } from '../queues/topics.ts'
 import { createSettler } from '../queues/work/settler.ts'
-import { notifierIn, type GivenNotifier } from '../../postgres/wakes/forwarder-alias.ts'
 import { createNotifier, type Notifier } from '../../postgres/wakes/notifier.ts'
 import { sql } from 'drizzle-orm'
 import { findQueue, provision, verify } from './addresses.ts'
@@ -107,7 +106,8 @@ function openStore(
   polls: Polls,
   ports: Ports,
 ): { db: Db; notifier: Notifier; owned: boolean } {
-  if (options.db === undefined) return { ...pick(options.millrace), owned: false }
+  if (options.db === undefined)
+    return { db: options.millrace.db, notifier: options.millrace.notifier, owned: false }
   const { db } = options
   const notifier = createNotifier({
     connect: (signal) => db.connectDirect({ signal }),
@@ -117,10 +117,6 @@ function openStore(
     polls,
   })
   return { db, notifier, owned: true }
-}
-
-function pick(store: GivenNotifier & { db: Db }): { db: Db; notifier: Notifier } {
-  return { db: store.db, notifier: notifierIn(store) }
 }
 
 /** Reports a wrong address or missing tables at once, even if the bus only sends. */

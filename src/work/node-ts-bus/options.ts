@@ -1,15 +1,16 @@
 import { assertInteger } from '../../base/errors/assert.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { invalidInput } from '../../base/errors/millrace-error.ts'
-import type { GivenPorts } from '../../base/ports/given-ports.ts'
+import type { Ports } from '../../base/ports/ports.ts'
 import { pollsOf, type PollOptions, type Polls } from '../../base/ports/waker.ts'
 import type { NewMessage } from '../queues/message.ts'
 import { defaultMaxAttempts } from '../queues/validate-message.ts'
 import { assertSharedName } from '../../base/names/names.ts'
-import type { GivenNotifier } from '../../postgres/wakes/forwarder-alias.ts'
+import type { Notifier } from '../../postgres/wakes/notifier.ts'
 
 /** An existing store, as returned by `createMillrace`. */
-export type SharedStore = GivenNotifier & {
+export interface SharedStore {
+  readonly notifier: Notifier
   readonly db: Db
 }
 
@@ -65,7 +66,7 @@ export interface BusEndpointSettings extends PollOptions {
    */
   listen?: boolean
   /** Clock, random numbers and log. Default: the system's, with the bus's logger. */
-  ports?: GivenPorts
+  ports?: Ports
 }
 
 /** All options of a bus endpoint. */

@@ -16,7 +16,6 @@ import {
   type DeadLetterPage,
   type RedriveOptions,
 } from '../queues/dead-letters.ts'
-import { completePorts } from '../../base/ports/given-ports.ts'
 import type { Log } from '../../base/ports/ports.ts'
 import { createSystemPorts } from '../../base/ports/system-ports.ts'
 import { decodeAttributes, encodeAttributes } from './attributes.ts'
@@ -83,7 +82,7 @@ export class MillraceTransport implements Transport<BusReceipt> {
   /** @throws INVALID_NAME, INVALID_INPUT naming the option */
   constructor(options: MillraceTransportOptions) {
     const busLog = createBusLog()
-    const ports = completePorts(options.ports ?? createSystemPorts(busLog))
+    const ports = options.ports ?? createSystemPorts(busLog)
     this.#log = ports.log
     this.#attachLog = busLog.attach
     this.#messageOptions = options.messageOptions ?? (() => ({}))

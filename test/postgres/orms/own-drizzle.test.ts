@@ -1,7 +1,11 @@
+import { sql } from 'drizzle-orm'
 import { drizzle } from 'drizzle-orm/node-postgres'
+import { pgTable, text } from 'drizzle-orm/pg-core'
 import pg from 'pg'
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, expect, expectTypeOf, it, onTestFinished } from 'vitest'
 import { inTransactionOf, type TransactionOf } from '../../../src/postgres/db/adapters/in-transaction-of.ts'
+import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
+import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import type { TestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
 
@@ -58,3 +62,15 @@ it.each([0, 1, 2])(
     expect((await db.execute('select n from lines order by n')).rows).toEqual([{ n: 0 }, { n: 4 }])
   },
 )
+
+it("the store's transaction is one of the app's own database, with relational queries in a savepoint", async () => {
+  const own = drizzle({ client: openPool(), schema: { notes: pgTable('notes', { text: text() }) } })
+  type Own = Parameters<Parameters<typeof own.transaction>[0]>[0]
+  expectTypeOf<Own>().toExtend<Parameters<Parameters<Millrace['transaction']>[0]>[0]>()
+  const store = createMillrace({ db: createNodePostgresDb({ drizzle: own }) })
+  const notes = await store.transaction(async (tx) => {
+    await (tx as typeof own).execute(sql`create temporary table notes as select 'kept' as text`)
+    return (tx as Own).transaction((savepoint) => savepoint.query.notes.findMany())
+  })
+  expect(notes).toEqual([{ text: 'kept' }])
+})

@@ -24,6 +24,11 @@ describe.each([
   ['deno', onDeno],
   ['workerd', inWorkerd],
 ])('the edge app for %s', (name, createEdge) => {
+  it('refuses settings for the API, and jobs, which it would ignore', () => {
+    expect(() => createEdge(ports, { api: { maxBodyBytes: 1 } } as object)).toThrow(/api.*use `createApp`/)
+    expect(() => createEdge(ports, { deployment() {} } as object)).toThrow(/deployment.*use `defineApp`/)
+  })
+
   it.each([
     ['ep-a-pooler.eu-central-1.aws.neon.tech', 'neon-http'],
     ['ep-a.us-east-1.postgres.vercel-storage.com', 'neon-http'],

@@ -64,9 +64,9 @@ const unreachable = () => createNodePostgresDb({ url: 'postgres://someone:a-pass
 const event = { type: 'a', data: 1 }
 
 describe('the hooks of the app', () => {
-  it('hear of each publish, also of a repeat, by the number and name of the stream', async () => {
+  it('hear of each publish, also of a repeat, by the number of the stream', async () => {
     const heard: object[] = []
-    const { api } = appWith({ afterPublish: (info) => void heard.push(info) })
+    const { api } = appWith({ onNewWork: (info) => void heard.push(info) })
     const stream = freshName()
     const key = { 'idempotency-key': 'k' }
     await api.call('POST', `/v1/streams/${stream}/events`, event, key)
@@ -76,7 +76,7 @@ describe('the hooks of the app', () => {
       db,
       sql`select s.id from ${db.tables.streams} s where s.name = ${stream}`,
     )
-    const info = { streamId: row?.id, stream, context: expect.any(Object), request: expect.any(Request) }
+    const info = { wakes: 'stream', streamIds: [row?.id], context: expect.any(Object) }
     expect(heard).toEqual([info, info])
   })
 
@@ -97,10 +97,10 @@ describe('the hooks of the app', () => {
   })
 
   it('do not fail the publish that is already stored when they throw', async () => {
-    const afterPublish = () => {
+    const onNewWork = () => {
       throw new Error('the queue is down')
     }
-    const { api, lines } = appWith({ afterPublish })
+    const { api, lines } = appWith({ onNewWork })
     await expectJson(await api.call('POST', `/v1/streams/${freshName()}/events`, event), 201)
     expect(lines).toMatchObject([{ level: 'error', facts: { error: 'the queue is down' } }])
   })
@@ -210,6 +210,10 @@ describe('the settings of the app', () => {
 
   it.each([0, -1, 1.5, Number.NaN])('refuse the body limit %s', (maxBodyBytes) => {
     expect(() => appWith({ maxBodyBytes })).toThrow(expect.objectContaining({ code: 'INVALID_SETTING' }))
+  })
+
+  it('refuse a hook that would never be called', () => {
+    expect(() => appWith({ afterPublish() {} } as object)).toThrow(/afterPublish.*use `onNewWork`/)
   })
 
   it('take another body limit', async () => {

@@ -27,7 +27,7 @@ it('the middleware of a given gate runs once, around the route', async () => {
   const seen: unknown[] = []
   const api = wholeApp({
     db: shared.db,
-    afterPublish: () => void seen.push(user.getStore()),
+    onNewWork: () => void seen.push(user.getStore()),
     gate: {
       ...inner,
       middleware: (c, next) =>

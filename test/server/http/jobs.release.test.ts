@@ -2,18 +2,20 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { sql } from 'drizzle-orm'
+import type { ExecutionContext } from 'hono'
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest'
 import type { RunFilter } from '../../../src/base/api/job.ts'
 import { createClient, type Client } from '../../../src/client/client.ts'
 import type { JobClient } from '../../../src/client/jobs.ts'
 import { followRun, type LiveRun } from '../../../src/client/live.ts'
-import { createEdge } from '../../../src/runtime/edge/create-edge.ts'
+import { createApi } from '../../../src/runtime/host/api.ts'
 import { createDeployment } from '../../../src/work/jobs/deployment.ts'
 import { createMillrace } from '../../../src/millrace.ts'
 import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { createRunHandler } from '../../../src/work/steps/run-handler.ts'
 import { envOf, run, type CommandResult } from '../../cli/support/run.ts'
+import { openJobDrains } from '../../runtime/edge/support/job-drains.ts'
 import { startApiServer, type ApiServer } from '../../support/api-server.ts'
 import { checkedClient } from './support/checked-client.ts'
 import { startOrderJobs, type OrderJobs } from './support/order-jobs.ts'
@@ -372,12 +374,13 @@ it('N5: in a serverless app, a signal over HTTP continues the run, and its token
     env,
   })
   await deployment.sync(db)
-  const edge = createEdge(ports, { openDb: () => db, deployment: async () => deployment })
+  const { resources, drains } = openJobDrains(db, env, async () => deployment)
+  const api = await createApi(resources, drains)
   const invoke: typeof fetch = async (address, init) => {
     const left: Promise<unknown>[] = []
-    const response = await edge.fetch(new Request(address, init), env, {
+    const response = await api.fetch(new Request(address, init), env, {
       waitUntil: (work) => void left.push(work),
-    })
+    } as ExecutionContext)
     while (left.length > 0) await left.pop()
     return response
   }

@@ -119,7 +119,7 @@ describe.each(versions)('in an app of %s', (_, Host) => {
       })
       .route(
         '/api',
-        wholeApp({ db: shared.db, afterPublish: ({ context }) => void heard.push(context.get('user')) }),
+        wholeApp({ db: shared.db, onNewWork: ({ context }) => void heard.push(context.get('user')) }),
       )
       .get('/api/v1/users', (c) => c.text('users'))
     expect(await (await host.request('/api/v1/users')).text()).toBe('users')

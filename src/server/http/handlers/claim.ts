@@ -6,7 +6,6 @@ import { returnMessages } from '../../../work/queues/settle-messages.ts'
 import { createSharedClaims } from '../../../work/queues/shared-calls.ts'
 import { readOptionalObject } from '../body.ts'
 import type { AppOptions } from '../context.ts'
-import { claimWakerOf } from '../deprecated-waits.ts'
 import { inPlace } from '../places.ts'
 import type { Handler } from '../resource.ts'
 import { jsonText, withData } from '../verbatim.ts'
@@ -35,8 +34,7 @@ export function claim(options: AppOptions): Handler<'POST /v1/queues/:queue/clai
   }
 }
 
-function attachToQueue({ db, ports, attach, claimWait }: AppOptions): (queue: string) => Promise<Waker> {
-  if (claimWait !== undefined) return (queue) => claimWakerOf(claimWait, queue, ports)
+function attachToQueue({ db, ports, attach }: AppOptions): (queue: string) => Promise<Waker> {
   const poll = (): Waker => attachToPolls(ports)('all')
   // claiming requires the scope `read`, and creating a queue requires `publish`
   return attach === undefined ? async () => poll() : attachToQueues(db, attach, poll)

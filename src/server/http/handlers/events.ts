@@ -3,7 +3,7 @@ import { withoutInternalHeaders } from '../../../events/streams/internal-headers
 import { publishEvents } from '../../../events/streams/publish-events.ts'
 import { isParsed } from '../../../events/streams/validate-event.ts'
 import { dataLimits, readBody } from '../body.ts'
-import { notifyHost, type AppOptions } from '../context.ts'
+import type { AppOptions } from '../context.ts'
 import { parsePublishBody } from '../publish-body.ts'
 import type { Appended, Handler, Handlers } from '../resource.ts'
 import { readStream } from './read.ts'
@@ -44,8 +44,6 @@ function publish(options: AppOptions): Handler<'POST /v1/streams/:stream/events'
     )
     if (published.replayed) c.header('idempotent-replayed', 'true')
     const { streamId } = published
-    // also for a repeated publish, because the first call may have failed before this
-    notifyHost(options.ports, options.afterPublish, { streamId, stream, context: c.hono, request: c.req.raw })
     const offsets = published.offsets.map(view.offsets.show)
     return { response: c.json(single ? { offset: offsets[0] } : { offsets }, 201), streamId }
   }

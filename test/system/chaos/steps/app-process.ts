@@ -7,13 +7,16 @@ import pg from 'pg'
 import { defineApp } from '../../../../src/app/entries/node-app.ts'
 import { runtimeOf } from '../../../../src/app/lifecycle/runtime.ts'
 import type { DrizzlePg, TxOption } from '../../../../src/postgres/db/port.ts'
-import { createEdge } from '../../../../src/runtime/edge/node-edge.ts'
+import type { Environment } from '../../../../src/admin/settings/settings.ts'
+import type { Drains } from '../../../../src/runtime/edge/drain-dispatcher.ts'
+import { openProcessPool } from '../../../../src/runtime/edge/process-pool.ts'
 import type { WakeQueue } from '../../../../src/runtime/edge/wake-queue.ts'
-import { createSystemPorts, silentLog } from '../../../../src/base/ports/system-ports.ts'
+import { silentLog } from '../../../../src/base/ports/system-ports.ts'
 import { giveUp, retryAfter } from '../../../../src/work/steps/give-up.ts'
 import type { JobLog } from '../../../../src/work/steps/job-code.ts'
 import type { StepAttempt } from '../../../../src/work/steps/step-attempt.ts'
 import { callable, type Callable, type Step, type StepContext } from '../../../../src/work/steps/step.ts'
+import { openJobDrains } from '../../../runtime/edge/support/job-drains.ts'
 import { hostJob, type HostedJob } from '../../../work/steps/support/host-job.ts'
 import { declareApprovals } from '../statuses/approvals.ts'
 import { declareVideos } from '../statuses/video-jobs.ts'
@@ -143,16 +146,18 @@ async function noteRepeat({ name, message }: StepAttempt): Promise<void> {
   )
 }
 
-const edge = createEdge(createSystemPorts(), { deployment: () => app.deployment })
+function openDrains(env: Environment): Drains {
+  return openJobDrains(openProcessPool({ url: process.env.DATABASE_URL }), env, () => app.deployment).drains
+}
 
 /** The test sends a message after each of its writes. */
 function drainWhenWoken(): void {
   const queue: WakeQueue = {
     send: async (wake, { delaySeconds = 0 } = {}) =>
-      void setTimeout(() => void edge.drainWakes(env, [wake], 60_000), delaySeconds * 1000),
+      void setTimeout(() => void drains.drainWakes([wake], 60_000), delaySeconds * 1000),
   }
-  const env = { ...process.env, MILLRACE_QUEUE: queue }
-  process.on('message', () => edge.deliver(env, () => {})({ streamIds: 'all' }))
+  const drains = openDrains({ ...process.env, MILLRACE_QUEUE: queue })
+  process.on('message', () => drains.wake({ streamIds: 'all' }))
 }
 
 async function keepDraining(drain: () => Promise<unknown>, everyMs: number): Promise<never> {
@@ -164,8 +169,10 @@ declareApprovals(videos)
 
 if (process.argv[2] === 'workers') await Promise.all([app.start(), videos.start()])
 else if (process.argv[2] === 'woken drains') drainWhenWoken()
-else
+else {
+  const drains = openDrains(process.env)
   await Promise.all([
-    keepDraining(() => edge.drainAll(process.env, 2000), 100),
+    keepDraining(() => drains.drainAll(2000), 100),
     keepDraining(() => runtimeOf(videos).drainAll(5000), 400),
   ])
+}

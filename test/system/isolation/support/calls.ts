@@ -4,7 +4,7 @@ import type { Shop } from './shop.ts'
 
 /** The objects that have calls. */
 export function handlesOf({ app, store, client, orders, report }: Shop): Record<string, object> {
-  const { db: _db, notifier: _notifier, forwarder: _forwarder, ...calls } = store
+  const { db: _db, notifier: _notifier, ...calls } = store
   const { store: _store, alerts: _alerts, ...ofApp } = app
   return {
     app: ofApp,
