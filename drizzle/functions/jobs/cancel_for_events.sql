@@ -34,7 +34,7 @@ BEGIN
       UNION ALL SELECT d.id, d.sent_at, d.headers FROM "millrace"."dead_letters" d WHERE d.id = u.id LIMIT 1) m
     WHERE CASE WHEN m.headers ->> 'millrace-stream' IS NULL THEN m.sent_at <= l.published_at
       ELSE (m.headers ->> 'millrace-offset')::bigint < l."offset" END
-      -- its key isn't final, so settle_early does it
+      -- its key isn't final, so settle_early_runs does it
       AND NOT "millrace"."is_early"(p_queue_id, m.id);
   IF v_ids IS NOT NULL THEN
     PERFORM "millrace"."cancel_runs"(v_ids, format('the event %s has cancelled it', "millrace"."cut_text"(v_types, 1000)), true);

@@ -1,5 +1,5 @@
--- Gives its options to a run that was created without them (J6), if its lease is still the given one. See resend_run.
--- An early run waits for settle_early instead, because earlier events may change what becomes of it.
+-- Gives its options to a run that was created without them (J6), if its lease is still the given one. See apply_run_options.
+-- An early run waits for settle_early_runs instead, because earlier events may change what becomes of it.
 CREATE OR REPLACE FUNCTION "millrace"."decide_run"(p_id bigint, p_lease uuid, p_choice jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
@@ -16,7 +16,7 @@ BEGIN
       WHERE m.id = p_id;
     PERFORM "millrace"."wake_queue"(v_run.queue_id);
   ELSE
-    PERFORM "millrace"."resend_run"(v_run, p_choice);
+    PERFORM "millrace"."apply_run_options"(v_run, p_choice);
   END IF;
 END
 $$;

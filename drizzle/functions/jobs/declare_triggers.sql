@@ -32,7 +32,7 @@ BEGIN
     WHERE t.queue_id = p_queue_id AND t.stream_id <> ALL (CASE WHEN t.cancels THEN v_cancelling ELSE v_starting END)
       AND t.retired_at IS NULL;
   -- route_to_job knows no early runs
-  PERFORM "millrace"."release_early"(t, '{}') FROM "millrace"."job_triggers" t
+  PERFORM "millrace"."release_early_runs"(t, '{}') FROM "millrace"."job_triggers" t
     WHERE t.queue_id = p_queue_id AND t.routing IS NULL AND t.early_runs IS NOT NULL;
   DELETE FROM "millrace"."cancellations" c WHERE c.queue_id = p_queue_id AND v_cancelling = '{}';
 END

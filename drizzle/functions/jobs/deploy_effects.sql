@@ -15,11 +15,11 @@ BEGIN
         SELECT jsonb_build_object('job', t.name, 'stream', s.name, 'events', count(*))
           FROM ended t JOIN "millrace"."streams" s ON s.id = t.stream_id
           LEFT JOIN "millrace"."renamed_jobs"(p_declarations) r ON r.o_name = t.name
-          CROSS JOIN unnest("millrace"."wanted_events"(t.whole, t."offset", "millrace"."last_offset"(), 1000)) AS e ("offset")
+          CROSS JOIN unnest("millrace"."wanted_offsets"(t.whole, t."offset", "millrace"."last_offset"(), 1000)) AS e ("offset")
           WHERE NOT EXISTS (
             SELECT FROM "millrace"."job_triggers" n JOIN "millrace"."queues" o ON o.id = n.queue_id
               WHERE o.name = ANY (r.o_others) AND n.stream_id = t.stream_id AND NOT n.cancels AND n.retired_at IS NULL
-                AND "millrace"."wanted_events"(n, e."offset" - 1, e."offset", 1) <> '{}')
+                AND "millrace"."wanted_offsets"(n, e."offset" - 1, e."offset", 1) <> '{}')
           GROUP BY t.name, s.name ORDER BY t.name, s.name),
       'unhandled', ARRAY(
         SELECT j.declaration ->> 'name' FROM "millrace"."jobs" j JOIN "millrace"."deployments" d ON d.id = j.deployment_id

@@ -39,8 +39,8 @@ BEGIN
         v_horizons := v_horizons || jsonb_build_object(v_trigger.stream_id, ("millrace"."horizon"(v_trigger.stream_id)).o_horizon);
       END IF;
       v_through := (v_horizons ->> v_trigger.stream_id::text)::bigint;
-      PERFORM "millrace"."skip_unwanted"(v_trigger, v_through);
-      SELECT * INTO v_page FROM "millrace"."offer_page"(v_trigger, least(v_through, CASE WHEN NOT v_trigger.cancels THEN v_bound END),
+      PERFORM "millrace"."skip_unwanted_events"(v_trigger, v_through);
+      SELECT * INTO v_page FROM "millrace"."page_to_offer"(v_trigger, least(v_through, CASE WHEN NOT v_trigger.cancels THEN v_bound END),
         v_bytes, v_job.declaration ? CASE WHEN v_trigger.cancels THEN 'hasCancelKey' ELSE 'hasRunOptions' END);
       v_bytes := v_bytes - v_page.o_bytes;
       v_waits := v_waits OR v_page.o_waits;

@@ -21,7 +21,7 @@ BEGIN
   FOR v_event IN
     SELECT w.cancels, e.*, (SELECT s.name FROM "millrace"."streams" s WHERE s.id = w.stream_id) AS stream FROM (
         SELECT t.stream_id, t.cancels, u."offset" FROM "millrace"."job_triggers" t
-          CROSS JOIN unnest("millrace"."waiting_events"(t, greatest(t."offset", p_after), p_through, 1000, true)) AS u ("offset")
+          CROSS JOIN unnest("millrace"."waiting_offsets"(t, greatest(t."offset", p_after), p_through, 1000, true)) AS u ("offset")
           WHERE t.queue_id = (v_triggers[1]).queue_id AND t.routing = p_routing AND t.retired_at IS NULL
           ORDER BY u."offset", t.cancels DESC LIMIT 1000) w
       CROSS JOIN LATERAL (

@@ -27,11 +27,11 @@ BEGIN
     CONTINUE WHEN NOT FOUND;
     IF NOT v_trigger.cancels THEN
       IF v_trigger.early_runs IS NOT NULL THEN
-        v_page.choices := "millrace"."settle_early"(v_trigger, v_page.choices, v_page.through, v_page.ahead);
+        v_page.choices := "millrace"."settle_early_runs"(v_trigger, v_page.choices, v_page.through, v_page.ahead);
       END IF;
-      PERFORM "millrace"."start_chosen"(v_trigger, v_page.choices);
+      PERFORM "millrace"."start_chosen_runs"(v_trigger, v_page.choices);
     END IF;
-    PERFORM "millrace"."move_trigger"(v_trigger, v_page.through, v_page.ahead, v_page.seen);
+    PERFORM "millrace"."advance_trigger"(v_trigger, v_page.through, v_page.ahead, v_page.seen);
   END LOOP;
 
   IF v_triggers = '{}' OR NOT EXISTS (SELECT FROM "millrace"."cancellations" c WHERE c.queue_id = v_queue_id) THEN

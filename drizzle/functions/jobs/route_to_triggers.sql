@@ -41,7 +41,7 @@ BEGIN
     ELSIF v_trigger.routing IS NULL THEN
       SELECT * INTO v_page FROM "millrace"."route_to_job"(v_stream_id, v_trigger.queue_id, v_horizon);
     ELSE
-      SELECT 0 AS o_routed, "millrace"."skip_unwanted"(v_trigger.whole, v_horizon) AS o_more INTO v_page;
+      SELECT 0 AS o_routed, "millrace"."skip_unwanted_events"(v_trigger.whole, v_horizon) AS o_more INTO v_page;
       -- for a forwarder, which wakes the app
       PERFORM "millrace"."wake_queue"(j.queue_id) FROM "millrace"."jobs" j
         WHERE j.queue_id = v_trigger.queue_id AND (SELECT d.url FROM "millrace"."deployments" d WHERE d.id = j.deployment_id) IS NOT NULL;

@@ -1,5 +1,5 @@
 -- Creates early runs, for a call whose code may be outdated (J5, R26). They have the caller's options, but don't start. Their
--- events still wait for a process that runs the job, and settle_early then gives them its options.
+-- events still wait for a process that runs the job, and settle_early_runs then gives them its options.
 --
 -- So nothing here may be final: no trigger moves, and no other run is replaced or cancelled. A run that would do that is sent
 -- without its dedupe key, and locate_run prefers it. `early_runs` of the trigger gets the id of each event's run, or of the early
@@ -65,7 +65,7 @@ BEGIN
           WHEN v_takes_over THEN v_event.choice - '{dedupeKey,dedupeMode,dedupeWindowMs}'::text[] ELSE v_event.choice END);
         -- the others are sent together, which is much faster
         IF v_takes_over OR v_event.is_followed THEN
-          PERFORM "millrace"."start_chosen"(v_trigger, to_jsonb(v_unsent));
+          PERFORM "millrace"."start_chosen_runs"(v_trigger, to_jsonb(v_unsent));
           v_unsent := '{}';
           INSERT INTO "millrace"."runs" (id, queue_id, dedupe_key)
             SELECT m.id, v_queue_id, v_event."dedupeKey" FROM "millrace"."run_events" n JOIN "millrace"."messages" m ON m.id = n.run_id
@@ -76,7 +76,7 @@ BEGIN
       v_offsets := v_offsets || v_event."offset";
       v_ids := v_ids || v_id;
     END LOOP;
-    PERFORM "millrace"."start_chosen"(v_trigger, to_jsonb(v_unsent));
+    PERFORM "millrace"."start_chosen_runs"(v_trigger, to_jsonb(v_unsent));
     UPDATE "millrace"."job_triggers" t
       SET early_runs = v_early || (
         SELECT jsonb_object_agg(u.place, coalesce(u.id, (

@@ -26,7 +26,7 @@ BEGIN
     v_kept := ARRAY(SELECT j ->> 'name' FROM "millrace"."current_jobs"(p_others) j
       WHERE j -> 'on' @> jsonb_build_array(jsonb_build_object('stream', v_on.name)));
     -- an early run keeps its name if that still has code to choose its options
-    PERFORM "millrace"."release_early"(t, ARRAY(
+    PERFORM "millrace"."release_early_runs"(t, ARRAY(
         SELECT m.id FROM jsonb_each_text(t.early_runs) e JOIN "millrace"."messages" m ON m.id = e.value::bigint
           WHERE m.headers ->> 'millrace-undecided' = 'early'
             AND NOT EXISTS (SELECT FROM "millrace"."current_jobs"(ARRAY[q.name]) j WHERE j ? 'routing')))

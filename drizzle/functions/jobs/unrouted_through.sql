@@ -21,7 +21,7 @@ BEGIN
       WHERE t.queue_id = (SELECT q.id FROM "millrace"."queues" q WHERE q.name = p_queue)
         AND t.routing IS NOT NULL AND t.retired_at IS NULL AND least(h.head, p_through) > t."offset"
   LOOP
-    CONTINUE WHEN "millrace"."waiting_events"(v_trigger.whole, v_trigger."offset", v_trigger.through, 1, false) = '{}';
+    CONTINUE WHEN "millrace"."waiting_offsets"(v_trigger.whole, v_trigger."offset", v_trigger.through, 1, false) = '{}';
     v_queue_id := v_trigger.queue_id;
     v_through := greatest(v_through, v_trigger.through);
     v_starts := v_starts OR NOT v_trigger.cancels;

@@ -26,7 +26,7 @@ const optionFields = {
 /** What `runOptions` can give to the run of an event. Without a `key`, the run has the event's; with null, none. */
 export type ChosenOptions = { [Name in keyof typeof optionFields]?: NewMessage[Name] | undefined }
 
-/** What happens to an event: see drizzle/functions/jobs/send_chosen.sql and start_chosen.sql. */
+/** What happens to an event: see drizzle/functions/jobs/send_chosen.sql and start_chosen_runs.sql. */
 export interface Choice {
   /** Of its run, or of the runs that it cancels. */
   key?: string | undefined

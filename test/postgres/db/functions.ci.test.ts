@@ -526,9 +526,16 @@ describe('a role whose search path begins with a schema of somebody else', () =>
     for (const inner of [
       ...['apply_declarations', 'declare_job', 'declare_queue', 'declare_stream', 'declared_value'],
       ...['declare_formats', 'declared_formats', 'apps_to_wake'],
-      ...['route_to_job', 'trigger_start', 'waiting_queues', 'waiting_events', 'settle_early', 'resend_run'],
+      ...[
+        'route_to_job',
+        'trigger_start',
+        'waiting_queues',
+        'waiting_offsets',
+        'settle_early_runs',
+        'apply_run_options',
+      ],
       ...['renamed_jobs', 'all_job_names', 'current_jobs'],
-      ...['take_over_triggers', 'take_over_cron', 'replaced_queues', 'release_early'],
+      ...['take_over_triggers', 'take_over_cron', 'replaced_queues', 'release_early_runs'],
       ...['before_deploy', 'deploy_effects', 'declare_retention', 'default_retention', 'retention_of'],
       ...[
         'declare_triggers',
@@ -536,10 +543,17 @@ describe('a role whose search path begins with a schema of somebody else', () =>
         'passed_headers',
         'note_run_events',
         'unrouted_jobs',
-        'offer_page',
-        'wanted_events',
+        'page_to_offer',
+        'wanted_offsets',
       ],
-      ...['skip_unwanted', 'next_event', 'move_trigger', 'cancel_for_events', 'start_chosen', 'send_chosen'],
+      ...[
+        'skip_unwanted_events',
+        'next_event',
+        'advance_trigger',
+        'cancel_for_events',
+        'start_chosen_runs',
+        'send_chosen',
+      ],
     ])
       called.add(inner)
     await call('find_work', JSON.stringify({ maxDrains: 1, limit: 0, readyCount: 1 }))

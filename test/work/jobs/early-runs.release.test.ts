@@ -242,7 +242,9 @@ it('R26: a signal reaches an early run that is just getting its options', async 
   const run = await web.publish('a')
   const { id } = (await web.job.get(run))!
   const router = await begin()
-  await router.query(`select millrace.resend_run(m, '{}') from millrace.messages m where id = $1`, [id])
+  await router.query(`select millrace.apply_run_options(m, '{}') from millrace.messages m where id = $1`, [
+    id,
+  ])
   const signalling = web.job.signal(run, 'approval')
   await expect
     .poll(() =>

@@ -2,10 +2,8 @@
 --
 -- o_through: it has left out no event up to this offset. o_page is null if there is none. o_waits: the stream has events
 -- after the trigger's offset.
---
--- @param p_trigger a row of job_triggers
-CREATE OR REPLACE FUNCTION "millrace"."offer_page"(
-  p_trigger record,
+CREATE OR REPLACE FUNCTION "millrace"."page_to_offer"(
+  p_trigger "millrace"."job_triggers",
   p_horizon bigint,
   p_bytes bigint,
   p_with_data boolean,
@@ -36,14 +34,14 @@ BEGIN
   IF (v_next <= p_horizon) IS NOT TRUE THEN
     RETURN;
   END IF;
-  v_wanted := "millrace"."wanted_events"(p_trigger, p_trigger."offset", o_through, 1000);
+  v_wanted := "millrace"."wanted_offsets"(p_trigger, p_trigger."offset", o_through, 1000);
   IF cardinality(v_wanted) = 1000 THEN
     o_through := v_wanted[1000];
     v_seen := greatest(p_trigger.seen_through, o_through);
     v_until := least(p_horizon, p_trigger."offset" + 200000);
     IF NOT p_trigger.cancels AND v_seen < v_until AND coalesce(cardinality(p_trigger.routed_ahead), 0) < 2000 THEN
       v_ahead := ARRAY(
-        SELECT unnest("millrace"."wanted_events"(p_trigger, a."offset" - 1, a."offset", 1))
+        SELECT unnest("millrace"."wanted_offsets"(p_trigger, a."offset" - 1, a."offset", 1))
           FROM unnest("millrace"."events_ahead"(p_trigger.stream_id, p_trigger."offset", v_seen, v_until)) AS a ("offset"));
       p_trigger.seen_through := v_until;
     END IF;

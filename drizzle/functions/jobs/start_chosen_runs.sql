@@ -1,8 +1,6 @@
 -- The part of route_chosen that creates runs, like route_to_job. Some end at once: those that a later event has cancelled (J7),
 -- and those whose `runOptions` has failed (J6). They are sent without their keys, so that they wait for no other run.
---
--- @param p_trigger a row of job_triggers
-CREATE OR REPLACE FUNCTION "millrace"."start_chosen"(p_trigger record, p_choices jsonb) RETURNS void
+CREATE OR REPLACE FUNCTION "millrace"."start_chosen_runs"(p_trigger "millrace"."job_triggers", p_choices jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
 DECLARE

@@ -1,5 +1,5 @@
 -- The part of route_chosen for the events that start_early has had. Their runs get the options that were chosen now, or are
--- cancelled. Returns the choices that are left for start_chosen.
+-- cancelled. Returns the choices that are left for start_chosen_runs.
 --
 -- It only waits for a run to cancel it: the transaction that has signalled one may need the trigger next. decide_run
 -- gives a busy run its options, like one that `runOptions` has failed for.
@@ -7,9 +7,8 @@
 -- But decide_run only sees a run once it is claimed, and an outdated delay or key can put that off for long. So this first tries
 -- for 200 ms to lock all runs whose key changes, or whose delay gets over a second shorter. It holds no run while it sleeps.
 --
--- @param p_trigger a row of job_triggers
 -- @param p_through with p_ahead, the events of the page. Those without a choice are skipped
-CREATE OR REPLACE FUNCTION "millrace"."settle_early"(p_trigger record, p_choices jsonb, p_through bigint, p_ahead bigint[]) RETURNS jsonb
+CREATE OR REPLACE FUNCTION "millrace"."settle_early_runs"(p_trigger "millrace"."job_triggers", p_choices jsonb, p_through bigint, p_ahead bigint[]) RETURNS jsonb
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (cached_plan, index_scans) AS $$
 DECLARE
@@ -82,7 +81,7 @@ BEGIN
       v_is_free := pg_try_advisory_xact_lock("millrace"."key_lock"(p_trigger.queue_id, v_run.key));
     END IF;
     IF v_is_free THEN
-      PERFORM "millrace"."resend_run"(v_run, v_event.choice);
+      PERFORM "millrace"."apply_run_options"(v_run, v_event.choice);
     ELSIF v_keeps_key AND v_event.id IS DISTINCT FROM (
       SELECT k.message_id FROM "millrace"."dedupe_keys" k WHERE k.queue_id = p_trigger.queue_id AND k.key = v_key
     ) THEN

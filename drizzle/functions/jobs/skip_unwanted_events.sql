@@ -1,8 +1,6 @@
 -- Moves a trigger that only the app can route past the events that it doesn't select. So those wake no app, and retention
 -- doesn't wait for one. Returns whether to call again; null: another call has the trigger.
---
--- @param p_trigger a row of job_triggers
-CREATE OR REPLACE FUNCTION "millrace"."skip_unwanted"(p_trigger record, p_horizon bigint) RETURNS boolean
+CREATE OR REPLACE FUNCTION "millrace"."skip_unwanted_events"(p_trigger "millrace"."job_triggers", p_horizon bigint) RETURNS boolean
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
 DECLARE
@@ -10,7 +8,7 @@ DECLARE
   v_end bigint := least(p_horizon, v_next + 100000);
   v_wanted bigint;
 BEGIN
-  IF (v_next <= p_horizon) IS NOT TRUE OR "millrace"."wanted_events"(p_trigger, v_next - 1, v_next, 1) <> '{}' THEN
+  IF (v_next <= p_horizon) IS NOT TRUE OR "millrace"."wanted_offsets"(p_trigger, v_next - 1, v_next, 1) <> '{}' THEN
     RETURN false;
   END IF;
   -- read again, because a deploy may have changed what it selects
@@ -20,8 +18,8 @@ BEGIN
   IF NOT FOUND THEN
     RETURN NULL;
   END IF;
-  v_wanted := ("millrace"."wanted_events"(p_trigger, p_trigger."offset", v_end, 1))[1];
-  PERFORM "millrace"."move_trigger"(p_trigger, coalesce(v_wanted - 1, v_end), NULL, NULL);
+  v_wanted := ("millrace"."wanted_offsets"(p_trigger, p_trigger."offset", v_end, 1))[1];
+  PERFORM "millrace"."advance_trigger"(p_trigger, coalesce(v_wanted - 1, v_end), NULL, NULL);
   RETURN v_wanted IS NULL AND v_end < p_horizon;
 END
 $$;

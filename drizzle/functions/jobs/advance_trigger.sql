@@ -1,9 +1,7 @@
 -- Notes that a trigger, which the caller has locked, is done with the events up to p_through and with those in p_ahead. It
 -- never moves back.
---
--- @param p_trigger a row of job_triggers
-CREATE OR REPLACE FUNCTION "millrace"."move_trigger"(
-  p_trigger record,
+CREATE OR REPLACE FUNCTION "millrace"."advance_trigger"(
+  p_trigger "millrace"."job_triggers",
   p_through bigint,
   p_ahead bigint[],
   p_seen bigint

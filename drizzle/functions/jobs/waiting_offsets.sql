@@ -1,8 +1,8 @@
--- Like wanted_events, but without the events that start_early has had.
+-- Like wanted_offsets, but without the events that start_early has had.
 --
 -- @param p_with_own false: also without those of the caller's transaction, which nobody can route before it commits
-CREATE OR REPLACE FUNCTION "millrace"."waiting_events"(
-  p_trigger record,
+CREATE OR REPLACE FUNCTION "millrace"."waiting_offsets"(
+  p_trigger "millrace"."job_triggers",
   p_after bigint,
   p_through bigint,
   p_limit integer,
@@ -19,7 +19,7 @@ DECLARE
   v_found bigint[] := '{}';
 BEGIN
   LOOP
-    v_wanted := "millrace"."wanted_events"(p_trigger, p_after, p_through, v_size);
+    v_wanted := "millrace"."wanted_offsets"(p_trigger, p_after, p_through, v_size);
     v_found := v_found || ARRAY(
       SELECT u."offset" FROM unnest(v_wanted) AS u ("offset")
         WHERE CASE WHEN v_early ? u."offset"::text THEN false WHEN v_may_be_own THEN NOT "millrace"."is_own_row"((

@@ -1,8 +1,6 @@
 -- Gives its options to an undecided run, which the caller has locked. It is sent again, and keeps its id. It is cancelled if it
 -- turns out to be a duplicate, or if p_choice is null, which skips its event.
---
--- @param p_run a row of messages
-CREATE OR REPLACE FUNCTION "millrace"."resend_run"(p_run record, p_choice jsonb) RETURNS void
+CREATE OR REPLACE FUNCTION "millrace"."apply_run_options"(p_run "millrace"."messages", p_choice jsonb) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp
 PLANNER (index_walk) AS $$
 DECLARE

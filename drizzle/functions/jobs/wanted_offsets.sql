@@ -1,8 +1,6 @@
 -- Returns the offsets of the first p_limit events in a range that a trigger selects, and hasn't routed ahead.
---
--- @param p_trigger a row of job_triggers
-CREATE OR REPLACE FUNCTION "millrace"."wanted_events"(
-  p_trigger record,
+CREATE OR REPLACE FUNCTION "millrace"."wanted_offsets"(
+  p_trigger "millrace"."job_triggers",
   p_after bigint,
   p_through bigint,
   p_limit integer

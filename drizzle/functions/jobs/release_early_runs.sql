@@ -1,9 +1,8 @@
--- Ends the early runs' wait for settle_early, when their trigger will never call it. The caller has locked the trigger.
+-- Ends the early runs' wait for settle_early_runs, when their trigger will never call it. The caller has locked the trigger.
 -- Their events count as routed, and decide_run gives them their options.
 --
--- @param p_trigger a row of job_triggers
 -- @param p_unwanted runs to cancel instead. Their events still wait
-CREATE OR REPLACE FUNCTION "millrace"."release_early"(p_trigger record, p_unwanted bigint[]) RETURNS void
+CREATE OR REPLACE FUNCTION "millrace"."release_early_runs"(p_trigger "millrace"."job_triggers", p_unwanted bigint[]) RETURNS void
 LANGUAGE plpgsql VOLATILE SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
   v_cancelled bigint[] := '{}';
