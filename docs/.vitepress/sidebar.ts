@@ -186,7 +186,7 @@ export const sidebar: Section[] = [
       page('/deploy/nestjs', 'NestJS', 'jobs in providers, Prisma, a worker, tests and shutdown'),
       page('/deploy/kubernetes', 'Kubernetes', 'manifests, pools of workers, and scaling to zero with KEDA'),
       page('/advanced/other-frameworks', 'Other frameworks', 'Astro, Koa, hapi and `node:http`'),
-      page('/advanced/several-databases', 'Several databases', 'spread tenants over databases'),
+      page('/advanced/growing', 'Grow beyond one machine', 'each ceiling and its remedy'),
       page('/advanced/citus', 'Citus', 'Millrace beside your distributed tables'),
       page('/advanced/node-ts-bus', '@node-ts/bus', 'Millrace as its transport'),
     ],
@@ -285,6 +285,5 @@ export const unlisted: Section = {
       'Compatibility',
       'deprecated forms, old releases, and guarantees beside them',
     ),
-    page('/reference/several-databases', 'Rules for several databases', 'order, moves and outages'),
   ],
 }
