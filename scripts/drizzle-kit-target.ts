@@ -1,7 +1,7 @@
 // Prints where `drizzle-kit migrate` may apply the migrations. It is a program, because a configuration can't await.
 import pg from 'pg'
 import { silentLog } from '../src/base/ports/system-ports.ts'
-import { settingsIn } from '../src/cli/chosen-database.ts'
+import { assertOneDatabaseIn, settingsIn } from '../src/cli/chosen-database.ts'
 import { findOtherDatabase } from '../src/cli/other-database.ts'
 import { createProcessIo } from '../src/cli/process-io.ts'
 import { connectionStringOf } from '../src/postgres/db/drivers/database-url.ts'
@@ -13,11 +13,12 @@ import { openDatabase } from '../src/runtime/node/open-database.ts'
 export type Target = { url: string } | { reason: string }
 
 async function findTarget(): Promise<Target> {
-  const settings = settingsIn({ ...createProcessIo(), ...withEnvFiles(process.env, '.', () => {}) })
+  const io = { ...createProcessIo(), ...withEnvFiles(process.env, '.', () => {}) }
+  assertOneDatabaseIn(io)
+  const settings = settingsIn(io)
   const address = settings.directUrl ?? settings.databaseUrl
   if (address === null) return { reason: "can't start the embedded database" }
   if (settings.schema !== defaultSchema) return { reason: 'would ignore MILLRACE_SCHEMA' }
-  if (settings.databases.length > 1) return { reason: 'would ignore MILLRACE_DATABASES' }
   if (settings.databaseCa) return { reason: 'would ignore MILLRACE_DATABASE_CA' }
   const { db, close } = await openDatabase(settings, { log: silentLog, applicationName: 'millrace migrate' })
   if (await findOtherDatabase(db, settings).finally(close)) return { reason: 'would ignore DATABASE_URL' }

@@ -10,7 +10,7 @@ const groups = {
   webhooks: ['signing', 'sealing', 'sending', 'engine', 'registry', 'inbound', 'chat'],
   work: ['queues', 'steps', 'schedules', 'jobs', 'consumers', 'locks', 'node-ts-bus'],
   admin: ['keys', 'tenants', 'health', 'settings', 'findings'],
-  server: ['http', 'mcp', 'databases'],
+  server: ['http', 'mcp'],
   runtime: ['doorbell', 'drains', 'host', 'edge', 'node'],
   // what users call lies in src itself
   '': ['client', 'react', 'app', 'cli'],
@@ -43,7 +43,7 @@ const inner = [
 ]
 
 /** The folders that can be combined into an app on any platform. */
-const outer = [...inner, 'settings', 'http', 'wakes', 'doorbell', 'databases', 'drains']
+const outer = [...inner, 'settings', 'http', 'wakes', 'doorbell', 'drains']
 
 /** Each folder, and the folders that it may import. All others are forbidden. */
 const mayImport = {
@@ -87,8 +87,6 @@ const mayImport = {
   http: inner,
   // short runs that do a forwarder's work
   drains: inner,
-  // several databases as one installation
-  databases: [...inner, 'http', 'wakes'],
   // the endpoint for AI agents, an option of the app
   mcp: [...inner, 'settings', 'http'],
   // formats for Slack and Discord, which only an app's own code imports

@@ -4,20 +4,8 @@ import { isMillraceError } from 'millrace/errors'
 import { basePath, baseUrl } from './base.ts'
 import { refreshQueries } from './parts/refresh-queries.ts'
 
-const databaseItem = 'database'
-
-/** Which of several databases this tab shows; undefined: the home database, and that of each tenant. */
-export const shownDatabase = sessionStorage.getItem(databaseItem) ?? undefined
-
-/** Shows another one, from the start. */
-export function showDatabase(name: string | undefined): void {
-  if (name === undefined) sessionStorage.removeItem(databaseItem)
-  else sessionStorage.setItem(databaseItem, name)
-  location.assign(baseUrl)
-}
-
 /** The server that this page came from; the session's cookie goes along by itself. */
-export const client = createClient({ url: baseUrl, database: shownDatabase, fetch: fetchWithPath })
+export const client = createClient({ url: baseUrl, fetch: fetchWithPath })
 
 /** The session's cookie is for this path, which a proxy may hide from the server. */
 function fetchWithPath(...[url, init]: Parameters<typeof fetch>): Promise<Response> {

@@ -53,7 +53,6 @@ export const commandExamples: Record<string, string[]> = {
     'tenants show acme',
     'tenants suspend acme',
     'tenants resume acme',
-    'tenants move acme --to eu',
     'tenants erase acme',
   ],
   Sources: [

@@ -296,7 +296,6 @@ export const sections: Section[] = [
       'GET /v1/activity': { query: 'span=day' },
       'GET /v1/search': { query: 'q=acme' },
       'GET /v1/workers': {},
-      'GET /v1/databases': {},
       'GET /errors/:code': {},
       'GET /openapi.json': { headers: ['$AUTH'] },
       'GET /docs': {},

@@ -21,10 +21,8 @@ const addsFiles = /outputFileTracingIncludes|includeFiles|included_files|include
 export function checkCertificateFiles(io: Io): void {
   const platform = io.env.VERCEL ? 'Vercel' : io.env.NETLIFY === 'true' ? 'Netlify' : undefined
   if (platform === undefined) return
-  const { databaseUrl, databases, databaseCa } = settingsIn(io)
-  const setting = databases.length > 0 ? 'MILLRACE_DATABASES' : 'DATABASE_URL'
-  const addresses = new Set([databaseUrl!, ...databases.map(({ url }) => url)])
-  for (const [name, path] of Array.from(addresses).flatMap((url) => filesOf(url, databaseCa))) {
+  const { databaseUrl, databaseCa } = settingsIn(io)
+  for (const [name, path] of filesOf(databaseUrl!, databaseCa)) {
     const advice =
       name === 'sslrootcert'
         ? "put the file's text into MILLRACE_DATABASE_CA, for builds and functions"
@@ -33,10 +31,10 @@ export function checkCertificateFiles(io: Io): void {
     const isOfSystem = isAbsolute(path) && !path.startsWith(io.cwd)
     if (!isOfSystem && !mayShip(io.cwd, basename(path)))
       refuseSetting(
-        setting,
+        'DATABASE_URL',
         `${named} ${platform} won't put into your functions, so they couldn't connect: ${advice}`,
       )
-    const warning = `${setting} ${named} your functions need, too. If they don't have it, ${advice}`
+    const warning = `DATABASE_URL ${named} your functions need, too. If they don't have it, ${advice}`
     io.stdout.write(`${createStyle(io.stdout, io.env).yellow('warning')} ${printable(warning)}\n`)
   }
 }

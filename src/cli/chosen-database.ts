@@ -3,21 +3,36 @@ import { isLocalDatabase } from '../postgres/db/address/is-local.ts'
 import { refuseSetting } from '../postgres/db/address/read-address.ts'
 import { savedUrl } from '../postgres/embedded/embedded-url.ts'
 import { isMillraceError, MillraceError } from '../base/errors/millrace-error.ts'
-import { withDatabasesFile } from '../runtime/node/databases-file.ts'
 import { addressSettings, settingsOfDatabase, withoutFromFiles } from '../runtime/node/env-files.ts'
-import { readSettings, type Settings } from '../admin/settings/settings.ts'
+import { assertOneDatabase, readSettings, type Settings } from '../admin/settings/settings.ts'
 import type { Io } from './io.ts'
 
 /**
- * The settings of a command; MILLRACE_DATABASES may name a file.
+ * The settings of a command.
  *
  * @throws INVALID_SETTING with the name of the variable, and of the file that it came from
  */
 export function settingsIn({ env, sources, unreadable }: Io): Settings {
-  try {
+  return namingFile(sources, () => {
     assertAddressesRead(env, unreadable)
-    const settings = readSettings(withDatabasesFile(env))
+    const settings = readSettings(env)
     return { ...settings, databaseUrl: settings.databaseUrl ?? settings.directUrl }
+  })
+}
+
+/**
+ * For every command, also one that reads no other setting, or that leaves out those of a file.
+ *
+ * @throws INVALID_SETTING if MILLRACE_DATABASES is set, or begins a line of a file that can't be read
+ */
+export function assertOneDatabaseIn({ env, sources, unreadable }: Io): void {
+  const MILLRACE_DATABASES = env.MILLRACE_DATABASES ?? unreadable?.MILLRACE_DATABASES
+  namingFile(sources, () => assertOneDatabase({ MILLRACE_DATABASES }))
+}
+
+function namingFile<Result>(sources: Io['sources'], read: () => Result): Result {
+  try {
+    return read()
   } catch (error) {
     if (!isMillraceError(error)) throw error
     const { code, message, details } = error
@@ -88,10 +103,8 @@ export function forDeploy(io: Io): Io {
 function isOnThisComputer(io: Io): boolean {
   const env = Object.fromEntries(addressSettings.map((name) => [name, io.env[name]]))
   try {
-    const { databaseUrl, directUrl, databases } = settingsIn({ ...io, env })
-    return [databaseUrl, directUrl, ...databases.map(({ url }) => url)].every(
-      (url) => url === null || isLocalDatabase(url, io.env.PGHOST),
-    )
+    const { databaseUrl, directUrl } = settingsIn({ ...io, env })
+    return [databaseUrl, directUrl].every((url) => url === null || isLocalDatabase(url, io.env.PGHOST))
   } catch (error) {
     if (!isMillraceError(error)) throw error
     io.stderr.write(`${error.message}\n`)

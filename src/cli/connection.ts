@@ -43,12 +43,12 @@ export function findServer(env: Io['env'], sources: Io['sources'] = {}): Server 
  *
  * @throws INVALID_SETTING
  */
-export function connect(io: Io, database?: string): Client {
+export function connect(io: Io): Client {
   const { url, file, key } = findServer(io.env, io.sources)
   if (file !== undefined && parseUrl(url) !== undefined && !isLoopback(url))
     io.stderr.write(`Using ${new URL(url).origin} (MILLRACE_URL in ${file}).\n`)
   try {
-    return createClient({ url, key: key?.value ?? null, fetch: io.fetch, database })
+    return createClient({ url, key: key?.value ?? null, fetch: io.fetch })
   } catch (error) {
     if (!isMillraceError(error)) throw error
     const setting = error.details.field === 'url' ? 'MILLRACE_URL' : (key?.source ?? 'MILLRACE_KEY')

@@ -2,6 +2,7 @@ import { Command, Help } from 'commander'
 import { addAdopt } from './adopt.ts'
 import { addBackfill } from './backfill.ts'
 import { addDeployments } from './deployments.ts'
+import { assertOneDatabaseIn } from './chosen-database.ts'
 import { addDev } from './dev.ts'
 import { addDoctor } from './doctor/doctor.ts'
 import { addErase } from './erase.ts'
@@ -61,6 +62,7 @@ export function createProgram(cli: Cli): Command {
     .version(packageVersion(), '-V, --version', 'print the version')
     .helpOption('-h, --help', 'print help')
     .exitOverride()
+    .hook('preAction', () => assertOneDatabaseIn(cli.io))
     .hook('preAction', (_, command) => warnOfUnclearLists(command, cli.io))
   dress(program, cli)
   program.commandsGroup('Run it:')

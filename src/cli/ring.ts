@@ -1,7 +1,6 @@
 import type { Command } from 'commander'
 import { doorbellUrl, ringDoorbell, type RingAnswer } from '../runtime/doorbell/ring-doorbell.ts'
 import { isMillraceError } from '../base/errors/millrace-error.ts'
-import { doorbellFor } from '../admin/settings/named-databases.ts'
 import { readSettings, required } from '../admin/settings/settings.ts'
 import type { Cli, Io } from './io.ts'
 import { createStyle } from './style.ts'
@@ -23,12 +22,11 @@ export function addRing(program: Command, cli: Cli): void {
     .command('ring')
     .summary('wake a sleeping forwarder')
     .description("Sends a signed request to a forwarder's doorbell.")
-    .option('--database <name>', 'the database to wake, if there are several (default: the first)')
     .option('--json', 'print the response as JSON')
     .addHelpText('after', notes)
-    .action(async ({ json = false, database }: { json?: boolean; database?: string }) => {
+    .action(async ({ json = false }: { json?: boolean }) => {
       const { io } = cli
-      const { url, answer } = await ring(io, database)
+      const { url, answer } = await ring(io)
       if (answer.status !== 202) throw refused(url, answer)
       io.stdout.write(
         json ? `${JSON.stringify({ url, mode: answer.mode })}\n` : `${heard(io, url, answer)}\n`,
@@ -36,11 +34,10 @@ export function addRing(program: Command, cli: Cli): void {
     })
 }
 
-async function ring(io: Io, database?: string): Promise<{ url: string; answer: RingAnswer }> {
+async function ring(io: Io): Promise<{ url: string; answer: RingAnswer }> {
   const { doorbell } = readSettings(io.env)
   const secret = required(doorbell.secret, 'MILLRACE_DOORBELL_SECRET')
-  const own = doorbellUrl(doorbell.url ?? defaultUrl)
-  const url = database === undefined ? own : doorbellFor(own, database)
+  const url = doorbellUrl(doorbell.url ?? defaultUrl)
   const ports = { clock: io.clock, fetch: io.fetch }
   try {
     const answer = await ringDoorbell({

@@ -1,11 +1,9 @@
 import { adoptEnvironment, type Adopted, type Identity } from '../postgres/db/adopt-environment.ts'
-import { joinDatabases } from '../server/databases/join-databases.ts'
 import { isMillraceError, MillraceError } from '../base/errors/millrace-error.ts'
-import { settingsIn } from './chosen-database.ts'
 import type { Io } from './io.ts'
 import { printable } from './printable.ts'
 import { createStyle } from './style.ts'
-import { withDatabase, withDatabases } from './with-database.ts'
+import { withDatabase } from './with-database.ts'
 
 /** The options of `millrace adopt`. */
 export interface AdoptFlags {
@@ -28,9 +26,6 @@ export async function runAdopt(io: Io, flags: AdoptFlags): Promise<void> {
     if (flags.restored === true)
       io.stdout.write('  new offsets      raised by a million, like ids of messages and fences of locks\n')
   })
-  if (flags.dryRun === true || settingsIn(io).databases.length < 2) return
-  // by now, each has an id of its own
-  await withDatabases(io, 'millrace adopt', ({ databases }) => joinDatabases(databases, { adopted: true }))
 }
 
 function sayHow(error: unknown): never {

@@ -17,7 +17,7 @@ export async function runDevDatabase(anywhere: Io, { port }: { port?: number }):
   const io = forDevelopment(anywhere)
   const say = (line: string): void => io.stdout.write(`${line}\n`)
   const log = createTerminalLog((line) => io.stderr.write(`${printable(line)}\n`))
-  const settings = await withLocalKeys(assertOneServer(startingEmbedded(settingsIn(io), io)))
+  const settings = await withLocalKeys(assertServer(startingEmbedded(settingsIn(io), io)))
   if (settings.databaseUrl !== null) say(`Using ${originOf(io)}.`)
   const opened = await openDatabase(settings, { log, applicationName: 'millrace dev', progress: say })
   let gateway: NeonGateway | undefined
@@ -43,9 +43,7 @@ Press Ctrl-C to stop. Your data and these settings are kept.`)
   }
 }
 
-function assertOneServer(settings: Settings): Settings {
-  if (settings.databases.length > 0)
-    refuseSetting('MILLRACE_DATABASES', 'is set, but --database-only runs one database: unset it')
+function assertServer(settings: Settings): Settings {
   if (settings.databaseUrl === null && settings.embedded === 'pglite')
     refuseSetting('MILLRACE_EMBEDDED', 'is pglite, which other processes cannot connect to: unset it')
   return settings

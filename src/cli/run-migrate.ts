@@ -1,12 +1,9 @@
 import { rightsFindings } from '../admin/findings/table-findings.ts'
 import { listWatchedTables } from '../events/table-changes/watched-tables.ts'
-import { joinDatabases } from '../server/databases/join-databases.ts'
-import { homeOf } from '../server/databases/placements.ts'
 import { isTakenByPreview, readOwner } from '../postgres/db/environment.ts'
 import type { GrantedRole } from '../postgres/db/grants/extend-grants.ts'
 import { findCitusProblem } from '../postgres/db/migrate/citus-state.ts'
 import { connectedProcesses } from '../postgres/db/migrate/format-1/sessions.ts'
-import { nameKeyStreams } from '../postgres/db/migrate/key-streams.ts'
 import { findLostData, findLostSchema } from '../postgres/db/migrate/lost-data.ts'
 import { migrate, type Migrated } from '../postgres/db/migrate/migrate.ts'
 import type { MigrationFile } from '../postgres/db/migrate/migration-file.ts'
@@ -15,13 +12,13 @@ import { objectsOf } from '../postgres/db/migrate/objects.ts'
 import type { Db } from '../postgres/db/port.ts'
 import { isMillraceError, MillraceError } from '../base/errors/millrace-error.ts'
 import { checkCertificateFiles } from './certificate-files.ts'
-import { forDeploy, settingsIn } from './chosen-database.ts'
+import { forDeploy } from './chosen-database.ts'
 import { hasDrizzle } from './has-drizzle.ts'
 import type { Io } from './io.ts'
 import { findOtherDatabase, type OtherDatabase } from './other-database.ts'
 import { printable } from './printable.ts'
 import { createStyle } from './style.ts'
-import { withDatabase, withDatabases } from './with-database.ts'
+import { withDatabase } from './with-database.ts'
 import { assertSomebodySends } from './worker-sending.ts'
 
 /** What {@link runMigrate} takes. */
@@ -33,7 +30,7 @@ export interface MigrateFlags {
   role: string | undefined
 }
 
-/** Migrates the tables to this version, or says what it would do; several databases become one installation. */
+/** Migrates the tables to this version, or says what it would do. */
 export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFlags): Promise<void> {
   const io = deploy ? forDeploy(given) : given
   if (deploy) checkCertificateFiles(io)
@@ -100,7 +97,6 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
     if (!dryRun) (await watchesLeft(db)).forEach(warn)
     if (deploy && !dryRun) await checkOwner(io, db)
   })
-  if (!dryRun && settingsIn(io).databases.length > 1) await join(io)
   if (!hasDrizzle())
     io.stdout.write(
       `${createStyle(io.stdout, io.env).yellow('warning')} drizzle-orm is not installed, so an app that imports Millrace can't start: add it to the app's dependencies\n`,
@@ -159,17 +155,6 @@ function roleText({ name, kind }: GrantedRole): string {
 
 function printReview(io: Io, text: string): void {
   io.stdout.write(`${createStyle(io.stdout, io.env).yellow('review')} ${printable(text)}\n`)
-}
-
-async function join(io: Io): Promise<void> {
-  await withDatabases(io, 'millrace migrate', async ({ databases, description }) => {
-    await joinDatabases(databases)
-    await nameKeyStreams(homeOf(databases)[1], {
-      others: databases,
-      onReview: (text) => printReview(io, text),
-    })
-    io.stdout.write(`${createStyle(io.stdout, io.env).green('✓')} one installation of ${description}\n`)
-  })
 }
 
 type Step = ['apply' | 'revoke' | 'grant', string]

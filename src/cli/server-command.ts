@@ -40,8 +40,7 @@ export interface Listing<Page, Item> {
 }
 
 /**
- * Adds a command that talks to the server. Each has `--json`, which prints the result as JSON, lists line by line,
- * and `--database`.
+ * Adds a command that talks to the server. Each has `--json`, which prints the result as JSON, lists line by line.
  *
  * @param usage its name and arguments: `show <queue>`
  */
@@ -51,27 +50,20 @@ export function serverCommand(
   usage: string,
   run: (call: Call<never>, ...args: never[]) => unknown,
 ): Command {
-  const command = parent
-    .command(usage)
-    .option('--json', 'print JSON; a list has one object per line')
-    .option('--database <name>', 'use this database, if the server has several (default: the server chooses)')
+  const command = parent.command(usage).option('--json', 'print JSON; a list has one object per line')
   return command.action(async () => {
-    const { json = false, database, ...flags } = command.opts<{ json?: boolean; database?: string }>()
-    await run(callOf(cli, { json, database }, flags as never), ...(command.processedArgs as never[]))
+    const { json = false, ...flags } = command.opts<{ json?: boolean }>()
+    await run(callOf(cli, json, flags as never), ...(command.processedArgs as never[]))
   })
 }
 
-function callOf(
-  cli: Cli,
-  { json, database }: { json: boolean; database: string | undefined },
-  flags: never,
-): Call<never> {
+function callOf(cli: Cli, json: boolean, flags: never): Call<never> {
   const { io } = cli
   const style = createStyle(io.stdout, io.env)
   const print = (value: object): void => io.stdout.write(`${printableJson(value)}\n`)
   return {
     cli,
-    client: connect(io, database),
+    client: connect(io),
     options: { signal: io.signal },
     flags,
     style,

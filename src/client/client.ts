@@ -1,9 +1,9 @@
 import type { Activity, ActivitySpan } from '../base/api/activity.ts'
-import type { DatabaseState } from '../base/api/databases.ts'
 import type { JobStats, RunFilter, RunPage } from '../base/api/job.ts'
 import type { Matches } from '../base/api/matches.ts'
 import type { Overview } from '../base/api/overview.ts'
 import type { ListedWorker, UnattendedJob } from '../base/api/worker.ts'
+import { invalidInput } from '../base/errors/millrace-error.ts'
 import { assertNoTenant } from '../base/errors/misspelled-tenant.ts'
 import { bodyOf } from './data.ts'
 import { createEventTypes, type EventTypesClient } from './event-types.ts'
@@ -11,7 +11,7 @@ import type { AnyJob, ChunkOf } from './job-types.ts'
 import { createJob, type JobClient } from './jobs.ts'
 import { createKeys, type KeysClient } from './keys.ts'
 import { createLock, listLocks, type LockClient } from './locks.ts'
-import { getActivity, getDatabases, getOverview, getUnattendedJobs, getWorkers } from './overview.ts'
+import { getActivity, getOverview, getUnattendedJobs, getWorkers } from './overview.ts'
 import { createQueue, listQueues, type QueueClient } from './queues.ts'
 import { createSend, jsonOf, segment } from './request.ts'
 import { createSchedules, type SchedulesClient } from './schedules.ts'
@@ -102,8 +102,6 @@ export interface Client {
   search(text: string, options?: CallOptions): Promise<Matches>
   /** The activity in each minute of the last hour, or each half hour of the last day. */
   activity(span: ActivitySpan, options?: CallOptions): Promise<Activity>
-  /** The databases of the installation, the home database first. Empty if there is only one. */
-  databases(options?: CallOptions): Promise<DatabaseState[]>
   /** The forwarders and started apps that work on the database, and when drains last ran. */
   workers(options?: CallOptions): Promise<ListedWorker[]>
   /** The jobs that none of those runs. */
@@ -123,10 +121,15 @@ export interface Client {
  * Every failure is a MillraceError with the server's code and details. If the server doesn't respond, the code is
  * SERVER_UNREACHABLE. If a proxy responds instead, the error is `retryable`, unless it calls the request too large.
  *
- * @throws INVALID_INPUT (fields `url`, `key`, `tenant`)
+ * @throws INVALID_INPUT (fields `url`, `key`, `tenant`, `database`)
  */
 export function createClient(options: ClientOptions): Client {
   assertNoTenant(options, 'use a key that is bound to the tenant, or pass it to each call')
+  if ((options as { database?: unknown }).database !== undefined)
+    throw invalidInput(
+      'database',
+      'is not an option: open that database as its own installation, and pass its url',
+    )
   const send = createSend(options)
   return {
     stream: (name) => createStream(send, name),
@@ -154,7 +157,6 @@ export function createClient(options: ClientOptions): Client {
     createToken: (input, options) => createToken(send, input, options),
     createPortalLink: (input, options) => createPortalLink(send, input, options),
     activity: (span, options) => getActivity(send, span, options),
-    databases: (options) => getDatabases(send, options),
     workers: (options) => getWorkers(send, options),
     unattendedJobs: (options) => getUnattendedJobs(send, options),
     overview: (options) => getOverview(send, options),

@@ -1,5 +1,4 @@
 import type { Activity, ActivitySpan } from '../base/api/activity.ts'
-import type { DatabaseState } from '../base/api/databases.ts'
 import type { CurrentFailure } from '../base/api/failure.ts'
 import type { Overview } from '../base/api/overview.ts'
 import type { ListedWorker, UnattendedJob } from '../base/api/worker.ts'
@@ -8,11 +7,6 @@ import type { CallOptions } from './types.ts'
 
 export async function getOverview(send: Send, { signal }: CallOptions = {}): Promise<Overview> {
   return jsonOf(await send({ path: '/v1/overview', signal }))
-}
-
-export async function getDatabases(send: Send, { signal }: CallOptions = {}): Promise<DatabaseState[]> {
-  const { databases } = jsonOf<{ databases: DatabaseState[] }>(await send({ path: '/v1/databases', signal }))
-  return databases
 }
 
 export async function getWorkers(send: Send, { signal }: CallOptions = {}): Promise<ListedWorker[]> {

@@ -66,8 +66,7 @@ export function createSend(options: ClientOptions): Send {
       signal: request.signal === undefined ? timeout : AbortSignal.any([request.signal, timeout]),
       ...(body === undefined ? {} : { body }),
     }
-    const database = request.path === '/v1/session' ? undefined : options.database
-    const query = queryText({ ...request.query, ...(request.path.startsWith('/v1/') && { database }) })
+    const query = queryText(request.query)
     const answer = await exchange(fetch, `${base}${request.path}${query}`, init).catch((error: unknown) => {
       throw unanswered(error, { base, signal: request.signal, late: timeout.aborted ? timeoutMs : null })
     })

@@ -23,11 +23,6 @@ export interface ClientOptions {
   key?: string | null | undefined
   /** A `fetch` to use instead of the global one. */
   fetch?: typeof globalThis.fetch
-  /**
-   * The name of the database to use, if there are several. Default: the one of each tenant, and the home database
-   * for everything else.
-   */
-  database?: string | undefined
   /** The timeout of a request, in addition to the time that it asks the server to wait. Default: 30,000 ms. */
   timeoutMs?: number
 }

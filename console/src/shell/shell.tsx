@@ -17,10 +17,9 @@ import IconServer from '@tabler/icons-react/icons/IconServer'
 import IconStack2 from '@tabler/icons-react/icons/IconStack2'
 import IconSun from '@tabler/icons-react/icons/IconSun'
 import IconTimeline from '@tabler/icons-react/icons/IconTimeline'
-import { lazy, Suspense, useContext, useState, type ReactNode } from 'react'
+import { useContext, useState, type ReactNode } from 'react'
 import { client, queries, type Scope } from '../api.ts'
 import { logoUrl } from '../base.ts'
-import { fromServer } from '../parts/from-server.ts'
 import { usePauseWhenIdle } from '../parts/pause-when-idle.ts'
 import { Hidden } from '../parts/hidden.tsx'
 import { Status, type Tone } from '../parts/status.tsx'
@@ -29,11 +28,6 @@ import { SearchBox } from './search-box.tsx'
 import { sayProblem } from '../parts/toast.ts'
 import css from './shell.module.css'
 import { useUnused } from './use-unused.ts'
-
-// most have one database
-const DatabaseSelect = lazy(async () => ({
-  default: (await fromServer(() => import('./database-select.tsx'))).DatabaseSelect,
-}))
 
 /** The pages, and the scopes that each needs. */
 const places = [
@@ -83,7 +77,6 @@ export function Shell() {
             <Hidden what="The search and some pages" needs={['manage', 'read']} className={css.hidden} />
           )}
         </div>
-        <DatabaseChoice />
         <div className={css.foot}>
           <Health />
           <span>
@@ -126,21 +119,6 @@ function Sections({ shown, onChoose }: { shown: typeof places; onChoose: () => v
         </details>
       )}
     </>
-  )
-}
-
-/** Where there are several databases: which one is shown. */
-function DatabaseChoice() {
-  const { data = [] } = useQuery({
-    queryKey: ['databases'],
-    queryFn: ({ signal }) => client.databases({ signal }),
-    staleTime: Infinity,
-  })
-  if (data.length < 2) return null
-  return (
-    <Suspense>
-      <DatabaseSelect databases={data} />
-    </Suspense>
   )
 }
 

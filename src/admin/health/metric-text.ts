@@ -69,7 +69,7 @@ export function lineOf(name: string, labels: Labels, value: number): string {
   return `${name}${labelText(labels)} ${value}\n`
 }
 
-/** Labels are our own words and the names of databases and jobs, which JSON and Prometheus quote alike. */
+/** Labels are our own words and the names of jobs, which JSON and Prometheus quote alike. */
 function labelText(labels: Labels): string {
   const pairs = Object.entries(labels).map(([label, value]) => `${label}=${JSON.stringify(String(value))}`)
   return pairs.length === 0 ? '' : `{${pairs.join(',')}}`

@@ -41,15 +41,13 @@ export function createCappedGauge(): Values {
   )
 }
 
-/** The metrics of jobs as Prometheus text, from each database with its labels, and then `capped`. */
+/** The metrics of jobs as Prometheus text, and then `capped`. */
 export function runMetricsText(
-  databases: [Labels, MeasuredJobs][],
+  { bucketsMs, jobs }: MeasuredJobs,
   capped: Values = createCappedGauge(),
 ): string {
   // Prometheus gives the label `job` to the target
-  const all = databases.flatMap(([labels, { bucketsMs, jobs }]) =>
-    jobs.map((job): Series => ({ ...job, bucketsMs, labels: { ...labels, job_name: job.name } })),
-  )
+  const all = jobs.map((job): Series => ({ ...job, bucketsMs, labels: { job_name: job.name } }))
   for (const job of all) capped.set({ ...job.labels, metric: 'millrace_runs_backlog' }, Number(job.capped))
   const metric = (
     type: string,

@@ -3,7 +3,6 @@ import { readAddress, refuseSetting as refuse, unquoted } from '../../postgres/d
 import { readCertificates } from '../../postgres/db/address/read-certificates.ts'
 import { environmentNameRule, isEnvironmentName } from '../../base/names/labels.ts'
 import { assertSchemaName } from '../../base/names/names.ts'
-import { parseDatabases, type NamedDatabase } from './named-databases.ts'
 import { platformEnvironment } from './platform-environment.ts'
 import { parseAllowedTargets } from '../../webhooks/sending/targets/allowed-targets.ts'
 import { readEgressProxy } from '../../webhooks/sending/targets/egress-proxy.ts'
@@ -13,11 +12,6 @@ import { parseUrl, pastedUrl } from '../../base/errors/parse-url.ts'
 export interface Settings {
   /** The database; null: the embedded one. */
   databaseUrl: string | null
-  /**
-   * All databases, if there are several. The first one is the home database, and `databaseUrl` is its address.
-   * Default: none.
-   */
-  databases: NamedDatabase[]
   /** The direct (unpooled) address, for LISTEN and migrations; null: derived from `databaseUrl`. */
   directUrl: string | null
   /** The certificates of the private authorities that signed the database's, in PEM; null: none. */
@@ -121,11 +115,6 @@ export interface SleepSettings {
   afterMs: number
   /** The longest sleep. Default: 3600000. */
   maxMs: number
-  /**
-   * Replaces `afterMs` when it woke up by itself, because a server with hundreds of databases allows few
-   * connections.
-   */
-  briefMs?: number
 }
 
 /** The forwarder's doorbell: the settings of both ends. */
@@ -149,16 +138,15 @@ export type Environment = Record<string, unknown>
  * @throws INVALID_SETTING with the name of the variable
  */
 export function readSettings(env: Environment): Settings {
+  assertOneDatabase(env)
   const schema = text(env, 'MILLRACE_SCHEMA') ?? 'millrace'
   assertSchemaName(schema)
   const named = environmentName(env, 'MILLRACE_ENVIRONMENT')
   const environment = named ?? platformEnvironment(env)
-  const databases = namedDatabases(env)
-  const url = databases[0]?.url ?? databaseUrl(env, 'DATABASE_URL')
+  const url = databaseUrl(env, 'DATABASE_URL')
   const mayName = environment !== 'production' && (url === null || isLocalDatabase(url, text(env, 'PGHOST')))
   return {
     databaseUrl: url,
-    databases,
     directUrl: databaseUrl(env, 'DATABASE_URL_UNPOOLED'),
     databaseCa: certificates(env, 'MILLRACE_DATABASE_CA'),
     embedded: oneOf(env, 'MILLRACE_EMBEDDED', ['postgres', 'pglite']),
@@ -184,6 +172,20 @@ export function readSettings(env: Environment): Settings {
     subrequests: wholeNumber(env, 'MILLRACE_SUBREQUESTS', { otherwise: 50, min: 20, max: maxSubrequests }),
     mcp: mcpSettings(env),
   }
+}
+
+/**
+ * To ignore this variable would leave its tenants without delivery, or start an empty embedded database. Its value has
+ * passwords, so the error leaves it out.
+ *
+ * @throws INVALID_SETTING if MILLRACE_DATABASES is set
+ */
+export function assertOneDatabase({ MILLRACE_DATABASES: value }: Environment): void {
+  if (unquoted(String(value ?? '').trim()) === '') return
+  refuse(
+    'MILLRACE_DATABASES',
+    'is no longer supported: remove it. First move all tenants home with Millrace 0.9.0, and set DATABASE_URL to the home database. Or open each database as an installation of its own, with new API keys. See "Several databases are gone" in CHANGELOG.md',
+  )
 }
 
 /** @throws INVALID_SETTING if the key is too short, or easy to guess */
@@ -341,12 +343,6 @@ function egressProxyOf(env: Environment): string | null {
   const value = text(env, name)
   if (value !== null) readEgressProxy(value, name)
   return value
-}
-
-function namedDatabases(env: Environment): NamedDatabase[] {
-  const name = 'MILLRACE_DATABASES'
-  const value = text(env, name)
-  return value === null ? [] : parseDatabases(value, (problem) => refuse(name, problem))
 }
 
 function databaseUrl(env: Environment, name: string): string | null {

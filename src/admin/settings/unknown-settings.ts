@@ -5,7 +5,6 @@ export const knownSettings = [
   'MILLRACE_ALLOWED_ORIGINS',
   'MILLRACE_ALLOWED_TARGETS',
   'MILLRACE_ALLOW_INSECURE_TARGETS',
-  'MILLRACE_DATABASES',
   'MILLRACE_DATABASE_CA',
   'MILLRACE_DATA_DIR',
   'MILLRACE_DEPLOYMENT',
@@ -44,8 +43,8 @@ export const knownSettings = [
   'MILLRACE_URL',
 ]
 
-/** Used by Millrace's own tests. */
-const forTests = /^MILLRACE_(TEST|NODE)/
+/** Those of Millrace's own tests, and one that is refused with its own advice. */
+const unreported = /^MILLRACE_(TEST|NODE|DATABASES$)/
 
 /** An unknown variable with our prefix, and the one that was probably meant. */
 export interface UnknownSetting {
@@ -59,7 +58,7 @@ export interface UnknownSetting {
  */
 export function unknownSettings(env: Environment): UnknownSetting[] {
   return Object.keys(env)
-    .filter((name) => name.startsWith('MILLRACE_') && !forTests.test(name) && !knownSettings.includes(name))
+    .filter((name) => name.startsWith('MILLRACE_') && !unreported.test(name) && !knownSettings.includes(name))
     .toSorted()
     .map((name) => ({ name, nearest: nearestOf(name) }))
 }

@@ -8,7 +8,7 @@ import { isFailing } from '../../webhooks/registry/is-failing.ts'
 
 /** Selects {@link Tenant} rows as JSON text in `view`, from a CTE `page` with rows of tenants. */
 export function viewSelect(on: Executor): SQL {
-  const { webhooks, deliveries, apiKeys, installation } = on.tables
+  const { webhooks, deliveries, apiKeys } = on.tables
   const few = sql`limit ${maxCounted}::integer`
   // one search for the whole page
   const byTenant = sql`(select jsonb_object_agg(w.o_tenant, w.ids) from (
@@ -17,7 +17,7 @@ export function viewSelect(on: Executor): SQL {
   const ids = sql`jsonb_array_elements_text(own.ids) as i (id)`
   return sql`select json_build_object(
       'name', p.name, 'description', p.description, 'maxWebhooks', p.max_webhooks,
-      'database', (select i.database_name from ${installation} i), 'suspendedAt', ${isoText(sql`p.suspended_at`)},
+      'suspendedAt', ${isoText(sql`p.suspended_at`)},
       'webhooks', least(coalesce(jsonb_array_length(own.ids), 0), ${maxCounted}::integer),
       'failing', (select count(*) from (
         select from ${ids} where (select ${isFailing} from ${webhooks} w where w.id = i.id) ${few}) w),

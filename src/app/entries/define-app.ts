@@ -171,7 +171,6 @@ export interface App<Env = Variables> {
    *
    * - Events from before 0.2.0 have no recorded origin, so their headers decide.
    * - A publish gets a 400 if its header `source` names one of the stream's sources. Other values are yours to use.
-   *   With several databases, only the home database checks this.
    *
    * @example
    * export const stripe = app.source('stripe', {

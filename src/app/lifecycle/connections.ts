@@ -7,7 +7,6 @@ import { createDrains, type Drains } from '../../runtime/edge/drain-dispatcher.t
 import { drainSetupOf } from '../../runtime/edge/drain-setup.ts'
 import type { PlatformLimits } from '../../runtime/edge/limits.ts'
 import { syncDeployment } from '../../runtime/edge/sync-deployment.ts'
-import { MillraceError } from '../../base/errors/millrace-error.ts'
 import type { Dispatcher } from '../../runtime/host/dispatcher.ts'
 import { createResources, openForEach, type Resources } from '../../runtime/host/resources.ts'
 import { openStore } from '../../store.ts'
@@ -15,7 +14,7 @@ import { onceFor } from '../../base/ports/once-for.ts'
 import type { Ports } from '../../base/ports/ports.ts'
 import { orderOf, type StopOrder } from '../../base/ports/stop-order.ts'
 import { readAppSettings } from '../../admin/settings/app-settings.ts'
-import type { Environment, Settings } from '../../admin/settings/settings.ts'
+import type { Environment } from '../../admin/settings/settings.ts'
 import { warnOfMistakenSettings } from '../../admin/settings/unknown-settings.ts'
 import type { WebhookOptions } from '../../webhooks/registry/webhooks-handle.ts'
 import { targetPolicyOf } from '../../webhooks/sending/targets/allowed-targets.ts'
@@ -85,7 +84,6 @@ export function openConnections(setup: ConnectionsSetup, host: Host): Connection
   const env = withOptions(host.env, options)
   const given = readAppSettings(env, ports.log)
   const settings = { ...given, environment: environmentOf({ ...host, env }, given) }
-  assertOneDatabase(settings)
   const isServerless = host.waitUntil !== undefined
   const stopping = new AbortController()
   const openDb = (isForFunctions: boolean): Db =>
@@ -212,17 +210,6 @@ function withOptions(env: Environment, { databaseUrl, db }: ConnectionsSetup['op
     MILLRACE_SCHEMA: db.schema,
     MILLRACE_ENVIRONMENT: db.environment ?? env.MILLRACE_ENVIRONMENT,
   }
-}
-
-function assertOneDatabase({ databases }: Settings): void {
-  if (databases.length === 0) return
-  throw new MillraceError(
-    'INVALID_SETTING',
-    'MILLRACE_DATABASES is set, but an app uses one database: set DATABASE_URL instead',
-    {
-      details: { setting: 'MILLRACE_DATABASES' },
-    },
-  )
 }
 
 function webhookOptions(resources: Resources): WebhookOptions {

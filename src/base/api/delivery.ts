@@ -116,8 +116,8 @@ export interface WebhookAttempt {
  * - The first 16 KiB of the body are kept, uncompressed, as long as the attempt is, also after the event was trimmed.
  *   With bodies of 2 KB, that is about 3 MB for each busy webhook. Deleting the webhook or erasing the event's tenant
  *   deletes it.
- * - An attempt may have no request. Only 3 MB are kept between two writes of a webhook's progress, and 4 MiB move with
- *   a tenant to another database. Failures and newer requests take precedence.
+ * - An attempt may have no request. Only 3 MB are kept between two writes of a webhook's progress. Failures and newer
+ *   requests take precedence.
  * - Test events aren't logged.
  * - If the format sets its own `webhook-id`, the request shows it. `messageId` and the search still use Millrace's id.
  */

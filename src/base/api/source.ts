@@ -190,11 +190,7 @@ export interface Source {
   typeVersion: TypeVersion
   /** It comes from `app.source`, and can only be changed there. */
   declared: boolean
-  /**
-   * Up to five, newest first, from the last thousand events of its stream.
-   *
-   * With several databases, only those in the home database.
-   */
+  /** Up to five, newest first, from the last thousand events of its stream. */
   lastEvents: { offset: number; type: string; publishedAt: string }[]
   /** Those of the last seven days, newest first. */
   rejections: SourceRejection[]

@@ -16,8 +16,6 @@ export interface Tenant {
    * on each stream.
    */
   maxWebhooks: number | null
-  /** The database that it lives in; null: the installation has only one. */
-  database: string | null
   /** When it was suspended; null: it is not. ISO 8601, UTC. */
   suspendedAt: string | null
   /** The number of its webhooks. This and the other counts go up to 1000. */
@@ -72,7 +70,6 @@ export const shownTenant = {
   name: text,
   description: orNull(text),
   maxWebhooks: orNull(integer),
-  database: orNull(text),
   suspendedAt: orNull(time),
   webhooks: integer,
   failing: integer,

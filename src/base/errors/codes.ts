@@ -52,16 +52,6 @@ export const errorCodes = {
     retryable: false,
     title: 'The request body, or the data of an event or message, is over the limit.',
   },
-  TENANT_ELSEWHERE: {
-    status: 409,
-    retryable: false,
-    title: 'The tenant belongs to another database.',
-  },
-  TENANT_MOVING: {
-    status: 503,
-    retryable: true,
-    title: 'The tenant is being moved to another database. Try again in a moment.',
-  },
   PAYLOAD_TOO_LARGE: { status: 413, retryable: false, title: 'A notification can have up to 7999 bytes.' },
   UNSUPPORTED_MEDIA_TYPE: {
     status: 415,

@@ -5,15 +5,9 @@ import type { Finding } from '../../base/api/diagnosis.ts'
 
 /** What the database's address reveals: a pooler, or a database that sleeps. */
 export function addressFindings(settings: Settings): Finding[] {
-  const { databaseUrl, directUrl, databases } = settings
+  const { databaseUrl, directUrl } = settings
   if (databaseUrl === null) return []
-  const findings: Finding[] = [
-    poolerFinding(
-      databaseUrl,
-      directUrl,
-      databases.length > 1 ? 'its entry in MILLRACE_DATABASES' : 'DATABASE_URL_UNPOOLED',
-    ),
-  ]
+  const findings: Finding[] = [poolerFinding(databaseUrl, directUrl)]
   if (isSupabaseSession(databaseUrl)) {
     findings.push({
       level: 'note',
@@ -24,7 +18,7 @@ export function addressFindings(settings: Settings): Finding[] {
   return [...findings, ...sleepFindings(settings)]
 }
 
-function poolerFinding(databaseUrl: string, directUrl: string | null, directSetting: string): Finding {
+function poolerFinding(databaseUrl: string, directUrl: string | null): Finding {
   const topic = 'pooler'
   if (!looksPooled(databaseUrl))
     return {
@@ -50,6 +44,6 @@ function poolerFinding(databaseUrl: string, directUrl: string | null, directSett
   return {
     level: 'warn',
     topic,
-    text: `the address looks like a pooler: set ${directSetting} to ${wanted}, for LISTEN and migrations`,
+    text: `the address looks like a pooler: set DATABASE_URL_UNPOOLED to ${wanted}, for LISTEN and migrations`,
   }
 }

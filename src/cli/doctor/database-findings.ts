@@ -1,5 +1,4 @@
 import { sql } from 'drizzle-orm'
-import { assertJoined } from '../../server/databases/join-databases.ts'
 import { toNumber } from '../../postgres/db/decode.ts'
 import { changedRoutines } from '../../postgres/db/migrate/changed-routines.ts'
 import { checkMigrations } from '../../postgres/db/migrate/check-migrations.ts'
@@ -11,8 +10,6 @@ import { migrationsText } from '../../postgres/db/migrate/plan.ts'
 import { readOwner } from '../../postgres/db/environment.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { runQuery } from '../../postgres/db/run.ts'
-import type { Settings } from '../../admin/settings/settings.ts'
-import { commandText } from '../command-text.ts'
 import type { Finding } from '../../base/api/diagnosis.ts'
 
 /** Postgres 14 is the oldest version that the SQL functions support. */
@@ -89,34 +86,4 @@ export async function installation(db: Db): Promise<Finding[]> {
   const { installationId, environment, problem } = await readOwner(db)
   const text = `${installationId}, environment ${environment ?? 'not named'}`
   return [{ level: problem === null ? 'ok' : 'fail', topic: 'installation', text: problem ?? text }]
-}
-
-/** Checks each of several databases in turn: whether it is the one that the settings name. */
-export function createMemberCheck([home]: Settings['databases']): (
-  db: Db,
-  name: string,
-) => Promise<Finding[]> {
-  let shared: string | undefined
-  return async (db, name) => {
-    await assertJoined(db, { name, home: name === home?.name })
-    const { installationId } = await readOwner(db)
-    shared ??= installationId
-    if (installationId === shared) return []
-    const text = `the database "${name}" belongs to another installation than those before it: correct MILLRACE_DATABASES`
-    return [{ level: 'fail', topic: 'installation', text }]
-  }
-}
-
-/** Tenants that still have a copy in another database because their move was interrupted. */
-export async function moves(db: Db): Promise<Finding[]> {
-  const { placements } = db.tables
-  const rows = await runQuery<{ tenant: string; database: string; copy: string }>(
-    db,
-    sql`select p.tenant, p.database, p.copy_in as copy from ${placements} p where p.copy_in is not null limit 20`,
-  )
-  return rows.map(({ tenant, database, copy }) => ({
-    level: 'warn',
-    topic: 'moves',
-    text: `a copy of tenant ${tenant} is in ${copy}: finish the move with \`${commandText('tenants move --to …', tenant)}\`, or remove the copy with \`--to ${database}\``,
-  }))
 }

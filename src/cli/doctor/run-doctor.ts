@@ -9,13 +9,14 @@ import { settingsIn } from '../chosen-database.ts'
 import { findServer } from '../connection.ts'
 import type { Cli, Io } from '../io.ts'
 import { findOtherDatabase } from '../other-database.ts'
+import type { OpenedDatabase } from '../../runtime/node/open-database.ts'
 import { packageVersion } from '../../runtime/node/package-version.ts'
 import { printableJson } from '../printable.ts'
 import { createStyle } from '../style.ts'
 import type { Settings } from '../../admin/settings/settings.ts'
-import { withDatabase, type NamedDatabase } from '../with-database.ts'
+import { withDatabase } from '../with-database.ts'
 import { addressFindings } from './address-findings.ts'
-import { createMemberCheck, installation, migrations, moves, serverVersion } from './database-findings.ts'
+import { installation, migrations, serverVersion } from './database-findings.ts'
 import { checkDeployed, type Target } from './deployed-findings.ts'
 import { oldDrizzle } from './drizzle-findings.ts'
 import { findingLine } from './finding.ts'
@@ -96,9 +97,8 @@ async function sealerOf({
 async function database(io: Io, report: (findings: Finding[]) => void): Promise<Finding[]> {
   const missing = missingFolder(io)
   if (missing !== null) return missing
-  const member = createMemberCheck(settingsIn(io).databases)
 
-  async function check({ db, name, description }: NamedDatabase, settings: Settings): Promise<Finding[]> {
+  async function check({ db, description }: OpenedDatabase, settings: Settings): Promise<Finding[]> {
     report(await serverVersion(db, description))
     report(addressFindings(settings))
     const other = await findOtherDatabase(db, settings, io.signal)
@@ -115,14 +115,11 @@ async function database(io: Io, report: (findings: Finding[]) => void): Promise<
     report(await attempt('installation', () => installation(db)))
     if (settings.databaseUrl !== null)
       report(await attempt('environment', () => unnamed(db, settings.databaseUrl)))
-    if (name !== null) report(await attempt('installation', () => member(db, name)))
-    report(await attempt('moves', () => moves(db)))
     await runChecks(tableChecks, subject, report)
     return []
   }
 
   await withDatabase(io, 'millrace doctor', async (opened, settings) => {
-    // if one of several can't be reached, the others are checked all the same
     const failed = await attempt('database', () => check(opened, settings))
     report(failed.map((finding) => ({ ...finding, text: `${opened.description}: ${finding.text}` })))
   })

@@ -29,7 +29,7 @@ export async function addLocalSettings(
   // apps that share jobs have to read each other's secrets
   const shared = settingsOfSiblings(project)
   const wanted: Variables = {
-    DATABASE_URL: otherAddress(known) === undefined && !env.MILLRACE_DATABASES ? embedded : undefined,
+    DATABASE_URL: otherAddress(known) === undefined ? embedded : undefined,
     MILLRACE_ROOT_KEY:
       shared.MILLRACE_ROOT_KEY || ((await readLocalKey(dataDir, rootKeyFile)) ?? randomKey('mr_root_')),
     MILLRACE_ENCRYPTION_KEY:
@@ -51,7 +51,7 @@ export async function addLocalSettings(
     draft.left.push(
       `Keys aren't safe in ${envFiles[0]}, which is in git or is a link. Change that, and run init again.`,
     )
-  const url = env.MILLRACE_DATABASES || env.DATABASE_URL || known.DATABASE_URL || wanted.DATABASE_URL
+  const url = env.DATABASE_URL || known.DATABASE_URL || wanted.DATABASE_URL
   const load = file && platform.howToLoad?.(file)
   const { needsGateway = false } = platform
   return [databaseStep(project, { url, embedded, known, place, needsGateway }), ...(load ? [load] : [])]

@@ -14,15 +14,14 @@ listed once it has a webhook or an API key, or after "put".
 
 Examples:
   $ millrace tenants put org_123 --description 'Acme Ltd.'
-  $ millrace tenants suspend org_123
-  $ millrace tenants move org_123 --to eu`
+  $ millrace tenants suspend org_123`
 
-/** `millrace tenants list | show | put | suspend | resume | move | erase` */
+/** `millrace tenants list | show | put | suspend | resume | erase` */
 export function addTenants(program: Command, cli: Cli): void {
   const tenants = program
     .command('tenants')
-    .summary('list, suspend, resume, move and erase your customers')
-    .description('Lists, creates, suspends, resumes, moves and erases tenants.')
+    .summary('list, suspend, resume and erase your customers')
+    .description('Lists, creates, suspends, resumes and erases tenants.')
     .helpCommand(false)
     .addHelpText('after', examples)
   serverCommand(tenants, cli, 'list', ({ client, list, style }) =>
@@ -40,7 +39,7 @@ export function addTenants(program: Command, cli: Cli): void {
         count(tenant.keys, String, maxCounted),
         cell(tenant.lastEventAt),
       ],
-      none: 'There are no tenants in this database. `millrace tenants --help` explains when one is listed.',
+      none: 'There are no tenants. `millrace tenants --help` explains when one is listed.',
     }),
   ).description('List the tenants, and whether their webhooks work.')
   serverCommand(tenants, cli, 'show <tenant>', async ({ client, options, show }, tenant: string) =>
@@ -62,20 +61,6 @@ export function addTenants(program: Command, cli: Cli): void {
   serverCommand(tenants, cli, 'resume <tenant>', async ({ client, options, done }, tenant: string) =>
     done(await client.tenants.resume(tenant, options), `resumed ${cell(tenant)}`),
   ).description('Resume deliveries where they stopped.')
-  tenants
-    .command('move <tenant>')
-    .description(
-      'Move a tenant to another database, if you have several (MILLRACE_DATABASES). You can stop this at any time and run it again.',
-    )
-    .requiredOption('--to <database>', 'the name of the database')
-    .option(
-      '--no-wait',
-      "don't wait for consumers that read all customers' events: they can then miss events not yet read",
-    )
-    .action(async (tenant: string, flags: { to: string; wait: boolean }) => {
-      const { runMove } = await import('../database-commands.ts')
-      await runMove(cli.io, tenant, flags)
-    })
   serverCommand(tenants, cli, 'erase <tenant>', erase)
     .description('Delete a tenant for good, with its events, webhooks and keys.')
     .option('--yes', "don't ask for confirmation")

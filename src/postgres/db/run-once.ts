@@ -17,7 +17,6 @@ export interface Outcome<Row = object, Made = unknown> {
 export interface KeyedRequest {
   /** As in the table `receipts`. */
   id: string
-  moves: boolean
   /** The outcome of the first request, if this one is known to be a repeat. */
   first?: Outcome
   /** Looks for the receipt, and sets `first`. @throws IDEMPOTENCY_CONFLICT */
@@ -74,9 +73,9 @@ async function runWithReceipt(
   const saving = new WithRows([
     sql`${statement}
     ), millrace_saved as (
-      insert into ${on.tables.receipts} (id, result, sealed, tenant, moves, expires_at)
+      insert into ${on.tables.receipts} (id, result, sealed, tenant, expires_at)
       select ${request.id}::text, row_to_json(r.*)::text, ${await request.seal(made)}::text, ${tenant}::text,
-        ${request.moves}::boolean, now() + interval '24 hours'
+        now() + interval '24 hours'
       from millrace_rows r where ${when})
     select row_to_json(r.*)::text as result, ${when} as saved from millrace_rows r`,
   ])

@@ -40,8 +40,6 @@ const byState: Record<string, { code: ErrorCode; message?: string }> = {
   MR004: { code: 'WRONG_ENVIRONMENT', message: foreignDatabase },
   MR005: { code: 'CONFLICT' },
   MR006: { code: 'BODY_TOO_LARGE' },
-  MR010: { code: 'TENANT_ELSEWHERE' },
-  MR011: { code: 'TENANT_MOVING' },
   MR020: { code: 'NOT_FOUND' },
   MR021: { code: 'OFFSET_AHEAD' },
   MR022: { code: 'FORBIDDEN' },

@@ -8,8 +8,6 @@ export interface SleepOptions {
   afterMs: number
   /** The longest sleep. After that, it checks for work even if nobody rang. */
   maxMs: number
-  /** Replaces `afterMs` for the first time awake, and when it woke up by itself. Default: `afterMs`. */
-  briefMs?: number | undefined
 }
 
 /**
@@ -63,7 +61,6 @@ export function createSleepCycle(setup: SleepCycleSetup): SleepCycle {
   let insistUntil = 0
   let standing = false
   let failures = 0
-  let isFirst = true
 
   const insist = (ms = insistMs): void => void (insistUntil = clock.now() + ms)
 
@@ -80,10 +77,7 @@ export function createSleepCycle(setup: SleepCycleSetup): SleepCycle {
     mine.watched = true
     // stay awake long enough to check everything
     agenda.active()
-    const { briefMs = setup.afterMs } = setup
-    const afterMs = isFirst || mine.unasked ? briefMs : setup.afterMs
-    isFirst = false
-    void awaitIdle({ ...setup, afterMs }, AbortSignal.any([mine.end, mine.awake.signal])).then(() => {
+    void awaitIdle(setup, AbortSignal.any([mine.end, mine.awake.signal])).then(() => {
       if (!mine.end.aborted) endTurn(mine)
     })
   }

@@ -6,16 +6,10 @@ import { ringDoorbell } from './ring-doorbell.ts'
 /**
  * Makes an app start a drain.
  *
- * @param database its name, if there are several
  * @throws SERVER_UNREACHABLE
  */
-export async function ringApp(
-  publicUrl: string,
-  secret: string,
-  ports: Ports,
-  database?: string,
-): Promise<void> {
-  const url = `${publicUrl}/doorbell${database === undefined ? '' : `?${new URLSearchParams({ database })}`}`
+export async function ringApp(publicUrl: string, secret: string, ports: Ports): Promise<void> {
+  const url = `${publicUrl}/doorbell`
   const { status } = await ringDoorbell({ url, secret, ports, ring: { streamIds: 'all' } })
   if (status === 202) return
   const isRedirect = status >= 300 && status < 400

@@ -22,15 +22,13 @@ export interface DrainSetup extends Resources {
 /** The options of {@link drainSetupOf}. */
 export interface DrainSetupOptions extends Pick<DrainSetup, 'deployment'> {
   limits?: PlatformLimits | undefined
-  /** The name of the database, if there are several. */
-  database?: string | undefined
 }
 
 /** @throws INVALID_INPUT, INVALID_SETTING for a limit */
 export function drainSetupOf(
   resources: Resources,
   env: Environment,
-  { limits, deployment, database }: DrainSetupOptions,
+  { limits, deployment }: DrainSetupOptions,
 ): DrainSetup {
   const { settings, ports } = resources
   const { publicUrl, rootKey } = settings
@@ -39,11 +37,6 @@ export function drainSetupOf(
     ...{ ...resources, deployment, tokens: new Map() },
     limits: limitsOf(env, settings, limits),
     queue: wakeQueueOf(env),
-    ringItself: canRing ? () => ringApp(publicUrl, rootKey, ports, database) : undefined,
+    ringItself: canRing ? () => ringApp(publicUrl, rootKey, ports) : undefined,
   }
-}
-
-/** For a run that only has a part of its invocation. */
-export function withLimits(setup: DrainSetup, limits: Partial<Limits>): DrainSetup {
-  return { ...setup, limits: { ...setup.limits, ...limits } }
 }

@@ -10,7 +10,7 @@ import type { DrainSetup } from './drain-setup.ts'
 /** Between the rings of an app's drains. It also ends the circle if the doorbell's address is the app's own. */
 const pauseMs = 5_000
 
-/** For each app and database: when its drains last rang. */
+/** For each app: when its drains last rang. */
 const rungAt = new WeakMap<object, number>()
 
 /**

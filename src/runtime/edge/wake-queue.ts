@@ -35,8 +35,6 @@ export interface Wake {
   uploadedAt?: number
   /** How many times it has been repeated, because an older version got it. */
   repeats?: number
-  /** For Durable Objects: it stands in for wakes that were lost, so it is for all databases. */
-  forLost?: true
 }
 
 /** A wake for a later time. */

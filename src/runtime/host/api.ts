@@ -1,5 +1,6 @@
 import type { Context, Hono } from 'hono'
 import { doorbellRoutes } from '../../base/api/routes/doorbell.ts'
+import { invalidInput } from '../../base/errors/millrace-error.ts'
 import { createRingReader } from '../doorbell/answer-ring.ts'
 import { ringHeaders } from '../doorbell/ring-signature.ts'
 import { createApp } from '../../server/http/app.ts'
@@ -17,7 +18,7 @@ import { dispatch, type Dispatcher, type Work } from './dispatcher.ts'
 import { openForEach, type Resources } from './resources.ts'
 
 /**
- * The HTTP API of a database, with its doorbell. New work and rings go to the dispatcher.
+ * The HTTP API, with its doorbell. New work and rings go to the dispatcher.
  *
  * @throws INVALID_SETTING without a root key
  */
@@ -52,21 +53,18 @@ export async function createApi(
 }
 
 /** Passes on what a request has written. */
-export function dispatchNewWork(dispatcher: Dispatcher, { streamIds, wakes, context }: NewWork): void {
+function dispatchNewWork(dispatcher: Dispatcher, { streamIds, wakes, context }: NewWork): void {
   dispatchFor(context, dispatcher, { streamIds, isOnlyQueues: wakes === 'queue targets' })
 }
 
 /**
  * Answers `POST /doorbell`. A ring is signed with the doorbell's secret, or with the root key: that is how an app starts
  * more invocations of itself, and how a forwarder wakes it for its jobs.
- *
- * @param ofDatabase the dispatcher for `?database=`, if one app answers for several
  */
 export function addDoorbell(
   app: Hono,
   { settings: { rootKey, doorbell }, ports }: Pick<Resources, 'settings' | 'ports'>,
   dispatcher: Dispatcher,
-  ofDatabase?: (name: string) => Dispatcher | undefined,
 ): void {
   // a process that only rings others refuses what it would send itself, so that no ring goes round in circles
   const secrets = [...new Set([doorbell.secret, rootKey])]
@@ -77,9 +75,11 @@ export function addDoorbell(
     async 'POST /doorbell'(c, query) {
       const ring = await read(c.req.raw)
       if (ring instanceof Response) return ring
-      const rung = ofDatabase?.(query.get('database') ?? '') ?? dispatcher
-      const mode = rung.mode?.()
-      dispatchFor(c.hono, rung, { ...ring, isRing: true })
+      // the sender would take the other database for awake
+      if (query.has('database'))
+        throw invalidInput('database', "is not supported: ring that database's own forwarder")
+      const mode = dispatcher.mode?.()
+      dispatchFor(c.hono, dispatcher, { ...ring, isRing: true })
       const version = versionOf((c.hono.env ?? {}) as Environment)
       if (version !== '') c.header(ringHeaders.deployment, encodeURIComponent(version))
       return c.json({ mode }, 202)

@@ -1,6 +1,6 @@
 import type { Db } from '../../postgres/db/port.ts'
 import { maxAffected, readFormatProblems } from '../../admin/health/format-problems.ts'
-import { createValues, type Labels, type Metric, type Values } from '../../admin/health/metric-text.ts'
+import { createValues, type Metric, type Values } from '../../admin/health/metric-text.ts'
 import {
   createCappedGauge,
   measureJobs,
@@ -15,7 +15,7 @@ import { deliveryBacklog } from '../../webhooks/registry/log/delivery-backlog.ts
 
 /** Metrics whose values come from a database. */
 export interface Measured extends Metric {
-  measure(labels: Labels, db: Db): Promise<void>
+  measure(db: Db): Promise<void>
 }
 
 /** A server that doesn't deliver only has what the alerts need. */
@@ -31,15 +31,15 @@ export function createDatabaseMetrics({ delivers }: { delivers: boolean }): Meas
   return {
     text: () => textOf(metrics),
     // In turn. At once, they would open new sessions, which the pool then prefers to those that have cached their plans.
-    async measure(labels, db) {
-      for (const { measure } of metrics) await measure(labels, db)
+    async measure(db) {
+      for (const { measure } of metrics) await measure(db)
     },
   }
 }
 
 export async function databaseMetricsText(db: Db): Promise<string> {
   const { measure, text } = createDatabaseMetrics({ delivers: false })
-  return measure({}, db).then(text)
+  return measure(db).then(text)
 }
 
 export function gauge(name: string, help: string): Values {
@@ -51,16 +51,16 @@ export function textOf(metrics: Metric[]): string {
 }
 
 function createRunMetrics(capped: Values): Measured {
-  const known = new Map<Labels[string] | undefined, [Labels, MeasuredJobs]>()
+  let measured: MeasuredJobs = { bucketsMs: [], jobs: [] }
   return {
-    text: () => runMetricsText([...known.values()], capped),
-    measure: async (labels, db) => void known.set(labels.database, [labels, await measureJobs(db)]),
+    text: () => runMetricsText(measured, capped),
+    measure: async (db) => void (measured = await measureJobs(db)),
   }
 }
 
 function createSnapshotGauge(): Measured {
   const { text, set } = gauge('millrace_snapshot_age_transactions', 'Age of the oldest snapshot in Postgres.')
-  return { text, measure: async (labels, db) => set(labels, (await readOldestSnapshot(db))?.age ?? 0) }
+  return { text, measure: async (db) => set({}, (await readOldestSnapshot(db))?.age ?? 0) }
 }
 
 function createStallGauge(capped: Values): Measured {
@@ -68,11 +68,10 @@ function createStallGauge(capped: Values): Measured {
   const stalled = gauge('millrace_stalled', help)
   return {
     text: stalled.text,
-    async measure(labels, db) {
+    async measure(db) {
       const stalls = await readStalls(db)
-      for (const kind of ['webhook', 'queue', 'schedule'] as const)
-        stalled.set({ ...labels, kind }, stalls[`${kind}s`])
-      capped.set({ ...labels, metric: 'millrace_stalled' }, Number(stalls.capped))
+      for (const kind of ['webhook', 'queue', 'schedule'] as const) stalled.set({ kind }, stalls[`${kind}s`])
+      capped.set({ metric: 'millrace_stalled' }, Number(stalls.capped))
     },
   }
 }
@@ -82,12 +81,12 @@ function createFormatGauge(capped: Values): Measured {
   const affected = gauge('millrace_format_problems', help)
   return {
     text: affected.text,
-    async measure(labels, db) {
+    async measure(db) {
       const counts = { missing: 0, stalled: 0, failing: 0 }
       for (const { problem, webhooks } of await readFormatProblems(db)) counts[problem] += webhooks
-      for (const [problem, count] of Object.entries(counts)) affected.set({ ...labels, problem }, count)
+      for (const [problem, count] of Object.entries(counts)) affected.set({ problem }, count)
       const isCapped = Math.max(counts.missing, counts.failing) >= maxAffected || counts.stalled >= usualScan
-      capped.set({ ...labels, metric: 'millrace_format_problems' }, Number(isCapped))
+      capped.set({ metric: 'millrace_format_problems' }, Number(isCapped))
     },
   }
 }
@@ -105,31 +104,23 @@ function createReaderGauges(capped: Values): Measured {
     'millrace_reader_missed_events',
     'Events that were deleted before a consumer or a job read them.',
   )
-  const known = new Map<Labels[string] | undefined, [Labels, Awaited<ReturnType<typeof measureReaders>>]>()
   return {
-    text() {
+    text: () => textOf([problems, lag, missed]),
+    async measure(db) {
+      const readers = await measureReaders(db)
       // a reader that was deleted loses its series
       for (const values of [lag, missed]) values.clear()
-      for (const [labels, readers] of known.values())
-        for (const { lagMs, missed: count, ...names } of readers) {
-          lag.set({ ...labels, ...names }, lagMs / 1000)
-          missed.set({ ...labels, ...names }, count)
-        }
-      return textOf([problems, lag, missed])
-    },
-    async measure(labels, db) {
-      const readers = await measureReaders(db)
-      known.set(labels.database, [labels, readers])
+      for (const { lagMs, missed: count, ...names } of readers) {
+        lag.set(names, lagMs / 1000)
+        missed.set(names, count)
+      }
       const jobs = readers.filter(({ kind }) => kind === 'job').length
       for (const metric of ['millrace_reader_lag_seconds', 'millrace_reader_missed_events'])
-        capped.set({ ...labels, metric }, Number(Math.max(jobs, readers.length - jobs) >= maxReaders))
+        capped.set({ metric }, Number(Math.max(jobs, readers.length - jobs) >= maxReaders))
       const counts = { holds: 0, incomplete: 0, missed: 0, stalled: 0, waits: 0 }
       for (const { problem } of await readReaderProblems(db)) counts[problem]++
-      for (const [problem, count] of Object.entries(counts)) problems.set({ ...labels, problem }, count)
-      capped.set(
-        { ...labels, metric: 'millrace_reader_problems' },
-        Number(Object.values(counts).includes(maxNamed)),
-      )
+      for (const [problem, count] of Object.entries(counts)) problems.set({ problem }, count)
+      capped.set({ metric: 'millrace_reader_problems' }, Number(Object.values(counts).includes(maxNamed)))
     },
   }
 }
@@ -147,18 +138,18 @@ function createBacklogGauges(capped: Values): Measured {
   )
   return {
     text: () => textOf([webhooks, deliveries, behind, lag]),
-    async measure(labels, db) {
+    async measure(db) {
       const backlog = await deliveryBacklog(db)
-      for (const [state, count] of Object.entries(backlog.webhooks)) webhooks.set({ ...labels, state }, count)
-      capped.set({ ...labels, metric: 'millrace_webhooks' }, Number(backlog.capped.webhooks))
+      for (const [state, count] of Object.entries(backlog.webhooks)) webhooks.set({ state }, count)
+      capped.set({ metric: 'millrace_webhooks' }, Number(backlog.capped.webhooks))
       for (const state of ['retrying', 'blocked', 'dead'] as const) {
-        deliveries.set({ ...labels, state }, backlog.deliveries[state])
-        capped.set({ ...labels, metric: 'millrace_deliveries', state }, Number(backlog.capped[state]))
+        deliveries.set({ state }, backlog.deliveries[state])
+        capped.set({ metric: 'millrace_deliveries', state }, Number(backlog.capped[state]))
       }
       for (const metric of ['millrace_webhooks_behind', 'millrace_delivery_lag_seconds'])
-        capped.set({ ...labels, metric }, Number(backlog.capped.behind))
-      behind.set(labels, backlog.behind)
-      lag.set(labels, backlog.lagSeconds)
+        capped.set({ metric }, Number(backlog.capped.behind))
+      behind.set({}, backlog.behind)
+      lag.set({}, backlog.lagSeconds)
     },
   }
 }

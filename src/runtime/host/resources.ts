@@ -12,7 +12,7 @@ import type { LocalFormats } from '../../webhooks/sending/formats/own-format.ts'
 import type { Sender } from '../../webhooks/sending/sender.ts'
 import type { TargetPolicy } from '../../webhooks/sending/targets/target-url.ts'
 
-/** What Millrace works with on one database. On Workers, all requests of an isolate may share it. */
+/** What Millrace works with. On Workers, all requests of an isolate may share it. */
 export interface Resources {
   settings: Settings
   ports: Ports

@@ -2,7 +2,6 @@ import type { Hono } from 'hono'
 import { createApi } from '../host/api.ts'
 import type { Dispatcher } from '../host/dispatcher.ts'
 import type { Resources } from '../host/resources.ts'
-import type { AppOptions } from '../../server/http/context.ts'
 import { receiverRoutes } from '../../server/http/handlers/receiver.ts'
 import { docRoutes } from '../../server/http/openapi/doc-routes.ts'
 import { mcpRoutes } from '../../server/mcp/mcp-routes.ts'
@@ -19,10 +18,6 @@ export interface ApiSetup {
    * machine.
    */
   local?: boolean
-  /** The options that it shares with the APIs of other databases. */
-  shared?: Partial<AppOptions>
-  /** Wraps the API behind the console. */
-  front?: (api: Pick<Hono, 'fetch'>) => Pick<Hono, 'fetch'>
 }
 
 /** The HTTP app of a process. */
@@ -36,7 +31,7 @@ export interface ProcessApp {
 export async function createApiApp(
   resources: Resources,
   dispatcher: Dispatcher,
-  { consoleFolder = null, local = false, shared, front }: ApiSetup = {},
+  { consoleFolder = null, local = false }: ApiSetup = {},
 ): Promise<ProcessApp> {
   const { mcp, allowedOrigins, publicUrl } = resources.settings
   const shutdown = new AbortController()
@@ -45,15 +40,13 @@ export async function createApiApp(
     docRoutes: docRoutes(packageVersion()),
     mcpRoutes: mcpRoutes(mcp),
     ...(local && { receiverRoutes }),
-    ...shared,
   })
-  const api = front?.(app) ?? app
   const site =
     consoleFolder === null
-      ? api
+      ? app
       : consoleSite(
           consoleFolder,
-          { fetch: api.fetch, routes: app.routes },
+          app,
           local ? [...allowedOrigins, ...pagesOfThisMachine] : allowedOrigins,
           publicUrl,
         )

@@ -22,11 +22,7 @@ const envFiles = ['.dev.vars', '.env.local', '.env']
 const ownName = /^(DATABASE_URL(_UNPOOLED)?|MILLRACE_\w+)$/
 
 /** The settings that say where the data is. */
-export const addressSettings: readonly string[] = [
-  'MILLRACE_DATABASES',
-  'DATABASE_URL',
-  'DATABASE_URL_UNPOOLED',
-]
+export const addressSettings: readonly string[] = ['DATABASE_URL', 'DATABASE_URL_UNPOOLED']
 
 /** These would do harm with another database than the one that they were written for. */
 export const settingsOfDatabase: readonly string[] = [
@@ -77,7 +73,7 @@ export function withoutFromFiles<Found extends FoundSettings>(found: Found, name
 }
 
 function databaseIn(values: Variables, all: Variables): string | undefined {
-  const address = values.MILLRACE_DATABASES || values.DATABASE_URL
+  const address = values.DATABASE_URL
   return address && expand(address, all, [])
 }
 

@@ -4,7 +4,6 @@ import { healthRoutes } from '../../base/api/routes/health.ts'
 import { metricsRoutes } from '../../base/api/routes/metrics.ts'
 import { MillraceError } from '../../base/errors/millrace-error.ts'
 import { addDoorbell } from '../host/api.ts'
-import type { Dispatcher } from '../host/dispatcher.ts'
 import type { Resources } from '../host/resources.ts'
 import { createGate } from '../../server/http/auth.ts'
 import { healthHandlers } from '../../server/http/handlers/health.ts'
@@ -19,14 +18,8 @@ import { readiness } from './readiness.ts'
  * The HTTP app of a forwarder: `/healthz` and `/readyz` for everyone; `/metrics` for the root key, if it is set,
  * and for API keys with the scope `read`; `/doorbell` for requests that are signed with the doorbell's secret, if
  * it is set.
- *
- * @param ofDatabase returns the process of one of several databases, if it has started: `/doorbell?database=eu` wakes it
  */
-export function createForwarderApp(
-  resources: Resources,
-  running: RunningProcess,
-  ofDatabase?: (name: string) => Dispatcher | undefined,
-): ProcessApp {
+export function createForwarderApp(resources: Resources, running: RunningProcess): ProcessApp {
   const { db, settings, ports } = resources
   const app = new Hono({ strict: false })
   app.onError((error, c) => {
@@ -39,6 +32,6 @@ export function createForwarderApp(
   // without a root key, only API keys get in
   const gate = createGate({ db, rootKey: settings.rootKey ?? randomUUID(), ports })
   resource(app, metricsRoutes, metricsHandlers({ metrics: running.api?.metrics }), { db, ports, gate })
-  if (settings.doorbell.secret !== null) addDoorbell(app, resources, running, ofDatabase)
+  if (settings.doorbell.secret !== null) addDoorbell(app, resources, running)
   return { app, close() {} }
 }

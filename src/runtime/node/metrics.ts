@@ -1,5 +1,5 @@
 import type { Db } from '../../postgres/db/port.ts'
-import { createHistogram, createValues, type Labels } from '../../admin/health/metric-text.ts'
+import { createHistogram, createValues } from '../../admin/health/metric-text.ts'
 import type { Clock } from '../../base/ports/ports.ts'
 import type { WakeMode } from '../../base/ports/waker.ts'
 import type { AttemptReport } from '../../webhooks/engine/attempt/attempt.ts'
@@ -13,8 +13,8 @@ export interface Metrics {
   /** @internal Counts a webhook that was taken over from a lost worker. */
   onTakeover?: (() => void) | undefined
   /**
-   * The metrics as Prometheus text, including the delivery backlog and jobs. A database's statements run in turn. While a
-   * database sleeps, there is none, and the last known values are used.
+   * The metrics as Prometheus text, including the delivery backlog and jobs. Its statements run in turn. While the
+   * database sleeps, there are none, and the last known values are used.
    */
   text(): Promise<string>
 }
@@ -24,24 +24,17 @@ const attemptBuckets = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10,
 /** From an immediate wake to a slow poll. */
 const latencyBuckets = [0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 5, 15, 60, 300]
 
-/** A database whose backlog is part of the metrics. */
-export interface MeasuredDatabase {
-  /** The value of the label `database`; null: there is only one, and no label. */
-  name: string | null
+/** The options of {@link createMetrics}. */
+export interface MetricsOptions {
   db: Db
   /** How wakes arrive. */
   mode: () => WakeMode
-}
-
-/** The options of {@link createMetrics}. */
-export interface MetricsOptions {
-  databases: () => Iterable<MeasuredDatabase>
   clock: Clock
   /** Requests in flight. */
   sending: () => number
 }
 
-export function createMetrics({ databases, clock, sending }: MetricsOptions): Metrics {
+export function createMetrics({ db, mode, clock, sending }: MetricsOptions): Metrics {
   const attempts = createValues('counter', 'millrace_attempts_total', 'Delivery attempts, by outcome.')
   const durations = createHistogram('millrace_attempt_seconds', 'How long an attempt took.', attemptBuckets)
   const latencies = createHistogram(
@@ -75,16 +68,8 @@ export function createMetrics({ databases, clock, sending }: MetricsOptions): Me
       inFlight.set({}, sending())
       for (const [outcome, count] of Object.entries(outcomes)) attempts.set({ outcome }, count)
       modes.clear()
-      await Promise.all(
-        Array.from(databases(), async ({ name, db, mode }) => {
-          const labels: Labels = name === null ? {} : { database: name }
-          modes.set({ ...labels, mode: mode() }, 1)
-          if (mode() === 'sleeping') return
-          const read = measured.measure(labels, db)
-          // if one can't be reached, still report the others
-          await (name === null ? read : Promise.allSettled([read]))
-        }),
-      )
+      modes.set({ mode: mode() }, 1)
+      if (mode() !== 'sleeping') await measured.measure(db)
       return textOf([attempts, durations, latencies, takeovers, inFlight, modes, measured])
     },
   }

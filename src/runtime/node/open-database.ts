@@ -24,11 +24,9 @@ export interface OpenedDatabase {
 }
 
 /** The options of {@link openDatabase}, in addition to the settings. */
-export interface OpenOptions {
+interface OpenOptions {
   log: Log
   applicationName: string
-  /** Idle connections in the pool are closed after this time. Default: 10000. */
-  idleMs?: number
   /** Called with one line before slow steps. */
   progress?: (line: string) => void
 }
@@ -51,15 +49,13 @@ export async function migrateDatabase(
 
 async function openByUrl(settings: Settings, url: string, options: OpenOptions): Promise<OpenedDatabase> {
   const { schema, directUrl, environment } = settings
-  const { applicationName, idleMs } = options
   const db = await openDb({
     url,
     directUrl: directUrl ?? undefined,
     ca: settings.databaseCa,
     schema,
     environment,
-    applicationName,
-    idleMs,
+    applicationName: options.applicationName,
   })
   return { db, description: describeAddress(url), close: () => db.close() }
 }

@@ -23,10 +23,7 @@ import { startSchedules } from './start-schedules.ts'
 import { workerName } from './worker-name.ts'
 
 /** The options of {@link startProcess}. */
-export interface ProcessSetup extends Pick<
-  DeliverySetup,
-  'onAttempt' | 'onPush' | 'onClaim' | 'shared' | 'engine'
-> {
+export interface ProcessSetup extends Pick<DeliverySetup, 'onAttempt' | 'onPush' | 'onClaim' | 'engine'> {
   /** False: it only listens, for requests that wait, and leaves all work to others. */
   deliver: boolean
   /** Whose jobs it runs. Default: none. */
@@ -37,7 +34,7 @@ export interface ProcessSetup extends Pick<
   check?: () => Promise<void>
 }
 
-/** A long-lived process on one database. */
+/** A long-lived process. */
 export interface RunningProcess extends Dispatcher {
   notifier: Notifier
   stop(order?: StopOrder): Promise<void>

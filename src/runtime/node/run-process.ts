@@ -43,8 +43,8 @@ export interface ProcessOptions extends Pick<DeliverySetup, 'onAttempt' | 'onPus
   onReady?: (running: { port: number | null; database: string; databaseUrl?: string | undefined }) => void
 }
 
-/** The state of a process after its databases have answered. */
-export interface StartedProcess extends ProcessApp {
+/** The state of a process after its database has answered. */
+interface StartedProcess extends ProcessApp {
   /** For display: where the data is. */
   database: string
   /** The connection string of an embedded Postgres. */
@@ -52,7 +52,7 @@ export interface StartedProcess extends ProcessApp {
 }
 
 /** Collects what was started, and how to end it. */
-export type Starting = Pick<DatabaseSetup, 'stops' | 'signal' | 'lost'>
+type Starting = Pick<DatabaseSetup, 'stops' | 'signal' | 'lost'>
 
 /**
  * Runs Millrace until the signal aborts: the API, delivery, or both. It responds to health checks from the start,
@@ -67,15 +67,8 @@ export async function runProcess(options: ProcessOptions, signal: AbortSignal): 
   const address = api ?? doorbellAddress(settings)
   let { app, close } = createStartingApp(ports)
   const http = address && (await startHttp({ fetch: (...request) => app.fetch(...request) }, address))
-  const ending = new AbortController()
-  const starting: Starting = {
-    stops: [],
-    signal: AbortSignal.any([signal, ending.signal]),
-    lost: new AbortController(),
-  }
+  const starting: Starting = { stops: [], signal, lost: new AbortController() }
   try {
-    const start =
-      settings.databases.length > 1 ? (await import('./start-databases.ts')).startDatabases : startOne
     const started = await start(options, starting)
     if (started === null) return
     ;({ app, close } = started)
@@ -90,14 +83,12 @@ export async function runProcess(options: ProcessOptions, signal: AbortSignal): 
   } finally {
     // first, so that streams and long polls end cleanly
     close()
-    // after a failure, the loops of several databases would wait for the signal for ever
-    ending.abort()
     await http?.stop({ withinMs: defaultGraceMs })
     await stopAll(starting.stops)
   }
 }
 
-async function startOne(options: ProcessOptions, starting: Starting): Promise<StartedProcess | null> {
+async function start(options: ProcessOptions, starting: Starting): Promise<StartedProcess | null> {
   const { settings, ports, api, name: applicationName, progress, consoleFolder, local, guest } = options
   const opened = await openDatabase(settings, { log: ports.log, applicationName, progress })
   starting.stops.push(opened.close)

@@ -8,7 +8,6 @@ import type { GuestCode } from './guest.ts'
 import { migrateDatabase } from './open-database.ts'
 import { startProcess, type RunningProcess } from './process.ts'
 import type { ProcessOptions } from './run-process.ts'
-import type { SharedDelivery } from './start-delivery.ts'
 
 /** Functions that end what was started. */
 export type Stops = (() => Promise<void>)[]
@@ -25,9 +24,6 @@ export interface DatabaseSetup {
   signal: AbortSignal
   /** Aborts if the database belongs to another environment and there is nothing else to do (W7). */
   lost: AbortController
-  shared?: SharedDelivery | undefined
-  /** Throws if the database isn't the expected one. */
-  check?: () => Promise<void>
   /** Called when the tables exist. Returns the code of an app that the process runs too. */
   join?: (() => Promise<GuestCode | undefined> | undefined) | undefined
 }
@@ -39,7 +35,7 @@ export interface DatabaseSetup {
  */
 export async function startDatabase(
   options: ProcessOptions,
-  { resources, stops, signal, lost, shared, check, join }: DatabaseSetup,
+  { resources, stops, signal, lost, join }: DatabaseSetup,
 ): Promise<RunningProcess | null> {
   const { api, deliver, onAttempt, onPush, engine } = options
   const { db, ports } = resources
@@ -51,9 +47,12 @@ export async function startDatabase(
   const { deployment, formats = resources.formats } = (await join?.()) ?? {}
   const withCode = { ...resources, formats }
   const running = await startProcess(withCode, {
-    ...{ deliver, onAttempt, onPush, engine, shared, deployment },
+    deliver,
+    onAttempt,
+    onPush,
+    engine,
+    deployment,
     async check() {
-      await check?.()
       if (api === undefined) await assertEnvironment(db)
     },
     onClaim({ foreignEnvironment }: ClaimReport) {

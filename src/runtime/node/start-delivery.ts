@@ -28,7 +28,7 @@ import { createNodeSigner } from '../../webhooks/signing/node-sign.ts'
 import type { Sealer } from '../../webhooks/sealing/seal.ts'
 import { startHousekeeping } from './housekeeping.ts'
 import { memoryBytes } from './memory-bytes.ts'
-import { createMetrics, type MeasuredDatabase, type Metrics } from './metrics.ts'
+import { createMetrics, type Metrics } from './metrics.ts'
 import { openNotifier } from './open-notifier.ts'
 import { Presence } from './presence.ts'
 import { relayWhilePolling } from './relay-while-polling.ts'
@@ -51,40 +51,12 @@ export interface DeliverySetup {
   onClaim?: (report: ClaimReport) => void
   /** @internal Events have become runs. */
   onRouted?: (() => void) | undefined
-  /** What it shares with the deliveries of other databases. Default: nothing. */
-  shared?: SharedDelivery | undefined
+  /** @internal Default: one with Node's connections. */
+  sender?: Sender | undefined
   /** @internal Those of the deployment whose formats it has. Default: none. */
   formatKeys?: readonly string[] | undefined
   /** @internal Of the app that it runs in. Default: it is a forwarder. */
   deployment?: WorkerCode | undefined
-}
-
-/** What all deliveries in a process share. */
-export interface SharedDelivery {
-  sender: Sender
-  bounds: EngineBounds
-  metrics: Metrics
-  /** @internal The name of the process in all databases. */
-  worker?: string
-}
-
-/** @param databases all databases in the metrics */
-export function createSharedDelivery(
-  { settings, ports: { clock, log }, engine }: Pick<DeliverySetup, 'settings' | 'ports' | 'engine'>,
-  databases: () => Iterable<MeasuredDatabase>,
-): SharedDelivery {
-  const bounds = { ...defaultEngineSettings, maxBytes: memoryBytes() / 8, ...engine }
-  // for webhooks and the targets of queues together
-  const places = new Places({ clock, total: bounds.maxSends, perHost: bounds.maxSendsPerHost })
-  return {
-    sender: openWarningSender(
-      { policy: targetPolicyOf(settings), waitingHosts: () => places.waitingHosts },
-      { clock, log },
-    ),
-    bounds: { places, memory: new Memory(bounds.maxBytes) },
-    metrics: createMetrics({ databases, clock, sending: () => places.taken }),
-    worker: workerName('forwarder'),
-  }
 }
 
 /** The running notifier and delivery engine of this process. */
@@ -105,14 +77,23 @@ export interface RunningDelivery {
 
 /** Starts to listen and to deliver. */
 export function startDelivery(given: DeliverySetup): RunningDelivery {
-  const worker = given.db.worker ?? given.shared?.worker ?? workerName('forwarder')
+  const worker = given.db.worker ?? workerName('forwarder')
   const setup = { ...given, db: { ...given.db, worker } }
   const { db, settings, ports } = setup
   const presence = new Presence({ ...setup, code: setup.deployment ?? { version: versionOf(process.env) } })
   const unannounced = settings.sleep ? watchUnannouncedEvents(ports.log) : undefined
   const notifier = openNotifier({ ...setup, onProven: presence.onProven, onRing: unannounced?.onRing })
-  const measured = { name: null, db, mode: () => notifier.mode }
-  const { sender, bounds, metrics } = setup.shared ?? createSharedDelivery(setup, () => [measured])
+  const bounds = boundsOf(setup)
+  const { places } = bounds
+  const sender =
+    setup.sender ??
+    openWarningSender({ policy: targetPolicyOf(settings), waitingHosts: () => places.waitingHosts }, ports)
+  const metrics = createMetrics({
+    db,
+    mode: () => notifier.mode,
+    clock: ports.clock,
+    sending: () => places.taken,
+  })
   const onAttempt = (report: AttemptReport): void => {
     metrics.onAttempt(report)
     if (report.attempt === 1) unannounced?.onAttempt(report.event)
@@ -180,8 +161,20 @@ export function startDelivery(given: DeliverySetup): RunningDelivery {
         pushed,
       ])
       await leaveToOthers(setup, notifier)
-      await Promise.all([setup.shared === undefined && sender.close(), notifier.close()])
+      await Promise.all([sender.close(), notifier.close()])
     },
+  }
+}
+
+function boundsOf({ ports: { clock }, engine }: DeliverySetup): EngineBounds {
+  const { maxSends, maxSendsPerHost, maxBytes } = {
+    ...defaultEngineSettings,
+    maxBytes: memoryBytes() / 8,
+    ...engine,
+  }
+  return {
+    places: new Places({ clock, total: maxSends, perHost: maxSendsPerHost }),
+    memory: new Memory(maxBytes),
   }
 }
 

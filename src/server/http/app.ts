@@ -13,7 +13,6 @@ import { guardV1 } from './guard-v1.ts'
 import { activityHandlers } from './handlers/activity.ts'
 import { channelHandlers } from './handlers/channels.ts'
 import { consumerHandlers } from './handlers/consumers.ts'
-import { databaseHandlers } from './handlers/databases.ts'
 import { errorHandlers } from './handlers/errors.ts'
 import { eventTypeHandlers } from './handlers/event-types.ts'
 import { eventHandlers } from './handlers/events.ts'
@@ -82,7 +81,6 @@ function coreHandlers(options: AppOptions, gate: Gate): Handlers<typeof coreRout
     ...sessionHandlers(options, gate),
     ...overviewHandlers(options),
     ...activityHandlers(options),
-    ...databaseHandlers(options),
     ...streamHandlers(options),
     ...eventHandlers(options),
     ...eventTypeHandlers(options),

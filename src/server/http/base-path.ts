@@ -26,7 +26,6 @@ export function problemsBelow(basePath: string): MiddlewareHandler {
     await next()
     if (c.res.headers.get('content-type') !== 'application/problem+json') return
     const problem = (await c.res.json()) as { type: string }
-    // with several databases, a problem can pass through two apps
     const type = problem.type.replace(/^\/errors\/\w+$/, `${basePath}$&`)
     c.res = new Response(JSON.stringify({ ...problem, type }), c.res)
   }

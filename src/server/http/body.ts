@@ -96,26 +96,6 @@ export function partsOf(request: Request, maxBytes: number): () => Promise<Uint8
 }
 
 /**
- * Returns a function that copies a request. Its body is only read as far as that of a copy is: `clone` would start to read, and
- * block the connection if nobody goes on.
- */
-export function copiesOf(request: Request, maxBytes: number): () => Request {
-  const { url, method, headers } = request
-  const parts: Promise<Uint8Array | undefined>[] = []
-  let next: ReturnType<typeof partsOf> | undefined
-  return () => {
-    let at = 0
-    async function pull(controller: ReadableStreamDefaultController<Uint8Array>): Promise<void> {
-      const part = await (parts[at++] ??= (next ??= partsOf(request, maxBytes))())
-      if (part === undefined) controller.close()
-      else controller.enqueue(part)
-    }
-    const body = new ReadableStream({ pull }, { highWaterMark: 0 })
-    return new Request(url, { method, headers, body, duplex: 'half' } as RequestInit)
-  }
-}
-
-/**
  * Reads a body that has to be a single JSON object without duplicate fields.
  *
  * @throws like {@link readBody}; INVALID_JSON, JSON_TOO_DEEP, INVALID_INPUT

@@ -1,7 +1,6 @@
 import { withoutValues } from '../../base/errors/query-values.ts'
 import type { JobRouter } from '../../work/steps/await-routing.ts'
 import type { Context, Hono } from 'hono'
-import type { DatabaseState } from '../../base/api/databases.ts'
 import type { Health } from '../../base/api/health.ts'
 import type { JobDetails } from '../../base/api/job.ts'
 import type { Route } from '../../base/api/routes/route.ts'
@@ -78,21 +77,14 @@ export interface AppOptions {
    * none.
    */
   receiverRoutes?: (app: Hono, options: AppOptions) => void
-  /**
-   * Checks who can access the API. Default: its own gate. The apps of several databases share that of the home
-   * database.
-   */
+  /** Checks who can access the API. Default: its own gate. */
   gate?: Gate
-  /** @internal With several databases: the home database, which has the sources. */
-  home?: Db
   /** @internal The sources of `millrace/app`. */
   sources?: DeclaredSources
   /** @internal The jobs of `millrace/app`. */
   jobs?: (name: string) => ServedJob | undefined
   /** @internal The login of `millrace/app`. */
   authorize?: Authorize | undefined
-  /** The response of /v1/databases. Default: empty, because there is only one. */
-  databases?: () => DatabaseState[]
   /** The report of /readyz. Default: whether the database answers and has its tables. */
   ready?: () => Promise<Health>
 }

@@ -24,9 +24,3 @@ export function findRoute(method: string, path: string): FoundRoute | undefined 
   const [[match]] = (router ??= createRouter()).match(method === 'HEAD' ? 'GET' : method, path)
   return match && { name: match[0], route: routes[match[0]], params: match[1] as FoundRoute['params'] }
 }
-
-/** Whether a request needs a key: as its route declares, and for unknown addresses under `/v1`. */
-export function needsKey(method: string, path: string): boolean {
-  const found = findRoute(method, path)
-  return found === undefined ? `${path}/`.startsWith('/v1/') : typeof found.route.callers !== 'string'
-}

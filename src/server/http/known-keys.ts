@@ -90,7 +90,7 @@ export function createKnownKeys(db: Db, clock: Clock): KnownKeys {
     if (remembered !== undefined && now - remembered.checkedAt < knownMs) return remembered.grant
     const before = revocations
     const grant = await findGrant(db, hash).catch((error: unknown) => {
-      // while the database is down, nobody can revoke a key, and the requested data may be in another database
+      // while the database is down, nobody can revoke a key
       if (remembered !== undefined && isMillraceError(error) && error.retryable) return remembered.grant
       throw error
     })

@@ -51,8 +51,6 @@ export function asMillraceError(error: unknown): MillraceError {
 
 /** Logs a server error: the request and what happened, but never a query string, header or body. */
 export function logFailure(log: Log, request: Request, error: MillraceError): void {
-  // not a failure: the request is repeated until the tenant has moved
-  if (error.code === 'TENANT_MOVING') return
   const facts = {
     method: request.method,
     // clients that can't send headers have their key in the URL

@@ -1,4 +1,3 @@
-import type { Route } from '../../base/api/routes/route.ts'
 import type { Db } from '../../postgres/db/port.ts'
 import { findReceipt } from '../../postgres/db/receipts.ts'
 import { forRequest, type KeyedRequest } from '../../postgres/db/run-once.ts'
@@ -27,11 +26,10 @@ export function dbOf(c: RouteContext, db: Db): Db {
  */
 export async function handleOnce<Result extends Response | { response: Response }>(
   c: RouteContext,
-  route: Route,
   options: RepeatOptions,
   handle: () => Promise<Result>,
 ): Promise<Result> {
-  const request = await keyedRequestOf(c, route, options)
+  const request = await keyedRequestOf(c, options)
   await request.findFirst()
   c.keyedDb = forRequest(options.db, request)
   const result = await handle()
@@ -40,7 +38,7 @@ export async function handleOnce<Result extends Response | { response: Response 
   return result
 }
 
-async function keyedRequestOf(c: RouteContext, route: Route, options: RepeatOptions): Promise<KeyedRequest> {
+async function keyedRequestOf(c: RouteContext, options: RepeatOptions): Promise<KeyedRequest> {
   const key = c.req.header(field)
   assertLabel(key, field, 256)
   const { grant, subject } = c.caller
@@ -51,7 +49,6 @@ async function keyedRequestOf(c: RouteContext, route: Route, options: RepeatOpti
   const sealer = await createSealer({ current: `millrace-receipt:${name}${options.rootKey}` })
   const request: KeyedRequest = {
     id: await sha256Hex(name),
-    moves: !route.database.startsWith('home'),
     seal: (made) => sealer.seal(JSON.stringify({ made }), content),
     async findFirst() {
       const receipt = await findReceipt(options.db, request.id)

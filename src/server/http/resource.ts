@@ -134,7 +134,7 @@ function serveKeyed(
     if (isStrict) assertKnown(query, parameters)
     const hasKey = route.repeat === 'replays' && c.req.header('idempotency-key') !== undefined
     return wakingInDoubt(hono, route, host, () =>
-      hasKey ? handleOnce(c, route, host, async () => handle(c, query)) : handle(c, query),
+      hasKey ? handleOnce(c, host, async () => handle(c, query)) : handle(c, query),
     )
   }
 }

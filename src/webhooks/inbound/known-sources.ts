@@ -28,8 +28,6 @@ export interface DeclaredSources {
 /** Where sources and their events are. */
 export interface SourceParts {
   db: Db
-  /** The database with the sources. Default: `db`. */
-  home?: Db | undefined
   sealer: Sealer | null
   ports: Ports
   sources?: DeclaredSources | undefined
@@ -60,12 +58,12 @@ export interface KnownSources {
 const maxKnown = 10_000
 
 export function createKnownSources(parts: SourceParts): KnownSources {
-  const { db, home = db, sealer, sources } = parts
+  const { db, sealer, sources } = parts
   const known = new Map<string, KnownSource>()
   const findAlone = (names: readonly string[]): Promise<(StoredSource | undefined)[]> =>
-    findStoredSources(home, names)
+    findStoredSources(db, names)
   // shared, so that a flood of wrong requests doesn't take all connections
-  const find = canShare(home) ? shareStatement(findAlone, { maxItems: 200 }) : findAlone
+  const find = canShare(db) ? shareStatement(findAlone, { maxItems: 200 }) : findAlone
 
   function remember(source: SourceDefinition, version: string | null, secrets: ReadSecrets): KnownSource {
     let typeVersion = source.typeVersion ?? undefined
@@ -73,9 +71,9 @@ export function createKnownSources(parts: SourceParts): KnownSources {
       definition: source,
       version,
       open: openOnce(source, secrets),
-      typeVersion: async () => (typeVersion ??= await findTypeVersion(home, source.name)) ?? 2,
-      store: createStoreEvent(db, source, home === db ? version : null),
-      rejections: known.get(source.name)?.rejections ?? createRejections(home, source.name, parts.ports),
+      typeVersion: async () => (typeVersion ??= await findTypeVersion(db, source.name)) ?? 2,
+      store: createStoreEvent(db, source, version),
+      rejections: known.get(source.name)?.rejections ?? createRejections(db, source.name, parts.ports),
     }
     if (known.size >= maxKnown) known.delete(known.keys().next().value!)
     known.set(source.name, made)
@@ -90,8 +88,7 @@ export function createKnownSources(parts: SourceParts): KnownSources {
         return found?.definition === declared.definition
           ? found
           : remember(declared.definition, null, () => declared.secrets(sources!.env))
-      // another database can't check the version
-      return home === db ? found : undefined
+      return found
     },
     async load(name) {
       const [stored] = await find([name])

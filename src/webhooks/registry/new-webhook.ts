@@ -50,7 +50,7 @@ export async function newWebhook(
   const { chat } = await findFormat(checked.stream, checked.format ?? 'standard')
   const input = chat === null ? checked : forChat(checked)
   const { version, secret, stored, publicKey } = await signingSecret(checked)
-  const id = givenId ?? (await createWebhookId(input.tenant))
+  const id = givenId ?? createWebhookId()
   const credentials = await credentialValues(rules.sealer, id, input)
   const columns: NewWebhook['columns'] = Object.assign(credentials, {
     id,

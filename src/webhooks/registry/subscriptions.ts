@@ -1,6 +1,5 @@
 import { sql, type SQL } from 'drizzle-orm'
 import type { AgentSubscription } from '../../base/api/webhook.ts'
-import { textArray } from '../../postgres/db/array-literal.ts'
 import { databaseMsText } from '../../postgres/db/database-clock.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 import type { Db } from '../../postgres/db/port.ts'
@@ -158,13 +157,11 @@ export async function endSubscription(
   return rows.length > 0
 }
 
-/** Deletes all subscriptions of an owner, except those to the streams in `kept`. One statement. */
-export async function endSubscriptionsOf(db: Db, owner: string, kept: readonly string[] = []): Promise<void> {
+/** Deletes all subscriptions of an owner. One statement. */
+export async function endSubscriptionsOf(db: Db, owner: string): Promise<void> {
   await runQuery(
     db,
-    sql`delete from ${db.tables.webhooks} w where w.owner = ${owner}::text and not exists (
-        select from ${db.tables.streams} s where s.id = w.stream_id and s.name = any (${textArray(kept)})
-      ) returning 1 as gone`,
+    sql`delete from ${db.tables.webhooks} w where w.owner = ${owner}::text returning 1 as gone`,
   )
 }
 

@@ -2,17 +2,13 @@ import { sha256Hex } from '../../postgres/db/sha256-hex.ts'
 import { quickCrypto } from '../../base/ports/quick-crypto.ts'
 
 const alphabet = '0123456789ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz'
-/** 62^20 is 119 bits, of which the tag uses 47. So ids can't be guessed, and never collide. */
+/** 62^20 is 119 bits, so ids can't be guessed, and never collide. */
 const randomCharacters = 20
 
-/** 62^8 is 47 bits. Among a hundred thousand tenants, two hardly ever have the same tag. */
 const tagCharacters = 8
 
-/**
- * The ids of a tenant's webhooks begin with this tag, so that the right one of several databases can be found by an
- * id. 8 letters and digits.
- */
-export async function tenantTag(tenant: string): Promise<string> {
+/** The start of a tenant's derived ids. Stored webhooks are found by those, so it must stay as it is. */
+async function tenantTag(tenant: string): Promise<string> {
   const text = `tenant ${tenant}`
   const hash = quickCrypto()?.hash('sha256', text) ?? (await sha256Hex(text))
   const digits = Array.from({ length: tagCharacters }, (_, at) =>
@@ -21,17 +17,9 @@ export async function tenantTag(tenant: string): Promise<string> {
   return digits.map((digit) => alphabet[digit % alphabet.length]).join('')
 }
 
-/** The tag in a webhook's id. It is random if the webhook has no tenant. Null: the text isn't an id. */
-export function tagIn(id: string): string | null {
-  return isWebhookId(id) ? id.slice(3, 3 + tagCharacters) : null
-}
-
-/**
- * Creates a webhook's id: `wh_` and 20 random letters and digits, which begin with the tenant's tag, if there is
- * one.
- */
-export async function createWebhookId(tenant?: string | null): Promise<string> {
-  let id = tenant ? await tenantTag(tenant) : ''
+/** Creates a webhook's id: `wh_` and 20 random letters and digits. */
+export function createWebhookId(): string {
+  let id = ''
   while (id.length < randomCharacters) {
     for (const byte of crypto.getRandomValues(new Uint8Array(randomCharacters))) {
       // 248 is the largest multiple of 62 below 256; higher values would make some characters more likely

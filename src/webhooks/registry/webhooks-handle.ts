@@ -108,8 +108,8 @@ export interface Webhooks {
    *   webhooks on the stream, and an update of `metadata` keeps it. With the same URL, `17` also finds `svix:17`,
    *   which `millrace import` stores without `--table`. If both exist, `sharedWith` names the second.
    * - The same id and URL for a second tenant fails with CONFLICT, because the URL would get the events of both. If
-   *   that is right, set `shared: true`. An id that was imported without a tenant fails for every tenant. With several
-   *   databases, both checks only see one of them. Stored URLs of Slack and Discord are sealed, and aren't compared.
+   *   that is right, set `shared: true`. An id that was imported without a tenant fails for every tenant.
+   *   Stored URLs of Slack and Discord are sealed, and aren't compared.
    * - `{ tx }` needs READ COMMITTED. Other imports to the stream wait until it ends.
    *
    * @example

@@ -1,7 +1,7 @@
 import type { Log, Ports } from '../../base/ports/ports.ts'
 
 const quietMs = 60_000
-/** By log, because a process has an engine for each database, and a serverless function one for each drain. */
+/** By log, because a serverless function has an engine for each drain. */
 const warnedAt = new WeakMap<Log, number>()
 
 /** Warns that an endpoint may get events twice. One outage ends thousands of leases, so it warns at most once a minute. */

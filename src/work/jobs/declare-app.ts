@@ -41,11 +41,7 @@ export interface Declared {
 }
 
 /** `wanted`: call again with the declarations. */
-type Answer =
-  | Declared
-  | { outcome: 'wanted'; now: number }
-  | { outcome: 'several' }
-  | { outcome: 'taken'; schedule: string }
+type Answer = Declared | { outcome: 'wanted'; now: number } | { outcome: 'taken'; schedule: string }
 
 /** The database counts back from when a statement arrives, which may first have to connect. A new job must miss no event (J3). */
 const arrivalMs = 10_000
@@ -54,7 +50,7 @@ const arrivalMs = 10_000
  * Applies declarations, all or none, if they are the newest. Only then are they sent, in a second statement.
  *
  * @param usedForMs how far back the events go that new jobs get
- * @throws INVALID_INPUT, INVALID_SETTING, CONFLICT
+ * @throws INVALID_INPUT, CONFLICT
  */
 export async function declareApp(
   db: Db,
@@ -70,19 +66,10 @@ export async function declareApp(
     const jobs = declarations.jobs.map((job) => ({ ...job, limits: splitRates(job.limits) }))
     answer = await ask(db, { ...declarer, declarations: { ...declarations, jobs }, cronTimes, since })
   }
-  if (answer.outcome === 'several') throw severalDatabases()
   if (answer.outcome !== 'taken') return answer as Declared
   throw new MillraceError(
     'CONFLICT',
     `the cron of the job "${answer.schedule}" needs the schedule of that name, which has another target: rename one of them`,
-  )
-}
-
-/** The events of tenants are spread over them, and a job's queue would be in one. */
-export function severalDatabases(): MillraceError {
-  return new MillraceError(
-    'INVALID_SETTING',
-    'an app needs a single database: with MILLRACE_DATABASES, use queues with workers or targets instead',
   )
 }
 

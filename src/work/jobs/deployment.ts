@@ -6,7 +6,7 @@ import type { Ports } from '../../base/ports/ports.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import { mayHaveCommitted } from '../../postgres/db/may-have-committed.ts'
 import { checkJob, type Declarations, type StreamDeclaration } from './declarations.ts'
-import { declareApp, severalDatabases, type Declared, type Declarer } from './declare-app.ts'
+import { declareApp, type Declared, type Declarer } from './declare-app.ts'
 import type { LocalJob } from './local-job.ts'
 import { assumedLive, logDeclared } from './log-declared.ts'
 import { withoutReplaced } from './replaces.ts'
@@ -68,7 +68,7 @@ export interface Deployment {
    * they are new, and none after that. Drains and `startJobs` call it, and writes don't have to wait for it.
    *
    * @returns whether anything has changed, so that work may be due
-   * @throws INVALID_INPUT for a cron; INVALID_SETTING with several databases
+   * @throws INVALID_INPUT for a cron
    */
   sync(db: Db, cause?: Cause): Promise<boolean>
   /**
@@ -112,12 +112,11 @@ const versionVariables = [
 /**
  * Sends no statement.
  *
- * @throws INVALID_NAME, INVALID_INPUT; INVALID_SETTING with several databases
+ * @throws INVALID_NAME, INVALID_INPUT
  */
 export async function createDeployment(options: DeploymentOptions): Promise<Deployment> {
   const { name: app = '', ports, url = null, usedSince = ports.clock.now() } = options
   if (options.name !== undefined) assertSharedName('app', app)
-  if ((options.env.MILLRACE_DATABASES ?? '') !== '') throw severalDatabases()
   const declarations: Declarations = {
     jobs: withoutReplaced(byName(options.jobs).map(checkJob)),
     streams: byName(options.streams),

@@ -56,8 +56,7 @@ function expectAlerts(scrapes: string[], alerts: string[]): void {
 
 /** Of a process that delivers nothing. */
 function scrape(db = world.db): Promise<string> {
-  const databases = () => [{ name: null, db, mode: () => 'listening' as const }]
-  return createMetrics({ databases, clock: systemClock, sending: () => 0 }).text()
+  return createMetrics({ db, mode: () => 'listening', clock: systemClock, sending: () => 0 }).text()
 }
 
 async function startForwarder(mode: 'listening' | 'degraded' | 'polling', db = world.db) {

@@ -71,7 +71,8 @@ it('the metrics say when some consumers get no series', async () => {
   )
   const { clock } = createSystemPorts()
   const metrics = createMetrics({
-    databases: () => [{ name: null, db, mode: () => 'listening' }],
+    db,
+    mode: () => 'listening',
     clock,
     sending: () => 0,
   })

@@ -115,8 +115,7 @@ it("a standby with feedback is named, or its slot if it has one that is not Neon
 it('a scrape needs one session, so the pool keeps its warm ones', async () => {
   const own = createNodePostgresDb({ url: appUrl(), applicationName: 'scraped' })
   onTestFinished(() => own.close())
-  const databases = () => [{ name: null, db: own, mode: () => 'listening' as const }]
-  await createMetrics({ databases, clock: ports.clock, sending: () => 0 }).text()
+  await createMetrics({ db: own, mode: () => 'listening', clock: ports.clock, sending: () => 0 }).text()
   expect(
     (await admin.query(`select from pg_stat_activity where application_name = 'scraped'`)).rowCount,
   ).toBe(1)

@@ -73,8 +73,12 @@ it('doctor, the metrics and the overview report all kinds of work after two minu
   await store.queue('jobs').configure({ target: { url: world.receiver.url } })
   await store.queue('jobs').send({ data: 1 })
   await putSchedule()
-  const database = { name: null, db: world.db, mode: () => 'listening' as const }
-  const metrics = createMetrics({ databases: () => [database], clock: ports.clock, sending: () => 0 })
+  const metrics = createMetrics({
+    db: world.db,
+    mode: () => 'listening',
+    clock: ports.clock,
+    sending: () => 0,
+  })
   async function expectEach(count: number, level: string): Promise<void> {
     expect((await readOverview(world.db)).stalled).toMatchObject({
       webhooks: count,

@@ -208,32 +208,6 @@ it('every field of Settings is used outside of src/admin/settings', () => {
   expect(Object.keys(readSettings({})).filter((name) => !new RegExp(`\\b${name}\\b`).test(code))).toEqual([])
 })
 
-describe('MILLRACE_DATABASES', () => {
-  const read = (MILLRACE_DATABASES: string) =>
-    readSettings({ DATABASE_URL: 'postgres://h/ignored', MILLRACE_DATABASES })
-
-  it('names databases, one a line or with commas between them; the first takes the place of DATABASE_URL', () => {
-    const text = '# by region\nhome=postgres://a/x\n\neu=postgresql://b,c:5433/y?a=b, us-2=postgres://d/z,\n'
-    expect(read(text)).toMatchObject({
-      databaseUrl: 'postgres://a/x',
-      databases: [
-        { name: 'home', url: 'postgres://a/x' },
-        { name: 'eu', url: 'postgresql://b,c:5433/y?a=b' },
-        { name: 'us-2', url: 'postgres://d/z' },
-      ],
-    })
-  })
-
-  it.each([
-    ['postgres://user:secret@a/x', 'entry 1 is not'],
-    ['home=postgres://a/x, EU=postgres://secret@b/x', 'entry 2 is not'],
-    ['a=postgres://a/x, a=postgres://secret@b/x', 'names "a" twice'],
-  ])('refuses %s, and repeats no URL', (text, problem) => {
-    expect(() => read(text)).toThrow(problem)
-    expect(() => read(text)).not.toThrow('secret')
-  })
-})
-
 it('takes MILLRACE_LEASE_MS=auto in any case, and names it when it refuses a value', () => {
   expect(readSettings({ MILLRACE_LEASE_MS: 'AUTO' })).toMatchObject({ hasShortLease: true })
   expect(() => readSettings({ MILLRACE_LEASE_MS: 'short' })).toThrow('from 1000 to 600000, or auto')

@@ -1,4 +1,3 @@
-import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import { Readable } from 'node:stream'
 import { text as textOf } from 'node:stream/consumers'
@@ -31,12 +30,6 @@ describe.each(savedAs)('a file in %s', (_name, save) => {
     const io = inFolder({ '.env': save(`DATABASE_URL="${eu}" # é\n\n  export MILLRACE_LISTEN = False\n`) })
     expect(settingsIn(io)).toMatchObject({ databaseUrl: eu, listen: false })
     expect(io.said).toEqual([])
-  })
-
-  it('gives databases, also in quotes', () => {
-    const list = join(folderWith({ list: save(`home=${home}\n\n\teu = "${eu}" # é\n`) }), 'list')
-    const { databases } = settingsIn(inFolder({}, { MILLRACE_DATABASES: list }))
-    expect(databases.map(({ name, url }) => `${name} ${url}`)).toEqual([`home ${home}`, `eu ${eu}`])
   })
 
   it('gives data, also byte by byte', async () => {
@@ -121,20 +114,6 @@ describe('millrace migrate', () => {
     })
     expect((await run(deploy, { env: { DATABASE_URL_UNPOOLED: url } })).code).toBe(0)
   })
-
-  it.each([
-    ['\n', 'names an empty file'],
-    ['# none yet', 'names no database'],
-    [`home=${home}\n${eu}`, 'entry 2 is not'],
-    [`home=${home};eu=${eu}`, 'entry 1 is not'],
-    [`home=${home},eu=mysql://b.test/eu`, '"eu" that must begin with postgres://'],
-  ])('refuses the list of databases %j', async (list, problem) => {
-    const cwd = folderWith({ list })
-    const env = { MILLRACE_DATABASES: join(cwd, 'list'), MILLRACE_DATA_DIR: join(cwd, 'data') }
-    expect(() => settingsIn(inFolder({}, env))).toThrow(problem)
-    expect((await run(['migrate'], { env })).code).toBe(1)
-    expect(existsSync(env.MILLRACE_DATA_DIR)).toBe(false)
-  })
 })
 
 describe('millrace dev', () => {
@@ -143,7 +122,6 @@ describe('millrace dev', () => {
     'DATABASE_URL=postgres://localhost/x?host=b.test',
     'DATABASE_URL=postgres://app@/x?host=/cloudsql/project:region:live',
     `DATABASE_URL=postgres://localhost/x\nDATABASE_URL_UNPOOLED=${eu}`,
-    `MILLRACE_DATABASES=home=postgres://localhost/x,eu=${eu}`,
     'DATABASE_URL=file:./dev.db',
   ])('leaves the database of a file alone: %j', (line) => {
     const io = inFolder({ '.env': `${line}\nMILLRACE_ENVIRONMENT=production` })

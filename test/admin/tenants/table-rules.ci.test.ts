@@ -1,13 +1,14 @@
 import { getTableColumns, getTableName, sql } from 'drizzle-orm'
 import { afterEach, beforeEach, expect, it } from 'vitest'
-import { moveTenant } from '../../../src/server/databases/move-tenant.ts'
+import { continueOffsets } from '../../../src/events/streams/continue-offsets.ts'
 import { adoptEnvironment } from '../../../src/postgres/db/adopt-environment.ts'
+import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
 import type { Db } from '../../../src/postgres/db/port.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
-import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { tableRules, tablesWhere, type TableKey } from '../../../src/postgres/schema/table-rules.ts'
-import { createInstallation, type Installation } from '../../server/databases/support/installation.ts'
+import type { TestDatabase } from '../../support/database.ts'
+import { createMigratedDatabase } from '../../support/migrated.ts'
 import { fillShared, fillTenant } from './support/fill-tables.ts'
 
 /** The rows of each table, as text. */
@@ -27,20 +28,22 @@ async function contentOf(db: Db): Promise<Content> {
   return content as Content
 }
 
-let installation: Installation
+let database: TestDatabase
 let store: Millrace
 let withoutAcme: Content
 let before: Content
 beforeEach(async () => {
-  installation = await createInstallation(['home', 'other'])
-  store = createMillrace({ db: installation.db('home') })
+  database = await createMigratedDatabase()
+  store = createMillrace({ db: createNodePostgresDb({ url: database.url }) })
+  // it is a copy of a template, which a process would notice at its start
+  await continueOffsets(store.db)
   await fillShared(store)
   await fillTenant(store, 'globex')
   withoutAcme = await contentOf(store.db)
   await fillTenant(store, 'acme')
   before = await contentOf(store.db)
 })
-afterEach(() => installation.close())
+afterEach(() => store.db.close().then(() => database.drop()))
 
 const rowsOfAcme = (key: TableKey): number => before[key].length - withoutAcme[key].length
 
@@ -80,21 +83,4 @@ it('erasing a tenant follows the rule of each table', async () => {
   const after = await contentOf(store.db)
   for (const key of tables)
     expect.soft(after[key], key).toEqual(tableRules[key].erase === 'delete' ? withoutAcme[key] : before[key])
-})
-
-it('moving a tenant follows the rule of each table', async () => {
-  const other = installation.db('other')
-  const fresh = await contentOf(other)
-  await moveTenant(installation.databases, createSystemPorts(), { tenant: 'acme', to: 'other' })
-  const [left, arrived] = [await contentOf(store.db), await contentOf(other)]
-  for (const key of tables) {
-    const { move } = tableRules[key]
-    if (move === 'track') {
-      expect.soft([left[key], arrived[key]], key).not.toEqual([before[key], fresh[key]])
-      continue
-    }
-    const count = { stay: fresh[key].length, move: rowsOfAcme(key), copy: before[key].length }[move]
-    expect.soft(left[key], key).toEqual(move === 'move' ? withoutAcme[key] : before[key])
-    expect.soft(arrived[key], key).toHaveLength(count)
-  }
 })

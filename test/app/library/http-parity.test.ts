@@ -16,8 +16,6 @@ const ofTheServer = [
   ...['POST /v1/jobs/:job/failures/retry', 'POST /v1/jobs/:job/failures/cancel'],
   // for those who run the app, not for its code
   'GET /v1/workers',
-  // several databases are one installation to servers only
-  'GET /v1/databases',
   // for the portal and the console: an app's own code has `preview`
   'POST /v1/webhooks/:id/sign',
   // called by providers

@@ -1,9 +1,8 @@
 import { sql } from 'drizzle-orm'
-import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest'
+import { afterAll, beforeAll, expect, it } from 'vitest'
 import { assertNoTenants, streamHasTenants } from '../../../src/events/streams/has-tenants.ts'
 import { createMillrace, type Millrace } from '../../../src/millrace.ts'
 import { startApiServer, type ApiServer } from '../../support/api-server.ts'
-import { createInstallation } from '../../server/databases/support/installation.ts'
 import { runQuery } from '../../../src/postgres/db/run.ts'
 
 let server: ApiServer
@@ -50,22 +49,6 @@ it('reads only new events once it has searched a stream, and misses none that co
     `update millrace.events set tenant = 'acme' where stream_id = millrace.ensure_stream('rates')`,
   )
   await assertNoTenants(db, 'rates')
-})
-
-it("H8: a stream that only a tenant's database has needs `allTenants` too", async () => {
-  const { app, db, rootKey, close } = await createInstallation(['home', 'eu'])
-  onTestFinished(close)
-  const headers = { authorization: `Bearer ${rootKey}`, 'content-type': 'application/json' }
-  const send = async (method: string, path: string, body: object): Promise<Response> =>
-    app.fetch(new Request(`http://millrace.test/v1${path}`, { method, headers, body: JSON.stringify(body) }))
-  await send('PUT', '/tenants/acme?database=eu', {})
-  await send('POST', '/streams/orders/events', { ...event, tenant: 'acme' })
-  const webhook = { stream: 'orders', url: 'https://example.com/', paused: true }
-  expect(await (await send('POST', '/webhooks', webhook)).json()).toMatchObject({ code: 'INVALID_INPUT' })
-  const home = createMillrace({ db: db('home') })
-  expect(await home.stream('orders').info()).toBeNull()
-  for (const more of [{ allTenants: true }, { stream: 'millrace.webhooks' }])
-    expect((await send('POST', '/webhooks', { ...webhook, ...more })).status).toBe(201)
 })
 
 it('reads only the newest events of a long stream, also without statistics', async () => {

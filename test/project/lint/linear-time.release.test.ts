@@ -3,10 +3,8 @@ import fc from 'fast-check'
 import { transform } from 'esbuild'
 import { parseAst } from 'vite'
 import { describe, expect, it } from 'vitest'
-import { tenantsOf } from '../../../src/server/databases/tenants-of.ts'
 import { parseRing } from '../../../src/runtime/doorbell/ring.ts'
 import { isMillraceError } from '../../../src/base/errors/millrace-error.ts'
-import { findRoute } from '../../../src/server/http/find-route.ts'
 import { list } from '../../../src/server/http/query.ts'
 import { timeOf } from '../../../src/server/http/time-of.ts'
 import { parseJson } from '../../../src/base/json/scan.ts'
@@ -108,8 +106,6 @@ describe('the regular expressions of the source', () => {
   }, 120_000)
 })
 
-const anyone: Grant = { keyId: null, scopes: [], streamPrefix: null, tenant: null }
-
 /** What reads bytes of strangers, and the worst that can be sent to it. */
 const parsers: [string, (text: string) => unknown, string[]][] = [
   [
@@ -149,19 +145,6 @@ const parsers: [string, (text: string) => unknown, string[]][] = [
     'a webhook URL',
     (text) => checkTargetUrl(text, {}),
     [`https://${'a.'.repeat(length / 2)}`, `https://a/${spaces}`],
-  ],
-  [
-    'a body for one of several databases',
-    (text) =>
-      tenantsOf(
-        {
-          ...{ method: 'POST', url: new URL('https://a/v1/streams/a/events') },
-          found: findRoute('POST', '/v1/streams/a/events'),
-          body: { mediaType: 'application/x-ndjson', text },
-        },
-        anyone,
-      ),
-    ['\n'.repeat(length), '{\n'.repeat(length / 2)],
   ],
   [
     'a text that has to match a pattern',

@@ -91,7 +91,7 @@ function start(options: PlatformOptions, url = appUrl): DrivenPlatform {
       close: async () => {},
     }
   }
-  return (started = new DrivenPlatform([{ ...database, open }], options))
+  return (started = new DrivenPlatform({ ...database, open }, options))
 }
 
 const book = (line: unknown) => sql`insert into public.ledger values (${String(line)})`

@@ -108,14 +108,12 @@ describe('an object that runs drains', () => {
     ['fails', () => Promise.reject(new Error('no settings'))],
   ]
 
-  it.for(failures)('looks at everything in each database after it %s', async ([, failure]) => {
-    const site = objectsWith({ MILLRACE_DATABASES: 'home=postgres://a/x,eu=postgres://b/y' })
+  it.for(failures)('looks at everything after it %s', async ([, failure]) => {
+    const site = objectsWith()
     site.drain = () => (site.drains.length === 1 ? failure() : Promise.resolve())
     await site.send([{ streamIds: [1] }])
     await site.clock.advance(hour)
-    expect(site.drains.slice(1).map(({ wakes }) => wakes)).toEqual([
-      ['home', 'eu'].map((database) => ({ ...everything, database })),
-    ])
+    expect(site.drains.slice(1).map(({ wakes }) => wakes)).toEqual([[everything]])
   })
 
   it('does so, too, if a new wake replaces the retry', async () => {
@@ -129,18 +127,17 @@ describe('an object that runs drains', () => {
   })
 
   it('keeps trying, with one timer, while its settings are invalid', async () => {
-    const { send, drains, clock, objects } = objectsWith({ MILLRACE_DATABASES: 'no address' })
+    const site = objectsWith()
+    const { send, drains, clock, objects } = site
+    site.drain = failures[1]![1]
     await send([{ streamIds: [1] }, { streamIds: [2] }])
     for (const object of objects.all.values()) object.reset()
     await clock.advance(hour)
     const before = drains.length
-    Object.assign(objects.env, { MILLRACE_DATABASES: 'home=postgres://a/x,eu=postgres://b/y' })
+    site.drain = () => Promise.resolve()
     for (const object of objects.all.values()) object.reset()
     await clock.advance(hour)
-    expect([drains.slice(before).map(({ wakes }) => wakes), objects.alarms]).toEqual([
-      [['home', 'eu'].map((database) => ({ ...everything, database }))],
-      [],
-    ])
+    expect([drains.slice(before).map(({ wakes }) => wakes), objects.alarms]).toEqual([[[everything]], []])
   })
 
   const version = (day: number) => ({ CF_VERSION_METADATA: { timestamp: `2026-01-0${day}T00:00:00Z` } })

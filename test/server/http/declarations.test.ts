@@ -13,7 +13,6 @@ const route = {
   summary: 'Start a report',
   scopes: ['manage'],
   callers: ['keys'],
-  database: 'home',
   wakes: 'all work',
   repeat: 'acts again',
   query: { days: integer },

@@ -11,7 +11,6 @@ import {
 describe.each([
   ['a key that is bound to a tenant', 'key'],
   ["a link to a tenant's portal", 'portal'],
-  ['such a key in several databases', 'key, from another database'],
 ] as const)('%s', (_, by) => {
   /** One server that acme has for itself, and one that it shares with others: it must not be able to tell which is which. */
   let alone: TenantWorld

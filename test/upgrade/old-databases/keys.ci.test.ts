@@ -1,16 +1,14 @@
 // API keys as 0.9.0 stores them, before the upgrade and during it.
-import { expect, it, onTestFinished } from 'vitest'
+import { expect, it } from 'vitest'
 import { keysWithoutStreams } from '../../../src/admin/findings/api-key-findings.ts'
 import { createKeys } from '../../../src/admin/keys/keys-handle.ts'
 import { createSystemPorts, silentLog } from '../../../src/base/ports/system-ports.ts'
-import { nameKeyStreams } from '../../../src/postgres/db/migrate/key-streams.ts'
 import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
 import { reviewedAfter } from '../../../src/postgres/db/migrate/review/review.ts'
 import type { Db } from '../../../src/postgres/db/port.ts'
 import { createGate } from '../../../src/server/http/auth.ts'
 import { appWith, call, rootKey as appKey } from '../../app/support/apps.ts'
-import { createInstallation } from '../../server/databases/support/installation.ts'
 import { createPlace } from './support/database.ts'
 
 const files = await readMigrationFiles()
@@ -125,19 +123,4 @@ it("a key that the last release creates during the upgrade gets no stream that o
     second: ['read', ['events']],
     first: ['read', ['events', 'partners']],
   })
-})
-
-it('the key of a tenant in another database gets the streams that it uses there', async () => {
-  const { databases, db, app, rootKey, close } = await createInstallation(['home', 'eu'])
-  onTestFinished(close)
-  const headers = { authorization: `Bearer ${rootKey}` }
-  await app.fetch(new Request('http://millrace.test/v1/tenants/acme?database=eu', { method: 'PUT', headers }))
-  await publish(db('eu'), 'acme', 'events')
-  await storeKey(db('home'), 'acme', 'read', 'acme')
-  await db('home').drizzle.execute(`update millrace.api_keys set created_at = '2020-01-01'`)
-  expect(await reviewOf(db('home'))).toEqual([])
-  const lines: string[] = []
-  await nameKeyStreams(db('home'), { others: databases, onReview: (line) => lines.push(line) })
-  expect(lines).toEqual([expect.stringContaining('only keeps the streams events.')])
-  expect(await limitsOf(db('home'))).toEqual({ acme: ['read', ['events']] })
 })

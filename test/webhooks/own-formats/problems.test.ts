@@ -14,8 +14,12 @@ const start = usePlatform()
 
 /** What the overview, the metrics and `doctor` say. */
 async function reports({ quietStore: { db }, time }: DrivenPlatform) {
-  const databases = () => [{ name: null, db, mode: () => 'listening' as const }]
-  const metrics = await createMetrics({ databases, clock: time.clock, sending: () => 0 }).text()
+  const metrics = await createMetrics({
+    db,
+    mode: () => 'listening',
+    clock: time.clock,
+    sending: () => 0,
+  }).text()
   const findings = [...(await formats(db)), ...(await stalls(db))]
   return {
     overview: (await readOverview(db)).formats,

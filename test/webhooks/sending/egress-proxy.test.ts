@@ -5,10 +5,11 @@ import { egressProxy } from '../../../src/cli/doctor/proxy-findings.ts'
 import { createEdge as createFetchEdge } from '../../../src/runtime/edge/create-edge.ts'
 import { createEdge } from '../../../src/runtime/edge/node-edge.ts'
 import { readOverview } from '../../../src/server/http/handlers/read-overview.ts'
-import { createSharedDelivery } from '../../../src/runtime/node/start-delivery.ts'
+import { openWarningSender } from '../../../src/webhooks/sending/node-warning-sender.ts'
 import { createSystemPorts, silentLog } from '../../../src/base/ports/system-ports.ts'
 import { readSettings } from '../../../src/admin/settings/settings.ts'
 import { createNodeSender } from '../../../src/webhooks/sending/node-sender.ts'
+import { targetPolicyOf } from '../../../src/webhooks/sending/targets/allowed-targets.ts'
 import type { TargetPolicy } from '../../../src/webhooks/sending/targets/target-url.ts'
 import { createWorld } from '../delivery/support/world.ts'
 import { createDrivenClock } from '../../support/clock.ts'
@@ -111,7 +112,7 @@ describe('an egress proxy', () => {
       MILLRACE_EGRESS_PROXY: proxyAt(proxy.port),
       MILLRACE_ALLOW_INSECURE_TARGETS: '1',
     })
-    const { sender } = createSharedDelivery({ settings, ports }, () => [])
+    const sender = openWarningSender({ policy: targetPolicyOf(settings) }, ports)
     onTestFinished(() => sender.close())
     const origin = `http://127.0.0.1:${proxy.port}`
     const counts = []
@@ -173,7 +174,7 @@ describe('MILLRACE_EGRESS_PROXY', () => {
   it('is suggested once if only HTTPS_PROXY is set', async () => {
     const { warnings, ports } = recordWarnings()
     vi.stubEnv('HTTPS_PROXY', proxyAt(await freePort()))
-    for (let n = 0; n < 2; n++) createSharedDelivery({ settings: readSettings({}), ports }, () => [])
+    for (let n = 0; n < 2; n++) openWarningSender({ policy: targetPolicyOf(readSettings({})) }, ports)
     expect(warnings).toEqual([expect.stringMatching(/^HTTPS_PROXY is set[^@]*MILLRACE_EGRESS_PROXY$/)])
   })
 

@@ -124,7 +124,7 @@ describe('the totals', () => {
     insert into millrace.runs (id, queue_id, state, sent_at, started_at, ended_at)
       select nextval('millrace.messages_id_seq'), q.id, 'succeeded', at - interval '1.1 s', at - interval '1 s', at
       from millrace.queues q, generate_series(1, ${count}), (select now() - interval '${ago}' as at) a where q.name = 'sync';`
-  const read = async (db: Db): Promise<Samples> => samplesOf(runMetricsText([[{}, await measureJobs(db)]]))
+  const read = async (db: Db): Promise<Samples> => samplesOf(runMetricsText(await measureJobs(db)))
 
   /** The job `sync` is declared after the first scrape. */
   async function open(): Promise<Db> {
@@ -199,6 +199,6 @@ it('the dashboard shows every metric of jobs, and the guide names no others', ()
   const pages = ['docs/operate/monitoring.md', 'docs/reference/monitoring.md']
   for (const files of [['docs/public/grafana-dashboard.json'], pages])
     expect(namesIn(files.map((file) => readFileSync(file, 'utf8')).join(''))).toEqual(
-      namesIn(runMetricsText([])),
+      namesIn(runMetricsText({ bucketsMs: [], jobs: [] })),
     )
 })

@@ -6,7 +6,6 @@ export const activityRoutes = {
     summary: 'Count events and failures over the last hour or day',
     scopes: ['read'],
     callers: ['keys'],
-    database: 'home',
     wakes: 'nothing',
     query: { span: text },
     answers: ok(named('Activity')),

@@ -4,7 +4,6 @@ import { none, ok, type Routes } from './route.ts'
 const forOperators = {
   scopes: ['manage'],
   callers: ['keys'],
-  database: 'home only',
   wakes: 'nothing',
 } as const
 

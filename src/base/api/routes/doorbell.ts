@@ -7,7 +7,6 @@ export const doorbellRoutes = {
     summary: 'Wake whoever delivers',
     scopes: [],
     callers: 'signature of a ring',
-    database: 'home',
     wakes: 'nothing',
     repeat: 'acts again',
     answers: { 202: object({ mode: text }) },

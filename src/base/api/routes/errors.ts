@@ -6,7 +6,6 @@ export const errorRoutes = {
     summary: 'Show what an error code means',
     scopes: [],
     callers: 'everyone',
-    database: 'home only',
     wakes: 'nothing',
     answers: ok(object({ code: text, status: integer, retryable: boolean, title: text })),
   },

@@ -15,7 +15,6 @@ export const healthRoutes = {
     summary: 'Check that the process is running',
     scopes: [],
     callers: 'everyone',
-    database: 'home only',
     wakes: 'nothing',
     answers: ok(object({ status: text })),
   },
@@ -23,7 +22,6 @@ export const healthRoutes = {
     summary: 'Check that the server is ready',
     scopes: [],
     callers: 'everyone',
-    database: 'home only',
     wakes: 'nothing',
     answers: {
       200: { ...report, additionalProperties: true },

@@ -4,7 +4,7 @@ import { newRunBody } from '../job.ts'
 import { boolean, integer, object, text } from '../json-schema.ts'
 import { ok, type Routes } from './route.ts'
 
-const reading = { scopes: ['read'], callers: ['keys'], database: 'home only', wakes: 'nothing' } as const
+const reading = { scopes: ['read'], callers: ['keys'], wakes: 'nothing' } as const
 const changing = { ...reading, wakes: 'all work' } as const
 const ofGroup = { ...changing, body: failureGroupBody, answers: ok(failureProgress) }
 

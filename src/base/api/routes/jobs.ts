@@ -20,7 +20,7 @@ import { createdToken } from '../token.ts'
 import { ok, page, pageOf, type Routes } from './route.ts'
 
 // No tenant keys: a run has the operator's internals, and a customer must not send its own approval.
-const reading = { scopes: ['read'], callers: ['keys'], database: 'home only', wakes: 'nothing' } as const
+const reading = { scopes: ['read'], callers: ['keys'], wakes: 'nothing' } as const
 const ofRun = {
   ...reading,
   query: { tenant: text },

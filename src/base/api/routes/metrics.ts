@@ -6,7 +6,6 @@ export const metricsRoutes = {
     summary: 'Prometheus metrics',
     scopes: ['read'],
     callers: ['keys'],
-    database: 'home only',
     wakes: 'nothing',
     answers: ok(text),
     media: { answer: 'text/plain' },

@@ -9,7 +9,6 @@ export const overviewRoutes = {
     // contains the URLs of webhooks
     scopes: ['manage', 'read'],
     callers: ['keys'],
-    database: 'home',
     wakes: 'nothing',
     answers: ok(named('Overview')),
   },
@@ -18,7 +17,6 @@ export const overviewRoutes = {
       'Find a tenant by its name, an event by its key or webhook-id, a message by its webhook-id, or a webhook or run by its id',
     scopes: ['manage', 'read'],
     callers: ['keys'],
-    database: 'home',
     wakes: 'nothing',
     query: { q: text },
     answers: ok(matches),
@@ -28,7 +26,6 @@ export const overviewRoutes = {
       'List the processes that work on the database, when drains last ran, and the jobs that nobody runs',
     scopes: ['read'],
     callers: ['keys'],
-    database: 'home',
     wakes: 'nothing',
     answers: ok(object({ workers: list(listedWorker), unattendedJobs: list(unattendedJob) })),
   },

@@ -6,7 +6,6 @@ export const testReceiverRoutes = {
     summary: 'Receive a delivery, to try things out; on development servers only',
     scopes: [],
     callers: 'everyone',
-    database: 'home only',
     wakes: 'nothing',
     repeat: 'acts again',
     body: anyJson,
@@ -16,7 +15,6 @@ export const testReceiverRoutes = {
     summary: 'List what /receiver has received',
     scopes: ['read'],
     callers: ['keys'],
-    database: 'home',
     wakes: 'nothing',
     query: { after: integer, wait: integer },
     answers: ok(

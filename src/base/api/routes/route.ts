@@ -23,7 +23,7 @@ export type Caller = 'keys' | 'tenant keys' | 'event tokens' | 'portal tokens' |
 /** Callers that have no key, and the check that the handler makes instead, before it does anything else. */
 export type OwnCheck = 'signature of a ring' | 'secret of a source' | 'key or token of an agent'
 
-/** An endpoint. Access checks, the choice of a database, wakes and the OpenAPI document all follow from this. */
+/** An endpoint. Access checks, wakes and the OpenAPI document all follow from this. */
 export interface Route {
   summary: string
   /**
@@ -42,18 +42,8 @@ export interface Route {
    */
   shows?: 'own data' | 'own webhook' | 'streams by prefix'
   /**
-   * Where a request goes if there are several databases:
-   * - `home`: to the home database, or to the one in `?database=`;
-   * - `home only`: to the home database, whichever is named;
-   * - `tenant`: to the database of the tenant that its key, path, query or body names, otherwise like `home`;
-   * - `tenant events`: the same, but the database itself refuses a tenant that has moved, so a cached place will do;
-   * - `shared settings`: to the tenant's database. Without a tenant, always to the home database, from where the
-   *   settings are copied to the others.
-   */
-  database: 'home' | 'home only' | 'tenant' | 'tenant events' | 'shared settings'
-  /**
    * What may be due, or due earlier, after a successful request: the webhooks of one stream, the targets of queues,
-   * or anything. Copying shared settings is work, too.
+   * or anything.
    */
   wakes: 'nothing' | 'stream' | 'queue targets' | 'all work'
   /**

@@ -2,7 +2,6 @@ import { activityRoutes } from './activity.ts'
 import { agentRoutes } from './agents.ts'
 import { channelRoutes } from './channels.ts'
 import { consumerRoutes } from './consumers.ts'
-import { databaseRoutes } from './databases.ts'
 import { documentRoutes } from './documents.ts'
 import { errorRoutes } from './errors.ts'
 import { eventTypeRoutes } from './event-types.ts'
@@ -36,7 +35,6 @@ export const coreRoutes = {
   ...sessionRoutes,
   ...overviewRoutes,
   ...activityRoutes,
-  ...databaseRoutes,
   ...streamRoutes,
   ...eventRoutes,
   ...eventTypeRoutes,

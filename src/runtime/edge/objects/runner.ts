@@ -1,7 +1,6 @@
 import { within } from '../../../base/ports/deadline.ts'
 import type { Ports } from '../../../base/ports/ports.ts'
 import { StopOrder } from '../../../base/ports/stop-order.ts'
-import { readAppSettings } from '../../../admin/settings/app-settings.ts'
 import type { Environment } from '../../../admin/settings/settings.ts'
 import { cloudflareBudgetMs } from '../limits.ts'
 import type { Wake } from '../wake-queue.ts'
@@ -77,8 +76,7 @@ export class Runner {
     const wakes = (this.#wakes ??= [forLostWakes(this.#now)])
     this.#hasFailed = true
     try {
-      const addressed = wakes.flatMap((wake) => this.#withDatabases(wake))
-      await this.#drain(addressed, this.#env, this.#state, this.#stopping.signal)
+      await this.#drain(wakes, this.#env, this.#state, this.#stopping.signal)
       this.#hasFailed = false
     } finally {
       this.#wakes = undefined
@@ -89,11 +87,6 @@ export class Runner {
 
   get #now(): number {
     return this.#ports.clock.date().getTime()
-  }
-
-  #withDatabases({ forLost, ...wake }: Wake): Wake[] {
-    if (forLost !== true || (this.#env.MILLRACE_DATABASES ?? '') === '') return [wake]
-    return readAppSettings(this.#env).databases.map(({ name }) => ({ ...wake, database: name }))
   }
 
   /** A broken deploy or a missing secret may be repaired, and nothing would say so. */
@@ -131,5 +124,5 @@ export class Runner {
 }
 
 function forLostWakes(at: number): Wake {
-  return { timer: { at, row: 0 }, forLost: true }
+  return { timer: { at, row: 0 } }
 }

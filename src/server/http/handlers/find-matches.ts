@@ -130,15 +130,14 @@ function tenantOfEvents(db: Db, name: SQL): SQL {
   return sql`select e.tenant from ${db.tables.events} e where e.tenant between ${name} and ${name} order by e.tenant limit 1`
 }
 
-/** A tenant that only has events, or lives in another database, may have no row here. */
+/** A tenant that only has events may have no row here. */
 function tenantsLike(db: Db, text: string): SQL {
-  const { tenants, placements } = db.tables
+  const { tenants } = db.tables
   const contains = [...new Set([text, text.replace(/\s+/g, ' ')])].map(
     (spelling) => sql`strpos(lower(concat(t.name, chr(10), t.description)), lower(${spelling}::text)) > 0`,
   )
   return sql`select t.name, max(t.description) as description from (
       select t.name, t.description from ${tenants} t where t.name = ${text}::text
-      union all select p.tenant, null from ${placements} p where p.tenant = ${text}::text
       union all select e.tenant, null from (${tenantOfEvents(db, sql`${text}::text`)}) e
       union all (select t.name, t.description from (select * from ${tenants} limit ${maxRows}::integer) t
         where ${sql.join(contains, sql` or `)} limit ${maxTenants}::integer)

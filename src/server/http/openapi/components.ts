@@ -7,7 +7,6 @@ import {
   scheduleBody,
   saveOffsetBody,
 } from '../../../base/api/bodies.ts'
-import { databaseState } from '../../../base/api/databases.ts'
 import { eventDelivery, webhookAttempt, webhookDelivery } from '../../../base/api/delivery.ts'
 import {
   anyJson,
@@ -80,7 +79,6 @@ export const components: Record<string, Schema> = {
   }),
   Activity: object(activityFields),
   Overview: { ...object({ ...overviewFields, 'warning?': text }), description: 'Counts go up to 10,000.' },
-  Database: object(databaseState),
   Offset: object({ offset: integer }),
   OffsetBody: offsetBody,
   SaveOffsetBody: saveOffsetBody,

@@ -7,7 +7,6 @@ import { claimMessages } from '../../../../src/work/queues/claim-messages.ts'
 import { tenantHeader } from '../../../../src/work/queues/run-headers.ts'
 import { signalRun } from '../../../../src/work/steps/control-runs.ts'
 import { saveOffset } from '../../../../src/events/streams/consumer-offsets.ts'
-import { tenantTag } from '../../../../src/webhooks/registry/webhook-id.ts'
 
 /** Nothing delivers in these databases. */
 const url = 'https://receiver.example/'
@@ -74,7 +73,8 @@ async function fillRuns(store: Millrace, tenant: string): Promise<void> {
   const run = { data: 1, headers: { [tenantHeader]: tenant } }
   await job.sendMany([run, { ...run, dedupeKey: tenant, delayMs: 600_000 }])
   const target = { kind: 'queue', name: 'job' } as const
-  await store.schedules.put(`job:${await tenantTag(tenant)}`, { target, cron: '0 3 * * *', data: 1, tenant })
+  const tag = Buffer.from(tenant).toString('hex')
+  await store.schedules.put(`job:${tag}`, { target, cron: '0 3 * * *', data: 1, tenant })
   await job.fail([{ ...(await job.claim()).messages[0]!, reason: 'broken' }])
   // the next tenant's claim would replace this row
   await runQuery(store.db, sql`delete from ${store.db.tables.queueTurns} where queue_id > 0`)
@@ -95,7 +95,7 @@ export async function fillTenant(store: Millrace, tenant: string): Promise<void>
   await fillRuns(store, tenant)
   await saveOffset(db, { stream: 'orders', consumer: 'reader', tenant }, offset)
   for (const row of [
-    sql`${placements} (tenant, tag, database, away) values (${tenant}, ${await tenantTag(tenant)}, 'home', false)`,
+    sql`${placements} (tenant, tag, database, away) values (${tenant}, ${tenant}, 'home', false)`,
     sql`${db.tables.readerStates} (stream_id, kind, tenant, name, missed)
       select stream_id, 'consumer', tenant, consumer, 1 from ${db.tables.offsets} where tenant = ${tenant}`,
     sql`${db.tables.queueTurns} select 0, count(*), 0, ${tenant}::text from ${db.tables.queueTurns}`,

@@ -1,6 +1,10 @@
 import type { Db } from '../../../../src/postgres/db/port.ts'
 import type { Deployment } from '../../../../src/work/jobs/deployment.ts'
-import { createSharedDelivery, startDelivery } from '../../../../src/runtime/node/start-delivery.ts'
+import {
+  startDelivery,
+  type DeliverySetup,
+  type RunningDelivery,
+} from '../../../../src/runtime/node/start-delivery.ts'
 import { startJobs } from '../../../../src/runtime/node/start-jobs.ts'
 import { startSchedules } from '../../../../src/runtime/node/start-schedules.ts'
 import { readSettings, type Environment } from '../../../../src/admin/settings/settings.ts'
@@ -10,10 +14,10 @@ import type { DrivenProcess } from './driven-process.ts'
 import type { DrivenTime } from './driven-time.ts'
 import { sealer } from '../../../support/encryption.ts'
 
-/** What delivers in a forwarder of some release. */
+/** What delivers in a forwarder of the last release, which takes its sender as a part of `shared`. */
 export interface DeliveryCode {
-  createSharedDelivery: typeof createSharedDelivery
-  startDelivery: typeof startDelivery
+  createSharedDelivery(setup: DeliverySetup, databases: () => []): object
+  startDelivery(setup: DeliverySetup & { shared: object }): RunningDelivery
 }
 
 /** Runs a forwarder in a process, until that ends. */
@@ -23,16 +27,17 @@ export function forwardIn(
   time: DrivenTime,
   env: Environment,
   loaded?: Promise<Deployment>,
-  delivery: DeliveryCode = { createSharedDelivery, startDelivery },
+  earlier?: DeliveryCode,
 ): void {
   const settings = readSettings(env)
   const db = { ...connectListening(process, database, time), environment: settings.environment }
-  const setup = { settings, ports: process.ports, sealer }
-  const shared = {
-    ...delivery.createSharedDelivery(setup, () => []),
-    sender: process.openSender(targetPolicyOf(settings)),
-  }
-  const { notifier } = delivery.startDelivery({ ...setup, shared, db })
+  const setup = { db, settings, ports: process.ports, sealer }
+  const sender = process.openSender(targetPolicyOf(settings))
+  const { notifier } =
+    earlier?.startDelivery({
+      ...setup,
+      shared: { ...earlier.createSharedDelivery(setup, () => []), sender },
+    }) ?? startDelivery({ ...setup, sender })
   startSchedules({ db, notifier, ports: process.ports })
   void loaded?.then((deployment) => startJobs({ db, notifier, ports: process.ports, deployment }))
 }

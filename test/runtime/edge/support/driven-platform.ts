@@ -97,24 +97,23 @@ export class DrivenPlatform implements Surroundings {
   aheadMs = 0
   fault: Surroundings['fault'] = () => undefined
   onStart: (process: DrivenProcess) => void = () => {}
-  readonly #databases: readonly DrivenDatabase[]
+  readonly #database: DrivenDatabase
   readonly #options: PlatformOptions
   readonly #budgetMs: number
   readonly #overdue = new Set<DrivenProcess>()
   readonly #started = new Map<DrivenProcess, (request: Request) => Promise<Response>>()
   #globals: DrivenGlobals | undefined
 
-  /** @param databases the home database first */
-  constructor(databases: readonly DrivenDatabase[], options: PlatformOptions) {
-    this.#databases = databases
+  constructor(database: DrivenDatabase, options: PlatformOptions) {
+    this.#database = database
     this.#options = options
     this.#budgetMs = options.budgetMs ?? 50_000
-    for (const database of databases) database.follow(this.time)
+    database.follow(this.time)
     void this.time.hold(loadCalendar())
     // an app loads it for its first request, and driven time would pass meanwhile
     if (options.app !== undefined) void this.time.hold(loadSender())
-    this.sql = databases[0]!.sql
-    const library = { db: databases[0]!.open(), ports: { ...createSystemPorts(), clock: this.time.clock } }
+    this.sql = database.sql
+    const library = { db: database.open(), ports: { ...createSystemPorts(), clock: this.time.clock } }
     this.quietStore = createMillrace(library)
     this.store = createMillrace({ ...library, deliver: (written) => this.#deliver(written) })
     for (let n = 0; n < (options.forwarders ?? 0); n++)
@@ -127,7 +126,7 @@ export class DrivenPlatform implements Surroundings {
   }
 
   get databaseUrl(): string {
-    return this.#databases[0]!.url
+    return this.#database.url
   }
 
   get running(): DrivenProcess[] {
@@ -151,7 +150,7 @@ export class DrivenPlatform implements Surroundings {
 
   /** The home database, as a process reaches it. */
   connect(process: DrivenProcess): Db {
-    return process.connect(this.#databases[0]!)
+    return process.connect(this.#database)
   }
 
   /** The process that has sent one of the arrivals. */
@@ -215,7 +214,7 @@ export class DrivenPlatform implements Surroundings {
   /** Starts a long-lived process that delivers, and runs the jobs of some code. */
   serve(code?: Code): DrivenProcess {
     const { process, env } = this.#start('server')
-    forwardIn(process, this.#databases[0]!, this.time, env, code && this.#load(code, process, env))
+    forwardIn(process, this.#database, this.time, env, code && this.#load(code, process, env))
     return process
   }
 
@@ -238,7 +237,7 @@ export class DrivenPlatform implements Surroundings {
       globals,
       process,
       env,
-      db: connectListening(process, this.#databases[0]!, this.time),
+      db: connectListening(process, this.#database, this.time),
     }
   }
 
@@ -247,8 +246,8 @@ export class DrivenPlatform implements Surroundings {
     const create = (this.processes.length % 2 === 0 && this.#options.createEarlierEdge) || createEdge
     return create(process.ports, {
       deployment: deployment && (() => deployment),
-      openDb: ({ url, environment = null }) => ({
-        ...process.connect(this.#databases.find((database) => database.url === url)!),
+      openDb: ({ environment = null }) => ({
+        ...process.connect(this.#database),
         environment,
       }),
       openSender: ({ policy }) => process.openSender(policy),
@@ -292,7 +291,7 @@ export class DrivenPlatform implements Surroundings {
     const { process, env } = this.#start('forwarder')
     process.onEnd(() => this.time.clock.setTimeout(() => this.#forward(delivery), 1_000))
     if (this.#options.app === undefined)
-      forwardIn(process, this.#databases[0]!, this.time, env, undefined, delivery)
+      forwardIn(process, this.#database, this.time, env, undefined, delivery)
     else this.#started.set(process, startApp(this.#appIn(process, env)))
   }
 
@@ -307,7 +306,7 @@ export class DrivenPlatform implements Surroundings {
       })
     const env = {
       ...withKey,
-      ...{ DATABASE_URL: this.#databases[0]!.url, MILLRACE_ROOT_KEY: rootKey },
+      ...{ DATABASE_URL: this.#database.url, MILLRACE_ROOT_KEY: rootKey },
       ...(queue && { MILLRACE_QUEUE: { ...queue, send } }),
       ...(subrequests && { MILLRACE_SUBREQUESTS: String(subrequests) }),
       ...{ ...this.#options.env, ...deployments[this.processes.length % deployments.length] },

@@ -1,5 +1,4 @@
 import { afterAll, afterEach, beforeAll, expect } from 'vitest'
-import { joinDatabases } from '../../../../src/server/databases/join-databases.ts'
 import type { TestDatabase } from '../../../support/database.ts'
 import { createMigratedDatabase } from '../../../support/migrated.ts'
 import { driveDatabase, type DrivenDatabase } from './driven-database.ts'
@@ -8,38 +7,31 @@ import { DrivenPlatform, type PlatformOptions } from './driven-platform.ts'
 /**
  * Returns a function that starts a platform on an empty database, and ends the one before. A test fails if one of its
  * invocations exceeds a limit.
- *
- * @param names of the databases, the home database first
  */
-export function usePlatform(
-  names: readonly string[] = ['home'],
-): (options?: PlatformOptions) => Promise<DrivenPlatform> {
-  let created: TestDatabase[]
-  let databases: DrivenDatabase[]
+export function usePlatform(): (options?: PlatformOptions) => Promise<DrivenPlatform> {
+  let created: TestDatabase
+  let database: DrivenDatabase
   const started: DrivenPlatform[] = []
 
   async function end(): Promise<void> {
     const platform = started.pop()
     if (platform === undefined) return
     await platform.close()
-    for (const database of databases) await database.empty()
+    await database.empty()
     expect(platform.excesses).toEqual([])
   }
   beforeAll(async () => {
-    created = await Promise.all(names.map(() => createMigratedDatabase()))
-    databases = await Promise.all(created.map(({ url }) => driveDatabase(url)))
+    created = await createMigratedDatabase()
+    database = await driveDatabase(created.url)
   })
   afterEach(end)
   afterAll(async () => {
-    for (const database of databases) await database.close()
-    for (const database of created) await database.drop()
+    await database.close()
+    await created.drop()
   })
   return async (options = {}) => {
     await end()
-    const isOne = names.length === 1
-    const MILLRACE_DATABASES = isOne ? '' : names.map((name, at) => `${name}=${databases[at]!.url}`).join(',')
-    started.push(new DrivenPlatform(databases, { ...options, env: { MILLRACE_DATABASES, ...options.env } }))
-    if (!isOne) await joinDatabases(new Map(names.map((name, at) => [name, databases[at]!.open()])))
+    started.push(new DrivenPlatform(database, options))
     return started[0]!
   }
 }

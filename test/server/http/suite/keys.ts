@@ -43,7 +43,7 @@ export function keySuite(api: Api): void {
         streamPrefix: null,
         tenant: null,
       })
-      const stored = await api.keysDb.drizzle.select().from(api.keysDb.tables.apiKeys)
+      const stored = await api.db.drizzle.select().from(api.db.tables.apiKeys)
       expect(JSON.stringify(stored)).toContain(made.id)
       expect(JSON.stringify(stored)).not.toContain(made.key.slice(7, 20))
       const before = made.id.slice(0, -1)

@@ -6,8 +6,6 @@ export interface HttpTarget {
   fetch(request: Request): Promise<Response>
   /** A node-postgres database, for looking inside. */
   db: Db
-  /** Where the API keys are, if not there. */
-  keysDb?: Db
   rootKey: string
   close(): Promise<void>
 }
@@ -15,7 +13,6 @@ export interface HttpTarget {
 /** The target as the tests see it: bound once per suite, with names of its own for every test. */
 export interface Api {
   readonly db: Db
-  readonly keysDb: Db
   readonly rootKey: string
   /** Sends a request with the root key; a body that is no string goes out as JSON. */
   call(method: string, path: string, body?: unknown, headers?: Record<string, string>): Promise<Response>
@@ -34,9 +31,6 @@ export function createApi(target: () => HttpTarget): Api {
   return {
     get db() {
       return target().db
-    },
-    get keysDb() {
-      return target().keysDb ?? target().db
     },
     get rootKey() {
       return target().rootKey

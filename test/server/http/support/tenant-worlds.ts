@@ -1,23 +1,21 @@
+import { sql } from 'drizzle-orm'
 import { vi } from 'vitest'
 import type { Schema } from '../../../../src/base/api/json-schema.ts'
 import type { CreatedKey } from '../../../../src/base/api/key.ts'
 import type { PortalLink } from '../../../../src/base/api/token.ts'
 import type { WebhookDelivery } from '../../../../src/base/api/delivery.ts'
 import type { CreatedWebhook } from '../../../../src/base/api/webhook.ts'
-import { lastOffset } from '../../../../src/server/databases/await-decided.ts'
-import { placeTenant } from '../../../../src/server/databases/placements.ts'
 import { createNodePostgresDb } from '../../../../src/postgres/db/drivers/node-postgres.ts'
+import { runQuery } from '../../../../src/postgres/db/run.ts'
 import { createApp } from '../../../../src/server/http/app.ts'
 import { openApiDocument } from '../../../../src/server/http/openapi/document.ts'
 import { docRoutes } from '../../../../src/server/http/openapi/doc-routes.ts'
 import { workRoutes } from '../../../../src/server/http/work-routes.ts'
 import { mcpRoutes } from '../../../../src/server/mcp/mcp-routes.ts'
 import { createSystemPorts } from '../../../../src/base/ports/system-ports.ts'
-import { openToAgents } from '../../../../src/events/streams/open-to-agents.ts'
 import { trimStream } from '../../../../src/events/streams/trim-stream.ts'
 import type { Delivery } from '../../../../src/webhooks/engine/attempt/attempt.ts'
 import type { SendResult } from '../../../../src/webhooks/sending/sender.ts'
-import { createInstallation } from '../../databases/support/installation.ts'
 import { createMigratedDatabase } from '../../../support/migrated.ts'
 import { rowsWith } from '../../../support/rows-with.ts'
 import { orAllTenants } from '../../../support/or-all-tenants.ts'
@@ -61,14 +59,14 @@ const url = 'https://example.com/'
 /** Has the form of an id, and names nothing. */
 const nobody = { wh: `wh_${'0'.repeat(20)}`, key: `key_${'0'.repeat(20)}` }
 
-/** What acme calls the server with: a key of its own, also where it lives in another database than the keys, or its portal's link. */
-export type Access = 'key' | 'portal' | 'key, from another database'
+/** What acme calls the server with: a key of its own, or its portal's link. */
+export type Access = 'key' | 'portal'
 
 /** @param crowded whether there is anybody but acme */
 export async function createTenantWorld(crowded: boolean, by: Access): Promise<TenantWorld> {
-  const server = await (by === 'key, from another database' ? startSeveral() : startOne(crowded))
-  const { db, keysDb = db } = server
-  await giveSameId([db, keysDb])
+  const server = await startServer(crowded)
+  const { db } = server
+  await giveSameId(db)
   // where there are others, half of all numbers that acme can guess are below the ids of its attempts
   const realNumbersIn = await recognizable(db, crowded ? 140_000_000_000 : 8_000_000_000)
   const api = createApi(() => server)
@@ -150,7 +148,8 @@ export async function createTenantWorld(crowded: boolean, by: Access): Promise<T
       if (crowded) await publish(api, 'orders', 'globex')
     },
     async trim() {
-      await trimStream(db, 'orders', await lastOffset(db))
+      const [row] = await runQuery<{ last: string }>(db, sql`select millrace.last_offset()::text as last`)
+      await trimStream(db, 'orders', Number(row!.last))
     },
     async suspend() {
       await expectJson(await api.call('POST', '/v1/tenants/acme/suspend'), 200)
@@ -160,7 +159,7 @@ export async function createTenantWorld(crowded: boolean, by: Access): Promise<T
   }
 }
 
-async function startOne(crowded: boolean): Promise<HttpTarget> {
+async function startServer(crowded: boolean): Promise<HttpTarget> {
   const database = await createMigratedDatabase()
   const db = createNodePostgresDb({ url: database.url })
   const rootKey = 'a-root-key-for-these-tests'
@@ -182,16 +181,6 @@ async function startOne(crowded: boolean): Promise<HttpTarget> {
       await database.drop()
     },
   }
-}
-
-/** Where acme and globex live in one of several databases, which is the `db` here. */
-async function startSeveral(): Promise<HttpTarget> {
-  const { databases, db, app, rootKey, close } = await createInstallation(['home', 'eu'])
-  const { clock } = createSystemPorts()
-  await placeTenant(databases, clock, { tenant: 'acme', database: 'eu' })
-  await placeTenant(databases, clock, { tenant: 'globex', database: 'eu' })
-  await openToAgents(db('eu'), 'orders', true)
-  return { db: db('eu'), keysDb: db('home'), rootKey, fetch: async (request) => app.fetch(request), close }
 }
 
 /** Whatever is sent arrives. */

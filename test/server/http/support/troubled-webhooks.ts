@@ -50,12 +50,11 @@ export async function retire(
 }
 
 /** Gives all servers the same id, so that a guessed number stands for the same one everywhere. */
-export async function giveSameId(databases: readonly Db[]): Promise<void> {
-  for (const db of databases)
-    await runQuery(
-      db,
-      sql`update ${db.tables.installation} set id = '7d0c4b1e-52a9-4f6e-8b3d-9e1f6a2c5d70' returning id`,
-    )
+export async function giveSameId(db: Db): Promise<void> {
+  await runQuery(
+    db,
+    sql`update ${db.tables.installation} set id = '7d0c4b1e-52a9-4f6e-8b3d-9e1f6a2c5d70' returning id`,
+  )
 }
 
 /**

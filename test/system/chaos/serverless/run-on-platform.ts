@@ -25,7 +25,7 @@ export async function runOnPlatform(url: string, { seed, way, kills }: PlatformC
   const database = await driveDatabase(url, 3)
   // only a cron makes up for a lost wake
   const options = { cronMs: 300_000, ...way, deployments: [{}, { MILLRACE_MAX_DRAINS: '20' }] }
-  const platform = new DrivenPlatform([database], options)
+  const platform = new DrivenPlatform(database, options)
   const history = emptyHistory()
   const load = new Load(platform, history, createRandom(seed))
   try {

@@ -28,7 +28,7 @@ export async function roundsOnPlatform(
 ): Promise<Silence[]> {
   await turnOffAnnouncements(url)
   const database = await contendDatabase(url)
-  const platform = new DrivenPlatform([database], { ...way, cronMs: undefined, app: way.app && declareJobs })
+  const platform = new DrivenPlatform(database, { ...way, cronMs: undefined, app: way.app && declareJobs })
   const { clock, finish } = platform.time
   const luck = createRandom(`${seed} luck`)
   const keepTime = (way.queue ?? way.forwarders) !== undefined

@@ -74,7 +74,7 @@ export function useStage(): (way: Way, jobs?: Jobs, options?: PlatformOptions) =
   })
   return async (way, jobs = {}, options = usualOptions[way] ?? {}) => {
     await end()
-    const platform = new DrivenPlatform([database], options)
+    const platform = new DrivenPlatform(database, options)
     closers.push(database.empty, () => platform.close())
     const code = Object.keys(jobs).length === 0 ? undefined : codeOf(platform, jobs)
     const stage = stageOf(way, platform, database)

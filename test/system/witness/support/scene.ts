@@ -42,7 +42,7 @@ export class Scene {
     const note = (reader: string, n: number): void =>
       void this.#effects.push({ reader, n, at: this.platform.now })
     this.database = database
-    this.platform = new DrivenPlatform([database], { ...way, app: declareShop(note) })
+    this.platform = new DrivenPlatform(database, { ...way, app: declareShop(note) })
     this.platform.endpoints.answer = ({ to, data }, attempt) => {
       const isRefused = to.startsWith('dying') || (to.startsWith('failing') && attempt === 1)
       if (!isRefused || to.startsWith('dying')) note(to, (data as unknown as Order).n)

@@ -11,11 +11,6 @@ export const serverNotes = {
       "the key is revoked. A new root key ends all sessions. Scripts can't read the cookie, and only the " +
       "server's own pages can use it to change anything.",
   ],
-  'GET /v1/databases': [
-    'With one database, the list is empty. With several, all routes under `/v1` except keys, tokens and ' +
-      "sessions accept `?database=` to select one. A tenant's key can't use it: its requests always go to " +
-      "the tenant's database.",
-  ],
   'GET /v1/overview': [
     'Has failing webhooks and queues, retries, dead letters, the age of the oldest waiting ' +
       'event, and the next schedules. `runs` says how many of the messages and dead letters are runs of ' +
@@ -30,7 +25,7 @@ export const serverNotes = {
   ],
   'GET /v1/search': [
     'Finds up to 20 tenants by a part of their name or description, and also a run by its dedupe key. ' +
-      'It searches one database. Beyond 100,000 tenants, use the exact name.',
+      'Beyond 100,000 tenants, use the exact name.',
     '`byKey` has the events whose ordering key is like the text, among the latest 20,000. `acme 1042` only checks those of the tenant `acme`.',
   ],
   'GET /v1/workers': [

@@ -13,9 +13,7 @@ export const webhookNotes = {
       '(the first success after failures) and `webhook.secret_rotated`. To prevent loops, a webhook on ' +
       'that stream only causes `webhook.disabled` and `webhook.secret_rotated`.',
   ],
-  'POST /v1/webhooks/import': [
-    "The body can have 1 MiB. With several databases, each endpoint goes to its tenant's database.",
-  ],
+  'POST /v1/webhooks/import': ['The body can have 1 MiB.'],
   'GET /v1/webhooks': [
     '`failing=true` finds the webhooks that are disabled or currently fail every attempt. It leaves out ' +
       'paused ones and those of suspended tenants, which send nothing. `agents=true` lists the ' +
