@@ -1,4 +1,4 @@
-import { eq, sql, type SQL } from 'drizzle-orm'
+import { sql, type SQL } from 'drizzle-orm'
 import { assertNoBatch } from '../../postgres/db/batch.ts'
 import { retryWhileLocked } from '../../postgres/db/lock-retry.ts'
 import { withLockTimeout } from '../../postgres/db/lock-timeout.ts'
@@ -9,9 +9,9 @@ import { validateMessage } from '../queues/validate-message.ts'
 import { assertTenant } from '../../base/names/labels.ts'
 import { assertSharedName } from '../../base/names/names.ts'
 import { validateEvent } from '../../events/streams/validate-event.ts'
-import { scheduleColumns, timingOf, toSchedule, wakeTimers } from './rows.ts'
-import type { NewSchedule, Schedule, ScheduleTarget, Timing } from './schedule.ts'
-import { defaultTimeZone, loadCalendar, nextBoundary, validateTiming, type ValidTiming } from './timing.ts'
+import { scheduleColumns, toSchedule, wakeTimers } from './rows.ts'
+import type { NewSchedule, Schedule, ScheduleTarget } from './schedule.ts'
+import { loadCalendar, nextBoundary, validateTiming, type ValidTiming } from './timing.ts'
 import { toDate } from '../../postgres/db/decode.ts'
 import { isoText } from '../../postgres/db/sql-text.ts'
 
@@ -39,7 +39,7 @@ export async function putSchedule(
   assertNoBatch(on, 'putting a schedule')
   await loadCalendar()
   const now = await databaseNow(on)
-  const timing = await timingFor(on, name, schedule, now)
+  const timing = validateTiming(schedule, now)
   const columns = { name, ...validate(schedule, timing, now), ...(isOfJob && { isOfJob }) }
   const { schedules } = on.tables
   const [row] = await retryWhileLocked(on, options, { schedule: name }, (timeoutMs) =>
@@ -100,22 +100,6 @@ function keepsItsPlace(on: Executor, paused: boolean | undefined) {
     and ${s.timeZone} is not distinct from excluded.time_zone
     and ${s.everyMs} is not distinct from excluded.every_ms
     and not (${s.paused} and ${paused === false}::boolean))`
-}
-
-/** Earlier releases accepted ambiguous crons and zones, and apps put their schedules at every start. */
-async function timingFor(on: Executor, name: string, given: Timing, now: Date): Promise<ValidTiming> {
-  try {
-    return validateTiming(given, now)
-  } catch (error) {
-    const { schedules } = on.tables
-    const [stored] = await translated(
-      on.drizzle.select(scheduleColumns(on)).from(schedules).where(eq(schedules.name, name)),
-    )
-    const { cron = null, everyMs = null, timeZone } = given
-    if (stored?.cron === cron && stored.timeZone === (timeZone ?? defaultTimeZone) && everyMs === null)
-      return timingOf(stored)
-    throw error
-  }
 }
 
 function validate(schedule: NewSchedule, timing: ValidTiming, now: Date) {

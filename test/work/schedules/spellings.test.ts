@@ -1,5 +1,7 @@
 import { beforeAll, describe, expect, it } from 'vitest'
+import { createSystemPorts } from '../../../src/base/ports/system-ports.ts'
 import { timeOf } from '../../../src/server/http/time-of.ts'
+import { tickSchedules } from '../../../src/work/schedules/tick-schedules.ts'
 import { loadCalendar, nextBoundary, validateTiming } from '../../../src/work/schedules/timing.ts'
 import { storedTargetUrl } from '../../../src/webhooks/sending/targets/target-url.ts'
 import { appWith, rootKey } from '../../app/support/apps.ts'
@@ -39,13 +41,20 @@ describe('a cron', () => {
     expect(() => validateTiming({ cron, timeZone }, now)).toThrow(why)
   })
 
-  it('that an earlier release has stored can be put again', async () => {
+  it('that is stored goes on firing although it is ambiguous, but is refused when it is put again', async () => {
     const schedule = { target: { kind: 'queue', name: 'q' }, data: 1 } as const
     const earlier = { cron: '0 0 12 ? * 2', timeZone: 'IST' }
     await world.store.schedules.put('old', { ...schedule, cron: '@daily' })
+    await world.run(
+      'update millrace.schedules set cron = $1, time_zone = $2, next_at = now() - make_interval(days => 8)',
+      Object.values(earlier),
+    )
     await expect(world.store.schedules.put('old', { ...schedule, ...earlier })).rejects.toThrow('ambiguous')
-    await world.run('update millrace.schedules set cron = $1, time_zone = $2', Object.values(earlier))
-    expect(await world.store.schedules.put('old', { ...schedule, ...earlier })).toMatchObject(earlier)
+    await tickSchedules(world.store.db, createSystemPorts())
+    const { nextAt, ...stored } = await world.store.schedules.get('old')
+    expect(stored).toMatchObject({ ...earlier, failures: 0 })
+    expect(nextAt!.getTime()).toBeGreaterThan(Date.now())
+    expect(await world.store.queue('q').stats()).toMatchObject({ ready: 1 })
   })
 
   it('shows its next times when it is put', async () => {
