@@ -1,9 +1,8 @@
 import pg from 'pg'
 import { afterAll, beforeAll, describe, expect, inject, it, onTestFinished } from 'vitest'
 import { createNodePostgresDb } from '../../../src/postgres/db/drivers/node-postgres.ts'
-import { migrate } from '../../../src/postgres/db/migrate/migrate.ts'
 import { migrationNames } from '../../../src/postgres/db/migrate/migration-names.ts'
-import { readMigrationFiles } from '../../../src/postgres/db/migrate/node-files.ts'
+import { startWaiting } from '../../../src/postgres/db/migrate/waiting.ts'
 import { run, start } from '../../cli/support/run.ts'
 import { createTestDatabase } from '../../support/database.ts'
 import { createMigratedDatabase } from '../../support/migrated.ts'
@@ -58,7 +57,7 @@ describe('a migration that has to wait', () => {
       const other = await connect(database.url, 'forgotten')
       const [{ pid }] = (await other.query('select pg_backend_pid() as pid')).rows
       await other.query(statement)
-      async function startWaiting() {
+      async function startCommand() {
         const command = start(['migrate'], { env: { DATABASE_URL: database.url } })
         await command.until((_, err) => err.includes(why))
         expect(command.err()).toMatch(
@@ -66,38 +65,33 @@ describe('a migration that has to wait', () => {
         )
         return command
       }
-      const interrupted = await startWaiting()
+      const interrupted = await startCommand()
       interrupted.interrupt()
       expect(await interrupted.done).toBe(130)
-      const patient = await startWaiting()
+      const patient = await startCommand()
       await other.end()
       expect(await patient.done).toBe(0)
     },
   )
 
-  it('fails after a minute on a lock that was left behind, with a statement that removes it', async () => {
+  it.each([
+    ['gives up on an open transaction after a minute', 'begin; lock millrace.events', 'DATABASE_BUSY'],
+    ['waits for the lock of migrations without a limit', lock, undefined],
+  ])('%s', async (_, statement, code) => {
     const database = await createMigratedDatabase()
     onTestFinished(database.drop)
-    await (await connect(database.url, 'forgotten')).query(lock)
+    await (await connect(database.url, 'forgotten')).query(statement)
     const db = createNodePostgresDb({ url: database.url })
     onTestFinished(() => db.close())
-    let waitedMs = 0
-    /** Postgres does the waiting, so each wait is counted, and cut to a millisecond. */
-    const hurry = (script: string): string =>
-      script.replace(/(?<=lock_timeout = )[1-9]\d*/, (ms) => ((waitedMs += Number(ms)), '1'))
-    const connectDirect: typeof db.connectDirect = async (options) => {
-      const connection = await db.connectDirect(options)
-      const execute = connection.execute.bind(connection)
-      return Object.assign(connection, { execute: (script: string) => execute(hurry(script)) })
-    }
-    const files = await readMigrationFiles()
-    const error = await migrate({ ...db, connectDirect }, { files }).catch((thrown) => thrown)
-    expect(error).toMatchObject({
-      code: 'DATABASE_BUSY',
-      message: expect.stringMatching(/forgotten.* keeps the lock/),
-    })
-    expect(waitedMs / 60_000).toBeCloseTo(1, 1)
-    await (await connect(database.url)).query(/`(select .*)`/.exec(error.message)![1]!)
-    expect(await migrate(db, { files })).toMatchObject({ applied: [] })
+    const connection = await db.connectDirect()
+    onTestFinished(() => connection.close())
+    // with an aborted signal, its pauses are counted but take no time
+    const migrator = { connection, schema: 'millrace', recorded: 0, signal: AbortSignal.abort() }
+    const key = `hashtextextended('millrace.migrate:millrace', 0)`
+    const waiting = startWaiting(migrator, { key, locks: [] })
+    let error
+    for (let tries = 0; tries < 200 && !error; tries++)
+      error = await waiting.afterFailure().catch((thrown) => thrown)
+    expect(error?.code).toBe(code)
   })
 })

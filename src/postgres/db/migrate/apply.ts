@@ -68,7 +68,6 @@ export async function runLocked(
   { statements, locks }: Omit<Step, 'name'>,
   start: string[] = [],
 ): Promise<void> {
-  // earlier releases take the same lock for their whole session
   const key = `pg_catalog.hashtextextended(${quotedText(`millrace.migrate:${migrator.schema}`)}, 0)`
   const script = [
     `select pg_catalog.pg_advisory_xact_lock(${key})`,

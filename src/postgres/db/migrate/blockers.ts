@@ -6,12 +6,11 @@ export interface Blocker {
   /** For people, such as `process 712 (psql, role app), in a transaction for 95 s`. */
   text: string
   /**
-   * - `migration`: it is applying one;
-   * - `leftover`: it has the lock of migrations, but no transaction;
+   * - `migration`: it has the lock of migrations;
    * - `maintenance`: it vacuums one of the tables, or builds an index beside the app;
    * - `transaction`: it uses the tables.
    */
-  kind: 'migration' | 'leftover' | 'maintenance' | 'transaction'
+  kind: 'migration' | 'maintenance' | 'transaction'
   /** Null: a prepared transaction. */
   pid: number | null
   /** Stays the same for as long as its transaction lasts. */
@@ -61,7 +60,7 @@ function blockerOf({ pid, name, role, mode, hasLock, transaction, ms }: Found, w
   const who = pid === null ? 'a prepared transaction in pg_prepared_xacts' : `process ${pid} (${details})`
   return {
     ...{ pid, transaction, ms },
-    kind: hasLock ? (isLong ? 'migration' : 'leftover') : isMaintenance ? 'maintenance' : 'transaction',
+    kind: hasLock ? 'migration' : isMaintenance ? 'maintenance' : 'transaction',
     text: isLong ? `${who}, in a transaction for ${Math.round(ms / 1000)} s` : who,
   }
 }

@@ -44,7 +44,7 @@ export function startWaiting(
   async function findOldest(): Promise<Blocker | undefined> {
     const found = await findBlockers(connection, { schema, key, locks, waitedMs: tryMs() })
     for (const { transaction } of found) if (!seenAtMs.has(transaction)) seenAtMs.set(transaction, spentMs)
-    if (hasLock(found[0])) return found[0]
+    if (found[0]?.kind === 'migration') return found[0]
     // an autovacuum ends during a try, so others matter more
     const transactions = found.filter(({ kind }) => kind === 'transaction')
     return transactions.toSorted((a, b) => ageOf(b) - ageOf(a))[0] ?? found[0]
@@ -68,26 +68,19 @@ export function startWaiting(
     async afterFailure() {
       const blocker = await findOldest()
       // nobody queues up behind a wait for the lock of migrations
-      const pauseMs = hasLock(blocker) ? 0 : pauseFactor * tryMs()
-      if (blocker?.kind !== 'migration') {
-        spentMs += tryMs()
-        failures++
-      }
+      if (blocker?.kind === 'migration') return pause(0, blocker)
+      const pauseMs = pauseFactor * tryMs()
+      spentMs += tryMs()
+      failures++
       await pause(pauseMs, blocker)
     },
   }
 }
 
-function hasLock(blocker: Blocker | undefined): boolean {
-  return blocker?.kind === 'migration' || blocker?.kind === 'leftover'
-}
-
 function describe(blocker: Blocker): string {
-  return `${blocker.text}, which ${hasLock(blocker) ? 'has the lock of migrations' : 'is using the tables'}`
+  return `${blocker.text}, which ${blocker.kind === 'migration' ? 'has the lock of migrations' : 'is using the tables'}`
 }
 
 function adviceFor(blocker: Blocker | undefined): string {
-  if (blocker?.kind !== 'leftover')
-    return `an open transaction is using the tables${blocker ? `, ${blocker.text}` : ''}: wait for it or end it, and migrate again`
-  return `${blocker.text} keeps the lock of migrations. Millrace 0.1.0 could leave it in a session of a pooler. Unless another migration is running, run \`select pg_terminate_backend(${blocker.pid})\`, and migrate again`
+  return `an open transaction is using the tables${blocker ? `, ${blocker.text}` : ''}: wait for it or end it, and migrate again`
 }
