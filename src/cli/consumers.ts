@@ -64,8 +64,7 @@ function listAll({ client, list }: Call<object>, stream: string): Promise<void> 
   })
 }
 
-/** An earlier server has no `managed`. */
-function stateOf(managed: ManagedConsumer | null = null): string | null {
+function stateOf(managed: ManagedConsumer | null): string | null {
   if (managed === null) return null
   return `${managed.isIncomplete ? 'incomplete; ' : ''}${activityOf(managed)}`
 }
@@ -117,9 +116,7 @@ async function skip(call: Call<object>, stream: string, name: string, given: str
   const found = await findConsumer(call, stream, name)
   if (found === undefined) throw noConsumer(stream, name)
   const offset = found.managed?.failure?.offset ?? null
-  // an earlier server still shows a failure just after the consumer has passed its event
-  if (offset === null || offset <= found.offset)
-    throw new MillraceError('CONFLICT', `no event blocks the consumer "${name}"`)
+  if (offset === null) throw new MillraceError('CONFLICT', `no event blocks the consumer "${name}"`)
   if (given !== String(offset))
     throw new MillraceError('CONFLICT', `the event ${offset} blocks the consumer "${name}", and not ${given}`)
   await client

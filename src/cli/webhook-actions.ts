@@ -21,8 +21,6 @@ import { timeOf } from '../server/http/time-of.ts'
 
 const hourMs = 3_600_000
 const anyOffset = wholeNumber(0, Number.MAX_SAFE_INTEGER)
-/** What a server returns without a `limit`. */
-const historyPageSize = 50
 
 /** `millrace webhooks pause | resume | test | challenge | rotate-secret | seek | stop-resend | recover | redrive | retry | give-up | deliveries | attempts | history | trace` */
 export function addWebhookActions(webhooks: Command, cli: Cli): void {
@@ -123,7 +121,7 @@ export function addWebhookActions(webhooks: Command, cli: Cli): void {
     '-n, --limit <n>',
     'at most this many',
     wholeNumber(1, 10_000),
-    historyPageSize,
+    50,
   )
   serverCommand(webhooks, cli, 'trace', trace)
     .description('List the deliveries of an event to each webhook.')
@@ -390,9 +388,7 @@ async function attempts(call: Call<AttemptFlags>, id: string): Promise<void> {
 async function history({ client, flags, list }: Call<{ limit: number }>, id: string): Promise<void> {
   await list({
     async page(range) {
-      // a server of 0.8.0 refuses a limit
-      const limit = range.limit === historyPageSize ? undefined : range.limit
-      const entries = await client.webhooks.history(id, { ...range, limit })
+      const entries = await client.webhooks.history(id, range)
       return { entries, next: entries.at(-1)?.next ?? null }
     },
     limit: flags.limit,

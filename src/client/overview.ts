@@ -14,11 +14,8 @@ export async function getWorkers(send: Send, { signal }: CallOptions = {}): Prom
 }
 
 export async function getUnattendedJobs(send: Send, { signal }: CallOptions = {}): Promise<UnattendedJob[]> {
-  // earlier servers don't tell
-  return (
-    jsonOf<{ unattendedJobs?: UnattendedJob[] }>(await send({ path: '/v1/workers', signal }))
-      .unattendedJobs ?? []
-  )
+  return jsonOf<{ unattendedJobs: UnattendedJob[] }>(await send({ path: '/v1/workers', signal }))
+    .unattendedJobs
 }
 
 export async function getActivity(

@@ -3,7 +3,7 @@ import type { ClaimedFields, DedupeMode, Held } from '../base/api/message.ts'
 import type { ConfiguredQueue, QueueChange, QueueCounts, QueueSettings } from '../base/api/queue.ts'
 import { bodyOf, bodyWithData, listWithData, objectWithData, type DataInput } from './data.ts'
 import { getFailure } from './overview.ts'
-import { deleteAll, jsonOf, segment, type Send } from './request.ts'
+import { jsonOf, meantForAll, segment, type Send } from './request.ts'
 import type { CallOptions, CreateOptions, PageOptions } from './types.ts'
 import { pageQuery, signalOf } from './check-options.ts'
 import { assertAnyTenant } from '../base/errors/misspelled-tenant.ts'
@@ -235,9 +235,10 @@ export function createQueue(send: Send, name: string): QueueClient {
     async purge({ ids, signal, ...others } = {}) {
       assertAnyTenant(others)
       if (ids?.length === 0) return 0
-      const answer = await deleteAll(send, {
+      const answer = await send({
+        method: 'DELETE',
         path: `${path}/dead`,
-        query: { id: ids?.join(',') },
+        query: { id: ids?.join(','), ...meantForAll },
         signal,
       })
       return jsonOf<{ deleted: number }>(answer).deleted

@@ -1,5 +1,4 @@
 import type { RedriveProgress, RedriveRange } from '../base/api/redrive.ts'
-import { isMillraceError } from '../base/errors/millrace-error.ts'
 import type { CallOptions } from './types.ts'
 
 /** Options of a webhook's redrive. */
@@ -16,12 +15,7 @@ export async function redriveInSteps(
   onProgress: WebhookRedriveOptions['onProgress'],
 ): Promise<number> {
   // this changes nothing, so the caller knows `until` before an answer that matters can get lost
-  let step = await post({ limit: 0 }).catch((error: unknown) => {
-    if (isMillraceError(error) && error.details.field === 'limit') return null
-    throw error
-  })
-  // an older server only does it all at once
-  if (step === null) return (await post({})).redriven
+  let step = await post({ limit: 0 })
   for (let redriven = 0; ; redriven += step.redriven) {
     onProgress?.({ ...step, redriven })
     if (step.remaining === 0) return redriven

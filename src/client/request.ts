@@ -28,18 +28,8 @@ export type Send = (request: ApiRequest) => Promise<Answer>
 
 const defaultTimeoutMs = 30_000
 
-/**
- * Deletes a whole list. If the app's framework redirects to the address with a slash at the end, the server asks for
- * `all=true`. It isn't sent at once, because earlier releases refuse it.
- */
-export async function deleteAll(send: Send, request: Omit<ApiRequest, 'method'>): Promise<Answer> {
-  try {
-    return await send({ ...request, method: 'DELETE' })
-  } catch (error) {
-    if (!isMillraceError(error) || error.details.field !== 'all') throw error
-    return send({ ...request, method: 'DELETE', query: { ...request.query, all: 'true' } })
-  }
-}
+/** The query of a DELETE without an id. If a framework redirects to the address with a slash at the end, the server asks for it. */
+export const meantForAll = { all: 'true' }
 
 /**
  * Checks the options of a client, and returns the function that sends its requests.

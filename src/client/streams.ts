@@ -15,7 +15,7 @@ import {
   typeList,
 } from './events.ts'
 import { follow } from './follow.ts'
-import { deleteAll, jsonOf, segment, type Send } from './request.ts'
+import { jsonOf, meantForAll, segment, type Send } from './request.ts'
 import type {
   AnyEvents,
   CallOptions,
@@ -176,7 +176,7 @@ export function createStream<Events extends object>(send: Send, name: string): S
     },
     async openToAgents(open, { signal } = {}) {
       const request = { path: `${path}/agents`, signal }
-      await (open ? send({ ...request, method: 'PUT' }) : deleteAll(send, request))
+      await send(open ? { ...request, method: 'PUT' } : { ...request, method: 'DELETE', query: meantForAll })
     },
     async trim(through, options = {}) {
       assertNoTenant(options, 'trimming deletes the events of all tenants')

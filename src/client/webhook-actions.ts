@@ -196,9 +196,7 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
     pause: async (id, options) => jsonOf(await post(id, 'pause', options)),
     async resume(id, options) {
       warnOfOptions('webhooks.resume', options, { signal: true, skipWaiting: true })
-      // earlier servers refuse the field
-      const skipWaiting = options?.skipWaiting === false ? undefined : options?.skipWaiting
-      return jsonOf(await post(id, 'resume', options, { skipWaiting }))
+      return jsonOf(await post(id, 'resume', options, { skipWaiting: options?.skipWaiting }))
     },
     test: async (id, options) => jsonOf(await post(id, 'test', options, { type: options?.type })),
     sign: async (id, subject, options) => jsonOf(await post(id, 'sign', options, subject)),
@@ -211,9 +209,7 @@ export function createWebhookActions(send: Send, item: (id: string) => string): 
       place: SeekTarget & Partial<DryRunOption>,
       options?: CallOptions,
     ): Promise<Result> {
-      const { skipRetries } = place
-      // earlier servers refuse the field
-      const dryRun = (place.dryRun as unknown) === false ? undefined : place.dryRun
+      const { skipRetries, dryRun } = place
       if ('time' in place)
         warnOfOptions('webhooks.seek by time', place, { time: true, skipRetries: true, dryRun: true })
       const body = 'time' in place ? { time: place.time.toISOString(), skipRetries } : place

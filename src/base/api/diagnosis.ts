@@ -8,7 +8,7 @@ export interface Diagnosis {
    * of this process, or those of `another process`.
    */
   wokenBy: 'queue' | 'forwarder' | 'cron' | 'workers' | 'another process'
-  /** On Cloudflare: whether Durable Objects are the `queue`. Absent: an earlier version doesn't say. */
+  /** On Cloudflare: whether Durable Objects are the `queue`. */
   hasObjects?: boolean | undefined
   /** How wakes reach the workers of this process, such as `listening` or `polling`. Absent: it has none. */
   wakes?: string | undefined
@@ -20,7 +20,7 @@ export interface Diagnosis {
   migrations: { applied: number; missing: string[]; unknown: string[] }
   /** Null: the migrations don't fit. */
   deployment: DeploymentReport | null
-  /** What the checks of the database have found, unless it is `ok`. Needs the scope `read`. Absent: an earlier version doesn't say. */
+  /** What the checks of the database have found, unless it is `ok`. Needs the scope `read`. */
   findings?: Finding[]
 }
 
@@ -31,8 +31,8 @@ export interface DeploymentReport {
   environment: string | null
   /** Why it may not work on the database; null: it may. */
   problem: string | null
-  /** Whether the database has a name, which keeps other processes out. Absent: an earlier version doesn't say. */
-  isNamed?: boolean
+  /** Whether the database has a name, which keeps other processes out. */
+  isNamed: boolean
   isLive: boolean
   /** Of the same app. */
   live: { id: number; version: string | null; appliedAt: string }[]

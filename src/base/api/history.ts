@@ -37,8 +37,8 @@ export interface HistoryEntry {
   /** What a change of `state` or `suspended` has led to; otherwise null. */
   state: (typeof states)[number] | null
   /**
-   * The URL before and after the change, each as the webhook's `url` showed it. `from` is null for a new webhook, and if a
-   * process of 0.8.0 made the change. Absent if the entry isn't about the URL, or is from before the upgrade to 0.9.0.
+   * The URL before and after the change, each as the webhook's `url` showed it. `from` is null for a new webhook.
+   * Absent if the entry isn't about the URL. Entries of earlier releases can lack either.
    */
   url?: { from: string | null; to: string }
   /** ISO 8601, UTC. */

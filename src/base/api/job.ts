@@ -128,8 +128,8 @@ export interface ListedRun {
   /** When it continues, if it waits for a time. */
   dueAt: string | null
   endedAt: string | null
-  /** Up to 200 characters of its input's JSON; empty after 4 MiB of a page's inputs, as stored. Earlier releases leave it out. */
-  dataPreview?: string
+  /** Up to 200 characters of its input's JSON; empty after 4 MiB of a page's inputs, as stored. */
+  dataPreview: string
 }
 
 /** A run with its input and result. */
@@ -324,7 +324,7 @@ const listedRun = {
 } satisfies Fields<Omit<ListedRun, 'dataPreview'>>
 
 export const runPage: Schema<RunPage> = object({
-  runs: list(object({ ...listedRun, 'dataPreview?': text })),
+  runs: list(object({ ...listedRun, dataPreview: text })),
   next: someText,
   capped: boolean,
 })

@@ -147,7 +147,7 @@ function connectionFindings({ connections }: Diagnosis): Finding[] {
 
 /** A started app looks the same on a laptop as on a server. */
 function nameFindings({ isNamed }: DeploymentReport, app: Diagnosis): Finding[] {
-  if (isNamed !== false || !isServer(app)) return []
+  if (isNamed || !isServer(app)) return []
   const text = `the database has no name, so \`npm start\` on a laptop with its address would run its jobs and replace its crons. ${namingAdvice}`
   return [{ level: 'note', topic: 'environment', text }]
 }

@@ -29,18 +29,17 @@ export async function serviceFindings(app: DeployedApp): Promise<Finding[]> {
     ...forwarderFindings(workers),
     ...(overview.warning ? [{ level: 'warn' as const, topic: 'targets', text: overview.warning }] : []),
     ...stallFindings(overview.stalled),
-    // early versions lack these
-    ...slowdownFindings(overview.troubled ?? []),
-    ...formatFindings(overview.formats ?? []),
-    ...stuckFindings(overview.stuck ?? []),
-    ...readerFindings(overview.readerProblems ?? []),
+    ...slowdownFindings(overview.troubled),
+    ...formatFindings(overview.formats),
+    ...stuckFindings(overview.stuck),
+    ...readerFindings(overview.readerProblems),
     ...snapshotFindings(overview.oldSnapshot),
     ...(await checkSchemas(app)),
     { level: 'note', topic: 'database', text: notChecked },
   ]
 }
 
-/** Asks about the first page of streams. An earlier version lacks the route, which is no reason to fail. */
+/** Asks about the first page of streams. */
 async function checkSchemas(app: DeployedApp): Promise<Finding[]> {
   const { body } = await app.call('GET', '/v1/streams')
   const { streams = [], next } = body as { streams?: { name: string }[]; next?: string | null }
@@ -58,7 +57,7 @@ async function read<Body>(app: DeployedApp, path: string, field: keyof Body): Pr
   const answer = await app.call('GET', path)
   if (field in answer.body) return answer.body as Body
   const problem = [200, 404].includes(answer.status)
-    ? 'does not reach Millrace, or reaches an earlier version. Pass that path on, or deploy this version. It is also hidden from the keys of tenants'
+    ? 'does not reach Millrace, or reaches another version. Pass that path on, or deploy this version. It is also hidden from the keys of tenants'
     : explain(answer, app.url)
   throw new Error(`${app.url}${path} ${problem}`)
 }

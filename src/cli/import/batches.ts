@@ -1,6 +1,6 @@
 // How many endpoints travel together: through the command, and in a request.
 import { maxImported, type ImportedEndpoint, type ImportResult } from '../../base/api/webhook-import.ts'
-import { isMillraceError, MillraceError } from '../../base/errors/millrace-error.ts'
+import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import type { Call } from '../server-command.ts'
 import type { Line } from './lines.ts'
 
@@ -69,13 +69,9 @@ async function send(
     })
   } catch (error) {
     if (!isMillraceError(error)) throw error
-    const { code, message, details, status } = error
+    const { code, message, details } = error
     if (code === 'BODY_TOO_LARGE' && endpoints.length === 1)
       return [{ result: 'failed', error: { code, message, details } }]
-    if (status !== 405) throw error
-    throw new MillraceError(
-      code,
-      'the server is older than this command: update it, or run the command of its version',
-    )
+    throw error
   }
 }

@@ -81,7 +81,7 @@ async function listRuns(
         run.key,
         run.dedupeKey,
         run.sentAt,
-        shortError(run.dataPreview ?? null),
+        shortError(run.dataPreview),
         shortError(run.error),
       ].map(cell),
     none: 'No run matches.',
