@@ -41,15 +41,11 @@ function standingOf(env: Environment, request: Request | undefined): Standing {
   return maybeVersionUrl.test(hostname) ? 'unproven' : otherwise
 }
 
-/**
- * After a local server has restarted, an alarm may come before any request. So its objects remember where they are. Earlier
- * releases could leave that mark on Cloudflare, too, where it is removed.
- */
+/** After a local server has restarted, an alarm may come before any request. So its objects remember where they are. */
 export async function rememberIfLocal({ storage }: ObjectState): Promise<void> {
   if ((await storage.get('isLocal')) !== true) {
     if (hasServedLocally) await storage.put('isLocal', true)
   } else if (runsOffCloudflare()) hasServedLocally = true
-  else await storage.delete(['isLocal'])
 }
 
 /** If the Worker has routes, `wrangler dev` puts their host into the URL, and the real one into a header. */

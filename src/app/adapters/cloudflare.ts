@@ -188,9 +188,7 @@ function onFetch(runtime: Runtime, own: Partial<MillraceWorker>): MillraceWorker
 function onQueue(runtime: Runtime, own: Partial<MillraceWorker>): MillraceWorker['queue'] {
   return async (batch, env, context) => {
     const bodies = batch.messages.map(({ body }) => body)
-    // the name is for timers that `millrace/edge` has sent before the Worker moved to this adapter
-    if (bodies.every(isWake) || batch.queue.includes('millrace-wakes'))
-      return void (await runtime.drainWakes(bodies, cloudflareBudgetMs))
+    if (bodies.every(isWake)) return void (await runtime.drainWakes(bodies, cloudflareBudgetMs))
     // to return would acknowledge the messages
     if (bodies.some(isWake))
       throw new MillraceError(

@@ -423,8 +423,7 @@ export interface Runs<
    *
    * Creating it takes one statement. If the run isn't committed yet, the token shows no run that is sent after its
    * creation. If the database doesn't answer within 250 ms, it only shows a run that was sent at most 10 seconds after
-   * that, by the app's clock. Tokens of earlier releases lack the time, and work until they expire. If commits were
-   * lost in the 24 hours before then, they show no run that was sent after Millrace noticed the loss.
+   * that, by the app's clock.
    *
    * @example
    * const { token } = await welcome.token(id)

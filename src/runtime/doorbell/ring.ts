@@ -4,7 +4,7 @@
 export interface Ring {
   /** The streams' numbers; `all`: look at everything. */
   streamIds: readonly number[] | 'all'
-  /** With `all`: only messages have changed. It travels in a header, which earlier versions ignore. */
+  /** With `all`: only messages have changed. It travels in a header. */
   isOnlyQueues?: boolean
 }
 

@@ -29,6 +29,6 @@ export async function grantFormats(
     const { chat } = await find(stream, name, list ? 'formats' : 'format')
     formats.push({ name, ...(label && { label }), ...(chat && { chat }) })
   }
-  // a process of an earlier release only reads `format`, and must not create a standard webhook instead
+  // a new endpoint that chooses no format gets the first one
   return { ...others, format: formats[0]!.name, formats }
 }

@@ -25,14 +25,14 @@ export interface RouteContext<Path extends string = any> extends OpenContext<Pat
 
 /**
  * The context of a request to a route. Parameters come from the end of the URL's path, so it doesn't matter what a host
- * has put before that. The path that a host's `getPath` has made only counts if the URL's doesn't fit.
+ * has put before that.
  *
  * @param pattern the segments of the route's path
  * @throws NOT_FOUND if the path doesn't end in the route's
  */
 export function contextOf(hono: Context, pattern: readonly string[]): OpenContext {
   const { raw } = hono.req
-  const params = paramsOf(pathOf(raw), pattern) ?? paramsOf(hono.req.path, pattern)
+  const params = paramsOf(pathOf(raw), pattern)
   if (params === undefined) throw noEndpoint()
   const req = {
     ...{ raw, url: raw.url, method: raw.method },

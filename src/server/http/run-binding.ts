@@ -3,7 +3,6 @@
 import { sql } from 'drizzle-orm'
 import type { TokenClaims } from '../../admin/keys/api-key.ts'
 import type { RunReference } from '../../base/api/job.ts'
-import { expiresInSeconds } from '../../base/api/token.ts'
 import { isMillraceError } from '../../base/errors/millrace-error.ts'
 import { within } from '../../base/ports/deadline.ts'
 import type { Clock } from '../../base/ports/ports.ts'
@@ -41,9 +40,7 @@ export async function sendingTimes(db: Db, clock: Clock, { id }: RunReference): 
 }
 
 /** Whether this is the run that a token was created for, and not another one with its id. */
-export function isRunOf({ run, until }: TokenClaims, { sentAt, gapAt }: RunWithOutput): boolean {
+export function isRunOf({ run }: TokenClaims, { sentAt }: RunWithOutput): boolean {
   const at = sentAt.getTime()
-  if (run?.sent !== undefined) return at >= run.sent[0] && at <= run.sent[1]
-  // A token of an earlier release has no times. If commits were lost while it may have existed, so may its run.
-  return gapAt === undefined || at < gapAt || gapAt < until - expiresInSeconds.maximum * 1000
+  return run?.sent !== undefined && at >= run.sent[0] && at <= run.sent[1]
 }

@@ -75,8 +75,7 @@ export async function beginSession(
 
 /** Ends the session in the browser. */
 export function endSession(c: Context, site: Site): void {
-  // earlier releases set the cookie for all paths
-  for (const path of new Set([cookiePath(c, site), site.basePath || '/', '/']))
+  for (const path of new Set([cookiePath(c, site), site.basePath || '/']))
     for (const name of cookieNames(c, site)) deleteCookie(c, name, { path, secure: isSecure(c, site) })
 }
 

@@ -3,7 +3,6 @@ import type { SessionRules } from './session.ts'
 import { bytesOf, fromUrlText, sign, toUrlText, verifiedText } from './signature.ts'
 
 const prefix = 'mr_token_'
-/** Earlier releases would take a run's token for one that reads all streams. They refuse this prefix, which is signed. */
 const runPrefix = 'mr_run_'
 
 /** Encodes the claims as text for headers and URLs. */

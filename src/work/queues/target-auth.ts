@@ -8,7 +8,7 @@ import type { Target } from '../../webhooks/sending/targets/target-url.ts'
 import type { TargetQueue } from './push/find-targets.ts'
 import { secretContext } from './queue-settings.ts'
 
-/** Earlier releases change a target's URL and leave its credentials, so these name the origin that they are for. */
+/** Credentials name the origin that they are for, so that a change of the URL alone never sends them to another server. */
 type TargetAuth = BasicAuth & { origin: string }
 
 /** The credentials of a queue's target as they are stored; null: it has none. @param stored as for `sealSecret` */

@@ -77,8 +77,6 @@ export type WantedRun = RunReference & { after?: number | undefined }
 /** A run, and its output at the same instant. */
 export type RunWithOutput = Run & {
   output?: Pick<OutputPage, 'parts' | 'next' | 'hasMore' | 'history'>
-  /** When the database last noticed that it may have lost commits, in epoch milliseconds. */
-  gapAt?: number
 }
 
 interface StateColumns {
@@ -104,17 +102,15 @@ export async function getRunStates(
   const installation = sql`${db.tables.installation} i where i.singleton = 1`
   const columns = sql`null::text as result, u.job, u.after::text, case when u.after >= 0::bigint then
     ${qualified(db, 'read_output')}(f.id, u.after::integer, ${Math.floor(outputBytes / wanted.length)}::integer) end as output,
-    (select ${isoText(sql`i.gap_at`)} from ${installation}) as gap,
     case when u.after >= 0::bigint then (
       select to_hex(hashtextextended(${qualified(db, 'server_history')}(), coalesce(i.gap_through, 0::bigint))) from ${installation}
     ) end as history`
   const rows = await selectRuns<StateColumns>(db, found, columns)
   const runs = new Map<string, RunWithOutput>()
-  for (const { job, after, output, gap, history, ...row } of rows)
+  for (const { job, after, output, history, ...row } of rows)
     runs.set(`${row.id} ${after} ${job}`, {
       ...toRun(row),
       ...(output && { output: { ...JSON.parse(output), history } }),
-      ...(gap && { gapAt: toDate(gap).getTime() }),
     })
   return wanted.map(({ job, id, after = -1 }) => runs.get(`${id} ${after} ${job}`))
 }

@@ -70,7 +70,7 @@ it('without handlers, assets are served, and foreign messages are never acknowle
   expect(await (await site.fetch('https://app.test/logo.png')).text()).toBe('a file')
   await expect(site.queue('mine', [{}])).rejects.toThrow('nothing handles the queue mine')
   await expect(site.queue('mine', [{}, { millrace: 'wake' }])).rejects.toThrow('a queue of its own')
-  await expect(site.queue('millrace-wakes', [{ streamIds: [] }])).resolves.toBeUndefined()
+  await expect(site.queue('mine', [{ millrace: 'wake', streamIds: [] }])).resolves.toBeUndefined()
   expect(() => withMillrace(hostedApp(), () => {})).toThrow('must be an object')
 })
 

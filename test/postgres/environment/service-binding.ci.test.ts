@@ -61,14 +61,14 @@ it('J5: production runs its jobs, whatever URL and headers a service binding pas
   expect([ran, [...stored]]).toEqual([['mail', 'mail'], []])
 })
 
-it('J5: an object on Cloudflare removes the mark of a local server', async () => {
+it('J5: an object on Cloudflare ignores the mark of a local server', async () => {
   const { fetch, alarm, ran, stored } = await startIsolate()
   holdClock()
   stored.set('isLocal', true)
   await alarm()
   await fetch('https://shop.test/', { 'cf-ray': '1' })
   await alarm()
-  expect([ran, [...stored]]).toEqual([['mail'], []])
+  expect(ran).toEqual(['mail'])
 })
 
 it.each(['a request', 'an alarm'])(

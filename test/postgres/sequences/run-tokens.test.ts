@@ -76,17 +76,8 @@ it('D1: a token still shows a run that has got its options later, under the same
   expect(await reports.shown(run)).toBe('queued')
 })
 
-it("D1: an earlier release's token works, unless its run was sent after commits were lost in its lifetime", async () => {
-  async function oldToken(): Promise<{ token: string }> {
-    const run = { job: 'report', id: (await reports.job.send(null)).id, showError: false }
-    const claims = { issuer: 'root', until: Date.now() + 3_600_000, stream: null, tenantKey: null, run }
-    return { token: await createToken(claims, rootKey) }
-  }
-  const before = await oldToken()
-  expect(await reports.shown(before)).toBe('queued')
-  await ask(database.url, 'select pg_sleep(0.002)', 'update millrace.installation set gap_at = now()')
-  const after = await oldToken()
-  expect([await reports.shown(before), await reports.shown(after)]).toEqual(['queued', 'gone'])
-  await ask(database.url, `update millrace.installation set gap_at = now() - interval '25 hours'`)
-  expect(await reports.shown(after)).toBe('queued')
+it('D1: a token without the time of its run shows no run', async () => {
+  const run = { job: 'report', id: (await reports.job.send(null)).id, showError: false }
+  const claims = { issuer: 'root', until: Date.now() + 3_600_000, stream: null, tenantKey: null, run }
+  expect(await reports.shown({ token: await createToken(claims, rootKey) })).toBe('gone')
 })

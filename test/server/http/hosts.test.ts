@@ -82,13 +82,6 @@ it("Hono's tools still find the handler of an added route", () => {
   expect(inspectRoutes(api).at(-1)).toMatchObject({ name: 'added', isMiddleware: false })
 })
 
-it('a host can give the routes another name', async () => {
-  const getPath = ({ url }: Request) => new URL(url).pathname.replace(/^\/latest\//, '/v1/')
-  const host = new Hono({ getPath }).route('/', wholeApp({ db: shared.db }))
-  expect((await host.request('/latest/streams/renamed/events', publish)).status).toBe(201)
-  expect(await statusesOf(host, '/latest/streams/renamed')).toEqual([401, 200])
-})
-
 it.each([{}, { 'idempotency-key': 'k' }])(
   'a body that a host has unpacked is only read up to the limit, whatever its Content-Length (%j)',
   async (more) => {

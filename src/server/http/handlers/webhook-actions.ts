@@ -109,9 +109,13 @@ export function webhookActionHandlers(options: AppOptions): Handlers<typeof webh
     'POST /v1/webhooks/:id/deliveries/:offset/retry': actOnDelivery(
       options,
       async (id, offset, view, request) => {
-        // programs may send any body here, because earlier releases didn't read it
-        const { early }: { early?: unknown } = await readOptionalObject(request).catch(() => ({}))
-        await retryDelivery(db, id, offset, parseBody(deliveryRetryBody, { early }), view)
+        await retryDelivery(
+          db,
+          id,
+          offset,
+          parseBody(deliveryRetryBody, await readOptionalObject(request)),
+          view,
+        )
       },
     ),
     'POST /v1/webhooks/:id/deliveries/:offset/give-up': actOnDelivery(options, (id, offset, view) =>

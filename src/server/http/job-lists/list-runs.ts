@@ -53,7 +53,7 @@ interface Found {
  * Lists runs. One statement finds them among a few thousand rows at most, one checks `contains`, and one reads them.
  *
  * With `after`, these are the pages of `job.list`, which have another order. A `next` continues its own list in either
- * parameter: its id begins with one zero for `findLatest` and two for `findRuns`. Earlier releases ignore them, and write none.
+ * parameter: its id begins with one zero for `findLatest` and two for `findRuns`.
  *
  * @throws INVALID_INPUT, INVALID_NAME, NOT_FOUND
  */

@@ -365,6 +365,8 @@ export function webhookActionSuite(api: Api): void {
         expect(Date.parse(trouble!.dueAt!)).toBeLessThan(Date.now() + hourMs / 2)
       await expectProblem(await retry(offsets[2]!), 'CONFLICT')
       await expectProblem(await retry(2 ** 40), 'NOT_FOUND')
+      const misspelled = await post(id, `deliveries/${offsets[1]}/retry`, { erly: true })
+      await expectProblem(misspelled, 'INVALID_INPUT', 'erly')
       for (const wrong of ['x', '1.5', '-1', '1e3', '99999999999999999999'])
         await expectProblem(await retry(wrong), 'INVALID_INPUT', 'offset')
     })

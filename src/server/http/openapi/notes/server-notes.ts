@@ -39,8 +39,7 @@ export const serverNotes = {
       '`MILLRACE_POLL_MAX_MS` and 90 seconds. A `sleeping` one renews it while it works. It leaves after ' +
       '`MILLRACE_SLEEP_AFTER_MS`, `MILLRACE_SLEEP_MAX_MS` and 90 seconds, even if it was killed while ' +
       'awake or stopped while asleep, or when its successor starts on the same host.',
-    "Not listed are processes of another environment, the original's in a copy of the database, those " +
-      'of earlier releases, and `queue.work`.',
+    "Not listed are processes of another environment, the original's in a copy of the database, and `queue.work`.",
     "`name` is the `worker` of a delivery's attempt, of a run's failed attempt, and of a run. A run has " +
       'it while it is running, and after an attempt has ended it. It is null if an earlier release made ' +
       "the attempt, and for a tenant's key or token.",
