@@ -29,7 +29,7 @@ export default defineConfig({
   resolve: {
     alias: {
       'millrace/client': here('../src/client/client.ts'),
-      'millrace/errors': here('../src/base/errors/millrace-error.ts'),
+      'millrace/errors': here('../src/base/errors/errors-entry.ts'),
       'millrace/webhooks': here('../src/webhooks/signing/receive.ts'),
     },
   },

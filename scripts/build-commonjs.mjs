@@ -3,8 +3,6 @@
 import { transform } from 'esbuild'
 import { mkdirSync, readFileSync, readdirSync, writeFileSync } from 'node:fs'
 import { dirname, join, sep } from 'node:path'
-import { moduleWithJose } from './bundle-entries.mjs'
-import { inlinePackages } from './bundle-package.mjs'
 
 const urlOfModule = `const moduleUrl = require('node:url').pathToFileURL(__filename).href`
 
@@ -32,8 +30,6 @@ export async function buildCommonJs(outDir) {
       writeFileSync(target, file.endsWith('.js') ? await toCommonJs(code) : code)
     }),
   )
-  // jose only comes as an ES module, which Jest can't load
-  await inlinePackages(moduleWithJose, join(outDir, 'commonjs'), { format: 'cjs' })
   writeFileSync(join(outDir, 'commonjs/package.json'), '{ "type": "commonjs" }\n')
 }
 

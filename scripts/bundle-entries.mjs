@@ -17,8 +17,7 @@ const workers = ['workers/edge.ts', 'workers/edge-with-agents.ts', 'workers/edge
 /** The sources of the modules that users load, relative to the package. */
 export const entries = [...new Set(sourcesOf(manifest.exports)), ...workers]
 
-/** Loaded only with `import()`. They keep their paths, so that a later step can put a package into them. */
-export const moduleWithJose = 'src/server/mcp/identity-provider.ts'
+/** Loaded only with `import()`. It keeps its path, so that a later step can put a package into it. */
 export const moduleWithPg = 'src/postgres/db/drivers/workerd-pg.ts'
 
 /** What `#parts` in package.json chooses from. */
@@ -32,7 +31,7 @@ const modulesWithParts = ['src/app/entries/node-parts.ts', 'src/app/entries/impo
  * @param {string} outDir
  */
 export async function bundleEntries(outDir) {
-  const entryPoints = [...entries, ...modulesWithParts, moduleWithJose, moduleWithPg]
+  const entryPoints = [...entries, ...modulesWithParts, moduleWithPg]
   const built = await build({
     absWorkingDir: root,
     entryPoints,

@@ -283,7 +283,6 @@ const config = {
         'test/**/run.ts',
         'bench/**',
         'examples/**',
-        'test/upgrade/old-programs/hosts/**',
         'test/project/platform-builds/apps/**',
       ],
       rules: { 'eslint/no-console': 'off' },

@@ -18,15 +18,14 @@ const keptApart = [
   'src/app/entries/fetch-app.ts',
   'src/runtime/edge/fetch-edge.ts',
   'src/millrace.ts',
-  'src/base/errors/millrace-error.ts',
-  'src/base/ports/system-ports.ts',
+  'src/base/errors/errors-entry.ts',
+  'src/base/ports/ports-entry.ts',
   'src/client/client.ts',
   'src/client/live.ts',
   'src/react/hooks.ts',
   'src/webhooks/signing/receive.ts',
   'src/webhooks/chat/formats.ts',
   'src/postgres/schema/job-runs.ts',
-  'src/runtime/edge/portal.ts',
 ]
 
 /** Packages that are in every program with a database. */

@@ -2,11 +2,13 @@
 import { Hono } from 'hono'
 import { createApp } from 'millrace/http'
 import { openDatabase, openSealer, targetPolicyOf } from 'millrace/node'
-import { createSystemPorts, silentLog as log } from 'millrace/ports'
+import { createSystemPorts } from 'millrace/ports'
 import { readSettings } from 'millrace/settings'
 import { serveRoute } from './route.ts'
 
 serveRoute(async (endpoints) => {
+  const ports = createSystemPorts()
+  const { log } = ports
   const settings = readSettings(process.env)
   const rootKey = settings.rootKey!
   const { db } = await openDatabase(settings, { log, applicationName: 'millrace' })
@@ -15,7 +17,7 @@ serveRoute(async (endpoints) => {
     rootKey,
     sealer: await openSealer(settings, log),
     targetPolicy: targetPolicyOf(settings),
-    ports: createSystemPorts(log),
+    ports,
   })
   const app = new Hono().route('/', api)
 

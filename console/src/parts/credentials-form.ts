@@ -1,5 +1,5 @@
 import type { Client } from 'millrace/client'
-import { invalidInput } from 'millrace/errors'
+import { invalidInput } from './invalid-input.ts'
 import type { credentialWords } from './credential-words.ts'
 import { formValues } from './form-values.ts'
 

@@ -1,4 +1,4 @@
-import { invalidInput } from 'millrace/errors'
+import { invalidInput } from './invalid-input.ts'
 import { parseDays } from './format.ts'
 
 /** Reads the fields of a form. What can't be read is rejected, so that it stays there to be corrected. */

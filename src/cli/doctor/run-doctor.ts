@@ -18,7 +18,6 @@ import { withDatabase } from '../with-database.ts'
 import { addressFindings } from './address-findings.ts'
 import { installation, migrations, serverVersion } from './database-findings.ts'
 import { checkDeployed, type Target } from './deployed-findings.ts'
-import { oldDrizzle } from './drizzle-findings.ts'
 import { findingLine } from './finding.ts'
 import { privileges } from './privilege-findings.ts'
 import { egressProxy } from './proxy-findings.ts'
@@ -40,7 +39,6 @@ export async function runDoctor(cli: Cli, json: boolean, target?: Target): Promi
   const text = `Millrace ${packageVersion()} on Node ${process.versions.node}, ${process.platform}`
   report([{ level: 'ok', topic: 'version', text }])
   if (target !== undefined) return checkDeployed(io, target, report)
-  report(oldDrizzle())
   report(await httpServer(io))
   report(await attempt('proxy', () => egressProxy(io.env)))
   report(await attempt('database', () => database(io, report)))

@@ -30,7 +30,7 @@ import { webhookLogHandlers } from './handlers/webhook-log.ts'
 import { webhookHandlers } from './handlers/webhooks.ts'
 import { asMillraceError, logFailure } from './problem.ts'
 import { resource, type Handlers } from './resource.ts'
-import { assertReadablePath, noEndpoint } from './route-context.ts'
+import { noEndpoint } from './route-context.ts'
 import { liveCacheControl } from './server-sent-events.ts'
 
 /**
@@ -110,10 +110,4 @@ export const plainHeaders: MiddlewareHandler = async (c, next) => {
   await next()
   c.res.headers.set('x-content-type-options', 'nosniff')
   if (c.res.headers.get('cache-control') !== liveCacheControl) c.res.headers.set('cache-control', 'no-store')
-}
-
-/** If a path isn't valid percent-encoded UTF-8, the handlers would get it undecoded, as another name. */
-export const readablePath: MiddlewareHandler = (c, next) => {
-  assertReadablePath(c.req.url)
-  return next()
 }

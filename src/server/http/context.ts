@@ -48,7 +48,7 @@ export interface AppOptions {
   onNewWork?: (work: NewWork) => void
   /** Called after a webhook was created, changed or deleted. If it throws, that is logged. */
   onWebhookChange?: (info: WebhookInfo) => void
-  /** How many requests can wait at once. Beyond that, they get a 429. */
+  /** @internal How many requests can wait at once. Tests lower it. */
   waitLimits?: WaitLimits
   /**
    * The origins whose pages can call the API and embed portals, such as `https://app.example.com`. Default: none.
@@ -66,16 +66,13 @@ export interface AppOptions {
   shutdown?: AbortSignal
   /** The Prometheus metrics for /metrics. Absent: this host has none. */
   metrics?: () => Promise<string>
-  /** Adds queues, topics, locks and schedules: pass `workRoutes` from work-routes.ts. Default: none. */
+  /** Adds queues, topics, locks and schedules: pass `workRoutes` from `millrace/http/work`. Default: none. */
   workRoutes?: (app: Hono, options: AppOptions) => void
-  /** Adds /openapi.json and /docs: pass `docRoutes` from openapi/doc-routes.ts. Default: none. */
+  /** @internal Adds /openapi.json and /docs. */
   docRoutes?: (app: Hono, options: AppOptions, gate: Gate) => void
-  /** Adds the endpoint for AI agents at /mcp: pass `mcpRoutes` from `millrace/mcp`. Default: none. */
+  /** @internal Adds the endpoint for AI agents at /mcp. */
   mcpRoutes?: (app: Hono, options: AppOptions, gate: Gate) => void
-  /**
-   * Adds /receiver, which accepts deliveries for first steps: pass `receiverRoutes` from receiver.ts. Default:
-   * none.
-   */
+  /** @internal Adds /receiver, which accepts deliveries for first steps. */
   receiverRoutes?: (app: Hono, options: AppOptions) => void
   /** Checks who can access the API. Default: its own gate. */
   gate?: Gate

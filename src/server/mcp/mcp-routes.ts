@@ -39,8 +39,8 @@ export type McpRoutes = NonNullable<AppOptions['mcpRoutes']>
 
 /**
  * Lets AI agents read the streams that the operator has opened to them, and subscribe to their events: `POST /mcp`,
- * and `POST /mcp/{key}` for clients that can't send a key in a header. Pass it as the app's option `mcpRoutes`;
- * apps without it don't load this code.
+ * and `POST /mcp/{key}` for clients that can't send a key in a header. It is an option of `createApp`, so that
+ * servers without it don't load this code.
  *
  * @throws INVALID_SETTING if an issuer lacks its `tenantClaim`, or a claim its `tenantStreams`
  */

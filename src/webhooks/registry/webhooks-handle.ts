@@ -391,7 +391,10 @@ export function createWebhooks(db: Db, ports: Ports, options: WebhookOptions = {
     ProbeParts & { sealer: Sealer | null }
   > {
     if (sender === undefined)
-      throw new MillraceError('CONFLICT', 'createMillrace needs webhooks.sender to send test events')
+      throw new MillraceError(
+        'CONFLICT',
+        'createMillrace needs webhooks.sender to send test events: pass `createNodeSender({ policy: {} })` from millrace/node',
+      )
     const sealer = await sealerOf()
     return {
       delivery: createDelivery({ sender, createSigner, sealer, formats, ports }),

@@ -238,7 +238,7 @@ describe('beside the package as npm would install it, without its sources', () =
   it('shares its classes and names its functions as CommonJS, too', async () => {
     const script = `
       const { defineApp } = require('./app/entries/node-app.js')
-      const { MillraceError } = require('./base/errors/millrace-error.js')
+      const { MillraceError } = require('./base/errors/errors-entry.js')
       try {
         defineApp().job('no name', {}, () => {})
       } catch (error) {
@@ -278,27 +278,6 @@ describe('beside the package as npm would install it, without its sources', () =
       await query.catch((error) => console.log(error instanceof DrizzleQueryError, error.params[0]))`
     const { stdout } = await run(process.execPath, ['--input-type=module', '-e', script], { cwd: folder })
     expect(stdout.trim()).toBe('true orders')
-  })
-
-  it('has the customer portal as a module, for apps that serve it themselves', async () => {
-    const script = `
-      import { portal } from 'millrace/portal'
-      const get = (path) => portal(new Request('https://app.example/millrace/' + path), {}, '/millrace')
-      const page = get('portal')
-      const html = await page.text()
-      const files = Array.from(html.matchAll(/(?:src|href)="\\.\\/([^"]+)"/g), ([, name]) => name)
-      const missing = files.filter((name) => get(name)?.status !== 200)
-      const policy = page.headers.get('content-security-policy')
-      console.log(JSON.stringify({ some: files.length > 5, missing, policy, other: get('v1/webhooks') ?? null }))`
-    const { stdout } = await run(process.execPath, ['--input-type=module', '-e', script], {
-      cwd: join(folder, 'examples'),
-    })
-    expect(JSON.parse(stdout)).toEqual({
-      some: true,
-      missing: [],
-      policy: expect.stringContaining("frame-ancestors 'self'") as string,
-      other: null,
-    })
   })
 
   it('gives them to `require`, too: one copy on Node, and CommonJS to whoever cannot load ES modules', async () => {

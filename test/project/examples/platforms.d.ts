@@ -1,10 +1,5 @@
 // The parts of platforms' packages that examples use. The packages themselves are not installed here.
 
-declare module 'next/server' {
-  /** Runs after the answer; the function lives on until it has settled. */
-  export function after(work: Promise<unknown>): void
-}
-
 declare module '@neon/functions' {
   export function waitUntil(work: Promise<unknown>): void
 }

@@ -35,7 +35,7 @@ describe('the packed package', { timeout }, () => {
   describe('with the oldest Drizzle that fits, and tools', () => {
     const compilers = { '5.6': 'oldest', '7.0': 'newest' }
     const project = installed('tools', [
-      ...['drizzle-orm@0.44.0', '@opentelemetry/api@1.4.1', 'jest@30.5.2'],
+      ...['drizzle-orm@0.45.2', '@opentelemetry/api@1.4.1', 'jest@30.5.2'],
       ...['@electric-sql/pglite', '@types/node'].map(locked),
       ...Object.entries(compilers).map(([version, name]) => `${name}@npm:typescript@${version}`),
     ])
@@ -49,7 +49,7 @@ describe('the packed package', { timeout }, () => {
     })
 
     it('works in Jest', async () => {
-      expect(await runIn(project('jest'), ['jest', '--rootDir', '.'])).toMatch(/3 passed/)
+      expect(await runIn(project('jest'), ['jest', '--rootDir', '.'])).toMatch(/2 passed/)
     })
 
     it('tests an app in Jest, with the flag that PGlite needs', async () => {

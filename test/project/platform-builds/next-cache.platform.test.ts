@@ -11,7 +11,7 @@ import { overNeon } from '../../support/database-routes.ts'
 import { freePort } from '../../support/free-port.ts'
 import { freshProject } from './support/fresh-project.ts'
 
-/** Each has settings with which Next.js 14 or 16 caches `fetch`. */
+/** Each has settings with which Next.js 15 or 16 caches `fetch`. */
 const routes = {
   'force-dynamic': 'GET',
   'default-cache-get': 'GET',
@@ -50,13 +50,11 @@ async function buildAndStart(cwd: string, folder = '.') {
   return { store, ask, ordersOn }
 }
 
-const packagesOf14 = ['next@14.2.35', 'react@18.3.1', 'react-dom@18.3.1']
-
-describe.each([14, 16])('the data cache of Next.js %i', (major) => {
+describe.each([15, 16])('the data cache of Next.js %i', (major) => {
   let cwd: string
   beforeAll(async () => {
     cwd = await freshProject('next-cache', {}, `next-cache-${major}`)
-    if (major === 14) await runProgram(cwd, ['npm', 'install', '--ignore-scripts', ...packagesOf14])
+    if (major === 15) await runProgram(cwd, ['npm', 'install', '--ignore-scripts', 'next@15.5.31'])
     // Next.js 16 makes this page dynamic by throwing an error, which it doesn't recognize once the driver has wrapped it
     else rmSync(join(cwd, 'app/no-store'), { recursive: true })
   })
@@ -78,7 +76,7 @@ describe.each([14, 16])('the data cache of Next.js %i', (major) => {
     }
 
     expect.soft(await ordersOn('static')).toBe('orders: 1, 1')
-    if (major === 14) expect.soft(await ordersOn('no-store')).toBe('orders: 2, 2')
+    if (major === 15) expect.soft(await ordersOn('no-store')).toBe('orders: 2, 2')
 
     const folder = join(cwd, '.next/cache/fetch-cache')
     const countFiles = (): number => (existsSync(folder) ? readdirSync(folder).length : 0)

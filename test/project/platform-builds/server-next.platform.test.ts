@@ -1,8 +1,8 @@
-import { cpSync, readFileSync, writeFileSync } from 'node:fs'
+import { readFileSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { beforeAll, describe, expect, it } from 'vitest'
 import { createAppDatabase } from '../package/support/app-database.ts'
-import { root, runProgram, startProgram } from '../package/support/programs.ts'
+import { runProgram, startProgram } from '../package/support/programs.ts'
 import { apiOf, expectShopToWork, reported, serve, setUpShop } from '../package/support/shop.ts'
 import { databaseRoutes } from '../../support/database-routes.ts'
 import { freePort } from '../../support/free-port.ts'
@@ -57,7 +57,6 @@ describe('Next.js with the library and `millrace/edge`', () => {
   let printed: string
   beforeAll(async () => {
     cwd = await freshProject('server-next-library')
-    cpSync(join(root, 'test/upgrade/old-programs/hosts/vercel'), cwd, { recursive: true })
     printed = await runProgram(cwd, ['npx', 'next', 'build'])
   })
 

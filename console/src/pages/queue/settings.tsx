@@ -1,6 +1,6 @@
 import { Button, Checkbox, Stack, TextInput } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
-import { invalidInput } from 'millrace/errors'
+import { invalidInput } from '../../parts/invalid-input.ts'
 import { client, type QueueStats } from '../../api.ts'
 import { NewSecret } from '../../parts/new-secret.tsx'
 import form from '../../parts/form.module.css'

@@ -1,7 +1,7 @@
 import { Autocomplete, Button, Checkbox, Modal, Textarea } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
-import { invalidInput } from 'millrace/errors'
 import { useState, type ReactNode } from 'react'
+import { invalidInput } from '../../parts/invalid-input.ts'
 import { client, type Run, type RunStep } from '../../api.ts'
 import { Action } from '../../parts/action.tsx'
 import { DialogForm } from '../../parts/dialog-form.tsx'

@@ -1,7 +1,7 @@
 import { Checkbox, Modal, Select, TextInput, type TextInputProps } from '@mantine/core'
 import { useMutation } from '@tanstack/react-query'
-import { invalidInput } from 'millrace/errors'
 import { useState, type ReactNode } from 'react'
+import { invalidInput } from '../../parts/invalid-input.ts'
 import { client, hasCode } from '../../api.ts'
 import { DialogForm } from '../../parts/dialog-form.tsx'
 import { formValues } from '../../parts/form-values.ts'

@@ -5,8 +5,6 @@ import { assertUpToDate } from './assert-up-to-date.ts'
 import type { MigrationFile } from './migration-file.ts'
 import { readState, type CheckedMigrations } from './read-state.ts'
 
-export type { CheckedMigrations }
-
 /**
  * Compares a database with the migrations of this version. It only reads, so it works with every driver, and with
  * any role that can read the table of migrations. In a database without the schema, everything is missing.

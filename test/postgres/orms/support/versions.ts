@@ -29,7 +29,7 @@ export const checkoutVersions: Versions = Object.fromEntries(
 
 /** For versions.release.test.ts. */
 export const slowVersions = [
-  { '@prisma/client': '6.19.3', 'drizzle-orm': '0.44.7', postgres: '3.4.11', typeorm: '0.3.31' },
+  { '@prisma/client': '6.19.3', 'drizzle-orm': '0.45.2', postgres: '3.4.11', typeorm: '0.3.31' },
   { '@prisma/client': '7.10.1', 'drizzle-orm': '1.0.0-rc.6', postgres: '4.3.0', typeorm: '1.1.4' },
 ]
 

@@ -1,7 +1,6 @@
 import { QueueClient } from '@vercel/queue'
 import { createMillrace } from 'millrace'
 import { createEdge } from 'millrace/edge'
-import { portal } from 'millrace/portal'
 import { createSystemPorts } from 'millrace/ports'
 import { after } from 'next/server'
 
@@ -18,10 +17,9 @@ export const env = {
   },
 }
 
-/** The HTTP API, the delivery, and the page where customers manage their webhooks. */
+/** The HTTP API and the delivery. */
 export const edge = createEdge(createSystemPorts(console), {
   basePath: '/millrace',
-  portal,
   // a route may run for 300 seconds, including the time before its response
   limits: { waitUntilMs: 260_000 },
 })

@@ -1,0 +1,2 @@
+// The entry point of `millrace/ports`.
+export { createSystemPorts } from './system-ports.ts'

@@ -1,0 +1,2 @@
+// The entry point of `millrace/check-migrations`.
+export { assertMigrated } from './check-migrations.ts'
