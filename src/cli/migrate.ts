@@ -21,10 +21,11 @@ export function addMigrate(program: Command, cli: Cli): void {
       'fail unless the environment, not a .env file, names the database, or if a Worker may not send and has no forwarder',
     )
     .option('--role <role>', 'grant this role what Millrace needs')
+    .option('--yes', 'confirm that a database which was one of several becomes an installation of its own')
     .addHelpText('after', notes)
-    .action(async ({ dryRun = false, deploy = false, role }: Partial<MigrateFlags>) => {
+    .action(async ({ dryRun = false, deploy = false, role, yes = false }: Partial<MigrateFlags>) => {
       // the drivers take a while to load, and commands without a database don't need them
       const { runMigrate } = await import('./database-commands.ts')
-      await runMigrate(cli.io, { dryRun, deploy, role })
+      await runMigrate(cli.io, { dryRun, deploy, role, yes })
     })
 }

@@ -28,10 +28,12 @@ export interface MigrateFlags {
   deploy: boolean
   /** The role to grant what running Millrace needs. */
   role: string | undefined
+  /** Confirms that a database which was one of several becomes an installation of its own. */
+  yes: boolean
 }
 
 /** Migrates the tables to this version, or says what it would do. */
-export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFlags): Promise<void> {
+export async function runMigrate(given: Io, { dryRun, deploy, role, yes }: MigrateFlags): Promise<void> {
   const io = deploy ? forDeploy(given) : given
   if (deploy) checkCertificateFiles(io)
   await withDatabase(io, 'millrace migrate', async ({ db, description: ofSettings }, settings) => {
@@ -50,6 +52,7 @@ export async function runMigrate(given: Io, { dryRun, deploy, role }: MigrateFla
     const description = other === null ? ofSettings : `${other.description} (DATABASE_URL_UNPOOLED)`
     const done = await migrate(db, {
       ...{ files, dryRun, environment, signal: io.signal, ...(role && { grantTo: role }) },
+      confirmed: yes,
       onWait: (text) => io.stderr.write(`${printable(text)}\n`),
       onReview: (text) => printReview(io, text),
     }).catch(async (error: unknown) => {

@@ -11,28 +11,20 @@ interface StoredKey extends UnnamedKey {
   isLate: boolean
 }
 
-/** The options of {@link nameKeyStreams}. */
-export interface Naming {
-  /** The other databases of the installation, by name. The keys of their tenants wait until these are given. */
-  others?: ReadonlyMap<string, Executor>
-  /** Gets a line for each key whose streams the review before the upgrade couldn't tell. */
-  onReview?: ((text: string) => void) | undefined
-}
-
 /**
  * Gives each such key the streams in which its tenant has events or webhooks. A late key only gets those that its tenant's
  * other keys name too, or any keys if there are none. Otherwise, it would bring back a stream that the operator has taken away.
+ *
+ * @param onReview gets a line for each late key
  */
-export async function nameKeyStreams(home: Executor, { others, onReview }: Naming): Promise<void> {
-  const unnamed = (await mayName(home)) ? await findUnnamed(home) : []
-  const places = new Map<string | null, Executor>([[null, home], ...(others ?? [])])
-  for (const isLate of [false, true])
-    for (const [database, db] of places) {
-      const keys = unnamed.filter((key) => key.isLate === isLate && key.database === database)
-      if (keys.length === 0) continue
-      const named = await storeStreams(home, keys, await usedStreams(db, keys), isLate)
-      if (isLate || database !== null) for (const key of named) onReview?.(keyStreamsText(key))
-    }
+export async function nameKeyStreams(db: Executor, onReview?: (text: string) => void): Promise<void> {
+  const unnamed = (await mayName(db)) ? await findUnnamed(db) : []
+  for (const isLate of [false, true]) {
+    const keys = unnamed.filter((key) => key.isLate === isLate)
+    if (keys.length === 0) continue
+    const named = await storeStreams(db, keys, await usedStreams(db, keys), isLate)
+    if (isLate) for (const key of named) onReview?.(keyStreamsText(key))
+  }
 }
 
 /** A role that only checks the tables may lack the privilege, and a caller may have applied only some migrations. */
@@ -47,12 +39,12 @@ async function mayName(db: Executor): Promise<boolean> {
 }
 
 function findUnnamed(db: Executor): Promise<StoredKey[]> {
-  const { apiKeys, migrations, placements } = db.tables
+  const { apiKeys, migrations } = db.tables
   return runQuery<StoredKey>(
     db,
-    sql`select k.id, k.name, k.tenant, p.database, k.created_at > (
+    sql`select k.id, k.name, k.tenant, k.created_at > (
           select min(m.applied_at) from ${migrations} m where m.name collate "C" > ${reviewedAfter}::text) as "isLate"
-      from ${apiKeys} k left join ${placements} p on p.tenant = k.tenant and p.away
+      from ${apiKeys} k
       where k.tenant is not null and k.stream_prefix is null and k.streams is null and cardinality(k.scopes) > 0`,
   )
 }
@@ -85,6 +77,6 @@ async function storeStreams(
         streams = array(select n.name from unnest(string_to_array(u.streams, ',')) as n (name) where ${isLate ? isNamed : sql`true`})
       from rows from (unnest(${textArray(ids)}), unnest(${textArray(lists)})) as u (id, streams)
       where k.id = u.id and k.streams is null
-      returning k.id, k.name, k.tenant, null::text as database, array_to_string(k.streams, ',') as streams`,
+      returning k.id, k.name, k.tenant, array_to_string(k.streams, ',') as streams`,
   )
 }

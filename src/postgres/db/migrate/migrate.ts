@@ -19,6 +19,7 @@ import { assertCompatible } from './plan.ts'
 import { readApplied, readState, stateAfter, type CheckedMigrations } from './read-state.ts'
 import { reviewedAfter, reviewUpgrade } from './review/review.ts'
 import { isSchemaOnly, rebuildSchemaOnly } from './schema-only.ts'
+import { guardSeparation, readJoined, separatesDatabases, separationRefusal } from './several-databases.ts'
 import { locksOf } from './table-locks.ts'
 import { watchedLocks } from './watched-locks.ts'
 
@@ -32,6 +33,8 @@ export interface MigrateOptions {
   environment?: string | null
   /** Grant this role what it needs to run Millrace: see `grantStatements`. Default: none. */
   grantTo?: string
+  /** Confirms that a database which was one of several becomes an installation of its own. Default: false. */
+  confirmed?: boolean
   /** Ends the call with ABORTED. A migration that the database has begun is applied completely or not at all. */
   signal?: AbortSignal | undefined
   /** @internal Gets a line that says which session it waits for. */
@@ -79,7 +82,8 @@ export interface Migrated {
  *
  * @throws MIGRATION_CHANGED; NOT_MIGRATED if this version isn't compatible with the database, or something else was
  *   dropped since; TRANSACTION_UNSUPPORTED if the driver has no sessions; DATABASE_BUSY if another transaction
- *   holds a table for about a minute, or a process runs that is too old for the new tables; ABORTED
+ *   holds a table for about a minute, or a process runs that is too old for the new tables; CONFLICT if the database
+ *   was one of several, during a tenant's move or without `confirmed`; ABORTED
  */
 export async function migrate(db: Db, options: MigrateOptions): Promise<Migrated> {
   const grants = options.grantTo === undefined ? undefined : grantStatements(options.grantTo, db.schema)
@@ -148,17 +152,19 @@ async function run(
   applied: string[],
 ): Promise<Migrated> {
   const { connection, schema } = migrator
-  const { files, grants } = options
+  const { files, grants, confirmed = false } = options
   const found = await inspect(db, migrator, files)
   const { missing, already, format, schemaOnly } = found
   if (missing.length > 0) await assertCitusPlacement(db)
-  const refusal = missing.length > 0 && already.length > 0 ? await olderProcessesText(migrator) : null
+  const pending = files.filter(({ name }) => missing.includes(name))
+  const joined = already.length > 0 && pending.some(separatesDatabases) ? await readJoined(migrator) : null
+  const busy = missing.length > 0 && already.length > 0 ? await olderProcessesText(migrator) : null
+  const refusal = busy ?? separationRefusal(joined, confirmed)
   if (refusal !== null && options.dryRun !== true)
-    throw new MillraceError('DATABASE_BUSY', refusal, { details: { schema } })
+    throw new MillraceError(busy === null ? 'CONFLICT' : 'DATABASE_BUSY', refusal, { details: { schema } })
   const repairs = repairsOf(found)
   const upgrades = format === 1 || schemaOnly || (missing.length > 0 && already.length > 0)
   const held = upgrades || repairs.length > 0 ? await heldGrants(db) : []
-  const pending = files.filter(({ name }) => missing.includes(name))
   const before = { grants: held, routines: upgrades ? await lastingRoutines(migrator, pending) : [] }
   const roles = grantedRoles(held)
   const result: Migrated = {
@@ -195,11 +201,9 @@ async function run(
   else
     for (const file of pending) {
       await review([file.name])
-      await applyStep(
-        await fileStep(file, migrator, extendGrants(before, schema, [file], files)),
-        [file.name],
-        migrator.recorded + 1,
-      )
+      const { name, statements } = await fileStep(file, migrator, extendGrants(before, schema, [file], files))
+      const guards = upgrades && separatesDatabases(file) ? guardSeparation(schema, joined, confirmed) : []
+      await applyStep({ name, statements: [...guards, ...statements] }, [name], migrator.recorded + 1)
     }
   await guardCitusCommits(db, migrator)
   const closing = revokesOf(await openFunctions(db, files))
@@ -216,7 +220,7 @@ async function run(
     ...(missing.length > 0 ? [`select pg_catalog.pg_notify(${quotedText(`${schema}.wake`)}, 't')`] : []),
   ]
   await runLocked(migrator, { statements, locks: await watchedLocks(connection, schema) })
-  await nameKeyStreams(db, { onReview: options.onReview })
+  await nameKeyStreams(db, options.onReview)
   return { ...result, ...closing }
 }
 

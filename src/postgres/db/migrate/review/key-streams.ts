@@ -5,8 +5,6 @@ export interface UnnamedKey {
   id: string
   name: string
   tenant: string
-  /** Where its tenant lives; null: in the home database. */
-  database: string | null
   /** The streams that it gets, separated by commas. */
   streams?: string | null
 }
@@ -31,11 +29,9 @@ export function streamsOfTenants(schema: string): string {
 }
 
 /** Says which streams a key gets, and how to change that. */
-export function keyStreamsText({ id, name, tenant, database, streams }: UnnamedKey): string {
+export function keyStreamsText({ id, name, tenant, streams }: UnnamedKey): string {
   const key = `the API key "${name}" of the tenant "${tenant}"`
   const command = `millrace keys update ${id} --streams NAME`
-  if (database !== null)
-    return `${key} only keeps the streams in which that tenant has events or webhooks in the database "${database}". To choose others: ${command}`
   if (!streams) return `${key} gets no streams, and is refused on all until you name them: ${command}`
   return `${key} only keeps the streams ${streams.replaceAll(',', ', ')}. If one of them is internal, name the others: ${command}`
 }
@@ -47,8 +43,7 @@ export const reviewKeyStreams: Review = async ({ connection, schema }) => {
         select k.id, k.name, k.tenant from "${schema}"."api_keys" k
         where k.tenant is not null and k.stream_prefix is null and pg_catalog.cardinality(k.scopes) > 0
       ), wanted as (select distinct k.tenant from unnamed k), ${streamsOfTenants(schema)}
-      select k.*, p.database, u.streams from unnamed k left join used u on u.tenant = k.tenant
-        left join "${schema}"."placements" p on p.tenant = k.tenant and p.away
+      select k.*, u.streams from unnamed k left join used u on u.tenant = k.tenant
       order by k.tenant, k.id`,
   )
   return (rows as unknown as UnnamedKey[]).map(keyStreamsText)

@@ -17,7 +17,6 @@ export async function reviewWebhooksForAll({
       where w.tenant is null and (w.expires_at is null or w.expires_at > pg_catalog.now())
         and not pg_catalog.starts_with(s.name, 'millrace.')
         and (exists (select from "${schema}"."webhooks" o where o.stream_id = s.id and o.tenant is not null)
-          or exists (select from "${schema}"."placements" p where p.away)
           or s.id in (select u.stream_id from used u))
       order by s.name, w.id`,
   )
